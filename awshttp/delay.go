@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	// OneRead is how many bytes a Go client reads from a connection at once. It receives smaller responses completely, so
-	// the problem that DelayResponse describes cannot affect them.
+	// OneRead is how many bytes a Go client reads from a connection at once. It receives smaller responses completely,
+	// so the problem that DelayResponse describes cannot affect them.
 	OneRead = 3 << 10
 	// leastAge is the minimum time between a request and a larger response.
 	leastAge = 4 * time.Millisecond
 )
 
-// DelayResponse delays large responses to POST requests, because the AWS SDK for Go v2 has a race. It closes the request
-// body as soon as the response begins. If net/http has not yet read the end of the body by then, it gets EOF from the
-// closed body (WriteTo of safeReadCloser in smithy-go). It takes this for a failed write and closes the connection while
-// the client is still reading the response: "use of closed network connection".
+// DelayResponse delays large responses to POST requests, because the AWS SDK for Go v2 has a race. It closes the
+// request body as soon as the response begins. If net/http has not yet read the end of the body by then, it gets EOF
+// from the closed body (WriteTo of safeReadCloser in smithy-go). It takes this for a failed write and closes the
+// connection while the client is still reading the response: "use of closed network connection".
 //
-// Amazon's servers are too far away for this race. On one machine, every third large response was lost. The delay uses no
-// CPU time.
+// Amazon's servers are too far away for this race. On one machine, every third large response was lost. The delay uses
+// no CPU time.
 func DelayResponse(fctx *fasthttp.RequestCtx, start time.Time) {
 	if !fctx.IsPost() || len(fctx.Response.Body()) <= OneRead {
 		return

@@ -10,8 +10,8 @@ import (
 // Event describes a request whose response has been sent.
 type Event struct {
 	Service string // signing name, such as "s3"; "json" for a service of the JSON protocol that this server lacks
-	// Operation is AWS's name of the operation, such as "PutObject", or "Unknown" if there is no such operation. Services
-	// other than S3 and EC2 put their name first: "IAM:CreateUser", "kms:Encrypt".
+	// Operation is AWS's name of the operation, such as "PutObject", or "Unknown" if there is no such operation.
+	// Services other than S3 and EC2 put their name first: "IAM:CreateUser", "kms:Encrypt".
 	Operation string
 	RequestID string
 	Method    string
@@ -39,8 +39,8 @@ type Event struct {
 	Output    []byte         // the response, in XML or JSON; not for S3
 }
 
-// Observer receives every request once, when the response has been sent or given up. Observe is called on the connection's
-// goroutine, so it must not block. The Event is valid only during the call.
+// Observer receives every request once, when the response has been sent or given up. Observe is called on the
+// connection's goroutine, so it must not block. The Event is valid only during the call.
 type Observer interface {
 	Observe(*Event)
 }

@@ -29,8 +29,8 @@ type Router struct {
 }
 
 // NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
-// through other nodes. If catchUp fails, the request is refused before its signature is checked, because the access keys
-// in memory may be outdated.
+// through other nodes. If catchUp fails, the request is refused before its signature is checked, because the access
+// keys in memory may be outdated.
 func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, error) {
 	keys, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region})
 	if err != nil {
@@ -92,8 +92,8 @@ func (r *Router) WhenCaughtUp(next fiber.Handler) fiber.Handler {
 	}
 }
 
-// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error of s, or of S3 if s is
-// nil, and returns false.
+// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error of s, or of S3 if s
+// is nil, and returns false.
 func (r *Router) caughtUp(fctx *fasthttp.RequestCtx, s Service) bool {
 	if r.catchUp(context.Background()) == nil {
 		return true
@@ -115,7 +115,8 @@ func (r *Router) Expect(fctx *fasthttp.RequestCtx) int {
 	return r.s3.Expect(fctx)
 }
 
-// serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is set.
+// serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is
+// set.
 func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	if r.keys.CheckKey(context.Background(), fctx, time.Now()) != nil {
 		httpd.WillClose(fctx)
@@ -137,7 +138,8 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	s.Handle(fctx, body, incomplete)
 }
 
-// find returns the service of a request, or nil for S3. byForm says that the version in the body may name another service.
+// find returns the service of a request, or nil for S3. byForm says that the version in the body may name another
+// service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)
 	if string(name) == "s3" {
@@ -158,12 +160,14 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	}
 	if target := fctx.Request.Header.Peek("X-Amz-Target"); fctx.IsPost() && len(target) > 0 {
 		target = target[:max(0, bytes.LastIndexByte(target, '.'))]
-		return lookUp(r.byTarget, target[bytes.LastIndexByte(target, '.')+1:]), false // some clients put a namespace first
+		// some clients put a namespace first
+		return lookUp(r.byTarget, target[bytes.LastIndexByte(target, '.')+1:]), false
 	}
 	if raw := fctx.URI().QueryString(); bytes.Contains(raw, []byte("Action=")) && fctx.QueryArgs().Has("Action") {
 		return lookUp(r.byVersion, fctx.QueryArgs().Peek("Version")), false
 	}
-	if fctx.IsPost() && bytes.HasPrefix(fctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) {
+	if fctx.IsPost() &&
+		bytes.HasPrefix(fctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) {
 		return r.byVersion[Any], true
 	}
 	return nil, false
@@ -186,8 +190,8 @@ func formVersion(body []byte) []byte {
 	return nil
 }
 
-// scope returns the service in the credential scope of a SigV4 signature (key/date/region/service/aws4_request), from the
-// header or the query. It returns nil if there is none.
+// scope returns the service in the credential scope of a SigV4 signature (key/date/region/service/aws4_request), from
+// the header or the query. It returns nil if there is none.
 func scope(ctx *fasthttp.RequestCtx) []byte {
 	auth := ctx.Request.Header.Peek("Authorization")
 	if bytes.HasPrefix(auth, []byte("AWS4-")) {
@@ -206,7 +210,8 @@ func scope(ctx *fasthttp.RequestCtx) []byte {
 	return service(ctx.QueryArgs().Peek("X-Amz-Credential"))
 }
 
-// service returns the last field but one. Count from the end, because access keys of some other servers contain slashes.
+// service returns the last field but one. Count from the end, because access keys of some other servers contain
+// slashes.
 func service(cred []byte) []byte {
 	rest, ok := bytes.CutSuffix(cred, []byte("/aws4_request"))
 	if !ok {

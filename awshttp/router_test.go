@@ -19,7 +19,8 @@ func request(method, uri string, headers ...string) *fasthttp.RequestCtx {
 const form = "application/x-www-form-urlencoded; charset=utf-8"
 
 func signed(service string) string {
-	return "AWS4-HMAC-SHA256 Credential=AK/20260101/us-east-1/" + service + "/aws4_request, SignedHeaders=host, Signature=00"
+	return "AWS4-HMAC-SHA256 Credential=AK/20260101/us-east-1/" + service +
+		"/aws4_request, SignedHeaders=host, Signature=00"
 }
 
 // routed is a service that has only a route.
@@ -70,17 +71,20 @@ func TestRouterFindsTheService(t *testing.T) {
 		{"sts", request("POST", "/", "Authorization", signed("sts"), "Content-Type", form), "sts"},
 		{"key with a slash", request("POST", "/", "Authorization",
 			"AWS4-HMAC-SHA256 Credential=A/K/20260101/r/ec2/aws4_request,SignedHeaders=host,Signature=0"), "ec2"},
-		{"presigned sts", request("GET", "/?Action=GetCallerIdentity&X-Amz-Credential=AK%2F20260101%2Fus-east-1%2Fsts%2Faws4_request"), "sts"},
+		{"presigned sts", request("GET",
+			"/?Action=GetCallerIdentity&X-Amz-Credential=AK%2F20260101%2Fus-east-1%2Fsts%2Faws4_request"), "sts"},
 		{"old ec2 tool", request("GET", "/services/compute/?Action=DescribeInstances"), "ec2"},
 		{"older ec2 tool", request("GET", "/services/Eucalyptus"), "ec2"},
 		{"SigV2 ec2", request("GET", "/?Action=DescribeInstances&Version=2010-08-31&Signature=x"), "ec2"},
 		{"SigV2 iam", request("GET", "/?Version=2010-05-08&Action=ListUsers"), "iam"},
 		{"form without a scope", request("POST", "/", "Content-Type", form), "form"},
-		{"unknown service in the scope", request("GET", "/?Action=DescribeVpcs&Version=2016-11-15", "Authorization", signed("eucalyptus")), "ec2"},
+		{"unknown service in the scope",
+			request("GET", "/?Action=DescribeVpcs&Version=2016-11-15", "Authorization", signed("eucalyptus")), "ec2"},
 		{"kms", request("POST", "/", "Authorization", signed("kms"), "X-Amz-Target", "TrentService.Encrypt"), "kms"},
 		{"unsigned target", request("POST", "/", "X-Amz-Target", "TrentService.Encrypt"), "kms"},
 		{"target with a namespace", request("POST", "/", "X-Amz-Target", "com.amazonaws.TrentService.Encrypt"), "kms"},
-		{"absent service", request("POST", "/", "Authorization", signed("sqs"), "X-Amz-Target", "AmazonSQS.ListQueues"), "fallback"},
+		{"absent service", request("POST", "/", "Authorization", signed("sqs"), "X-Amz-Target", "AmazonSQS.ListQueues"),
+			"fallback"},
 		{"target without a dot", request("POST", "/", "X-Amz-Target", "Encrypt"), "fallback"},
 		{"REST", request("GET", "/snapshots/snap-1/blocks", "Authorization", signed("ebs")), "ebs"},
 		{"broken credential", request("GET", "/b", "Authorization", "AWS4-HMAC-SHA256 Credential=x"), "s3"},
@@ -99,7 +103,9 @@ func TestRouterFindsTheService(t *testing.T) {
 }
 
 func TestRouterRefusesOverlappingRoutes(t *testing.T) {
-	for _, route := range []Route{{SigningName: "iam"}, {Version: Any}, {Target: "TrentService"}, {Paths: []string{"/services/compute"}}} {
+	for _, route := range []Route{
+		{SigningName: "iam"}, {Version: Any}, {Target: "TrentService"}, {Paths: []string{"/services/compute"}},
+	} {
 		if err := newTestRouter(t).Add(routed{route: route}, nil); err == nil {
 			t.Errorf("adding a second service with the route %+v: got no error, want one", route)
 		}

@@ -24,8 +24,8 @@ func (s *Server) basicActions() []action {
 	}
 }
 
-// retired returns the row of an action of EC2-Classic. AWS refuses these actions with this message, and tools look for it
-// to continue without the action.
+// retired returns the row of an action of EC2-Classic. AWS refuses these actions with this message, and tools look for
+// it to continue without the action.
 func retired(name string) action {
 	return action{name: name, refusal: "The functionality you requested is not available in this region."}
 }
@@ -35,7 +35,8 @@ func (s *Server) computeActions() []action {
 	return []action{
 		handle("RunInstances", s.runInstances).authorizedByCore().partly("no IPv6 or spot"),
 		handle("DescribeInstances", s.describeInstances),
-		handle("CreatePlacementGroup", s.createPlacementGroup).partly("cluster, spread and partition; a host counts as a rack"),
+		handle("CreatePlacementGroup",
+			s.createPlacementGroup).partly("cluster, spread and partition; a host counts as a rack"),
 		handle("DeletePlacementGroup", s.deletePlacementGroup),
 		handle("DescribePlacementGroups", s.describePlacementGroups),
 		handle("ModifyInstancePlacement", s.modifyInstancePlacement).partly("no dedicated hosts"),
@@ -86,7 +87,8 @@ func (s *Server) launchActions() []action {
 		handle("CreateFleet", s.createFleet).partly("type instant, on demand"),
 		handle("DeleteFleets", s.deleteFleets),
 		handle("DescribeFleets", s.describeFleets),
-		handle("EnableFastLaunch", s.enableFastLaunch).partly("for guests that take part; one saved machine serves any number of launches"),
+		handle("EnableFastLaunch",
+			s.enableFastLaunch).partly("for guests that take part; one saved machine serves any number of launches"),
 		handle("DisableFastLaunch", s.disableFastLaunch),
 		handle("DescribeFastLaunchImages", s.describeFastLaunchImages),
 	}
@@ -138,7 +140,8 @@ func (s *Server) diskActions() []action {
 		handle("DisableImage", s.disableImage),
 		handle("EnableImageDeprecation", s.enableImageDeprecation),
 		handle("DisableImageDeprecation", s.disableImageDeprecation),
-		handle("EnableFastSnapshotRestores", s.enableFastSnapshotRestores).partly("the account's own unencrypted snapshots"),
+		handle("EnableFastSnapshotRestores",
+			s.enableFastSnapshotRestores).partly("the account's own unencrypted snapshots"),
 		handle("DisableFastSnapshotRestores", s.disableFastSnapshotRestores),
 		handle("DescribeFastSnapshotRestores", s.describeFastSnapshotRestores),
 		handle("ListImagesInRecycleBin", s.listImagesInRecycleBin),
@@ -152,7 +155,8 @@ func (s *Server) diskActions() []action {
 		handle("CancelExportTask", s.cancelExportTask),
 		handle("CreateStoreImageTask", s.createStoreImageTask),
 		handle("DescribeStoreImageTasks", s.describeStoreImageTasks),
-		handle("CreateRestoreImageTask", s.createRestoreImageTask).partly("not of objects that AWS has stored; no tags for snapshots"),
+		handle("CreateRestoreImageTask",
+			s.createRestoreImageTask).partly("not of objects that AWS has stored; no tags for snapshots"),
 		handle("CreateImage", s.createImage),
 		handle("CopyImage", s.copyImage),
 	}
@@ -224,7 +228,8 @@ func (s *Server) networkActions() []action {
 		handle("DescribeDhcpOptions", s.describeDhcpOptions),
 		handle("CreateDhcpOptions", s.createDhcpOptions),
 		handle("DeleteDhcpOptions", s.deleteDhcpOptions),
-		handle("AssociateDhcpOptions", s.associateDhcpOptions).partly("domain-name, and AmazonProvidedDNS as the name server"),
+		handle("AssociateDhcpOptions",
+			s.associateDhcpOptions).partly("domain-name, and AmazonProvidedDNS as the name server"),
 
 		handle("DescribeAddresses", s.describeAddresses),
 		handle("DescribeAddressesAttribute", s.describeAddressesAttribute),
@@ -235,20 +240,26 @@ func (s *Server) networkActions() []action {
 	}
 }
 
-// emptyActions returns the actions that describe resources which this server does not have. Inventory tools, Terraform and
-// Ansible call them and get empty lists. When such a resource is implemented, remove its action from this list.
+// emptyActions returns the actions that describe resources which this server does not have. Inventory tools, Terraform
+// and Ansible call them and get empty lists. When such a resource is implemented, remove its action from this list.
 func (s *Server) emptyActions() []action {
 	all := []action{
-		always("DescribeInstanceEventNotificationAttributes", "<instanceTagAttribute><includeAllTagsOfInstance>false</includeAllTagsOfInstance><instanceTagKeySet/></instanceTagAttribute>"),
-		always("DescribeVpcBlockPublicAccessOptions", "<vpcBlockPublicAccessOptions><awsAccountId>{account}</awsAccountId><awsRegion>{region}</awsRegion><exclusionsAllowed>allowed</exclusionsAllowed>"+
-			"<internetGatewayBlockMode>off</internetGatewayBlockMode><managedBy>account</managedBy><state>default-state</state></vpcBlockPublicAccessOptions>"),
+		always("DescribeInstanceEventNotificationAttributes",
+			"<instanceTagAttribute><includeAllTagsOfInstance>false</includeAllTagsOfInstance><instanceTagKeySet/></instanceTagAttribute>"),
+		always("DescribeVpcBlockPublicAccessOptions",
+			"<vpcBlockPublicAccessOptions><awsAccountId>{account}</awsAccountId><awsRegion>{region}</awsRegion><exclusionsAllowed>allowed</exclusionsAllowed>"+
+				"<internetGatewayBlockMode>off</internetGatewayBlockMode><managedBy>account</managedBy><state>default-state</state></vpcBlockPublicAccessOptions>"),
 		always("GetAllowedImagesSettings", "<imageCriterionSet/><managedBy>account</managedBy><state>disabled</state>"),
-		always("GetCapacityManagerAttributes", "<capacityManagerStatus>disabled</capacityManagerStatus><dataExportCount>0</dataExportCount><organizationsAccess>false</organizationsAccess>"),
+		always("GetCapacityManagerAttributes",
+			"<capacityManagerStatus>disabled</capacityManagerStatus><dataExportCount>0</dataExportCount><organizationsAccess>false</organizationsAccess>"),
 		always("GetEnabledIpamPolicy", "<ipamPolicyEnabled>false</ipamPolicyEnabled>"),
 		always("GetInstanceMetadataDefaults", "<accountLevel/>"),
-		always("GetManagedResourceVisibility", "<visibility><defaultVisibility>visible</defaultVisibility></visibility>"),
-		always("GetSerialConsoleAccessStatus", "<managedBy>account</managedBy><serialConsoleAccessEnabled>false</serialConsoleAccessEnabled>"),
-		never("DescribeSpotDatafeedSubscription", "InvalidSpotDatafeed.NotFound", "Spot datafeed subscription does not exist."),
+		always("GetManagedResourceVisibility",
+			"<visibility><defaultVisibility>visible</defaultVisibility></visibility>"),
+		always("GetSerialConsoleAccessStatus",
+			"<managedBy>account</managedBy><serialConsoleAccessEnabled>false</serialConsoleAccessEnabled>"),
+		never("DescribeSpotDatafeedSubscription", "InvalidSpotDatafeed.NotFound",
+			"Spot datafeed subscription does not exist."),
 	}
 	for _, name := range strings.Fields(emptyActionNames) {
 		all = append(all, empty(name))

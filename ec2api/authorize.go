@@ -15,9 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// authorize returns an error if the principal is not allowed to make the call. The action must be allowed on every resource
-// that it affects. If the request gives tags by TagSpecification, CreateTags must be allowed too (EC2 User Guide, "Grant
-// permission to tag resources during creation").
+// authorize returns an error if the principal is not allowed to make the call. The action must be allowed on every
+// resource that it affects. If the request gives tags by TagSpecification, CreateTags must be allowed too (EC2 User
+// Guide, "Grant permission to tag resources during creation").
 func (s *Server) authorize(ctx context.Context, c *Call) error {
 	return s.encodeDenial(c, s.decide(ctx, c))
 }
@@ -80,7 +80,8 @@ func (s *Server) encodeDenial(c *Call, err error) error {
 		response.Message = "You are not authorized to perform this operation. User: " + c.Who.ARN +
 			" is not authorized to perform: " + d.Action + on + " " + queryauth.Why(d.Err, d.Action)
 		if d.ARN != "*" { // if an action has no resources, AWS sends no encoded message
-			response.Message += ". Encoded authorization failure message: " + s.encodedVerdict(c, d.Action, d.ARN, d.Keys, d.Err)
+			response.Message += ". Encoded authorization failure message: " +
+				s.encodedVerdict(c, d.Action, d.ARN, d.Keys, d.Err)
 		}
 	}
 	return response

@@ -87,7 +87,9 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	switch r.Type {
 	case "instance":
 		if k["ec2:instanceid"] != nil {
-			ref := ec2policy.ProfileRef{Name: c.first("IamInstanceProfile.Name"), ARN: c.first("IamInstanceProfile.Arn")}
+			ref := ec2policy.ProfileRef{
+				Name: c.first("IamInstanceProfile.Name"), ARN: c.first("IamInstanceProfile.Arn"),
+			}
 			k.Set("newinstanceprofile", s.cfg.Policy.ProfileARN(ctx, account, ref))
 		}
 	case "placement-group":
@@ -111,7 +113,8 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 		}
 	case "volume":
 		if created {
-			keys, err := s.cfg.Policy.VolumeKeys(ctx, account, s.requestedZone(c), records.Mapping{}, requestedVolume(c))
+			keys, err := s.cfg.Policy.VolumeKeys(ctx, account, s.requestedZone(c), records.Mapping{},
+				requestedVolume(c))
 			if err != nil {
 				return err
 			}
@@ -126,15 +129,16 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	return nil
 }
 
-// attributeFacts sets ec2:Attribute to the attributes that a request changes, and ec2:Attribute/NAME to their new values. They
-// have the names of parameters, also in a request of the form Attribute=name&Value=value.
+// attributeFacts sets ec2:Attribute to the attributes that a request changes, and ec2:Attribute/NAME to their new
+// values. They have the names of parameters, also in a request of the form Attribute=name&Value=value.
 func attributeFacts(c *Call, set func(string, ...string)) {
 	var names []string
 	for _, name := range c.form.Names() {
 		name, _, _ = strings.Cut(name, ".")
 		param := name
 		switch name {
-		case "InstanceId", "ImageId", "VpcId", "SubnetId", "NetworkInterfaceId", "GroupId", "VolumeId", "SnapshotId", "DryRun", "ClientToken", "Value":
+		case "InstanceId", "ImageId", "VpcId", "SubnetId", "NetworkInterfaceId", "GroupId", "VolumeId", "SnapshotId",
+			"DryRun", "ClientToken", "Value":
 			continue
 		case "Attribute":
 			if name, param = c.form.Get(name), "Value"; name == "" {

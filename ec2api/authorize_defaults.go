@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/network"
 )
 
-// impliedResources adds the resources that a call affects without naming them. Leaving a parameter out must not get a call
-// past a policy.
+// impliedResources adds the resources that a call affects without naming them. Leaving a parameter out must not get a
+// call past a policy.
 func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, id string)) error {
 	switch c.Action {
 	case "CreateSnapshots":
@@ -63,7 +63,8 @@ func (s *Server) requestedSubnet(c *Call) *network.Subnet {
 	return nil
 }
 
-// requestedZone returns the Availability Zone that a request specifies by name or by ID, or the default of CreateSubnet.
+// requestedZone returns the Availability Zone that a request specifies by name or by ID, or the default of
+// CreateSubnet.
 func (s *Server) requestedZone(c *Call) string {
 	name, id := c.first("AvailabilityZone"), c.first("AvailabilityZoneId")
 	if name == "" && id == "" && c.Action != "CreateSubnet" {

@@ -12,8 +12,8 @@ import (
 
 // verdict is the decoded form of an encoded authorization message, as DecodeAuthorizationMessage of STS returns it:
 // https://docs.aws.amazon.com/STS/latest/APIReference/API_DecodeAuthorizationMessage.html. The format of a statement is
-// taken from the example in the AWS CLI reference, sts decode-authorization-message. If no statement allows the call, there
-// are no matched statements.
+// taken from the example in the AWS CLI reference, sts decode-authorization-message. If no statement allows the call,
+// there are no matched statements.
 type verdict struct {
 	Allowed           bool             `json:"allowed"`
 	ExplicitDeny      bool             `json:"explicitDeny"`
@@ -58,14 +58,16 @@ type items[T any] struct {
 	Items []T `json:"items"`
 }
 
-// encodedVerdict returns an encrypted message that says why a call was refused. Only principals with permission to decode
-// it can read it.
+// encodedVerdict returns an encrypted message that says why a call was refused. Only principals with permission to
+// decode it can read it.
 func (s *Server) encodedVerdict(c *Call, action, arn string, facts map[string][]string, err error) string {
 	denial := cmp.Or(iam.DenialOf(err), new(iam.Denial))
 	v := verdict{
-		ExplicitDeny: denial.Explicit, MatchedStatements: items[statement]{[]statement{}}, Failures: items[string]{[]string{}},
+		ExplicitDeny: denial.Explicit, MatchedStatements: items[statement]{[]statement{}},
+		Failures: items[string]{[]string{}},
 		Context: verdictContext{
-			Principal: verdictPrincipal{ID: c.Who.UserID, Name: c.Who.UserName, ARN: c.Who.ARN}, Action: action, Resource: arn,
+			Principal: verdictPrincipal{ID: c.Who.UserID, Name: c.Who.UserName, ARN: c.Who.ARN}, Action: action,
+			Resource:   arn,
 			Conditions: items[verdictKey]{[]verdictKey{}},
 		},
 	}
@@ -78,7 +80,8 @@ func (s *Server) encodedVerdict(c *Call, action, arn string, facts map[string][]
 		}
 		entry := statement{
 			ID: d.Sid, Effect: "DENY", Principals: valuesOf([]string{c.Who.UserID}), Groups: valuesOf(nil),
-			Actions: valuesOf(d.Actions), Resources: valuesOf(d.Resources), Conditions: items[verdictKey]{[]verdictKey{}},
+			Actions: valuesOf(d.Actions), Resources: valuesOf(d.Resources),
+			Conditions: items[verdictKey]{[]verdictKey{}},
 		}
 		for _, k := range d.Conditions {
 			entry.Conditions.Items = append(entry.Conditions.Items, verdictKey{k.Key, valuesOf(k.Values)})

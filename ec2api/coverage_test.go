@@ -30,7 +30,8 @@ func TestCoveragePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(have) != want {
-		t.Errorf("docs/ec2-actions.md differs from the action table; regenerate it with: go test ./ec2api -run TestCoveragePage -update")
+		t.Errorf("docs/ec2-actions.md differs from the action table; regenerate it with: " +
+			"go test ./ec2api -run TestCoveragePage -update")
 	}
 }
 
@@ -78,8 +79,9 @@ UnsupportedOperation.
 %s%s%s`, len(names), built, partial, empty, constant, rows.String(), "```\n", rest.String(), "```\n")
 }
 
-// TestFiltersAreComplete checks that the filters of a handler include all filters that its action documents. Otherwise a
-// documented filter would pass the check of names and then be refused. The handlers of other areas have tests of their own.
+// TestFiltersAreComplete checks that the filters of a handler include all filters that its action documents. Otherwise
+// a documented filter would pass the check of names and then be refused. The handlers of other areas have tests of
+// their own.
 func TestFiltersAreComplete(t *testing.T) {
 	tab, err := newTable(&Server{})
 	if err != nil {

@@ -12,7 +12,10 @@ import (
 )
 
 func encodeDHCP(o *network.DHCPOptions, t tags.Set) model.DhcpOptions {
-	out := model.DhcpOptions{DhcpConfigurations: []model.DhcpConfiguration{}, DhcpOptionsId: new(o.ID), OwnerId: new(o.Account), Tags: encodeTags(t)}
+	out := model.DhcpOptions{
+		DhcpConfigurations: []model.DhcpConfiguration{}, DhcpOptionsId: new(o.ID), OwnerId: new(o.Account),
+		Tags: encodeTags(t),
+	}
 	for _, opt := range o.Options {
 		cfg := model.DhcpConfiguration{Key: new(opt.Key)}
 		for _, v := range opt.Values {
@@ -24,12 +27,16 @@ func encodeDHCP(o *network.DHCPOptions, t tags.Set) model.DhcpOptions {
 }
 
 var dhcpFilters = filter.Set[model.DhcpOptions]{
-	Fields: filter.Fields[model.DhcpOptions](filterNames("DescribeDhcpOptions"), map[string]string{"key": "DhcpConfigurations.Key", "value": "DhcpConfigurations.Values.Value"}),
-	Tags:   func(x *model.DhcpOptions) map[string]string { return tagMap(x.Tags) },
+	Fields: filter.Fields[model.DhcpOptions](filterNames("DescribeDhcpOptions"), map[string]string{
+		"key": "DhcpConfigurations.Key", "value": "DhcpConfigurations.Values.Value",
+	}),
+	Tags: func(x *model.DhcpOptions) map[string]string { return tagMap(x.Tags) },
 }
 
 // createDhcpOptions creates a set of DHCP options.
-func (s *Server) createDhcpOptions(ctx context.Context, c *Call, in *model.CreateDhcpOptionsRequest) (*model.CreateDhcpOptionsResult, error) {
+func (s *Server) createDhcpOptions(
+	ctx context.Context, c *Call, in *model.CreateDhcpOptionsRequest,
+) (*model.CreateDhcpOptionsResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "dhcp-options")
 	if err != nil {
 		return nil, err
@@ -52,12 +59,16 @@ func (s *Server) createDhcpOptions(ctx context.Context, c *Call, in *model.Creat
 }
 
 // deleteDhcpOptions deletes a set of DHCP options that no VPC uses.
-func (s *Server) deleteDhcpOptions(ctx context.Context, c *Call, in *model.DeleteDhcpOptionsRequest) (*model.Done, error) {
+func (s *Server) deleteDhcpOptions(
+	ctx context.Context, c *Call, in *model.DeleteDhcpOptionsRequest,
+) (*model.Done, error) {
 	return done(s.network.DeleteDHCPOptions(ctx, c.Account(), model.Val(in.DhcpOptionsId)))
 }
 
 // describeDhcpOptions lists sets of DHCP options.
-func (s *Server) describeDhcpOptions(ctx context.Context, c *Call, in *model.DescribeDhcpOptionsRequest) (*model.DescribeDhcpOptionsResult, error) {
+func (s *Server) describeDhcpOptions(
+	ctx context.Context, c *Call, in *model.DescribeDhcpOptionsRequest,
+) (*model.DescribeDhcpOptionsResult, error) {
 	tagged, err := s.described(ctx, c, ids.DHCPOptions)
 	if err != nil {
 		return nil, err
@@ -67,7 +78,8 @@ func (s *Server) describeDhcpOptions(ctx context.Context, c *Call, in *model.Des
 		all = append(all, encodeDHCP(o, tagged[o.ID]))
 	}
 	page, next, err := listing[model.DhcpOptions]{
-		items: all, id: func(o *model.DhcpOptions) string { return model.Val(o.DhcpOptionsId) }, kind: ids.DHCPOptions, asked: in.DhcpOptionsIds, filters: dhcpFilters,
+		items: all, id: func(o *model.DhcpOptions) string { return model.Val(o.DhcpOptionsId) }, kind: ids.DHCPOptions,
+		asked: in.DhcpOptionsIds, filters: dhcpFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -76,6 +88,8 @@ func (s *Server) describeDhcpOptions(ctx context.Context, c *Call, in *model.Des
 }
 
 // associateDhcpOptions associates a set of DHCP options with a VPC.
-func (s *Server) associateDhcpOptions(ctx context.Context, c *Call, in *model.AssociateDhcpOptionsRequest) (*model.Done, error) {
+func (s *Server) associateDhcpOptions(
+	ctx context.Context, c *Call, in *model.AssociateDhcpOptionsRequest,
+) (*model.Done, error) {
 	return done(s.network.AssociateDHCPOptions(ctx, c.Account(), model.Val(in.DhcpOptionsId), model.Val(in.VpcId)))
 }

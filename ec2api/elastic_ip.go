@@ -14,13 +14,14 @@ import (
 
 func (s *Server) encodeAddress(e *network.ElasticIP, t tags.Set) model.Address {
 	out := model.Address{
-		PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation), Domain: new("vpc"), PublicIpv4Pool: new("amazon"),
-		NetworkBorderGroup: new(s.cfg.Region), Tags: encodeTags(t),
+		PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation), Domain: new("vpc"),
+		PublicIpv4Pool: new("amazon"), NetworkBorderGroup: new(s.cfg.Region), Tags: encodeTags(t),
 	}
 	if e.Association == "" {
 		return out
 	}
-	out.AssociationId, out.NetworkInterfaceId, out.NetworkInterfaceOwnerId = new(e.Association), new(e.Interface), new(e.Account)
+	out.AssociationId, out.NetworkInterfaceId, out.NetworkInterfaceOwnerId =
+		new(e.Association), new(e.Interface), new(e.Account)
 	out.PrivateIpAddress = new(e.Private.String())
 	if n := s.network.Interface(e.Interface); n != nil && n.Attachment != nil {
 		out.InstanceId = new(n.Attachment.Instance)
@@ -50,7 +51,9 @@ func (s *Server) allocation(ctx context.Context, c *Call, allocation, public *st
 }
 
 // allocateAddress allocates an Elastic IP address to the account.
-func (s *Server) allocateAddress(ctx context.Context, c *Call, in *model.AllocateAddressRequest) (*model.AllocateAddressResult, error) {
+func (s *Server) allocateAddress(
+	ctx context.Context, c *Call, in *model.AllocateAddressRequest,
+) (*model.AllocateAddressResult, error) {
 	switch {
 	case in.Domain != nil && *in.Domain != "vpc":
 		return nil, queryerr.Unsupported("EC2-Classic is not supported: the domain is vpc.")
@@ -70,21 +73,26 @@ func (s *Server) allocateAddress(ctx context.Context, c *Call, in *model.Allocat
 		return nil, err
 	}
 	return &model.AllocateAddressResult{
-		PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation), PublicIpv4Pool: new("amazon"), NetworkBorderGroup: new(s.cfg.Region), Domain: new("vpc"),
+		PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation), PublicIpv4Pool: new("amazon"),
+		NetworkBorderGroup: new(s.cfg.Region), Domain: new("vpc"),
 	}, nil
 }
 
 // associateAddress associates an Elastic IP address with a private address.
-func (s *Server) associateAddress(ctx context.Context, c *Call, in *model.AssociateAddressRequest) (*model.AssociateAddressResult, error) {
+func (s *Server) associateAddress(
+	ctx context.Context, c *Call, in *model.AssociateAddressRequest,
+) (*model.AssociateAddressResult, error) {
 	id, err := s.allocation(ctx, c, in.AllocationId, in.PublicIp)
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case in.InstanceId != nil && in.NetworkInterfaceId != nil:
-		return nil, queryerr.Combination("You may specify instance id or network interface id, but not both in the same call")
+		return nil, queryerr.Combination(
+			"You may specify instance id or network interface id, but not both in the same call")
 	case in.InstanceId == nil && in.NetworkInterfaceId == nil:
-		return nil, queryerr.New(queryerr.MissingParameter, "Either instance id or network interface id must be specified")
+		return nil, queryerr.New(queryerr.MissingParameter,
+			"Either instance id or network interface id must be specified")
 	case in.InstanceId != nil:
 		if err := ids.Require(ids.Instance, *in.InstanceId); err != nil {
 			return nil, err
@@ -95,7 +103,8 @@ func (s *Server) associateAddress(ctx context.Context, c *Call, in *model.Associ
 		return nil, err
 	}
 	assoc, err := s.network.AssociateAddress(ctx, c.Account(), network.AssociateSpec{
-		Allocation: id, Interface: model.Val(in.NetworkInterfaceId), Instance: model.Val(in.InstanceId), Private: private,
+		Allocation: id, Interface: model.Val(in.NetworkInterfaceId), Instance: model.Val(in.InstanceId),
+		Private:     private,
 		Reassociate: in.AllowReassociation == nil || *in.AllowReassociation,
 	})
 	if err != nil {
@@ -105,7 +114,9 @@ func (s *Server) associateAddress(ctx context.Context, c *Call, in *model.Associ
 }
 
 // describeAddresses lists Elastic IP addresses.
-func (s *Server) describeAddresses(ctx context.Context, c *Call, in *model.DescribeAddressesRequest) (*model.DescribeAddressesResult, error) {
+func (s *Server) describeAddresses(
+	ctx context.Context, c *Call, in *model.DescribeAddressesRequest,
+) (*model.DescribeAddressesResult, error) {
 	tagged, err := s.described(ctx, c, ids.Allocation)
 	if err != nil {
 		return nil, err
@@ -115,7 +126,8 @@ func (s *Server) describeAddresses(ctx context.Context, c *Call, in *model.Descr
 		all = append(all, s.encodeAddress(e, tagged[e.Allocation]))
 	}
 	l := listing[model.Address]{
-		items: all, id: func(a *model.Address) string { return model.Val(a.AllocationId) }, kind: ids.Allocation, asked: in.AllocationIds, filters: addressFilters,
+		items: all, id: func(a *model.Address) string { return model.Val(a.AllocationId) }, kind: ids.Allocation,
+		asked: in.AllocationIds, filters: addressFilters,
 	}
 	for _, public := range in.PublicIps {
 		id, err := s.network.FindAllocation(c.Account(), public)
@@ -132,7 +144,9 @@ func (s *Server) describeAddresses(ctx context.Context, c *Call, in *model.Descr
 }
 
 // describeAddressesAttribute returns the reverse DNS names of Elastic IP addresses. They never have any.
-func (s *Server) describeAddressesAttribute(ctx context.Context, c *Call, in *model.DescribeAddressesAttributeRequest) (*model.DescribeAddressesAttributeResult, error) {
+func (s *Server) describeAddressesAttribute(
+	ctx context.Context, c *Call, in *model.DescribeAddressesAttributeRequest,
+) (*model.DescribeAddressesAttributeResult, error) {
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err
 	}
@@ -141,7 +155,8 @@ func (s *Server) describeAddressesAttribute(ctx context.Context, c *Call, in *mo
 		all = append(all, model.AddressAttribute{PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation)})
 	}
 	page, next, err := listing[model.AddressAttribute]{
-		items: all, id: func(a *model.AddressAttribute) string { return model.Val(a.AllocationId) }, kind: ids.Allocation, asked: in.AllocationIds,
+		items: all, id: func(a *model.AddressAttribute) string { return model.Val(a.AllocationId) },
+		kind: ids.Allocation, asked: in.AllocationIds,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -150,12 +165,15 @@ func (s *Server) describeAddressesAttribute(ctx context.Context, c *Call, in *mo
 }
 
 // disassociateAddress removes the association of an Elastic IP address.
-func (s *Server) disassociateAddress(ctx context.Context, c *Call, in *model.DisassociateAddressRequest) (*model.Done, error) {
+func (s *Server) disassociateAddress(
+	ctx context.Context, c *Call, in *model.DisassociateAddressRequest,
+) (*model.Done, error) {
 	if in.AssociationId == nil {
 		if _, err := s.allocation(ctx, c, nil, in.PublicIp); err != nil {
 			return nil, err
 		}
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "You must specify an association id when unmapping an address from a VPC instance")
+		return nil, queryerr.New(queryerr.InvalidParameterValue,
+			"You must specify an association id when unmapping an address from a VPC instance")
 	}
 	if in.PublicIp != nil {
 		return nil, queryerr.Combination("You may specify public IP or association id, but not both in the same call")
@@ -170,7 +188,8 @@ func (s *Server) releaseAddress(ctx context.Context, c *Call, in *model.ReleaseA
 	case err != nil:
 		return nil, err
 	case in.AllocationId == nil: // like AWS for an account without EC2-Classic
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "You must specify an allocation id when releasing a VPC elastic IP address")
+		return nil, queryerr.New(queryerr.InvalidParameterValue,
+			"You must specify an allocation id when releasing a VPC elastic IP address")
 	}
 	return done(s.network.ReleaseAddress(ctx, c.Account(), id))
 }

@@ -39,18 +39,21 @@ const (
 // empty returns the row of an action that describes resources which this server never has. Its lists are empty. If a
 // request asks for one resource by its ID, the action returns an error that it does not exist.
 func empty(name string) action {
-	return untypedAction(name, noteEmpty, func(q *model.UntypedAction, _ *Server, _ *Call) (result, error) { return emptySets(q.Lists), nil })
+	return untypedAction(name, noteEmpty, func(q *model.UntypedAction, _ *Server, _ *Call) (result, error) {
+		return emptySets(q.Lists), nil
+	})
 }
 
-// always returns the row of an action that reads a setting which cannot be changed on this server. {account} and {region}
-// are replaced by those of the caller.
+// always returns the row of an action that reads a setting which cannot be changed on this server. {account} and
+// {region} are replaced by those of the caller.
 func always(name, xml string) action {
 	return untypedAction(name, noteConstant, func(_ *model.UntypedAction, s *Server, c *Call) (result, error) {
 		return fixed(strings.NewReplacer("{account}", c.Account(), "{region}", s.cfg.Region).Replace(xml)), nil
 	})
 }
 
-// never returns the row of an action that reads a single resource which this server never has. The action returns an error.
+// never returns the row of an action that reads a single resource which this server never has. The action returns an
+// error.
 func never(name, code, message string) action {
 	return untypedAction(name, noteEmpty, func(*model.UntypedAction, *Server, *Call) (result, error) {
 		return nil, queryerr.New(code, "%s", message)
@@ -87,12 +90,13 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 
 // namedKinds maps the names of parameters to the kinds of IDs that they contain, for kinds that package ids has.
 var namedKinds = map[string]ids.Kind{
-	"InstanceId": ids.Instance, "ImageId": ids.Image, "VpcId": ids.VPC, "SubnetId": ids.Subnet, "GroupId": ids.SecurityGroup,
-	"SnapshotId": ids.Snapshot, "NatGatewayId": ids.NATGateway, "ImportTaskId": ids.ImportSnapshotTask,
+	"InstanceId": ids.Instance, "ImageId": ids.Image, "VpcId": ids.VPC, "SubnetId": ids.Subnet,
+	"GroupId": ids.SecurityGroup, "SnapshotId": ids.Snapshot, "NatGatewayId": ids.NATGateway,
+	"ImportTaskId": ids.ImportSnapshotTask,
 }
 
-// absentCodes maps the names of parameters to the error codes for resources that do not exist. It contains only those that
-// differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
+// absentCodes maps the names of parameters to the error codes for resources that do not exist. It contains only those
+// that differ from the usual form, InvalidFleetId.NotFound for FleetId. Terraform's provider waits for these codes:
 // internal/service/ec2/errors.go and find.go.
 var absentCodes = map[string]string{
 	"AllocationId":                           "InvalidAllocationID.NotFound",
@@ -131,7 +135,8 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 	kind := cmp.Or(namedKinds[c.Action+" "+param], namedKinds[param])
 	switch {
 	case param == "FleetId" && ids.Check(ids.Fleet, id) == nil:
-		return cmp.Or[error](s.cfg.Tags.Check(ctx, c.Account(), id), queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action))
+		return cmp.Or[error](s.cfg.Tags.Check(ctx, c.Account(), id),
+			queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action))
 	case code == "" && kind != "":
 		if err := ids.Require(kind, id); err != nil {
 			return err

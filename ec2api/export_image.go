@@ -15,11 +15,14 @@ import (
 )
 
 // exportImage starts a task that writes the disk of an image to a bucket.
-func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImageRequest) (*model.ExportImageResult, error) {
+func (s *Server) exportImage(
+	ctx context.Context, c *Call, in *model.ExportImageRequest,
+) (*model.ExportImageResult, error) {
 	to := model.Val(in.S3ExportLocation)
 	t := &records.Export{
-		Image: model.Val(in.ImageId), Description: model.Val(in.Description), Format: strings.ToLower(model.Val(in.DiskImageFormat)),
-		Bucket: model.Val(to.S3Bucket), Prefix: model.Val(to.S3Prefix),
+		Image: model.Val(in.ImageId), Description: model.Val(in.Description),
+		Format: strings.ToLower(model.Val(in.DiskImageFormat)), Bucket: model.Val(to.S3Bucket),
+		Prefix: model.Val(to.S3Prefix),
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "export-image-task")
 	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
@@ -34,15 +37,18 @@ func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImage
 	}
 	x := encodeExport(t, tagged)
 	return &model.ExportImageResult{
-		Description: x.Description, DiskImageFormat: in.DiskImageFormat, ExportImageTaskId: x.ExportImageTaskId, ImageId: x.ImageId, RoleName: in.RoleName,
-		Progress: x.Progress, S3ExportLocation: x.S3ExportLocation, Status: x.Status, StatusMessage: x.StatusMessage, Tags: x.Tags,
+		Description: x.Description, DiskImageFormat: in.DiskImageFormat, ExportImageTaskId: x.ExportImageTaskId,
+		ImageId: x.ImageId, RoleName: in.RoleName, Progress: x.Progress, S3ExportLocation: x.S3ExportLocation,
+		Status: x.Status, StatusMessage: x.StatusMessage, Tags: x.Tags,
 	}, nil
 }
 
 func encodeExport(t *records.Export, tagged tags.Set) model.ExportImageTask {
 	out := model.ExportImageTask{
-		Description: orNil(t.Description), ExportImageTaskId: new(t.ID), ImageId: new(t.Image), Status: new(t.Status), StatusMessage: orNil(t.Message),
-		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: orNil(t.Prefix)}, Tags: encodeTags(tagged),
+		Description: orNil(t.Description), ExportImageTaskId: new(t.ID), ImageId: new(t.Image), Status: new(t.Status),
+		StatusMessage:    orNil(t.Message),
+		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: orNil(t.Prefix)},
+		Tags:             encodeTags(tagged),
 	}
 	if t.Status == records.ImportActive {
 		out.Progress, out.StatusMessage = new(strconv.Itoa(t.Progress)), new("converting")
@@ -51,12 +57,15 @@ func encodeExport(t *records.Export, tagged tags.Set) model.ExportImageTask {
 }
 
 var exportFilters = filter.Set[model.ExportImageTask]{
-	Fields: filter.Fields[model.ExportImageTask](filterNames("DescribeExportImageTasks"), map[string]string{"task-state": "Status"}),
-	Tags:   func(t *model.ExportImageTask) map[string]string { return tagMap(t.Tags) },
+	Fields: filter.Fields[model.ExportImageTask](filterNames("DescribeExportImageTasks"),
+		map[string]string{"task-state": "Status"}),
+	Tags: func(t *model.ExportImageTask) map[string]string { return tagMap(t.Tags) },
 }
 
 // describeExportImageTasks lists the tasks of ExportImage.
-func (s *Server) describeExportImageTasks(ctx context.Context, c *Call, in *model.DescribeExportImageTasksRequest) (*model.DescribeExportImageTasksResult, error) {
+func (s *Server) describeExportImageTasks(
+	ctx context.Context, c *Call, in *model.DescribeExportImageTasksRequest,
+) (*model.DescribeExportImageTasksResult, error) {
 	all, tagged, err := s.cfg.Images.Exports(ctx, c.Account(), ids.ExportImageTask)
 	if err != nil {
 		return nil, err
@@ -66,14 +75,16 @@ func (s *Server) describeExportImageTasks(ctx context.Context, c *Call, in *mode
 		items[n] = encodeExport(t, tagged[t.ID])
 	}
 	page, next, err := listing[model.ExportImageTask]{
-		items: items, id: func(t *model.ExportImageTask) string { return *t.ExportImageTaskId }, kind: ids.ExportImageTask,
-		asked: in.ExportImageTaskIds, filters: exportFilters,
+		items: items, id: func(t *model.ExportImageTask) string { return *t.ExportImageTaskId },
+		kind: ids.ExportImageTask, asked: in.ExportImageTaskIds, filters: exportFilters,
 	}.page(c)
 	return &model.DescribeExportImageTasksResult{ExportImageTasks: page, NextToken: next}, err
 }
 
 // cancelExportTask cancels a task of ExportImage.
-func (s *Server) cancelExportTask(ctx context.Context, c *Call, in *model.CancelExportTaskRequest) (*model.Done, error) {
+func (s *Server) cancelExportTask(
+	ctx context.Context, c *Call, in *model.CancelExportTaskRequest,
+) (*model.Done, error) {
 	id := model.Val(in.ExportTaskId)
 	if err := ids.Require(ids.ExportImageTask, id); err != nil {
 		return nil, err
@@ -82,7 +93,9 @@ func (s *Server) cancelExportTask(ctx context.Context, c *Call, in *model.Cancel
 }
 
 // createStoreImageTask starts a task that writes a whole image to one object.
-func (s *Server) createStoreImageTask(ctx context.Context, c *Call, in *model.CreateStoreImageTaskRequest) (*model.CreateStoreImageTaskResult, error) {
+func (s *Server) createStoreImageTask(
+	ctx context.Context, c *Call, in *model.CreateStoreImageTaskRequest,
+) (*model.CreateStoreImageTaskResult, error) {
 	t := &records.Export{Image: model.Val(in.ImageId), Bucket: model.Val(in.Bucket)}
 	var given []tags.Tag
 	for _, tag := range in.S3ObjectTags {
@@ -100,22 +113,28 @@ func (s *Server) createStoreImageTask(ctx context.Context, c *Call, in *model.Cr
 }
 
 var storeFilters = filter.Set[model.StoreImageTaskResult]{
-	Fields: filter.Fields[model.StoreImageTaskResult](filterNames("DescribeStoreImageTasks"), map[string]string{"task-state": "StoreTaskState"}),
+	Fields: filter.Fields[model.StoreImageTaskResult](filterNames("DescribeStoreImageTasks"),
+		map[string]string{"task-state": "StoreTaskState"}),
 }
 
 // describeStoreImageTasks lists the last task that stored each image.
-func (s *Server) describeStoreImageTasks(ctx context.Context, c *Call, in *model.DescribeStoreImageTasksRequest) (*model.DescribeStoreImageTasksResult, error) {
+func (s *Server) describeStoreImageTasks(
+	ctx context.Context, c *Call, in *model.DescribeStoreImageTasksRequest,
+) (*model.DescribeStoreImageTasksResult, error) {
 	all, _, err := s.cfg.Images.Exports(ctx, c.Account(), ids.Image)
 	if err := cmp.Or(ids.Require(ids.Image, in.ImageIds...), err); err != nil {
 		return nil, err
 	}
-	states := map[string]string{records.ImportActive: "InProgress", records.ImportCompleted: "Completed", records.ImportDeleted: "Failed"}
+	states := map[string]string{
+		records.ImportActive: "InProgress", records.ImportCompleted: "Completed", records.ImportDeleted: "Failed",
+	}
 	items := []model.StoreImageTaskResult{}
 	for _, t := range all {
 		if len(in.ImageIds) == 0 || slices.Contains(in.ImageIds, t.Image) {
 			items = append(items, model.StoreImageTaskResult{
-				AmiId: &t.Image, TaskStartTime: timeOrNil(t.Created), Bucket: &t.Bucket, S3objectKey: new(t.Key()), ProgressPercentage: &t.Progress,
-				StoreTaskState: new(states[t.Status]), StoreTaskFailureReason: &t.Message,
+				AmiId: &t.Image, TaskStartTime: timeOrNil(t.Created), Bucket: &t.Bucket, S3objectKey: new(t.Key()),
+				ProgressPercentage: &t.Progress, StoreTaskState: new(states[t.Status]),
+				StoreTaskFailureReason: &t.Message,
 			})
 		}
 	}
@@ -126,12 +145,15 @@ func (s *Server) describeStoreImageTasks(ctx context.Context, c *Call, in *model
 }
 
 // createRestoreImageTask creates an image from an object that CreateStoreImageTask has written.
-func (s *Server) createRestoreImageTask(ctx context.Context, c *Call, in *model.CreateRestoreImageTaskRequest) (*model.CreateRestoreImageTaskResult, error) {
+func (s *Server) createRestoreImageTask(
+	ctx context.Context, c *Call, in *model.CreateRestoreImageTaskRequest,
+) (*model.CreateRestoreImageTaskResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "image")
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.cfg.Images.RestoreImage(ctx, c.Who, records.Location{Bucket: model.Val(in.Bucket), Key: model.Val(in.ObjectKey)}, model.Val(in.Name), tagged)
+	img, err := s.cfg.Images.RestoreImage(ctx, c.Who,
+		records.Location{Bucket: model.Val(in.Bucket), Key: model.Val(in.ObjectKey)}, model.Val(in.Name), tagged)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,9 @@ import (
 
 type fastLaunch = model.DescribeFastLaunchImagesSuccessItem
 
-var fastLaunchFilters = filter.Set[fastLaunch]{Fields: filter.Fields[fastLaunch](filterNames("DescribeFastLaunchImages"), nil)}
+var fastLaunchFilters = filter.Set[fastLaunch]{
+	Fields: filter.Fields[fastLaunch](filterNames("DescribeFastLaunchImages"), nil),
+}
 
 // minParallelLaunches is AWS's lower limit of MaxParallelLaunches.
 const minParallelLaunches = 6
@@ -22,13 +24,16 @@ func encodeFastLaunch(img *records.Image) *fastLaunch {
 	f := img.FastLaunch
 	return &fastLaunch{
 		ImageId: &img.ID, OwnerId: &img.Account, ResourceType: new("snapshot"), State: &f.State,
-		StateTransitionReason: new(cmp.Or(f.Problem, "Client.UserInitiated")), StateTransitionTime: new(records.Time(f.Changed)),
+		StateTransitionReason: new(cmp.Or(f.Problem, "Client.UserInitiated")),
+		StateTransitionTime:   new(records.Time(f.Changed)),
 	}
 }
 
 // enableFastLaunch warms an image, for the instance type of the launch template if there is one. One saved VM serves
 // any number of launches, so the counts of the request are always met.
-func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.EnableFastLaunchRequest) (*model.EnableFastLaunchResult, error) {
+func (s *Server) enableFastLaunch(
+	ctx context.Context, c *Call, in *model.EnableFastLaunchRequest,
+) (*model.EnableFastLaunchResult, error) {
 	id, instanceType := model.Val(in.ImageId), ""
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -50,23 +55,32 @@ func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.Enable
 	return (*model.EnableFastLaunchResult)(encodeFastLaunch(img)), nil
 }
 
-func (s *Server) disableFastLaunch(ctx context.Context, c *Call, in *model.DisableFastLaunchRequest) (*model.DisableFastLaunchResult, error) {
+func (s *Server) disableFastLaunch(
+	ctx context.Context, c *Call, in *model.DisableFastLaunchRequest,
+) (*model.DisableFastLaunchResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
-	out := encodeFastLaunch(&records.Image{ID: id, Account: c.Account(), FastLaunch: &records.FastLaunch{State: records.FastDisabling, Changed: c.Time.UnixMilli()}})
+	out := encodeFastLaunch(&records.Image{
+		ID: id, Account: c.Account(),
+		FastLaunch: &records.FastLaunch{State: records.FastDisabling, Changed: c.Time.UnixMilli()},
+	})
 	return (*model.DisableFastLaunchResult)(out), s.cfg.Images.DisableFastLaunch(ctx, c.Account(), id)
 }
 
-func (s *Server) describeFastLaunchImages(ctx context.Context, c *Call, in *model.DescribeFastLaunchImagesRequest) (*model.DescribeFastLaunchImagesResult, error) {
+func (s *Server) describeFastLaunchImages(
+	ctx context.Context, c *Call, in *model.DescribeFastLaunchImagesRequest,
+) (*model.DescribeFastLaunchImagesResult, error) {
 	images, _, err := s.cfg.Images.Images(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}
 	l := listing[fastLaunch]{
 		items: []fastLaunch{}, kind: ids.Image, asked: in.ImageIds, filters: fastLaunchFilters,
-		id: func(f *fastLaunch) string { return *f.ImageId }, hidden: func(f *fastLaunch) bool { return f.State == nil },
+		id: func(f *fastLaunch) string { return *f.ImageId }, hidden: func(f *fastLaunch) bool {
+			return f.State == nil
+		},
 	}
 	for _, img := range images {
 		item := &fastLaunch{ImageId: &img.ID}

@@ -17,7 +17,9 @@ const onDemand = "on-demand"
 var fleetTagKinds = []string{"fleet", "instance", "volume", "network-interface"}
 
 // createFleet launches an instant fleet.
-func (s *Server) createFleet(ctx context.Context, c *Call, in *model.CreateFleetRequest) (*model.CreateFleetResult, error) {
+func (s *Server) createFleet(
+	ctx context.Context, c *Call, in *model.CreateFleetRequest,
+) (*model.CreateFleetResult, error) {
 	if err := checkFleet(in); err != nil {
 		return nil, err
 	}
@@ -25,7 +27,9 @@ func (s *Server) createFleet(ctx context.Context, c *Call, in *model.CreateFleet
 	if err != nil {
 		return nil, s.encodeDenial(c, err)
 	}
-	out := &model.CreateFleetResult{FleetId: &fleet.ID, Errors: []model.CreateFleetError{}, Instances: []model.CreateFleetInstance{}}
+	out := &model.CreateFleetResult{
+		FleetId: &fleet.ID, Errors: []model.CreateFleetError{}, Instances: []model.CreateFleetInstance{},
+	}
 	for _, attempt := range fleet.Attempts {
 		choice, err := encodeFleetChoice(attempt.Choice)
 		if err != nil {
@@ -49,7 +53,8 @@ func checkFleet(in *model.CreateFleetRequest) error {
 	case model.Val(in.Type) != "instant":
 		return queryerr.Unsupported("Only fleets of the type instant are built.")
 	case n < 1 || n > compute.MaxRun || *cmp.Or(target.OnDemandTargetCapacity, &n) > n:
-		return queryerr.New("InvalidTargetCapacitySpecification", "The total target capacity must be between 1 and %d, and not below that on demand.", compute.MaxRun)
+		return queryerr.New("InvalidTargetCapacitySpecification",
+			"The total target capacity must be between 1 and %d, and not below that on demand.", compute.MaxRun)
 	}
 	for _, kind := range fleetTagKinds {
 		if _, err := tagsFor(in.TagSpecifications, kind, fleetTagKinds...); err != nil {
@@ -90,11 +95,15 @@ func encodeFleetChoice(choice launch.Choice) (*model.LaunchTemplateAndOverridesR
 }
 
 // encodeFleetInstances returns the entry for the instances of one launch.
-func (s *Server) encodeFleetInstances(choice *model.LaunchTemplateAndOverridesResponse, made []*records.Instance) model.CreateFleetInstance {
+func (s *Server) encodeFleetInstances(
+	choice *model.LaunchTemplateAndOverridesResponse, made []*records.Instance,
+) model.CreateFleetInstance {
 	first, o := s.encodeInstance(made[0], nil), choice.Overrides
 	o.InstanceType, o.ImageId = first.InstanceType, first.ImageId
 	o.SubnetId, o.AvailabilityZone = first.SubnetId, first.Placement.AvailabilityZone
-	out := model.CreateFleetInstance{LaunchTemplateAndOverrides: choice, Lifecycle: new(onDemand), InstanceType: first.InstanceType}
+	out := model.CreateFleetInstance{
+		LaunchTemplateAndOverrides: choice, Lifecycle: new(onDemand), InstanceType: first.InstanceType,
+	}
 	for _, i := range made {
 		out.InstanceIds = append(out.InstanceIds, i.ID)
 	}

@@ -22,10 +22,14 @@ const (
 	fleetTerminating = "deleted_terminating"
 )
 
-var fleetFilters = filter.Set[model.FleetData]{Fields: filter.Fields[model.FleetData](filterNames("DescribeFleets"), nil)}
+var fleetFilters = filter.Set[model.FleetData]{
+	Fields: filter.Fields[model.FleetData](filterNames("DescribeFleets"), nil),
+}
 
 // storeFleet stores a fleet that has launched its instances.
-func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetRequest, out *model.CreateFleetResult) (err error) {
+func (s *Server) storeFleet(
+	ctx context.Context, c *Call, in *model.CreateFleetRequest, out *model.CreateFleetResult,
+) (err error) {
 	f := launchtemplate.Fleet{ID: *out.FleetId, Created: c.Time.UTC().Truncate(time.Second)}
 	for _, launched := range out.Instances {
 		f.Instances = append(f.Instances, launched.InstanceIds...)
@@ -34,7 +38,8 @@ func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetR
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
 		return err
 	}
-	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand) // the decoder accepts no other value, and drops this one
+	// the decoder accepts no other value, and drops this one
+	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand)
 	if f.Description, err = json.Marshal(shown); err != nil {
 		return err
 	}
@@ -71,14 +76,20 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	case len(f.Instances) < *out.TargetCapacitySpecification.TotalTargetCapacity:
 		activity = "error"
 	}
-	out.FleetState, out.ActivityStatus, out.FulfilledCapacity, out.FulfilledOnDemandCapacity = &state, &activity, &capacity, &capacity
-	out.CreateTime, out.Tags, out.ReplaceUnhealthyInstances, out.TerminateInstancesWithExpiration = &f.Created, encodeTags(f.Tags), new(false), new(false)
+	out.FleetState, out.ActivityStatus, out.FulfilledCapacity, out.FulfilledOnDemandCapacity =
+		&state, &activity, &capacity, &capacity
+	out.CreateTime, out.Tags, out.ReplaceUnhealthyInstances, out.TerminateInstancesWithExpiration =
+		&f.Created, encodeTags(f.Tags), new(false), new(false)
 	return out, alive, nil
 }
 
 // describeFleets returns the fleets that a request names. As at AWS, instant fleets are not listed otherwise.
-func (s *Server) describeFleets(ctx context.Context, c *Call, in *model.DescribeFleetsRequest) (*model.DescribeFleetsResult, error) {
-	l := listing[model.FleetData]{items: []model.FleetData{}, filters: fleetFilters, id: func(f *model.FleetData) string { return *f.FleetId }}
+func (s *Server) describeFleets(
+	ctx context.Context, c *Call, in *model.DescribeFleetsRequest,
+) (*model.DescribeFleetsResult, error) {
+	l := listing[model.FleetData]{
+		items: []model.FleetData{}, filters: fleetFilters, id: func(f *model.FleetData) string { return *f.FleetId },
+	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(in.FleetIds))) {
 		f, _, err := s.fleet(ctx, c, id)
 		if err != nil {
@@ -92,13 +103,20 @@ func (s *Server) describeFleets(ctx context.Context, c *Call, in *model.Describe
 
 // deleteFleets terminates the instances of fleets. The caller also needs permission to terminate them. The codes are
 // those of the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
-func (s *Server) deleteFleets(ctx context.Context, c *Call, in *model.DeleteFleetsRequest) (*model.DeleteFleetsResult, error) {
-	out := &model.DeleteFleetsResult{SuccessfulFleetDeletions: []model.DeleteFleetSuccessItem{}, UnsuccessfulFleetDeletions: []model.DeleteFleetErrorItem{}}
+func (s *Server) deleteFleets(
+	ctx context.Context, c *Call, in *model.DeleteFleetsRequest,
+) (*model.DeleteFleetsResult, error) {
+	out := &model.DeleteFleetsResult{
+		SuccessfulFleetDeletions:   []model.DeleteFleetSuccessItem{},
+		UnsuccessfulFleetDeletions: []model.DeleteFleetErrorItem{},
+	}
 	var instances []string
 	for _, id := range in.FleetIds {
 		fail := func(code, message string) {
 			out.UnsuccessfulFleetDeletions = append(out.UnsuccessfulFleetDeletions,
-				model.DeleteFleetErrorItem{FleetId: new(errs.Clip(id)), Error: &model.DeleteFleetError{Code: &code, Message: &message}})
+				model.DeleteFleetErrorItem{
+					FleetId: new(errs.Clip(id)), Error: &model.DeleteFleetError{Code: &code, Message: &message},
+				})
 		}
 		if len(in.FleetIds) > maxFleetsDeleted {
 			fail("ExceededInstantFleetNumForDeletion", "Can't delete more than 25 instant fleets in a single request.")
@@ -114,11 +132,14 @@ func (s *Server) deleteFleets(ctx context.Context, c *Call, in *model.DeleteFlee
 		case !model.Val(in.TerminateInstances):
 			fail("NoTerminateInstancesNotSupported", "NoTerminateInstances option is not supported for instant fleet")
 		default:
-			item := model.DeleteFleetSuccessItem{FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: new(fleetTerminating)}
+			item := model.DeleteFleetSuccessItem{
+				FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: new(fleetTerminating),
+			}
 			if len(alive) == 0 {
 				item.CurrentFleetState = new("deleted")
 			}
-			out.SuccessfulFleetDeletions, instances = append(out.SuccessfulFleetDeletions, item), append(instances, alive...)
+			out.SuccessfulFleetDeletions, instances =
+				append(out.SuccessfulFleetDeletions, item), append(instances, alive...)
 		}
 	}
 	if err := s.terminateFor(ctx, c, slices.Compact(slices.Sorted(slices.Values(instances)))); err != nil {

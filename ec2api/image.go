@@ -31,11 +31,14 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 		location = img.Account + "/" + img.Name
 	}
 	out.Image = model.Image{
-		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))), ImageId: new(img.ID), ImageLocation: new(location),
-		ImageType: new("machine"), Public: new(img.Public), OwnerId: new(img.Account), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
-		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description), EnaSupport: new(img.ENA), Hypervisor: new("xen"),
-		ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name), RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
-		VirtualizationType: new("hvm"), BootMode: orNil(img.BootMode), ImdsSupport: orNil(img.IMDS), DeregistrationProtection: new("disabled"),
+		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))),
+		ImageId: new(img.ID), ImageLocation: new(location), ImageType: new("machine"), Public: new(img.Public),
+		OwnerId: new(img.Account), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
+		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description),
+		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name),
+		RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
+		VirtualizationType: new("hvm"), BootMode: orNil(img.BootMode), ImdsSupport: orNil(img.IMDS),
+		DeregistrationProtection: new("disabled"),
 	}
 	out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
 	out.SourceImageId, out.SourceInstanceId = orNil(img.FromImage), orNil(img.FromInstance)
@@ -56,8 +59,9 @@ func encodeImageDisks(img *records.Image) (out []model.BlockDeviceMapping) {
 		shown := model.BlockDeviceMapping{DeviceName: new(m.Device), VirtualName: orNil(m.Virtual)}
 		if m.Virtual == "" {
 			shown.Ebs = &model.EbsBlockDevice{
-				DeleteOnTermination: new(m.Delete), SnapshotId: orNil(m.Snapshot), VolumeSize: new(m.SizeGiB), VolumeType: new(m.Type),
-				Encrypted: new(m.Encrypted), Iops: countOrNil(m.IOPS), Throughput: countOrNil(m.Throughput),
+				DeleteOnTermination: new(m.Delete), SnapshotId: orNil(m.Snapshot), VolumeSize: new(m.SizeGiB),
+				VolumeType: new(m.Type), Encrypted: new(m.Encrypted), Iops: countOrNil(m.IOPS),
+				Throughput: countOrNil(m.Throughput),
 			}
 		}
 		out = append(out, shown)
@@ -86,13 +90,16 @@ var imageFilters = filter.Set[imageView]{
 		"image-type":                                 constant[imageView]("machine"),
 		"root-device-type":                           constant[imageView]("ebs"),
 		"virtualization-type":                        constant[imageView]("hvm"),
-		"kernel-id":                                  imageField("KernelId"), "platform": nil, "product-code": nil, "product-code.type": nil, "ramdisk-id": imageField("RamdiskId"),
-		"source-image-id": imageField("SourceImageId"), "source-instance-id": imageField("SourceInstanceId"),
-		"source-image-region": nil, "public-ssm-parameter-name": nil, "owner-organization-path": nil,
-		"image-watermark.source-image-creation-time": nil, "image-watermark.source-image-id": nil, "image-watermark.source-image-region": nil,
-		"image-watermark.watermark-creation-time": nil, "image-watermark.watermark-key": nil,
-		"instance-type-specification.supported-instance-type": nil, "instance-type-specification.unsupported-instance-type": nil,
-		"scan-result.critical-fix-available-since": nil, "scan-result.finding-scan-date": nil, "scan-result.high-fix-available-since": nil,
+		"kernel-id":                                  imageField("KernelId"), "platform": nil, "product-code": nil,
+		"product-code.type": nil, "ramdisk-id": imageField("RamdiskId"), "source-image-id": imageField("SourceImageId"),
+		"source-instance-id": imageField("SourceInstanceId"), "source-image-region": nil,
+		"public-ssm-parameter-name": nil, "owner-organization-path": nil,
+		"image-watermark.source-image-creation-time": nil, "image-watermark.source-image-id": nil,
+		"image-watermark.source-image-region": nil, "image-watermark.watermark-creation-time": nil,
+		"image-watermark.watermark-key":                         nil,
+		"instance-type-specification.supported-instance-type":   nil,
+		"instance-type-specification.unsupported-instance-type": nil, "scan-result.critical-fix-available-since": nil,
+		"scan-result.finding-scan-date": nil, "scan-result.high-fix-available-since": nil,
 		"scan-result.highest-finding-severity-label": nil, "scan-result.informational-fix-available-since": nil,
 		"scan-result.low-fix-available-since": nil, "scan-result.medium-fix-available-since": nil,
 
@@ -136,14 +143,18 @@ func executableBy(img *records.Image, users []string, account string) bool {
 }
 
 // registerImage registers an image from snapshots, or from a disk image in S3. ImageLocation has the form BUCKET/KEY.
-func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterImageRequest) (*model.RegisterImageResult, error) {
+func (s *Server) registerImage(
+	ctx context.Context, c *Call, in *model.RegisterImageRequest,
+) (*model.RegisterImageResult, error) {
 	switch {
 	case in.Name == nil:
 		return nil, queryerr.Missing("Name")
 	case in.ImageLocation != nil && (in.KernelId != nil || in.RamdiskId != nil):
-		return nil, queryerr.Unsupported("Only an image of snapshots can name a kernel. Import the disk as a snapshot first.")
+		return nil, queryerr.Unsupported(
+			"Only an image of snapshots can name a kernel. Import the disk as a snapshot first.")
 	case in.VirtualizationType != nil && *in.VirtualizationType != "hvm":
-		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.", errs.Clip(*in.VirtualizationType))
+		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.",
+			errs.Clip(*in.VirtualizationType))
 	case in.TpmSupport != nil || in.UefiData != nil:
 		return nil, queryerr.Unsupported("TPM and UEFI data of images are not built.")
 	case len(in.BillingProducts) > 0:
@@ -152,9 +163,10 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 		return nil, queryerr.Value("sriovNetSupport", *in.SriovNetSupport)
 	}
 	sp := image.Spec{
-		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), RootName: model.Val(in.RootDeviceName),
-		BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport), ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil,
-		Kernel: model.Val(in.KernelId), RAMDisk: model.Val(in.RamdiskId),
+		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
+		RootName: model.Val(in.RootDeviceName), BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport),
+		ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil, Kernel: model.Val(in.KernelId),
+		RAMDisk: model.Val(in.RamdiskId),
 	}
 	err := cmp.Or(ids.Require(ids.Kernel, nonEmpty(sp.Kernel)...), ids.Require(ids.RAMDisk, nonEmpty(sp.RAMDisk)...))
 	if err != nil {
@@ -174,7 +186,8 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 	case len(disks) > 0:
 		img, err = s.cfg.Images.RegisterSnapshots(ctx, c.Account(), sp, disks)
 	default:
-		err = queryerr.Combination("Either the ImageLocation of a disk image in S3 or a root device with a snapshot must be specified.")
+		err = queryerr.Combination(
+			"Either the ImageLocation of a disk image in S3 or a root device with a snapshot must be specified.")
 	}
 	if err != nil {
 		return nil, err
@@ -204,7 +217,9 @@ func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 }
 
 // deregisterImage deregisters an image. Instances that were launched from it remain.
-func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.DeregisterImageRequest) (*model.DeregisterImageResult, error) {
+func (s *Server) deregisterImage(
+	ctx context.Context, c *Call, in *model.DeregisterImageRequest,
+) (*model.DeregisterImageResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -226,13 +241,16 @@ func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.Deregis
 		case errs.ReasonOf(err) == records.SnapshotLocked:
 			code = "client-error"
 		}
-		out.DeleteSnapshotResults = append(out.DeleteSnapshotResults, model.DeleteSnapshotReturnCode{SnapshotId: &snapshot, ReturnCode: &code})
+		out.DeleteSnapshotResults = append(out.DeleteSnapshotResults,
+			model.DeleteSnapshotReturnCode{SnapshotId: &snapshot, ReturnCode: &code})
 	}
 	return out, err
 }
 
 // describeImages lists the images that the account can see.
-func (s *Server) describeImages(ctx context.Context, c *Call, in *model.DescribeImagesRequest) (*model.DescribeImagesResult, error) {
+func (s *Server) describeImages(
+	ctx context.Context, c *Call, in *model.DescribeImagesRequest,
+) (*model.DescribeImagesResult, error) {
 	for _, o := range in.Owners {
 		if !knownOwner(o) {
 			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
@@ -259,13 +277,17 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 		}
 	}
 	page, next, err := listing[imageView]{
-		items: items, id: func(i *imageView) string { return i.core.ID }, kind: ids.Image, asked: in.ImageIds, filters: imageFilters,
+		items: items, id: func(i *imageView) string { return i.core.ID }, kind: ids.Image, asked: in.ImageIds,
+		filters:   imageFilters,
 		exclusive: "imagesSet", hidden: func(i *imageView) bool {
 			if i.core.Recycled || i.core.Deregistered != 0 {
 				return true
 			}
-			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) && i.core.Account != c.Account()
-			return len(in.ImageIds) == 0 && (deprecated && !model.Val(in.IncludeDeprecated) || i.core.State == records.ImageDisabled && !model.Val(in.IncludeDisabled))
+			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) &&
+				i.core.Account != c.Account()
+			return len(in.ImageIds) == 0 &&
+				(deprecated && !model.Val(in.IncludeDeprecated) ||
+					i.core.State == records.ImageDisabled && !model.Val(in.IncludeDisabled))
 		},
 	}.page(c)
 	if err != nil {
@@ -298,7 +320,9 @@ func imageTags(specs []model.TagSpecification) (ofImage, ofSnapshots tags.Set, e
 }
 
 // createImage creates an image from an instance.
-func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImageRequest) (*model.CreateImageResult, error) {
+func (s *Server) createImage(
+	ctx context.Context, c *Call, in *model.CreateImageRequest,
+) (*model.CreateImageResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -312,8 +336,8 @@ func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImage
 		return nil, err
 	}
 	img, err := s.cfg.Images.CreateImage(ctx, c.Account(), &image.CreateImageInput{
-		Instance: id, Name: model.Val(in.Name), Description: model.Val(in.Description), NoReboot: model.Val(in.NoReboot), Disks: disks,
-		Tags: ofImage, SnapshotTags: ofSnapshots,
+		Instance: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
+		NoReboot: model.Val(in.NoReboot), Disks: disks, Tags: ofImage, SnapshotTags: ofSnapshots,
 	})
 	if err != nil {
 		return nil, err
@@ -332,8 +356,9 @@ func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequ
 		return nil, err
 	}
 	made, err := s.cfg.Images.CopyImage(ctx, c.Who, &image.CopyImageInput{
-		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
-		CopyTags: model.Val(in.CopyImageTags), Tags: ofImage, SnapshotTags: ofSnapshots,
+		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
+		Encryption: encryption(in.Encrypted, in.KmsKeyId), CopyTags: model.Val(in.CopyImageTags), Tags: ofImage,
+		SnapshotTags: ofSnapshots,
 	})
 	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, but its snapshots are not
 		err = queryerr.New("InvalidRequest", "You do not have permission to access the storage of this ami")

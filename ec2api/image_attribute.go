@@ -12,7 +12,9 @@ import (
 )
 
 // describeImageAttribute returns one attribute of an image.
-func (s *Server) describeImageAttribute(ctx context.Context, c *Call, in *model.DescribeImageAttributeRequest) (*model.ImageAttribute, error) {
+func (s *Server) describeImageAttribute(
+	ctx context.Context, c *Call, in *model.DescribeImageAttributeRequest,
+) (*model.ImageAttribute, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -66,7 +68,9 @@ func (s *Server) describeImageAttribute(ctx context.Context, c *Call, in *model.
 }
 
 // modifyImageAttribute changes the description, the launch permissions or the metadata version of an image.
-func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.ModifyImageAttributeRequest) (*model.Done, error) {
+func (s *Server) modifyImageAttribute(
+	ctx context.Context, c *Call, in *model.ModifyImageAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -94,7 +98,8 @@ func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.Mo
 	if err := permissions(&change, in); err != nil {
 		return nil, err
 	}
-	if change.Description == nil && change.IMDS == nil && change.Public == nil && len(change.Share)+len(change.Unshare) == 0 {
+	if change.Description == nil && change.IMDS == nil && change.Public == nil &&
+		len(change.Share)+len(change.Unshare) == 0 {
 		return nil, queryerr.New(queryerr.InvalidParameterCombination, "No attributes specified.")
 	}
 	return &model.Done{}, s.cfg.Images.ModifyImage(ctx, c.Account(), id, change)
@@ -128,7 +133,8 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 			case p.OrganizationArn != nil || p.OrganizationalUnitArn != nil:
 				return queryerr.Unsupported("Organizations are not built.")
 			case p.Group != nil && *p.Group != "all":
-				return queryerr.New("InvalidAMIAttributeItemValue", "Invalid attribute item value \"%s\" for userGroup item type.", errs.Clip(*p.Group))
+				return queryerr.New("InvalidAMIAttributeItemValue",
+					"Invalid attribute item value \"%s\" for userGroup item type.", errs.Clip(*p.Group))
 			case p.Group != nil:
 				change.Public = new(on)
 			case p.UserId != nil && on:
@@ -142,7 +148,9 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 }
 
 // resetImageAttribute removes all launch permissions of an image, so that only its owner can launch it.
-func (s *Server) resetImageAttribute(ctx context.Context, c *Call, in *model.ResetImageAttributeRequest) (*model.Done, error) {
+func (s *Server) resetImageAttribute(
+	ctx context.Context, c *Call, in *model.ResetImageAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -154,7 +162,9 @@ func (s *Server) resetImageAttribute(ctx context.Context, c *Call, in *model.Res
 }
 
 // enableImage makes a disabled image available.
-func (s *Server) enableImage(ctx context.Context, c *Call, in *model.EnableImageRequest) (*model.EnableImageResult, error) {
+func (s *Server) enableImage(
+	ctx context.Context, c *Call, in *model.EnableImageRequest,
+) (*model.EnableImageResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -163,7 +173,9 @@ func (s *Server) enableImage(ctx context.Context, c *Call, in *model.EnableImage
 }
 
 // disableImage keeps an image from being launched.
-func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableImageRequest) (*model.DisableImageResult, error) {
+func (s *Server) disableImage(
+	ctx context.Context, c *Call, in *model.DisableImageRequest,
+) (*model.DisableImageResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
@@ -172,19 +184,25 @@ func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableIma
 }
 
 // enableImageDeprecation hides an image from the lists of other accounts, starting at a given time.
-func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.EnableImageDeprecationRequest) (*model.EnableImageDeprecationResult, error) {
+func (s *Server) enableImageDeprecation(
+	ctx context.Context, c *Call, in *model.EnableImageDeprecationRequest,
+) (*model.EnableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, model.Val(in.DeprecateAt))
+	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id,
+		model.Val(in.DeprecateAt))
 }
 
 // disableImageDeprecation cancels the deprecation of an image.
-func (s *Server) disableImageDeprecation(ctx context.Context, c *Call, in *model.DisableImageDeprecationRequest) (*model.DisableImageDeprecationResult, error) {
+func (s *Server) disableImageDeprecation(
+	ctx context.Context, c *Call, in *model.DisableImageDeprecationRequest,
+) (*model.DisableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, time.Time{})
+	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id,
+		time.Time{})
 }

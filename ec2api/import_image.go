@@ -16,12 +16,15 @@ import (
 )
 
 // importImage starts a task that creates an image from a disk image in S3.
-func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImageRequest) (*model.ImportImageResult, error) {
+func (s *Server) importImage(
+	ctx context.Context, c *Call, in *model.ImportImageRequest,
+) (*model.ImportImageResult, error) {
 	switch {
 	case len(in.DiskContainers) == 0:
 		return nil, queryerr.New(queryerr.InvalidParameterValue, "At least one disk container must be specified.")
 	case model.Val(in.Encrypted) || in.KmsKeyId != nil:
-		return nil, queryerr.Unsupported("ImportImage takes no key. Enable EBS encryption by default, or copy the image to encrypt it.")
+		return nil, queryerr.Unsupported(
+			"ImportImage takes no key. Enable EBS encryption by default, or copy the image to encrypt it.")
 	case in.Platform != nil && !strings.EqualFold(*in.Platform, "Linux"):
 		return nil, queryerr.Unsupported("The platform %s is not built.", errs.Clip(*in.Platform))
 	case in.LicenseType != nil && *in.LicenseType != "BYOL", len(in.LicenseSpecifications) > 0:
@@ -43,8 +46,8 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	}
 	var err error
 	task := image.ImportInput{
-		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), Platform: "Linux",
-		BootMode: model.Val(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
+		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
+		Platform: "Linux", BootMode: model.Val(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
 	}
 	if task.Tags, err = tagsFor(in.TagSpecifications, "import-image-task"); err != nil {
 		return nil, err
@@ -59,8 +62,9 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	}
 	shown := encodeImport(t, task.Tags)
 	return &model.ImportImageResult{
-		Architecture: shown.Architecture, Description: shown.Description, ImportTaskId: shown.ImportTaskId, Platform: shown.Platform,
-		Progress: shown.Progress, SnapshotDetails: shown.SnapshotDetails, Status: shown.Status, StatusMessage: shown.StatusMessage, Tags: shown.Tags,
+		Architecture: shown.Architecture, Description: shown.Description, ImportTaskId: shown.ImportTaskId,
+		Platform: shown.Platform, Progress: shown.Progress, SnapshotDetails: shown.SnapshotDetails,
+		Status: shown.Status, StatusMessage: shown.StatusMessage, Tags: shown.Tags,
 	}, nil
 }
 
@@ -72,7 +76,8 @@ func diskLocation(bucket *model.UserBucket, address *string) (string, error) {
 	case address == nil:
 		return "", queryerr.Missing("DiskContainer.UserBucket")
 	case !strings.HasPrefix(*address, "s3://"):
-		return "", queryerr.Unsupported("Only s3:// URLs can be imported from; other places are reached by the command: aureole image import.")
+		return "", queryerr.Unsupported(
+			"Only s3:// URLs can be imported from; other places are reached by the command: aureole image import.")
 	}
 	return *address, nil
 }
@@ -94,12 +99,14 @@ func importStep(percent int) string {
 // encodeImport returns the form of a task in responses.
 func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 	out := model.ImportImageTask{
-		Architecture: orNil(t.Architecture), Description: orNil(t.Description), ImportTaskId: new(t.ID), Platform: orNil(t.Platform),
-		LicenseType: new("BYOL"), Status: new(t.Status), StatusMessage: orNil(t.Message), Tags: encodeTags(tagged), UsageOperation: new("RunInstances"),
+		Architecture: orNil(t.Architecture), Description: orNil(t.Description), ImportTaskId: new(t.ID),
+		Platform: orNil(t.Platform), LicenseType: new("BYOL"), Status: new(t.Status), StatusMessage: orNil(t.Message),
+		Tags: encodeTags(tagged), UsageOperation: new("RunInstances"),
 	}
 	for _, l := range t.Locations() {
 		out.SnapshotDetails = append(out.SnapshotDetails, model.SnapshotDetail{
-			DiskImageSize: new(float64(l.Size)), Status: new(t.Status), UserBucket: &model.UserBucketDetails{S3Bucket: &l.Bucket, S3Key: &l.Key},
+			DiskImageSize: new(float64(l.Size)), Status: new(t.Status),
+			UserBucket: &model.UserBucketDetails{S3Bucket: &l.Bucket, S3Key: &l.Key},
 		})
 	}
 	out.SnapshotDetails[0].Format = orNil(strings.ToUpper(t.Format))
@@ -116,7 +123,9 @@ func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 }
 
 // cancelImportTask cancels an active task of ImportImage or ImportSnapshot.
-func (s *Server) cancelImportTask(ctx context.Context, c *Call, in *model.CancelImportTaskRequest) (*model.CancelImportTaskResult, error) {
+func (s *Server) cancelImportTask(
+	ctx context.Context, c *Call, in *model.CancelImportTaskRequest,
+) (*model.CancelImportTaskResult, error) {
 	id := model.Val(in.ImportTaskId)
 	if id == "" {
 		return nil, queryerr.Missing("ImportTaskId")
@@ -132,12 +141,15 @@ func (s *Server) cancelImportTask(ctx context.Context, c *Call, in *model.Cancel
 }
 
 var importFilters = filter.Set[model.ImportImageTask]{
-	Fields: filter.Fields[model.ImportImageTask](filterNames("DescribeImportImageTasks"), map[string]string{"task-state": "Status"}),
-	Tags:   func(x *model.ImportImageTask) map[string]string { return tagMap(x.Tags) },
+	Fields: filter.Fields[model.ImportImageTask](filterNames("DescribeImportImageTasks"),
+		map[string]string{"task-state": "Status"}),
+	Tags: func(x *model.ImportImageTask) map[string]string { return tagMap(x.Tags) },
 }
 
 // describeImportImageTasks lists the tasks of ImportImage.
-func (s *Server) describeImportImageTasks(ctx context.Context, c *Call, in *model.DescribeImportImageTasksRequest) (*model.DescribeImportImageTasksResult, error) {
+func (s *Server) describeImportImageTasks(
+	ctx context.Context, c *Call, in *model.DescribeImportImageTasksRequest,
+) (*model.DescribeImportImageTasksResult, error) {
 	all, tagged, err := s.cfg.Images.Imports(ctx, c.Account(), ids.ImportImageTask)
 	if err != nil {
 		return nil, err
@@ -147,8 +159,8 @@ func (s *Server) describeImportImageTasks(ctx context.Context, c *Call, in *mode
 		items[n] = encodeImport(t, tagged[t.ID])
 	}
 	page, next, err := listing[model.ImportImageTask]{
-		items: items, id: func(t *model.ImportImageTask) string { return model.Val(t.ImportTaskId) }, kind: ids.ImportImageTask,
-		asked: in.ImportTaskIds, filters: importFilters,
+		items: items, id: func(t *model.ImportImageTask) string { return model.Val(t.ImportTaskId) },
+		kind: ids.ImportImageTask, asked: in.ImportTaskIds, filters: importFilters,
 	}.page(c)
 	return &model.DescribeImportImageTasksResult{ImportImageTasks: page, NextToken: next}, err
 }

@@ -12,7 +12,9 @@ import (
 )
 
 // importSnapshot starts a task that creates a snapshot from a disk image in S3.
-func (s *Server) importSnapshot(ctx context.Context, c *Call, in *model.ImportSnapshotRequest) (*model.ImportSnapshotResult, error) {
+func (s *Server) importSnapshot(
+	ctx context.Context, c *Call, in *model.ImportSnapshotRequest,
+) (*model.ImportSnapshotResult, error) {
 	disk := model.Val(in.DiskContainer)
 	location, err := diskLocation(disk.UserBucket, disk.Url)
 	if err != nil {
@@ -22,7 +24,9 @@ func (s *Server) importSnapshot(ctx context.Context, c *Call, in *model.ImportSn
 	if err != nil {
 		return nil, err
 	}
-	task := image.ImportInput{Token: c.Token(), Description: model.Val(in.Description), Location: location, Tags: tagged}
+	task := image.ImportInput{
+		Token: c.Token(), Description: model.Val(in.Description), Location: location, Tags: tagged,
+	}
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
 		return nil, err
@@ -39,21 +43,27 @@ func encodeSnapshotImport(t *records.Import, tagged tags.Set) model.ImportSnapsh
 	disk := &task.SnapshotDetails[0]
 	detail := &model.SnapshotTaskDetail{
 		Description: task.Description, Progress: task.Progress, Status: task.Status, StatusMessage: orNil(t.Message),
-		DiskImageSize: disk.DiskImageSize, Format: disk.Format, UserBucket: disk.UserBucket, Encrypted: new(t.KeyARN != ""), KmsKeyId: orNil(t.KeyARN),
+		DiskImageSize: disk.DiskImageSize, Format: disk.Format, UserBucket: disk.UserBucket,
+		Encrypted: new(t.KeyARN != ""), KmsKeyId: orNil(t.KeyARN),
 	}
 	if t.Status == records.ImportCompleted {
 		detail.SnapshotId = new(t.Snapshot)
 	}
-	return model.ImportSnapshotTask{Description: task.Description, ImportTaskId: task.ImportTaskId, SnapshotTaskDetail: detail, Tags: task.Tags}
+	return model.ImportSnapshotTask{
+		Description: task.Description, ImportTaskId: task.ImportTaskId, SnapshotTaskDetail: detail, Tags: task.Tags,
+	}
 }
 
 var snapshotImportFilters = filter.Set[model.ImportSnapshotTask]{
-	Fields: filter.Fields[model.ImportSnapshotTask](filterNames("DescribeImportSnapshotTasks"), map[string]string{"task-state": "SnapshotTaskDetail.Status"}),
-	Tags:   func(t *model.ImportSnapshotTask) map[string]string { return tagMap(t.Tags) },
+	Fields: filter.Fields[model.ImportSnapshotTask](filterNames("DescribeImportSnapshotTasks"),
+		map[string]string{"task-state": "SnapshotTaskDetail.Status"}),
+	Tags: func(t *model.ImportSnapshotTask) map[string]string { return tagMap(t.Tags) },
 }
 
 // describeImportSnapshotTasks lists the tasks of ImportSnapshot.
-func (s *Server) describeImportSnapshotTasks(ctx context.Context, c *Call, in *model.DescribeImportSnapshotTasksRequest) (*model.DescribeImportSnapshotTasksResult, error) {
+func (s *Server) describeImportSnapshotTasks(
+	ctx context.Context, c *Call, in *model.DescribeImportSnapshotTasksRequest,
+) (*model.DescribeImportSnapshotTasksResult, error) {
 	all, tagged, err := s.cfg.Images.Imports(ctx, c.Account(), ids.ImportSnapshotTask)
 	if err != nil {
 		return nil, err
@@ -63,8 +73,8 @@ func (s *Server) describeImportSnapshotTasks(ctx context.Context, c *Call, in *m
 		items[n] = encodeSnapshotImport(t, tagged[t.ID])
 	}
 	page, next, err := listing[model.ImportSnapshotTask]{
-		items: items, id: func(t *model.ImportSnapshotTask) string { return *t.ImportTaskId }, kind: ids.ImportSnapshotTask,
-		asked: in.ImportTaskIds, filters: snapshotImportFilters,
+		items: items, id: func(t *model.ImportSnapshotTask) string { return *t.ImportTaskId },
+		kind: ids.ImportSnapshotTask, asked: in.ImportTaskIds, filters: snapshotImportFilters,
 	}.page(c)
 	return &model.DescribeImportSnapshotTasksResult{ImportSnapshotTasks: page, NextToken: next}, err
 }

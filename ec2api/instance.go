@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// instanceView is an instance for a response, with the data that filters need. Its form in responses is made on first use,
-// because most filters do not need it and most filtered instances are not returned.
+// instanceView is an instance for a response, with the data that filters need. Its form in responses is made on first
+// use, because most filters do not need it and most filtered instances are not returned.
 type instanceView struct {
 	srv    *Server
 	core   *records.Instance
@@ -25,7 +25,8 @@ type instanceView struct {
 	named map[string]string
 }
 
-// interfaces returns the network interfaces of the instance. They are read once. A terminated instance has none, as in EC2.
+// interfaces returns the network interfaces of the instance. They are read once. A terminated instance has none, as in
+// EC2.
 func (i *instanceView) interfaces() []*network.Interface {
 	if i.net == nil && i.core.State != records.Terminated {
 		i.net = i.srv.network.InterfacesOf(i.core.ID)
@@ -68,14 +69,19 @@ func (s *Server) encodeInstance(i *records.Instance, tagged tags.Set) *model.Ins
 // anyInstance returns the response fields that are the same for all instances.
 func anyInstance() *model.Instance {
 	return &model.Instance{
-		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{}, EnaSupport: new(true), Hypervisor: new("xen"),
-		NetworkInterfaces: []model.InstanceNetworkInterface{}, RootDeviceType: new("ebs"), SecurityGroups: []model.GroupIdentifier{},
-		VirtualizationType: new("hvm"), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"), Operator: ownOperator(),
+		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{}, EnaSupport: new(true),
+		Hypervisor: new("xen"), NetworkInterfaces: []model.InstanceNetworkInterface{}, RootDeviceType: new("ebs"),
+		SecurityGroups: []model.GroupIdentifier{}, VirtualizationType: new("hvm"), PlatformDetails: new("Linux/UNIX"),
+		UsageOperation: new("RunInstances"), Operator: ownOperator(),
 
-		CapacityReservationSpecification: &model.CapacityReservationSpecificationResponse{CapacityReservationPreference: new("open")},
-		EnclaveOptions:                   &model.EnclaveOptions{Enabled: new(false)},
-		MaintenanceOptions:               &model.InstanceMaintenanceOptions{AutoRecovery: new("default"), RebootMigration: new("default")},
-		NetworkPerformanceOptions:        &model.InstanceNetworkPerformanceOptions{BandwidthWeighting: new("default")},
+		CapacityReservationSpecification: &model.CapacityReservationSpecificationResponse{
+			CapacityReservationPreference: new("open"),
+		},
+		EnclaveOptions: &model.EnclaveOptions{Enabled: new(false)},
+		MaintenanceOptions: &model.InstanceMaintenanceOptions{
+			AutoRecovery: new("default"), RebootMigration: new("default"),
+		},
+		NetworkPerformanceOptions: &model.InstanceNetworkPerformanceOptions{BandwidthWeighting: new("default")},
 	}
 }
 
@@ -84,16 +90,22 @@ func anyInstance() *model.Instance {
 func (s *Server) makeForm(shown *instanceView) {
 	i, f := shown.core, new(*s.anyInstance)
 	shown.made = f
-	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName = &i.LaunchIndex, &i.Image, &i.ID, &i.Type, orNil(i.KeyName)
-	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName = &i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
+	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName =
+		&i.LaunchIndex, &i.Image, &i.ID, &i.Type, orNil(i.KeyName)
+	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName =
+		&i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
 	f.LaunchTime, f.UsageOperationUpdateTime = new(records.Time(i.Launched)), new(records.Time(i.Created))
 	f.State, f.StateTransitionReason, f.StateReason = encodeState(i.State), &i.TransitionReason, encodeReason(i)
 	f.IamInstanceProfile, f.Placement, f.CpuOptions = encodeProfile(i), s.encodePlacement(i), s.encodeCPU(i)
-	f.BlockDeviceMappings, f.Tags, f.MetadataOptions = encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
-	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))}, &model.HibernationOptions{Configured: &i.CanHibernate}
+	f.BlockDeviceMappings, f.Tags, f.MetadataOptions =
+		encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
+	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))},
+		&model.HibernationOptions{Configured: &i.CanHibernate}
 	f.CurrentInstanceBootMode = new(bootMode(i))
 	if i.NoRecovery {
-		f.MaintenanceOptions = &model.InstanceMaintenanceOptions{AutoRecovery: new("disabled"), RebootMigration: f.MaintenanceOptions.RebootMigration}
+		f.MaintenanceOptions = &model.InstanceMaintenanceOptions{
+			AutoRecovery: new("disabled"), RebootMigration: f.MaintenanceOptions.RebootMigration,
+		}
 	}
 	if i.Source.UEFI {
 		f.BootMode = f.CurrentInstanceBootMode
@@ -119,7 +131,10 @@ func (s *Server) addNetwork(shown *instanceView) {
 		if a := eni.Association; a != nil {
 			out.PublicIpAddress, out.PublicDnsName = a.PublicIp, a.PublicDnsName
 		}
-		options := &model.PrivateDnsNameOptionsResponse{HostnameType: new("ip-name"), EnableResourceNameDnsARecord: new(false), EnableResourceNameDnsAAAARecord: new(false)}
+		options := &model.PrivateDnsNameOptionsResponse{
+			HostnameType: new("ip-name"), EnableResourceNameDnsARecord: new(false),
+			EnableResourceNameDnsAAAARecord: new(false),
+		}
 		if at := e.Attachment; at != nil {
 			*options.EnableResourceNameDnsARecord = at.ResourceNameA
 			if at.ResourceName {
@@ -133,9 +148,10 @@ func (s *Server) addNetwork(shown *instanceView) {
 // encodeInstanceInterface returns the form that a network interface has within its instance.
 func (s *Server) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
-		Description: &e.Description, Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{}, MacAddress: &e.MAC,
-		NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck, Status: new("in-use"),
-		SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"), Operator: s.anyInstance.Operator,
+		Description: &e.Description, Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{},
+		MacAddress: &e.MAC, NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck,
+		Status: new("in-use"), SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"),
+		Operator: s.anyInstance.Operator,
 	}
 	for _, id := range e.Groups {
 		if g := s.cfg.Network.Group(id); g != nil {
@@ -148,19 +164,23 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state records.Sta
 			status = "attaching"
 		}
 		out.Attachment = &model.InstanceNetworkInterfaceAttachment{
-			AttachTime: &at.Time, AttachmentId: &at.ID, DeleteOnTermination: &at.DeleteOnTermination, DeviceIndex: &at.DeviceIndex,
-			Status: new(status), NetworkCardIndex: &at.NetworkCard,
+			AttachTime: &at.Time, AttachmentId: &at.ID, DeleteOnTermination: &at.DeleteOnTermination,
+			DeviceIndex: &at.DeviceIndex, Status: new(status), NetworkCardIndex: &at.NetworkCard,
 		}
 	}
 	for n, a := range e.Addresses {
 		name := s.privateName(e, &a)
-		ip := model.InstancePrivateIpAddress{Primary: new(n == 0), PrivateDnsName: name, PrivateIpAddress: new(a.Private.String())}
+		ip := model.InstancePrivateIpAddress{
+			Primary: new(n == 0), PrivateDnsName: name, PrivateIpAddress: new(a.Private.String()),
+		}
 		if a.Public.IsValid() {
 			owner := e.Account
 			if a.Allocation == "" {
 				owner = automatic
 			}
-			ip.Association = &model.InstanceNetworkInterfaceAssociation{IpOwnerId: new(owner), PublicDnsName: new(s.publicName(e, a.Public)), PublicIp: new(a.Public.String())}
+			ip.Association = &model.InstanceNetworkInterfaceAssociation{
+				IpOwnerId: new(owner), PublicDnsName: new(s.publicName(e, a.Public)), PublicIp: new(a.Public.String()),
+			}
 		}
 		out.PrivateIpAddresses = append(out.PrivateIpAddresses, ip)
 		if n == 0 {
@@ -193,15 +213,17 @@ func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 		if d.Leaving() { // instances do not show busy
 			d.State = records.Detaching
 		}
-		out = append(out, model.InstanceBlockDeviceMapping{DeviceName: new(d.Device), Ebs: &model.EbsInstanceBlockDevice{
-			AttachTime: new(records.Time(d.Attached)), DeleteOnTermination: new(d.Delete), Status: new(cmp.Or(d.State, "attached")), VolumeId: new(d.Volume), EbsCardIndex: new(0),
-		}})
+		out = append(out,
+			model.InstanceBlockDeviceMapping{DeviceName: new(d.Device), Ebs: &model.EbsInstanceBlockDevice{
+				AttachTime: new(records.Time(d.Attached)), DeleteOnTermination: new(d.Delete),
+				Status: new(cmp.Or(d.State, "attached")), VolumeId: new(d.Volume), EbsCardIndex: new(0),
+			}})
 	}
 	return out
 }
 
-// encodeCPU returns the CPU options of an instance. If its type is no longer in the catalogue, they are those that the type
-// had.
+// encodeCPU returns the CPU options of an instance. If its type is no longer in the catalogue, they are those that the
+// type had.
 func (s *Server) encodeCPU(i *records.Instance) *model.CpuOptions {
 	if t, ok := s.cfg.Types.Get(i.Type); ok && t.VCPUs == i.VCPUs {
 		return &model.CpuOptions{CoreCount: new(t.Cores()), ThreadsPerCore: new(t.ThreadsPerCore)}
@@ -253,10 +275,12 @@ func orNil(s string) *string {
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // describeInstances lists instances, grouped by reservation.
-func (s *Server) describeInstances(ctx context.Context, c *Call, in *model.DescribeInstancesRequest) (*reservations, error) {
+func (s *Server) describeInstances(
+	ctx context.Context, c *Call, in *model.DescribeInstancesRequest,
+) (*reservations, error) {
 	page, next, err := listing[instanceView]{
-		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance, asked: in.InstanceIds,
-		filters: instanceFilters, exclusive: "instancesSet",
+		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance,
+		asked: in.InstanceIds, filters: instanceFilters, exclusive: "instancesSet",
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -276,8 +300,8 @@ func (s *Server) describeInstances(ctx context.Context, c *Call, in *model.Descr
 	return out, nil
 }
 
-// reservations has the content of [model.DescribeInstancesResult], but converts each instance only when it writes it. So
-// only one instance at a time is in memory in the form of responses, which is much larger than the record.
+// reservations has the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
+// So only one instance at a time is in memory in the form of responses, which is much larger than the record.
 type reservations struct {
 	list      [][]*instanceView
 	instances int // in all reservations
@@ -345,7 +369,8 @@ func (s *Server) instances(ctx context.Context, c *Call, wanted []string) ([]*re
 		return s.cfg.Compute.Instances(ctx, c.Account())
 	}
 	found, err := listing[instanceView]{
-		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance, asked: wanted,
+		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance,
+		asked: wanted,
 	}.named()
 	all := make([]*records.Instance, len(found))
 	for n := range found {

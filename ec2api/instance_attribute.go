@@ -17,7 +17,9 @@ import (
 )
 
 // describeInstanceAttribute returns one attribute of an instance.
-func (s *Server) describeInstanceAttribute(ctx context.Context, c *Call, in *model.DescribeInstanceAttributeRequest) (*model.InstanceAttribute, error) {
+func (s *Server) describeInstanceAttribute(
+	ctx context.Context, c *Call, in *model.DescribeInstanceAttributeRequest,
+) (*model.InstanceAttribute, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -73,7 +75,9 @@ func (s *Server) describeInstanceAttribute(ctx context.Context, c *Call, in *mod
 }
 
 // modifyInstanceAttribute changes one attribute of an instance.
-func (s *Server) modifyInstanceAttribute(ctx context.Context, c *Call, in *model.ModifyInstanceAttributeRequest) (*model.Done, error) {
+func (s *Server) modifyInstanceAttribute(
+	ctx context.Context, c *Call, in *model.ModifyInstanceAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -162,8 +166,10 @@ func nameAttribute(in *model.ModifyInstanceAttributeRequest) error {
 		in.SourceDestCheck = yes
 	case "enaSupport":
 		in.EnaSupport = yes
-	case "rootDeviceName", "productCodes", "kernel", "ramdisk", "sriovNetSupport", "enclaveOptions", "groupSet", "blockDeviceMapping":
-		return queryerr.New("UnsupportedInstanceAttribute", "The attribute %s of an instance cannot be changed by its name and a value.", *in.Attribute)
+	case "rootDeviceName", "productCodes", "kernel", "ramdisk", "sriovNetSupport", "enclaveOptions", "groupSet",
+		"blockDeviceMapping":
+		return queryerr.New("UnsupportedInstanceAttribute",
+			"The attribute %s of an instance cannot be changed by its name and a value.", *in.Attribute)
 	default:
 		return queryerr.Value("attribute", *in.Attribute)
 	}
@@ -192,7 +198,9 @@ func mappings(maps []model.InstanceBlockDeviceMappingSpecification) (map[string]
 }
 
 // resetInstanceAttribute resets an attribute to its default.
-func (s *Server) resetInstanceAttribute(ctx context.Context, c *Call, in *model.ResetInstanceAttributeRequest) (*model.Done, error) {
+func (s *Server) resetInstanceAttribute(
+	ctx context.Context, c *Call, in *model.ResetInstanceAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -208,19 +216,24 @@ func (s *Server) resetInstanceAttribute(ctx context.Context, c *Call, in *model.
 	case "kernel", "ramdisk":
 		return &model.Done{}, nil // always those of the image
 	default:
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attribute is invalid. Only kernel, ramdisk and sourceDestCheck can be reset.", errs.Clip(a))
+		return nil, queryerr.New(queryerr.InvalidParameterValue,
+			"Value (%s) for parameter attribute is invalid. Only kernel, ramdisk and sourceDestCheck can be reset.",
+			errs.Clip(a))
 	}
 }
 
 // modifyInstanceMetadataOptions changes the metadata options of an instance. They apply immediately.
-func (s *Server) modifyInstanceMetadataOptions(ctx context.Context, c *Call, in *model.ModifyInstanceMetadataOptionsRequest) (*model.ModifyInstanceMetadataOptionsResult, error) {
+func (s *Server) modifyInstanceMetadataOptions(
+	ctx context.Context, c *Call, in *model.ModifyInstanceMetadataOptionsRequest,
+) (*model.ModifyInstanceMetadataOptionsResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	m := records.MetadataOptions{
-		Tokens: model.Val(in.HttpTokens), HopLimit: model.Val(in.HttpPutResponseHopLimit), Endpoint: model.Val(in.HttpEndpoint),
-		IPv6: model.Val(in.HttpProtocolIpv6), Tags: model.Val(in.InstanceMetadataTags),
+		Tokens: model.Val(in.HttpTokens), HopLimit: model.Val(in.HttpPutResponseHopLimit),
+		Endpoint: model.Val(in.HttpEndpoint), IPv6: model.Val(in.HttpProtocolIpv6),
+		Tags: model.Val(in.InstanceMetadataTags),
 	}
 	if err := launch.CheckHopLimit(m.HopLimit); err != nil && in.HttpPutResponseHopLimit != nil {
 		return nil, err
@@ -229,14 +242,20 @@ func (s *Server) modifyInstanceMetadataOptions(ctx context.Context, c *Call, in 
 	if err != nil {
 		return nil, err
 	}
-	return &model.ModifyInstanceMetadataOptionsResult{InstanceId: new(id), InstanceMetadataOptions: encodeMetadataOptions(i)}, nil
+	return &model.ModifyInstanceMetadataOptionsResult{
+		InstanceId: new(id), InstanceMetadataOptions: encodeMetadataOptions(i),
+	}, nil
 }
 
-var creditFilters = filter.Set[model.InstanceCreditSpecification]{Fields: filter.Fields[model.InstanceCreditSpecification](filterNames("DescribeInstanceCreditSpecifications"), nil)}
+var creditFilters = filter.Set[model.InstanceCreditSpecification]{
+	Fields: filter.Fields[model.InstanceCreditSpecification](filterNames("DescribeInstanceCreditSpecifications"), nil),
+}
 
 // describeInstanceCreditSpecifications returns the credit option of burstable instances for CPU usage. Without IDs it
 // returns only the instances that were set to unlimited, as in EC2.
-func (s *Server) describeInstanceCreditSpecifications(ctx context.Context, c *Call, in *model.DescribeInstanceCreditSpecificationsRequest) (*model.DescribeInstanceCreditSpecificationsResult, error) {
+func (s *Server) describeInstanceCreditSpecifications(
+	ctx context.Context, c *Call, in *model.DescribeInstanceCreditSpecificationsRequest,
+) (*model.DescribeInstanceCreditSpecificationsResult, error) {
 	shown, err := s.instances(ctx, c, in.InstanceIds)
 	if err != nil {
 		return nil, err
@@ -246,18 +265,22 @@ func (s *Server) describeInstanceCreditSpecifications(ctx context.Context, c *Ca
 		switch {
 		case i.CPUCredits == "" || i.State == records.Terminated:
 		case len(in.InstanceIds) > 0 || i.CPUCredits == "unlimited":
-			items = append(items, model.InstanceCreditSpecification{InstanceId: new(i.ID), CpuCredits: new(i.CPUCredits)})
+			items = append(items,
+				model.InstanceCreditSpecification{InstanceId: new(i.ID), CpuCredits: new(i.CPUCredits)})
 		}
 	}
 	page, next, err := listing[model.InstanceCreditSpecification]{
-		items: items, id: func(i *model.InstanceCreditSpecification) string { return model.Val(i.InstanceId) }, kind: ids.Instance, filters: creditFilters,
+		items: items, id: func(i *model.InstanceCreditSpecification) string { return model.Val(i.InstanceId) },
+		kind: ids.Instance, filters: creditFilters,
 	}.page(c)
 	return &model.DescribeInstanceCreditSpecificationsResult{InstanceCreditSpecifications: page, NextToken: next}, err
 }
 
 // modifyInstanceCreditSpecification changes the credit option of burstable instances for CPU usage. If it fails for one
 // instance, the response has an error for this instance and the others are changed, as in EC2.
-func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call, in *model.ModifyInstanceCreditSpecificationRequest) (*model.ModifyInstanceCreditSpecificationResult, error) {
+func (s *Server) modifyInstanceCreditSpecification(
+	ctx context.Context, c *Call, in *model.ModifyInstanceCreditSpecificationRequest,
+) (*model.ModifyInstanceCreditSpecificationResult, error) {
 	if len(in.InstanceCreditSpecifications) == 0 {
 		return nil, queryerr.Missing("InstanceCreditSpecification")
 	}
@@ -269,9 +292,12 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 		case spec.CpuCredits == nil:
 			return nil, queryerr.Missing("InstanceCreditSpecification.CpuCredits")
 		case *spec.CpuCredits != "standard" && *spec.CpuCredits != "unlimited":
-			return nil, queryerr.New("InvalidCpuCredits", "The CPU credits '%s' are invalid. Valid values are standard and unlimited.", errs.Clip(*spec.CpuCredits))
+			return nil, queryerr.New("InvalidCpuCredits",
+				"The CPU credits '%s' are invalid. Valid values are standard and unlimited.",
+				errs.Clip(*spec.CpuCredits))
 		case seen[*spec.InstanceId]:
-			return nil, queryerr.New("InvalidInstanceCreditSpecification.DuplicateInstanceId", "The instance ID '%s' is given twice.", errs.Clip(*spec.InstanceId))
+			return nil, queryerr.New("InvalidInstanceCreditSpecification.DuplicateInstanceId",
+				"The instance ID '%s' is given twice.", errs.Clip(*spec.InstanceId))
 		default:
 			seen[*spec.InstanceId] = true
 		}
@@ -284,7 +310,8 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 		spec := &in.InstanceCreditSpecifications[i]
 		err := ids.Require(ids.Instance, *spec.InstanceId)
 		if err == nil {
-			_, err = s.cfg.Compute.Modify(ctx, c.Account(), *spec.InstanceId, compute.InstanceChange{CPUCredits: spec.CpuCredits})
+			_, err = s.cfg.Compute.Modify(ctx, c.Account(), *spec.InstanceId,
+				compute.InstanceChange{CPUCredits: spec.CpuCredits})
 		}
 		if err == nil {
 			out.SuccessfulInstanceCreditSpecifications = append(out.SuccessfulInstanceCreditSpecifications,
@@ -297,7 +324,9 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 		e := queryerr.From(err)
 		out.UnsuccessfulInstanceCreditSpecifications = append(out.UnsuccessfulInstanceCreditSpecifications,
 			model.UnsuccessfulInstanceCreditSpecificationItem{InstanceId: spec.InstanceId,
-				Error: &model.UnsuccessfulInstanceCreditSpecificationItemError{Code: new(e.Code), Message: new(e.Message)}})
+				Error: &model.UnsuccessfulInstanceCreditSpecificationItemError{
+					Code: new(e.Code), Message: new(e.Message),
+				}})
 	}
 	return out, nil
 }

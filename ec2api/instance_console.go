@@ -9,9 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// getConsoleOutput returns the end of what an instance wrote to its serial console. With or without the parameter Latest,
-// it returns the latest output.
-func (s *Server) getConsoleOutput(ctx context.Context, c *Call, in *model.GetConsoleOutputRequest) (*model.GetConsoleOutputResult, error) {
+// getConsoleOutput returns the end of what an instance wrote to its serial console. With or without the parameter
+// Latest, it returns the latest output.
+func (s *Server) getConsoleOutput(
+	ctx context.Context, c *Call, in *model.GetConsoleOutputRequest,
+) (*model.GetConsoleOutputResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -20,20 +22,28 @@ func (s *Server) getConsoleOutput(ctx context.Context, c *Call, in *model.GetCon
 	if err != nil {
 		return nil, err
 	}
-	return &model.GetConsoleOutputResult{InstanceId: new(id), Output: orNil(base64.StdEncoding.EncodeToString(out.Output)), Timestamp: new(out.Time)}, nil
+	return &model.GetConsoleOutputResult{
+		InstanceId: new(id), Output: orNil(base64.StdEncoding.EncodeToString(out.Output)), Timestamp: new(out.Time),
+	}, nil
 }
 
-func (s *Server) getConsoleScreenshot(ctx context.Context, c *Call, in *model.GetConsoleScreenshotRequest) (*model.GetConsoleScreenshotResult, error) {
+func (s *Server) getConsoleScreenshot(
+	ctx context.Context, c *Call, in *model.GetConsoleScreenshotRequest,
+) (*model.GetConsoleScreenshotResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	picture, err := s.cfg.Compute.Screenshot(ctx, c.Account(), id, model.Val(in.WakeUp) && !model.Val(in.DryRun))
-	return &model.GetConsoleScreenshotResult{InstanceId: &id, ImageData: new(base64.StdEncoding.EncodeToString(picture))}, err
+	return &model.GetConsoleScreenshotResult{
+		InstanceId: &id, ImageData: new(base64.StdEncoding.EncodeToString(picture)),
+	}, err
 }
 
 // getPasswordData returns an empty password. Only agents in Windows guests create one.
-func (s *Server) getPasswordData(ctx context.Context, c *Call, in *model.GetPasswordDataRequest) (*model.GetPasswordDataResult, error) {
+func (s *Server) getPasswordData(
+	ctx context.Context, c *Call, in *model.GetPasswordDataRequest,
+) (*model.GetPasswordDataResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
@@ -42,5 +52,7 @@ func (s *Server) getPasswordData(ctx context.Context, c *Call, in *model.GetPass
 	if err != nil {
 		return nil, err
 	}
-	return &model.GetPasswordDataResult{InstanceId: new(id), PasswordData: new(""), Timestamp: new(records.Time(i.Launched))}, nil
+	return &model.GetPasswordDataResult{
+		InstanceId: new(id), PasswordData: new(""), Timestamp: new(records.Time(i.Launched)),
+	}, nil
 }

@@ -21,15 +21,18 @@ var instanceFilters = filter.Set[instanceView]{
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-id":                 nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
 		"host-id": nil, "instance-lifecycle": nil, "ipv6-address": nil,
-		"kernel-id": nil, "metadata-options.http-protocol-ipv4": nil, "network-performance-options.bandwidth-weighting": nil,
-		"operator.principal": nil, "outpost-arn": nil, "platform": nil,
-		"product-code": nil, "product-code.type": nil, "ramdisk-id": nil, "requester-id": nil, "spot-instance-request-id": nil, "tpm-support": nil,
+		"kernel-id": nil, "metadata-options.http-protocol-ipv4": nil,
+		"network-performance-options.bandwidth-weighting": nil, "operator.principal": nil, "outpost-arn": nil,
+		"platform": nil, "product-code": nil, "product-code.type": nil, "ramdisk-id": nil, "requester-id": nil,
+		"spot-instance-request-id": nil, "tpm-support": nil,
 
 		"capacity-reservation-specification.capacity-reservation-preference": constant[instanceView]("open"),
-		"enclave-options.enabled":                                       constant[instanceView]("false"),
-		"hibernation-options.configured":                                func(i *instanceView) []string { return []string{strconv.FormatBool(i.core.CanHibernate)} },
-		"maintenance-options.auto-recovery":                             constant[instanceView]("default"),
-		"operator.managed":                                              constant[instanceView]("false"),
+		"enclave-options.enabled": constant[instanceView]("false"),
+		"hibernation-options.configured": func(i *instanceView) []string {
+			return []string{strconv.FormatBool(i.core.CanHibernate)}
+		},
+		"maintenance-options.auto-recovery": constant[instanceView]("default"),
+		"operator.managed":                  constant[instanceView]("false"),
 		"private-dns-name-options.enable-resource-name-dns-aaaa-record": constant[instanceView]("false"),
 		"hypervisor":          constant[instanceView]("xen"),
 		"ena-support":         constant[instanceView]("true"),
@@ -64,28 +67,48 @@ var instanceFilters = filter.Set[instanceView]{
 		"availability-zone":          func(i *instanceView) []string { return []string{i.core.Zone} },
 		"client-token":               func(i *instanceView) []string { return nonEmpty(i.core.ClientToken) },
 		"current-instance-boot-mode": func(i *instanceView) []string { return []string{bootMode(i.core)} },
-		"dns-name":                   func(i *instanceView) []string { return nonEmpty(model.Val(i.form().PublicDnsName)) },
-		"ebs-optimized":              func(i *instanceView) []string { return []string{strconv.FormatBool(i.core.EBSOptimized)} },
-		"image-id":                   func(i *instanceView) []string { return []string{i.core.Image} },
-		"instance-id":                func(i *instanceView) []string { return []string{i.core.ID} },
-		"instance-state-code":        func(i *instanceView) []string { return []string{strconv.Itoa(int(i.core.State))} },
-		"instance-state-name":        func(i *instanceView) []string { return []string{i.core.State.String()} },
-		"instance-type":              func(i *instanceView) []string { return []string{i.core.Type} },
-		"instance.group-id":          func(i *instanceView) []string { return i.groupIDs() },
-		"instance.group-name":        func(i *instanceView) []string { return groupValues(i.form().SecurityGroups, true) },
-		"ip-address":                 func(i *instanceView) []string { return nonEmpty(model.Val(i.form().PublicIpAddress)) },
-		"iam-instance-profile.arn":   func(i *instanceView) []string { return nonEmpty(model.Val(i.core.ActiveProfile()).ARN) },
-		"iam-instance-profile.id":    func(i *instanceView) []string { return nonEmpty(model.Val(i.core.ActiveProfile()).ID) },
-		"key-name":                   func(i *instanceView) []string { return nonEmpty(i.core.KeyName) },
-		"launch-index":               func(i *instanceView) []string { return []string{strconv.Itoa(i.core.LaunchIndex)} },
-		"launch-time":                func(i *instanceView) []string { return []string{formatTime(records.Time(i.core.Launched))} },
-		"monitoring-state":           func(i *instanceView) []string { return []string{onOff(i.core.Monitoring)} },
-		"owner-id":                   func(i *instanceView) []string { return []string{i.core.Account} },
-		"private-dns-name":           func(i *instanceView) []string { return nonEmpty(model.Val(i.form().PrivateDnsName)) },
-		"private-ip-address":         func(i *instanceView) []string { return nonEmpty(i.privateIP()) },
-		"reason":                     func(i *instanceView) []string { return nonEmpty(i.core.TransitionReason) },
-		"reservation-id":             func(i *instanceView) []string { return []string{i.core.Reservation} },
-		"root-device-name":           func(i *instanceView) []string { return []string{i.core.RootName} },
+		"dns-name": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.form().PublicDnsName))
+		},
+		"ebs-optimized": func(i *instanceView) []string {
+			return []string{strconv.FormatBool(i.core.EBSOptimized)}
+		},
+		"image-id":    func(i *instanceView) []string { return []string{i.core.Image} },
+		"instance-id": func(i *instanceView) []string { return []string{i.core.ID} },
+		"instance-state-code": func(i *instanceView) []string {
+			return []string{strconv.Itoa(int(i.core.State))}
+		},
+		"instance-state-name": func(i *instanceView) []string { return []string{i.core.State.String()} },
+		"instance-type":       func(i *instanceView) []string { return []string{i.core.Type} },
+		"instance.group-id":   func(i *instanceView) []string { return i.groupIDs() },
+		"instance.group-name": func(i *instanceView) []string {
+			return groupValues(i.form().SecurityGroups, true)
+		},
+		"ip-address": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.form().PublicIpAddress))
+		},
+		"iam-instance-profile.arn": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.core.ActiveProfile()).ARN)
+		},
+		"iam-instance-profile.id": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.core.ActiveProfile()).ID)
+		},
+		"key-name": func(i *instanceView) []string { return nonEmpty(i.core.KeyName) },
+		"launch-index": func(i *instanceView) []string {
+			return []string{strconv.Itoa(i.core.LaunchIndex)}
+		},
+		"launch-time": func(i *instanceView) []string {
+			return []string{formatTime(records.Time(i.core.Launched))}
+		},
+		"monitoring-state": func(i *instanceView) []string { return []string{onOff(i.core.Monitoring)} },
+		"owner-id":         func(i *instanceView) []string { return []string{i.core.Account} },
+		"private-dns-name": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.form().PrivateDnsName))
+		},
+		"private-ip-address": func(i *instanceView) []string { return nonEmpty(i.privateIP()) },
+		"reason":             func(i *instanceView) []string { return nonEmpty(i.core.TransitionReason) },
+		"reservation-id":     func(i *instanceView) []string { return []string{i.core.Reservation} },
+		"root-device-name":   func(i *instanceView) []string { return []string{i.core.RootName} },
 		"source-dest-check": func(i *instanceView) []string {
 			e := i.primaryInterface()
 			if e == nil {
@@ -93,38 +116,56 @@ var instanceFilters = filter.Set[instanceView]{
 			}
 			return []string{strconv.FormatBool(e.SourceDestCheck)}
 		},
-		"state-reason-code":           func(i *instanceView) []string { return nonEmpty(i.core.Reason.Code) },
-		"state-reason-message":        func(i *instanceView) []string { return nonEmpty(i.core.Reason.Message) },
-		"subnet-id":                   func(i *instanceView) []string { return i.unlessGone(i.core.Subnet) },
-		"usage-operation-update-time": func(i *instanceView) []string { return []string{formatTime(records.Time(i.core.Created))} },
-		"vpc-id":                      func(i *instanceView) []string { return i.unlessGone(i.core.VPC) },
+		"state-reason-code":    func(i *instanceView) []string { return nonEmpty(i.core.Reason.Code) },
+		"state-reason-message": func(i *instanceView) []string { return nonEmpty(i.core.Reason.Message) },
+		"subnet-id":            func(i *instanceView) []string { return i.unlessGone(i.core.Subnet) },
+		"usage-operation-update-time": func(i *instanceView) []string {
+			return []string{formatTime(records.Time(i.core.Created))}
+		},
+		"vpc-id": func(i *instanceView) []string { return i.unlessGone(i.core.VPC) },
 
-		"metadata-options.http-endpoint":      func(i *instanceView) []string { return []string{i.core.Metadata.Endpoint} },
+		"metadata-options.http-endpoint": func(i *instanceView) []string {
+			return []string{i.core.Metadata.Endpoint}
+		},
 		"metadata-options.http-protocol-ipv6": func(i *instanceView) []string { return []string{i.core.Metadata.IPv6} },
 		"metadata-options.http-put-response-hop-limit": func(i *instanceView) []string {
 			return []string{strconv.Itoa(i.core.Metadata.HopLimit)}
 		},
-		"metadata-options.http-tokens":            func(i *instanceView) []string { return []string{i.core.Metadata.Tokens} },
-		"metadata-options.instance-metadata-tags": func(i *instanceView) []string { return []string{i.core.Metadata.Tags} },
-		"metadata-options.state":                  func(i *instanceView) []string { return []string{model.Val(i.form().MetadataOptions.State)} },
+		"metadata-options.http-tokens": func(i *instanceView) []string {
+			return []string{i.core.Metadata.Tokens}
+		},
+		"metadata-options.instance-metadata-tags": func(i *instanceView) []string {
+			return []string{i.core.Metadata.Tags}
+		},
+		"metadata-options.state": func(i *instanceView) []string {
+			return []string{model.Val(i.form().MetadataOptions.State)}
+		},
 
-		"block-device-mapping.attach-time": ofDisks(func(d *model.InstanceBlockDeviceMapping) string { return formatTime(model.Val(d.Ebs.AttachTime)) }),
+		"block-device-mapping.attach-time": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
+			return formatTime(model.Val(d.Ebs.AttachTime))
+		}),
 		"block-device-mapping.delete-on-termination": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
 			return strconv.FormatBool(model.Val(d.Ebs.DeleteOnTermination))
 		}),
-		"block-device-mapping.device-name": ofDisks(func(d *model.InstanceBlockDeviceMapping) string { return model.Val(d.DeviceName) }),
-		"block-device-mapping.status":      ofDisks(func(d *model.InstanceBlockDeviceMapping) string { return model.Val(d.Ebs.Status) }),
-		"block-device-mapping.volume-id":   ofDisks(func(d *model.InstanceBlockDeviceMapping) string { return model.Val(d.Ebs.VolumeId) }),
+		"block-device-mapping.device-name": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
+			return model.Val(d.DeviceName)
+		}),
+		"block-device-mapping.status": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
+			return model.Val(d.Ebs.Status)
+		}),
+		"block-device-mapping.volume-id": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
+			return model.Val(d.Ebs.VolumeId)
+		}),
 	}, interfaceFilterFields()),
 }
 
 // interfaceFilterFields returns the filters for the network interfaces of an instance.
 func interfaceFilterFields() map[string]func(*instanceView) []string {
 	f := map[string]func(*instanceView) []string{}
-	for _, name := range []string{"addresses.association.carrier-ip", "addresses.association.customer-owned-ip", "association.carrier-ip",
-		"association.customer-owned-ip", "deny-all-igw-traffic", "ipv4-prefixes.ipv4-prefix", "ipv6-address", "ipv6-addresses.ipv6-address",
-		"ipv6-addresses.is-primary-ipv6", "ipv6-native", "ipv6-prefixes.ipv6-prefix", "operator.managed", "operator.principal", "outpost-arn",
-		"tag-key", "tag-value"} {
+	for _, name := range []string{"addresses.association.carrier-ip", "addresses.association.customer-owned-ip",
+		"association.carrier-ip", "association.customer-owned-ip", "deny-all-igw-traffic", "ipv4-prefixes.ipv4-prefix",
+		"ipv6-address", "ipv6-addresses.ipv6-address", "ipv6-addresses.is-primary-ipv6", "ipv6-native",
+		"ipv6-prefixes.ipv6-prefix", "operator.managed", "operator.principal", "outpost-arn", "tag-key", "tag-value"} {
 		f["network-interface."+name] = nil
 	}
 	eni := func(name string, values func(e *network.Interface, shown *model.InstanceNetworkInterface) []string) {
@@ -144,7 +185,9 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 			return all
 		})
 		if rest, ok := strings.CutPrefix(name, "association."); ok {
-			eni("association."+rest, func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return nonEmpty(value(e, 0)) })
+			eni("association."+rest, func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+				return nonEmpty(value(e, 0))
+			})
 		}
 	}
 	public := func(a netip.Addr, s string) string {
@@ -154,7 +197,9 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return s
 	}
 	address("association.allocation-id", func(e *network.Interface, n int) string { return e.Addresses[n].Allocation })
-	address("association.association-id", func(e *network.Interface, n int) string { return e.Addresses[n].Association })
+	address("association.association-id", func(e *network.Interface, n int) string {
+		return e.Addresses[n].Association
+	})
 	address("association.ip-owner-id", func(e *network.Interface, n int) string {
 		if e.Addresses[n].Allocation == "" {
 			return public(e.Addresses[n].Public, "amazon")
@@ -180,7 +225,9 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		}
 		return all
 	}
-	for _, name := range []string{"addresses.association.public-dns-name", "association.public-dns-name", "public-dns-name"} {
+	for _, name := range []string{
+		"addresses.association.public-dns-name", "association.public-dns-name", "public-dns-name",
+	} {
 		eni(name, publicName)
 	}
 	attached := func(name string, value func(at *network.Attachment, s *model.InstanceNetworkInterface) string) {
@@ -191,7 +238,9 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 			return nonEmpty(value(e.Attachment, s))
 		})
 	}
-	attached("attach-time", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string { return formatTime(at.Time) })
+	attached("attach-time", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
+		return formatTime(at.Time)
+	})
 	attached("attachment-id", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string { return at.ID })
 	attached("delete-on-termination", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
 		return strconv.FormatBool(at.DeleteOnTermination)
@@ -199,8 +248,12 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 	attached("device-index", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
 		return strconv.Itoa(at.DeviceIndex)
 	})
-	attached("instance-id", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string { return at.Instance })
-	attached("instance-owner-id", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string { return at.InstanceAccount })
+	attached("instance-id", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
+		return at.Instance
+	})
+	attached("instance-owner-id", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
+		return at.InstanceAccount
+	})
 	attached("network-card-index", func(at *network.Attachment, _ *model.InstanceNetworkInterface) string {
 		return strconv.Itoa(at.NetworkCard)
 	})
@@ -208,24 +261,36 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return model.Val(s.Attachment.Status)
 	})
 
-	eni("availability-zone", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.Zone} })
-	eni("description", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return nonEmpty(e.Description) })
+	eni("availability-zone", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return []string{e.Zone}
+	})
+	eni("description", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return nonEmpty(e.Description)
+	})
 	eni("group-id", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
 		return groupValues(s.Groups, false)
 	})
 	eni("group-name", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
 		return groupValues(s.Groups, true)
 	})
-	eni("mac-address", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.MAC} })
-	eni("network-interface-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.ID} })
-	eni("owner-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.Account} })
+	eni("mac-address", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return []string{e.MAC}
+	})
+	eni("network-interface-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return []string{e.ID}
+	})
+	eni("owner-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return []string{e.Account}
+	})
 	eni("private-dns-name", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
 		return nonEmpty(model.Val(s.PrivateDnsName))
 	})
 	eni("private-ip-address", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
 		return nonEmpty(model.Val(s.PrivateIpAddress))
 	})
-	eni("requester-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return nonEmpty(e.Requester) })
+	eni("requester-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return nonEmpty(e.Requester)
+	})
 	eni("requester-managed", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
 		return []string{strconv.FormatBool(e.RequesterManaged)}
 	})
@@ -235,7 +300,9 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 	eni("status", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
 		return nonEmpty(model.Val(s.Status))
 	})
-	eni("subnet-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.Subnet} })
+	eni("subnet-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
+		return []string{e.Subnet}
+	})
 	eni("vpc-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string { return []string{e.VPC} })
 	return f
 }

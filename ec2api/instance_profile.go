@@ -14,14 +14,18 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-var profileAssociationFilters = filter.Set[model.IamInstanceProfileAssociation]{Fields: map[string]func(*model.IamInstanceProfileAssociation) []string{
+var profileAssociationFilters = filter.Set[model.IamInstanceProfileAssociation]{Fields: map[string]func(
+	*model.IamInstanceProfileAssociation,
+) []string{
 	"instance-id": func(a *model.IamInstanceProfileAssociation) []string { return nonEmpty(*a.InstanceId) },
 	"state":       func(a *model.IamInstanceProfileAssociation) []string { return nonEmpty(*a.State) },
 }}
 
 // passProfile returns the profile that a request names, if the caller may pass its role to an instance. It returns nil
 // if the request names no profile.
-func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string) (*records.Profile, error) {
+func (s *Server) passProfile(
+	ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string,
+) (*records.Profile, error) {
 	if spec == nil {
 		return nil, nil
 	}
@@ -38,14 +42,20 @@ func encodeProfile(i *records.Instance) *model.IamInstanceProfile {
 }
 
 func encodeProfileAssociation(i *records.Instance, state string) *model.IamInstanceProfileAssociation {
-	return &model.IamInstanceProfileAssociation{AssociationId: new(i.Profile.Association), InstanceId: new(i.ID), IamInstanceProfile: encodeProfile(i), State: &state}
+	return &model.IamInstanceProfileAssociation{
+		AssociationId: new(i.Profile.Association), InstanceId: new(i.ID), IamInstanceProfile: encodeProfile(i),
+		State: &state,
+	}
 }
 
 // profileAssociations returns the listing of an account's associations.
-func (s *Server) profileAssociations(ctx context.Context, c *Call, asked ...string) (listing[model.IamInstanceProfileAssociation], error) {
+func (s *Server) profileAssociations(
+	ctx context.Context, c *Call, asked ...string,
+) (listing[model.IamInstanceProfileAssociation], error) {
 	l := listing[model.IamInstanceProfileAssociation]{
-		items: []model.IamInstanceProfileAssociation{}, kind: ids.IAMProfileAssociation, asked: asked, filters: profileAssociationFilters,
-		id: func(a *model.IamInstanceProfileAssociation) string { return *a.AssociationId },
+		items: []model.IamInstanceProfileAssociation{}, kind: ids.IAMProfileAssociation, asked: asked,
+		filters: profileAssociationFilters,
+		id:      func(a *model.IamInstanceProfileAssociation) string { return *a.AssociationId },
 	}
 	all, err := s.cfg.Compute.Instances(ctx, c.Account())
 	for _, i := range all {
@@ -70,7 +80,9 @@ func (s *Server) associatedInstance(ctx context.Context, c *Call, association st
 }
 
 // setProfile changes the profile of an instance, which is given by its id or by its present association.
-func (s *Server) setProfile(ctx context.Context, c *Call, id, association string, spec *model.IamInstanceProfileSpecification) (_ *model.IamInstanceProfileAssociation, err error) {
+func (s *Server) setProfile(
+	ctx context.Context, c *Call, id, association string, spec *model.IamInstanceProfileSpecification,
+) (_ *model.IamInstanceProfileAssociation, err error) {
 	if association == "" {
 		err = ids.Require(ids.Instance, id)
 	} else {
@@ -93,28 +105,38 @@ func (s *Server) setProfile(ctx context.Context, c *Call, id, association string
 	return encodeProfileAssociation(after, "associating"), nil
 }
 
-func (s *Server) associateIamInstanceProfile(ctx context.Context, c *Call, in *model.AssociateIamInstanceProfileRequest) (*model.AssociateIamInstanceProfileResult, error) {
+func (s *Server) associateIamInstanceProfile(
+	ctx context.Context, c *Call, in *model.AssociateIamInstanceProfileRequest,
+) (*model.AssociateIamInstanceProfileResult, error) {
 	a, err := s.setProfile(ctx, c, model.Val(in.InstanceId), "", new(model.Val(in.IamInstanceProfile)))
 	return &model.AssociateIamInstanceProfileResult{IamInstanceProfileAssociation: a}, err
 }
 
-func (s *Server) replaceIamInstanceProfileAssociation(ctx context.Context, c *Call, in *model.ReplaceIamInstanceProfileAssociationRequest) (*model.ReplaceIamInstanceProfileAssociationResult, error) {
+func (s *Server) replaceIamInstanceProfileAssociation(
+	ctx context.Context, c *Call, in *model.ReplaceIamInstanceProfileAssociationRequest,
+) (*model.ReplaceIamInstanceProfileAssociationResult, error) {
 	a, err := s.setProfile(ctx, c, "", model.Val(in.AssociationId), new(model.Val(in.IamInstanceProfile)))
 	return &model.ReplaceIamInstanceProfileAssociationResult{IamInstanceProfileAssociation: a}, err
 }
 
-func (s *Server) disassociateIamInstanceProfile(ctx context.Context, c *Call, in *model.DisassociateIamInstanceProfileRequest) (*model.DisassociateIamInstanceProfileResult, error) {
+func (s *Server) disassociateIamInstanceProfile(
+	ctx context.Context, c *Call, in *model.DisassociateIamInstanceProfileRequest,
+) (*model.DisassociateIamInstanceProfileResult, error) {
 	a, err := s.setProfile(ctx, c, "", model.Val(in.AssociationId), nil)
 	return &model.DisassociateIamInstanceProfileResult{IamInstanceProfileAssociation: a}, err
 }
 
-func (s *Server) describeIamInstanceProfileAssociations(ctx context.Context, c *Call, in *model.DescribeIamInstanceProfileAssociationsRequest) (*model.DescribeIamInstanceProfileAssociationsResult, error) {
+func (s *Server) describeIamInstanceProfileAssociations(
+	ctx context.Context, c *Call, in *model.DescribeIamInstanceProfileAssociationsRequest,
+) (*model.DescribeIamInstanceProfileAssociationsResult, error) {
 	l, err := s.profileAssociations(ctx, c, in.AssociationIds...)
 	if err != nil {
 		return nil, err
 	}
 	page, next, err := l.page(c)
-	return &model.DescribeIamInstanceProfileAssociationsResult{IamInstanceProfileAssociations: page, NextToken: next}, err
+	return &model.DescribeIamInstanceProfileAssociationsResult{
+		IamInstanceProfileAssociations: page, NextToken: next,
+	}, err
 }
 
 // importer returns the principal that reads and writes S3 for an import or an export: the named role, by default
@@ -132,11 +154,13 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 			return iam.Principal{}, s.encodeDenial(c, err)
 		}
 		session, err = s.iam.AssumeServiceRole(ctx, iam.ServiceRole{
-			Service: service, Account: c.Account(), Role: r.ARN, Session: usual, Context: map[string][]string{"sts:externalid": {usual}},
+			Service: service, Account: c.Account(), Role: r.ARN, Session: usual,
+			Context: map[string][]string{"sts:externalid": {usual}},
 		})
 	}
 	if err != nil {
-		err = queryerr.New("InvalidParameter", "The service role %s provided does not exist or does not have sufficient permissions", errs.Clip(name))
+		err = queryerr.New("InvalidParameter",
+			"The service role %s provided does not exist or does not have sufficient permissions", errs.Clip(name))
 	}
 	return session.Principal, err
 }

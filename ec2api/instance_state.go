@@ -16,7 +16,9 @@ import (
 )
 
 // startInstances starts stopped instances.
-func (s *Server) startInstances(ctx context.Context, c *Call, in *model.StartInstancesRequest) (*model.StartInstancesResult, error) {
+func (s *Server) startInstances(
+	ctx context.Context, c *Call, in *model.StartInstancesRequest,
+) (*model.StartInstancesResult, error) {
 	if err := checkInstanceIDs(in.InstanceIds); err != nil {
 		return nil, err
 	}
@@ -28,7 +30,9 @@ func (s *Server) startInstances(ctx context.Context, c *Call, in *model.StartIns
 }
 
 // stopInstances stops instances. They keep their disks and private addresses.
-func (s *Server) stopInstances(ctx context.Context, c *Call, in *model.StopInstancesRequest) (*model.StopInstancesResult, error) {
+func (s *Server) stopInstances(
+	ctx context.Context, c *Call, in *model.StopInstancesRequest,
+) (*model.StopInstancesResult, error) {
 	if err := checkInstanceIDs(in.InstanceIds); err != nil {
 		return nil, err
 	}
@@ -36,7 +40,8 @@ func (s *Server) stopInstances(ctx context.Context, c *Call, in *model.StopInsta
 		moves, err := s.cfg.Compute.Hibernate(ctx, c.Account(), in.InstanceIds)
 		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
 	}
-	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds, model.Val(in.Force) || model.Val(in.SkipOsShutdown))
+	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds,
+		model.Val(in.Force) || model.Val(in.SkipOsShutdown))
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +57,9 @@ func (s *Server) rebootInstances(ctx context.Context, c *Call, in *model.RebootI
 }
 
 // terminateInstances terminates instances.
-func (s *Server) terminateInstances(ctx context.Context, c *Call, in *model.TerminateInstancesRequest) (*model.TerminateInstancesResult, error) {
+func (s *Server) terminateInstances(
+	ctx context.Context, c *Call, in *model.TerminateInstancesRequest,
+) (*model.TerminateInstancesResult, error) {
 	if err := checkInstanceIDs(in.InstanceIds); err != nil {
 		return nil, err
 	}
@@ -68,13 +75,17 @@ func (s *Server) terminateInstances(ctx context.Context, c *Call, in *model.Term
 }
 
 // monitorInstances turns detailed monitoring on.
-func (s *Server) monitorInstances(ctx context.Context, c *Call, in *model.MonitorInstancesRequest) (*model.MonitorInstancesResult, error) {
+func (s *Server) monitorInstances(
+	ctx context.Context, c *Call, in *model.MonitorInstancesRequest,
+) (*model.MonitorInstancesResult, error) {
 	list, err := s.monitor(ctx, c, in.InstanceIds, true)
 	return &model.MonitorInstancesResult{InstanceMonitorings: list}, err
 }
 
 // monitor records whether detailed monitoring is on. The state that it returns is "pending" or "disabling", as in EC2.
-func (s *Server) monitor(ctx context.Context, c *Call, instances []string, on bool) ([]model.InstanceMonitoring, error) {
+func (s *Server) monitor(
+	ctx context.Context, c *Call, instances []string, on bool,
+) ([]model.InstanceMonitoring, error) {
 	if err := checkInstanceIDs(instances); err != nil {
 		return nil, err
 	}
@@ -93,7 +104,9 @@ func (s *Server) monitor(ctx context.Context, c *Call, instances []string, on bo
 }
 
 // unmonitorInstances turns detailed monitoring off.
-func (s *Server) unmonitorInstances(ctx context.Context, c *Call, in *model.UnmonitorInstancesRequest) (*model.UnmonitorInstancesResult, error) {
+func (s *Server) unmonitorInstances(
+	ctx context.Context, c *Call, in *model.UnmonitorInstancesRequest,
+) (*model.UnmonitorInstancesResult, error) {
 	list, err := s.monitor(ctx, c, in.InstanceIds, false)
 	return &model.UnmonitorInstancesResult{InstanceMonitorings: list}, err
 }
@@ -121,26 +134,37 @@ func eventField(field func(*model.InstanceStatusEvent) string) func(*statusView)
 }
 
 var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) []string{
-	"attached-ebs-status.status": func(s *statusView) []string { return []string{model.Val(s.AttachedEbsStatus.Status)} },
-	"availability-zone-id":       func(s *statusView) []string { return nonEmpty(model.Val(s.AvailabilityZoneId)) },
-	"event.code":                 eventField(func(e *model.InstanceStatusEvent) string { return *e.Code }),
-	"event.description":          eventField(func(e *model.InstanceStatusEvent) string { return *e.Description }),
-	"event.instance-event-id":    eventField(func(e *model.InstanceStatusEvent) string { return *e.InstanceEventId }),
-	"event.not-before":           eventField(func(e *model.InstanceStatusEvent) string { return e.NotBefore.Format("2006-01-02T15:04:05.000Z") }),
-	"event.not-after":            nil, "event.not-before-deadline": nil, "operator.principal": nil,
-	"application-status.status": nil, "performance-status.impaired-since": nil, "performance-status.remediation": nil, "performance-status.status": nil,
-	"operator.managed":             constant[statusView]("false"),
-	"availability-zone":            func(s *statusView) []string { return []string{s.core.Zone} },
-	"instance-state-code":          func(s *statusView) []string { return []string{strconv.Itoa(int(s.core.State))} },
-	"instance-state-name":          func(s *statusView) []string { return []string{s.core.State.String()} },
-	"instance-status.reachability": func(s *statusView) []string { return s.reachability(s.InstanceStatus.InstanceStatus) },
-	"instance-status.status":       func(s *statusView) []string { return []string{model.Val(s.InstanceStatus.InstanceStatus.Status)} },
-	"system-status.reachability":   func(s *statusView) []string { return s.reachability(s.SystemStatus) },
-	"system-status.status":         func(s *statusView) []string { return []string{model.Val(s.SystemStatus.Status)} },
+	"attached-ebs-status.status": func(s *statusView) []string {
+		return []string{model.Val(s.AttachedEbsStatus.Status)}
+	},
+	"availability-zone-id":    func(s *statusView) []string { return nonEmpty(model.Val(s.AvailabilityZoneId)) },
+	"event.code":              eventField(func(e *model.InstanceStatusEvent) string { return *e.Code }),
+	"event.description":       eventField(func(e *model.InstanceStatusEvent) string { return *e.Description }),
+	"event.instance-event-id": eventField(func(e *model.InstanceStatusEvent) string { return *e.InstanceEventId }),
+	"event.not-before": eventField(func(e *model.InstanceStatusEvent) string {
+		return e.NotBefore.Format("2006-01-02T15:04:05.000Z")
+	}),
+	"event.not-after": nil, "event.not-before-deadline": nil, "operator.principal": nil,
+	"application-status.status": nil, "performance-status.impaired-since": nil, "performance-status.remediation": nil,
+	"performance-status.status": nil,
+	"operator.managed":          constant[statusView]("false"),
+	"availability-zone":         func(s *statusView) []string { return []string{s.core.Zone} },
+	"instance-state-code":       func(s *statusView) []string { return []string{strconv.Itoa(int(s.core.State))} },
+	"instance-state-name":       func(s *statusView) []string { return []string{s.core.State.String()} },
+	"instance-status.reachability": func(s *statusView) []string {
+		return s.reachability(s.InstanceStatus.InstanceStatus)
+	},
+	"instance-status.status": func(s *statusView) []string {
+		return []string{model.Val(s.InstanceStatus.InstanceStatus.Status)}
+	},
+	"system-status.reachability": func(s *statusView) []string { return s.reachability(s.SystemStatus) },
+	"system-status.status":       func(s *statusView) []string { return []string{model.Val(s.SystemStatus.Status)} },
 }}
 
 // describeInstanceStatus returns the status of running instances, and of others if the request includes them.
-func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest) (*model.DescribeInstanceStatusResult, error) {
+func (s *Server) describeInstanceStatus(
+	ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest,
+) (*model.DescribeInstanceStatusResult, error) {
 	all, err := s.cfg.Hosting.Hosts(ctx)
 	if err != nil {
 		return nil, err
@@ -170,7 +194,8 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 	}
 	out := &model.DescribeInstanceStatusResult{InstanceStatuses: []model.InstanceStatus{}, NextToken: next}
 	for n := range page {
-		if c.Version != "" && c.Version < defaultVersion { // older clients such as boto may mistake nested elements for elements of the instance
+		if c.Version != "" && c.Version < defaultVersion {
+			// older clients such as boto may mistake nested elements for elements of the instance
 			page[n].AttachedEbsStatus = nil
 		}
 		out.InstanceStatuses = append(out.InstanceStatuses, page[n].InstanceStatus)
@@ -180,7 +205,8 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 
 // encodeEvents returns the scheduled event of an instance whose host is drained or gone.
 func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEvent {
-	code, text, at := "system-maintenance", "The instance moves to another host. It is restarted if it cannot move while it runs.", h.DrainedAt
+	code, text, at := "system-maintenance",
+		"The instance moves to another host. It is restarted if it cannot move while it runs.", h.DrainedAt
 	switch {
 	case h.Removed && h.State == records.HostLost && i.State != records.Terminated:
 		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.LostAt
@@ -190,7 +216,9 @@ func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEv
 		return nil
 	}
 	id := fmt.Sprintf("instance-event-0%.8x", sha256.Sum256(fmt.Append(nil, i.ID, at)))
-	return []model.InstanceStatusEvent{{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(records.Time(at))}}
+	return []model.InstanceStatusEvent{
+		{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(records.Time(at))},
+	}
 }
 
 func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time) statusView {
@@ -213,7 +241,8 @@ func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time
 
 // encodeCheck returns the summary of a status check. The zero value of a check means that it is not applicable.
 func encodeCheck(c records.Check) *model.InstanceStatusSummary {
-	summary, detail := string(c.Status), model.InstanceStatusDetails{Name: new("reachability"), Status: new(string(c.Status))}
+	summary, detail := string(c.Status),
+		model.InstanceStatusDetails{Name: new("reachability"), Status: new(string(c.Status))}
 	switch c.Status {
 	case "":
 		return &model.InstanceStatusSummary{Status: new("not-applicable")}
@@ -237,7 +266,9 @@ func checkInstanceIDs(list []string) error {
 func encodeMoves(moves []compute.StateChange) []model.InstanceStateChange {
 	out := make([]model.InstanceStateChange, len(moves))
 	for n, m := range moves {
-		out[n] = model.InstanceStateChange{InstanceId: new(m.ID), PreviousState: encodeState(m.Previous), CurrentState: encodeState(m.State)}
+		out[n] = model.InstanceStateChange{
+			InstanceId: new(m.ID), PreviousState: encodeState(m.Previous), CurrentState: encodeState(m.State),
+		}
 	}
 	return out
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodeInstanceType returns the description of a type. It describes the virtual machines of this server: KVM with virtio
-// disks and one network card.
+// encodeInstanceType returns the description of a type. It describes the virtual machines of this server: KVM with
+// virtio disks and one network card.
 func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 	return model.InstanceTypeInfo{
 		InstanceType:                 new(t.Name),
@@ -25,23 +25,29 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 		ProcessorInfo:                &model.ProcessorInfo{SupportedArchitectures: t.Architectures},
 		VCpuInfo: &model.VCpuInfo{
 			DefaultVCpus: new(t.VCPUs), DefaultCores: new(t.Cores()), DefaultThreadsPerCore: new(t.ThreadsPerCore),
-			ValidCores: []int{t.Cores()}, ValidThreadsPerCore: []int{t.ThreadsPerCore}, // the CPU options cannot be changed
+			// the CPU options cannot be changed
+			ValidCores: []int{t.Cores()}, ValidThreadsPerCore: []int{t.ThreadsPerCore},
 		},
 		MemoryInfo:               &model.MemoryInfo{SizeInMiB: new(int64(t.MemoryMiB))},
 		InstanceStorageSupported: new(false),
 		EbsInfo: &model.EbsInfo{
-			EbsOptimizedSupport: new("unsupported"), EncryptionSupport: new("unsupported"), NvmeSupport: new("unsupported"),
+			EbsOptimizedSupport: new("unsupported"), EncryptionSupport: new("unsupported"),
+			NvmeSupport: new("unsupported"),
 		},
 		NetworkInfo: &model.NetworkInfo{
 			NetworkPerformance: new(t.Network), MaximumNetworkInterfaces: new(t.MaxInterfaces),
 			MaximumNetworkCards: new(1), DefaultNetworkCardIndex: new(0),
 			NetworkCards: []model.NetworkCardInfo{{
-				NetworkCardIndex: new(0), NetworkPerformance: new(t.Network), MaximumNetworkInterfaces: new(t.MaxInterfaces),
+				NetworkCardIndex: new(0), NetworkPerformance: new(t.Network),
+				MaximumNetworkInterfaces: new(t.MaxInterfaces),
 			}},
-			Ipv4AddressesPerInterface: new(t.AddressesEach), Ipv6AddressesPerInterface: new(0), Ipv6Supported: new(false),
-			EnaSupport: new("unsupported"), EfaSupported: new(false), EncryptionInTransitSupported: new(false), EnaSrdSupported: new(false),
+			Ipv4AddressesPerInterface: new(t.AddressesEach), Ipv6AddressesPerInterface: new(0),
+			Ipv6Supported: new(false), EnaSupport: new("unsupported"), EfaSupported: new(false),
+			EncryptionInTransitSupported: new(false), EnaSrdSupported: new(false),
 		},
-		PlacementGroupInfo:            &model.PlacementGroupInfo{SupportedStrategies: []string{"cluster", "partition", "spread"}},
+		PlacementGroupInfo: &model.PlacementGroupInfo{
+			SupportedStrategies: []string{"cluster", "partition", "spread"},
+		},
 		HibernationSupported:          new(true),
 		BurstablePerformanceSupported: new(t.Burstable),
 		DedicatedHostsSupported:       new(false),
@@ -53,15 +59,20 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 	}
 }
 
-var instanceTypeFilters = filter.Set[model.InstanceTypeInfo]{Fields: filter.Fields[model.InstanceTypeInfo](filterNames("DescribeInstanceTypes"), nil)}
+var instanceTypeFilters = filter.Set[model.InstanceTypeInfo]{
+	Fields: filter.Fields[model.InstanceTypeInfo](filterNames("DescribeInstanceTypes"), nil),
+}
 
 // noInstanceType returns the error for a type that is not in the catalogue.
 func noInstanceType(name string) error {
-	return queryerr.New("InvalidInstanceType", "The following supplied instance types do not exist: [%s]", errs.Clip(name))
+	return queryerr.New("InvalidInstanceType", "The following supplied instance types do not exist: [%s]",
+		errs.Clip(name))
 }
 
 // describeInstanceTypes lists the instance types of the catalogue.
-func (s *Server) describeInstanceTypes(_ context.Context, c *Call, in *model.DescribeInstanceTypesRequest) (*model.DescribeInstanceTypesResult, error) {
+func (s *Server) describeInstanceTypes(
+	_ context.Context, c *Call, in *model.DescribeInstanceTypesRequest,
+) (*model.DescribeInstanceTypesResult, error) {
 	types := s.cfg.Types.All()
 	items := make([]model.InstanceTypeInfo, len(types))
 	for i := range types {
@@ -77,11 +88,15 @@ func (s *Server) describeInstanceTypes(_ context.Context, c *Call, in *model.Des
 	return &model.DescribeInstanceTypesResult{InstanceTypes: page, NextToken: next}, nil
 }
 
-var offeringFilters = filter.Set[model.InstanceTypeOffering]{Fields: filter.Fields[model.InstanceTypeOffering](filterNames("DescribeInstanceTypeOfferings"), nil)}
+var offeringFilters = filter.Set[model.InstanceTypeOffering]{
+	Fields: filter.Fields[model.InstanceTypeOffering](filterNames("DescribeInstanceTypeOfferings"), nil),
+}
 
-// describeInstanceTypeOfferings lists the locations of instance types. All types are available in the region and in each of
-// its zones.
-func (s *Server) describeInstanceTypeOfferings(_ context.Context, c *Call, in *model.DescribeInstanceTypeOfferingsRequest) (*model.DescribeInstanceTypeOfferingsResult, error) {
+// describeInstanceTypeOfferings lists the locations of instance types. All types are available in the region and in
+// each of its zones.
+func (s *Server) describeInstanceTypeOfferings(
+	_ context.Context, c *Call, in *model.DescribeInstanceTypeOfferingsRequest,
+) (*model.DescribeInstanceTypeOfferingsResult, error) {
 	kind := model.LocationTypeRegion
 	if in.LocationType != nil {
 		kind = *in.LocationType
@@ -104,7 +119,9 @@ func (s *Server) describeInstanceTypeOfferings(_ context.Context, c *Call, in *m
 	var items []model.InstanceTypeOffering
 	for _, t := range s.cfg.Types.All() {
 		for _, p := range places {
-			items = append(items, model.InstanceTypeOffering{InstanceType: new(t.Name), LocationType: new(kind), Location: new(p)})
+			items = append(items, model.InstanceTypeOffering{
+				InstanceType: new(t.Name), LocationType: new(kind), Location: new(p),
+			})
 		}
 	}
 	page, next, err := listing[model.InstanceTypeOffering]{

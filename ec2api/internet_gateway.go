@@ -12,10 +12,12 @@ import (
 
 func encodeGateway(g *network.Gateway, t tags.Set) model.InternetGateway {
 	out := model.InternetGateway{
-		Attachments: []model.InternetGatewayAttachment{}, InternetGatewayId: new(g.ID), OwnerId: new(g.Account), Tags: allTags(t),
+		Attachments: []model.InternetGatewayAttachment{}, InternetGatewayId: new(g.ID), OwnerId: new(g.Account),
+		Tags: allTags(t),
 	}
 	if g.VPC != "" {
-		out.Attachments = append(out.Attachments, model.InternetGatewayAttachment{State: new("available"), VpcId: new(g.VPC)})
+		out.Attachments = append(out.Attachments,
+			model.InternetGatewayAttachment{State: new("available"), VpcId: new(g.VPC)})
 	}
 	return out
 }
@@ -26,7 +28,9 @@ var gatewayFilters = filter.Set[model.InternetGateway]{
 }
 
 // createInternetGateway creates an internet gateway. It is not attached to a VPC.
-func (s *Server) createInternetGateway(ctx context.Context, c *Call, in *model.CreateInternetGatewayRequest) (*model.CreateInternetGatewayResult, error) {
+func (s *Server) createInternetGateway(
+	ctx context.Context, c *Call, in *model.CreateInternetGatewayRequest,
+) (*model.CreateInternetGatewayResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "internet-gateway")
 	if err != nil {
 		return nil, err
@@ -39,12 +43,16 @@ func (s *Server) createInternetGateway(ctx context.Context, c *Call, in *model.C
 }
 
 // deleteInternetGateway deletes an internet gateway that is not attached to a VPC.
-func (s *Server) deleteInternetGateway(ctx context.Context, c *Call, in *model.DeleteInternetGatewayRequest) (*model.Done, error) {
+func (s *Server) deleteInternetGateway(
+	ctx context.Context, c *Call, in *model.DeleteInternetGatewayRequest,
+) (*model.Done, error) {
 	return done(s.network.DeleteGateway(ctx, c.Account(), model.Val(in.InternetGatewayId)))
 }
 
 // describeInternetGateways lists internet gateways.
-func (s *Server) describeInternetGateways(ctx context.Context, c *Call, in *model.DescribeInternetGatewaysRequest) (*model.DescribeInternetGatewaysResult, error) {
+func (s *Server) describeInternetGateways(
+	ctx context.Context, c *Call, in *model.DescribeInternetGatewaysRequest,
+) (*model.DescribeInternetGatewaysResult, error) {
 	tagged, err := s.described(ctx, c, ids.InternetGateway)
 	if err != nil {
 		return nil, err
@@ -54,8 +62,8 @@ func (s *Server) describeInternetGateways(ctx context.Context, c *Call, in *mode
 		all = append(all, encodeGateway(g, tagged[g.ID]))
 	}
 	page, next, err := listing[model.InternetGateway]{
-		items: all, id: func(g *model.InternetGateway) string { return model.Val(g.InternetGatewayId) }, kind: ids.InternetGateway,
-		asked: in.InternetGatewayIds, filters: gatewayFilters,
+		items: all, id: func(g *model.InternetGateway) string { return model.Val(g.InternetGatewayId) },
+		kind: ids.InternetGateway, asked: in.InternetGatewayIds, filters: gatewayFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -64,11 +72,15 @@ func (s *Server) describeInternetGateways(ctx context.Context, c *Call, in *mode
 }
 
 // attachInternetGateway attaches an internet gateway to a VPC.
-func (s *Server) attachInternetGateway(ctx context.Context, c *Call, in *model.AttachInternetGatewayRequest) (*model.Done, error) {
+func (s *Server) attachInternetGateway(
+	ctx context.Context, c *Call, in *model.AttachInternetGatewayRequest,
+) (*model.Done, error) {
 	return done(s.network.AttachGateway(ctx, c.Account(), model.Val(in.InternetGatewayId), model.Val(in.VpcId)))
 }
 
 // detachInternetGateway detaches an internet gateway from its VPC.
-func (s *Server) detachInternetGateway(ctx context.Context, c *Call, in *model.DetachInternetGatewayRequest) (*model.Done, error) {
+func (s *Server) detachInternetGateway(
+	ctx context.Context, c *Call, in *model.DetachInternetGatewayRequest,
+) (*model.Done, error) {
 	return done(s.network.DetachGateway(ctx, c.Account(), model.Val(in.InternetGatewayId), model.Val(in.VpcId)))
 }

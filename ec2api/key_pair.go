@@ -39,12 +39,15 @@ func (s *Server) createKeyPair(ctx context.Context, c *Call, in *model.CreateKey
 		return nil, err
 	}
 	return &model.KeyPair{
-		KeyName: new(p.Name), KeyPairId: new(p.ID), KeyFingerprint: new(p.Fingerprint), KeyMaterial: &private, Tags: encodeTags(set),
+		KeyName: new(p.Name), KeyPairId: new(p.ID), KeyFingerprint: new(p.Fingerprint), KeyMaterial: &private,
+		Tags: encodeTags(set),
 	}, nil
 }
 
 // importKeyPair stores the public key of an existing key pair.
-func (s *Server) importKeyPair(ctx context.Context, c *Call, in *model.ImportKeyPairRequest) (*model.ImportKeyPairResult, error) {
+func (s *Server) importKeyPair(
+	ctx context.Context, c *Call, in *model.ImportKeyPairRequest,
+) (*model.ImportKeyPairResult, error) {
 	set, err := tagsFor(in.TagSpecifications, "key-pair")
 	if err != nil {
 		return nil, err
@@ -59,7 +62,9 @@ func (s *Server) importKeyPair(ctx context.Context, c *Call, in *model.ImportKey
 }
 
 // deleteKeyPair deletes a key pair. It succeeds if the key pair does not exist, as on AWS.
-func (s *Server) deleteKeyPair(ctx context.Context, c *Call, in *model.DeleteKeyPairRequest) (*model.DeleteKeyPairResult, error) {
+func (s *Server) deleteKeyPair(
+	ctx context.Context, c *Call, in *model.DeleteKeyPairRequest,
+) (*model.DeleteKeyPairResult, error) {
 	name, id := model.Val(in.KeyName), model.Val(in.KeyPairId)
 	switch {
 	case name == "" && id == "":
@@ -83,7 +88,9 @@ func (s *Server) deleteKeyPair(ctx context.Context, c *Call, in *model.DeleteKey
 }
 
 // describeKeyPairs lists key pairs: those with the given names or IDs, or all.
-func (s *Server) describeKeyPairs(ctx context.Context, c *Call, in *model.DescribeKeyPairsRequest) (*model.DescribeKeyPairsResult, error) {
+func (s *Server) describeKeyPairs(
+	ctx context.Context, c *Call, in *model.DescribeKeyPairsRequest,
+) (*model.DescribeKeyPairsResult, error) {
 	pairs, err := s.cfg.KeyPairs.List(ctx, c.Account())
 	if err != nil {
 		return nil, err

@@ -58,7 +58,8 @@ func decodeParams[T any, P query.Decodes[T]](p launch.Parameters) (*T, error) {
 func encodeTemplate(t launchtemplate.Template) *model.LaunchTemplate {
 	return &model.LaunchTemplate{
 		LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, CreateTime: &t.Created, CreatedBy: &t.CreatedBy,
-		DefaultVersionNumber: &t.Default, LatestVersionNumber: new(t.Latest()), Tags: encodeTags(t.Tags), Operator: ownOperator(),
+		DefaultVersionNumber: &t.Default, LatestVersionNumber: new(t.Latest()), Tags: encodeTags(t.Tags),
+		Operator: ownOperator(),
 	}
 }
 
@@ -68,8 +69,9 @@ func encodeTemplateVersion(t launchtemplate.Template, v launchtemplate.Version) 
 		return nil, err
 	}
 	out := &model.LaunchTemplateVersion{
-		LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &v.Number, VersionDescription: orNil(v.Description),
-		CreateTime: &v.Created, CreatedBy: &v.CreatedBy, DefaultVersion: new(v.Number == t.Default), Operator: ownOperator(),
+		LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &v.Number,
+		VersionDescription: orNil(v.Description), CreateTime: &v.Created, CreatedBy: &v.CreatedBy,
+		DefaultVersion: new(v.Number == t.Default), Operator: ownOperator(),
 	}
 	return out, copyMembers(&out.LaunchTemplateData, data)
 }
@@ -89,11 +91,14 @@ func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
 	data := c.params().Take("LaunchTemplateData")
 	_, err := launch.DecodeUserData(data["UserData"])
 	return launchtemplate.Version{
-		Description: c.form.Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second), CreatedBy: c.Who.ARN, Parameters: data,
+		Description: c.form.Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second),
+		CreatedBy: c.Who.ARN, Parameters: data,
 	}, err
 }
 
-func (s *Server) createLaunchTemplate(ctx context.Context, c *Call, in *model.CreateLaunchTemplateRequest) (*model.CreateLaunchTemplateResult, error) {
+func (s *Server) createLaunchTemplate(
+	ctx context.Context, c *Call, in *model.CreateLaunchTemplateRequest,
+) (*model.CreateLaunchTemplateResult, error) {
 	first, err := newTemplateVersion(c)
 	if err != nil {
 		return nil, err
@@ -109,7 +114,9 @@ func (s *Server) createLaunchTemplate(ctx context.Context, c *Call, in *model.Cr
 	return &model.CreateLaunchTemplateResult{LaunchTemplate: encodeTemplate(t)}, nil
 }
 
-func (s *Server) createLaunchTemplateVersion(ctx context.Context, c *Call, in *model.CreateLaunchTemplateVersionRequest) (*model.CreateLaunchTemplateVersionResult, error) {
+func (s *Server) createLaunchTemplateVersion(
+	ctx context.Context, c *Call, in *model.CreateLaunchTemplateVersionRequest,
+) (*model.CreateLaunchTemplateVersionResult, error) {
 	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
@@ -133,7 +140,9 @@ func (s *Server) createLaunchTemplateVersion(ctx context.Context, c *Call, in *m
 	return &model.CreateLaunchTemplateVersionResult{LaunchTemplateVersion: shown}, err
 }
 
-func (s *Server) modifyLaunchTemplate(ctx context.Context, c *Call, in *model.ModifyLaunchTemplateRequest) (*model.ModifyLaunchTemplateResult, error) {
+func (s *Server) modifyLaunchTemplate(
+	ctx context.Context, c *Call, in *model.ModifyLaunchTemplateRequest,
+) (*model.ModifyLaunchTemplateResult, error) {
 	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
@@ -145,7 +154,9 @@ func (s *Server) modifyLaunchTemplate(ctx context.Context, c *Call, in *model.Mo
 	return &model.ModifyLaunchTemplateResult{LaunchTemplate: encodeTemplate(t)}, nil
 }
 
-func (s *Server) deleteLaunchTemplate(ctx context.Context, c *Call, _ *model.DeleteLaunchTemplateRequest) (*model.DeleteLaunchTemplateResult, error) {
+func (s *Server) deleteLaunchTemplate(
+	ctx context.Context, c *Call, _ *model.DeleteLaunchTemplateRequest,
+) (*model.DeleteLaunchTemplateResult, error) {
 	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
@@ -175,7 +186,9 @@ func versionNumbers(names ...string) ([]int64, error) {
 	return numbers, nil
 }
 
-func (s *Server) deleteLaunchTemplateVersions(ctx context.Context, c *Call, in *model.DeleteLaunchTemplateVersionsRequest) (*model.DeleteLaunchTemplateVersionsResult, error) {
+func (s *Server) deleteLaunchTemplateVersions(
+	ctx context.Context, c *Call, in *model.DeleteLaunchTemplateVersionsRequest,
+) (*model.DeleteLaunchTemplateVersionsResult, error) {
 	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
@@ -185,25 +198,39 @@ func (s *Server) deleteLaunchTemplateVersions(ctx context.Context, c *Call, in *
 		return nil, err
 	}
 	t, deleted, err := s.cfg.Templates.DeleteVersions(ctx, r, numbers)
-	done, failed := []model.DeleteLaunchTemplateVersionsResponseSuccessItem{}, []model.DeleteLaunchTemplateVersionsResponseErrorItem{}
+	done, failed := []model.DeleteLaunchTemplateVersionsResponseSuccessItem{},
+		[]model.DeleteLaunchTemplateVersionsResponseErrorItem{}
 	for _, n := range numbers {
 		if slices.Contains(deleted, n) {
-			done = append(done, model.DeleteLaunchTemplateVersionsResponseSuccessItem{LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &n})
+			done = append(done, model.DeleteLaunchTemplateVersionsResponseSuccessItem{
+				LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &n,
+			})
 			continue
 		}
-		why := &model.ResponseError{Code: new("launchTemplateVersionDoesNotExist"), Message: new("The launch template version does not exist.")}
-		if n == t.Default {
-			why = &model.ResponseError{Code: new("unexpectedError"), Message: new("The default version cannot be deleted.")}
+		why := &model.ResponseError{
+			Code: new("launchTemplateVersionDoesNotExist"), Message: new("The launch template version does not exist."),
 		}
-		failed = append(failed, model.DeleteLaunchTemplateVersionsResponseErrorItem{LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &n, ResponseError: why})
+		if n == t.Default {
+			why = &model.ResponseError{
+				Code: new("unexpectedError"), Message: new("The default version cannot be deleted."),
+			}
+		}
+		failed = append(failed, model.DeleteLaunchTemplateVersionsResponseErrorItem{
+			LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &n, ResponseError: why,
+		})
 	}
-	return &model.DeleteLaunchTemplateVersionsResult{SuccessfullyDeletedLaunchTemplateVersions: done, UnsuccessfullyDeletedLaunchTemplateVersions: failed}, err
+	return &model.DeleteLaunchTemplateVersionsResult{
+		SuccessfullyDeletedLaunchTemplateVersions: done, UnsuccessfullyDeletedLaunchTemplateVersions: failed,
+	}, err
 }
 
-func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model.DescribeLaunchTemplatesRequest) (*model.DescribeLaunchTemplatesResult, error) {
+func (s *Server) describeLaunchTemplates(
+	ctx context.Context, c *Call, in *model.DescribeLaunchTemplatesRequest,
+) (*model.DescribeLaunchTemplatesResult, error) {
 	l := listing[model.LaunchTemplate]{
-		items: []model.LaunchTemplate{}, kind: ids.LaunchTemplate, asked: in.LaunchTemplateIds, filters: templateFilters,
-		id: func(t *model.LaunchTemplate) string { return *t.LaunchTemplateId },
+		items: []model.LaunchTemplate{}, kind: ids.LaunchTemplate, asked: in.LaunchTemplateIds,
+		filters: templateFilters,
+		id:      func(t *model.LaunchTemplate) string { return *t.LaunchTemplateId },
 	}
 	all, err := s.cfg.Templates.List(ctx, c.Account())
 	if err != nil {
@@ -215,7 +242,8 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 	}
 	for _, name := range in.LaunchTemplateNames {
 		if byName[name] == "" {
-			return nil, queryerr.New(string(launchtemplate.NameNotFound), "At least one of the launch templates specified in the request does not exist.")
+			return nil, queryerr.New(string(launchtemplate.NameNotFound),
+				"At least one of the launch templates specified in the request does not exist.")
 		}
 		l.asked = append(l.asked, byName[name])
 	}
@@ -225,16 +253,20 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 
 // describedTemplates returns the template that a request names. If the request names none and asks only for $Latest or
 // $Default, it returns all templates.
-func (s *Server) describedTemplates(ctx context.Context, c *Call, versions []string) (refs []launchtemplate.Ref, _ error) {
+func (s *Server) describedTemplates(
+	ctx context.Context, c *Call, versions []string,
+) (refs []launchtemplate.Ref, _ error) {
 	r, err := c.params().TemplateRef(c.Account())
-	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, $Default, or both. " +
+	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, " +
+		"$Default, or both. " +
 		"For other versions, specify the ID or the name of a launch template."
 	switch {
 	case r.ID+r.Name != "":
 		return []launchtemplate.Ref{r}, err
 	case len(versions) == 0:
 		return nil, queryerr.New(queryerr.MissingParameter, how)
-	case len(versions) > 2 || slices.ContainsFunc(versions, func(v string) bool { return v != "$Latest" && v != "$Default" }):
+	case len(versions) > 2 ||
+		slices.ContainsFunc(versions, func(v string) bool { return v != "$Latest" && v != "$Default" }):
 		return nil, queryerr.New(queryerr.InvalidParameterValue, how)
 	}
 	all, err := s.cfg.Templates.List(ctx, c.Account())
@@ -244,7 +276,9 @@ func (s *Server) describedTemplates(ctx context.Context, c *Call, versions []str
 	return refs, err
 }
 
-func (s *Server) describeLaunchTemplateVersions(ctx context.Context, c *Call, in *model.DescribeLaunchTemplateVersionsRequest) (*model.DescribeLaunchTemplateVersionsResult, error) {
+func (s *Server) describeLaunchTemplateVersions(
+	ctx context.Context, c *Call, in *model.DescribeLaunchTemplateVersionsRequest,
+) (*model.DescribeLaunchTemplateVersionsResult, error) {
 	if n := model.Val(in.MaxResults); n > maxVersionsAsked {
 		return nil, queryerr.High("maxResults", n, maxVersionsAsked)
 	}
@@ -284,7 +318,9 @@ func (s *Server) describeLaunchTemplateVersions(ctx context.Context, c *Call, in
 
 // getLaunchTemplateData returns template data for launching another instance like the given one, but with its own
 // addresses.
-func (s *Server) getLaunchTemplateData(ctx context.Context, c *Call, in *model.GetLaunchTemplateDataRequest) (*model.GetLaunchTemplateDataResult, error) {
+func (s *Server) getLaunchTemplateData(
+	ctx context.Context, c *Call, in *model.GetLaunchTemplateDataRequest,
+) (*model.GetLaunchTemplateDataResult, error) {
 	found, err := s.instances(ctx, c, []string{model.Val(in.InstanceId)})
 	if err != nil {
 		return nil, err
@@ -292,30 +328,38 @@ func (s *Server) getLaunchTemplateData(ctx context.Context, c *Call, in *model.G
 	i := found[0]
 	data := &model.ResponseLaunchTemplateData{
 		ImageId: &i.Image, InstanceType: &i.Type, KeyName: orNil(i.KeyName), EbsOptimized: &i.EBSOptimized,
-		DisableApiStop: &i.NoStop, DisableApiTermination: &i.NoTerminate, InstanceInitiatedShutdownBehavior: orNil(i.ShutdownBehavior),
-		UserData: orNil(base64.StdEncoding.EncodeToString(i.UserData)), Monitoring: &model.LaunchTemplatesMonitoring{Enabled: &i.Monitoring},
-		Placement:          &model.LaunchTemplatePlacement{AvailabilityZone: &i.Zone, Tenancy: new("default")},
+		DisableApiStop: &i.NoStop, DisableApiTermination: &i.NoTerminate,
+		InstanceInitiatedShutdownBehavior: orNil(i.ShutdownBehavior),
+		UserData:                          orNil(base64.StdEncoding.EncodeToString(i.UserData)),
+		Monitoring:                        &model.LaunchTemplatesMonitoring{Enabled: &i.Monitoring},
+		Placement: &model.LaunchTemplatePlacement{
+			AvailabilityZone: &i.Zone, Tenancy: new("default"),
+		},
 		HibernationOptions: &model.LaunchTemplateHibernationOptions{Configured: &i.CanHibernate},
 	}
 	if i.CPUCredits != "" {
 		data.CreditSpecification = &model.CreditSpecification{CpuCredits: &i.CPUCredits}
 	}
 	for _, e := range s.network.InterfacesOf(i.ID) {
-		data.NetworkInterfaces = append(data.NetworkInterfaces, model.LaunchTemplateInstanceNetworkInterfaceSpecification{
-			DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,
-		})
+		data.NetworkInterfaces = append(data.NetworkInterfaces,
+			model.LaunchTemplateInstanceNetworkInterfaceSpecification{
+				DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,
+			})
 	}
 	volumes, err := s.volumes(ctx, c)
 	for _, d := range i.Disks {
 		if n := slices.IndexFunc(volumes, func(v model.Volume) bool { return *v.VolumeId == d.Volume }); n >= 0 {
 			v := &volumes[n]
-			data.BlockDeviceMappings = append(data.BlockDeviceMappings, model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{
-				DeleteOnTermination: &d.Delete, VolumeSize: v.Size, VolumeType: v.VolumeType, Encrypted: v.Encrypted, KmsKeyId: v.KmsKeyId, SnapshotId: orNil(model.Val(v.SnapshotId)),
-			}})
+			data.BlockDeviceMappings = append(data.BlockDeviceMappings,
+				model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{
+					DeleteOnTermination: &d.Delete, VolumeSize: v.Size, VolumeType: v.VolumeType,
+					Encrypted: v.Encrypted, KmsKeyId: v.KmsKeyId, SnapshotId: orNil(model.Val(v.SnapshotId)),
+				}})
 		}
 	}
 	options := *encodeMetadataOptions(i)
 	options.State = nil // a template has none
 	return &model.GetLaunchTemplateDataResult{LaunchTemplateData: data},
-		errors.Join(err, copyMembers(&data.MetadataOptions, options), copyMembers(&data.IamInstanceProfile, encodeProfile(i)))
+		errors.Join(err, copyMembers(&data.MetadataOptions, options),
+			copyMembers(&data.IamInstanceProfile, encodeProfile(i)))
 }

@@ -24,22 +24,23 @@ type listing[T any] struct {
 	asked   []string           // IDs in the request
 	absent  func(string) error // error for a name that does not exist; nil means ids.NotFound
 	filters filter.Set[T]
-	hidden  func(*T) bool // reports items that exist but are omitted; nil means none. A request for their IDs is no error.
+	// reports items that exist but are omitted; nil means none. A request for their IDs is no error.
+	hidden func(*T) bool
 
 	// exclusive is the name of the parameter with the IDs in error messages, if EC2 does not allow it together with
 	// MaxResults. Otherwise it is empty.
 	exclusive string
 }
 
-// source returns the items of a listing one by one. So a request reads only as many items as it needs for its page or its
-// filters.
+// source returns the items of a listing one by one. So a request reads only as many items as it needs for its page or
+// its filters.
 type source[T any] struct {
 	// walk calls yield with all items whose IDs are greater than after, sorted by ID, until yield returns false.
 	walk func(after string, yield func(T) bool) error
 	// find calls yield with the items that have the given IDs, in the given order. It skips IDs that do not exist.
 	find func(ids []string, yield func(T) bool) error
-	// candidates maps the name of a filter to an index. For a value, the index returns the IDs of all items that can match,
-	// in any order. It may return others too, because the filters are applied to them afterwards.
+	// candidates maps the name of a filter to an index. For a value, the index returns the IDs of all items that can
+	// match, in any order. It may return others too, because the filters are applied to them afterwards.
 	candidates map[string]func(value string) []string
 }
 
@@ -47,7 +48,8 @@ type source[T any] struct {
 // request, applies its filters and sorts the items.
 func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
 	if len(l.asked) > 0 && l.exclusive != "" && c.common.MaxResults != nil {
-		return nil, nil, queryerr.Combination("The parameter %s cannot be used with the parameter maxResults", l.exclusive)
+		return nil, nil, queryerr.Combination("The parameter %s cannot be used with the parameter maxResults",
+			l.exclusive)
 	}
 	page = l.items
 	switch {
@@ -69,8 +71,8 @@ func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
 	return l.cut(c, page)
 }
 
-// stream returns a page of a source. It reads no items before the page, and after it only until it finds one more match,
-// because then there is a next page.
+// stream returns a page of a source. It reads no items before the page, and after it only until it finds one more
+// match, because then there is a next page.
 func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	match, err := l.filters.Compile(c.common.Filters)
 	if err != nil {
@@ -103,8 +105,8 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	return page, next, err
 }
 
-// indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It returns false
-// if no index can be used.
+// indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It
+// returns false if no index can be used.
 func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
 	for i := range filters {
 		lookUp := l.source.candidates[model.Val(filters[i].Name)]
@@ -183,7 +185,8 @@ func pageOf(c *Call) (after string, size int, err error) {
 	switch {
 	case c.common.MaxResults != nil:
 		if size = *c.common.MaxResults; size < 1 {
-			return "", 0, queryerr.New(queryerr.InvalidParameterValue, "Value ( %d ) for parameter maxResults is invalid. Expecting a value greater than 0.", size)
+			return "", 0, queryerr.New(queryerr.InvalidParameterValue,
+				"Value ( %d ) for parameter maxResults is invalid. Expecting a value greater than 0.", size)
 		}
 	case c.common.NextToken != nil:
 		size = maxPage
@@ -191,15 +194,17 @@ func pageOf(c *Call) (after string, size int, err error) {
 	return after, size, nil
 }
 
-// cut returns a page of sorted items and the token of the next one. A page begins after the last ID of the previous page.
-// So no items are repeated or skipped if others are created or deleted between two requests.
+// cut returns a page of sorted items and the token of the next one. A page begins after the last ID of the previous
+// page. So no items are repeated or skipped if others are created or deleted between two requests.
 func (l listing[T]) cut(c *Call, items []T) ([]T, *string, error) {
 	after, size, err := pageOf(c)
 	if err != nil {
 		return nil, nil, err
 	}
 	if after != "" {
-		i, found := slices.BinarySearchFunc(items, after, func(t T, id string) int { return strings.Compare(l.id(&t), id) })
+		i, found := slices.BinarySearchFunc(items, after, func(t T, id string) int {
+			return strings.Compare(l.id(&t), id)
+		})
 		for found && i < len(items) && l.id(&items[i]) == after {
 			i++
 		}
@@ -211,8 +216,8 @@ func (l listing[T]) cut(c *Call, items []T) ([]T, *string, error) {
 	return items[:size], new(sealToken(c, l.id(&items[size-1]))), nil
 }
 
-// A token consists of a checksum and the last ID of a page. The checksum covers the account, the action and the filters, so
-// that a token is only valid for the same request.
+// A token consists of a checksum and the last ID of a page. The checksum covers the account, the action and the
+// filters, so that a token is only valid for the same request.
 const tokenSum = 12
 
 func requestSum(c *Call, id string) []byte {

@@ -17,7 +17,9 @@ import (
 func things(n int) listing[string] {
 	l := listing[string]{
 		id: func(s *string) string { return *s }, kind: ids.VPC, exclusive: "vpcSet",
-		filters: filter.Set[string]{Fields: map[string]func(*string) []string{"id": func(s *string) []string { return []string{*s} }}},
+		filters: filter.Set[string]{
+			Fields: map[string]func(*string) []string{"id": func(s *string) []string { return []string{*s} }},
+		},
 	}
 	for i := range n {
 		l.items = append(l.items, fmt.Sprintf("vpc-%017x", (i*7)%n))
@@ -58,8 +60,9 @@ func (l listing[T]) streamed(handed *int) listing[T] {
 	return l
 }
 
-// TestStreamedListingReturnsTheSamePages checks that a listing returns the same pages from a list of items and from a source. A source must not return
-// more than one item after the page, except where it cannot know that the page is complete.
+// TestStreamedListingReturnsTheSamePages checks that a listing returns the same pages from a list of items and from a
+// source. A source must not return more than one item after the page, except where it cannot know that the page is
+// complete.
 func TestStreamedListingReturnsTheSamePages(t *testing.T) {
 	l := things(40)
 	id := func(n int) string { return fmt.Sprintf("vpc-%017x", n) }
@@ -177,12 +180,15 @@ func TestRequestedIDsAreValidated(t *testing.T) {
 		code, message string
 	}{
 		{asked: []string{"vpc-00000000000000001", "vpc-00000000000000001"}},
-		{[]string{"vpc-0000000000000000f"}, nil, "InvalidVpcID.NotFound", "The vpc ID 'vpc-0000000000000000f' does not exist"},
-		{[]string{"vpc-00000000000000001", "vpc-0000000f", "vpc-0000000e"}, nil, "InvalidVpcID.NotFound", "The vpc IDs 'vpc-0000000f, vpc-0000000e' do not exist"},
+		{[]string{"vpc-0000000000000000f"}, nil, "InvalidVpcID.NotFound",
+			"The vpc ID 'vpc-0000000000000000f' does not exist"},
+		{[]string{"vpc-00000000000000001", "vpc-0000000f", "vpc-0000000e"}, nil, "InvalidVpcID.NotFound",
+			"The vpc IDs 'vpc-0000000f, vpc-0000000e' do not exist"},
 		{[]string{"subnet-1"}, nil, "InvalidVpcID.Malformed", `Invalid id: "subnet-1" (expecting "vpc-...")`},
 		{[]string{"vpc-xyz"}, nil, "InvalidVpcID.Malformed", `Invalid id: "vpc-xyz"`},
 		{[]string{""}, nil, "InvalidVpcID.Malformed", `Invalid id: "" (expecting "vpc-...")`},
-		{[]string{"vpc-00000000000000001"}, new(5), "InvalidParameterCombination", "The parameter vpcSet cannot be used with the parameter maxResults"},
+		{[]string{"vpc-00000000000000001"}, new(5), "InvalidParameterCombination",
+			"The parameter vpcSet cannot be used with the parameter maxResults"},
 	} {
 		l.asked, c.common.MaxResults = tc.asked, tc.max
 		handed := 0
@@ -204,8 +210,10 @@ func TestRequestedIDsAreValidated(t *testing.T) {
 }
 
 func TestActionTableMatchesTheModel(t *testing.T) {
-	if tab, err := newTable(&Server{}); err != nil || len(tab) < 625 || tab["DescribeRegions"].run == nil || tab["ModifyFleet"].run != nil {
-		t.Errorf("the table has %d actions (error %v), want at least 625, with a handler for DescribeRegions and none for ModifyFleet", len(tab), err)
+	if tab, err := newTable(&Server{}); err != nil || len(tab) < 625 || tab["DescribeRegions"].run == nil ||
+		tab["ModifyFleet"].run != nil {
+		t.Errorf("the table has %d actions (error %v), want at least 625, with a handler for DescribeRegions and "+
+			"none for ModifyFleet", len(tab), err)
 	}
 	if a := (action{}).partly("no x"); a.note != "no x" {
 		t.Error(a.note)

@@ -33,7 +33,8 @@ func (s *Server) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
 			}
 		}
 		out.Entries = append(out.Entries, model.NetworkAclEntry{
-			CidrBlock: new("0.0.0.0/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"), RuleNumber: new(impliedEntry),
+			CidrBlock: new("0.0.0.0/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
+			RuleNumber: new(impliedEntry),
 		})
 	}
 	return out
@@ -41,7 +42,8 @@ func (s *Server) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
 
 func encodeEntry(e *network.ACLEntry) model.NetworkAclEntry {
 	out := model.NetworkAclEntry{
-		Egress: new(e.Egress), Protocol: new(strconv.Itoa(e.Protocol)), RuleAction: new("deny"), RuleNumber: new(e.Number),
+		Egress: new(e.Egress), Protocol: new(strconv.Itoa(e.Protocol)), RuleAction: new("deny"),
+		RuleNumber: new(e.Number),
 	}
 	if e.CIDR.Addr().Is4() {
 		out.CidrBlock = new(e.CIDR.String())
@@ -73,16 +75,19 @@ var aclFilters = filter.Set[model.NetworkAcl]{
 }
 
 // entry returns the entry of an ACL that a request describes.
-func entry(cidr, v6, protocol, act *string, num *int, egress *bool, span *model.PortRange, icmp *model.IcmpTypeCode) (network.ACLEntry, error) {
+func entry(
+	cidr, v6, protocol, act *string, num *int, egress *bool, span *model.PortRange, icmp *model.IcmpTypeCode,
+) (network.ACLEntry, error) {
 	switch {
 	case cidr != nil && v6 != nil:
 		return network.ACLEntry{}, queryerr.Combination("Only one of 'cidrBlock' and 'ipv6CidrBlock' can be provided.")
 	case cidr == nil && v6 == nil:
-		return network.ACLEntry{}, queryerr.New(queryerr.MissingParameter, "Either 'cidrBlock' or 'ipv6CidrBlock' should be provided.")
+		return network.ACLEntry{}, queryerr.New(queryerr.MissingParameter,
+			"Either 'cidrBlock' or 'ipv6CidrBlock' should be provided.")
 	}
 	spec := network.ACLEntrySpec{
-		Number: model.Val(num), Egress: model.Val(egress), Allow: model.Val(act) == "allow", Protocol: model.Val(protocol),
-		CIDR: cmp.Or(model.Val(cidr), model.Val(v6)), IPv6: v6 != nil,
+		Number: model.Val(num), Egress: model.Val(egress), Allow: model.Val(act) == "allow",
+		Protocol: model.Val(protocol), CIDR: cmp.Or(model.Val(cidr), model.Val(v6)), IPv6: v6 != nil,
 	}
 	if span != nil {
 		spec.From, spec.To = span.From, span.To
@@ -94,7 +99,9 @@ func entry(cidr, v6, protocol, act *string, num *int, egress *bool, span *model.
 }
 
 // createNetworkACL creates a network ACL.
-func (s *Server) createNetworkACL(ctx context.Context, c *Call, in *model.CreateNetworkAclRequest) (*model.CreateNetworkAclResult, error) {
+func (s *Server) createNetworkACL(
+	ctx context.Context, c *Call, in *model.CreateNetworkAclRequest,
+) (*model.CreateNetworkAclResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "network-acl")
 	if err != nil {
 		return nil, err
@@ -107,12 +114,16 @@ func (s *Server) createNetworkACL(ctx context.Context, c *Call, in *model.Create
 }
 
 // deleteNetworkACL deletes a network ACL that no subnet uses.
-func (s *Server) deleteNetworkACL(ctx context.Context, c *Call, in *model.DeleteNetworkAclRequest) (*model.Done, error) {
+func (s *Server) deleteNetworkACL(
+	ctx context.Context, c *Call, in *model.DeleteNetworkAclRequest,
+) (*model.Done, error) {
 	return done(s.network.DeleteACL(ctx, c.Account(), model.Val(in.NetworkAclId)))
 }
 
 // describeNetworkAcls lists network ACLs.
-func (s *Server) describeNetworkAcls(ctx context.Context, c *Call, in *model.DescribeNetworkAclsRequest) (*model.DescribeNetworkAclsResult, error) {
+func (s *Server) describeNetworkAcls(
+	ctx context.Context, c *Call, in *model.DescribeNetworkAclsRequest,
+) (*model.DescribeNetworkAclsResult, error) {
 	tagged, err := s.described(ctx, c, ids.NetworkACL)
 	if err != nil {
 		return nil, err
@@ -122,7 +133,8 @@ func (s *Server) describeNetworkAcls(ctx context.Context, c *Call, in *model.Des
 		all = append(all, s.encodeACL(a, tagged[a.ID]))
 	}
 	page, next, err := listing[model.NetworkAcl]{
-		items: all, id: func(a *model.NetworkAcl) string { return model.Val(a.NetworkAclId) }, kind: ids.NetworkACL, asked: in.NetworkAclIds, filters: aclFilters,
+		items: all, id: func(a *model.NetworkAcl) string { return model.Val(a.NetworkAclId) }, kind: ids.NetworkACL,
+		asked: in.NetworkAclIds, filters: aclFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -131,8 +143,11 @@ func (s *Server) describeNetworkAcls(ctx context.Context, c *Call, in *model.Des
 }
 
 // createNetworkACLEntry adds an entry to a network ACL.
-func (s *Server) createNetworkACLEntry(ctx context.Context, c *Call, in *model.CreateNetworkAclEntryRequest) (*model.Done, error) {
-	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange, in.IcmpTypeCode)
+func (s *Server) createNetworkACLEntry(
+	ctx context.Context, c *Call, in *model.CreateNetworkAclEntryRequest,
+) (*model.Done, error) {
+	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange,
+		in.IcmpTypeCode)
 	if err != nil {
 		return nil, err
 	}
@@ -140,8 +155,11 @@ func (s *Server) createNetworkACLEntry(ctx context.Context, c *Call, in *model.C
 }
 
 // replaceNetworkACLEntry replaces an entry of a network ACL.
-func (s *Server) replaceNetworkACLEntry(ctx context.Context, c *Call, in *model.ReplaceNetworkAclEntryRequest) (*model.Done, error) {
-	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange, in.IcmpTypeCode)
+func (s *Server) replaceNetworkACLEntry(
+	ctx context.Context, c *Call, in *model.ReplaceNetworkAclEntryRequest,
+) (*model.Done, error) {
+	e, err := entry(in.CidrBlock, in.Ipv6CidrBlock, in.Protocol, in.RuleAction, in.RuleNumber, in.Egress, in.PortRange,
+		in.IcmpTypeCode)
 	if err != nil {
 		return nil, err
 	}
@@ -149,13 +167,19 @@ func (s *Server) replaceNetworkACLEntry(ctx context.Context, c *Call, in *model.
 }
 
 // deleteNetworkACLEntry deletes an entry of a network ACL.
-func (s *Server) deleteNetworkACLEntry(ctx context.Context, c *Call, in *model.DeleteNetworkAclEntryRequest) (*model.Done, error) {
-	return done(s.network.DeleteACLEntry(ctx, c.Account(), model.Val(in.NetworkAclId), model.Val(in.Egress), model.Val(in.RuleNumber)))
+func (s *Server) deleteNetworkACLEntry(
+	ctx context.Context, c *Call, in *model.DeleteNetworkAclEntryRequest,
+) (*model.Done, error) {
+	return done(s.network.DeleteACLEntry(ctx, c.Account(), model.Val(in.NetworkAclId), model.Val(in.Egress),
+		model.Val(in.RuleNumber)))
 }
 
 // replaceNetworkACLAssociation associates a subnet with another network ACL.
-func (s *Server) replaceNetworkACLAssociation(ctx context.Context, c *Call, in *model.ReplaceNetworkAclAssociationRequest) (*model.ReplaceNetworkAclAssociationResult, error) {
-	id, err := s.network.ReplaceACLAssociation(ctx, c.Account(), model.Val(in.AssociationId), model.Val(in.NetworkAclId))
+func (s *Server) replaceNetworkACLAssociation(
+	ctx context.Context, c *Call, in *model.ReplaceNetworkAclAssociationRequest,
+) (*model.ReplaceNetworkAclAssociationResult, error) {
+	id, err := s.network.ReplaceACLAssociation(ctx, c.Account(), model.Val(in.AssociationId),
+		model.Val(in.NetworkAclId))
 	if err != nil {
 		return nil, err
 	}

@@ -18,20 +18,25 @@ import (
 func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.NetworkInterface {
 	primary := &n.Addresses[0]
 	out := model.NetworkInterface{
-		Association: s.encodePublic(n, primary), AvailabilityZone: new(n.Zone), Description: new(n.Description), Groups: s.encodeGroups(n.Groups),
-		InterfaceType: new("interface"), Ipv6Addresses: []model.NetworkInterfaceIpv6Address{}, MacAddress: new(n.MAC), NetworkInterfaceId: new(n.ID),
-		OwnerId: new(n.Account), PrivateDnsName: s.privateName(n, primary), PrivateIpAddress: new(primary.Private.String()),
-		RequesterManaged: new(n.RequesterManaged), RequesterId: optional(n.Requester), SourceDestCheck: new(n.SourceDestCheck), Status: new("available"),
+		Association: s.encodePublic(n, primary), AvailabilityZone: new(n.Zone), Description: new(n.Description),
+		Groups: s.encodeGroups(n.Groups), InterfaceType: new("interface"),
+		Ipv6Addresses: []model.NetworkInterfaceIpv6Address{}, MacAddress: new(n.MAC), NetworkInterfaceId: new(n.ID),
+		OwnerId: new(n.Account), PrivateDnsName: s.privateName(n, primary),
+		PrivateIpAddress: new(primary.Private.String()), RequesterManaged: new(n.RequesterManaged),
+		RequesterId: optional(n.Requester), SourceDestCheck: new(n.SourceDestCheck), Status: new("available"),
 		SubnetId: new(n.Subnet), VpcId: new(n.VPC), TagSet: allTags(t), PublicDnsName: new(""), Operator: ownOperator(),
 	}
 	if out.Association != nil && *out.Association.PublicDnsName != "" {
 		out.PublicDnsName = out.Association.PublicDnsName
-		out.PublicIpDnsNameOptions = &model.PublicIpDnsNameOptions{DnsHostnameType: new("public-ipv4-dns-name"), PublicIpv4DnsName: out.PublicDnsName}
+		out.PublicIpDnsNameOptions = &model.PublicIpDnsNameOptions{
+			DnsHostnameType: new("public-ipv4-dns-name"), PublicIpv4DnsName: out.PublicDnsName,
+		}
 	}
 	for i := range n.Addresses {
 		a := &n.Addresses[i]
 		out.PrivateIpAddresses = append(out.PrivateIpAddresses, model.NetworkInterfacePrivateIpAddress{
-			Association: s.encodePublic(n, a), Primary: new(i == 0), PrivateDnsName: s.privateName(n, a), PrivateIpAddress: new(a.Private.String()),
+			Association: s.encodePublic(n, a), Primary: new(i == 0), PrivateDnsName: s.privateName(n, a),
+			PrivateIpAddress: new(a.Private.String()),
 		})
 	}
 	if n.Attachment != nil {
@@ -58,8 +63,9 @@ func (s *Server) publicName(n *network.Interface, a netip.Addr) string {
 
 func encodeAttachment(a *network.Attachment) *model.NetworkInterfaceAttachment {
 	return &model.NetworkInterfaceAttachment{
-		AttachTime: new(a.Time), AttachmentId: new(a.ID), DeleteOnTermination: new(a.DeleteOnTermination), DeviceIndex: new(a.DeviceIndex),
-		NetworkCardIndex: new(a.NetworkCard), InstanceId: new(a.Instance), InstanceOwnerId: new(a.InstanceAccount), Status: new("attached"),
+		AttachTime: new(a.Time), AttachmentId: new(a.ID), DeleteOnTermination: new(a.DeleteOnTermination),
+		DeviceIndex: new(a.DeviceIndex), NetworkCardIndex: new(a.NetworkCard), InstanceId: new(a.Instance),
+		InstanceOwnerId: new(a.InstanceAccount), Status: new("attached"),
 	}
 }
 
@@ -94,8 +100,11 @@ func (s *Server) encodeGroups(groups []string) []model.GroupIdentifier {
 }
 
 // createNetworkInterface creates a network interface. It is not attached to an instance.
-func (s *Server) createNetworkInterface(ctx context.Context, c *Call, in *model.CreateNetworkInterfaceRequest) (*model.CreateNetworkInterfaceResult, error) {
-	if err := noIPv6(len(in.Ipv6Addresses) > 0, model.Val(in.Ipv6AddressCount) > 0, len(in.Ipv6Prefixes) > 0, model.Val(in.Ipv6PrefixCount) > 0, model.Val(in.EnablePrimaryIpv6)); err != nil {
+func (s *Server) createNetworkInterface(
+	ctx context.Context, c *Call, in *model.CreateNetworkInterfaceRequest,
+) (*model.CreateNetworkInterfaceResult, error) {
+	if err := noIPv6(len(in.Ipv6Addresses) > 0, model.Val(in.Ipv6AddressCount) > 0, len(in.Ipv6Prefixes) > 0,
+		model.Val(in.Ipv6PrefixCount) > 0, model.Val(in.EnablePrimaryIpv6)); err != nil {
 		return nil, err
 	}
 	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) > 0 {
@@ -109,7 +118,8 @@ func (s *Server) createNetworkInterface(ctx context.Context, c *Call, in *model.
 		return nil, err
 	}
 	spec := network.InterfaceSpec{
-		Subnet: model.Val(in.SubnetId), Groups: in.Groups, Description: model.Val(in.Description), SecondaryN: model.Val(in.SecondaryPrivateIpAddressCount), Tags: tagged,
+		Subnet: model.Val(in.SubnetId), Groups: in.Groups, Description: model.Val(in.Description),
+		SecondaryN: model.Val(in.SecondaryPrivateIpAddressCount), Tags: tagged,
 		Requester: c.Who.UserID,
 	}
 	if spec.SecondaryN < 0 {
@@ -119,7 +129,8 @@ func (s *Server) createNetworkInterface(ctx context.Context, c *Call, in *model.
 		return nil, err
 	}
 	if len(spec.Secondary) > 0 && spec.SecondaryN > 0 {
-		return nil, queryerr.Combination("secondaryPrivateIpAddressCount cannot be used together with secondary addresses.")
+		return nil, queryerr.Combination(
+			"secondaryPrivateIpAddressCount cannot be used together with secondary addresses.")
 	}
 	n, err := s.network.CreateInterface(ctx, c.Account(), spec, c.Token())
 	if err != nil {
@@ -130,8 +141,11 @@ func (s *Server) createNetworkInterface(ctx context.Context, c *Call, in *model.
 	return &model.CreateNetworkInterfaceResult{NetworkInterface: &out, ClientToken: in.ClientToken}, nil
 }
 
-// privateAddresses returns the primary private address and the secondary ones that a request specifies for a new interface.
-func privateAddresses(single *string, list []model.PrivateIpAddressSpecification) (primary netip.Addr, more []netip.Addr, err error) {
+// privateAddresses returns the primary private address and the secondary ones that a request specifies for a new
+// interface.
+func privateAddresses(
+	single *string, list []model.PrivateIpAddressSpecification,
+) (primary netip.Addr, more []netip.Addr, err error) {
 	if primary, err = ipv4("privateIpAddress", single); err != nil {
 		return primary, nil, err
 	}
@@ -154,12 +168,16 @@ func privateAddresses(single *string, list []model.PrivateIpAddressSpecification
 }
 
 // deleteNetworkInterface deletes a network interface that is not attached to an instance.
-func (s *Server) deleteNetworkInterface(ctx context.Context, c *Call, in *model.DeleteNetworkInterfaceRequest) (*model.Done, error) {
+func (s *Server) deleteNetworkInterface(
+	ctx context.Context, c *Call, in *model.DeleteNetworkInterfaceRequest,
+) (*model.Done, error) {
 	return done(s.network.DeleteInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId)))
 }
 
 // describeNetworkInterfaces lists network interfaces.
-func (s *Server) describeNetworkInterfaces(ctx context.Context, c *Call, in *model.DescribeNetworkInterfacesRequest) (*model.DescribeNetworkInterfacesResult, error) {
+func (s *Server) describeNetworkInterfaces(
+	ctx context.Context, c *Call, in *model.DescribeNetworkInterfacesRequest,
+) (*model.DescribeNetworkInterfacesResult, error) {
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err
 	}
@@ -169,7 +187,9 @@ func (s *Server) describeNetworkInterfaces(ctx context.Context, c *Call, in *mod
 		return []string{s.network.ZoneID(model.Val(n.AvailabilityZone))}
 	}
 	page, next, err := listing[model.NetworkInterface]{
-		source: s.interfaceSource().source(ctx, s, c), id: func(n *model.NetworkInterface) string { return model.Val(n.NetworkInterfaceId) }, kind: ids.NetworkInterface,
+		source: s.interfaceSource().source(ctx, s, c), id: func(n *model.NetworkInterface) string {
+			return model.Val(n.NetworkInterfaceId)
+		}, kind: ids.NetworkInterface,
 		asked: in.NetworkInterfaceIds, filters: filters, exclusive: "networkInterfaceIdSet",
 	}.page(c)
 	if err != nil {
@@ -194,7 +214,9 @@ func (s *Server) interfaceSource() networkSource[network.Interface, model.Networ
 }
 
 // assignPrivateIPAddresses assigns secondary private addresses to a network interface.
-func (s *Server) assignPrivateIPAddresses(ctx context.Context, c *Call, in *model.AssignPrivateIpAddressesRequest) (*model.AssignPrivateIpAddressesResult, error) {
+func (s *Server) assignPrivateIPAddresses(
+	ctx context.Context, c *Call, in *model.AssignPrivateIpAddressesRequest,
+) (*model.AssignPrivateIpAddressesResult, error) {
 	if len(in.Ipv4Prefixes) > 0 || in.Ipv4PrefixCount != nil {
 		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
 	}
@@ -205,23 +227,29 @@ func (s *Server) assignPrivateIPAddresses(ctx context.Context, c *Call, in *mode
 	n := model.Val(in.SecondaryPrivateIpAddressCount)
 	switch {
 	case len(named) > 0 && in.SecondaryPrivateIpAddressCount != nil:
-		return nil, queryerr.Combination("The parameters privateIpAddresses and secondaryPrivateIpAddressCount cannot be used together.")
+		return nil, queryerr.Combination(
+			"The parameters privateIpAddresses and secondaryPrivateIpAddressCount cannot be used together.")
 	case len(named) == 0 && n <= 0:
-		return nil, queryerr.New(queryerr.MissingParameter, "Either privateIpAddresses or secondaryPrivateIpAddressCount must be specified.")
+		return nil, queryerr.New(queryerr.MissingParameter,
+			"Either privateIpAddresses or secondaryPrivateIpAddressCount must be specified.")
 	}
-	added, err := s.network.AssignAddresses(ctx, c.Account(), model.Val(in.NetworkInterfaceId), named, n, model.Val(in.AllowReassignment))
+	added, err := s.network.AssignAddresses(ctx, c.Account(), model.Val(in.NetworkInterfaceId), named, n,
+		model.Val(in.AllowReassignment))
 	if err != nil {
 		return nil, err
 	}
 	out := &model.AssignPrivateIpAddressesResult{NetworkInterfaceId: in.NetworkInterfaceId}
 	for _, a := range added {
-		out.AssignedPrivateIpAddresses = append(out.AssignedPrivateIpAddresses, model.AssignedPrivateIpAddress{PrivateIpAddress: new(a.String())})
+		out.AssignedPrivateIpAddresses = append(out.AssignedPrivateIpAddresses,
+			model.AssignedPrivateIpAddress{PrivateIpAddress: new(a.String())})
 	}
 	return out, nil
 }
 
 // unassignPrivateIPAddresses removes secondary private addresses from a network interface.
-func (s *Server) unassignPrivateIPAddresses(ctx context.Context, c *Call, in *model.UnassignPrivateIpAddressesRequest) (*model.Done, error) {
+func (s *Server) unassignPrivateIPAddresses(
+	ctx context.Context, c *Call, in *model.UnassignPrivateIpAddressesRequest,
+) (*model.Done, error) {
 	if len(in.Ipv4Prefixes) > 0 {
 		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
 	}
@@ -236,13 +264,15 @@ func (s *Server) unassignPrivateIPAddresses(ctx context.Context, c *Call, in *mo
 }
 
 var interfaceFilters = filter.Set[model.NetworkInterface]{
-	Fields: mergeFields(filter.Fields[model.NetworkInterface](filterNames("DescribeNetworkInterfaces"), map[string]string{
-		"addresses":                      "PrivateIpAddresses",
-		"addresses.association.owner-id": "PrivateIpAddresses.Association.IpOwnerId",
-		"group-id":                       "Groups.GroupId",
-		"group-name":                     "Groups.GroupName",
-	}), map[string]func(*model.NetworkInterface) []string{
-		"description": func(n *model.NetworkInterface) []string { return []string{model.Val(n.Description)} }, // unlike most filters, it can match an empty value
+	Fields: mergeFields(filter.Fields[model.NetworkInterface](filterNames("DescribeNetworkInterfaces"),
+		map[string]string{
+			"addresses":                      "PrivateIpAddresses",
+			"addresses.association.owner-id": "PrivateIpAddresses.Association.IpOwnerId",
+			"group-id":                       "Groups.GroupId",
+			"group-name":                     "Groups.GroupName",
+		}), map[string]func(*model.NetworkInterface) []string{
+		// unlike most filters, it can match an empty value
+		"description": func(n *model.NetworkInterface) []string { return []string{model.Val(n.Description)} },
 	}),
 	Tags: func(x *model.NetworkInterface) map[string]string { return tagMap(x.TagSet) },
 }

@@ -10,7 +10,9 @@ import (
 )
 
 // describeNetworkInterfaceAttribute returns one attribute of a network interface.
-func (s *Server) describeNetworkInterfaceAttribute(_ context.Context, c *Call, in *model.DescribeNetworkInterfaceAttributeRequest) (*model.DescribeNetworkInterfaceAttributeResult, error) {
+func (s *Server) describeNetworkInterfaceAttribute(
+	_ context.Context, c *Call, in *model.DescribeNetworkInterfaceAttributeRequest,
+) (*model.DescribeNetworkInterfaceAttributeResult, error) {
 	id := model.Val(in.NetworkInterfaceId)
 	if err := ids.Require(ids.NetworkInterface, id); err != nil {
 		return nil, err
@@ -42,9 +44,13 @@ func (s *Server) describeNetworkInterfaceAttribute(_ context.Context, c *Call, i
 }
 
 // modifyNetworkInterfaceAttribute changes one attribute of a network interface.
-func (s *Server) modifyNetworkInterfaceAttribute(ctx context.Context, c *Call, in *model.ModifyNetworkInterfaceAttributeRequest) (*model.Done, error) {
-	if in.EnaSrdSpecification != nil || in.ConnectionTrackingSpecification != nil || in.AssociatePublicIpAddress != nil || in.EnablePrimaryIpv6 != nil {
-		return nil, queryerr.Unsupported("Of network interfaces the description, the groups, the source/destination check and the attachment can be changed.")
+func (s *Server) modifyNetworkInterfaceAttribute(
+	ctx context.Context, c *Call, in *model.ModifyNetworkInterfaceAttributeRequest,
+) (*model.Done, error) {
+	if in.EnaSrdSpecification != nil || in.ConnectionTrackingSpecification != nil ||
+		in.AssociatePublicIpAddress != nil || in.EnablePrimaryIpv6 != nil {
+		return nil, queryerr.Unsupported("Of network interfaces the description, the groups, the source/destination " +
+			"check and the attachment can be changed.")
 	}
 	var change network.InterfaceChange
 	n := 0
@@ -68,19 +74,25 @@ func (s *Server) modifyNetworkInterfaceAttribute(ctx context.Context, c *Call, i
 	case n == 0:
 		return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one attribute to modify")
 	case n > 1:
-		return nil, queryerr.Combination("Fields for multiple attribute types specified: modify one attribute at a time.")
+		return nil, queryerr.Combination(
+			"Fields for multiple attribute types specified: modify one attribute at a time.")
 	}
 	return done(s.network.ModifyInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId), change))
 }
 
 // resetNetworkInterfaceAttribute enables the source/destination check.
-func (s *Server) resetNetworkInterfaceAttribute(ctx context.Context, c *Call, in *model.ResetNetworkInterfaceAttributeRequest) (*model.Done, error) {
-	return done(s.network.ModifyInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId), network.InterfaceChange{SourceDestCheck: new(true)}))
+func (s *Server) resetNetworkInterfaceAttribute(
+	ctx context.Context, c *Call, in *model.ResetNetworkInterfaceAttributeRequest,
+) (*model.Done, error) {
+	return done(s.network.ModifyInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId),
+		network.InterfaceChange{SourceDestCheck: new(true)}))
 }
 
 // modifyPrimaryInterface changes attributes of an instance that belong to its network interface. It returns an error if
 // there are several interfaces.
-func (s *Server) modifyPrimaryInterface(ctx context.Context, c *Call, id string, in *model.ModifyInstanceAttributeRequest) error {
+func (s *Server) modifyPrimaryInterface(
+	ctx context.Context, c *Call, id string, in *model.ModifyInstanceAttributeRequest,
+) error {
 	if err := ids.Require(ids.SecurityGroup, in.Groups...); err != nil {
 		return err
 	}
@@ -92,7 +104,8 @@ func (s *Server) modifyPrimaryInterface(ctx context.Context, c *Call, id string,
 	case len(enis) == 0:
 		return queryerr.New("IncorrectInstanceState", "The instance '%s' has no network interface.", id)
 	case len(enis) > 1:
-		return queryerr.New("InvalidInstanceID", "There are multiple interfaces attached to instance '%s'. Please specify an interface ID for the operation instead.", id)
+		return queryerr.New("InvalidInstanceID", "There are multiple interfaces attached to instance '%s'. "+
+			"Please specify an interface ID for the operation instead.", id)
 	}
 	change := network.InterfaceChange{}
 	if len(in.Groups) > 0 {

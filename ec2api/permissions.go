@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// aboutResources lists the resources that each action affects, for authorization. It follows the table "Actions defined by
-// Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
+// aboutResources lists the resources that each action affects, for authorization. It follows the table "Actions defined
+// by Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
 // "type=Parameter" means resources that a parameter of the request specifies, with * for the numbers of a list. "+type"
 // means resources that the action creates. Actions that are not in the table are authorized for the resource "*",
 // except RunInstances, which package launch authorizes.
@@ -32,13 +32,15 @@ var aboutResources = map[string]string{
 	"DeleteVolume":            "volume=VolumeId",
 	"DescribeVolumeAttribute": "volume=VolumeId",
 
-	"CreateVolume":                  "+volume snapshot=SnapshotId",
-	"AttachVolume":                  "volume=VolumeId instance=InstanceId",
-	"DetachVolume":                  "volume=VolumeId instance=InstanceId",
-	"CreateSnapshot":                "+snapshot volume=VolumeId",
-	"CreateSnapshots":               "+snapshot instance=InstanceSpecification.InstanceId volume=InstanceSpecification.ExcludeDataVolumeId.*",
-	"CopySnapshot":                  "+snapshot snapshot=SourceSnapshotId",
-	"CreateImage":                   "+image +snapshot instance=InstanceId snapshot=BlockDeviceMapping.*.Ebs.SnapshotId",
+	"CreateVolume":   "+volume snapshot=SnapshotId",
+	"AttachVolume":   "volume=VolumeId instance=InstanceId",
+	"DetachVolume":   "volume=VolumeId instance=InstanceId",
+	"CreateSnapshot": "+snapshot volume=VolumeId",
+	"CreateSnapshots": "+snapshot instance=InstanceSpecification.InstanceId " +
+		"volume=InstanceSpecification.ExcludeDataVolumeId.*",
+	"CopySnapshot": "+snapshot snapshot=SourceSnapshotId",
+	"CreateImage": "+image +snapshot instance=InstanceId " +
+		"snapshot=BlockDeviceMapping.*.Ebs.SnapshotId",
 	"CopyImage":                     "+image +snapshot image=SourceImageId",
 	"ModifyVolume":                  "volume=VolumeId",
 	"ModifyVolumeAttribute":         "volume=VolumeId",
@@ -85,10 +87,12 @@ var aboutResources = map[string]string{
 	"DeleteFleets":                 "fleet=FleetId.*",
 	"DeleteLaunchTemplate":         templates,
 	"DeleteLaunchTemplateVersions": templates,
-	"EnableFastLaunch":             "image=ImageId launch-template=LaunchTemplate.LaunchTemplateId launch-template=LaunchTemplate.LaunchTemplateName",
-	"DisableFastLaunch":            "image=ImageId",
-	"GetLaunchTemplateData":        "instance=InstanceId",
-	"CreateFleet": "+fleet +instance launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateId " +
+	"EnableFastLaunch": "image=ImageId launch-template=LaunchTemplate.LaunchTemplateId " +
+		"launch-template=LaunchTemplate.LaunchTemplateName",
+	"DisableFastLaunch":     "image=ImageId",
+	"GetLaunchTemplateData": "instance=InstanceId",
+	"CreateFleet": "+fleet +instance " +
+		"launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateId " +
 		"launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateName " +
 		"image=LaunchTemplateConfigs.*.Overrides.*.ImageId subnet=LaunchTemplateConfigs.*.Overrides.*.SubnetId",
 
@@ -112,13 +116,14 @@ var aboutResources = map[string]string{
 	"DeleteSubnet":             "subnet=SubnetId",
 	"ModifySubnetAttribute":    "subnet=SubnetId",
 
-	"CreateSecurityGroup":                        "+security-group vpc=VpcId",
-	"DeleteSecurityGroup":                        groups,
-	"AuthorizeSecurityGroupIngress":              groups,
-	"AuthorizeSecurityGroupEgress":               groups,
-	"RevokeSecurityGroupIngress":                 groups,
-	"RevokeSecurityGroupEgress":                  groups,
-	"ModifySecurityGroupRules":                   groups + " security-group-rule=SecurityGroupRule.*.SecurityGroupRuleId",
+	"CreateSecurityGroup":           "+security-group vpc=VpcId",
+	"DeleteSecurityGroup":           groups,
+	"AuthorizeSecurityGroupIngress": groups,
+	"AuthorizeSecurityGroupEgress":  groups,
+	"RevokeSecurityGroupIngress":    groups,
+	"RevokeSecurityGroupEgress":     groups,
+	"ModifySecurityGroupRules": groups +
+		" security-group-rule=SecurityGroupRule.*.SecurityGroupRuleId",
 	"UpdateSecurityGroupRuleDescriptionsIngress": groups,
 	"UpdateSecurityGroupRuleDescriptionsEgress":  groups,
 
@@ -154,9 +159,10 @@ var aboutResources = map[string]string{
 	"DeleteDhcpOptions":    "dhcp-options=DhcpOptionsId",
 	"AssociateDhcpOptions": "dhcp-options=DhcpOptionsId vpc=VpcId",
 
-	"AllocateAddress":     "+elastic-ip",
-	"ReleaseAddress":      "elastic-ip=AllocationId elastic-ip=PublicIp",
-	"AssociateAddress":    "elastic-ip=AllocationId elastic-ip=PublicIp instance=InstanceId network-interface=NetworkInterfaceId",
+	"AllocateAddress": "+elastic-ip",
+	"ReleaseAddress":  "elastic-ip=AllocationId elastic-ip=PublicIp",
+	"AssociateAddress": "elastic-ip=AllocationId elastic-ip=PublicIp instance=InstanceId " +
+		"network-interface=NetworkInterfaceId",
 	"DisassociateAddress": "elastic-ip=AssociationId elastic-ip=PublicIp",
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/launch"
 )
 
-// TestPermissionsMatchAWSReference checks that each action is authorized on the resource types in AWS's reference: on all required
-// ones, and on no others than those listed.
+// TestPermissionsMatchAWSReference checks that each action is authorized on the resource types in AWS's reference: on
+// all required ones, and on no others than those listed.
 func TestPermissionsMatchAWSReference(t *testing.T) {
 	text, err := os.ReadFile("testdata/authorization.txt")
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 
 func (s *Server) encodePlacementGroup(account string, g *records.PlacementGroup, t tags.Set) model.PlacementGroup {
 	out := model.PlacementGroup{
-		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.cfg.Policy.ARN(account, "placement-group", g.Name)), State: new("available"),
-		Strategy: &g.Strategy, Tags: allTags(t),
+		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.cfg.Policy.ARN(account, "placement-group", g.Name)),
+		State: new("available"), Strategy: &g.Strategy, Tags: allTags(t),
 	}
 	if g.Partitions > 0 {
 		out.PartitionCount = &g.Partitions
@@ -29,7 +29,10 @@ func (s *Server) encodePlacementGroup(account string, g *records.PlacementGroup,
 }
 
 func (s *Server) encodePlacement(i *records.Instance) *model.Placement {
-	out := &model.Placement{AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), GroupName: new(i.Placement.Name), Tenancy: new("default")}
+	out := &model.Placement{
+		AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)),
+		GroupName: new(i.Placement.Name), Tenancy: new("default"),
+	}
 	if i.Placement.Group != "" {
 		out.GroupId = new(i.Placement.Group)
 	}
@@ -44,7 +47,9 @@ var placementGroupFilters = filter.Set[model.PlacementGroup]{
 	Tags:   func(g *model.PlacementGroup) map[string]string { return tagMap(g.Tags) },
 }
 
-func (s *Server) createPlacementGroup(ctx context.Context, c *Call, in *model.CreatePlacementGroupRequest) (*model.CreatePlacementGroupResult, error) {
+func (s *Server) createPlacementGroup(
+	ctx context.Context, c *Call, in *model.CreatePlacementGroupRequest,
+) (*model.CreatePlacementGroupResult, error) {
 	g := records.PlacementGroup{Name: model.Val(in.GroupName), Strategy: model.Val(in.Strategy)}
 	switch {
 	case g.Name == "":
@@ -70,14 +75,20 @@ func (s *Server) createPlacementGroup(ctx context.Context, c *Call, in *model.Cr
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreatePlacementGroupResult{PlacementGroup: new(s.encodePlacementGroup(c.Account(), made, tagged))}, nil
+	return &model.CreatePlacementGroupResult{
+		PlacementGroup: new(s.encodePlacementGroup(c.Account(), made, tagged)),
+	}, nil
 }
 
-func (s *Server) deletePlacementGroup(ctx context.Context, c *Call, in *model.DeletePlacementGroupRequest) (*model.Done, error) {
+func (s *Server) deletePlacementGroup(
+	ctx context.Context, c *Call, in *model.DeletePlacementGroupRequest,
+) (*model.Done, error) {
 	return done(s.cfg.Compute.DeletePlacementGroup(ctx, c.Account(), model.Val(in.GroupName)))
 }
 
-func (s *Server) describePlacementGroups(ctx context.Context, c *Call, in *model.DescribePlacementGroupsRequest) (*model.DescribePlacementGroupsResult, error) {
+func (s *Server) describePlacementGroups(
+	ctx context.Context, c *Call, in *model.DescribePlacementGroupsRequest,
+) (*model.DescribePlacementGroupsResult, error) {
 	tagged, err := s.tagsOf(ctx, c, ids.PlacementGroup)
 	if err != nil {
 		return nil, err
@@ -87,8 +98,8 @@ func (s *Server) describePlacementGroups(ctx context.Context, c *Call, in *model
 		return nil, err
 	}
 	l := listing[model.PlacementGroup]{
-		items: []model.PlacementGroup{}, id: func(g *model.PlacementGroup) string { return *g.GroupId }, kind: ids.PlacementGroup,
-		asked: in.GroupIds, filters: placementGroupFilters,
+		items: []model.PlacementGroup{}, id: func(g *model.PlacementGroup) string { return *g.GroupId },
+		kind: ids.PlacementGroup, asked: in.GroupIds, filters: placementGroupFilters,
 	}
 	for _, g := range groups {
 		l.items = append(l.items, s.encodePlacementGroup(c.Account(), g, tagged[g.ID]))
@@ -105,8 +116,11 @@ func (s *Server) describePlacementGroups(ctx context.Context, c *Call, in *model
 }
 
 // modifyInstancePlacement changes the group of a stopped instance. An empty name takes it out of its group.
-func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model.ModifyInstancePlacementRequest) (*model.ModifyInstancePlacementResult, error) {
-	if in.HostId != nil || in.Affinity != nil || in.HostResourceGroupArn != nil || in.Tenancy != nil && *in.Tenancy != "default" {
+func (s *Server) modifyInstancePlacement(
+	ctx context.Context, c *Call, in *model.ModifyInstancePlacementRequest,
+) (*model.ModifyInstancePlacementResult, error) {
+	if in.HostId != nil || in.Affinity != nil || in.HostResourceGroupArn != nil ||
+		in.Tenancy != nil && *in.Tenancy != "default" {
 		return nil, queryerr.Unsupported("Dedicated hosts are not built.")
 	}
 	p, err := launch.Placement(model.Val(in.GroupId), model.Val(in.GroupName), model.Val(in.PartitionNumber))
@@ -116,5 +130,6 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 	if p.Group == "" && len(c.form.Pairs("GroupName")) == 0 {
 		return nil, queryerr.Missing("GroupName")
 	}
-	return &model.ModifyInstancePlacementResult{Return: new(true)}, s.cfg.Compute.ModifyPlacement(ctx, c.Account(), *in.InstanceId, p)
+	return &model.ModifyInstancePlacementResult{Return: new(true)}, s.cfg.Compute.ModifyPlacement(ctx, c.Account(),
+		*in.InstanceId, p)
 }

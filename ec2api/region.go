@@ -15,7 +15,9 @@ import (
 var regionFilters = filter.Set[model.Region]{Fields: filter.Fields[model.Region](filterNames("DescribeRegions"), nil)}
 
 // describeRegions returns the region of this server. It has only one.
-func (s *Server) describeRegions(_ context.Context, c *Call, in *model.DescribeRegionsRequest) (*model.DescribeRegionsResult, error) {
+func (s *Server) describeRegions(
+	_ context.Context, c *Call, in *model.DescribeRegionsRequest,
+) (*model.DescribeRegionsResult, error) {
 	regions, _, err := listing[model.Region]{
 		items: []model.Region{{
 			RegionName: new(s.cfg.Region), Endpoint: new(s.cfg.Endpoint), OptInStatus: new("opt-in-not-required"),
@@ -33,16 +35,22 @@ func (s *Server) describeRegions(_ context.Context, c *Call, in *model.DescribeR
 	return &model.DescribeRegionsResult{Regions: regions}, nil
 }
 
-var zoneFilters = filter.Set[model.AvailabilityZone]{Fields: filter.Fields[model.AvailabilityZone](filterNames("DescribeAvailabilityZones"), map[string]string{"message": "Messages.Message"})}
+var zoneFilters = filter.Set[model.AvailabilityZone]{
+	Fields: filter.Fields[model.AvailabilityZone](filterNames("DescribeAvailabilityZones"),
+		map[string]string{"message": "Messages.Message"}),
+}
 
 // describeAvailabilityZones lists the Availability Zones of the region.
-func (s *Server) describeAvailabilityZones(_ context.Context, c *Call, in *model.DescribeAvailabilityZonesRequest) (*model.DescribeAvailabilityZonesResult, error) {
+func (s *Server) describeAvailabilityZones(
+	_ context.Context, c *Call, in *model.DescribeAvailabilityZonesRequest,
+) (*model.DescribeAvailabilityZonesResult, error) {
 	have := s.cfg.Network.Zones()
 	zones := make([]model.AvailabilityZone, len(have))
 	for i, z := range have {
 		zones[i] = model.AvailabilityZone{
 			ZoneName: new(z.Name), ZoneId: new(z.ID), RegionName: new(s.cfg.Region), State: new("available"),
-			GroupName: new(s.cfg.Region + "-zg-1"), GroupLongName: new(s.cfg.Region + " 1"), NetworkBorderGroup: new(s.cfg.Region), OptInStatus: new("opt-in-not-required"),
+			GroupName: new(s.cfg.Region + "-zg-1"), GroupLongName: new(s.cfg.Region + " 1"),
+			NetworkBorderGroup: new(s.cfg.Region), OptInStatus: new("opt-in-not-required"),
 			ZoneType: new("availability-zone"), Messages: []model.AvailabilityZoneMessage{},
 		}
 	}
@@ -67,7 +75,9 @@ func (s *Server) describeAvailabilityZones(_ context.Context, c *Call, in *model
 }
 
 // describeAccountAttributes returns the quotas and the default VPC of the account.
-func (s *Server) describeAccountAttributes(_ context.Context, c *Call, in *model.DescribeAccountAttributesRequest) (*model.DescribeAccountAttributesResult, error) {
+func (s *Server) describeAccountAttributes(
+	_ context.Context, c *Call, in *model.DescribeAccountAttributesRequest,
+) (*model.DescribeAccountAttributesResult, error) {
 	vpc := "none"
 	if v := s.cfg.Network.DefaultVPC(c.Account()); v != nil {
 		vpc = v.ID
@@ -83,14 +93,16 @@ func (s *Server) describeAccountAttributes(_ context.Context, c *Call, in *model
 	}
 	for _, name := range in.AttributeNames {
 		if !slices.ContainsFunc(all, func(a struct{ name, value string }) bool { return a.name == name }) {
-			return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attributeName is invalid. Unknown attribute name.", errs.Clip(name))
+			return nil, queryerr.New(queryerr.InvalidParameterValue,
+				"Value (%s) for parameter attributeName is invalid. Unknown attribute name.", errs.Clip(name))
 		}
 	}
 	out := &model.DescribeAccountAttributesResult{}
 	for _, a := range all {
 		if len(in.AttributeNames) == 0 || slices.Contains(in.AttributeNames, a.name) {
 			out.AccountAttributes = append(out.AccountAttributes, model.AccountAttribute{
-				AttributeName: new(a.name), AttributeValues: []model.AccountAttributeValue{{AttributeValue: new(a.value)}},
+				AttributeName:   new(a.name),
+				AttributeValues: []model.AccountAttributeValue{{AttributeValue: new(a.value)}},
 			})
 		}
 	}

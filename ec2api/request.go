@@ -39,7 +39,8 @@ const defaultVersion = "2016-11-15"
 func (s *Server) run(ctx context.Context, r *queryserver.Request, form *query.Form) (result, error) {
 	row := s.actions[r.Action]
 	if row.run == nil {
-		return nil, queryerr.Unsupported("%s", cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
+		return nil, queryerr.Unsupported("%s",
+			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
 	return row.run(ctx, s, &Call{Request: *r, form: form})
 }

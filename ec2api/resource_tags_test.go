@@ -16,7 +16,9 @@ func spec(kind string, pairs ...string) model.TagSpecification {
 }
 
 func TestTagsFor(t *testing.T) {
-	got, err := tagsFor([]model.TagSpecification{spec("volume", "v", "1"), spec("instance", "b", "2", "a", "")}, "instance", "volume")
+	got, err := tagsFor([]model.TagSpecification{
+		spec("volume", "v", "1"), spec("instance", "b", "2", "a", ""),
+	}, "instance", "volume")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,8 @@ func TestTagsFor(t *testing.T) {
 		{"another type", []model.TagSpecification{spec("subnet", "a", "1")}, queryerr.InvalidParameterValue},
 		{"no type", []model.TagSpecification{{}}, queryerr.MissingParameter},
 		{"no tags", []model.TagSpecification{spec("vpc")}, queryerr.InvalidParameterValue},
-		{"type twice", []model.TagSpecification{spec("vpc", "a", "1"), spec("vpc", "b", "1")}, queryerr.InvalidParameterValue},
+		{"type twice", []model.TagSpecification{spec("vpc", "a", "1"), spec("vpc", "b", "1")},
+			queryerr.InvalidParameterValue},
 		{"key twice", []model.TagSpecification{spec("vpc", "a", "1", "a", "2")}, queryerr.InvalidParameterValue},
 		{"no key", []model.TagSpecification{spec("vpc", "", "1")}, queryerr.InvalidParameterValue},
 		{"reserved", []model.TagSpecification{spec("vpc", "aws:x", "1")}, queryerr.InvalidParameterValue},

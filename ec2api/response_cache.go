@@ -14,8 +14,8 @@ import (
 // maxCacheSize is the maximum size of the cache: about 5,000 instances of 4.2 KiB.
 const maxCacheSize = 24 << 20
 
-// responseCache caches instances in the XML form of responses. Clients often describe thousands of instances of which few
-// have changed, and encoding an instance takes ten times as long as copying it.
+// responseCache caches instances in the XML form of responses. Clients often describe thousands of instances of which
+// few have changed, and encoding an instance takes ten times as long as copying it.
 //
 // An entry is valid until the instance, its tags, or anything in the network changes.
 type responseCache struct {
@@ -31,7 +31,8 @@ type cachedInstance struct {
 	used bool // used after the last removal of unused entries
 }
 
-// evictInterval is the interval between removals of unused entries. So an unused entry remains for at most twice this time.
+// evictInterval is the interval between removals of unused entries. So an unused entry remains for at most twice this
+// time.
 const evictInterval = 5 * time.Minute
 
 // instanceVersion identifies the inputs from which the XML of an instance is built.
@@ -67,7 +68,8 @@ func (k *responseCache) write(w *queryxml.Writer, i *instanceView) {
 	k.add(&cachedInstance{from: from, xml: bytes.Clone(w.Bytes()[begin:]), used: true})
 }
 
-// evict removes entries that were not used recently. Most of them are of instances that no longer exist. k.mu must be held.
+// evict removes entries that were not used recently. Most of them are of instances that no longer exist. k.mu must be
+// held.
 func (k *responseCache) evict(now time.Time) {
 	if now.Sub(k.since) < evictInterval {
 		return
@@ -82,8 +84,8 @@ func (k *responseCache) evict(now time.Time) {
 	}
 }
 
-// add adds an entry. If the cache is full, it removes arbitrary other entries: listings use all entries equally often, so
-// there is no better choice.
+// add adds an entry. If the cache is full, it removes arbitrary other entries: listings use all entries equally often,
+// so there is no better choice.
 func (k *responseCache) add(n *cachedInstance) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -13,7 +13,9 @@ func TestResponseCacheIsBounded(t *testing.T) {
 	var k responseCache
 	const each = 1 << 20
 	write := func(n int) *cachedInstance {
-		i := &cachedInstance{from: instanceVersion{core: &records.Instance{ID: fmt.Sprint(n)}}, xml: make([]byte, each), used: true}
+		i := &cachedInstance{
+			from: instanceVersion{core: &records.Instance{ID: fmt.Sprint(n)}}, xml: make([]byte, each), used: true,
+		}
 		k.add(i)
 		return i
 	}

@@ -16,13 +16,15 @@ import (
 // encodeTable returns the form of a route table in responses. The local routes come first.
 func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTable {
 	out := model.RouteTable{
-		Associations: []model.RouteTableAssociation{}, PropagatingVgws: []model.PropagatingVgw{}, Routes: []model.Route{},
-		RouteTableId: new(t.ID), Tags: allTags(tagged), VpcId: new(t.VPC), OwnerId: new(t.Account),
+		Associations: []model.RouteTableAssociation{}, PropagatingVgws: []model.PropagatingVgw{},
+		Routes: []model.Route{}, RouteTableId: new(t.ID), Tags: allTags(tagged), VpcId: new(t.VPC),
+		OwnerId: new(t.Account),
 	}
 	if v := s.network.VPC(t.VPC); v != nil {
 		for _, a := range v.CIDRs {
 			out.Routes = append(out.Routes, model.Route{
-				DestinationCidrBlock: new(a.CIDR.String()), GatewayId: new("local"), Origin: new("CreateRouteTable"), State: new("active"),
+				DestinationCidrBlock: new(a.CIDR.String()), GatewayId: new("local"), Origin: new("CreateRouteTable"),
+				State: new("active"),
 			})
 		}
 		if v.MainTable == t.ID {
@@ -36,8 +38,9 @@ func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.Route
 			state = "active"
 		}
 		out.Routes = append(out.Routes, model.Route{
-			DestinationCidrBlock: new(r.Destination.String()), GatewayId: optional(r.Gateway), NatGatewayId: optional(r.NATGateway),
-			NetworkInterfaceId: optional(r.Interface), Origin: new("CreateRoute"), State: new(state),
+			DestinationCidrBlock: new(r.Destination.String()), GatewayId: optional(r.Gateway),
+			NatGatewayId: optional(r.NATGateway), NetworkInterfaceId: optional(r.Interface), Origin: new("CreateRoute"),
+			State: new(state),
 		})
 	}
 	for _, n := range s.network.TableAssociations(t.ID) {
@@ -48,7 +51,8 @@ func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.Route
 
 func encodeAssociation(id, table, subnet string, main bool) model.RouteTableAssociation {
 	return model.RouteTableAssociation{
-		Main: new(main), RouteTableAssociationId: new(id), RouteTableId: new(table), SubnetId: optional(subnet), AssociationState: associated(),
+		Main: new(main), RouteTableAssociationId: new(id), RouteTableId: new(table), SubnetId: optional(subnet),
+		AssociationState: associated(),
 	}
 }
 
@@ -67,7 +71,8 @@ func destination(v4, v6, list *string) (netip.Prefix, error) {
 	case v6 != nil, list != nil:
 		return netip.Prefix{}, queryerr.Unsupported("Destinations of routes are IPv4 ranges.")
 	case v4 == nil:
-		return netip.Prefix{}, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of destinationCidrBlock, destinationIpv6CidrBlock or destinationPrefixListId")
+		return netip.Prefix{}, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of "+
+			"destinationCidrBlock, destinationIpv6CidrBlock or destinationPrefixListId")
 	}
 	return network.ParseCIDR("destinationCidrBlock", *v4)
 }
@@ -93,7 +98,9 @@ func target(spec *network.RouteSpec, gateway, nat *string, others ...*string) er
 }
 
 // createRouteTable creates a route table.
-func (s *Server) createRouteTable(ctx context.Context, c *Call, in *model.CreateRouteTableRequest) (*model.CreateRouteTableResult, error) {
+func (s *Server) createRouteTable(
+	ctx context.Context, c *Call, in *model.CreateRouteTableRequest,
+) (*model.CreateRouteTableResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "route-table")
 	if err != nil {
 		return nil, err
@@ -106,12 +113,16 @@ func (s *Server) createRouteTable(ctx context.Context, c *Call, in *model.Create
 }
 
 // deleteRouteTable deletes a route table that no subnet uses.
-func (s *Server) deleteRouteTable(ctx context.Context, c *Call, in *model.DeleteRouteTableRequest) (*model.Done, error) {
+func (s *Server) deleteRouteTable(
+	ctx context.Context, c *Call, in *model.DeleteRouteTableRequest,
+) (*model.Done, error) {
 	return done(s.network.DeleteRouteTable(ctx, c.Account(), model.Val(in.RouteTableId)))
 }
 
 // describeRouteTables lists route tables.
-func (s *Server) describeRouteTables(ctx context.Context, c *Call, in *model.DescribeRouteTablesRequest) (*model.DescribeRouteTablesResult, error) {
+func (s *Server) describeRouteTables(
+	ctx context.Context, c *Call, in *model.DescribeRouteTablesRequest,
+) (*model.DescribeRouteTablesResult, error) {
 	tagged, err := s.described(ctx, c, ids.RouteTable)
 	if err != nil {
 		return nil, err
@@ -131,12 +142,15 @@ func (s *Server) describeRouteTables(ctx context.Context, c *Call, in *model.Des
 }
 
 // associateRouteTable associates a subnet with a route table.
-func (s *Server) associateRouteTable(ctx context.Context, c *Call, in *model.AssociateRouteTableRequest) (*model.AssociateRouteTableResult, error) {
+func (s *Server) associateRouteTable(
+	ctx context.Context, c *Call, in *model.AssociateRouteTableRequest,
+) (*model.AssociateRouteTableResult, error) {
 	switch {
 	case in.GatewayId != nil:
 		return nil, queryerr.Unsupported("Route tables of gateways are not supported.")
 	case in.SubnetId == nil:
-		return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of subnetId or gatewayId")
+		return nil, queryerr.New(queryerr.MissingParameter,
+			"The request must contain exactly one of subnetId or gatewayId")
 	}
 	id, err := s.network.AssociateRouteTable(ctx, c.Account(), model.Val(in.RouteTableId), *in.SubnetId)
 	if err != nil {
@@ -146,13 +160,18 @@ func (s *Server) associateRouteTable(ctx context.Context, c *Call, in *model.Ass
 }
 
 // disassociateRouteTable removes the association of a subnet, which then uses the main route table.
-func (s *Server) disassociateRouteTable(ctx context.Context, c *Call, in *model.DisassociateRouteTableRequest) (*model.Done, error) {
+func (s *Server) disassociateRouteTable(
+	ctx context.Context, c *Call, in *model.DisassociateRouteTableRequest,
+) (*model.Done, error) {
 	return done(s.network.DisassociateRouteTable(ctx, c.Account(), model.Val(in.AssociationId)))
 }
 
 // replaceRouteTableAssociation associates a subnet with another route table, or replaces the main route table of a VPC.
-func (s *Server) replaceRouteTableAssociation(ctx context.Context, c *Call, in *model.ReplaceRouteTableAssociationRequest) (*model.ReplaceRouteTableAssociationResult, error) {
-	id, err := s.network.ReplaceTableAssociation(ctx, c.Account(), model.Val(in.AssociationId), model.Val(in.RouteTableId))
+func (s *Server) replaceRouteTableAssociation(
+	ctx context.Context, c *Call, in *model.ReplaceRouteTableAssociationRequest,
+) (*model.ReplaceRouteTableAssociationResult, error) {
+	id, err := s.network.ReplaceTableAssociation(ctx, c.Account(), model.Val(in.AssociationId),
+		model.Val(in.RouteTableId))
 	if err != nil {
 		return nil, err
 	}
@@ -160,13 +179,16 @@ func (s *Server) replaceRouteTableAssociation(ctx context.Context, c *Call, in *
 }
 
 // createRoute adds a route to a route table.
-func (s *Server) createRoute(ctx context.Context, c *Call, in *model.CreateRouteRequest) (*model.CreateRouteResult, error) {
+func (s *Server) createRoute(
+	ctx context.Context, c *Call, in *model.CreateRouteRequest,
+) (*model.CreateRouteResult, error) {
 	d, err := destination(in.DestinationCidrBlock, in.DestinationIpv6CidrBlock, in.DestinationPrefixListId)
 	if err != nil {
 		return nil, err
 	}
 	spec := network.RouteSpec{Destination: d}
-	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId, in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
+	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId,
+		in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
 		in.TransitGatewayId, in.LocalGatewayId, in.CarrierGatewayId, in.VpcEndpointId, in.CoreNetworkArn); err != nil {
 		return nil, err
 	}
@@ -186,7 +208,8 @@ func (s *Server) replaceRoute(ctx context.Context, c *Call, in *model.ReplaceRou
 		return nil, err
 	}
 	spec := network.RouteSpec{Destination: d}
-	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId, in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
+	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId,
+		in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
 		in.TransitGatewayId, in.LocalGatewayId, in.CarrierGatewayId, in.VpcEndpointId, in.CoreNetworkArn); err != nil {
 		return nil, err
 	}

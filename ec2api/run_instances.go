@@ -15,7 +15,8 @@ func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstance
 		return nil, s.encodeDenial(c, err)
 	}
 	out := &model.Reservation{
-		Groups: []model.GroupIdentifier{}, Instances: make([]model.Instance, 0, len(res.Instances)), OwnerId: new(res.Account), ReservationId: new(res.ID),
+		Groups: []model.GroupIdentifier{}, Instances: make([]model.Instance, 0, len(res.Instances)),
+		OwnerId: new(res.Account), ReservationId: new(res.ID),
 	}
 	for _, i := range res.Instances {
 		shown := *s.encodeInstance(i, res.InstanceTags)

@@ -15,11 +15,12 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// encodeGroup returns the form of a group in responses. Rules with the same protocol and port range are combined into one
-// permission.
+// encodeGroup returns the form of a group in responses. Rules with the same protocol and port range are combined into
+// one permission.
 func (s *Server) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 	out := model.SecurityGroup{
-		Description: new(g.Description), GroupName: new(g.Name), OwnerId: new(g.Account), GroupId: new(g.ID), VpcId: new(g.VPC), Tags: encodeTags(t),
+		Description: new(g.Description), GroupName: new(g.Name), OwnerId: new(g.Account), GroupId: new(g.ID),
+		VpcId: new(g.VPC), Tags: encodeTags(t),
 		SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)),
 		IpPermissions:    []model.IpPermission{}, IpPermissionsEgress: []model.IpPermission{},
 	}
@@ -68,11 +69,17 @@ func hasPorts(protocol int) bool {
 func addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
 	switch {
 	case r.Group != "":
-		p.UserIdGroupPairs = append(p.UserIdGroupPairs, model.UserIdGroupPair{GroupId: new(r.Group), UserId: new(g.Account), Description: optional(r.Description)})
+		p.UserIdGroupPairs = append(p.UserIdGroupPairs, model.UserIdGroupPair{
+			GroupId: new(r.Group), UserId: new(g.Account), Description: optional(r.Description),
+		})
 	case r.CIDR.Addr().Is6():
-		p.Ipv6Ranges = append(p.Ipv6Ranges, model.Ipv6Range{CidrIpv6: new(r.CIDR.String()), Description: optional(r.Description)})
+		p.Ipv6Ranges = append(p.Ipv6Ranges, model.Ipv6Range{
+			CidrIpv6: new(r.CIDR.String()), Description: optional(r.Description),
+		})
 	default:
-		p.IpRanges = append(p.IpRanges, model.IpRange{CidrIp: new(r.CIDR.String()), Description: optional(r.Description)})
+		p.IpRanges = append(p.IpRanges, model.IpRange{
+			CidrIp: new(r.CIDR.String()), Description: optional(r.Description),
+		})
 	}
 }
 
@@ -81,7 +88,8 @@ func addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
 func (s *Server) encodeRule(account, group string, r *network.Rule, t tags.Set) model.SecurityGroupRule {
 	out := model.SecurityGroupRule{
 		SecurityGroupRuleId: new(r.ID), GroupId: new(group), GroupOwnerId: new(account), IsEgress: new(r.Egress),
-		IpProtocol: new(network.ProtocolName(r.Protocol)), FromPort: new(r.From), ToPort: new(r.To), Description: optional(r.Description), Tags: encodeTags(t),
+		IpProtocol: new(network.ProtocolName(r.Protocol)), FromPort: new(r.From), ToPort: new(r.To),
+		Description: optional(r.Description), Tags: encodeTags(t),
 		SecurityGroupRuleArn: new(s.cfg.Policy.ARN(account, "security-group-rule", r.ID)),
 	}
 	switch {
@@ -109,8 +117,9 @@ func encodeRevoked(group string, rules []network.Rule) []model.RevokedSecurityGr
 	for i := range rules {
 		r := &rules[i]
 		out[i] = model.RevokedSecurityGroupRule{
-			SecurityGroupRuleId: new(r.ID), GroupId: new(group), IsEgress: new(r.Egress), IpProtocol: new(network.ProtocolName(r.Protocol)),
-			FromPort: new(r.From), ToPort: new(r.To), ReferencedGroupId: optional(r.Group), Description: optional(r.Description),
+			SecurityGroupRuleId: new(r.ID), GroupId: new(group), IsEgress: new(r.Egress),
+			IpProtocol: new(network.ProtocolName(r.Protocol)), FromPort: new(r.From), ToPort: new(r.To),
+			ReferencedGroupId: optional(r.Group), Description: optional(r.Description),
 		}
 		switch {
 		case r.Group != "":
@@ -151,17 +160,21 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 		}
 		for _, r := range p.UserIdGroupPairs {
 			if r.VpcPeeringConnectionId != nil {
-				return nil, queryerr.New("InvalidVpcPeeringConnectionID.NotFound", "The vpcPeeringConnection ID '%s' does not exist", errs.Clip(*r.VpcPeeringConnectionId))
+				return nil, queryerr.New("InvalidVpcPeeringConnectionID.NotFound",
+					"The vpcPeeringConnection ID '%s' does not exist", errs.Clip(*r.VpcPeeringConnectionId))
 			}
 			add(func(spec *network.RuleSpec) {
-				spec.Group, spec.GroupName, spec.Owner, spec.Description = model.Val(r.GroupId), model.Val(r.GroupName), model.Val(r.UserId), r.Description
+				spec.Group, spec.GroupName, spec.Owner, spec.Description =
+					model.Val(r.GroupId), model.Val(r.GroupName), model.Val(r.UserId), r.Description
 			})
 		}
 		if len(out) == before {
-			return nil, queryerr.New(queryerr.MissingParameter, "The request must contain a source or destination for the permission: an IP range, prefix list or security group")
+			return nil, queryerr.New(queryerr.MissingParameter, "The request must contain a source or destination "+
+				"for the permission: an IP range, prefix list or security group")
 		}
 		if len(out) > maxPermissions {
-			return nil, queryerr.New("RulesPerSecurityGroupLimitExceeded", "The request has more than %d rules.", maxPermissions)
+			return nil, queryerr.New("RulesPerSecurityGroupLimitExceeded", "The request has more than %d rules.",
+				maxPermissions)
 		}
 	}
 	return out, nil
@@ -181,15 +194,19 @@ func (p plainRule) given() bool {
 func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 	switch {
 	case len(perms) > 0 && p.given():
-		return nil, queryerr.Combination("The parameter ipPermissions may not be used in combination with other parameters of rules.")
+		return nil, queryerr.Combination(
+			"The parameter ipPermissions may not be used in combination with other parameters of rules.")
 	case len(perms) > 0:
 		return ruleSpecs(perms)
 	case p.group != nil && (p.cidr != nil || p.protocol != nil || p.from != nil || p.to != nil):
-		return nil, queryerr.Combination("The parameter sourceSecurityGroupName may not be used in combination with cidrIp, ipProtocol, fromPort or toPort.")
+		return nil, queryerr.Combination("The parameter sourceSecurityGroupName may not be used in combination with " +
+			"cidrIp, ipProtocol, fromPort or toPort.")
 	case p.group != nil: // allows all TCP, UDP and ICMP packets
 		var out []network.RuleSpec
 		for protocol, to := range map[string]int{"tcp": 65535, "udp": 65535, "icmp": network.Any} {
-			out = append(out, network.RuleSpec{Protocol: protocol, From: new(min(0, to)), To: new(to), GroupName: *p.group, Owner: model.Val(p.owner)})
+			out = append(out, network.RuleSpec{
+				Protocol: protocol, From: new(min(0, to)), To: new(to), GroupName: *p.group, Owner: model.Val(p.owner),
+			})
 		}
 		slices.SortFunc(out, func(a, b network.RuleSpec) int { return strings.Compare(a.Protocol, b.Protocol) })
 		return out, nil
@@ -206,7 +223,9 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 }
 
 // createSecurityGroup creates a security group.
-func (s *Server) createSecurityGroup(ctx context.Context, c *Call, in *model.CreateSecurityGroupRequest) (*model.CreateSecurityGroupResult, error) {
+func (s *Server) createSecurityGroup(
+	ctx context.Context, c *Call, in *model.CreateSecurityGroupRequest,
+) (*model.CreateSecurityGroupResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "security-group")
 	if err != nil {
 		return nil, err
@@ -217,11 +236,16 @@ func (s *Server) createSecurityGroup(ctx context.Context, c *Call, in *model.Cre
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateSecurityGroupResult{GroupId: new(g.ID), SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)), Tags: encodeTags(tagged)}, nil
+	return &model.CreateSecurityGroupResult{
+		GroupId: new(g.ID), SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)),
+		Tags: encodeTags(tagged),
+	}, nil
 }
 
 // deleteSecurityGroup deletes a security group that is not in use.
-func (s *Server) deleteSecurityGroup(ctx context.Context, c *Call, in *model.DeleteSecurityGroupRequest) (*model.DeleteSecurityGroupResult, error) {
+func (s *Server) deleteSecurityGroup(
+	ctx context.Context, c *Call, in *model.DeleteSecurityGroupRequest,
+) (*model.DeleteSecurityGroupResult, error) {
 	id, err := s.group(ctx, c, in.GroupId, in.GroupName)
 	if err != nil {
 		return nil, err
@@ -241,7 +265,9 @@ func (s *Server) group(ctx context.Context, c *Call, id, name *string) (string, 
 }
 
 // describeSecurityGroups lists security groups with their rules.
-func (s *Server) describeSecurityGroups(ctx context.Context, c *Call, in *model.DescribeSecurityGroupsRequest) (*model.DescribeSecurityGroupsResult, error) {
+func (s *Server) describeSecurityGroups(
+	ctx context.Context, c *Call, in *model.DescribeSecurityGroupsRequest,
+) (*model.DescribeSecurityGroupsResult, error) {
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err
 	}
@@ -250,7 +276,9 @@ func (s *Server) describeSecurityGroups(ctx context.Context, c *Call, in *model.
 		return nil, err
 	}
 	l := listing[model.SecurityGroup]{
-		source: s.groupSource().source(ctx, s, c), id: func(g *model.SecurityGroup) string { return model.Val(g.GroupId) },
+		source: s.groupSource().source(ctx, s, c), id: func(g *model.SecurityGroup) string {
+			return model.Val(g.GroupId)
+		},
 		kind: ids.SecurityGroup, asked: in.GroupIds, filters: groupFilters,
 	}
 	switch {
@@ -277,7 +305,8 @@ func (s *Server) groupSource() networkSource[network.Group, model.SecurityGroup]
 	}
 }
 
-// namedGroups returns the IDs of the groups in the default VPC that have the given names. Without names, it returns nil.
+// namedGroups returns the IDs of the groups in the default VPC that have the given names. Without names, it returns
+// nil.
 func (s *Server) namedGroups(c *Call, names []string) (map[string]bool, error) {
 	if len(names) == 0 {
 		return nil, nil

@@ -12,11 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// There are two actions for each change of rules, one for ingress and one for egress. Their requests have the same fields
-// but different types, so both call the same functions with the fields.
+// There are two actions for each change of rules, one for ingress and one for egress. Their requests have the same
+// fields but different types, so both call the same functions with the fields.
 
 // authorizeRules adds rules to a group.
-func (s *Server) authorizeRules(ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission, tagged []model.TagSpecification) ([]model.SecurityGroupRule, error) {
+func (s *Server) authorizeRules(
+	ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission,
+	tagged []model.TagSpecification,
+) ([]model.SecurityGroupRule, error) {
 	id, err := s.group(ctx, c, group, name)
 	if err != nil {
 		return nil, err
@@ -40,7 +43,10 @@ func (s *Server) authorizeRules(ctx context.Context, c *Call, group, name *strin
 }
 
 // revokeRules removes rules from a group. The request specifies them by their contents or by their IDs.
-func (s *Server) revokeRules(ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission, rules []string) ([]model.RevokedSecurityGroupRule, error) {
+func (s *Server) revokeRules(
+	ctx context.Context, c *Call, group, name *string, egress bool, plain plainRule, perms []model.IpPermission,
+	rules []string,
+) ([]model.RevokedSecurityGroupRule, error) {
 	id, err := s.group(ctx, c, group, name)
 	if err != nil {
 		return nil, err
@@ -60,7 +66,10 @@ func (s *Server) revokeRules(ctx context.Context, c *Call, group, name *string, 
 }
 
 // describeRules changes the descriptions of rules of a group.
-func (s *Server) describeRules(ctx context.Context, c *Call, group, name *string, egress bool, perms []model.IpPermission, descriptions []model.SecurityGroupRuleDescription) error {
+func (s *Server) describeRules(
+	ctx context.Context, c *Call, group, name *string, egress bool, perms []model.IpPermission,
+	descriptions []model.SecurityGroupRuleDescription,
+) error {
 	id, err := s.group(ctx, c, group, name)
 	if err != nil {
 		return err
@@ -74,7 +83,9 @@ func (s *Server) describeRules(ctx context.Context, c *Call, group, name *string
 	}
 	var byID []network.RuleDescription
 	for _, d := range descriptions {
-		byID = append(byID, network.RuleDescription{Rule: model.Val(d.SecurityGroupRuleId), Description: model.Val(d.Description)})
+		byID = append(byID, network.RuleDescription{
+			Rule: model.Val(d.SecurityGroupRuleId), Description: model.Val(d.Description),
+		})
 	}
 	return s.network.DescribeRules(ctx, c.Account(), id, egress, specs, byID)
 }
@@ -91,9 +102,12 @@ func oneWay(param string, byID, byPermission int) error {
 }
 
 // authorizeSecurityGroupIngress adds ingress rules to a group.
-func (s *Server) authorizeSecurityGroupIngress(ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupIngressRequest) (*model.AuthorizeSecurityGroupIngressResult, error) {
+func (s *Server) authorizeSecurityGroupIngress(
+	ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupIngressRequest,
+) (*model.AuthorizeSecurityGroupIngressResult, error) {
 	rules, err := s.authorizeRules(ctx, c, in.GroupId, in.GroupName, false, plainRule{
-		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName, owner: in.SourceSecurityGroupOwnerId,
+		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
+		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.TagSpecifications)
 	if err != nil {
 		return nil, err
@@ -102,9 +116,12 @@ func (s *Server) authorizeSecurityGroupIngress(ctx context.Context, c *Call, in 
 }
 
 // authorizeSecurityGroupEgress adds egress rules to a group.
-func (s *Server) authorizeSecurityGroupEgress(ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupEgressRequest) (*model.AuthorizeSecurityGroupEgressResult, error) {
+func (s *Server) authorizeSecurityGroupEgress(
+	ctx context.Context, c *Call, in *model.AuthorizeSecurityGroupEgressRequest,
+) (*model.AuthorizeSecurityGroupEgressResult, error) {
 	rules, err := s.authorizeRules(ctx, c, in.GroupId, nil, true, plainRule{
-		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName, owner: in.SourceSecurityGroupOwnerId,
+		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
+		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.TagSpecifications)
 	if err != nil {
 		return nil, err
@@ -113,9 +130,12 @@ func (s *Server) authorizeSecurityGroupEgress(ctx context.Context, c *Call, in *
 }
 
 // revokeSecurityGroupIngress removes ingress rules from a group.
-func (s *Server) revokeSecurityGroupIngress(ctx context.Context, c *Call, in *model.RevokeSecurityGroupIngressRequest) (*model.RevokeSecurityGroupIngressResult, error) {
+func (s *Server) revokeSecurityGroupIngress(
+	ctx context.Context, c *Call, in *model.RevokeSecurityGroupIngressRequest,
+) (*model.RevokeSecurityGroupIngressResult, error) {
 	gone, err := s.revokeRules(ctx, c, in.GroupId, in.GroupName, false, plainRule{
-		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName, owner: in.SourceSecurityGroupOwnerId,
+		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
+		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.SecurityGroupRuleIds)
 	if err != nil {
 		return nil, err
@@ -124,9 +144,12 @@ func (s *Server) revokeSecurityGroupIngress(ctx context.Context, c *Call, in *mo
 }
 
 // revokeSecurityGroupEgress removes egress rules from a group.
-func (s *Server) revokeSecurityGroupEgress(ctx context.Context, c *Call, in *model.RevokeSecurityGroupEgressRequest) (*model.RevokeSecurityGroupEgressResult, error) {
+func (s *Server) revokeSecurityGroupEgress(
+	ctx context.Context, c *Call, in *model.RevokeSecurityGroupEgressRequest,
+) (*model.RevokeSecurityGroupEgressResult, error) {
 	gone, err := s.revokeRules(ctx, c, in.GroupId, nil, true, plainRule{
-		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName, owner: in.SourceSecurityGroupOwnerId,
+		cidr: in.CidrIp, protocol: in.IpProtocol, from: in.FromPort, to: in.ToPort, group: in.SourceSecurityGroupName,
+		owner: in.SourceSecurityGroupOwnerId,
 	}, in.IpPermissions, in.SecurityGroupRuleIds)
 	if err != nil {
 		return nil, err
@@ -135,7 +158,9 @@ func (s *Server) revokeSecurityGroupEgress(ctx context.Context, c *Call, in *mod
 }
 
 // modifySecurityGroupRules replaces the contents of rules.
-func (s *Server) modifySecurityGroupRules(ctx context.Context, c *Call, in *model.ModifySecurityGroupRulesRequest) (*model.ModifySecurityGroupRulesResult, error) {
+func (s *Server) modifySecurityGroupRules(
+	ctx context.Context, c *Call, in *model.ModifySecurityGroupRulesRequest,
+) (*model.ModifySecurityGroupRulesResult, error) {
 	id, err := s.group(ctx, c, in.GroupId, nil)
 	if err != nil {
 		return nil, err
@@ -158,13 +183,17 @@ func (s *Server) modifySecurityGroupRules(ctx context.Context, c *Call, in *mode
 		}
 		switch {
 		case peers == 0:
-			return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of: cidrIp, cidrIpv6, prefixListId, or referencedGroupId")
+			return nil, queryerr.New(queryerr.MissingParameter,
+				"The request must contain exactly one of: cidrIp, cidrIpv6, prefixListId, or referencedGroupId")
 		case peers > 1:
-			return nil, queryerr.Combination("Exactly one of CidrIpv4, CidrIpv6, PrefixListId and ReferencedGroupId must be specified for rule %s.", errs.Clip(model.Val(u.SecurityGroupRuleId)))
+			return nil, queryerr.Combination(
+				"Exactly one of CidrIpv4, CidrIpv6, PrefixListId and ReferencedGroupId must be specified for rule %s.",
+				errs.Clip(model.Val(u.SecurityGroupRuleId)))
 		}
 		changes = append(changes, network.RuleChange{Rule: model.Val(u.SecurityGroupRuleId), Spec: network.RuleSpec{
-			Protocol: model.Val(r.IpProtocol), From: r.FromPort, To: r.ToPort, IPv4: model.Val(r.CidrIpv4), IPv6: model.Val(r.CidrIpv6),
-			Group: model.Val(r.ReferencedGroupId), PrefixList: model.Val(r.PrefixListId), Description: r.Description,
+			Protocol: model.Val(r.IpProtocol), From: r.FromPort, To: r.ToPort, IPv4: model.Val(r.CidrIpv4),
+			IPv6: model.Val(r.CidrIpv6), Group: model.Val(r.ReferencedGroupId), PrefixList: model.Val(r.PrefixListId),
+			Description: r.Description,
 		}})
 	}
 	if err := s.network.ModifyRules(ctx, c.Account(), id, changes); err != nil {
@@ -174,26 +203,36 @@ func (s *Server) modifySecurityGroupRules(ctx context.Context, c *Call, in *mode
 }
 
 // updateSecurityGroupRuleDescriptionsIngress changes the descriptions of ingress rules.
-func (s *Server) updateSecurityGroupRuleDescriptionsIngress(ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsIngressRequest) (*model.UpdateSecurityGroupRuleDescriptionsIngressResult, error) {
-	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, false, in.IpPermissions, in.SecurityGroupRuleDescriptions); err != nil {
+func (s *Server) updateSecurityGroupRuleDescriptionsIngress(
+	ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsIngressRequest,
+) (*model.UpdateSecurityGroupRuleDescriptionsIngressResult, error) {
+	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, false, in.IpPermissions,
+		in.SecurityGroupRuleDescriptions); err != nil {
 		return nil, err
 	}
 	return &model.UpdateSecurityGroupRuleDescriptionsIngressResult{Return: new(true)}, nil
 }
 
 // updateSecurityGroupRuleDescriptionsEgress changes the descriptions of egress rules.
-func (s *Server) updateSecurityGroupRuleDescriptionsEgress(ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsEgressRequest) (*model.UpdateSecurityGroupRuleDescriptionsEgressResult, error) {
-	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, true, in.IpPermissions, in.SecurityGroupRuleDescriptions); err != nil {
+func (s *Server) updateSecurityGroupRuleDescriptionsEgress(
+	ctx context.Context, c *Call, in *model.UpdateSecurityGroupRuleDescriptionsEgressRequest,
+) (*model.UpdateSecurityGroupRuleDescriptionsEgressResult, error) {
+	if err := s.describeRules(ctx, c, in.GroupId, in.GroupName, true, in.IpPermissions,
+		in.SecurityGroupRuleDescriptions); err != nil {
 		return nil, err
 	}
 	return &model.UpdateSecurityGroupRuleDescriptionsEgressResult{Return: new(true)}, nil
 }
 
 // describeSecurityGroupRules lists the rules of security groups.
-func (s *Server) describeSecurityGroupRules(ctx context.Context, c *Call, in *model.DescribeSecurityGroupRulesRequest) (*model.DescribeSecurityGroupRulesResult, error) {
+func (s *Server) describeSecurityGroupRules(
+	ctx context.Context, c *Call, in *model.DescribeSecurityGroupRulesRequest,
+) (*model.DescribeSecurityGroupRulesResult, error) {
 	for i := range c.common.Filters { // AWS checks the IDs only in this filter
 		if f := &c.common.Filters[i]; model.Val(f.Name) == "group-id" {
-			if err := ids.Require(ids.SecurityGroup, slices.DeleteFunc(slices.Clone(f.Values), func(v string) bool { return !filter.Plain(v) })...); err != nil {
+			if err := ids.Require(ids.SecurityGroup,
+				slices.DeleteFunc(slices.Clone(f.Values),
+					func(v string) bool { return !filter.Plain(v) })...); err != nil {
 				return nil, err
 			}
 		}
@@ -211,8 +250,8 @@ func (s *Server) describeSecurityGroupRules(ctx context.Context, c *Call, in *mo
 		}
 	}
 	page, next, err := listing[model.SecurityGroupRule]{
-		items: rules, id: func(r *model.SecurityGroupRule) string { return model.Val(r.SecurityGroupRuleId) }, kind: ids.SecurityGroupRule,
-		asked: in.SecurityGroupRuleIds, filters: ruleFilters,
+		items: rules, id: func(r *model.SecurityGroupRule) string { return model.Val(r.SecurityGroupRuleId) },
+		kind: ids.SecurityGroupRule, asked: in.SecurityGroupRuleIds, filters: ruleFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -224,7 +263,8 @@ func (s *Server) describeSecurityGroupRules(ctx context.Context, c *Call, in *mo
 func (s *Server) ruleHolders(c *Call) []*network.Group {
 	for i := range c.common.Filters {
 		f := &c.common.Filters[i]
-		if model.Val(f.Name) != "group-id" || slices.ContainsFunc(f.Values, func(v string) bool { return !filter.Plain(v) }) {
+		if model.Val(f.Name) != "group-id" ||
+			slices.ContainsFunc(f.Values, func(v string) bool { return !filter.Plain(v) }) {
 			continue
 		}
 		var some []*network.Group

@@ -20,10 +20,12 @@ import (
 
 func encodeSnapshot(p *records.Snapshot, tagged tags.Set, now time.Time) model.Snapshot {
 	out := model.Snapshot{
-		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, ec2policy.NoVolume)), State: new(p.State), StateMessage: orNil(p.Message), OwnerId: new(p.Account),
-		StartTime: timeOrNil(p.Started), CompletionTime: timeOrNil(p.Completed), Progress: new(strconv.Itoa(p.Progress) + "%"), Description: new(p.Description),
-		VolumeSize: new(p.SizeGiB), Encrypted: new(p.Key.Encrypted()), KmsKeyId: orNil(p.Key.ARN), Tags: encodeTags(tagged),
-		StorageTier: new("standard"), TransferType: new("standard"), RestoreExpiryTime: timeOrNil(p.Tier.Restored),
+		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, ec2policy.NoVolume)), State: new(p.State),
+		StateMessage: orNil(p.Message), OwnerId: new(p.Account), StartTime: timeOrNil(p.Started),
+		CompletionTime: timeOrNil(p.Completed), Progress: new(strconv.Itoa(p.Progress) + "%"),
+		Description: new(p.Description), VolumeSize: new(p.SizeGiB), Encrypted: new(p.Key.Encrypted()),
+		KmsKeyId: orNil(p.Key.ARN), Tags: encodeTags(tagged), StorageTier: new("standard"),
+		TransferType: new("standard"), RestoreExpiryTime: timeOrNil(p.Tier.Restored),
 	}
 	if p.Completed != 0 {
 		out.FullSnapshotSizeInBytes = new(p.Bytes)
@@ -40,7 +42,9 @@ var snapshotFilters = filter.Set[model.Snapshot]{
 }
 
 // describeSnapshots lists the snapshots that the account can see.
-func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.DescribeSnapshotsRequest) (*model.DescribeSnapshotsResult, error) {
+func (s *Server) describeSnapshots(
+	ctx context.Context, c *Call, in *model.DescribeSnapshotsRequest,
+) (*model.DescribeSnapshotsResult, error) {
 	for _, o := range slices.Concat(in.OwnerIds, in.RestorableByUserIds) {
 		if !knownOwner(o) && o != "all" {
 			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
@@ -62,17 +66,22 @@ func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.Descr
 		if p.Public {
 			users = append(users, "all")
 		}
-		items[n], wanted[p.ID] = encodeSnapshot(p, tagged[p.ID], c.Time), names(in.OwnerIds, p.Account) && names(in.RestorableByUserIds, users...)
+		items[n], wanted[p.ID] = encodeSnapshot(p, tagged[p.ID], c.Time),
+			names(in.OwnerIds, p.Account) && names(in.RestorableByUserIds, users...)
 	}
 	page, next, err := listing[model.Snapshot]{
-		items: items, id: func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot, asked: in.SnapshotIds, filters: snapshotFilters,
-		hidden: func(p *model.Snapshot) bool { return !wanted[*p.SnapshotId] }, exclusive: "snapshotSet",
+		items: items, id: func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot,
+		asked: in.SnapshotIds, filters: snapshotFilters, hidden: func(p *model.Snapshot) bool {
+			return !wanted[*p.SnapshotId]
+		}, exclusive: "snapshotSet",
 	}.page(c)
 	return &model.DescribeSnapshotsResult{Snapshots: page, NextToken: next}, err
 }
 
 // createSnapshot creates a snapshot of a volume.
-func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSnapshotRequest) (*model.Snapshot, error) {
+func (s *Server) createSnapshot(
+	ctx context.Context, c *Call, in *model.CreateSnapshotRequest,
+) (*model.Snapshot, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
@@ -81,7 +90,9 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{Volume: id, Description: model.Val(in.Description), Tags: tagged})
+	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{
+		Volume: id, Description: model.Val(in.Description), Tags: tagged,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -89,9 +100,12 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 }
 
 // createSnapshots creates snapshots of an instance's volumes at the same point in time.
-func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateSnapshotsRequest) (*model.CreateSnapshotsResult, error) {
+func (s *Server) createSnapshots(
+	ctx context.Context, c *Call, in *model.CreateSnapshotsRequest,
+) (*model.CreateSnapshotsResult, error) {
 	of := model.Val(in.InstanceSpecification)
-	if err := cmp.Or(ids.Require(ids.Instance, model.Val(of.InstanceId)), ids.Require(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
+	if err := cmp.Or(ids.Require(ids.Instance, model.Val(of.InstanceId)),
+		ids.Require(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
 		return nil, err
 	}
 	given, err := tagsFor(in.TagSpecifications, "snapshot")
@@ -99,8 +113,8 @@ func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateS
 		return nil, err
 	}
 	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{
-		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds, CopyTags: in.CopyTagsFromSource != nil,
-		Description: model.Val(in.Description), Tags: given,
+		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds,
+		CopyTags: in.CopyTagsFromSource != nil, Description: model.Val(in.Description), Tags: given,
 	})
 	if err != nil {
 		return nil, err
@@ -109,15 +123,18 @@ func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateS
 	for _, made := range all {
 		p := encodeSnapshot(made, tagged[made.ID], c.Time)
 		out.Snapshots = append(out.Snapshots, model.SnapshotInfo{
-			SnapshotId: p.SnapshotId, VolumeId: p.VolumeId, State: p.State, OwnerId: p.OwnerId, StartTime: p.StartTime, Progress: p.Progress,
-			Description: p.Description, VolumeSize: p.VolumeSize, Encrypted: p.Encrypted, Tags: p.Tags,
+			SnapshotId: p.SnapshotId, VolumeId: p.VolumeId, State: p.State, OwnerId: p.OwnerId, StartTime: p.StartTime,
+			Progress: p.Progress, Description: p.Description, VolumeSize: p.VolumeSize, Encrypted: p.Encrypted,
+			Tags: p.Tags,
 		})
 	}
 	return out, nil
 }
 
 // copySnapshot copies a snapshot. SDKs add PresignedUrl and DestinationRegion by themselves; one region needs neither.
-func (s *Server) copySnapshot(ctx context.Context, c *Call, in *model.CopySnapshotRequest) (*model.CopySnapshotResult, error) {
+func (s *Server) copySnapshot(
+	ctx context.Context, c *Call, in *model.CopySnapshotRequest,
+) (*model.CopySnapshotResult, error) {
 	id := model.Val(in.SourceSnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -127,7 +144,8 @@ func (s *Server) copySnapshot(ctx context.Context, c *Call, in *model.CopySnapsh
 		return nil, err
 	}
 	p, err := s.cfg.Snapshots.CopySnapshot(ctx, c.Who, &snapshot.CopyInput{
-		Source: id, Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId), Tags: tagged,
+		Source: id, Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
+		Tags: tagged,
 	})
 	if err != nil {
 		return nil, err

@@ -16,7 +16,9 @@ import (
 const volumePermission = "createVolumePermission"
 
 // describeSnapshotAttribute returns one attribute of a snapshot.
-func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *model.DescribeSnapshotAttributeRequest) (*model.DescribeSnapshotAttributeResult, error) {
+func (s *Server) describeSnapshotAttribute(
+	ctx context.Context, c *Call, in *model.DescribeSnapshotAttributeRequest,
+) (*model.DescribeSnapshotAttributeResult, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -42,7 +44,9 @@ func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *mod
 }
 
 // modifySnapshotAttribute changes who may use a snapshot. Requests specify that in the same two ways as for images.
-func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model.ModifySnapshotAttributeRequest) (*model.Done, error) {
+func (s *Server) modifySnapshotAttribute(
+	ctx context.Context, c *Call, in *model.ModifySnapshotAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -68,11 +72,14 @@ func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model
 	if to.Public == nil && len(to.Share)+len(to.Unshare) == 0 {
 		return nil, queryerr.Combination("No attributes specified.")
 	}
-	return done(s.cfg.Snapshots.ShareSnapshot(ctx, c.Account(), id, snapshot.Sharing{Public: to.Public, Share: to.Share, Unshare: to.Unshare}))
+	return done(s.cfg.Snapshots.ShareSnapshot(ctx, c.Account(), id,
+		snapshot.Sharing{Public: to.Public, Share: to.Share, Unshare: to.Unshare}))
 }
 
 // resetSnapshotAttribute makes a snapshot private.
-func (s *Server) resetSnapshotAttribute(ctx context.Context, c *Call, in *model.ResetSnapshotAttributeRequest) (*model.Done, error) {
+func (s *Server) resetSnapshotAttribute(
+	ctx context.Context, c *Call, in *model.ResetSnapshotAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -87,7 +94,8 @@ func encodeLock(p *records.Snapshot, now time.Time) model.LockedSnapshotsInfo {
 	l := &p.Lock
 	out := model.LockedSnapshotsInfo{
 		OwnerId: new(p.Account), SnapshotId: new(p.ID), LockState: new(l.State(now)), LockDuration: countOrNil(l.Days),
-		LockCreatedOn: timeOrNil(l.Created), LockDurationStartTime: timeOrNil(l.Start), LockExpiresOn: timeOrNil(l.Expires),
+		LockCreatedOn: timeOrNil(l.Created), LockDurationStartTime: timeOrNil(l.Start),
+		LockExpiresOn: timeOrNil(l.Expires),
 	}
 	if l.CoolOff > 0 {
 		out.CoolOffPeriod, out.CoolOffPeriodExpiresOn = new(l.CoolOff), new(l.CoolOffEnds())
@@ -96,12 +104,16 @@ func encodeLock(p *records.Snapshot, now time.Time) model.LockedSnapshotsInfo {
 }
 
 // lockSnapshot keeps a snapshot from being deleted for a time.
-func (s *Server) lockSnapshot(ctx context.Context, c *Call, in *model.LockSnapshotRequest) (*model.LockSnapshotResult, error) {
+func (s *Server) lockSnapshot(
+	ctx context.Context, c *Call, in *model.LockSnapshotRequest,
+) (*model.LockSnapshotResult, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	asked := records.Lock{Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod)}
+	asked := records.Lock{
+		Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod),
+	}
 	if in.ExpirationDate != nil {
 		asked.Expires = in.ExpirationDate.UnixMilli()
 	}
@@ -111,13 +123,16 @@ func (s *Server) lockSnapshot(ctx context.Context, c *Call, in *model.LockSnapsh
 	}
 	l := encodeLock(p, c.Time)
 	return &model.LockSnapshotResult{
-		SnapshotId: &id, LockState: l.LockState, LockDuration: l.LockDuration, CoolOffPeriod: l.CoolOffPeriod, CoolOffPeriodExpiresOn: l.CoolOffPeriodExpiresOn,
-		LockCreatedOn: l.LockCreatedOn, LockExpiresOn: l.LockExpiresOn, LockDurationStartTime: l.LockDurationStartTime,
+		SnapshotId: &id, LockState: l.LockState, LockDuration: l.LockDuration, CoolOffPeriod: l.CoolOffPeriod,
+		CoolOffPeriodExpiresOn: l.CoolOffPeriodExpiresOn, LockCreatedOn: l.LockCreatedOn,
+		LockExpiresOn: l.LockExpiresOn, LockDurationStartTime: l.LockDurationStartTime,
 	}, nil
 }
 
 // unlockSnapshot removes the lock of a snapshot.
-func (s *Server) unlockSnapshot(ctx context.Context, c *Call, in *model.UnlockSnapshotRequest) (*model.UnlockSnapshotResult, error) {
+func (s *Server) unlockSnapshot(
+	ctx context.Context, c *Call, in *model.UnlockSnapshotRequest,
+) (*model.UnlockSnapshotResult, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -125,10 +140,14 @@ func (s *Server) unlockSnapshot(ctx context.Context, c *Call, in *model.UnlockSn
 	return &model.UnlockSnapshotResult{SnapshotId: &id}, s.cfg.Snapshots.UnlockSnapshot(ctx, c.Account(), id)
 }
 
-var lockFilters = filter.Set[model.LockedSnapshotsInfo]{Fields: filter.Fields[model.LockedSnapshotsInfo](filterNames("DescribeLockedSnapshots"), nil)}
+var lockFilters = filter.Set[model.LockedSnapshotsInfo]{
+	Fields: filter.Fields[model.LockedSnapshotsInfo](filterNames("DescribeLockedSnapshots"), nil),
+}
 
 // describeLockedSnapshots lists the locks of the account's snapshots.
-func (s *Server) describeLockedSnapshots(ctx context.Context, c *Call, in *model.DescribeLockedSnapshotsRequest) (*model.DescribeLockedSnapshotsResult, error) {
+func (s *Server) describeLockedSnapshots(
+	ctx context.Context, c *Call, in *model.DescribeLockedSnapshotsRequest,
+) (*model.DescribeLockedSnapshotsResult, error) {
 	all, _, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
 	if err != nil {
 		return nil, err
@@ -138,14 +157,17 @@ func (s *Server) describeLockedSnapshots(ctx context.Context, c *Call, in *model
 		items[n] = encodeLock(p, c.Time)
 	}
 	page, next, err := listing[model.LockedSnapshotsInfo]{
-		items: items, id: func(l *model.LockedSnapshotsInfo) string { return *l.SnapshotId }, kind: ids.Snapshot, asked: in.SnapshotIds, filters: lockFilters,
+		items: items, id: func(l *model.LockedSnapshotsInfo) string { return *l.SnapshotId }, kind: ids.Snapshot,
+		asked: in.SnapshotIds, filters: lockFilters,
 		hidden: func(l *model.LockedSnapshotsInfo) bool { return l.LockCreatedOn == nil || *l.OwnerId != c.Account() },
 	}.page(c)
 	return &model.DescribeLockedSnapshotsResult{Snapshots: page, NextToken: next}, err
 }
 
 // modifySnapshotTier archives a snapshot.
-func (s *Server) modifySnapshotTier(ctx context.Context, c *Call, in *model.ModifySnapshotTierRequest) (*model.ModifySnapshotTierResult, error) {
+func (s *Server) modifySnapshotTier(
+	ctx context.Context, c *Call, in *model.ModifySnapshotTierRequest,
+) (*model.ModifySnapshotTierResult, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -158,7 +180,9 @@ func (s *Server) modifySnapshotTier(ctx context.Context, c *Call, in *model.Modi
 }
 
 // restoreSnapshotTier makes an archived snapshot usable.
-func (s *Server) restoreSnapshotTier(ctx context.Context, c *Call, in *model.RestoreSnapshotTierRequest) (*model.RestoreSnapshotTierResult, error) {
+func (s *Server) restoreSnapshotTier(
+	ctx context.Context, c *Call, in *model.RestoreSnapshotTierRequest,
+) (*model.RestoreSnapshotTierResult, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
@@ -172,15 +196,19 @@ func (s *Server) restoreSnapshotTier(ctx context.Context, c *Call, in *model.Res
 		return nil, err
 	}
 	return &model.RestoreSnapshotTierResult{
-		SnapshotId: &id, RestoreStartTime: timeOrNil(p.Tier.Changed), RestoreDuration: in.TemporaryRestoreDays, IsPermanentRestore: &permanent,
+		SnapshotId: &id, RestoreStartTime: timeOrNil(p.Tier.Changed), RestoreDuration: in.TemporaryRestoreDays,
+		IsPermanentRestore: &permanent,
 	}, nil
 }
 
-var tierFilters = filter.Set[model.SnapshotTierStatus]{Fields: filter.Fields[model.SnapshotTierStatus](filterNames("DescribeSnapshotTierStatus"),
+var tierFilters = filter.Set[model.SnapshotTierStatus]{Fields: filter.Fields[model.SnapshotTierStatus](filterNames(
+	"DescribeSnapshotTierStatus"),
 	map[string]string{"last-tiering-operation": "LastTieringOperationStatus"})}
 
 // describeSnapshotTierStatus lists the tiers of the account's snapshots.
-func (s *Server) describeSnapshotTierStatus(ctx context.Context, c *Call, _ *model.DescribeSnapshotTierStatusRequest) (*model.DescribeSnapshotTierStatusResult, error) {
+func (s *Server) describeSnapshotTierStatus(
+	ctx context.Context, c *Call, _ *model.DescribeSnapshotTierStatusRequest,
+) (*model.DescribeSnapshotTierStatusResult, error) {
 	all, tagged, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
 	if err != nil {
 		return nil, err
@@ -189,8 +217,9 @@ func (s *Server) describeSnapshotTierStatus(ctx context.Context, c *Call, _ *mod
 	for n, p := range all {
 		shown := encodeSnapshot(p, tagged[p.ID], c.Time)
 		items[n] = model.SnapshotTierStatus{
-			SnapshotId: shown.SnapshotId, VolumeId: shown.VolumeId, Status: shown.State, OwnerId: shown.OwnerId, Tags: shown.Tags, StorageTier: shown.StorageTier,
-			RestoreExpiryTime: shown.RestoreExpiryTime, LastTieringStartTime: timeOrNil(p.Tier.Changed), ArchivalCompleteTime: timeOrNil(p.Tier.Archived),
+			SnapshotId: shown.SnapshotId, VolumeId: shown.VolumeId, Status: shown.State, OwnerId: shown.OwnerId,
+			Tags: shown.Tags, StorageTier: shown.StorageTier, RestoreExpiryTime: shown.RestoreExpiryTime,
+			LastTieringStartTime: timeOrNil(p.Tier.Changed), ArchivalCompleteTime: timeOrNil(p.Tier.Archived),
 		}
 		last := "archival-completed"
 		switch {

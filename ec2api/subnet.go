@@ -15,13 +15,16 @@ import (
 
 func (s *Server) encodeSubnet(n *network.Subnet, t tags.Set) model.Subnet {
 	return model.Subnet{
-		AvailabilityZone: new(n.Zone), AvailabilityZoneId: new(s.network.ZoneID(n.Zone)), AvailableIpAddressCount: new(s.network.FreeAddresses(n)),
-		CidrBlock: new(n.CIDR.String()), DefaultForAz: new(n.DefaultForZone), MapPublicIpOnLaunch: new(n.MapPublicIP), State: new("available"),
+		AvailabilityZone: new(n.Zone), AvailabilityZoneId: new(s.network.ZoneID(n.Zone)),
+		AvailableIpAddressCount: new(s.network.FreeAddresses(n)), CidrBlock: new(n.CIDR.String()),
+		DefaultForAz: new(n.DefaultForZone), MapPublicIpOnLaunch: new(n.MapPublicIP), State: new("available"),
 		SubnetId: new(n.ID), VpcId: new(n.VPC), OwnerId: new(n.Account), AssignIpv6AddressOnCreation: new(false),
-		MapCustomerOwnedIpOnLaunch: new(false), Ipv6CidrBlockAssociationSet: []model.SubnetIpv6CidrBlockAssociation{}, Tags: encodeTags(t),
-		SubnetArn: new("arn:aws:ec2:" + s.cfg.Region + ":" + n.Account + ":subnet/" + n.ID), EnableDns64: new(false), Ipv6Native: new(false),
+		MapCustomerOwnedIpOnLaunch: new(false), Ipv6CidrBlockAssociationSet: []model.SubnetIpv6CidrBlockAssociation{},
+		Tags: encodeTags(t), SubnetArn: new("arn:aws:ec2:" + s.cfg.Region + ":" + n.Account + ":subnet/" + n.ID),
+		EnableDns64: new(false), Ipv6Native: new(false),
 		PrivateDnsNameOptionsOnLaunch: &model.PrivateDnsNameOptionsOnLaunch{
-			HostnameType: new(cmp.Or(n.HostnameType, "ip-name")), EnableResourceNameDnsARecord: new(n.ResourceNameA), EnableResourceNameDnsAAAARecord: new(false),
+			HostnameType: new(cmp.Or(n.HostnameType, "ip-name")), EnableResourceNameDnsARecord: new(n.ResourceNameA),
+			EnableResourceNameDnsAAAARecord: new(false),
 		},
 	}
 }
@@ -35,7 +38,9 @@ var subnetFilters = filter.Set[model.Subnet]{
 }
 
 // createSubnet creates a subnet.
-func (s *Server) createSubnet(ctx context.Context, c *Call, in *model.CreateSubnetRequest) (*model.CreateSubnetResult, error) {
+func (s *Server) createSubnet(
+	ctx context.Context, c *Call, in *model.CreateSubnetRequest,
+) (*model.CreateSubnetResult, error) {
 	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
 		return nil, err
 	}
@@ -57,7 +62,8 @@ func (s *Server) createSubnet(ctx context.Context, c *Call, in *model.CreateSubn
 		return nil, err
 	}
 	n, err := s.network.CreateSubnet(ctx, c.Account(), network.SubnetSpec{
-		VPC: model.Val(in.VpcId), Zone: model.Val(in.AvailabilityZone), ZoneID: model.Val(in.AvailabilityZoneId), CIDR: cidr, Tags: tagged,
+		VPC: model.Val(in.VpcId), Zone: model.Val(in.AvailabilityZone), ZoneID: model.Val(in.AvailabilityZoneId),
+		CIDR: cidr, Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
@@ -66,7 +72,9 @@ func (s *Server) createSubnet(ctx context.Context, c *Call, in *model.CreateSubn
 }
 
 // createDefaultSubnet creates the default subnet of a zone again after it was deleted.
-func (s *Server) createDefaultSubnet(ctx context.Context, c *Call, in *model.CreateDefaultSubnetRequest) (*model.CreateDefaultSubnetResult, error) {
+func (s *Server) createDefaultSubnet(
+	ctx context.Context, c *Call, in *model.CreateDefaultSubnetRequest,
+) (*model.CreateDefaultSubnetResult, error) {
 	if err := noIPv6(model.Val(in.Ipv6Native)); err != nil {
 		return nil, err
 	}
@@ -90,7 +98,9 @@ func (s *Server) deleteSubnet(ctx context.Context, c *Call, in *model.DeleteSubn
 }
 
 // describeSubnets lists subnets.
-func (s *Server) describeSubnets(ctx context.Context, c *Call, in *model.DescribeSubnetsRequest) (*model.DescribeSubnetsResult, error) {
+func (s *Server) describeSubnets(
+	ctx context.Context, c *Call, in *model.DescribeSubnetsRequest,
+) (*model.DescribeSubnetsResult, error) {
 	tagged, err := s.described(ctx, c, ids.Subnet)
 	if err != nil {
 		return nil, err
@@ -102,7 +112,8 @@ func (s *Server) describeSubnets(ctx context.Context, c *Call, in *model.Describ
 		subnets = append(subnets, out)
 	}
 	page, next, err := listing[model.Subnet]{
-		items: subnets, id: func(n *model.Subnet) string { return model.Val(n.SubnetId) }, kind: ids.Subnet, asked: in.SubnetIds, filters: subnetFilters,
+		items: subnets, id: func(n *model.Subnet) string { return model.Val(n.SubnetId) }, kind: ids.Subnet,
+		asked: in.SubnetIds, filters: subnetFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -111,7 +122,9 @@ func (s *Server) describeSubnets(ctx context.Context, c *Call, in *model.Describ
 }
 
 // modifySubnetAttribute changes one attribute of a subnet.
-func (s *Server) modifySubnetAttribute(ctx context.Context, c *Call, in *model.ModifySubnetAttributeRequest) (*model.Done, error) {
+func (s *Server) modifySubnetAttribute(
+	ctx context.Context, c *Call, in *model.ModifySubnetAttributeRequest,
+) (*model.Done, error) {
 	var change network.SubnetChange
 	n := 0
 	flag := func(v *model.AttributeBooleanValue) *bool {
@@ -126,7 +139,8 @@ func (s *Server) modifySubnetAttribute(ctx context.Context, c *Call, in *model.M
 	// These attributes are always false.
 	for name, v := range map[string]*model.AttributeBooleanValue{
 		"assignIpv6AddressOnCreation": in.AssignIpv6AddressOnCreation, "enableDns64": in.EnableDns64,
-		"enableResourceNameDnsAAAARecordOnLaunch": in.EnableResourceNameDnsAAAARecordOnLaunch, "mapCustomerOwnedIpOnLaunch": in.MapCustomerOwnedIpOnLaunch,
+		"enableResourceNameDnsAAAARecordOnLaunch": in.EnableResourceNameDnsAAAARecordOnLaunch,
+		"mapCustomerOwnedIpOnLaunch":              in.MapCustomerOwnedIpOnLaunch,
 	} {
 		if model.Val(flag(v)) {
 			return nil, queryerr.Unsupported("The attribute %s cannot be turned on: it is not supported.", name)
@@ -143,7 +157,8 @@ func (s *Server) modifySubnetAttribute(ctx context.Context, c *Call, in *model.M
 	case n == 0:
 		return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one attribute to modify")
 	case n > 1:
-		return nil, queryerr.Combination("Fields for multiple attribute types specified: modify one attribute at a time.")
+		return nil, queryerr.Combination(
+			"Fields for multiple attribute types specified: modify one attribute at a time.")
 	}
 	return done(s.network.ModifySubnet(ctx, c.Account(), model.Val(in.SubnetId), change))
 }

@@ -35,7 +35,9 @@ type requestOf[T any] interface {
 }
 
 // handle returns the row of an action with the handler h.
-func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](name string, h func(context.Context, *Call, *In) (*Out, error)) action {
+func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
+	name string, h func(context.Context, *Call, *In) (*Out, error),
+) action {
 	return action{name: name, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
 		in := new(In)
 		d := query.NewDecoder(c.form)
@@ -55,10 +57,10 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](name str
 	}}
 }
 
-// dryRun returns the error for a successful dry run, or err. A dry run performs everything except the commit. So it returns
-// the errors that the request itself would return, such as InsufficientFreeAddressesInSubnet. Tools that check a launch by
-// a dry run expect this (the validators of AWS ParallelCluster), and EC2's message says that the request "would have
-// succeeded".
+// dryRun returns the error for a successful dry run, or err. A dry run performs everything except the commit. So it
+// returns the errors that the request itself would return, such as InsufficientFreeAddressesInSubnet. Tools that check
+// a launch by a dry run expect this (the validators of AWS ParallelCluster), and EC2's message says that the request
+// "would have succeeded".
 func (c *Call) dryRun(err error) error {
 	if model.Val(c.common.DryRun) && (err == nil || controlstore.IsDryRun(err)) {
 		return queryerr.New(queryerr.DryRunOperation, "Request would have succeeded, but DryRun flag is set.")
@@ -99,12 +101,15 @@ const maxTokenLen = 64
 func (c *Call) checkCommon() error {
 	if t := c.common.ClientToken; t != nil {
 		if len(*t) > maxTokenLen {
-			return queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter clientToken is invalid. It may have at most %d characters.",
+			return queryerr.New(queryerr.InvalidParameterValue,
+				"Value (%s) for parameter clientToken is invalid. It may have at most %d characters.",
 				errs.Clip(*t), maxTokenLen)
 		}
 		for i := range len(*t) {
 			if ch := (*t)[i]; ch < ' ' || ch > '~' {
-				return queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter clientToken is invalid. It may only contain ASCII characters.", errs.Clip(*t))
+				return queryerr.New(queryerr.InvalidParameterValue,
+					"Value (%s) for parameter clientToken is invalid. It may only contain ASCII characters.",
+					errs.Clip(*t))
 			}
 		}
 	}
@@ -141,7 +146,8 @@ func (c *Call) checkPage() error {
 	return nil
 }
 
-// table maps the names of actions to their rows. Every action of the model has a row. Without a handler, its run is nil.
+// table maps the names of actions to their rows. Every action of the model has a row. Without a handler, its run is
+// nil.
 type table map[string]*action
 
 // newTable returns the action table of s.
@@ -151,7 +157,9 @@ func newTable(s *Server) (table, error) {
 	for _, n := range names {
 		t[n] = &action{name: n}
 	}
-	for _, area := range [...][]action{s.basicActions(), s.emptyActions(), s.networkActions(), s.computeActions(), s.launchActions(), s.diskActions()} {
+	for _, area := range [...][]action{
+		s.basicActions(), s.emptyActions(), s.networkActions(), s.computeActions(), s.launchActions(), s.diskActions(),
+	} {
 		for _, a := range area {
 			switch row := t[a.name]; {
 			case row == nil:
@@ -173,7 +181,9 @@ func filterNames(action string) []string {
 	case "DescribeVpcs":
 		return slices.Concat(names, []string{"cidr-block", "isDefault"})
 	case "DescribeSubnets":
-		return slices.Concat(names, []string{"availabilityZone", "availabilityZoneId", "cidr", "cidrBlock", "defaultForAz"})
+		return slices.Concat(names, []string{
+			"availabilityZone", "availabilityZoneId", "cidr", "cidrBlock", "defaultForAz",
+		})
 	case "DescribeNetworkInterfaces":
 		return slices.Concat(names, []string{"group-name"})
 	case "DescribeAddresses":

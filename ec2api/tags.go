@@ -40,8 +40,8 @@ func tooManyTagged() error {
 	return queryerr.New(queryerr.InvalidParameterValue, "The request names more than %d resources.", maxTagged)
 }
 
-// deleteTags removes tags from resources. A tag in the request without a value removes the tag with this key. With a value,
-// even an empty one, it removes the tag only if it has this value. Without tags in the request, all are removed.
+// deleteTags removes tags from resources. A tag in the request without a value removes the tag with this key. With a
+// value, even an empty one, it removes the tag only if it has this value. Without tags in the request, all are removed.
 func (s *Server) deleteTags(ctx context.Context, c *Call, in *model.DeleteTagsRequest) (*model.Done, error) {
 	if len(in.Resources) > maxTagged {
 		return nil, tooManyTagged()
@@ -73,9 +73,13 @@ const (
 )
 
 // describeTags lists the tags of all resources of the account.
-func (s *Server) describeTags(ctx context.Context, c *Call, in *model.DescribeTagsRequest) (*model.DescribeTagsResult, error) {
+func (s *Server) describeTags(
+	ctx context.Context, c *Call, in *model.DescribeTagsRequest,
+) (*model.DescribeTagsResult, error) {
 	if n := in.MaxResults; n != nil && (*n < minTagPage || *n > maxTagPage) {
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "Value ( %d ) for parameter maxResults is invalid. Expecting a value between %d and %d.", *n, minTagPage, maxTagPage)
+		return nil, queryerr.New(queryerr.InvalidParameterValue,
+			"Value ( %d ) for parameter maxResults is invalid. Expecting a value between %d and %d.", *n, minTagPage,
+			maxTagPage)
 	}
 	page, next, err := listing[model.TagDescription]{
 		source: s.tagSource(ctx, c), filters: tagFilters,
@@ -97,7 +101,9 @@ func (s *Server) tagSource(ctx context.Context, c *Call) *source[model.TagDescri
 		first, _, _ := strings.Cut(after, tagSeparator)
 		return s.withTags(ctx, c, func(tagged *tags.Cursor) error {
 			if only == nil {
-				return tagged.Each(first, func(id string, set tags.Set) bool { return describeSet(id, set, after, yield) })
+				return tagged.Each(first, func(id string, set tags.Set) bool {
+					return describeSet(id, set, after, yield)
+				})
 			}
 			for _, id := range only {
 				set, err := tagged.Of(id)
@@ -113,7 +119,8 @@ func (s *Server) tagSource(ctx context.Context, c *Call) *source[model.TagDescri
 // resourcesIn returns the sorted resource IDs in the filters, or nil if the filters do not restrict them.
 func resourcesIn(filters []model.Filter) []string {
 	for i := range filters {
-		if model.Val(filters[i].Name) == "resource-id" && !slices.ContainsFunc(filters[i].Values, func(v string) bool { return !filter.Plain(v) }) {
+		if model.Val(filters[i].Name) == "resource-id" &&
+			!slices.ContainsFunc(filters[i].Values, func(v string) bool { return !filter.Plain(v) }) {
 			named := slices.Sorted(slices.Values(filters[i].Values))
 			return slices.Compact(named)
 		}
@@ -125,15 +132,18 @@ func describeSet(id string, set tags.Set, after string, yield func(model.TagDesc
 	k, _ := ids.KindOf(id)
 	kind := k.Names().Type
 	for _, t := range set {
-		if id+tagSeparator+t.Key > after && !yield(model.TagDescription{ResourceId: new(id), ResourceType: new(kind), Key: new(t.Key), Value: new(t.Value)}) {
+		if id+tagSeparator+t.Key > after &&
+			!yield(model.TagDescription{
+				ResourceId: new(id), ResourceType: new(kind), Key: new(t.Key), Value: new(t.Value),
+			}) {
 			return false
 		}
 	}
 	return true
 }
 
-// tagsFor returns the tags that a request specifies for new resources of type want, such as "vpc". It returns an error if
-// there are tags for other types, except for those in also.
+// tagsFor returns the tags that a request specifies for new resources of type want, such as "vpc". It returns an error
+// if there are tags for other types, except for those in also.
 func tagsFor(specs []model.TagSpecification, want string, also ...string) (tags.Set, error) {
 	return decodeTagSpecifications(specs).For(want, also...)
 }

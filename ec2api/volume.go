@@ -35,8 +35,9 @@ func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 	out := model.Volume{
 		VolumeId: new(v.ID), Size: new(v.SizeGiB), SnapshotId: new(v.Snapshot), AvailabilityZone: new(v.Zone),
 		AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), State: new(v.State()), Operator: ownOperator(),
-		CreateTime: new(records.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()), KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach),
-		Tags: encodeTags(v.Tags), Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.FillRate),
+		CreateTime: new(records.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()),
+		KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach), Tags: encodeTags(v.Tags),
+		Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.FillRate),
 	}
 	if v.IOPS != 0 {
 		out.Iops = new(v.IOPS)
@@ -54,8 +55,10 @@ func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 }
 
 var volumeFilters = filter.Set[model.Volume]{
-	Fields: mergeFields(filter.Fields[model.Volume](filterNames("DescribeVolumes"), map[string]string{"status": "State"}), map[string]func(*model.Volume) []string{
-		"snapshot-id": func(v *model.Volume) []string { return []string{model.Val(v.SnapshotId)} }, // unlike most filters, it can match an empty value
+	Fields: mergeFields(filter.Fields[model.Volume](filterNames("DescribeVolumes"),
+		map[string]string{"status": "State"}), map[string]func(*model.Volume) []string{
+		// unlike most filters, it can match an empty value
+		"snapshot-id": func(v *model.Volume) []string { return []string{model.Val(v.SnapshotId)} },
 	}),
 	Tags: func(x *model.Volume) map[string]string { return tagMap(x.Tags) },
 }
@@ -70,13 +73,16 @@ func (s *Server) deleteVolume(ctx context.Context, c *Call, in *model.DeleteVolu
 }
 
 // describeVolumes lists volumes.
-func (s *Server) describeVolumes(ctx context.Context, c *Call, in *model.DescribeVolumesRequest) (*model.DescribeVolumesResult, error) {
+func (s *Server) describeVolumes(
+	ctx context.Context, c *Call, in *model.DescribeVolumesRequest,
+) (*model.DescribeVolumesResult, error) {
 	all, err := s.volumes(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	page, next, err := listing[model.Volume]{
-		items: all, id: func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds, filters: volumeFilters,
+		items: all, id: func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
+		filters:   volumeFilters,
 		exclusive: "volumeSet",
 	}.page(c)
 	if err != nil {
@@ -86,7 +92,9 @@ func (s *Server) describeVolumes(ctx context.Context, c *Call, in *model.Describ
 }
 
 // describeVolumeAttribute returns one attribute of a volume.
-func (s *Server) describeVolumeAttribute(ctx context.Context, c *Call, in *model.DescribeVolumeAttributeRequest) (*model.DescribeVolumeAttributeResult, error) {
+func (s *Server) describeVolumeAttribute(
+	ctx context.Context, c *Call, in *model.DescribeVolumeAttributeRequest,
+) (*model.DescribeVolumeAttributeResult, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
@@ -105,24 +113,31 @@ func (s *Server) describeVolumeAttribute(ctx context.Context, c *Call, in *model
 	return out, nil
 }
 
-var volumeStatusFilters = filter.Set[model.VolumeStatusItem]{Fields: filter.Fields[model.VolumeStatusItem](filterNames("DescribeVolumeStatus"), map[string]string{
+var volumeStatusFilters = filter.Set[model.VolumeStatusItem]{Fields: filter.Fields[model.VolumeStatusItem](filterNames(
+	"DescribeVolumeStatus"), map[string]string{
 	"volume-status.details-name":   "VolumeStatus.Details.Name",
 	"volume-status.details-status": "VolumeStatus.Details.Status",
 })}
 
-// encodeVolumeStatus returns the status of a volume. It is impaired in the state error, and if it cannot read its snapshot.
+// encodeVolumeStatus returns the status of a volume. It is impaired in the state error, and if it cannot read its
+// snapshot.
 func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	out := model.VolumeStatusItem{
-		VolumeId: new(v.ID), AvailabilityZone: new(v.Zone), AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), Actions: []model.VolumeStatusAction{}, Events: []model.VolumeStatusEvent{},
+		VolumeId: new(v.ID), AvailabilityZone: new(v.Zone), AvailabilityZoneId: new(s.network.ZoneID(v.Zone)),
+		Actions: []model.VolumeStatusAction{}, Events: []model.VolumeStatusEvent{},
 	}
 	status, check, initialization := "ok", "passed", "completed"
 	if problem := cmp.Or(v.Error, v.FillError); problem != "" {
 		status, check = "impaired", "failed"
-		out.Events = append(out.Events, model.VolumeStatusEvent{EventType: new("potential-data-inconsistency"), Description: &problem})
+		out.Events = append(out.Events, model.VolumeStatusEvent{
+			EventType: new("potential-data-inconsistency"), Description: &problem,
+		})
 	}
 	if v.Filling || v.Creating {
 		initialization = "initializing"
-		out.InitializationStatusDetails = &model.InitializationStatusDetails{InitializationType: new("default"), Progress: new(int64(v.FilledPercent))}
+		out.InitializationStatusDetails = &model.InitializationStatusDetails{
+			InitializationType: new("default"), Progress: new(int64(v.FilledPercent)),
+		}
 		if v.FillRate > 0 {
 			out.InitializationStatusDetails.InitializationType = new("provisioned-rate")
 		}
@@ -137,13 +152,16 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 				out.VolumeStatus.Status = new("warning")
 			}
 		}
-		out.VolumeStatus.Details = append(out.VolumeStatus.Details, model.VolumeStatusDetails{Name: new("mirror"), Status: &mirror})
+		out.VolumeStatus.Details = append(out.VolumeStatus.Details,
+			model.VolumeStatusDetails{Name: new("mirror"), Status: &mirror})
 	}
 	return out
 }
 
 // describeVolumeStatus returns the status of volumes.
-func (s *Server) describeVolumeStatus(ctx context.Context, c *Call, in *model.DescribeVolumeStatusRequest) (*model.DescribeVolumeStatusResult, error) {
+func (s *Server) describeVolumeStatus(
+	ctx context.Context, c *Call, in *model.DescribeVolumeStatusRequest,
+) (*model.DescribeVolumeStatusResult, error) {
 	all, err := s.cfg.Compute.Volumes(ctx, c.Account())
 	if err != nil {
 		return nil, err
@@ -153,8 +171,8 @@ func (s *Server) describeVolumeStatus(ctx context.Context, c *Call, in *model.De
 		items[i] = s.encodeVolumeStatus(all[i].Volume)
 	}
 	page, next, err := listing[model.VolumeStatusItem]{
-		items: items, id: func(v *model.VolumeStatusItem) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
-		filters: volumeStatusFilters, exclusive: "volumeSet",
+		items: items, id: func(v *model.VolumeStatusItem) string { return *v.VolumeId }, kind: ids.Volume,
+		asked: in.VolumeIds, filters: volumeStatusFilters, exclusive: "volumeSet",
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -178,10 +196,12 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.cfg.Compute.CreateVolume(ctx, c.Who, &compute.VolumeInput{Token: c.Token(), Zone: zone, Tags: tagged, Disk: compute.DiskRequest{
-		SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput, Snapshot: model.Val(in.SnapshotId),
-		Encryption: encryption(in.Encrypted, in.KmsKeyId), Rate: in.VolumeInitializationRate,
-	}, MultiAttach: model.Val(in.MultiAttachEnabled)})
+	v, err := s.cfg.Compute.CreateVolume(ctx, c.Who,
+		&compute.VolumeInput{Token: c.Token(), Zone: zone, Tags: tagged, Disk: compute.DiskRequest{
+			SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
+			Snapshot: model.Val(in.SnapshotId), Encryption: encryption(in.Encrypted, in.KmsKeyId),
+			Rate: in.VolumeInitializationRate,
+		}, MultiAttach: model.Val(in.MultiAttachEnabled)})
 	if err != nil {
 		return nil, err
 	}
@@ -194,13 +214,16 @@ func encryption(on *bool, key *string) volumekey.Encryption {
 
 func encodeAttachedVolume(instance string, d *records.Disk) *model.VolumeAttachment {
 	return &model.VolumeAttachment{
-		AttachTime: new(records.Time(d.Attached)), Device: new(d.Device), InstanceId: new(instance), VolumeId: new(d.Volume),
-		State: new(cmp.Or(d.State, model.VolumeAttachmentStateAttached)), DeleteOnTermination: new(d.Delete), EbsCardIndex: new(0),
+		AttachTime: new(records.Time(d.Attached)), Device: new(d.Device), InstanceId: new(instance),
+		VolumeId: new(d.Volume), State: new(cmp.Or(d.State, model.VolumeAttachmentStateAttached)),
+		DeleteOnTermination: new(d.Delete), EbsCardIndex: new(0),
 	}
 }
 
 // attachVolume attaches a volume to a running or stopped instance.
-func (s *Server) attachVolume(ctx context.Context, c *Call, in *model.AttachVolumeRequest) (*model.VolumeAttachment, error) {
+func (s *Server) attachVolume(
+	ctx context.Context, c *Call, in *model.AttachVolumeRequest,
+) (*model.VolumeAttachment, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
@@ -214,7 +237,9 @@ func (s *Server) attachVolume(ctx context.Context, c *Call, in *model.AttachVolu
 }
 
 // detachVolume detaches a volume. Force detaches it even if the guest does not respond.
-func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolumeRequest) (*model.VolumeAttachment, error) {
+func (s *Server) detachVolume(
+	ctx context.Context, c *Call, in *model.DetachVolumeRequest,
+) (*model.VolumeAttachment, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
@@ -223,7 +248,8 @@ func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolu
 	if err := ids.Require(ids.Instance, nonEmpty(instance)...); err != nil {
 		return nil, err
 	}
-	instance, disk, err := s.cfg.Compute.DetachVolume(ctx, c.Account(), id, instance, model.Val(in.Device), model.Val(in.Force))
+	instance, disk, err := s.cfg.Compute.DetachVolume(ctx, c.Account(), id, instance, model.Val(in.Device),
+		model.Val(in.Force))
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +257,9 @@ func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolu
 }
 
 // modifyVolumeAttribute sets AutoEnableIO.
-func (s *Server) modifyVolumeAttribute(ctx context.Context, c *Call, in *model.ModifyVolumeAttributeRequest) (*model.Done, error) {
+func (s *Server) modifyVolumeAttribute(
+	ctx context.Context, c *Call, in *model.ModifyVolumeAttributeRequest,
+) (*model.Done, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
@@ -258,10 +286,12 @@ func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVo
 func encodeModification(v *records.Volume) model.VolumeModification {
 	m := &v.Modification
 	out := model.VolumeModification{
-		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)), StartTime: timeOrNil(m.Started), EndTime: timeOrNil(m.Ended),
-		OriginalSize: new(m.SizeGiB), OriginalVolumeType: new(m.Type), OriginalIops: countOrNil(m.IOPS), OriginalThroughput: countOrNil(m.Throughput),
-		TargetSize: new(v.SizeGiB), TargetVolumeType: new(v.Type), TargetIops: countOrNil(v.IOPS), TargetThroughput: countOrNil(v.Throughput),
-		OriginalMultiAttachEnabled: new(v.MultiAttach), TargetMultiAttachEnabled: new(v.MultiAttach),
+		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)),
+		StartTime: timeOrNil(m.Started), EndTime: timeOrNil(m.Ended), OriginalSize: new(m.SizeGiB),
+		OriginalVolumeType: new(m.Type), OriginalIops: countOrNil(m.IOPS), OriginalThroughput: countOrNil(m.Throughput),
+		TargetSize: new(v.SizeGiB), TargetVolumeType: new(v.Type), TargetIops: countOrNil(v.IOPS),
+		TargetThroughput: countOrNil(v.Throughput), OriginalMultiAttachEnabled: new(v.MultiAttach),
+		TargetMultiAttachEnabled: new(v.MultiAttach),
 	}
 	if v.Modifying() {
 		out.ModificationState, out.Progress = new("modifying"), new(int64(0))
@@ -284,22 +314,30 @@ func timeOrNil(ms int64) *time.Time {
 }
 
 // modifyVolume grows a volume or changes its type or limits, also while it is in use.
-func (s *Server) modifyVolume(ctx context.Context, c *Call, in *model.ModifyVolumeRequest) (*model.ModifyVolumeResult, error) {
+func (s *Server) modifyVolume(
+	ctx context.Context, c *Call, in *model.ModifyVolumeRequest,
+) (*model.ModifyVolumeResult, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
-	v, err := s.cfg.Compute.ModifyVolume(ctx, c.Account(), id, compute.DiskRequest{SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput}, in.MultiAttachEnabled)
+	v, err := s.cfg.Compute.ModifyVolume(ctx, c.Account(), id, compute.DiskRequest{
+		SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
+	}, in.MultiAttachEnabled)
 	if err != nil {
 		return nil, err
 	}
 	return &model.ModifyVolumeResult{VolumeModification: new(encodeModification(v))}, nil
 }
 
-var modificationFilters = filter.Set[model.VolumeModification]{Fields: filter.Fields[model.VolumeModification](filterNames("DescribeVolumesModifications"), nil)}
+var modificationFilters = filter.Set[model.VolumeModification]{
+	Fields: filter.Fields[model.VolumeModification](filterNames("DescribeVolumesModifications"), nil),
+}
 
 // describeVolumesModifications lists the last modification of each volume.
-func (s *Server) describeVolumesModifications(ctx context.Context, c *Call, in *model.DescribeVolumesModificationsRequest) (*model.DescribeVolumesModificationsResult, error) {
+func (s *Server) describeVolumesModifications(
+	ctx context.Context, c *Call, in *model.DescribeVolumesModificationsRequest,
+) (*model.DescribeVolumesModificationsResult, error) {
 	all, err := s.cfg.Compute.Volumes(ctx, c.Account())
 	if err != nil {
 		return nil, err
@@ -311,9 +349,11 @@ func (s *Server) describeVolumesModifications(ctx context.Context, c *Call, in *
 		}
 	}
 	page, next, err := listing[model.VolumeModification]{
-		items: items, id: func(m *model.VolumeModification) string { return *m.VolumeId }, kind: ids.Volume, asked: in.VolumeIds, filters: modificationFilters,
+		items: items, id: func(m *model.VolumeModification) string { return *m.VolumeId }, kind: ids.Volume,
+		asked: in.VolumeIds, filters: modificationFilters,
 		absent: func(id string) error {
-			return queryerr.New("InvalidVolumeModification.NotFound", "Modification for volume '%s' does not exist.", id)
+			return queryerr.New("InvalidVolumeModification.NotFound", "Modification for volume '%s' does not exist.",
+				id)
 		},
 	}.page(c)
 	return &model.DescribeVolumesModificationsResult{VolumesModifications: page, NextToken: next}, err

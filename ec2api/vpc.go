@@ -14,8 +14,9 @@ import (
 
 func encodeVPC(v *network.VPC, t tags.Set) model.Vpc {
 	out := model.Vpc{
-		CidrBlock: new(v.CIDRs[0].CIDR.String()), DhcpOptionsId: new("default"), State: new("available"), VpcId: new(v.ID), OwnerId: new(v.Account),
-		InstanceTenancy: new("default"), IsDefault: new(v.Default), Tags: encodeTags(t),
+		CidrBlock: new(v.CIDRs[0].CIDR.String()), DhcpOptionsId: new("default"), State: new("available"),
+		VpcId: new(v.ID), OwnerId: new(v.Account), InstanceTenancy: new("default"), IsDefault: new(v.Default),
+		Tags: encodeTags(t),
 	}
 	if v.DHCPOptions != "" {
 		out.DhcpOptionsId = new(v.DHCPOptions)
@@ -27,7 +28,10 @@ func encodeVPC(v *network.VPC, t tags.Set) model.Vpc {
 }
 
 func encodeCIDR(a network.CIDRAssociation, state string) model.VpcCidrBlockAssociation {
-	return model.VpcCidrBlockAssociation{AssociationId: new(a.ID), CidrBlock: new(a.CIDR.String()), CidrBlockState: &model.VpcCidrBlockState{State: new(state)}}
+	return model.VpcCidrBlockAssociation{
+		AssociationId: new(a.ID), CidrBlock: new(a.CIDR.String()),
+		CidrBlockState: &model.VpcCidrBlockState{State: new(state)},
+	}
 }
 
 var vpcFilters = filter.Set[model.Vpc]{
@@ -49,7 +53,8 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
 		return nil, err
 	}
-	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil, in.Ipv6NetmaskLength != nil); err != nil {
+	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil,
+		in.Ipv6NetmaskLength != nil); err != nil {
 		return nil, err
 	}
 	switch t := model.Val(in.InstanceTenancy); t {
@@ -60,7 +65,8 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 		return nil, queryerr.Unsupported("The tenancy '%s' is not supported.", errs.Clip(t))
 	}
 	if in.CidrBlock == nil {
-		return nil, queryerr.New(queryerr.MissingParameter, "Either 'cidrBlock' or 'ipv4IpamPoolId' should be provided.")
+		return nil, queryerr.New(queryerr.MissingParameter,
+			"Either 'cidrBlock' or 'ipv4IpamPoolId' should be provided.")
 	}
 	cidr, err := network.ParseCIDR("cidrBlock", *in.CidrBlock)
 	if err != nil {
@@ -81,12 +87,15 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 // immediately.
 func newVPC(v *network.VPC, t tags.Set) *model.Vpc {
 	out := encodeVPC(v, t)
-	out.State, out.Tags, out.Ipv6CidrBlockAssociationSet = new("pending"), allTags(t), []model.VpcIpv6CidrBlockAssociation{}
+	out.State, out.Tags, out.Ipv6CidrBlockAssociationSet =
+		new("pending"), allTags(t), []model.VpcIpv6CidrBlockAssociation{}
 	return &out
 }
 
 // createDefaultVpc creates the default VPC again after it was deleted.
-func (s *Server) createDefaultVpc(ctx context.Context, c *Call, _ *model.CreateDefaultVpcRequest) (*model.CreateDefaultVpcResult, error) {
+func (s *Server) createDefaultVpc(
+	ctx context.Context, c *Call, _ *model.CreateDefaultVpcRequest,
+) (*model.CreateDefaultVpcResult, error) {
 	v, err := s.network.CreateDefaultVPC(ctx, c.Account())
 	if err != nil {
 		return nil, err
@@ -100,7 +109,9 @@ func (s *Server) deleteVpc(ctx context.Context, c *Call, in *model.DeleteVpcRequ
 }
 
 // describeVpcs lists VPCs.
-func (s *Server) describeVpcs(ctx context.Context, c *Call, in *model.DescribeVpcsRequest) (*model.DescribeVpcsResult, error) {
+func (s *Server) describeVpcs(
+	ctx context.Context, c *Call, in *model.DescribeVpcsRequest,
+) (*model.DescribeVpcsResult, error) {
 	tagged, err := s.described(ctx, c, ids.VPC)
 	if err != nil {
 		return nil, err
@@ -112,7 +123,8 @@ func (s *Server) describeVpcs(ctx context.Context, c *Call, in *model.DescribeVp
 		vpcs = append(vpcs, out)
 	}
 	page, next, err := listing[model.Vpc]{
-		items: vpcs, id: func(v *model.Vpc) string { return model.Val(v.VpcId) }, kind: ids.VPC, asked: in.VpcIds, filters: vpcFilters,
+		items: vpcs, id: func(v *model.Vpc) string { return model.Val(v.VpcId) }, kind: ids.VPC, asked: in.VpcIds,
+		filters: vpcFilters,
 	}.page(c)
 	if err != nil {
 		return nil, err
@@ -121,7 +133,9 @@ func (s *Server) describeVpcs(ctx context.Context, c *Call, in *model.DescribeVp
 }
 
 // describeVpcAttribute returns one attribute of a VPC.
-func (s *Server) describeVpcAttribute(ctx context.Context, c *Call, in *model.DescribeVpcAttributeRequest) (*model.DescribeVpcAttributeResult, error) {
+func (s *Server) describeVpcAttribute(
+	ctx context.Context, c *Call, in *model.DescribeVpcAttributeRequest,
+) (*model.DescribeVpcAttributeResult, error) {
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err
 	}
@@ -149,7 +163,9 @@ func (s *Server) describeVpcAttribute(ctx context.Context, c *Call, in *model.De
 }
 
 // modifyVpcAttribute changes one attribute of a VPC.
-func (s *Server) modifyVpcAttribute(ctx context.Context, c *Call, in *model.ModifyVpcAttributeRequest) (*model.Done, error) {
+func (s *Server) modifyVpcAttribute(
+	ctx context.Context, c *Call, in *model.ModifyVpcAttributeRequest,
+) (*model.Done, error) {
 	var change network.VPCChange
 	n := 0
 	take := func(dst **bool, v *model.AttributeBooleanValue) {
@@ -163,19 +179,25 @@ func (s *Server) modifyVpcAttribute(ctx context.Context, c *Call, in *model.Modi
 	take(&change.AddressUsage, in.EnableNetworkAddressUsageMetrics)
 	switch {
 	case n == 0:
-		return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of enableDnsSupport, enableDnsHostnames, enableNetworkAddressUsageMetrics")
+		return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of "+
+			"enableDnsSupport, enableDnsHostnames, enableNetworkAddressUsageMetrics")
 	case n > 1:
-		return nil, queryerr.Combination("Fields for multiple attribute types specified: the request must contain exactly one of enableDnsSupport, enableDnsHostnames, enableNetworkAddressUsageMetrics")
+		return nil, queryerr.Combination("Fields for multiple attribute types specified: " +
+			"the request must contain exactly one of enableDnsSupport, enableDnsHostnames, " +
+			"enableNetworkAddressUsageMetrics")
 	}
 	return done(s.network.ModifyVPC(ctx, c.Account(), model.Val(in.VpcId), change))
 }
 
 // associateVpcCidrBlock adds an IPv4 range to a VPC.
-func (s *Server) associateVpcCidrBlock(ctx context.Context, c *Call, in *model.AssociateVpcCidrBlockRequest) (*model.AssociateVpcCidrBlockResult, error) {
+func (s *Server) associateVpcCidrBlock(
+	ctx context.Context, c *Call, in *model.AssociateVpcCidrBlockRequest,
+) (*model.AssociateVpcCidrBlockResult, error) {
 	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
 		return nil, err
 	}
-	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil, in.Ipv6NetmaskLength != nil); err != nil {
+	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil,
+		in.Ipv6NetmaskLength != nil); err != nil {
 		return nil, err
 	}
 	if in.CidrBlock == nil {
@@ -189,14 +211,20 @@ func (s *Server) associateVpcCidrBlock(ctx context.Context, c *Call, in *model.A
 	if err != nil {
 		return nil, err
 	}
-	return &model.AssociateVpcCidrBlockResult{VpcId: in.VpcId, CidrBlockAssociation: new(encodeCIDR(a, "associating"))}, nil
+	return &model.AssociateVpcCidrBlockResult{
+		VpcId: in.VpcId, CidrBlockAssociation: new(encodeCIDR(a, "associating")),
+	}, nil
 }
 
 // disassociateVpcCidrBlock removes an IPv4 range from a VPC.
-func (s *Server) disassociateVpcCidrBlock(ctx context.Context, c *Call, in *model.DisassociateVpcCidrBlockRequest) (*model.DisassociateVpcCidrBlockResult, error) {
+func (s *Server) disassociateVpcCidrBlock(
+	ctx context.Context, c *Call, in *model.DisassociateVpcCidrBlockRequest,
+) (*model.DisassociateVpcCidrBlockResult, error) {
 	v, a, err := s.network.DisassociateCIDR(ctx, c.Account(), model.Val(in.AssociationId))
 	if err != nil {
 		return nil, err
 	}
-	return &model.DisassociateVpcCidrBlockResult{VpcId: new(v.ID), CidrBlockAssociation: new(encodeCIDR(a, "disassociating"))}, nil
+	return &model.DisassociateVpcCidrBlockResult{
+		VpcId: new(v.ID), CidrBlockAssociation: new(encodeCIDR(a, "disassociating")),
+	}, nil
 }

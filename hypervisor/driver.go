@@ -21,7 +21,8 @@ var (
 	ErrUnavailable = errors.New("hypervisor: unavailable")
 	// ErrNoCapacity means that the host has too little memory or disk space for the VM.
 	ErrNoCapacity = errors.New("hypervisor: out of capacity")
-	// ErrUnsupported means that the driver does not have this function. The in-memory driver has no console, for example.
+	// ErrUnsupported means that the driver does not have this function. The in-memory driver has no console, for
+	// example.
 	ErrUnsupported = errors.New("hypervisor: not supported by this driver")
 )
 
@@ -31,8 +32,8 @@ type Driver interface {
 	// Capacity returns the resources of the host, and how it executes guests.
 	Capacity(ctx context.Context) (Capacity, error)
 
-	// Prepare gives the emulator access to a directory for disks, kernels and console logs. The emulator may run as another
-	// user. That user, and no other, gets the permission to traverse the directory and those above it.
+	// Prepare gives the emulator access to a directory for disks, kernels and console logs. The emulator may run as
+	// another user. That user, and no other, gets the permission to traverse the directory and those above it.
 	Prepare(ctx context.Context, dir string) error
 	// Share gives the emulator's user read access to a file that several VMs use, such as a backing file or a kernel.
 	// Only the owner may write the file, and no other user may read it. Files of a single VM do not need this:

@@ -52,8 +52,8 @@ type Spec struct {
 	LateDisks bool
 	// NICs are the network interfaces in the order in which the guest sees them.
 	NICs []NIC
-	// ConsoleLog is the absolute path of a file to which the output of the serial console is appended. Its directory must
-	// exist. Empty means no log.
+	// ConsoleLog is the absolute path of a file to which the output of the serial console is appended. Its directory
+	// must exist. Empty means no log.
 	ConsoleLog string
 }
 
@@ -67,7 +67,8 @@ type Identity struct {
 
 // Boot says what a VM boots.
 type Boot struct {
-	// Kernel, if set, is booted directly with Initrd and Cmdline, without firmware or boot loader. The paths are absolute.
+	// Kernel, if set, is booted directly with Initrd and Cmdline, without firmware or boot loader. The paths are
+	// absolute.
 	Kernel  string
 	Initrd  string
 	Cmdline string
@@ -97,14 +98,15 @@ type Disk struct {
 	Format Format
 	// Layers are the frozen QCOW2 files of this disk between Path and Backing, from the top down.
 	Layers []string
-	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports with
-	// those names. Each write of the guest is flushed. If the server fails, the VM is paused, as described at NBD.
+	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports
+	// with those names. Each write of the guest is flushed. If the server fails, the VM is paused, as described at NBD.
 	Through string
-	// Key encrypts Path and Layers with LUKS, unless it is empty. No other disk of the host may then have the same serial.
+	// Key encrypts Path and Layers with LUKS, unless it is empty. No other disk of the host may then have the same
+	// serial.
 	Key Key
 	// Backing is the backing file of a QCOW2 file. Several VMs may share it, so its owner and security label are not
-	// changed, and the emulator's user must be able to read it. It must have no backing file itself; the driver does not
-	// look for one.
+	// changed, and the emulator's user must be able to read it. It must have no backing file itself; the driver does
+	// not look for one.
 	Backing *Backing
 	// ReadOnly makes the disk read-only for the guest.
 	ReadOnly bool
@@ -126,8 +128,8 @@ func (Key) String() string { return "***" }
 type Backing struct {
 	Path   string // absolute path
 	Format Format
-	// Export, unless it is empty, says that Path is the socket of an NBD server, and names a raw export of it. A VM that
-	// cannot read it is paused, as described at NBD.
+	// Export, unless it is empty, says that Path is the socket of an NBD server, and names a raw export of it. A VM
+	// that cannot read it is paused, as described at NBD.
 	Export string
 }
 

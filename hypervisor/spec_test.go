@@ -12,11 +12,14 @@ import (
 
 func good() hypervisor.Spec {
 	return hypervisor.Spec{
-		Name: "i-0123456789abcdef0", UUID: hypervisor.UUIDFor("ec2", "i-0123456789abcdef0"), VCPUs: 1, Memory: 128 << 20,
+		Name: "i-0123456789abcdef0", UUID: hypervisor.UUIDFor("ec2", "i-0123456789abcdef0"), VCPUs: 1,
+		Memory:   128 << 20,
 		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: "t3.nano", Asset: "i-0123456789abcdef0"},
 		Disks: []hypervisor.Disk{
-			{Serial: "vol0123456789abcdef0", Path: "/data/root", Format: hypervisor.QCOW2, Backing: &hypervisor.Backing{Path: "/data/base", Format: hypervisor.Raw}},
-			{Serial: "vol0123456789abcdef1", NBD: &hypervisor.NBD{Socket: "/run/nbd.sock", Export: "vol"}, Format: hypervisor.Raw},
+			{Serial: "vol0123456789abcdef0", Path: "/data/root", Format: hypervisor.QCOW2,
+				Backing: &hypervisor.Backing{Path: "/data/base", Format: hypervisor.Raw}},
+			{Serial: "vol0123456789abcdef1", NBD: &hypervisor.NBD{Socket: "/run/nbd.sock", Export: "vol"},
+				Format: hypervisor.Raw},
 		},
 		NICs:       []hypervisor.NIC{{Tap: "aut123", MAC: "02:00:00:00:00:01", MTU: 1450}},
 		ConsoleLog: "/data/console.log",
@@ -72,7 +75,8 @@ func TestValidate(t *testing.T) {
 
 func TestUUIDFor(t *testing.T) {
 	a := hypervisor.UUIDFor("ec2", "i-1")
-	if a != hypervisor.UUIDFor("ec2", "i-1") || a == hypervisor.UUIDFor("ec2", "i-2") || !strings.HasPrefix(a, "ec2") || len(a) != 36 {
+	if a != hypervisor.UUIDFor("ec2", "i-1") || a == hypervisor.UUIDFor("ec2", "i-2") || !strings.HasPrefix(a, "ec2") ||
+		len(a) != 36 {
 		t.Errorf("UUIDFor returned the unexpected UUID %q", a)
 	}
 }

@@ -39,15 +39,18 @@ func TestACLsAcrossHosts(t *testing.T) {
 	near, far := r.guest(0, "vpc-1", "10.1.0.10", "", "sg-1"), r.guest(2, "vpc-1", "10.1.0.11", "", "sg-1")
 	ends := connection(t, far.ns, web.ns, web.ip(), 90)
 	acl := netfw.ACL{
-		Ingress: []netfw.ACLEntry{{Rule: cidr(netfw.TCP, 81, 81, "10.1.0.0/24")}, {Rule: cidr(netfw.TCP, 80, 81, "0.0.0.0/0"), Allow: true}},
-		Egress:  []netfw.ACLEntry{{Rule: cidr(netfw.TCP, 1024, 65535, "0.0.0.0/0"), Allow: true}},
+		Ingress: []netfw.ACLEntry{
+			{Rule: cidr(netfw.TCP, 81, 81, "10.1.0.0/24")}, {Rule: cidr(netfw.TCP, 80, 81, "0.0.0.0/0"), Allow: true},
+		},
+		Egress: []netfw.ACLEntry{{Rule: cidr(netfw.TCP, 1024, 65535, "0.0.0.0/0"), Allow: true}},
 	}
 	r.acls = map[string]netfw.ACL{"subnet-2": acl}
 	r.apply()
 	seenAs(t, near.ns, "10.2.0.10:80", near.ip())
 	seenAs(t, far.ns, "10.2.0.10:80", far.ip())
 	seenAs(t, r.lan, "203.0.113.5:81", farAddr)
-	closed(t, connectionPath{near.ns, "10.2.0.10:81"}, connectionPath{far.ns, "10.2.0.10:81"}, connectionPath{web.ns, "10.1.0.10:80"}, connectionPath{web.ns, "10.1.0.11:80"})
+	closed(t, connectionPath{near.ns, "10.2.0.10:81"}, connectionPath{far.ns, "10.2.0.10:81"},
+		connectionPath{web.ns, "10.1.0.10:80"}, connectionPath{web.ns, "10.1.0.11:80"})
 	if carry(ends[0], ends[1], []byte("x"), 50*time.Millisecond) == nil {
 		t.Error("an open connection passes")
 	}
@@ -57,9 +60,11 @@ func TestACLsAcrossHosts(t *testing.T) {
 	web.host.kill()
 	web.host.start()
 	r.apply()
-	closed(t, connectionPath{near.ns, "10.2.0.10:80"}, connectionPath{far.ns, "10.2.0.10:80"}, connectionPath{r.lan, "203.0.113.5:80"})
+	closed(t, connectionPath{near.ns, "10.2.0.10:80"}, connectionPath{far.ns, "10.2.0.10:80"},
+		connectionPath{r.lan, "203.0.113.5:80"})
 	seenAs(t, mate.ns, "10.2.0.10:81", mate.ip())
-	if output := in(t, web.ns, "busybox", "nslookup", "-type=a", "ip-10-1-0-11.internal", "10.1.0.2"); !strings.Contains(output, far.ip()) {
+	if output := in(t, web.ns, "busybox", "nslookup", "-type=a", "ip-10-1-0-11.internal",
+		"10.1.0.2"); !strings.Contains(output, far.ip()) {
 		t.Errorf("DNS: %s", output)
 	}
 

@@ -54,7 +54,9 @@ func generation(t *testing.T, ns *link.Namespace) uint32 {
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: ns.FD()})
 	testutil.Must(t, err)
 	defer func() { _ = c.Close() }()
-	m, err := c.Execute(netlink.Message{Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+	m, err := c.Execute(netlink.Message{Header: netlink.Header{
+		Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request,
+	},
 		Data: []byte{0, 0, 0, 0}})
 	testutil.Must(t, err)
 	ad, err := netlink.NewAttributeDecoder(m[0].Data[4:])
@@ -71,7 +73,13 @@ func generation(t *testing.T, ns *link.Namespace) uint32 {
 func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-e1", "10.0.0.0/16")
-	n.Groups = []netfw.Group{openGroup("sg-1"), {ID: "sg-2", Ingress: []netfw.Rule{cidr(netfw.UDP, 9000, 9000, "10.0.0.10/32"), fromGroup(netfw.TCP, 80, 80, "sg-1")}}}
+	n.Groups = []netfw.Group{
+		openGroup("sg-1"), {
+			ID: "sg-2", Ingress: []netfw.Rule{
+				cidr(netfw.UDP, 9000, 9000, "10.0.0.10/32"), fromGroup(netfw.TCP, 80, 80, "sg-1"),
+			},
+		},
+	}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()
 	b := c.guest(n, "10.0.0.11", "sg-2").static()
 	b.listen(80)
@@ -119,7 +127,8 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	}
 
 	// The first change deletes unwanted objects that an earlier process left, and restores missing objects.
-	testutil.Must(t, exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "add chain inet aureole stray; add rule inet aureole i_sg-2 accept; delete element inet aureole m4_sg-1 { 10.0.0.10 }").Run())
+	testutil.Must(t, exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "add chain inet aureole stray; "+
+		"add rule inet aureole i_sg-2 accept; delete element inet aureole m4_sg-1 { 10.0.0.10 }").Run())
 	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
@@ -160,7 +169,8 @@ func listing(t *testing.T, ns *link.Namespace) string {
 	t.Helper()
 	var all strings.Builder
 	for _, what := range []string{"link", "-4 addr", "-4 route show table all", "neigh show nud permanent"} {
-		out, err := exec.Command("nsenter", append([]string{"--net=" + link.Dir + "/" + ns.Name, "ip"}, strings.Fields(what)...)...).CombinedOutput()
+		out, err := exec.Command("nsenter",
+			append([]string{"--net=" + link.Dir + "/" + ns.Name, "ip"}, strings.Fields(what)...)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("ip %s: %v %s", what, err, out)
 		}
@@ -213,7 +223,8 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 		t.Errorf("the given up tap is left: %v %v", l, err)
 	}
 	out, err := exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "-j", "list", "ruleset").CombinedOutput()
-	if err != nil || strings.Contains(string(out), netfw.TapName("au", a.iface.ID)) || strings.Contains(string(out), "10.0.0.10") {
+	if err != nil || strings.Contains(string(out), netfw.TapName("au", a.iface.ID)) ||
+		strings.Contains(string(out), "10.0.0.10") {
 		t.Errorf("the firewall still knows the guest that was given up: %v", err)
 	}
 	delete(c.nets, other.ID)
@@ -235,7 +246,10 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 	time.Sleep(50 * time.Millisecond)
 	rules := func(k int) []netfw.Rule {
 		// The rules differ in each round, and none allows the flooded port.
-		return []netfw.Rule{cidr(netfw.TCP, 1+k, 100+k, "0.0.0.0/0"), cidr(netfw.UDP, 100+k, 8999, "0.0.0.0/0"), fromGroup(netfw.UDP, 9001, 9100+k, "sg-1")}
+		return []netfw.Rule{
+			cidr(netfw.TCP, 1+k, 100+k, "0.0.0.0/0"), cidr(netfw.UDP, 100+k, 8999, "0.0.0.0/0"),
+			fromGroup(netfw.UDP, 9001, 9100+k, "sg-1"),
+		}
 	}
 	const rounds = 100
 	for k := range rounds {
@@ -291,8 +305,9 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	n := c.network(id, "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()
-	n.Interfaces = append(n.Interfaces, netfw.Interface{ID: eni, MAC: net.HardwareAddr{2, 5, 5, 5, 5, 5}, Subnet: "subnet-1",
-		Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.11")}}, Groups: []string{"sg-1"}})
+	n.Interfaces = append(n.Interfaces,
+		netfw.Interface{ID: eni, MAC: net.HardwareAddr{2, 5, 5, 5, 5, 5}, Subnet: "subnet-1",
+			Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.11")}}, Groups: []string{"sg-1"}})
 	c.apply(n)
 	tap, err := c.host.PrepareTap(t.Context(), id, eni)
 	testutil.Must(t, err)

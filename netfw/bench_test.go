@@ -28,9 +28,11 @@ func crowd(n *netfw.Network, interfaces int) {
 			g.Ingress = append(g.Ingress, cidr(netfw.TCP, 1000+20*r, 1000+20*r+k%10, "10.0.0.0/8"))
 		}
 		n.Groups = append(n.Groups, g)
-		n.Interfaces = append(n.Interfaces, netfw.Interface{ID: fmt.Sprintf("eni-%017x", 1<<32+k), MAC: net.HardwareAddr{2, 1, 0, 0, byte(k >> 8), byte(k)},
-			Subnet: "subnet-1", Groups: []string{g.ID, "sg-1"},
-			Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, byte(16 + k>>8), byte(k)})}}})
+		n.Interfaces = append(n.Interfaces,
+			netfw.Interface{ID: fmt.Sprintf("eni-%017x", 1<<32+k),
+				MAC: net.HardwareAddr{2, 1, 0, 0, byte(k >> 8), byte(k)}, Subnet: "subnet-1",
+				Groups:    []string{g.ID, "sg-1"},
+				Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, byte(16 + k>>8), byte(k)})}}})
 	}
 }
 
@@ -57,8 +59,10 @@ func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pa
 	}
 	for k := range p.ends {
 		num := guestNumber.Add(1)
-		g := &guest{t: b, c: c, netID: id, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num), MAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(num)},
-			Subnet: "subnet-1", Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(10 + k)})}}, Groups: []string{"sg-1"}}}
+		g := &guest{t: b, c: c, netID: id,
+			iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num), MAC: net.HardwareAddr{2, 0, 0, 0, 0, byte(num)},
+				Subnet: "subnet-1", Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(10 + k)})}},
+				Groups: []string{"sg-1"}}}
 		p.n.Interfaces = append(p.n.Interfaces, g.iface)
 		c.apply(p.n)
 		name, err := c.host.PrepareTap(b.Context(), id, g.iface.ID)
@@ -79,7 +83,8 @@ func (p *pair) remove(b *testing.B) {
 }
 
 func (p *pair) frame(from, to int, sport uint16) []byte {
-	return append(make([]byte, vnetHeader), udp(p.ends[from].iface.MAC, link.RouterMAC[:], p.ends[from].ip(), p.ends[to].ip(), sport, 9000, "payload")...)
+	return append(make([]byte, vnetHeader),
+		udp(p.ends[from].iface.MAC, link.RouterMAC[:], p.ends[from].ip(), p.ends[to].ip(), sport, 9000, "payload")...)
 }
 
 func (p *pair) write(b *testing.B, from int, f []byte) {
@@ -120,7 +125,8 @@ func (p *pair) fresh(b *testing.B, packets int) time.Duration {
 func BenchmarkPackets(b *testing.B) {
 	const many, packets = 2000, 2000
 	c := newCloud(b, netfw.Config{})
-	pairs := [3]*pair{pairAmong(b, c, "vpc-b2", "10.0.0.0/16", 2, false), pairAmong(b, c, "vpc-b9", "10.0.0.0/16", many, false),
+	pairs := [3]*pair{pairAmong(b, c, "vpc-b2", "10.0.0.0/16", 2, false),
+		pairAmong(b, c, "vpc-b9", "10.0.0.0/16", many, false),
 		pairAmong(b, c, "vpc-ba", "10.0.0.0/16", many, true)}
 	for _, kind := range []struct {
 		name string

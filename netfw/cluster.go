@@ -54,11 +54,13 @@ type cluster struct {
 	tunnel       *tunnel.Tunnel // nil without encryption
 }
 
-// ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a VNI.
-// From then on the host announces its public addresses.
+// ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a
+// VNI. From then on the host announces its public addresses.
 func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
-	if !want.Self.Is4() || slices.ContainsFunc(want.Hosts, func(a netip.Addr) bool { return !a.Is4() || a == want.Self }) {
-		return fmt.Errorf("%w: hosts need distinct IPv4 addresses; this one has %s, the others %v", ErrInvalid, want.Self, want.Hosts)
+	if !want.Self.Is4() ||
+		slices.ContainsFunc(want.Hosts, func(a netip.Addr) bool { return !a.Is4() || a == want.Self }) {
+		return fmt.Errorf("%w: hosts need distinct IPv4 addresses; this one has %s, the others %v", ErrInvalid,
+			want.Self, want.Hosts)
 	}
 	c := &h.cluster
 	c.Lock()
@@ -84,7 +86,9 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 
 // admit lets the given hosts send to this one. The rules are in force before a VXLAN socket is opened.
 func (h *Host) admit(ctx context.Context, want Cluster) error {
-	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Closed: slices.Clone(want.Closed), Hosts: map[netip.Addr]net.HardwareAddr{}}
+	rules := &nft.Cluster{
+		Self: want.Self, Port: OverlayPort, Closed: slices.Clone(want.Closed), Hosts: map[netip.Addr]net.HardwareAddr{},
+	}
 	for _, a := range want.Hosts {
 		rules.Hosts[a] = link.HostMAC(a)
 	}
@@ -118,7 +122,10 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(nic.MTU, maxMTU) - link.VXLANOverhead}
 	if h.cfg.TunnelSecret != nil {
 		u.MTU -= tunnel.Overhead
-		cfg := tunnel.Config{Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort, Secret: h.cfg.TunnelSecret, Log: h.log}
+		cfg := tunnel.Config{
+			Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort,
+			Secret: h.cfg.TunnelSecret, Log: h.log,
+		}
 		c.tunnel, err = tunnel.Open(cfg, func() error { return link.EnsureTunnel(cfg.Name, mark, OverlayPort) })
 		if err != nil {
 			return err

@@ -26,7 +26,8 @@ func (r *region) barePair() *pair {
 		shell(r.t, ns, `echo 1 > /proc/sys/net/ipv4/ip_forward; ip link set tap address %[3]s up
 			ip link add vx address 02:00:00:00:01:0%[1]d up type vxlan id 1 local 10.0.0.10%[1]d remote 10.0.0.10%[2]d dstport 4789 nolearning
 			ip route add 10.1.0.1%[1]d dev tap; ip neigh add 10.1.0.1%[1]d dev tap lladdr 02:00:00:00:00:0%[1]d
-			ip route add 10.1.0.1%[2]d dev vx; ip neigh add 10.1.0.1%[2]d dev vx lladdr 02:00:00:00:01:0%[2]d`, k, 1-k, routerMAC())
+			ip route add 10.1.0.1%[2]d dev vx; ip neigh add 10.1.0.1%[2]d dev vx lladdr 02:00:00:00:01:0%[2]d`, k, 1-k,
+			routerMAC())
 		p.ends[k] = g
 	}
 	return p
@@ -38,7 +39,8 @@ func (p *pair) deliver(b *testing.B, size, packets int) float64 {
 	buf := make([]byte, 2000)
 	send := func(from, packets int) {
 		src, dst := p.ends[from], p.ends[1-from]
-		frame := append(make([]byte, vnetHeader), udp(src.iface.MAC, routerMAC(), src.ip(), dst.ip(), 9000, 9000, string(make([]byte, size)))...)
+		frame := append(make([]byte, vnetHeader),
+			udp(src.iface.MAC, routerMAC(), src.ip(), dst.ip(), 9000, 9000, string(make([]byte, size)))...)
 		testutil.Must(b, dst.tap.SetReadDeadline(time.Now().Add(30*time.Second)))
 		for range packets {
 			p.write(b, from, frame)
@@ -63,7 +65,12 @@ func BenchmarkBetweenHosts(b *testing.B) {
 		for _, size := range []int{64, 1300} {
 			b.Run(fmt.Sprintf("encrypted=%t/bytes=%d", secret != "", size), func(b *testing.B) {
 				r := newRegion(b, Call{Masquerade: true, Secret: []byte(secret)})
-				ours := &pair{ends: [2]*guest{&r.place(0, "vpc-1", "10.1.0.10", "", "sg-1").guest, &r.place(1, "vpc-1", "10.1.0.11", "", "sg-1").guest}}
+				ours := &pair{
+					ends: [2]*guest{
+						&r.place(0, "vpc-1", "10.1.0.10", "", "sg-1").guest,
+						&r.place(1, "vpc-1", "10.1.0.11", "", "sg-1").guest,
+					},
+				}
 				pairs := [2]*pair{r.barePair(), ours}
 				var took [2][]float64
 				for round := 0; b.Loop(); round++ {
@@ -87,9 +94,13 @@ func BenchmarkMoveAddress(b *testing.B) {
 	from, to := r.guest(0, "vpc-1", "10.1.0.10", "203.0.113.5", "sg-1"), r.guest(1, "vpc-1", "10.1.0.11", "", "sg-1")
 	for k := range 5000 {
 		hi, lo := byte(1+k>>8), byte(k)
-		r.guests = append(r.guests, &clusterGuest{host: r.hosts[k%3], guest: guest{netID: "vpc-1", iface: netfw.Interface{
-			ID: fmt.Sprintf("eni-f%04x", k), MAC: net.HardwareAddr{2, 1, 0, 0, hi, lo}, Subnet: "subnet-2", Groups: []string{"sg-1"},
-			Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 2, hi, lo}), Public: netip.AddrFrom4([4]byte{198, 18, hi, lo})}}}}})
+		r.guests = append(r.guests,
+			&clusterGuest{host: r.hosts[k%3], guest: guest{netID: "vpc-1", iface: netfw.Interface{
+				ID: fmt.Sprintf("eni-f%04x", k), MAC: net.HardwareAddr{2, 1, 0, 0, hi, lo}, Subnet: "subnet-2",
+				Groups: []string{"sg-1"},
+				Addresses: []netfw.Address{
+					{IP: netip.AddrFrom4([4]byte{10, 2, hi, lo}), Public: netip.AddrFrom4([4]byte{198, 18, hi, lo})},
+				}}}})
 	}
 	r.apply()
 	for b.Loop() {

@@ -50,8 +50,9 @@ func playHost() error {
 }
 
 func (m *HostRPC) Open(c Call, _ *Call) (err error) {
-	m.host, err = netfw.Open(context.Background(), netfw.Config{Prefix: c.Prefix, TunnelSecret: c.Secret, Masquerade: c.Masquerade,
-		Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
+	m.host, err = netfw.Open(context.Background(),
+		netfw.Config{Prefix: c.Prefix, TunnelSecret: c.Secret, Masquerade: c.Masquerade,
+			Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
 	return err
 }
 
@@ -138,7 +139,8 @@ func shell(t testing.TB, ns *link.Namespace, format string, args ...any) string 
 
 func newRegion(t testing.TB, settings Call) *region {
 	r := &region{t: t, lan: namespace(t, "lan"), groups: []netfw.Group{openGroup("sg-1")}}
-	shell(t, r.lan, `ip link add br0 address 02:00:00:00:ff:ff up type bridge; ip addr add %s/24 dev br0; ip addr add %s/32 dev br0
+	shell(t, r.lan,
+		`ip link add br0 address 02:00:00:00:ff:ff up type bridge; ip addr add %s/24 dev br0; ip addr add %s/32 dev br0
 		ip route add 203.0.113.0/24 dev br0 src %[2]s`, lanAddr, farAddr)
 	for k := range byte(3) {
 		m := &testHost{t: t, settings: settings, addr: netip.AddrFrom4([4]byte{10, 0, 0, 1 + k})}
@@ -156,7 +158,8 @@ func newRegion(t testing.TB, settings Call) *region {
 func (r *region) machine(name string, addr netip.Addr) *link.Namespace {
 	ns := namespace(r.t, name)
 	shell(r.t, r.lan, "ip link add name %s up master br0 type veth peer name eth0 netns %[1]s", name)
-	shell(r.t, ns, "ip link set lo up; ip link set eth0 up; ip addr add %s/24 dev eth0; ip route add default via %s", addr, lanAddr)
+	shell(r.t, ns, "ip link set lo up; ip link set eth0 up; ip addr add %s/24 dev eth0; ip route add default via %s",
+		addr, lanAddr)
 	return ns
 }
 
@@ -189,7 +192,8 @@ func (m *testHost) leave() {
 	m.start()
 	defer stop()
 	m.call("Apply", Call{})
-	left := shell(m.t, m.ns, "ip -o link; nft list tables; ip route show proto 174; ip rule; ls %s | grep -e - || true", link.Dir)
+	left := shell(m.t, m.ns, "ip -o link; nft list tables; ip route show proto 174; ip rule; ls %s | grep -e - || true",
+		link.Dir)
 	for _, kind := range []string{"t", "u", "w", "-", "\n"} {
 		if strings.Contains(left, m.settings.Prefix+kind) || strings.Contains(left, "dport") {
 			m.t.Errorf("%s has left:\n%s", m.settings.Prefix, left)
@@ -213,7 +217,10 @@ func (m *testHost) inside(network, script string) string {
 func (r *region) apply() {
 	r.t.Helper()
 	for _, m := range r.hosts {
-		c := Call{Cluster: netfw.Cluster{Self: m.addr, Public: map[netip.Addr]netip.Addr{}}, Networks: []netfw.Network{r.network(m, 1), r.network(m, 2)}}
+		c := Call{
+			Cluster:  netfw.Cluster{Self: m.addr, Public: map[netip.Addr]netip.Addr{}},
+			Networks: []netfw.Network{r.network(m, 1), r.network(m, 2)},
+		}
 		for _, other := range r.hosts {
 			if other != m {
 				c.Cluster.Hosts = append(c.Cluster.Hosts, other.addr)
@@ -248,7 +255,9 @@ func (r *region) network(m *testHost, vni int) netfw.Network {
 		if !i.Standby {
 			continue
 		}
-		n.Remote = append(n.Remote, netfw.Remote{Host: g.host.addr, ID: i.ID, Addresses: i.Addresses, AnySource: i.AnySource})
+		n.Remote = append(n.Remote, netfw.Remote{
+			Host: g.host.addr, ID: i.ID, Addresses: i.Addresses, AnySource: i.AnySource,
+		})
 		for k := range n.Groups {
 			if slices.Contains(i.Groups, n.Groups[k].ID) {
 				n.Groups[k].Remote = append(n.Groups[k].Remote, i.Addresses[0].IP)
@@ -273,8 +282,11 @@ func (r *region) place(host int, network, ip, public, group string) *clusterGues
 	num := guestNumber.Add(1)
 	a := netfw.Address{IP: netip.MustParseAddr(ip)}
 	a.Public, _ = netip.ParseAddr(public)
-	g := &clusterGuest{host: r.hosts[host], guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
-		MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1", Addresses: []netfw.Address{a}, Groups: []string{group}}}}
+	g := &clusterGuest{host: r.hosts[host],
+		guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
+			MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1",
+			Addresses: []netfw.Address{a},
+			Groups:    []string{group}}}}
 	if secondSubnet.Contains(a.IP) {
 		g.iface.Subnet = "subnet-2"
 	}
@@ -287,7 +299,8 @@ func (r *region) place(host int, network, ip, public, group string) *clusterGues
 func (g *clusterGuest) plug(m *testHost) (tap *os.File) {
 	c := Call{Network: g.netID, Interface: g.iface.ID}
 	m.call("PrepareTap", c)
-	testutil.Must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
+	testutil.Must(g.t,
+		m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
 	g.t.Cleanup(func() { _ = tap.Close() })
 	m.call("Plug", c)
 	return tap

@@ -51,13 +51,19 @@ func carry(from, to net.Conn, data []byte, within time.Duration) error {
 func TestGroupsAcrossHosts(t *testing.T) {
 	r := newRegion(t, Call{Masquerade: true})
 	r.groups = append(r.groups, openGroup("sg-2"),
-		netfw.Group{ID: "sg-web", Ingress: []netfw.Rule{fromGroup(netfw.TCP, 80, 80, "sg-1"), fromGroup(netfw.TCP, 90, 90, "sg-1")}})
+		netfw.Group{
+			ID: "sg-web", Ingress: []netfw.Rule{
+				fromGroup(netfw.TCP, 80, 80, "sg-1"), fromGroup(netfw.TCP, 90, 90, "sg-1"),
+			},
+		})
 	web := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-web")
 	friend := r.guest(1, "vpc-1", "10.0.0.11", "", "sg-1")
 	stranger := r.guest(2, "vpc-1", "10.0.0.12", "", "sg-2")
 	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
 	seenAs(t, stranger.ns, "10.0.0.11:80", "10.0.0.12")
-	closed(t, connectionPath{friend.ns, "10.0.0.10:81"}, connectionPath{stranger.ns, "10.0.0.10:80"}, connectionPath{web.ns, "10.0.0.11:80"}) // web has no egress rule
+	// web has no egress rule
+	closed(t, connectionPath{friend.ns, "10.0.0.10:81"}, connectionPath{stranger.ns, "10.0.0.10:80"},
+		connectionPath{web.ns, "10.0.0.11:80"})
 
 	// The same addresses in another network.
 	twin := r.guest(1, "vpc-2", "10.0.0.11", "", "sg-1")
@@ -72,7 +78,8 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	if output := stranger.dhcp(); !strings.Contains(output, "mtu=1450") {
 		t.Errorf("DHCP: %s", output)
 	}
-	if output := in(t, friend.ns, "busybox", "nslookup", "-type=a", "ip-10-0-0-12.internal", "10.0.0.2"); !strings.Contains(output, "10.0.0.12") {
+	if output := in(t, friend.ns, "busybox", "nslookup", "-type=a", "ip-10-0-0-12.internal",
+		"10.0.0.2"); !strings.Contains(output, "10.0.0.12") {
 		t.Errorf("DNS: %s", output)
 	}
 
@@ -84,14 +91,16 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	r.hosts[0].start()
 	r.apply()
 	testutil.Must(t, carry(ends[1], ends[0], []byte("still"), 30*time.Second))
-	if left := r.hosts[0].inside("vpc-1", "ip route; ip neigh; bridge fdb; nft list ruleset"); strings.Contains(left, "10.0.0.12") || strings.Contains(left, "10.0.0.3") {
+	if left := r.hosts[0].inside("vpc-1", "ip route; ip neigh; bridge fdb; nft list ruleset"); strings.Contains(left,
+		"10.0.0.12") || strings.Contains(left, "10.0.0.3") {
 		t.Errorf("a guest that is gone has left:\n%s", left)
 	}
 
 	// Another interface with the same address inherits no connection.
 	r.guests = r.guests[:1]
 	r.place(1, "vpc-1", "10.0.0.11", "", "sg-2")
-	if flows := web.host.call("Connections", Call{Network: "vpc-1", Interface: web.iface.ID}).Connections; len(flows) > 0 {
+	if flows := web.host.call("Connections",
+		Call{Network: "vpc-1", Interface: web.iface.ID}).Connections; len(flows) > 0 {
 		t.Errorf("connections are left: %v", flows)
 	}
 }
@@ -100,7 +109,8 @@ func TestGroupsAcrossHosts(t *testing.T) {
 func inject(t *testing.T, from *link.Namespace, claimed *testHost, source string, to *clusterGuest, text string) {
 	t.Helper()
 	frame := udp(link.HostMAC(claimed.addr), link.HostMAC(to.host.addr), source, to.ip(), 7, 7, text)
-	sendUDP(t, from, netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String(), append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
+	sendUDP(t, from, netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String(),
+		append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
 }
 
 func sendUDP(t *testing.T, from *link.Namespace, to string, data []byte) {
@@ -153,7 +163,8 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	seenAs(t, tenant.ns, "10.0.0.101:22", "10.0.0.2")
 	victim.host.further = []netip.Addr{netip.MustParseAddr("10.0.0.101")}
 	r.apply()
-	closed(t, connectionPath{tenant.ns, "10.0.0.1:22"}, connectionPath{tenant.ns, "10.0.0.101:22"}, connectionPath{tenant.ns, "10.0.0.101:9000"})
+	closed(t, connectionPath{tenant.ns, "10.0.0.1:22"}, connectionPath{tenant.ns, "10.0.0.101:22"},
+		connectionPath{tenant.ns, "10.0.0.101:9000"})
 
 	inject(t, third.host.ns, third.host, owner.ip(), victim, "a host with an address of another")
 	inject(t, third.host.ns, owner.host, owner.ip(), victim, "a host with the MAC of another")
@@ -163,7 +174,8 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	third.send(udp(third.iface.MAC, routerMAC(), owner.ip(), victim.ip(), 7, 7, "a guest with an address of another"))
 	sendUDP(t, third.host.ns, "203.0.113.5:7", []byte("to the public address, from one that is the network's"))
 	testutil.Eventually(t, "forged packets are counted", func() bool {
-		return strings.Contains(victim.host.inside("vpc-1", "nft list set inet aureole spoofed"), `"overlay" counter packets 2 `) &&
+		return strings.Contains(victim.host.inside("vpc-1", "nft list set inet aureole spoofed"),
+			`"overlay" counter packets 2 `) &&
 			strings.Contains(shell(t, victim.host.ns, "nft list ruleset"), "counter packets 2 ")
 	})
 	if got := next(brief); got != "" {
@@ -186,7 +198,8 @@ func TestPublicAddressesFollowTheirInterfaces(t *testing.T) {
 	}
 	caller := r.guest(2, "vpc-2", "10.1.0.10", "203.0.113.9", "sg-1")
 	// The external client never repeats its ARP request, so only an announcement updates its cache.
-	shell(t, r.lan, "echo 3600000 > /proc/sys/net/ipv4/neigh/br0/base_reachable_time_ms; echo 3600 > /proc/sys/net/ipv4/neigh/br0/delay_first_probe_time")
+	shell(t, r.lan, "echo 3600000 > /proc/sys/net/ipv4/neigh/br0/base_reachable_time_ms; "+
+		"echo 3600 > /proc/sys/net/ipv4/neigh/br0/delay_first_probe_time")
 	for k, g := range holders {
 		if k == 2 {
 			r.hosts[1].kill() // while it has the address
@@ -214,7 +227,8 @@ func TestHostThatIsCutOffYieldsAnAddress(t *testing.T) {
 	former.host.cut, r.guests = true, nil
 	r.place(1, "vpc-1", "10.1.0.11", "203.0.113.5", "sg-1")
 	testutil.Eventually(t, "only one host replies", func() bool {
-		return strings.Contains(shell(t, r.lan, "busybox arping -c 1 -w 1 -I br0 203.0.113.5 || true"), "Received 1 response")
+		return strings.Contains(shell(t, r.lan, "busybox arping -c 1 -w 1 -I br0 203.0.113.5 || true"),
+			"Received 1 response")
 	})
 }
 

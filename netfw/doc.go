@@ -1,5 +1,5 @@
-// Package netfw configures the network of one host: namespaces, taps, routes, firewall rules and address translation. It
-// also runs the services that guests use there: DHCP, DNS and instance metadata.
+// Package netfw configures the network of one host: namespaces, taps, routes, firewall rules and address translation.
+// It also runs the services that guests use there: DHCP, DNS and instance metadata.
 //
 // # What it guarantees
 //
@@ -49,8 +49,8 @@
 //
 // # What it may not know
 //
-// This package knows nothing of storage, the core and hypervisors, and of AWS only what its own structs hold. The caller
-// converts its data to these structs, makes all policy decisions and assigns the addresses.
+// This package knows nothing of storage, the core and hypervisors, and of AWS only what its own structs hold. The
+// caller converts its data to these structs, makes all policy decisions and assigns the addresses.
 //
 // DESIGN.md in this directory explains the design.
 package netfw

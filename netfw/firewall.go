@@ -28,7 +28,8 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 	return f
 }
 
-// filteredSubnets returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to enforce.
+// filteredSubnets returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to
+// enforce.
 func (n *network) filteredSubnets(want *Network, desired map[string]Interface) (all []nft.Subnet) {
 	for _, s := range want.Subnets {
 		out := nft.Subnet{ID: s.ID, Blocks: []netip.Prefix{s.CIDR}, Routes: want.uplinkRoutes(s.ID)}
@@ -108,15 +109,17 @@ func (n *Network) mtu() int {
 
 func needsUplinkAddress(desired map[string]Interface) bool {
 	for _, i := range desired {
-		if slices.ContainsFunc(i.Addresses, func(a Address) bool { return a.Egress && !a.Public.IsValid() && !a.NAT.IsValid() }) {
+		if slices.ContainsFunc(i.Addresses, func(a Address) bool {
+			return a.Egress && !a.Public.IsValid() && !a.NAT.IsValid()
+		}) {
 			return true
 		}
 	}
 	return false
 }
 
-// uplinkAddress returns the address of a network on the host, or a free one if it has none. The host's routes show which
-// addresses are in use, so nothing else needs to be stored.
+// uplinkAddress returns the address of a network on the host, or a free one if it has none. The host's routes show
+// which addresses are in use, so nothing else needs to be stored.
 func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
@@ -143,7 +146,8 @@ func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 }
 
 func (i *Interface) equal(o *Interface) bool {
-	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname && i.Standby == o.Standby &&
+	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
+		i.Standby == o.Standby &&
 		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

@@ -58,7 +58,8 @@ func TestGroupsReferToGroups(t *testing.T) {
 	n.Groups = []netfw.Group{
 		{ID: "sg-db", Ingress: []netfw.Rule{fromGroup(netfw.TCP, 5432, 5432, "sg-web")}},
 		{ID: "sg-web", Egress: []netfw.Rule{everywhere()}},
-		{ID: "sg-self", Ingress: []netfw.Rule{fromGroup(netfw.Any, 0, 0, "sg-self")}, Egress: []netfw.Rule{everywhere()}},
+		{ID: "sg-self", Ingress: []netfw.Rule{fromGroup(netfw.Any, 0, 0, "sg-self")},
+			Egress: []netfw.Rule{everywhere()}},
 	}
 	db := c.guest(n, "10.0.0.10", "sg-db").static()
 	web := c.guest(n, "10.0.0.11", "sg-web").static()
@@ -106,7 +107,12 @@ func TestRulesMatchTheirProtocol(t *testing.T) {
 		try  func() bool
 	}
 	tcp := func(port int) probe {
-		return probe{fmt.Sprintf("tcp %d", port), func() bool { _, ok := a.reaches(fmt.Sprintf("10.0.0.11:%d", port)); return ok }}
+		return probe{
+			fmt.Sprintf("tcp %d", port), func() bool {
+				_, ok := a.reaches(fmt.Sprintf("10.0.0.11:%d", port))
+				return ok
+			},
+		}
 	}
 	ping := probe{"ping", func() bool { return a.pings("10.0.0.11") }}
 	for _, test := range []struct {
@@ -186,13 +192,16 @@ func TestInvalidPartsDoNotBlockValidOnes(t *testing.T) {
 	a.mustReach("10.0.0.11:80")
 
 	bad := *n
-	bad.Groups = []netfw.Group{openGroup("sg-1"), openGroup("sg-2"), {ID: "sg-3", Ingress: []netfw.Rule{{Protocol: 999}}}}
+	bad.Groups = []netfw.Group{
+		openGroup("sg-1"), openGroup("sg-2"), {ID: "sg-3", Ingress: []netfw.Rule{{Protocol: 999}}},
+	}
 	twin := n.Interfaces[1]
 	twin.ID, twin.MAC = "eni-ffff", net.HardwareAddr{2, 9, 9, 9, 9, 9}
 	lost := n.Interfaces[1]
 	lost.ID, lost.Subnet = "eni-fffe", "subnet-9"
 	nowhere := n.Interfaces[1]
-	nowhere.ID, nowhere.Addresses, nowhere.Groups = "eni-fffd", []netfw.Address{{IP: netip.MustParseAddr("10.0.0.99")}}, []string{"sg-9"}
+	nowhere.ID, nowhere.Addresses, nowhere.Groups =
+		"eni-fffd", []netfw.Address{{IP: netip.MustParseAddr("10.0.0.99")}}, []string{"sg-9"}
 	good := n.Interfaces[0]
 	good.Groups = []string{"sg-2"}
 	bad.Interfaces = []netfw.Interface{good, n.Interfaces[1], twin, lost, nowhere}

@@ -39,7 +39,8 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 // have been killed before it deleted connections, so endFlows then deletes the connections that could not begin under
 // the present rules. An interface that moves to another host keeps its connections with the guests that stay.
 func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChanged bool) error {
-	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) && (len(previous) == 0 || &previous[0] == &n.taps[0]) {
+	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) &&
+		(len(previous) == 0 || &previous[0] == &n.taps[0]) {
 		return nil // the same slice: the taps have not changed
 	}
 	before, now := n.bindings, n.natBindings()
@@ -76,7 +77,8 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 		switch {
 		case slices.ContainsFunc(lost, f.Has), now[f.Src].remote && now[f.ReplySrc].remote:
 			return true
-		case f.Src != f.ReplyDst && now[f.Src].source != f.ReplyDst, f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
+		case f.Src != f.ReplyDst && now[f.Src].source != f.ReplyDst,
+			f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
 			return true
 		}
 		return unassigned(f.ReplySrc) || unassigned(f.Src) && !anySource

@@ -37,19 +37,22 @@ func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 		after  func(*netfw.Interface)
 		ends   bool
 	}{
-		{"nothing changes", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000", func(*netfw.Interface) {}, false},
-		{"another group", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000", func(i *netfw.Interface) { i.Groups = []string{"sg-2"} }, false},
+		{"nothing changes", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000",
+			func(*netfw.Interface) {}, false},
+		{"another group", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000",
+			func(i *netfw.Interface) { i.Groups = []string{"sg-2"} }, false},
 		{"no public address", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000",
 			func(i *netfw.Interface) { i.Addresses[0].Public = netip.Addr{} }, true},
 		{"another public address", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000",
 			func(i *netfw.Interface) { i.Addresses[0].Public = other }, true},
-		{"a public address instead of the gateway's", func(i *netfw.Interface) { i.Addresses[0].NAT = public }, outsideAddr + ":8000",
-			func(i *netfw.Interface) { i.Addresses[0].Public = other }, true},
-		{"no NAT gateway, which others still have", func(i *netfw.Interface) { i.Addresses[0].NAT = public }, outsideAddr + ":8000",
-			func(i *netfw.Interface) { i.Addresses[0].NAT = netip.Addr{} }, true},
-		{"no default egress, which others still have", func(i *netfw.Interface) { i.Addresses[0].Egress = true }, outsideAddr + ":8000",
-			func(i *netfw.Interface) { i.Addresses[0].Egress = false }, true},
-		{"a public address comes, within the network", func(*netfw.Interface) {}, "10.0.0.11:80", func(i *netfw.Interface) { i.Addresses[0].Public = public }, false},
+		{"a public address instead of the gateway's", func(i *netfw.Interface) { i.Addresses[0].NAT = public },
+			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].Public = other }, true},
+		{"no NAT gateway, which others still have", func(i *netfw.Interface) { i.Addresses[0].NAT = public },
+			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].NAT = netip.Addr{} }, true},
+		{"no default egress, which others still have", func(i *netfw.Interface) { i.Addresses[0].Egress = true },
+			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].Egress = false }, true},
+		{"a public address comes, within the network", func(*netfw.Interface) {}, "10.0.0.11:80",
+			func(i *netfw.Interface) { i.Addresses[0].Public = public }, false},
 	} {
 		for _, killed := range []bool{false, true} {
 			name := test.name
@@ -110,7 +113,8 @@ func TestMovedAddressKeepsNoFlows(t *testing.T) {
 	// In one change, the address moves to a guest whose groups allow no ingress.
 	last := len(n.Interfaces) - 1
 	n.Interfaces[last-1].Addresses = n.Interfaces[last-1].Addresses[:1]
-	n.Interfaces[last].Addresses = append(n.Interfaces[last].Addresses, netfw.Address{IP: netip.MustParseAddr("10.0.0.50")})
+	n.Interfaces[last].Addresses = append(n.Interfaces[last].Addresses,
+		netfw.Address{IP: netip.MustParseAddr("10.0.0.50")})
 	c.apply(n)
 	drip()
 	if waitForCount(got, 1) != 0 {
@@ -169,7 +173,10 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 func TestApplyCopiesTheCallersSlices(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a7", "10.0.0.0/16")
-	n.Groups = []netfw.Group{{ID: "sg-1", Egress: []netfw.Rule{cidr(netfw.TCP, 80, 80, "0.0.0.0/0")}, Remote: []netip.Addr{netip.MustParseAddr("10.0.9.9")}},
+	n.Groups = []netfw.Group{{
+		ID: "sg-1", Egress: []netfw.Rule{cidr(netfw.TCP, 80, 80, "0.0.0.0/0")},
+		Remote: []netip.Addr{netip.MustParseAddr("10.0.9.9")},
+	},
 		{ID: "sg-2", Ingress: []netfw.Rule{everywhere()}}}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()
 	b := c.guest(n, "10.0.0.11", "sg-2").static()

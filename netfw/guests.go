@@ -85,8 +85,8 @@ func (l *guestLimits) use(k guestKey) *guestUse {
 	return u
 }
 
-// open reserves a socket for a guest. It returns false if the guest has reached its limit. The caller calls leave when the
-// socket is closed.
+// open reserves a socket for a guest. It returns false if the guest has reached its limit. The caller calls leave when
+// the socket is closed.
 func (l *guestLimits) open(k guestKey) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

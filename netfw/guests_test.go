@@ -20,7 +20,11 @@ import (
 // process has for guests. Another guest is still served.
 func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 	const sockets = 20
-	c := newCloud(t, netfw.Config{Sockets: sockets, Metadata: func(context.Context, string, string) (*imds.Instance, error) { return &imds.Instance{ID: "i-1"}, nil }})
+	c := newCloud(t, netfw.Config{
+		Sockets: sockets, Metadata: func(context.Context, string, string) (*imds.Instance, error) {
+			return &imds.Instance{ID: "i-1"}, nil
+		},
+	})
 	n := c.network("vpc-f8", "10.0.0.0/16")
 	a, b := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
 	second := netfw.Address{IP: netip.MustParseAddr("10.0.0.12")} // a second address does not raise the guest's limit
@@ -56,7 +60,8 @@ func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	q := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA)
-	if m, _, err := (&dns.Client{Net: "tcp", Timeout: 10 * time.Second}).ExchangeWithConn(q, &dns.Conn{Conn: conn}); err != nil || len(m.Answer) != 1 {
+	if m, _, err := (&dns.Client{Net: "tcp", Timeout: 10 * time.Second}).ExchangeWithConn(q,
+		&dns.Conn{Conn: conn}); err != nil || len(m.Answer) != 1 {
 		t.Errorf("the query of another guest returned %v, error %v; want it resolved", m, err)
 	}
 }
@@ -95,7 +100,8 @@ func TestDNSQueriesAreRateLimited(t *testing.T) {
 		}
 	}
 	took := time.Since(begin)
-	if m, _, err := (&dns.Client{Timeout: 10 * time.Second}).ExchangeWithConn(q, ask(b)); err != nil || len(m.Answer) != 1 {
+	if m, _, err := (&dns.Client{Timeout: 10 * time.Second}).ExchangeWithConn(q, ask(b)); err != nil ||
+		len(m.Answer) != 1 {
 		t.Errorf("the query of another guest returned %v, error %v; want it resolved", m, err)
 	}
 	if got, most := <-responses, int(1024*(took.Seconds()+1.5)); got == 0 || got > most {

@@ -116,8 +116,8 @@ func (c *cloud) guest(n *netfw.Network, ip string, groups ...string) *guest {
 	c.t.Helper()
 	num := guestNumber.Add(1)
 	g := &guest{t: c.t, c: c, netID: n.ID, iface: netfw.Interface{
-		ID: fmt.Sprintf("eni-%017x", num), MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1",
-		Addresses: []netfw.Address{{IP: netip.MustParseAddr(ip)}}, Groups: groups}}
+		ID: fmt.Sprintf("eni-%017x", num), MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)},
+		Subnet: "subnet-1", Addresses: []netfw.Address{{IP: netip.MustParseAddr(ip)}}, Groups: groups}}
 	n.Interfaces = append(n.Interfaces, g.iface)
 	c.apply(n)
 	g.start()
@@ -183,7 +183,8 @@ func (g *guest) static() *guest {
 	eth, err := g.ns.Handle.LinkByName("eth0")
 	testutil.Must(g.t, err)
 	a := g.iface.Addresses[0].IP
-	testutil.Must(g.t, g.ns.Handle.AddrAdd(eth, &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}}))
+	testutil.Must(g.t,
+		g.ns.Handle.AddrAdd(eth, &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}}))
 	gw := netip.PrefixFrom(a, 24).Masked().Addr().Next()
 	testutil.Must(g.t, g.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: gw.AsSlice()}))
 	return g

@@ -11,8 +11,8 @@ import (
 
 // Errors of a Host. Returned errors wrap them.
 var (
-	// ErrPrivilege means that the process lacks the privileges to configure the network. The message names everything that
-	// is missing.
+	// ErrPrivilege means that the process lacks the privileges to configure the network. The message names everything
+	// that is missing.
 	ErrPrivilege = errors.New("this process may not administer the network of the host")
 	// ErrUnsupported means that the kernel lacks a feature, which the message names.
 	ErrUnsupported = errors.New("the kernel lacks what the network needs")
@@ -38,18 +38,19 @@ type Config struct {
 	Metadata imds.Source
 	// Identity signs instance identity documents. If it is nil, the metadata service offers no signatures.
 	Identity *imds.Identity
-	// TokenKey authenticates the tokens of the metadata service. With the same key, tokens stay valid after a restart. Nil
-	// means a random key.
+	// TokenKey authenticates the tokens of the metadata service. With the same key, tokens stay valid after a restart.
+	// Nil means a random key.
 	TokenKey []byte
 	// Resolvers are asked for names outside the network. Nil means the resolvers in /etc/resolv.conf.
 	Resolvers []netip.AddrPort
-	// Uplinks is the block from which each network gets an address on the host, which Address.Egress uses. The zero value
-	// means 100.64.0.0/16.
+	// Uplinks is the block from which each network gets an address on the host, which Address.Egress uses. The zero
+	// value means 100.64.0.0/16.
 	Uplinks netip.Prefix
-	// Masquerade replaces public addresses with the host's own address in packets that leave the host. Set it unless the
-	// public addresses are routed to this host.
+	// Masquerade replaces public addresses with the host's own address in packets that leave the host. Set it unless
+	// the public addresses are routed to this host.
 	Masquerade bool
-	// Services lists the ports of the host that guests may reach, such as the API endpoint. All others are closed to them.
+	// Services lists the ports of the host that guests may reach, such as the API endpoint. All others are closed to
+	// them.
 	Services []Service
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool

@@ -31,7 +31,9 @@ var (
 )
 
 // startRole starts this test program in a role and sends it the initial world.
-func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, stderr *bytes.Buffer) {
+func startRole(
+	t *testing.T, role string, w world, unshare uintptr,
+) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, stderr *bytes.Buffer) {
 	t.Helper()
 	exe, err := os.Executable()
 	testutil.Must(t, err)
@@ -131,7 +133,8 @@ func TestStateConvergesAfterKills(t *testing.T) {
 	stopOutside := dripFrom(t, ext, keptPublic+":9001")
 	lease, err := dhcpv4.NewDiscovery(a.iface.MAC)
 	testutil.Must(t, err)
-	ask4 := udp(a.iface.MAC, net.HardwareAddr{255, 255, 255, 255, 255, 255}, "0.0.0.0", "255.255.255.255", 68, 67, string(lease.ToBytes()))
+	ask4 := udp(a.iface.MAC, net.HardwareAddr{255, 255, 255, 255, 255, 255}, "0.0.0.0", "255.255.255.255", 68, 67,
+		string(lease.ToBytes()))
 
 	adopted := 0
 	for round := range *kills {

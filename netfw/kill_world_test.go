@@ -48,8 +48,12 @@ func randomWorld(r *rand.Rand) world {
 		if v > 0 && r.IntN(3) == 0 {
 			continue
 		}
-		n := netfw.Network{ID: id, CIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16"), netip.MustParsePrefix("fd00::/56")}, Domain: "ec2.internal",
-			Subnets: []netfw.Subnet{{ID: "subnet-1", CIDR: netip.MustParsePrefix("10.0.0.0/24"), IPv6: netip.MustParsePrefix("fd00::/64")}}}
+		n := netfw.Network{ID: id, CIDRs: []netip.Prefix{
+			netip.MustParsePrefix("10.0.0.0/16"), netip.MustParsePrefix("fd00::/56"),
+		}, Domain: "ec2.internal",
+			Subnets: []netfw.Subnet{
+				{ID: "subnet-1", CIDR: netip.MustParsePrefix("10.0.0.0/24"), IPv6: netip.MustParsePrefix("fd00::/64")},
+			}}
 		if v > 0 {
 			n.MTU, n.NoDNS = []int{0, 1450}[r.IntN(2)], r.IntN(2) == 0
 		}
@@ -57,7 +61,10 @@ func randomWorld(r *rand.Rand) world {
 			n.Subnets = append(n.Subnets, netfw.Subnet{ID: "subnet-2", CIDR: netip.MustParsePrefix("10.0.1.0/24")})
 		}
 		if v == 0 {
-			keep := netfw.Group{ID: keptGroup, Egress: []netfw.Rule{everywhere()}, Ingress: []netfw.Rule{cidr(netfw.UDP, 9000, 9001, "0.0.0.0/0")}}
+			keep := netfw.Group{
+				ID: keptGroup, Egress: []netfw.Rule{everywhere()},
+				Ingress: []netfw.Rule{cidr(netfw.UDP, 9000, 9001, "0.0.0.0/0")},
+			}
 			n.Groups = append(n.Groups, keep)
 		}
 		for k := range groupCount {
@@ -70,7 +77,8 @@ func randomWorld(r *rand.Rand) world {
 		}
 		if v == 0 {
 			for k, id := range []string{keptA, keptB} {
-				i := netfw.Interface{ID: id, MAC: net.HardwareAddr{2, 0, 0, 0xa, 0, byte(k)}, Subnet: "subnet-1", Groups: append(someGroups(r), keptGroup),
+				i := netfw.Interface{ID: id, MAC: net.HardwareAddr{2, 0, 0, 0xa, 0, byte(k)}, Subnet: "subnet-1",
+					Groups:    append(someGroups(r), keptGroup),
 					Addresses: []netfw.Address{{IP: netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", 10+k))}}}
 				if id == keptA {
 					i.Addresses[0].Public = netip.MustParseAddr(keptPublic)
@@ -80,7 +88,8 @@ func randomWorld(r *rand.Rand) world {
 		}
 		last := r.Perm(12)
 		for k := range r.IntN(6) {
-			i := netfw.Interface{ID: fmt.Sprintf("eni-%015x%02x", 0xb+v, k), MAC: net.HardwareAddr{2, 0, 0, byte(0xb + v), byte(r.IntN(2)), byte(k)}, Subnet: "subnet-1",
+			i := netfw.Interface{ID: fmt.Sprintf("eni-%015x%02x", 0xb+v, k),
+				MAC: net.HardwareAddr{2, 0, 0, byte(0xb + v), byte(r.IntN(2)), byte(k)}, Subnet: "subnet-1",
 				Groups: someGroups(r), AnySource: r.IntN(4) == 0}
 			a := netfw.Address{IP: netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", 20+last[k]))}
 			switch r.IntN(4) {
@@ -96,7 +105,9 @@ func randomWorld(r *rand.Rand) world {
 			}
 			i.Addresses = []netfw.Address{a}
 			if r.IntN(3) == 0 {
-				i.Addresses = append(i.Addresses, netfw.Address{IP: netip.MustParseAddr(fmt.Sprintf("fd00::%x", 0x20+last[k]))})
+				i.Addresses = append(i.Addresses, netfw.Address{
+					IP: netip.MustParseAddr(fmt.Sprintf("fd00::%x", 0x20+last[k])),
+				})
 			}
 			w.Plugged[i.ID] = r.IntN(3) > 0
 			n.Interfaces = append(n.Interfaces, i)
@@ -217,7 +228,9 @@ func playRole(role string) error {
 	r := rand.New(rand.NewPCG(seed, 1))
 	for {
 		next := randomWorld(r)
-		r.Shuffle(len(next.Networks), func(a, b int) { next.Networks[a], next.Networks[b] = next.Networks[b], next.Networks[a] })
+		r.Shuffle(len(next.Networks), func(a, b int) {
+			next.Networks[a], next.Networks[b] = next.Networks[b], next.Networks[a]
+		})
 		for _, n := range w.Networks {
 			if !slices.ContainsFunc(next.Networks, func(o netfw.Network) bool { return o.ID == n.ID }) {
 				if err := h.Remove(ctx, n.ID); err != nil {
@@ -247,8 +260,10 @@ func snapshot() (string, error) {
 			enter = []string{"nsenter", "--net=" + link.Dir + "/" + ns}
 		}
 		for _, what := range []string{
-			"ip -o link", "ip -o -4 addr", "ip -4 route show table all proto 174", "ip -6 route show table all proto 174", "ip neigh show nud permanent",
-			"ip -o -6 addr show to fe80::1", "sysctl -a --pattern ^net.ipv4.(ip_forward$|conf.(all|default|au.*|uplink).(forwarding|proxy_arp|rp_filter|send_redirects|accept_redirects)|neigh.au.*.proxy_delay)",
+			"ip -o link", "ip -o -4 addr", "ip -4 route show table all proto 174",
+			"ip -6 route show table all proto 174", "ip neigh show nud permanent", "ip -o -6 addr show to fe80::1",
+			"sysctl -a --pattern " +
+				"^net.ipv4.(ip_forward$|conf.(all|default|au.*|uplink).(forwarding|proxy_arp|rp_filter|send_redirects|accept_redirects)|neigh.au.*.proxy_delay)",
 			"nft -j list ruleset",
 		} {
 			args := append(slices.Clone(enter), strings.Fields(what)...)
@@ -279,7 +294,8 @@ func snapshot() (string, error) {
 }
 
 var (
-	chance   = strings.NewReplacer(" linkdown", "", "NO-CARRIER,", "", ",LOWER_UP", "", " dead", "", " state UNKNOWN", "", " state DOWN", "", " state UP", "")
+	chance = strings.NewReplacer(" linkdown", "", "NO-CARRIER,", "", ",LOWER_UP", "", " dead", "", " state UNKNOWN",
+		"", " state DOWN", "", " state UP", "")
 	ours     = regexp.MustCompile(`\bau[tu][0-9a-f]+\b`)
 	byChance = regexp.MustCompile(`^\d+: |@if\d+|link-netns(id)? \S+|([0-9a-f]{2}:){5}[0-9a-f]{2}|100\.64\.0\.\d+`)
 )
@@ -332,7 +348,8 @@ func normalRules(out []byte) (string, error) {
 				if err != nil {
 					return "", err
 				}
-				lines = append(lines, fmt.Sprint("element of ", m["family"], " ", m["table"], " ", m["name"], " ", counts.ReplaceAllString(string(b), "")))
+				lines = append(lines, fmt.Sprint("element of ", m["family"], " ", m["table"], " ", m["name"], " ",
+					counts.ReplaceAllString(string(b), "")))
 			}
 		}
 	}

@@ -51,18 +51,27 @@ func TestMetadataWhileEverythingChanges(t *testing.T) {
 			default:
 			}
 			want := *n
-			want.Groups = []netfw.Group{openGroup("sg-1"), {ID: "sg-2", Ingress: []netfw.Rule{cidr(netfw.TCP, 1+k%100, 200, "0.0.0.0/0"), fromGroup(netfw.UDP, 1, 9, "sg-1")}}}
+			want.Groups = []netfw.Group{
+				openGroup("sg-1"), {
+					ID: "sg-2", Ingress: []netfw.Rule{
+						cidr(netfw.TCP, 1+k%100, 200, "0.0.0.0/0"), fromGroup(netfw.UDP, 1, 9, "sg-1"),
+					},
+				},
+			}
 			want.Interfaces = append([]netfw.Interface(nil), n.Interfaces...)
 			i := &want.Interfaces[k%guests]
 			i.Groups = []string{"sg-2"}
 			i.Addresses = append([]netfw.Address(nil), i.Addresses...)
 			i.Addresses[0].Public = netip.AddrFrom4([4]byte{203, 0, 113, byte(1 + k%200)})
 			if k%3 > 0 { // an interface is added and removed
-				want.Interfaces = append(want.Interfaces, netfw.Interface{ID: "eni-f7f7f7", MAC: net.HardwareAddr{2, 7, 7, 7, 7, 7}, Subnet: "subnet-1",
-					Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.99")}}, Groups: []string{"sg-2"}})
+				want.Interfaces = append(want.Interfaces,
+					netfw.Interface{ID: "eni-f7f7f7", MAC: net.HardwareAddr{2, 7, 7, 7, 7, 7}, Subnet: "subnet-1",
+						Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.99")}}, Groups: []string{"sg-2"}})
 			}
 			if k%5 == 0 {
-				want.Subnets = append([]netfw.Subnet{{ID: "subnet-2", CIDR: netip.MustParsePrefix("10.0.1.0/24")}}, n.Subnets...)
+				want.Subnets = append([]netfw.Subnet{
+					{ID: "subnet-2", CIDR: netip.MustParsePrefix("10.0.1.0/24")},
+				}, n.Subnets...)
 				want.NoDNS = true
 			}
 			if err := c.host.Apply(t.Context(), want); err != nil {

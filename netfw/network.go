@@ -19,19 +19,20 @@ type network struct {
 	host *Host
 	id   string
 	// mu is held while the network changes. The services do not need it, because they read the view.
-	mu           sync.Mutex
-	removed      bool
-	ns           *link.Namespace
-	table        *nft.Table
-	ready        bool                 // the namespace is set up, and links of an earlier process have been handled
-	router       *Network             // the settings that the router was last configured with
-	plugged      map[string]Interface // by id, with the settings that their taps were last configured with
-	desired      map[string]Interface
-	order        []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
-	uplink       netip.Addr   // the network's address on the host, if it has one
-	public       []netip.Addr // the addresses that are routed to the uplink; nil if unknown
-	mtu          int
-	taps         []nft.Tap                 // the desired interfaces, converted for the firewall; nil if that is still to be done
+	mu      sync.Mutex
+	removed bool
+	ns      *link.Namespace
+	table   *nft.Table
+	ready   bool                 // the namespace is set up, and links of an earlier process have been handled
+	router  *Network             // the settings that the router was last configured with
+	plugged map[string]Interface // by id, with the settings that their taps were last configured with
+	desired map[string]Interface
+	order   []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
+	uplink  netip.Addr   // the network's address on the host, if it has one
+	public  []netip.Addr // the addresses that are routed to the uplink; nil if unknown
+	mtu     int
+	// the desired interfaces, converted for the firewall; nil if that is still to be done
+	taps         []nft.Tap
 	linksApplied bool                      // links and public addresses were configured without an error
 	staleFlows   bool                      // tracked connections may remain that should have been deleted
 	bindings     map[netip.Addr]natBinding // as they were when connections were last ended
@@ -43,8 +44,9 @@ func newNetwork(h *Host, id string) *network {
 	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{}}
 }
 
-// Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails, Apply
-// continues with the others and returns all errors, joined. An invalid part fails closed: it loses its former rights.
+// Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
+// Apply continues with the others and returns all errors, joined. An invalid part fails closed: it loses its former
+// rights.
 func (h *Host) Apply(ctx context.Context, want Network) error {
 	if !validID.MatchString(want.ID) {
 		return fmt.Errorf("%w: network id %q", ErrInvalid, want.ID)
@@ -68,8 +70,8 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	return errors.Join(invalid, n.apply(&want))
 }
 
-// disconnect takes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of want
-// keep their taps, so that a later Apply can connect the guests again.
+// disconnect takes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of
+// want keep their taps, so that a later Apply can connect the guests again.
 func (h *Host) disconnect(want *Network) error {
 	n, err := h.network(want.ID, false)
 	if err != nil {
@@ -85,8 +87,8 @@ func (h *Host) disconnect(want *Network) error {
 	return n.apply(&Network{ID: n.id, CIDRs: v.network.CIDRs, MTU: v.network.MTU, Interfaces: want.Interfaces})
 }
 
-// apply changes the network in an order that never leaves a tap without its rules: first it removes taps, then it changes
-// the firewall, then the links.
+// apply changes the network in an order that never leaves a tap without its rules: first it removes taps, then it
+// changes the firewall, then the links.
 func (n *network) apply(want *Network) error {
 	if err := n.open(); err != nil {
 		return err
@@ -152,8 +154,8 @@ func (n *network) unchanged(want *Network) bool {
 	return true
 }
 
-// validInterfaces returns the desired interfaces and the errors of invalid ones. An invalid interface that was applied before keeps
-// its tap, which the guest has open, and loses all addresses and rules.
+// validInterfaces returns the desired interfaces and the errors of invalid ones. An invalid interface that was applied
+// before keeps its tap, which the guest has open, and loses all addresses and rules.
 func (n *network) validInterfaces(want *Network) (map[string]Interface, []error) {
 	var errs []error
 	subnets := make(map[string]Subnet, len(want.Subnets))
@@ -234,7 +236,8 @@ func (n *network) unplug(desired map[string]Interface) error {
 
 // routerCurrent reports whether the router has the desired settings.
 func (n *network) routerCurrent(want *Network) bool {
-	return n.router != nil && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS && slices.Equal(n.router.CIDRs, want.CIDRs) &&
+	return n.router != nil && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS &&
+		slices.Equal(n.router.CIDRs, want.CIDRs) &&
 		slices.Equal(n.router.Subnets, want.Subnets)
 }
 
@@ -255,14 +258,18 @@ func (n *network) ensureRouter(want *Network) error {
 			return err
 		}
 	}
-	n.router = &Network{MTU: want.MTU, NoDNS: want.NoDNS, CIDRs: slices.Clone(want.CIDRs), Subnets: slices.Clone(want.Subnets)}
+	n.router = &Network{
+		MTU: want.MTU, NoDNS: want.NoDNS, CIDRs: slices.Clone(want.CIDRs), Subnets: slices.Clone(want.Subnets),
+	}
 	return nil
 }
 
-// ensurePublic routes the public addresses of the network to its uplink. same says that the interfaces have not changed,
-// and so neither have the addresses.
+// ensurePublic routes the public addresses of the network to its uplink. same says that the interfaces have not
+// changed, and so neither have the addresses.
 func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
-	if n.host.cfg.Isolated || same && n.public != nil && !slices.ContainsFunc(n.public, func(a netip.Addr) bool { return !n.host.routedTo(a, n.id) }) {
+	if n.host.cfg.Isolated ||
+		same && n.public != nil &&
+			!slices.ContainsFunc(n.public, func(a netip.Addr) bool { return !n.host.routedTo(a, n.id) }) {
 		return nil
 	}
 	seen := map[netip.Addr]bool{}
@@ -282,7 +289,8 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 			}
 		}
 	}
-	if n.public != nil && len(n.public) == len(seen) && !slices.ContainsFunc(n.public, func(a netip.Addr) bool { return !seen[a] || !n.host.routedTo(a, n.id) }) {
+	if n.public != nil && len(n.public) == len(seen) &&
+		!slices.ContainsFunc(n.public, func(a netip.Addr) bool { return !seen[a] || !n.host.routedTo(a, n.id) }) {
 		return nil
 	}
 	n.public = nil
@@ -307,8 +315,8 @@ func (h *Host) routePublic(addrs map[netip.Addr]bool, network string) error {
 	return h.announce()
 }
 
-// routedTo reports whether the network is the last one that the address was routed to. Another network may have taken the
-// address since.
+// routedTo reports whether the network is the last one that the address was routed to. Another network may have taken
+// the address since.
 func (h *Host) routedTo(a netip.Addr, network string) bool {
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
@@ -376,7 +384,8 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 			errs = append(errs, link.DeleteLink(nil, TapName(h.cfg.Prefix, i)))
 		}
 	}
-	errs = append(errs, h.removeNamespace(NamespaceName(h.cfg.Prefix, id)), link.DeleteLink(nil, uplinkName(h.cfg.Prefix, id)))
+	errs = append(errs, h.removeNamespace(NamespaceName(h.cfg.Prefix, id)),
+		link.DeleteLink(nil, uplinkName(h.cfg.Prefix, id)))
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}

@@ -73,7 +73,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := privileged(); err != nil {
 		return nil, err
 	}
-	h := &Host{cfg: cfg, log: cfg.Log, guests: newGuestLimits(cfg.Sockets), outside: nft.New(tableName+"_"+cfg.Prefix, 0)}
+	h := &Host{
+		cfg: cfg, log: cfg.Log, guests: newGuestLimits(cfg.Sockets), outside: nft.New(tableName+"_"+cfg.Prefix, 0),
+	}
 	if _, err := h.outside.Exists(); err != nil {
 		if errors.Is(err, unix.EPERM) {
 			return nil, fmt.Errorf("%w: nftables: %w", ErrPrivilege, err)
@@ -88,7 +90,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 // needed returns the capabilities that the process must have: to change links, rules and sysctls, to make and enter
 // namespaces, and to listen on the ports of DHCP, DNS and HTTP.
 func needed() map[int]string {
-	return map[int]string{unix.CAP_NET_ADMIN: "CAP_NET_ADMIN", unix.CAP_SYS_ADMIN: "CAP_SYS_ADMIN", unix.CAP_NET_BIND_SERVICE: "CAP_NET_BIND_SERVICE"}
+	return map[int]string{
+		unix.CAP_NET_ADMIN: "CAP_NET_ADMIN", unix.CAP_SYS_ADMIN: "CAP_SYS_ADMIN",
+		unix.CAP_NET_BIND_SERVICE: "CAP_NET_BIND_SERVICE",
+	}
 }
 
 // privileged returns an error that names all missing privileges, or nil if there are none.
@@ -190,7 +195,8 @@ func (h *Host) prepare() error {
 		return nil
 	}
 	err := h.outside.ApplyOutside(nft.Outside{
-		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
+		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Masquerade: h.cfg.Masquerade, Services: h.cfg.Services,
+		Cluster: h.mu.cluster,
 	})
 	if errors.Is(err, unix.ENOENT) { // the kernel returns this if it lacks the module for an expression
 		err = fmt.Errorf("%w: a module of nftables, such as nft_fib_inet: %w", ErrUnsupported, err)

@@ -24,7 +24,8 @@ func outside(t *testing.T) *link.Namespace {
 	testutil.Must(t, err)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "ext0"
-	testutil.Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD())}))
+	testutil.Must(t,
+		netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD())}))
 	t.Cleanup(func() {
 		testutil.Must(t, link.DeleteLink(nil, "ext0"))
 		ns.Close()
@@ -45,7 +46,8 @@ func outside(t *testing.T) *link.Namespace {
 	testutil.Must(t, host.RouteAdd(&netlink.Route{LinkIndex: ext.Attrs().Index, Gw: net.ParseIP(outsideAddr)}))
 	_, pool, err := net.ParseCIDR("203.0.113.0/24")
 	testutil.Must(t, err)
-	testutil.Must(t, ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Dst: pool, Gw: net.ParseIP(hostAddr)}))
+	testutil.Must(t,
+		ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Dst: pool, Gw: net.ParseIP(hostAddr)}))
 	lo, err := ns.Handle.LinkByName("lo")
 	testutil.Must(t, err)
 	testutil.Must(t, ns.Handle.LinkSetUp(lo))

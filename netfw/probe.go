@@ -9,10 +9,13 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// Probe asks the guests behind some interfaces of a network for their primary addresses by ARP. It returns the ids of the
-// interfaces whose guests replied within the timeout. An interface that is not plugged does not reply. Security groups and
-// ACLs do not filter ARP. Probe needs CAP_NET_RAW, and does not hold up changes of the network while it waits.
-func (h *Host) Probe(ctx context.Context, networkID string, ifaces []string, timeout time.Duration) (map[string]bool, error) {
+// Probe asks the guests behind some interfaces of a network for their primary addresses by ARP. It returns the ids of
+// the interfaces whose guests replied within the timeout. An interface that is not plugged does not reply. Security
+// groups and ACLs do not filter ARP. Probe needs CAP_NET_RAW, and does not hold up changes of the network while it
+// waits.
+func (h *Host) Probe(
+	ctx context.Context, networkID string, ifaces []string, timeout time.Duration,
+) (map[string]bool, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {
 		return nil, err
@@ -28,7 +31,9 @@ func (h *Host) Probe(ctx context.Context, networkID string, ifaces []string, tim
 	v, targets := n.view.Load(), map[int]link.ProbeTarget{}
 	for index, id := range v.byIndex {
 		if i := v.interfaces[id]; asked[id] && len(i.Addresses) > 0 {
-			targets[index] = link.ProbeTarget{MAC: i.MAC, Addr: i.Addresses[0].IP, Gateway: gateway(v.subnets[i.Subnet].CIDR)}
+			targets[index] = link.ProbeTarget{
+				MAC: i.MAC, Addr: i.Addresses[0].IP, Gateway: gateway(v.subnets[i.Subnet].CIDR),
+			}
 		}
 	}
 	indexes, err := prober.Probe(ctx, targets, timeout)

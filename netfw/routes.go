@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// RouteTable decides where the packets of a subnet go that are for addresses outside the network's blocks. The route with
-// the longest matching prefix decides, and a packet that matches no route is dropped.
+// RouteTable decides where the packets of a subnet go that are for addresses outside the network's blocks. The route
+// with the longest matching prefix decides, and a packet that matches no route is dropped.
 type RouteTable []Route
 
 // Route sends the packets for a block of addresses to a target.
@@ -57,8 +57,8 @@ func (n *Network) reachesInternet(subnet string) bool {
 	return !ok || slices.ContainsFunc(table, func(r Route) bool { return r.Target.Kind == InternetGateway })
 }
 
-// uplinkRoutes returns the routes that the firewall must enforce for a subnet, the longest prefix first. It returns nil if
-// the table treats all destinations alike: then the addresses of the interfaces decide whether a packet may leave.
+// uplinkRoutes returns the routes that the firewall must enforce for a subnet, the longest prefix first. It returns nil
+// if the table treats all destinations alike: then the addresses of the interfaces decide whether a packet may leave.
 func (n *Network) uplinkRoutes(subnet string) []nft.Route {
 	table, ok := n.Routes[subnet]
 	if !ok {
@@ -82,8 +82,8 @@ func (n *Network) uplinkRoutes(subnet string) []nft.Route {
 	return routes
 }
 
-// dropUnrouted removes all translations from the addresses in subnets without a route to an internet gateway. Their public
-// addresses are then neither routed, announced nor resolved. It does not write to the caller's slices.
+// dropUnrouted removes all translations from the addresses in subnets without a route to an internet gateway. Their
+// public addresses are then neither routed, announced nor resolved. It does not write to the caller's slices.
 func (n *Network) dropUnrouted() {
 	var private []netip.Prefix
 	for _, s := range n.Subnets {
@@ -95,7 +95,8 @@ func (n *Network) dropUnrouted() {
 		return
 	}
 	untranslated := func(addresses []Address) []Address {
-		if len(addresses) == 0 || !slices.ContainsFunc(private, func(p netip.Prefix) bool { return p.Contains(addresses[0].IP) }) {
+		if len(addresses) == 0 ||
+			!slices.ContainsFunc(private, func(p netip.Prefix) bool { return p.Contains(addresses[0].IP) }) {
 			return addresses
 		}
 		out := make([]Address, len(addresses))

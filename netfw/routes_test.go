@@ -31,14 +31,18 @@ func TestLongestPrefixDecidesWhetherPacketsLeave(t *testing.T) {
 		{name: "no routes"},
 		{name: "default route", table: netfw.RouteTable{route(gateway, "0.0.0.0/0")}, open: true},
 		{name: "default blackhole", table: netfw.RouteTable{route(blackhole, "0.0.0.0/0")}},
-		{name: "longer blackhole", table: netfw.RouteTable{route(gateway, "0.0.0.0/0"), route(blackhole, "198.51.100.0/24")}},
+		{name: "longer blackhole", table: netfw.RouteTable{
+			route(gateway, "0.0.0.0/0"), route(blackhole, "198.51.100.0/24"),
+		}},
 		{name: "longer route", table: netfw.RouteTable{route(blackhole, "0.0.0.0/1"), route(blackhole, "198.51.0.0/16"),
 			route(gateway, "198.51.100.0/24")}, open: true},
 		{name: "route to another block", table: netfw.RouteTable{route(gateway, "192.0.2.0/24")}},
-		{name: "unknown target", table: netfw.RouteTable{route(gateway, "0.0.0.0/0"), route(99, "192.0.2.0/24")}, invalid: true},
+		{name: "unknown target", table: netfw.RouteTable{route(gateway, "0.0.0.0/0"), route(99, "192.0.2.0/24")},
+			invalid: true},
 	} {
 		n.Routes = map[string]netfw.RouteTable{"subnet-1": tc.table}
-		if err := c.host.Apply(t.Context(), *n); errors.Is(err, netfw.ErrInvalid) != tc.invalid || err != nil && !tc.invalid {
+		if err := c.host.Apply(t.Context(), *n); errors.Is(err, netfw.ErrInvalid) != tc.invalid ||
+			err != nil && !tc.invalid {
 			t.Fatalf("%s: Apply returned %v; want invalid = %t", tc.name, err, tc.invalid)
 		}
 		neighbour.mustReach("10.0.0.10:80")
@@ -48,7 +52,8 @@ func TestLongestPrefixDecidesWhetherPacketsLeave(t *testing.T) {
 		}
 		_, out := reachesFrom(g.ns, outsideAddr+":8000")
 		if _, in := reachesFrom(far, "203.0.113.5:80"); in || out {
-			t.Errorf("%s: a connection to the outside succeeded: %t, one from the outside: %t; want neither", tc.name, out, in)
+			t.Errorf("%s: a connection to the outside succeeded: %t, one from the outside: %t; want neither", tc.name,
+				out, in)
 		}
 	}
 }

@@ -55,8 +55,13 @@ func (n *network) serve() error {
 	})
 	n.run("DNS", resolver.Serve, resolver.Close)
 	if meta != nil {
-		s := imds.New(imds.Config{Network: n.id, Source: n.host.cfg.Metadata, Identity: n.host.cfg.Identity, TokenKey: n.host.cfg.TokenKey, Who: n.interfaceByAddress, Log: n.host.log})
-		n.run("metadata", func() error { return s.Serve(&guestListener{meta, n.guestAt, n.host.guests}) }, func() { _ = s.Close() })
+		s := imds.New(imds.Config{
+			Network: n.id, Source: n.host.cfg.Metadata, Identity: n.host.cfg.Identity, TokenKey: n.host.cfg.TokenKey,
+			Who: n.interfaceByAddress, Log: n.host.log,
+		})
+		n.run("metadata", func() error { return s.Serve(&guestListener{meta, n.guestAt, n.host.guests}) }, func() {
+			_ = s.Close()
+		})
 	}
 	return nil
 }
@@ -87,8 +92,8 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 		return dhcp.Lease{}, false
 	}
 	s := v.subnets[i.Subnet]
-	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR), Domain: v.network.domain(),
-		Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr}
+	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR),
+		Domain: v.network.domain(), Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr}
 	if !v.network.NoDNS {
 		l.DNS = []netip.Addr{v.network.resolver()}
 	}
@@ -98,8 +103,8 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 	return l, true
 }
 
-// interfaceByAddress returns the id of the interface with an address, for the metadata service. The firewall ensures that
-// guests cannot forge addresses.
+// interfaceByAddress returns the id of the interface with an address, for the metadata service. The firewall ensures
+// that guests cannot forge addresses.
 func (n *network) interfaceByAddress(a netip.Addr) (string, bool) {
 	id, ok := n.view.Load().byAddr[a]
 	return id, ok
@@ -119,7 +124,10 @@ func hostLabel(a netip.Addr) string {
 
 // zone returns the names and addresses that the DNS resolver knows.
 func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
-	z := &dns.Zone{Domain: n.domain(), Names: make(map[string][]netip.Addr, len(interfaces)), Addrs: make(map[netip.Addr]string, len(interfaces)), Blocks: n.CIDRs}
+	z := &dns.Zone{
+		Domain: n.domain(), Names: make(map[string][]netip.Addr, len(interfaces)),
+		Addrs: make(map[netip.Addr]string, len(interfaces)), Blocks: n.CIDRs,
+	}
 	add := func(name string, a netip.Addr) string {
 		name = strings.ToLower(strings.TrimSuffix(name, "."))
 		z.Names[name] = append(z.Names[name], a)

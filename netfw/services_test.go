@@ -31,7 +31,8 @@ func in(t testing.TB, ns *link.Namespace, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + link.Dir + "/" + ns.Name}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "nsenter",
+		append([]string{"--net=" + link.Dir + "/" + ns.Name}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
@@ -64,7 +65,8 @@ func TestGuestIsConfiguredByDHCP(t *testing.T) {
 	for _, g := range []*guest{a, b} {
 		out := g.dhcp()
 		label := strings.ReplaceAll(g.ip(), ".", "-")
-		want := fmt.Sprintf("ip=%s mask=24 router=10.1.0.1 dns=10.1.0.2 domain=ec2.internal hostname=ip-%s mtu=1450 lease=3600", g.ip(), label)
+		want := fmt.Sprintf("ip=%s mask=24 router=10.1.0.1 dns=10.1.0.2 domain=ec2.internal hostname=ip-%s mtu=1450 "+
+			"lease=3600", g.ip(), label)
 		if !strings.Contains(out, want) {
 			t.Errorf("the client was told %s, not %s", out, want)
 		}
@@ -90,7 +92,11 @@ func TestGuestResolvesNames(t *testing.T) {
 	defer func() { _ = up.Close() }()
 	other := &dns.Server{PacketConn: up, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg).SetReply(q)
-		m.Answer = append(m.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(192, 0, 2, 1)})
+		m.Answer = append(m.Answer, &dns.A{
+			Hdr: dns.RR_Header{
+				Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET,
+			}, A: net.IPv4(192, 0, 2, 1),
+		})
 		_ = w.WriteMsg(m)
 	})}
 	go func() { _ = other.ActivateAndServe() }()
@@ -109,21 +115,24 @@ func TestGuestResolvesNames(t *testing.T) {
 				err := a.ns.Do(func() (err error) { conn, err = net.DialTimeout(network, server, brief); return err })
 				return conn, err
 			}}
-			for name, want := range map[string]string{"ip-10-0-0-11.ec2.internal": "10.0.0.11", "ec2-203-0-113-5.example": "10.0.0.11",
-				"db.example": "10.0.7.7", "instance-data.ec2.internal": "169.254.169.254"} {
+			for name, want := range map[string]string{"ip-10-0-0-11.ec2.internal": "10.0.0.11",
+				"ec2-203-0-113-5.example": "10.0.0.11", "db.example": "10.0.7.7",
+				"instance-data.ec2.internal": "169.254.169.254"} {
 				got, err := resolver.LookupHost(t.Context(), name+".")
 				if err != nil || len(got) != 1 || got[0] != want {
 					t.Errorf("%s %s: %s is %v, %v", network, server, name, got, err)
 				}
 			}
-			if names, err := resolver.LookupAddr(t.Context(), "10.0.0.11"); err != nil || names[0] != "ip-10-0-0-11.ec2.internal." {
+			if names, err := resolver.LookupAddr(t.Context(), "10.0.0.11"); err != nil ||
+				names[0] != "ip-10-0-0-11.ec2.internal." {
 				t.Errorf("10.0.0.11 is %v, %v", names, err)
 			}
 			if got, err := resolver.LookupHost(t.Context(), "ip-10-0-0-99.ec2.internal."); err == nil {
 				t.Errorf("who is not there is %v", got)
 			}
 			if network == "udp" {
-				if got, err := resolver.LookupHost(t.Context(), "elsewhere.example."); err != nil || got[0] != "192.0.2.1" {
+				if got, err := resolver.LookupHost(t.Context(), "elsewhere.example."); err != nil ||
+					got[0] != "192.0.2.1" {
 					t.Errorf("elsewhere is %v, %v", got, err)
 				}
 			}
@@ -137,11 +146,16 @@ func metadata(ns *link.Namespace, method, path string, headers ...string) (int, 
 }
 
 // askWithin sends one request to the metadata service. It does not retry if the connection or the response times out.
-func askWithin(dial, all time.Duration, ns *link.Namespace, method, path string, headers ...string) (int, string, error) {
+func askWithin(
+	dial, all time.Duration, ns *link.Namespace, method, path string, headers ...string,
+) (int, string, error) {
 	client := &http.Client{Timeout: all, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
 			var conn net.Conn
-			err := ns.Do(func() (err error) { conn, err = net.DialTimeout("tcp", "169.254.169.254:80", dial); return err })
+			err := ns.Do(func() (err error) {
+				conn, err = net.DialTimeout("tcp", "169.254.169.254:80", dial)
+				return err
+			})
 			return conn, err
 		}}}
 	r, err := http.NewRequest(method, "http://169.254.169.254"+path, nil)
@@ -167,9 +181,10 @@ const (
 
 func TestGuestReadsItsOwnMetadata(t *testing.T) {
 	hops := 1
-	cfg := netfw.Config{TokenKey: imds.NewTokenKey(), Metadata: func(_ context.Context, network, iface string) (*imds.Instance, error) {
-		return &imds.Instance{ID: "i-of-" + network + "-" + iface, TokenRequired: true, HopLimit: hops}, nil
-	}}
+	cfg := netfw.Config{TokenKey: imds.NewTokenKey(),
+		Metadata: func(_ context.Context, network, iface string) (*imds.Instance, error) {
+			return &imds.Instance{ID: "i-of-" + network + "-" + iface, TokenRequired: true, HopLimit: hops}, nil
+		}}
 	c := newCloud(t, cfg)
 	var guests []*guest
 	for _, id := range []string{"vpc-f3", "vpc-f4"} {
@@ -192,7 +207,8 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 			t.Errorf("instance id: %d %s %v, not %s", status, id, err, want)
 		}
 	}
-	if status, _, err := metadata(guests[1].ns, "GET", "/latest/meta-data/instance-id", tokenHeader, tokens[0]); err != nil || status != 401 {
+	if status, _, err := metadata(guests[1].ns, "GET", "/latest/meta-data/instance-id", tokenHeader,
+		tokens[0]); err != nil || status != 401 {
 		t.Errorf("another instance's token: %d %v", status, err)
 	}
 	// Tokens stay valid after a restart with the same key.
@@ -201,7 +217,8 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 	for _, n := range c.nets {
 		c.apply(n)
 	}
-	if status, _, err := metadata(guests[0].ns, "GET", "/latest/meta-data/instance-id", tokenHeader, tokens[0]); err != nil || status != 200 {
+	if status, _, err := metadata(guests[0].ns, "GET", "/latest/meta-data/instance-id", tokenHeader,
+		tokens[0]); err != nil || status != 200 {
 		t.Errorf("after a restart: %d %v", status, err)
 	}
 
@@ -213,9 +230,13 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 	t.Cleanup(func() { inner.Close(); testutil.Must(t, link.RemoveNamespace(name)) })
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "veth0"
-	testutil.Must(t, g.ns.Handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(inner.FD())}))
-	for _, cmd := range []string{"ip addr add 172.17.0.1/16 dev veth0", "ip link set veth0 up", "sysctl -qw net.ipv4.ip_forward=1",
-		"nft add table ip t; add chain ip t c { type nat hook postrouting priority 100; }; add rule ip t c oifname eth0 masquerade"} {
+	testutil.Must(t, g.ns.Handle.LinkAdd(&netlink.Veth{
+		LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(inner.FD()),
+	}))
+	for _, cmd := range []string{"ip addr add 172.17.0.1/16 dev veth0", "ip link set veth0 up",
+		"sysctl -qw net.ipv4.ip_forward=1",
+		"nft add table ip t; add chain ip t c { type nat hook postrouting priority 100; }; " +
+			"add rule ip t c oifname eth0 masquerade"} {
 		tool, linksCurrent, _ := strings.Cut(cmd, " ")
 		if tool == "nft" {
 			in(t, g.ns, "nft", linksCurrent)
@@ -223,14 +244,18 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 		}
 		in(t, g.ns, strings.Fields(cmd)...)
 	}
-	for _, cmd := range []string{"ip addr add 172.17.0.2/16 dev eth0", "ip link set eth0 up", "ip route add default via 172.17.0.1"} {
+	for _, cmd := range []string{
+		"ip addr add 172.17.0.2/16 dev eth0", "ip link set eth0 up", "ip route add default via 172.17.0.1",
+	} {
 		in(t, inner, strings.Fields(cmd)...)
 	}
-	for ns, name := range map[*link.Namespace]string{g.ns: "veth0", inner: "eth0"} { // the kernel processes the state of new links once per second
+	// the kernel processes the state of new links once per second
+	for ns, name := range map[*link.Namespace]string{g.ns: "veth0", inner: "eth0"} {
 		in(t, ns, "sh", "-c", "until ip link show "+name+" | grep -q 'state UP'; do sleep 0.02; done")
 	}
 	got := g.watch(func(b []byte) bool { // packets from the service that have a payload and a TTL of one hop
-		return len(b) > 54 && b[12] == 8 && b[23] == 6 && binary.BigEndian.Uint16(b[34:]) == 80 && strings.Contains(string(b[54:]), "HTTP/1.1 200") && b[22] == 1
+		return len(b) > 54 && b[12] == 8 && b[23] == 6 && binary.BigEndian.Uint16(b[34:]) == 80 &&
+			strings.Contains(string(b[54:]), "HTTP/1.1 200") && b[22] == 1
 	})
 	if status, _, err := metadata(inner, "PUT", "/latest/api/token", ttlHeader, "60"); err == nil {
 		t.Errorf("a token got to the second hop: %d", status)
@@ -238,7 +263,8 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 	if got.Load() == 0 {
 		t.Error("the token was not sent with a time to live of one")
 	}
-	if status, _, err := metadata(inner, "GET", "/latest/meta-data/instance-id", tokenHeader, tokens[0]); err != nil || status != 200 {
+	if status, _, err := metadata(inner, "GET", "/latest/meta-data/instance-id", tokenHeader, tokens[0]); err != nil ||
+		status != 200 {
 		t.Errorf("what is no token did not get to the second hop: %d %v", status, err)
 	}
 	hops = 2
@@ -248,7 +274,11 @@ func TestGuestReadsItsOwnMetadata(t *testing.T) {
 }
 
 func TestServicesAreNotOpenToOthers(t *testing.T) {
-	c := newCloud(t, netfw.Config{Metadata: func(context.Context, string, string) (*imds.Instance, error) { return &imds.Instance{ID: "i-1"}, nil }})
+	c := newCloud(t, netfw.Config{
+		Metadata: func(context.Context, string, string) (*imds.Instance, error) {
+			return &imds.Instance{ID: "i-1"}, nil
+		},
+	})
 	n := c.network("vpc-f5", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()

@@ -71,8 +71,8 @@ func (h *Host) Interfaces(ctx context.Context, networkID string) ([]Status, erro
 	return out, nil
 }
 
-// Leftovers returns everything that this Host or an earlier process made and that belongs to no applied network. Call it
-// after Apply for all networks.
+// Leftovers returns everything that this Host or an earlier process made and that belongs to no applied network. Call
+// it after Apply for all networks.
 func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -88,7 +88,9 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	}
 	testHost := h.mu.cluster != nil
 	h.mu.Unlock()
-	owned := map[string]bool{publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelSecret != nil}
+	owned := map[string]bool{
+		publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelSecret != nil,
+	}
 	for _, n := range networks {
 		n.mu.Lock()
 		if n.removed { // what a failed Remove left is a leftover, too
@@ -142,14 +144,15 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	return left, nil
 }
 
-// ownsLink reports whether a Host with this prefix made a link in the host's namespace. A link that was not completed has no
-// alias yet, but its name has a form that nobody else is likely to use.
+// ownsLink reports whether a Host with this prefix made a link in the host's namespace. A link that was not completed
+// has no alias yet, but its name has a form that nobody else is likely to use.
 func (h *Host) ownsLink(name, have string) bool {
 	if strings.HasPrefix(have, alias(h.cfg.Prefix, "")) {
 		return true
 	}
 	linksCurrent, ok := strings.CutPrefix(name, h.cfg.Prefix)
-	return ok && have == "" && len(name) == 15 && (linksCurrent[0] == 't' || linksCurrent[0] == 'u') && strings.Trim(linksCurrent[1:], "0123456789abcdef") == ""
+	return ok && have == "" && len(name) == 15 && (linksCurrent[0] == 't' || linksCurrent[0] == 'u') &&
+		strings.Trim(linksCurrent[1:], "0123456789abcdef") == ""
 }
 
 // Sweep removes the leftovers and returns those that it removed.

@@ -57,7 +57,11 @@ func TestHostIsClosed(t *testing.T) {
 		addAddr(t, ext, "eth0", a+"/32")
 		ext0, err := netlink.LinkByName("ext0")
 		testutil.Must(t, err)
-		testutil.Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: ext0.Attrs().Index, Dst: &net.IPNet{IP: netip.MustParseAddr(a).AsSlice(), Mask: net.CIDRMask(32, 32)}}))
+		testutil.Must(t, netlink.RouteAdd(&netlink.Route{
+			LinkIndex: ext0.Attrs().Index, Dst: &net.IPNet{
+				IP: netip.MustParseAddr(a).AsSlice(), Mask: net.CIDRMask(32, 32),
+			},
+		}))
 	}
 	listenIn(t, ext, 8000)
 	hostListens(t, ":7000") // all addresses, IPv4 and IPv6
@@ -69,7 +73,8 @@ func TestHostIsClosed(t *testing.T) {
 	// The host forwards a port, as container engines do. Guests may reach the target directly, but not through the
 	// forwarded port.
 	nft := exec.Command("nft", "-f", "-")
-	nft.Stdin = strings.NewReader(fmt.Sprintf("table ip publish {\nchain pre {\ntype nat hook prerouting priority -100\ntcp dport 7003 dnat to %s:7010\n}\n}\n", hostAddr))
+	nft.Stdin = strings.NewReader(fmt.Sprintf("table ip publish {\nchain pre {\ntype nat hook prerouting priority "+
+		"-100\ntcp dport 7003 dnat to %s:7010\n}\n}\n", hostAddr))
 	if out, err := nft.CombinedOutput(); err != nil {
 		t.Fatalf("nft: %v: %s", err, out)
 	}
@@ -99,7 +104,8 @@ func TestHostIsClosed(t *testing.T) {
 		}
 		g.reachesNone(
 			hostAddr+":7000", hostAddr+":7001", hostAddr+":7003", // the LAN address
-			"169.254.7.7:7000", "169.254.7.7:7002", "169.254.7.7:7010", "169.254.7.7:7011", "169.254.1.1:7000", // link-local ones
+			// link-local ones
+			"169.254.7.7:7000", "169.254.7.7:7002", "169.254.7.7:7010", "169.254.7.7:7011", "169.254.1.1:7000",
 			"10.0.0.1:7000", "100.64.0.1:7000", "169.254.169.254:7000", // the router
 			agent+":8000", azure+":8000",
 		)
@@ -118,7 +124,9 @@ func TestHostIsClosed(t *testing.T) {
 			t.Errorf("others do not reach %s any more", addr)
 		}
 	}
-	for _, addr := range []string{"127.0.0.1:7000", "[::1]:7000", "169.254.7.7:7002", agent + ":8000", azure + ":8000"} {
+	for _, addr := range []string{
+		"127.0.0.1:7000", "[::1]:7000", "169.254.7.7:7002", agent + ":8000", azure + ":8000",
+	} {
 		if _, ok := reachesFrom(nil, addr); !ok {
 			t.Errorf("the host itself does not reach %s any more", addr)
 		}
@@ -171,7 +179,8 @@ func TestNetworksAreRemovedDespiteForeignNamespaces(t *testing.T) {
 		"made now": func(*testing.T, string) {},
 		"made by an earlier version": func(t *testing.T, vpc string) {
 			file := link.Dir + "/" + netfw.NamespaceName("au", vpc)
-			if out, err := exec.Command("sh", "-c", "mkdir "+link.Dir+" && touch "+file+" && unshare --net="+file+" true").CombinedOutput(); err != nil {
+			if out, err := exec.Command("sh", "-c",
+				"mkdir "+link.Dir+" && touch "+file+" && unshare --net="+file+" true").CombinedOutput(); err != nil {
 				t.Fatalf("creating a named namespace with unshare: %v: %s", err, out)
 			}
 		},

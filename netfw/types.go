@@ -83,7 +83,8 @@ type Interface struct {
 type Address struct {
 	// IP is the private address. It must be unique in the network.
 	IP netip.Addr
-	// Public is the public or Elastic IP address that is translated to IP and back. IPv4 only. The zero value means none.
+	// Public is the public or Elastic IP address that is translated to IP and back. IPv4 only. The zero value means
+	// none.
 	Public netip.Addr
 	// NAT is the public address of a NAT gateway, which several private addresses share. It is the source address of
 	// packets that leave the network if there is no Public.
@@ -102,12 +103,13 @@ type Record struct {
 	Addresses []netip.Addr
 }
 
-// Group is a security group. Packets that no rule of an interface's groups allows are dropped; replies to allowed packets
-// pass. Remote lists the addresses of members on other hosts. Members on this host are found by Interface.Groups.
+// Group is a security group. Packets that no rule of an interface's groups allows are dropped; replies to allowed
+// packets pass. Remote lists the addresses of members on other hosts. Members on this host are found by
+// Interface.Groups.
 type Group = nft.Group
 
-// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet that
-// matches none is dropped.
+// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet
+// that matches none is dropped.
 type ACL = nft.ACL
 
 // ACLEntry allows or denies the packets of a rule.
@@ -124,6 +126,6 @@ const (
 	ICMPv6 = nft.ICMPv6
 )
 
-// Rule allows packets of one protocol from or to one peer: the source for an ingress rule, the destination for an egress
-// rule.
+// Rule allows packets of one protocol from or to one peer: the source for an ingress rule, the destination for an
+// egress rule.
 type Rule = nft.Rule

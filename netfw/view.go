@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/dns"
 )
 
-// services holds the services of a network and the data that they read. The data is a view, which is replaced as a whole,
-// so services never wait for a lock.
+// services holds the services of a network and the data that they read. The data is a view, which is replaced as a
+// whole, so services never wait for a lock.
 type services struct {
 	view    atomic.Pointer[view]
 	byIndex map[int]string // link index -> interface id, for plugged taps; guarded by network.mu
@@ -34,7 +34,8 @@ func (n *network) publish(want *Network) {
 		byAddr: make(map[netip.Addr]string, len(n.desired))}
 	v.network.Groups, v.network.Interfaces, v.network.Remote = nil, nil, nil
 	// Copy the slices, because the caller may change them later.
-	v.network.CIDRs, v.network.Subnets, v.network.Records = slices.Clone(want.CIDRs), slices.Clone(want.Subnets), slices.Clone(want.Records)
+	v.network.CIDRs, v.network.Subnets, v.network.Records =
+		slices.Clone(want.CIDRs), slices.Clone(want.Subnets), slices.Clone(want.Records)
 	for k := range v.network.Records {
 		v.network.Records[k].Addresses = slices.Clone(v.network.Records[k].Addresses)
 	}
@@ -56,7 +57,9 @@ func (n *network) published(want *Network) bool {
 	v := n.view.Load()
 	return v != nil && v.network.MTU == want.MTU && v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain &&
 		slices.Equal(v.network.CIDRs, want.CIDRs) && slices.Equal(v.network.Subnets, want.Subnets) &&
-		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool { return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses) })
+		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool {
+			return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses)
+		})
 }
 
 // publishPlugged replaces the view with a copy that has the present list of plugged taps.

@@ -67,7 +67,8 @@ func beginLine(to *object.Logging, at time.Time) logLine {
 	return at.UTC().AppendFormat(append(b, ' '), "[02/Jan/2006:15:04:05 -0700]")
 }
 
-// beginRecord returns a line with the fields up to the key: the bucket, the time, the requester, the operation and the key.
+// beginRecord returns a line with the fields up to the key: the bucket, the time, the requester, the operation and the
+// key.
 func (r *request) beginRecord(to *object.Logging, operation, key string) *logLine {
 	requester := r.who.CanonicalID
 	if !r.who.Root {
@@ -115,8 +116,8 @@ func (r *request) accessRecord(to *object.Logging, operation, key string) []byte
 	return r.endRecord(b, version)
 }
 
-// logBatch adds a record for each key of a DeleteObjects request. As at Amazon, these records have no request URI, times and
-// client.
+// logBatch adds a record for each key of a DeleteObjects request. As at Amazon, these records have no request URI,
+// times and client.
 func (r *request) logBatch(keys []s3xml.DeleteObject, outcomes []deletion) {
 	to := r.srv.objects.Configs.LoggingOf(r.ctx, r.bucket)
 	if to == nil || r.srv.accessLog == nil {
@@ -148,8 +149,9 @@ type copiedFrom struct {
 	size        int64
 }
 
-// logSource adds a record of the read by a copy to the log of the source's bucket (LogFormat, "Additional logging for copy
-// operations"). As at Amazon, the record has no request URI, times and client. There is none for a copy that was refused.
+// logSource adds a record of the read by a copy to the log of the source's bucket (LogFormat, "Additional logging for
+// copy operations"). As at Amazon, the record has no request URI, times and client. There is none for a copy that was
+// refused.
 func (r *request) logSource() {
 	src := r.source.Load()
 	if src == nil {
@@ -197,8 +199,8 @@ func (r *request) logAuth(b *logLine) {
 	b.word(protocol)
 }
 
-// loggedURI returns the request URI without the signature of a presigned URL, with which readers of the log could repeat the
-// request.
+// loggedURI returns the request URI without the signature of a presigned URL, with which readers of the log could
+// repeat the request.
 func (r *request) loggedURI() string {
 	if r.rawQuery == "" {
 		return r.rawPath

@@ -26,11 +26,12 @@ var grantHeaders = [...]struct {
 	permission object.Permission
 }{
 	{"x-amz-grant-full-control", object.PermFullControl}, {"x-amz-grant-read", object.PermRead},
-	{"x-amz-grant-write", object.PermWrite}, {"x-amz-grant-read-acp", object.PermReadACP}, {"x-amz-grant-write-acp", object.PermWriteACP},
+	{"x-amz-grant-write", object.PermWrite}, {"x-amz-grant-read-acp", object.PermReadACP},
+	{"x-amz-grant-write-acp", object.PermWriteACP},
 }
 
-// aclHeaders returns the access control list in the headers of the request: a canned one, or grants. Without such headers it
-// returns the zero value.
+// aclHeaders returns the access control list in the headers of the request: a canned one, or grants. Without such
+// headers it returns the zero value.
 func (r *request) aclHeaders(valid func(canned string) bool) (object.ACLInput, error) {
 	var in object.ACLInput
 	if v, ok := r.lookupHeader("x-amz-acl"); ok {
@@ -104,8 +105,8 @@ func (r *request) byEmail(address string) (string, error) {
 	return a.CanonicalID, err
 }
 
-// aclBody returns the access control list that a request sets, either in its headers or in its body. It returns an error if
-// both have one.
+// aclBody returns the access control list that a request sets, either in its headers or in its body. It returns an
+// error if both have one.
 func (r *request) aclBody(valid func(canned string) bool) (object.ACLInput, error) {
 	in, err := r.aclHeaders(valid)
 	if err != nil {

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestAllocationsPerRequestAreBounded limits the number of allocations for a small request, from reading it to writing the response. The limit
-// includes the few allocations of the client. Every allocation costs time in each of tens of thousands of requests per
-// second.
+// TestAllocationsPerRequestAreBounded limits the number of allocations for a small request, from reading it to writing
+// the response. The limit includes the few allocations of the client. Every allocation costs time in each of tens of
+// thousands of requests per second.
 func TestAllocationsPerRequestAreBounded(t *testing.T) {
 	f := start(t)
 	f.events.off = true

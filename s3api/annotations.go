@@ -79,12 +79,15 @@ func deleteObjectAnnotation(r *request) (*response, error) {
 // listObjectAnnotations handles GET /bucket/key?annotation
 func listObjectAnnotations(r *request) (*response, error) {
 	const limitName = "max-annotation-results"
-	in := &object.ListAnnotationsInput{Bucket: r.bucket, Key: r.key, VersionID: r.query.get("versionId"), Max: object.MaxAnnotations}
+	in := &object.ListAnnotationsInput{
+		Bucket: r.bucket, Key: r.key, VersionID: r.query.get("versionId"), Max: object.MaxAnnotations,
+	}
 	limit, limited := r.query.lookup(limitName)
 	if limit != "" {
 		n, err := strconv.ParseInt(limit, 10, 32)
 		if err != nil {
-			return nil, s3err.Argument(limitName, limit, "Provided "+limitName+" not an integer or within integer range")
+			return nil, s3err.Argument(limitName, limit,
+				"Provided "+limitName+" not an integer or within integer range")
 		}
 		if n < 1 || n > object.MaxAnnotations {
 			return nil, s3err.Argument(limitName, limit, "Argument "+limitName+" must be an integer between 1 and 1000")

@@ -20,13 +20,14 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestSmuggledRequestsAreNotServed tests request smuggling. It sends requests whose end a proxy could find at another position than this
-// server. Each contains a second request that needs no permission. If the server handled it, the response would go to
-// another client of the proxy. For the forms see RFC 9112, 6 and 11.2.
+// TestSmuggledRequestsAreNotServed tests request smuggling. It sends requests whose end a proxy could find at another
+// position than this server. Each contains a second request that needs no permission. If the server handled it, the
+// response would go to another client of the proxy. For the forms see RFC 9112, 6 and 11.2.
 func TestSmuggledRequestsAreNotServed(t *testing.T) {
 	f := start(t)
 	open := f.listed("open", "ObjectWriter")
-	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: open, ACL: "public-read-write"})
+	_, err := f.client().PutBucketAcl(context.Background(),
+		&s3.PutBucketAclInput{Bucket: open, ACL: "public-read-write"})
 	testutil.Must(t, err)
 	hidden := "PUT /open/hidden HTTP/1.1\r\nHost: " + f.addr + "\r\nContent-Length: 1\r\n\r\nx"
 	length := fmt.Sprintf("Content-Length: %d", len(hidden))
@@ -34,19 +35,24 @@ func TestSmuggledRequestsAreNotServed(t *testing.T) {
 	all := fmt.Sprintf("Content-Length: %d", len(chunked))
 	type request struct{ fields, body string }
 	forms := map[string]request{}
-	for _, second := range []string{"Content-Length: 0", "content-length: 0", "Content-Length:0", "Content-Length : 0", " Content-Length: 0", "\tContent-Length: 0",
-		"Content-Length: +0", "Content-Length: -0", "Content-Length: 0x0", "Content-Length: 0, 0", "Content-Length:", "Content-Length: 0 0", "Content-Length: \v0"} {
+	for _, second := range []string{"Content-Length: 0", "content-length: 0", "Content-Length:0", "Content-Length : 0",
+		" Content-Length: 0", "\tContent-Length: 0", "Content-Length: +0", "Content-Length: -0", "Content-Length: 0x0",
+		"Content-Length: 0, 0", "Content-Length:", "Content-Length: 0 0", "Content-Length: \v0"} {
 		forms["length, then "+second] = request{length + "\r\n" + second, hidden}
 		forms[second+", then length"] = request{second + "\r\n" + length, hidden}
 	}
-	for _, coding := range []string{"Transfer-Encoding: chunked", "transfer-encoding: CHUNKED", "Transfer-Encoding:\tchunked", "Transfer-Encoding:\r\n chunked",
+	for _, coding := range []string{"Transfer-Encoding: chunked", "transfer-encoding: CHUNKED",
+		"Transfer-Encoding:\tchunked", "Transfer-Encoding:\r\n chunked",
 		"X: y\nTransfer-Encoding: chunked"} { // ambiguous even without Content-Length
 		forms["length and "+coding] = request{all + "\r\n" + coding, chunked}
 		forms[coding+" and length"] = request{coding + "\r\n" + all, chunked}
 	}
-	for _, coding := range []string{"Transfer-Encoding : chunked", "Transfer-Encoding: \vchunked", " Transfer-Encoding: chunked", "Transfer-Encoding: xchunked", "Transfer-Encoding: chunked, identity", "Transfer-Encoding: identity, chunked",
-		"Transfer-Encoding: identity\r\nTransfer-Encoding: chunked", "X: y\rTransfer-Encoding: chunked",
-		"Transfer-Encoding: \"chunked\"", "Transfer-Encoding: chunked;q=1", "Transfer-Encoding\x00: chunked", "Transfer_Encoding: chunked"} {
+	for _, coding := range []string{"Transfer-Encoding : chunked", "Transfer-Encoding: \vchunked",
+		" Transfer-Encoding: chunked", "Transfer-Encoding: xchunked", "Transfer-Encoding: chunked, identity",
+		"Transfer-Encoding: identity, chunked", "Transfer-Encoding: identity\r\nTransfer-Encoding: chunked",
+		"X: y\rTransfer-Encoding: chunked", "Transfer-Encoding: \"chunked\"", "Transfer-Encoding: chunked;q=1",
+		"Transfer-Encoding\x00: chunked",
+		"Transfer_Encoding: chunked"} {
 		forms["length and "+coding] = request{all + "\r\n" + coding, chunked}
 		forms["no length and "+coding] = request{coding, chunked}
 	}
@@ -56,7 +62,9 @@ func TestSmuggledRequestsAreNotServed(t *testing.T) {
 				continue
 			}
 			c := f.dial()
-			_, err := io.WriteString(c, "POST /open/first "+version+"\r\nHost: "+f.addr+"\r\nConnection: keep-alive\r\n"+r.fields+"\r\n\r\n"+r.body)
+			_, err := io.WriteString(c,
+				"POST /open/first "+version+"\r\nHost: "+f.addr+"\r\nConnection: keep-alive\r\n"+r.fields+"\r\n\r\n"+
+					r.body)
 			testutil.Must(t, err)
 			testutil.Must(t, c.CloseWrite())
 			_, _ = io.Copy(io.Discard, c)
@@ -81,20 +89,24 @@ func TestSmuggledRequestsAreNotServed(t *testing.T) {
 // CloseWrite closes the connection for writing. The response can still be read.
 func (c *conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-// TestPresignedURLsCannotBeWidened checks that a presigned URL cannot be changed to get anything else, with any escaping.
+// TestPresignedURLsCannotBeWidened checks that a presigned URL cannot be changed to get anything else, with any
+// escaping.
 func TestPresignedURLsCannotBeWidened(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("bkt")
 	put := func(key, body string) string {
-		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String("bkt"), Key: &key, Body: strings.NewReader(body)})
+		out, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: aws.String("bkt"), Key: &key, Body: strings.NewReader(body),
+		})
 		testutil.Must(t, err)
 		return *out.VersionId
 	}
 	old := put("a/k", "an old version")
 	put("a/k", "open")
 	put("k", "another object")
-	link, err := s3.NewPresignClient(c).PresignGetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("bkt"), Key: aws.String("a/k")})
+	link, err := s3.NewPresignClient(c).PresignGetObject(ctx,
+		&s3.GetObjectInput{Bucket: aws.String("bkt"), Key: aws.String("a/k")})
 	testutil.Must(t, err)
 	u, err := url.Parse(link.URL)
 	testutil.Must(t, err)
@@ -106,24 +118,31 @@ func TestPresignedURLsCannotBeWidened(t *testing.T) {
 	if status, body := ask("GET", "/bkt/a/k", query); status != 200 || body != "open" {
 		t.Fatalf("the unchanged presigned URL: got %d %s, want 200 with the object", status, body)
 	}
-	for _, more := range []string{"versionId=" + old, "%76ersionId=" + old, "versionI%64=" + old, "acl", "%61cl", "acl=", "tagging", "ta%67ging", "attributes", "uploadId=x", "partNumber=1",
-		"response-content-type=text/html", "response%2Dcontent-type=text/html", "annotation", "x-amz-security-token=x", "X-Amz-Expires=604800", "retention", "torrent"} {
-		for _, q := range []string{query + "&" + more, more + "&" + query, query + "&&" + more, query + "&" + more + "&" + more} {
+	for _, more := range []string{"versionId=" + old, "%76ersionId=" + old, "versionI%64=" + old, "acl", "%61cl",
+		"acl=", "tagging", "ta%67ging", "attributes", "uploadId=x", "partNumber=1", "response-content-type=text/html",
+		"response%2Dcontent-type=text/html", "annotation", "x-amz-security-token=x", "X-Amz-Expires=604800",
+		"retention", "torrent"} {
+		for _, q := range []string{
+			query + "&" + more, more + "&" + query, query + "&&" + more, query + "&" + more + "&" + more,
+		} {
 			if status, body := ask("GET", "/bkt/a/k", q); status != 403 && status != 400 {
 				t.Errorf("presigned URL with %s added: got %d %s, want 400 or 403", more, status, body)
 			}
 		}
 	}
 	for name, r := range map[string]struct{ method, path, query string }{
-		"a delete":            {"DELETE", "/bkt/a/k", query},
-		"a put":               {"PUT", "/bkt/a/k", query},
-		"another object":      {"GET", "/bkt/k", query},
-		"a way up":            {"GET", "/bkt/a/../k", query},
-		"an escaped way up":   {"GET", "/bkt/a/%2e%2e/k", query},
-		"the bucket":          {"GET", "/bkt", query},
-		"a longer time":       {"GET", "/bkt/a/k", strings.Replace(query, "X-Amz-Expires=900", "X-Amz-Expires=9000", 1)},
-		"an escaped time":     {"GET", "/bkt/a/k", strings.Replace(query, "X-Amz-Expires=900", "X-Amz-Expires=%39000", 1)},
-		"fewer headers":       {"GET", "/bkt/a/k", strings.Replace(query, "X-Amz-SignedHeaders=host", "X-Amz-SignedHeaders=", 1)},
+		"a delete":          {"DELETE", "/bkt/a/k", query},
+		"a put":             {"PUT", "/bkt/a/k", query},
+		"another object":    {"GET", "/bkt/k", query},
+		"a way up":          {"GET", "/bkt/a/../k", query},
+		"an escaped way up": {"GET", "/bkt/a/%2e%2e/k", query},
+		"the bucket":        {"GET", "/bkt", query},
+		"a longer time": {"GET", "/bkt/a/k",
+			strings.Replace(query, "X-Amz-Expires=900", "X-Amz-Expires=9000", 1)},
+		"an escaped time": {"GET", "/bkt/a/k",
+			strings.Replace(query, "X-Amz-Expires=900", "X-Amz-Expires=%39000", 1)},
+		"fewer headers": {"GET", "/bkt/a/k",
+			strings.Replace(query, "X-Amz-SignedHeaders=host", "X-Amz-SignedHeaders=", 1)},
 		"a fragment":          {"GET", "/bkt/k", query + "#/bkt/a/k"},
 		"an unsigned version": {"GET", "/bkt/a/k", query + ";versionId=" + old},
 	} {
@@ -132,8 +151,12 @@ func TestPresignedURLsCannotBeWidened(t *testing.T) {
 		}
 	}
 	// Unsigned headers must not change the request either.
-	for _, h := range []string{"x-amz-copy-source: /bkt/k", "x-amz-acl: public-read", "x-amz-server-side-encryption: AES256", "x-amz-meta-a: b"} {
-		if status, body := ask("GET", "/bkt/a/k", query, h); status == 200 && body != "open" || status < 400 && status != 200 {
+	for _, h := range []string{
+		"x-amz-copy-source: /bkt/k", "x-amz-acl: public-read", "x-amz-server-side-encryption: AES256",
+		"x-amz-meta-a: b",
+	} {
+		if status, body := ask("GET", "/bkt/a/k", query, h); status == 200 && body != "open" ||
+			status < 400 && status != 200 {
 			t.Errorf("presigned URL with header %s: got %d %s, want an error or the signed object", h, status, body)
 		}
 	}
@@ -238,14 +261,15 @@ func (f *fixture) try(row *s3api.Row, bucket, upload, id, secret string) respons
 	return conn.read(row.Method)
 }
 
-// TestOtherAccountsAreDeniedEveryOperation tries every operation on a bucket and an object of another account. The user has all permissions in his
-// own account.
+// TestOtherAccountsAreDeniedEveryOperation tries every operation on a bucket and an object of another account. The user
+// has all permissions in his own account.
 func TestOtherAccountsAreDeniedEveryOperation(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("mine")
 	testutil.Must(t, party{Client: c}.put(aws.String("mine"), "k", ""))
-	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: aws.String("mine"), Key: aws.String("k")})
+	up, err := c.CreateMultipartUpload(ctx,
+		&s3.CreateMultipartUploadInput{Bucket: aws.String("mine"), Key: aws.String("k")})
 	testutil.Must(t, err)
 	_, eve, err := f.iam.CreateUser(ctx, "eve", iam.CreateUserOptions{})
 	testutil.Must(t, err)
@@ -273,7 +297,8 @@ func TestOtherAccountsAreDeniedEveryOperation(t *testing.T) {
 		if row.Name == "CreateBucket" {
 			want = "BucketAlreadyExists"
 		}
-		if row.Method == http.MethodHead && a.status == 403 || a.code() == want && (a.status >= 400 || row.Name == "DeleteObjects") {
+		if row.Method == http.MethodHead && a.status == 403 ||
+			a.code() == want && (a.status >= 400 || row.Name == "DeleteObjects") {
 			continue
 		}
 		t.Errorf("%s by another account: got %d %s, want a refusal", row.Name, a.status, a.body)
@@ -286,8 +311,8 @@ func TestOtherAccountsAreDeniedEveryOperation(t *testing.T) {
 	}
 }
 
-// TestPartsOfOlderVersionsUseTheirOwnACL reads the parts of completed uploads. An upload ID can refer to an older version. Its ACL must
-// be checked, not that of the current version.
+// TestPartsOfOlderVersionsUseTheirOwnACL reads the parts of completed uploads. An upload ID can refer to an older
+// version. Its ACL must be checked, not that of the current version.
 func TestPartsOfOlderVersionsUseTheirOwnACL(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), f.listed("open", "ObjectWriter")
@@ -296,12 +321,19 @@ func TestPartsOfOlderVersionsUseTheirOwnACL(t *testing.T) {
 		return f.anonymous("GET", "/open/k?part&partNumber=1&uploadId="+*upload, "")
 	}
 	upload := func(acl types.ObjectCannedACL) *string {
-		up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("k"), ACL: acl})
+		up, err := c.CreateMultipartUpload(ctx,
+			&s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("k"), ACL: acl})
 		testutil.Must(t, err)
-		part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("k"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader(string(acl))})
+		part, err := c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: b, Key: aws.String("k"), UploadId: up.UploadId, PartNumber: aws.Int32(1),
+			Body: strings.NewReader(string(acl)),
+		})
 		testutil.Must(t, err)
-		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("k"), UploadId: up.UploadId,
-			MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
+		_, err = c.CompleteMultipartUpload(ctx,
+			&s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("k"), UploadId: up.UploadId,
+				MultipartUpload: &types.CompletedMultipartUpload{
+					Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}},
+				}})
 		testutil.Must(t, err)
 		return up.UploadId
 	}
@@ -318,15 +350,19 @@ func TestPartsOfOlderVersionsUseTheirOwnACL(t *testing.T) {
 	}
 }
 
-// TestConditionsUseTagsOfRequestedVersion checks requests for an older version that need several permissions. For each of them, conditions
-// must be evaluated with the tags of this version.
+// TestConditionsUseTagsOfRequestedVersion checks requests for an older version that need several permissions. For each
+// of them, conditions must be evaluated with the tags of this version.
 func TestConditionsUseTagsOfRequestedVersion(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), f.versioned("bkt")
 	put := func(tag string) *s3.PutObjectOutput {
-		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader(tag), Tagging: &tag})
+		out, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: b, Key: aws.String("k"), Body: strings.NewReader(tag), Tagging: &tag,
+		})
 		testutil.Must(t, err)
-		_, err = c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{Bucket: b, Key: aws.String("k"), AnnotationName: aws.String("n"), AnnotationPayload: strings.NewReader("x")})
+		_, err = c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{
+			Bucket: b, Key: aws.String("k"), AnnotationName: aws.String("n"), AnnotationPayload: strings.NewReader("x"),
+		})
 		testutil.Must(t, err)
 		return out
 	}
@@ -337,24 +373,34 @@ func TestConditionsUseTagsOfRequestedVersion(t *testing.T) {
 		do     func(*s3.PutObjectOutput) error
 	}{
 		{"s3:GetObjectVersionTagging", func(v *s3.PutObjectOutput) error {
-			_, err := sam.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("bkt/k?versionId=" + *v.VersionId)})
+			_, err := sam.CopyObject(ctx, &s3.CopyObjectInput{
+				Bucket: b, Key: aws.String("copy"), CopySource: aws.String("bkt/k?versionId=" + *v.VersionId),
+			})
 			return err
 		}},
 		{"s3:GetObjectVersionAnnotation", func(v *s3.PutObjectOutput) error {
-			_, err := sam.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("bkt/k?versionId=" + *v.VersionId)})
+			_, err := sam.CopyObject(ctx, &s3.CopyObjectInput{
+				Bucket: b, Key: aws.String("copy"), CopySource: aws.String("bkt/k?versionId=" + *v.VersionId),
+			})
 			return err
 		}},
 		{"s3:GetObjectVersionAttributes", func(v *s3.PutObjectOutput) error {
-			_, err := sam.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: b, Key: aws.String("k"), VersionId: v.VersionId, ObjectAttributes: []types.ObjectAttributes{"ETag"}})
+			_, err := sam.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{
+				Bucket: b, Key: aws.String("k"), VersionId: v.VersionId,
+				ObjectAttributes: []types.ObjectAttributes{"ETag"},
+			})
 			return err
 		}},
 		{"s3:GetObjectVersion", func(v *s3.PutObjectOutput) error { // the condition would reveal its ETag
-			_, err := sam.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("k"), VersionId: v.VersionId, IfMatch: v.ETag})
+			_, err := sam.DeleteObject(ctx, &s3.DeleteObjectInput{
+				Bucket: b, Key: aws.String("k"), VersionId: v.VersionId, IfMatch: v.ETag,
+			})
 			return err
 		}},
 	} {
 		f.grant("sam", `{"Effect":"Allow","Action":"s3:*","Resource":"*"},
-			{"Effect":"Deny","Action":"`+step.denied+`","Resource":"*","Condition":{"StringEquals":{"s3:ExistingObjectTag/secret":"yes"}}}`)
+			{"Effect":"Deny","Action":"`+step.denied+
+			`","Resource":"*","Condition":{"StringEquals":{"s3:ExistingObjectTag/secret":"yes"}}}`)
 		wantCode(t, "an older version without "+step.denied, step.do(secret), "AccessDenied")
 		wantCode(t, "another older version", step.do(open), "")
 	}
@@ -362,30 +408,38 @@ func TestConditionsUseTagsOfRequestedVersion(t *testing.T) {
 	testutil.Must(t, err)
 }
 
-// TestConditionsUseOnlyEffectiveValues checks that conditions are only evaluated with values that affect the object. Others must be
-// ignored: headers beside a form, fields that forms do not have, and tags that a copy does not use.
+// TestConditionsUseOnlyEffectiveValues checks that conditions are only evaluated with values that affect the object.
+// Others must be ignored: headers beside a form, fields that forms do not have, and tags that a copy does not use.
 func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/plain", "x")
 	deny := func(operator, key, value string) {
-		f.putPolicy("bkt", `{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::bkt/*","Condition":{"`+operator+`":{"`+key+`":"`+value+`"}}}`)
+		f.putPolicy("bkt",
+			`{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::bkt/*","Condition":{"`+
+				operator+`":{"`+key+`":"`+value+`"}}}`)
 	}
 	post := func(header string, fields ...[2]string) response {
 		conditions := `{"bucket": "bkt"}, {"key": "k"}`
 		for _, field := range fields {
 			conditions += `, {"` + field[0] + `": "` + field[1] + `"}`
 		}
-		form := form{file: "x", fields: append(append([][2]string{{"key", "k"}}, fields...), policyV4(time.Now().Add(time.Minute), conditions)...)}
+		form := form{
+			file: "x", fields: append(append([][2]string{{"key", "k"}}, fields...),
+				policyV4(time.Now().Add(time.Minute), conditions)...),
+		}
 		body, contentType := form.encode(t)
 		return f.anonymous("POST", "/bkt", body, contentType, header)
 	}
 	const none = "X-Nothing: x"
 	for _, c := range []struct{ operator, key, value, header, field, content string }{
-		{"StringNotEquals", "s3:x-amz-server-side-encryption", "AES256", "x-amz-server-side-encryption: AES256", "x-amz-server-side-encryption", "AES256"},
-		{"StringNotEquals", "s3:x-amz-storage-class", "GLACIER", "x-amz-storage-class: GLACIER", "x-amz-storage-class", "GLACIER"},
+		{"StringNotEquals", "s3:x-amz-server-side-encryption", "AES256", "x-amz-server-side-encryption: AES256",
+			"x-amz-server-side-encryption", "AES256"},
+		{"StringNotEquals", "s3:x-amz-storage-class", "GLACIER", "x-amz-storage-class: GLACIER", "x-amz-storage-class",
+			"GLACIER"},
 		{"StringNotEquals", "s3:x-amz-acl", "private", "x-amz-acl: private", "acl", "private"},
-		{"StringNotEquals", "s3:RequestObjectTag/team", "red", "x-amz-tagging: team=red", "tagging", "<Tagging><TagSet><Tag><Key>team</Key><Value>red</Value></Tag></TagSet></Tagging>"},
+		{"StringNotEquals", "s3:RequestObjectTag/team", "red", "x-amz-tagging: team=red", "tagging",
+			"<Tagging><TagSet><Tag><Key>team</Key><Value>red</Value></Tag></TagSet></Tagging>"},
 		{"Null", "s3:if-none-match", "true", "If-None-Match: *", "", ""},
 		{"StringNotEquals", "s3:x-amz-copy-source", "bkt/plain", "x-amz-copy-source: bkt/plain", "", ""},
 	} {
@@ -405,17 +459,21 @@ func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 		}
 	}
 	deny("StringNotEquals", "s3:RequestObjectTag/team", "red")
-	if a := f.do("PUT", "/bkt/copy", "", "x-amz-copy-source: /bkt/plain", "x-amz-tagging: team=red"); a.code() != "AccessDenied" {
+	if a := f.do("PUT", "/bkt/copy", "", "x-amz-copy-source: /bkt/plain",
+		"x-amz-tagging: team=red"); a.code() != "AccessDenied" {
 		t.Errorf("a copy that leaves its tags: %d %s", a.status, a.body)
 	}
-	if a := f.do("PUT", "/bkt/copy", "", "x-amz-copy-source: /bkt/plain", "x-amz-tagging: team=red", "x-amz-tagging-directive: REPLACE"); a.status != 200 {
+	if a := f.do("PUT", "/bkt/copy", "", "x-amz-copy-source: /bkt/plain", "x-amz-tagging: team=red",
+		"x-amz-tagging-directive: REPLACE"); a.status != 200 {
 		t.Errorf("a copy with its tags: %d %s", a.status, a.body)
 	}
-	if a := f.do("PUT", "/bkt/renamed?renameObject", "", "x-amz-rename-source: plain", "x-amz-tagging: team=red"); a.code() != "AccessDenied" {
+	if a := f.do("PUT", "/bkt/renamed?renameObject", "", "x-amz-rename-source: plain",
+		"x-amz-tagging: team=red"); a.code() != "AccessDenied" {
 		t.Errorf("a renamed object that keeps its tags: %d %s", a.status, a.body)
 	}
 	// The tags are in the request body, so a header must not be used for the condition.
-	f.putPolicy("bkt", `{"Effect":"Deny","Principal":"*","Action":"s3:PutObjectTagging","Resource":"arn:aws:s3:::bkt/*","Condition":{"StringNotEquals":{"s3:RequestObjectTag/team":"red"}}}`)
+	f.putPolicy("bkt",
+		`{"Effect":"Deny","Principal":"*","Action":"s3:PutObjectTagging","Resource":"arn:aws:s3:::bkt/*","Condition":{"StringNotEquals":{"s3:RequestObjectTag/team":"red"}}}`)
 	for team, want := range map[string]string{"": "AccessDenied", "blue": "AccessDenied", "red": ""} {
 		tags := ""
 		if team != "" {

@@ -57,9 +57,9 @@ func (s *Server) credential(ctx context.Context, auth *sigv4.Auth, now time.Time
 	return cred, err
 }
 
-// promotePresignedQuery adds the x-amz-* parameters and the conditions of a presigned URL to the headers. SDKs move headers
-// into the query when they presign a URL, and for S3 they have the same meaning there. The signature covers them. If the
-// request has the same header, that one is used.
+// promotePresignedQuery adds the x-amz-* parameters and the conditions of a presigned URL to the headers. SDKs move
+// headers into the query when they presign a URL, and for S3 they have the same meaning there. The signature covers
+// them. If the request has the same header, that one is used.
 func (r *request) promotePresignedQuery() {
 	sent := len(r.headers)
 	for _, p := range r.query {
@@ -69,8 +69,8 @@ func (r *request) promotePresignedQuery() {
 	}
 }
 
-// standsForHeader reports whether a parameter of a presigned URL has the meaning of the header with that name. name is in
-// lower case.
+// standsForHeader reports whether a parameter of a presigned URL has the meaning of the header with that name. name is
+// in lower case.
 func (r *request) standsForHeader(name string) bool {
 	switch name {
 	case "x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature",
@@ -84,8 +84,8 @@ func (r *request) standsForHeader(name string) bool {
 	case "content-md5", "content-type":
 		return r.verified.Version == 2 // where the signature covers them
 	}
-	// SDKs presign the checksum of an empty body, because they do not have the body yet. S3 uses only checksums that are
-	// sent as headers.
+	// SDKs presign the checksum of an empty body, because they do not have the body yet. S3 uses only checksums that
+	// are sent as headers.
 	return strings.HasPrefix(name, "x-amz-") && checksum.FromHeader(name) == checksum.None
 }
 
@@ -96,7 +96,8 @@ func (r *request) checkSigned(scheme sigv4.Scheme) error {
 	case sigv4.V2Header, sigv4.V2Presigned:
 		// A URL for DeletePublicAccessBlock, without its parameter, has the same signature as one for DeleteBucket.
 		if !r.op.signedByV2() || scheme == sigv4.V2Presigned && r.op.name == "DeleteBucket" {
-			return s3err.Newf(s3err.InvalidRequest, "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
+			return s3err.Newf(s3err.InvalidRequest,
+				"The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 		}
 	case sigv4.V4Header, sigv4.V4Presigned:
 		if r.level() == onControl {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// bench repeats a signed request over parallel connections. The signature is only computed once, so the client needs little
-// CPU time.
+// bench repeats a signed request over parallel connections. The signature is only computed once, so the client needs
+// little CPU time.
 func bench(b *testing.B, f *fixture, r *rawRequest, wantBody int) {
 	b.Helper()
 	r.sign(f.addr, testKeyID, testSecret)

@@ -27,14 +27,15 @@ func putBucketRequestPayment(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.Configs.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPayment, []byte(n.Text("Payer"))); err != nil {
+	if err := r.srv.objects.Configs.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPayment,
+		[]byte(n.Text("Payer"))); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
 }
 
-// checkPayer enforces requester pays. If another account than the owner's sends a request without the header that accepts
-// the charges, it returns an error.
+// checkPayer enforces requester pays. If another account than the owner's sends a request without the header that
+// accepts the charges, it returns an error.
 func (r *request) checkPayer() error {
 	if r.bucket == "" || r.op.auth != byRequest {
 		return nil
@@ -66,7 +67,8 @@ func getBucketAccelerate(r *request) (*response, error) {
 // putBucketAccelerate handles PUT /bucket?accelerate
 func putBucketAccelerate(r *request) (*response, error) {
 	if strings.Contains(r.bucket, ".") {
-		return nil, s3err.Newf(s3err.InvalidRequest, "S3 Transfer Acceleration is not supported for buckets with periods (.) in their names")
+		return nil, s3err.Newf(s3err.InvalidRequest,
+			"S3 Transfer Acceleration is not supported for buckets with periods (.) in their names")
 	}
 	n, err := r.readNode(group("AccelerateConfiguration", required(leaf("Status", "Enabled", "Suspended"))))
 	if err != nil {
@@ -78,8 +80,8 @@ func putBucketAccelerate(r *request) (*response, error) {
 	return r.ok(), nil
 }
 
-// getObjectTorrent handles GET /bucket/key?torrent. Amazon no longer supports torrents, and does not document the response. This
-// server responds that the object has none.
+// getObjectTorrent handles GET /bucket/key?torrent. Amazon no longer supports torrents, and does not document the
+// response. This server responds that the object has none.
 func getObjectTorrent(r *request) (*response, error) {
 	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err

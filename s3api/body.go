@@ -29,8 +29,8 @@ type upload struct {
 	checksums []object.ChecksumSpec
 }
 
-// countingBody reads the body as the client sends it. It counts the bytes and remembers the first error. Without that, a network
-// error that was returned through package object could not be distinguished from an internal one.
+// countingBody reads the body as the client sends it. It counts the bytes and remembers the first error. Without that,
+// a network error that was returned through package object could not be distinguished from an internal one.
 type countingBody struct {
 	src io.Reader
 	r   *request
@@ -49,8 +49,8 @@ func (w *countingBody) Read(p []byte) (int, error) {
 // uploadMemory is how much memory an upload needs while its body is read: a buffer of package object.
 const uploadMemory = 1 << 20
 
-// reserveMemory reserves n bytes for an anonymous request, and sets a deadline for its body unless within is 0. It returns
-// SlowDown if there is not enough memory for anonymous requests.
+// reserveMemory reserves n bytes for an anonymous request, and sets a deadline for its body unless within is 0. It
+// returns SlowDown if there is not enough memory for anonymous requests.
 func (r *request) reserveMemory(n int64, within time.Duration) error {
 	if n > 0 && !httpd.Hold(r.fctx, n, within) {
 		httpd.WillClose(r.fctx)
@@ -91,8 +91,8 @@ func tooLarge(size, limit int64) error {
 		With("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 }
 
-// checkContentLength refuses a PUT with a Content-Length that no operation accepts. It is called before a client that waits
-// for "100 Continue" sends the body. For an aws-chunked body the decoded length is checked later.
+// checkContentLength refuses a PUT with a Content-Length that no operation accepts. It is called before a client that
+// waits for "100 Continue" sends the body. For an aws-chunked body the decoded length is checked later.
 func (r *request) checkContentLength() error {
 	if r.method != http.MethodPut || r.hasHeader("x-amz-decoded-content-length") {
 		return nil
@@ -103,8 +103,8 @@ func (r *request) checkContentLength() error {
 	return nil
 }
 
-// checkWriter refuses a principal that may not write. It is called before a client that waits for "100 Continue" sends the
-// body.
+// checkWriter refuses a principal that may not write. It is called before a client that waits for "100 Continue" sends
+// the body.
 func (r *request) checkWriter() error {
 	if r.op.name != "PutObject" && r.op.name != "UploadPart" {
 		return nil
@@ -154,17 +154,19 @@ func (r *request) openBody(maxSize int64) (*upload, error) {
 }
 
 // checkFraming refuses a body whose Content-Encoding has aws-chunked, while its x-amz-content-sha256 does not. Only the
-// latter determines how the body is decoded, so the chunk headers would be stored as data. The messages are those of Amazon
-// (benbjohnson/litestream#889, usememos/memos#4511).
+// latter determines how the body is decoded, so the chunk headers would be stored as data. The messages are those of
+// Amazon (benbjohnson/litestream#889, usememos/memos#4511).
 func (r *request) checkFraming(hash string) error {
 	encoding, present := r.lookupHeader("Content-Encoding")
 	if !present || strings.HasPrefix(hash, "STREAMING-") || withoutAWSChunked(encoding) == encoding {
 		return nil
 	}
 	if hash == "" || hash == sigv4.UnsignedPayload {
-		return s3err.Argument("x-amz-content-sha256", hash, "aws-chunked encoding is not supported when x-amz-content-sha256 UNSIGNED-PAYLOAD is supplied.")
+		return s3err.Argument("x-amz-content-sha256", hash,
+			"aws-chunked encoding is not supported when x-amz-content-sha256 UNSIGNED-PAYLOAD is supplied.")
 	}
-	return s3err.Argument("x-amz-content-sha256", hash, "aws-chunked encoding is not supported with the specified x-amz-content-sha256 value.")
+	return s3err.Argument("x-amz-content-sha256", hash,
+		"aws-chunked encoding is not supported with the specified x-amz-content-sha256 value.")
 }
 
 // refuseBody returns an error if an operation without a body got one. An aws-chunked body without data counts as empty.
@@ -172,11 +174,12 @@ func (r *request) refuseBody() error {
 	if r.contentLength() <= 0 || r.header("x-amz-decoded-content-length") == "0" {
 		return nil
 	}
-	return s3err.Newf(s3err.InvalidRequest, "The request included a body. Requests of this type must not include a non-empty body.")
+	return s3err.Newf(s3err.InvalidRequest,
+		"The request included a body. Requests of this type must not include a non-empty body.")
 }
 
-// payloadHash returns x-amz-content-sha256, which determines the encoding of the body and may have its hash. If the request
-// is signed, it is the signed value.
+// payloadHash returns x-amz-content-sha256, which determines the encoding of the body and may have its hash. If the
+// request is signed, it is the signed value.
 func (r *request) payloadHash() string {
 	if r.verified.Version == 4 && r.verified.Scheme != sigv4.V4Post {
 		return r.verified.PayloadHash
@@ -202,7 +205,8 @@ func (r *request) bodyChecksum(up *upload) (object.ChecksumSpec, error) {
 		alg := checksum.FromHeader(name)
 		switch {
 		case alg == checksum.None:
-			return spec, s3err.Newf(s3err.InvalidRequest, "The value specified in the x-amz-trailer header is not supported")
+			return spec, s3err.Newf(s3err.InvalidRequest,
+				"The value specified in the x-amz-trailer header is not supported")
 		case spec.Algorithm != checksum.None:
 			return spec, s3err.Newf(s3err.InvalidRequest, "Expecting a single x-amz-checksum- header")
 		}
@@ -212,7 +216,8 @@ func (r *request) bodyChecksum(up *upload) (object.ChecksumSpec, error) {
 	case announced == checksum.None || announced == spec.Algorithm:
 		return spec, nil
 	case spec.Algorithm == checksum.None:
-		return spec, s3err.Newf(s3err.InvalidRequest, "x-amz-sdk-checksum-algorithm specified, but no corresponding x-amz-checksum-* or x-amz-trailer headers were found.")
+		return spec, s3err.Newf(s3err.InvalidRequest, "x-amz-sdk-checksum-algorithm specified, but no corresponding "+
+			"x-amz-checksum-* or x-amz-trailer headers were found.")
 	}
 	return spec, s3err.Newf(s3err.InvalidRequest, "Value for x-amz-sdk-checksum-algorithm header is invalid.")
 }
@@ -294,7 +299,8 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	if err != nil {
 		var e *s3err.Error
 		if errors.As(err, &e) && e.Code == s3err.EntityTooLarge {
-			return nil, s3err.New(s3err.MaxMessageLengthExceeded).With("MaxMessageLengthBytes", strconv.FormatInt(limit, 10))
+			return nil, s3err.New(s3err.MaxMessageLengthExceeded).With("MaxMessageLengthBytes",
+				strconv.FormatInt(limit, 10))
 		}
 		return nil, err
 	}
@@ -310,7 +316,8 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 		}
 	}
 	if d == mustDigest && spec.Algorithm == checksum.None && up.md5 == nil && len(r.payloadHash()) != 64 {
-		return nil, s3err.Newf(s3err.InvalidRequest, "Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
+		return nil, s3err.Newf(s3err.InvalidRequest,
+			"Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
 	}
 	data := make([]byte, 0, min(up.size+1, 64<<10))
 	if data, err = appendAll(data, up.body); err != nil {
@@ -358,7 +365,8 @@ func verifyDocument(data []byte, up *upload, spec object.ChecksumSpec) error {
 		}
 	}
 	if got, _ := h.Value(spec.Algorithm); got.String() != want {
-		return s3err.Newf(s3err.BadDigest, "The %s you specified did not match the calculated checksum.", spec.Algorithm)
+		return s3err.Newf(s3err.BadDigest, "The %s you specified did not match the calculated checksum.",
+			spec.Algorithm)
 	}
 	return nil
 }

@@ -4,8 +4,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// Some configurations cannot be set yet, but can be read: the response says that the bucket has none, or has the default.
-// Clients such as Terraform read many of them on every refresh, and stop if one is not implemented.
+// Some configurations cannot be set yet, but can be read: the response says that the bucket has none, or has the
+// default. Clients such as Terraform read many of them on every refresh, and stop if one is not implemented.
 
 // noConfiguration returns a handler that responds with an error: the bucket has no such configuration.
 func noConfiguration(code s3err.Code) handler {

@@ -33,7 +33,8 @@ func getBucketEncryption(r *request) (*response, error) {
 // putBucketEncryption handles PUT /bucket?encryption
 func putBucketEncryption(r *request) (*response, error) {
 	var in s3xml.ServerSideEncryptionConfiguration
-	if err := r.readXML("ServerSideEncryptionConfiguration", r.srv.cfg.Limits.XMLBody, optionalDigest, &in); err != nil {
+	if err := r.readXML("ServerSideEncryptionConfiguration", r.srv.cfg.Limits.XMLBody, optionalDigest,
+		&in); err != nil {
 		return nil, err
 	}
 	if len(in.Rules) != 1 || in.Rules[0].Default == nil && in.Rules[0].Blocked == nil {
@@ -48,7 +49,8 @@ func putBucketEncryption(r *request) (*response, error) {
 		}
 		e.KeyID = d.KMSMasterKeyID
 		if e.KeyID != "" && e.Method == object.EncryptS3 {
-			return nil, s3err.Newf(s3err.InvalidArgument, "a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse").
+			return nil, s3err.Newf(s3err.InvalidArgument,
+				"a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse").
 				With("ArgumentName", "ApplyServerSideEncryptionByDefault")
 		}
 	}

@@ -10,11 +10,14 @@ import (
 )
 
 func notificationElement() s3xml.Element {
-	filter := group("Filter", group("S3Key", many(group("FilterRule", required(leaf("Name")), required(leaf("Value"))))))
+	filter := group("Filter",
+		group("S3Key", many(group("FilterRule", required(leaf("Name")), required(leaf("Value"))))))
 	target := func(kind string) s3xml.Element {
-		return many(group(kind+"Configuration", leaf("Id"), required(filled(kind)), required(many(filled("Event"))), filter))
+		return many(
+			group(kind+"Configuration", leaf("Id"), required(filled(kind)), required(many(filled("Event"))), filter))
 	}
-	return group("NotificationConfiguration", target(bucketconfig.NotifyTopic), target(bucketconfig.NotifyQueue), target(bucketconfig.NotifyFunction),
+	return group("NotificationConfiguration", target(bucketconfig.NotifyTopic), target(bucketconfig.NotifyQueue),
+		target(bucketconfig.NotifyFunction),
 		group("EventBridgeConfiguration"))
 }
 
@@ -93,7 +96,8 @@ func notificationTarget(c *s3xml.Node) (bucketconfig.NotificationTarget, error) 
 	for _, rule := range c.Child("Filter", "S3Key").All("FilterRule") {
 		name, value := rule.Text("Name"), rule.Text("Value")
 		if len(value) > object.MaxKeyLen {
-			return t, s3err.Argument("FilterRule.Value", value, "Size of filter rule value cannot exceed 1024 bytes in UTF-8 representation.")
+			return t, s3err.Argument("FilterRule.Value", value,
+				"Size of filter rule value cannot exceed 1024 bytes in UTF-8 representation.")
 		}
 		into := &t.Prefix
 		switch strings.ToLower(name) {
@@ -104,7 +108,8 @@ func notificationTarget(c *s3xml.Node) (bucketconfig.NotificationTarget, error) 
 			return t, s3err.Argument("FilterRule.Name", name, "filter rule name must be either prefix or suffix")
 		}
 		if *into != nil {
-			return t, s3err.Argument("FilterRule.Name", name, "Cannot specify more than one "+strings.ToLower(name)+" rule in a filter.")
+			return t, s3err.Argument("FilterRule.Name", name,
+				"Cannot specify more than one "+strings.ToLower(name)+" rule in a filter.")
 		}
 		*into = &value
 	}

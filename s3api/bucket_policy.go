@@ -84,11 +84,13 @@ func (r *request) readAccessBlock() (bucketconfig.PublicAccessBlock, error) {
 		return bucketconfig.PublicAccessBlock{}, err
 	}
 	if in == (s3xml.PublicAccessBlock{}) {
-		return bucketconfig.PublicAccessBlock{}, s3err.Newf(s3err.InvalidRequest, "Must specify at least one configuration.")
+		return bucketconfig.PublicAccessBlock{}, s3err.Newf(s3err.InvalidRequest,
+			"Must specify at least one configuration.")
 	}
 	is := func(v *bool) bool { return v != nil && *v }
-	return bucketconfig.PublicAccessBlock{BlockPublicACLs: is(in.BlockPublicACLs), IgnorePublicACLs: is(in.IgnorePublicACLs),
-		BlockPublicPolicy: is(in.BlockPublicPolicy), RestrictPublicBuckets: is(in.RestrictPublicBuckets)}, nil
+	return bucketconfig.PublicAccessBlock{BlockPublicACLs: is(in.BlockPublicACLs),
+		IgnorePublicACLs: is(in.IgnorePublicACLs), BlockPublicPolicy: is(in.BlockPublicPolicy),
+		RestrictPublicBuckets: is(in.RestrictPublicBuckets)}, nil
 }
 
 // putPublicAccessBlock handles PUT /bucket?publicAccessBlock

@@ -14,12 +14,15 @@ func replicationElement() s3xml.Element {
 	status := leaf("Status", "Enabled", "Disabled")
 	minutes := s3xml.Element{Name: "Minutes", Type: s3xml.Integer}
 	return group("ReplicationConfiguration", required(filled("Role")), required(many(group("Rule",
-		leaf("ID"), s3xml.Element{Name: "Priority", Type: s3xml.Integer}, leaf("Prefix"), filterElement(), required(status),
-		group("SourceSelectionCriteria", group("SseKmsEncryptedObjects", required(status)), group("ReplicaModifications", required(status))),
+		leaf("ID"), s3xml.Element{Name: "Priority", Type: s3xml.Integer}, leaf("Prefix"), filterElement(),
+		required(status),
+		group("SourceSelectionCriteria", group("SseKmsEncryptedObjects", required(status)),
+			group("ReplicaModifications", required(status))),
 		group("ExistingObjectReplication", required(status)),
 		required(group("Destination", required(filled("Bucket")), leaf("Account"), leaf("StorageClass"),
 			group("AccessControlTranslation", required(leaf("Owner", "Destination"))),
-			group("EncryptionConfiguration", leaf("ReplicaKmsKeyID"), s3xml.Element{Name: "UseSourceMultiRegionKey", Type: s3xml.Boolean}),
+			group("EncryptionConfiguration", leaf("ReplicaKmsKeyID"),
+				s3xml.Element{Name: "UseSourceMultiRegionKey", Type: s3xml.Boolean}),
 			group("ReplicationTime", required(status), required(group("Time", minutes))),
 			group("Metrics", required(status), group("EventThreshold", minutes)))),
 		group("DeleteMarkerReplication", status)))))
@@ -67,7 +70,8 @@ func checkDestination(d *s3xml.Node) error {
 	const minutes = "15" // the only value that Amazon supports
 	for _, path := range [...][2]string{{"ReplicationTime", "Time"}, {"Metrics", "EventThreshold"}} {
 		if m := d.Child(path[0], path[1]); m != nil && m.Text("Minutes") != minutes {
-			return s3err.Argument(path[0]+"-"+path[1]+"-Minutes", m.Text("Minutes"), path[0]+" minutes must be "+minutes)
+			return s3err.Argument(path[0]+"-"+path[1]+"-Minutes", m.Text("Minutes"),
+				path[0]+" minutes must be "+minutes)
 		}
 	}
 	account := d.Child("Account")
@@ -100,10 +104,13 @@ func replicationRule(n *s3xml.Node) (bucketconfig.ReplicationRule, error) {
 		return out, s3err.Argument("ID", out.ID, "Rule ID must not contain non-ASCII characters")
 	}
 	switch { // with the messages that users of Terraform report from Amazon
-	case d.Child("EncryptionConfiguration") != nil && n.Child("SourceSelectionCriteria", "SseKmsEncryptedObjects") == nil:
-		return out, s3err.Newf(s3err.InvalidRequest, "SseKmsEncryptedObjects must be specified if EncryptionConfiguration is present.")
+	case d.Child("EncryptionConfiguration") != nil &&
+		n.Child("SourceSelectionCriteria", "SseKmsEncryptedObjects") == nil:
+		return out, s3err.Newf(s3err.InvalidRequest,
+			"SseKmsEncryptedObjects must be specified if EncryptionConfiguration is present.")
 	case out.KMS && out.KMSKey == "":
-		return out, s3err.Newf(s3err.InvalidRequest, "ReplicaKmsKeyID must be specified if SseKmsEncryptedObjects tag is present.")
+		return out, s3err.Newf(s3err.InvalidRequest,
+			"ReplicaKmsKeyID must be specified if SseKmsEncryptedObjects tag is present.")
 	}
 	if c := n.Child("Prefix"); c != nil {
 		out.Prefix = &c.Value

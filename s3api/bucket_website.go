@@ -16,7 +16,8 @@ func websiteElement() s3xml.Element {
 		group("RedirectAllRequestsTo", required(filled("HostName")), leaf("Protocol")),
 		group("RoutingRules", required(many(group("RoutingRule",
 			group("Condition", leaf("HttpErrorCodeReturnedEquals"), leaf("KeyPrefixEquals")),
-			required(group("Redirect", leaf("HostName"), leaf("HttpRedirectCode"), leaf("Protocol"), leaf("ReplaceKeyPrefixWith"), leaf("ReplaceKeyWith"))))))))
+			required(group("Redirect", leaf("HostName"), leaf("HttpRedirectCode"), leaf("Protocol"),
+				leaf("ReplaceKeyPrefixWith"), leaf("ReplaceKeyWith"))))))))
 }
 
 // getBucketWebsite handles GET /bucket?website
@@ -99,13 +100,15 @@ func putBucketWebsite(r *request) (*response, error) {
 func websiteOf(n *s3xml.Node) (*bucketconfig.Website, error) {
 	if all := n.Child("RedirectAllRequestsTo"); all != nil {
 		if len(n.Children) > 1 {
-			return nil, s3err.Argument("RedirectAllRequestsTo", "not null", "RedirectAllRequestsTo cannot be provided in conjunction with other Routing Rules.")
+			return nil, s3err.Argument("RedirectAllRequestsTo", "not null",
+				"RedirectAllRequestsTo cannot be provided in conjunction with other Routing Rules.")
 		}
 		to := &bucketconfig.Redirect{Host: all.Text("HostName"), Protocol: all.Text("Protocol")}
 		return &bucketconfig.Website{RedirectAll: to}, checkProtocol(to.Protocol)
 	}
 	if n.Child("IndexDocument") == nil {
-		return nil, s3err.Argument("IndexDocument", "null", "A value for IndexDocument Suffix must be provided if RedirectAllRequestsTo is empty")
+		return nil, s3err.Argument("IndexDocument", "null",
+			"A value for IndexDocument Suffix must be provided if RedirectAllRequestsTo is empty")
 	}
 	w := &bucketconfig.Website{Index: n.Text("IndexDocument", "Suffix"), Error: n.Text("ErrorDocument", "Key")}
 	if w.Index == "" || strings.Contains(w.Index, "/") {
@@ -116,7 +119,8 @@ func websiteOf(n *s3xml.Node) (*bucketconfig.Website, error) {
 	}
 	rules := n.Child("RoutingRules").All("RoutingRule")
 	if len(rules) > bucketconfig.MaxRoutingRules {
-		return nil, s3err.Newf(s3err.InvalidRequest, "%d routing rules provided, the number of routing rules in a website configuration is limited to %d.",
+		return nil, s3err.Newf(s3err.InvalidRequest,
+			"%d routing rules provided, the number of routing rules in a website configuration is limited to %d.",
 			len(rules), bucketconfig.MaxRoutingRules)
 	}
 	for _, r := range rules {
@@ -137,27 +141,34 @@ func routingRule(n *s3xml.Node) (rule bucketconfig.RoutingRule, err error) {
 		return nil
 	}
 	rule.Redirect = bucketconfig.Redirect{
-		Host: n.Text("Redirect", "HostName"), Protocol: n.Text("Redirect", "Protocol"), Status: n.Text("Redirect", "HttpRedirectCode"),
-		Key: value("Redirect", "ReplaceKeyWith"), Prefix: value("Redirect", "ReplaceKeyPrefixWith"),
+		Host: n.Text("Redirect", "HostName"), Protocol: n.Text("Redirect", "Protocol"),
+		Status: n.Text("Redirect", "HttpRedirectCode"), Key: value("Redirect", "ReplaceKeyWith"),
+		Prefix: value("Redirect", "ReplaceKeyPrefixWith"),
 	}
 	if c := n.Child("Condition"); c != nil {
 		if len(c.Children) == 0 {
-			return rule, s3err.Newf(s3err.InvalidRequest, "Condition cannot be empty. To redirect all requests without a condition, the condition element shouldn't be present.")
+			return rule, s3err.Newf(s3err.InvalidRequest, "Condition cannot be empty. "+
+				"To redirect all requests without a condition, the condition element shouldn't be present.")
 		}
-		rule.Conditional, rule.Prefix, rule.Status = true, value("Condition", "KeyPrefixEquals"), c.Text("HttpErrorCodeReturnedEquals")
+		rule.Conditional, rule.Prefix, rule.Status =
+			true, value("Condition", "KeyPrefixEquals"), c.Text("HttpErrorCodeReturnedEquals")
 		if code, err := strconv.Atoi(rule.Status); rule.Status != "" && (err != nil || code < 400 || code > 599) {
-			return rule, s3err.Newf(s3err.InvalidRequest, "The provided HTTP error code (%s) is not valid. Valid codes are 4XX or 5XX.", rule.Status)
+			return rule, s3err.Newf(s3err.InvalidRequest,
+				"The provided HTTP error code (%s) is not valid. Valid codes are 4XX or 5XX.", rule.Status)
 		}
 	}
 	to := &rule.Redirect
 	switch {
-	case len(n.Child("Redirect").Children) == 0: // reference of Redirect: each element is optional if another one is present
+	case len(n.Child("Redirect").Children) == 0:
+		// reference of Redirect: each element is optional if another one is present
 		return rule, s3err.New(s3err.MalformedXML)
 	case to.Key != nil && to.Prefix != nil:
-		return rule, s3err.Newf(s3err.InvalidRequest, "You can only define ReplaceKeyPrefix or ReplaceKey but not both.")
+		return rule, s3err.Newf(s3err.InvalidRequest,
+			"You can only define ReplaceKeyPrefix or ReplaceKey but not both.")
 	case to.Status != "":
 		if code, err := strconv.Atoi(to.Status); err != nil || code < 301 || code > 399 {
-			return rule, s3err.Newf(s3err.InvalidRequest, "The provided HTTP redirect code (%s) is not valid. Valid codes are 3XX except 300.", to.Status)
+			return rule, s3err.Newf(s3err.InvalidRequest,
+				"The provided HTTP redirect code (%s) is not valid. Valid codes are 3XX except 300.", to.Status)
 		}
 	}
 	return rule, checkProtocol(to.Protocol)
@@ -165,7 +176,8 @@ func routingRule(n *s3xml.Node) (rule bucketconfig.RoutingRule, err error) {
 
 func checkProtocol(p string) error {
 	if p != "" && p != "http" && p != "https" {
-		return s3err.Newf(s3err.InvalidRequest, "Invalid protocol, protocol can be http or https. If not defined the protocol will be selected automatically.")
+		return s3err.Newf(s3err.InvalidRequest, "Invalid protocol, protocol can be http or https. "+
+			"If not defined the protocol will be selected automatically.")
 	}
 	return nil
 }

@@ -28,10 +28,12 @@ func (r *request) checksumHeader() (object.ChecksumSpec, error) {
 			case "algorithm", "type", "mode":
 				continue
 			}
-			return spec, s3err.Newf(s3err.InvalidRequest, "The algorithm type you specified in x-amz-checksum- header is invalid.")
+			return spec, s3err.Newf(s3err.InvalidRequest,
+				"The algorithm type you specified in x-amz-checksum- header is invalid.")
 		}
 		if spec.Algorithm != checksum.None {
-			return spec, s3err.Newf(s3err.InvalidRequest, "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
+			return spec, s3err.Newf(s3err.InvalidRequest,
+				"Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 		}
 		spec = object.ChecksumSpec{Algorithm: alg, Value: h.Value}
 	}
@@ -55,7 +57,8 @@ func (r *request) invalidChecksum(alg checksum.Algorithm, where string) error {
 func (r *request) sdkAlgorithm() (checksum.Algorithm, error) {
 	alg, err := checksum.ParseAlgorithm(r.header(hdrSDKAlgorithm))
 	if err != nil {
-		return checksum.None, s3err.Newf(s3err.InvalidRequest, "Value for x-amz-sdk-checksum-algorithm header is invalid.")
+		return checksum.None, s3err.Newf(s3err.InvalidRequest,
+			"Value for x-amz-sdk-checksum-algorithm header is invalid.")
 	}
 	return alg, nil
 }
@@ -64,7 +67,9 @@ func (r *request) sdkAlgorithm() (checksum.Algorithm, error) {
 func (r *request) uploadChecksum() (checksum.Algorithm, checksum.Type, error) {
 	alg, err := checksum.ParseAlgorithm(r.header("x-amz-checksum-algorithm"))
 	if err != nil {
-		return 0, 0, s3err.Newf(s3err.InvalidRequest, "Checksum algorithm provided is unsupported. Please try again with any of the valid types: [%s]", algorithmNames())
+		return 0, 0, s3err.Newf(s3err.InvalidRequest,
+			"Checksum algorithm provided is unsupported. Please try again with any of the valid types: [%s]",
+			algorithmNames())
 	}
 	typ, err := checksum.ParseType(r.header(hdrChecksumType))
 	if err != nil {

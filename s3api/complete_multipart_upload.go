@@ -83,10 +83,11 @@ func (r *request) wholeChecksum() (*object.Checksum, error) {
 			continue
 		}
 		if _, err := checksum.ParseValue(alg, h.Value); err != nil {
-			// For headers that describe a body, Amazon checks the form of a value. Here it does not: a composite value for
-			// an upload with a full-object checksum, or the reverse, is a mismatch (LocalStack's
+			// For headers that describe a body, Amazon checks the form of a value. Here it does not: a composite value
+			// for an upload with a full-object checksum, or the reverse, is a mismatch (LocalStack's
 			// test_multipart_parts_checksum_exceptions_full_object, recorded).
-			return nil, s3err.Newf(s3err.BadDigest, "The %s you specified did not match the calculated checksum.", strings.ToLower(alg.String()))
+			return nil, s3err.Newf(s3err.BadDigest, "The %s you specified did not match the calculated checksum.",
+				strings.ToLower(alg.String()))
 		}
 		return &object.Checksum{Algorithm: alg, Type: typ, Value: h.Value}, nil
 	}
@@ -117,9 +118,11 @@ func completeParts(in []s3xml.CompletedPart) ([]object.CompletePart, error) {
 				_, err = checksum.Decode(alg, value)
 			}
 			if err != nil {
-				bad = s3err.Newf(s3err.InvalidRequest, "Value for Checksum%s of part %d is invalid.", name, *p.PartNumber)
+				bad = s3err.Newf(s3err.InvalidRequest, "Value for Checksum%s of part %d is invalid.", name,
+					*p.PartNumber)
 			}
-			parts[i].Checksums = append(parts[i].Checksums, object.Checksum{Algorithm: alg, Type: checksum.FullObject, Value: value})
+			parts[i].Checksums = append(parts[i].Checksums,
+				object.Checksum{Algorithm: alg, Type: checksum.FullObject, Value: value})
 		})
 		if bad != nil {
 			return nil, bad
@@ -128,8 +131,8 @@ func completeParts(in []s3xml.CompletedPart) ([]object.CompletePart, error) {
 	return parts, nil
 }
 
-// location returns the URL of the object, with the host that the client used. Slashes in the key are encoded as at Amazon,
-// and clients decode them (aws/aws-sdk-js issues 811 and 1158).
+// location returns the URL of the object, with the host that the client used. Slashes in the key are encoded as at
+// Amazon, and clients decode them (aws/aws-sdk-js issues 811 and 1158).
 func (r *request) location() string {
 	var b strings.Builder
 	b.WriteString(r.scheme() + "://" + r.host)

@@ -82,19 +82,21 @@ func (f conditionKeys) Conditions() map[string][]string {
 	return c
 }
 
-// usesHeader reports whether the operation uses the header of a condition key. A header without effect must not satisfy a policy.
+// usesHeader reports whether the operation uses the header of a condition key. A header without effect must not satisfy
+// a policy.
 func (r *request) usesHeader(key string) bool {
 	switch key {
 	case "aws:useragent", "aws:referer":
 		return true
-	case "s3:if-match", "s3:if-none-match", "s3:x-amz-content-sha256", "s3:x-amz-object-if-match", "s3:x-amz-server-side-encryption-customer-algorithm":
+	case "s3:if-match", "s3:if-none-match", "s3:x-amz-content-sha256", "s3:x-amz-object-if-match",
+		"s3:x-amz-server-side-encryption-customer-algorithm":
 		return r.op.auth != byForm
 	}
 	return r.createsResource()
 }
 
-// createsResource reports whether the headers of the operation determine how an object, a bucket or an access control list is created.
-// This includes operations on the parts of an upload.
+// createsResource reports whether the headers of the operation determine how an object, a bucket or an access control
+// list is created. This includes operations on the parts of an upload.
 func (r *request) createsResource() bool {
 	switch r.op.name {
 	case "PutObject", "CopyObject", "CreateMultipartUpload", "UploadPart", "UploadPartCopy", "CompleteMultipartUpload",
@@ -157,11 +159,12 @@ func (r *request) copyConditionKeys(c map[string][]string) {
 }
 
 // formKeys are the fields of a POST form with the meaning of the headers of the same name.
-var formKeys = [...]string{hdrLockMode, hdrLockHold, hdrLockUntil, "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
-	"x-amz-server-side-encryption-customer-algorithm", "x-amz-storage-class", "x-amz-website-redirect-location"}
+var formKeys = [...]string{hdrLockMode, hdrLockHold, hdrLockUntil, "x-amz-server-side-encryption",
+	"x-amz-server-side-encryption-aws-kms-key-id", "x-amz-server-side-encryption-customer-algorithm",
+	"x-amz-storage-class", "x-amz-website-redirect-location"}
 
-// formConditionKeys adds the condition keys that follow from the fields of a POST form. Other fields, and the headers of the
-// request, do not affect the object.
+// formConditionKeys adds the condition keys that follow from the fields of a POST form. Other fields, and the headers
+// of the request, do not affect the object.
 func (r *request) formConditionKeys(c map[string][]string) {
 	for _, name := range formKeys {
 		if v, ok := r.form[name]; ok {
@@ -180,7 +183,8 @@ func (r *request) formConditionKeys(c map[string][]string) {
 // tagConditionKeys adds the tags of the new object.
 func (r *request) tagConditionKeys(c map[string][]string) {
 	v := r.header("x-amz-tagging")
-	if v == "" || !r.createsResource() || r.op.name == "CopyObject" && !strings.EqualFold(r.header("x-amz-tagging-directive"), "REPLACE") {
+	if v == "" || !r.createsResource() ||
+		r.op.name == "CopyObject" && !strings.EqualFold(r.header("x-amz-tagging-directive"), "REPLACE") {
 		return
 	}
 	tags, err := url.ParseQuery(v)

@@ -40,13 +40,16 @@ type Config struct {
 
 // Limits limits the resources that requests can use. Fields that are zero have defaults.
 type Limits struct {
-	XMLBody        int64         // maximum size of an XML document; 0 is 1 MiB
-	DeleteBody     int64         // maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
-	CompleteBody   int64         // maximum size of a CompleteMultipartUpload; 0 is 4 MiB: 10,000 parts with checksums
-	PostFields     int64         // maximum size of the fields before the file in a POST form; 0 is 20 KiB, as in S3
-	Selects        int           // concurrent SelectObjectContent requests, of which a quarter may be anonymous; 0 is 32
-	UnknownTime    time.Duration // timeout for the body of an anonymous form or document; 0 is one minute
-	KeepAliveAfter time.Duration // how long a copy or completion may take before the response begins with white space; 0 is 5 s
+	XMLBody int64 // maximum size of an XML document; 0 is 1 MiB
+	// maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
+	DeleteBody   int64
+	CompleteBody int64 // maximum size of a CompleteMultipartUpload; 0 is 4 MiB: 10,000 parts with checksums
+	PostFields   int64 // maximum size of the fields before the file in a POST form; 0 is 20 KiB, as in S3
+	// concurrent SelectObjectContent requests, of which a quarter may be anonymous; 0 is 32
+	Selects     int
+	UnknownTime time.Duration // timeout for the body of an anonymous form or document; 0 is one minute
+	// how long a copy or completion may take before the response begins with white space; 0 is 5 s
+	KeepAliveAfter time.Duration
 	Heartbeat      time.Duration // interval of further white space; 0 is 5 s
 }
 

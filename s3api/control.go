@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// S3 Control is the API of S3 for accounts. Its requests have paths of their own, and may have the account in front of the
-// host name. Neither names a bucket. This server implements the tags of buckets, which Terraform's provider reads and writes
-// with this API, and the public access block of the account. Errors are enclosed in an additional element.
+// S3 Control is the API of S3 for accounts. Its requests have paths of their own, and may have the account in front of
+// the host name. Neither names a bucket. This server implements the tags of buckets, which Terraform's provider reads
+// and writes with this API, and the public access block of the account. Errors are enclosed in an additional element.
 const (
 	controlPrefix  = "/v20180820/"
 	hdrAccountID   = "x-amz-account-id"
@@ -20,14 +20,14 @@ const (
 	accountAccessPath = controlPrefix + "configuration/publicAccessBlock"
 )
 
-// isControl reports whether a request is for S3 Control. A request for an object in a bucket named v20180820 is not: only
-// those for S3 Control name the account.
+// isControl reports whether a request is for S3 Control. A request for an object in a bucket named v20180820 is not:
+// only those for S3 Control name the account.
 func (r *request) isControl(path string) bool {
 	return r.hasHeader(hdrAccountID) && strings.HasPrefix(unescape(path), controlPrefix)
 }
 
-// taggedBucket returns the bucket with the ARN in the path. It returns an error unless the account in the request owns the
-// bucket.
+// taggedBucket returns the bucket with the ARN in the path. It returns an error unless the account in the request owns
+// the bucket.
 func (r *request) taggedBucket() (string, error) {
 	kind, arn, _ := strings.Cut(strings.TrimPrefix(unescape(r.rawPath), controlPrefix), "/")
 	if kind != "tags" {

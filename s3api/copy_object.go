@@ -38,7 +38,8 @@ func copyObject(r *request) (*response, error) {
 	if in.ReplaceMetadata {
 		in.Headers, in.Metadata = r.contentHeaders(), r.userMetadata()
 	}
-	in.Headers.WebsiteRedirect = r.header("x-amz-website-redirect-location") // the website redirect is never copied, so the directive does not apply to it
+	// the website redirect is never copied, so the directive does not apply to it
+	in.Headers.WebsiteRedirect = r.header("x-amz-website-redirect-location")
 	if in.ReplaceTags {
 		if in.Tags, err = r.taggingHeader(); err != nil {
 			return nil, err
@@ -74,8 +75,8 @@ func (r *request) copied(root string, in *object.CopyInput, res *object.CopyResu
 		x.Text("ChecksumType", res.Checksums[0].Type.String())
 	}
 	resp := &response{xml: x.Bytes()}
-	// Unlike PutObject, a copy returns the version ID of a null version that it has created, but not that of a null source
-	// (LocalStack's test_s3_copy_object_in_place_versioned and …_suspended_only, recorded).
+	// Unlike PutObject, a copy returns the version ID of a null version that it has created, but not that of a null
+	// source (LocalStack's test_s3_copy_object_in_place_versioned and …_suspended_only, recorded).
 	resp.set("x-amz-version-id", res.VersionID)
 	resp.setExpiry(res.Expires)
 	resp.setEncryption(&res.Encryption)
@@ -140,7 +141,8 @@ func (r *request) directive(header string) (replace bool, err error) {
 	case "REPLACE":
 		return true, nil
 	default:
-		return false, s3err.Argument(header, v, "Unknown "+strings.TrimSuffix(strings.TrimPrefix(header, "x-amz-"), "-directive")+" directive.")
+		return false, s3err.Argument(header, v,
+			"Unknown "+strings.TrimSuffix(strings.TrimPrefix(header, "x-amz-"), "-directive")+" directive.")
 	}
 }
 

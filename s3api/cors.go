@@ -66,14 +66,16 @@ func corsRules(in []s3xml.CORSRule) ([]bucketconfig.CORSRule, error) {
 	out := make([]bucketconfig.CORSRule, len(in))
 	for i := range in {
 		c := &in[i]
-		if len(c.Origins) == 0 || len(c.Methods) == 0 || len(c.ID) > 255 || c.MaxAgeSeconds != nil && *c.MaxAgeSeconds < 0 {
+		if len(c.Origins) == 0 || len(c.Methods) == 0 || len(c.ID) > 255 ||
+			c.MaxAgeSeconds != nil && *c.MaxAgeSeconds < 0 {
 			return nil, s3err.New(s3err.MalformedXML)
 		}
 		for _, m := range c.Methods {
 			switch m {
 			case http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodHead:
 			default:
-				return nil, s3err.Newf(s3err.InvalidRequest, "Found unsupported HTTP method in CORS config. Unsupported method is %s", m)
+				return nil, s3err.Newf(s3err.InvalidRequest,
+					"Found unsupported HTTP method in CORS config. Unsupported method is %s", m)
 			}
 		}
 		for _, o := range c.Origins {
@@ -88,7 +90,8 @@ func corsRules(in []s3xml.CORSRule) ([]bucketconfig.CORSRule, error) {
 		}
 		for _, h := range c.Expose {
 			if strings.Contains(h, "*") {
-				return nil, s3err.Newf(s3err.InvalidRequest, "ExposeHeader %q contains wildcard. We currently do not support wildcard for ExposeHeader.", h)
+				return nil, s3err.Newf(s3err.InvalidRequest,
+					"ExposeHeader %q contains wildcard. We currently do not support wildcard for ExposeHeader.", h)
 			}
 			if h == "" || strings.IndexFunc(h, func(c rune) bool { return !tokenRune(c) }) >= 0 {
 				return nil, s3err.Newf(s3err.InvalidRequest, "ExposeHeader %q contains invalid character.", h)
@@ -101,7 +104,8 @@ func corsRules(in []s3xml.CORSRule) ([]bucketconfig.CORSRule, error) {
 
 // tokenRune reports whether a character may be part of a header name (token in RFC 9110).
 func tokenRune(c rune) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", c)
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' ||
+		strings.ContainsRune("!#$%&'*+-.^_`|~", c)
 }
 
 // corsMatch is the CORS rule that applies to a request.
@@ -209,7 +213,8 @@ func preflight(r *request) (*response, error) {
 	}
 	if len(rules) == 0 {
 		// At Amazon, the resource is always the bucket then, and the method may be missing.
-		refused := s3err.New(s3err.AccessForbidden).With("Method", cmp.Or(method, "OPTIONS")).With("ResourceType", "BUCKET")
+		refused := s3err.New(s3err.AccessForbidden).With("Method", cmp.Or(method, "OPTIONS")).With("ResourceType",
+			"BUCKET")
 		if err != nil {
 			refused.Message = "CORSResponse: Bucket not found"
 		}
@@ -221,8 +226,10 @@ func preflight(r *request) (*response, error) {
 	m, ok := matchCORS(rules, origin, method, r.requestedHeaders())
 	if !ok {
 		refused := s3err.New(s3err.AccessForbidden).With("Method", method).With("ResourceType", r.resourceType())
-		refused.Message = "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, " +
-			"request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
+		refused.Message = "CORSResponse: This CORS request is not allowed. This is usually because the evalution of " +
+			"Origin, " +
+			"request method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by " +
+			"the resource's CORS spec."
 		return nil, refused
 	}
 	resp := r.ok()

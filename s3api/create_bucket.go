@@ -25,7 +25,8 @@ func createBucket(r *request) (*response, error) {
 	case "true":
 		in.ObjectLock = true
 	default:
-		return nil, s3err.Argument("x-amz-bucket-object-lock-enabled", v, "Value for x-amz-bucket-object-lock-enabled must be true or false")
+		return nil, s3err.Argument("x-amz-bucket-object-lock-enabled", v,
+			"Value for x-amz-bucket-object-lock-enabled must be true or false")
 	}
 	var conf s3xml.CreateBucketConfiguration
 	found, err := r.readOptionalXML("CreateBucketConfiguration", &conf)
@@ -56,8 +57,8 @@ func createBucket(r *request) (*response, error) {
 	return resp, nil
 }
 
-// bucketLocation returns the Location header for a new bucket. It is a path in us-east-1, and for other regions a URL if
-// buckets have host names (LocalStack's test_create_bucket_head_bucket, recorded at Amazon).
+// bucketLocation returns the Location header for a new bucket. It is a path in us-east-1, and for other regions a URL
+// if buckets have host names (LocalStack's test_create_bucket_head_bucket, recorded at Amazon).
 func (r *request) bucketLocation(region string) string {
 	host := r.host
 	if r.hostBucket == "" {
@@ -69,9 +70,9 @@ func (r *request) bucketLocation(region string) string {
 	return r.scheme() + "://" + host + "/"
 }
 
-// checkNamespace checks whether the name of a new bucket is allowed in the namespace of the request. Names that end with an
-// account, a region and "an" are reserved for the namespace of that account. Source: S3 User Guide, "Namespaces for general
-// purpose buckets"; the error codes are those that users report.
+// checkNamespace checks whether the name of a new bucket is allowed in the namespace of the request. Names that end
+// with an account, a region and "an" are reserved for the namespace of that account. Source: S3 User Guide, "Namespaces
+// for general purpose buckets"; the error codes are those that users report.
 func (r *request) checkNamespace(region string) error {
 	const header = "x-amz-bucket-namespace"
 	namespace, present := r.lookupHeader(header)
@@ -79,7 +80,9 @@ func (r *request) checkNamespace(region string) error {
 	own := strings.HasSuffix(rest, "-"+r.who.AccountID+"-"+cmp.Or(region, r.srv.cfg.Region))
 	switch {
 	case present && namespace != "global" && namespace != "account-regional":
-		return s3err.Newf(s3err.InvalidNamespaceHeader, "The x-amz-bucket-namespace header value %s is not valid. Only account-regional or global is supported.", namespace)
+		return s3err.Newf(s3err.InvalidNamespaceHeader,
+			"The x-amz-bucket-namespace header value %s is not valid. Only account-regional or global is supported.",
+			namespace)
 	case namespace == "account-regional" && (!reserved || !own), namespace == "global" && reserved:
 		return s3err.New(s3err.InvalidBucketNamespace).With("BucketNamespace", namespace)
 	case reserved && !present:
@@ -94,8 +97,8 @@ func bucketARN(name string) string { return "arn:aws:s3:::" + name }
 // InvalidLocationConstraint.
 const firstRegion = "us-east-1"
 
-// checkLocation checks a location constraint. With StrictRegion only the region of this server is allowed. Otherwise every
-// valid name is, although all buckets are stored here.
+// checkLocation checks a location constraint. With StrictRegion only the region of this server is allowed. Otherwise
+// every valid name is, although all buckets are stored here.
 func (s *Server) checkLocation(location string) error {
 	switch {
 	case location == firstRegion && location == s.cfg.Region && s.cfg.StrictRegion:
@@ -106,7 +109,8 @@ func (s *Server) checkLocation(location string) error {
 		return s3err.New(s3err.InvalidLocationConstraint).With("LocationConstraint", location)
 	}
 	return s3err.Newf(s3err.IllegalLocationConstraint,
-		"The %s location constraint is incompatible for the region specific endpoint this request was sent to.", location)
+		"The %s location constraint is incompatible for the region specific endpoint this request was sent to.",
+		location)
 }
 
 func validRegion(name string) bool {
@@ -178,7 +182,8 @@ func (s *Server) checkExpectedOwner(r *request, bucket, header string) error {
 	}
 	anyID := s.cfg.Dialect.ExpectedOwnerAnyID
 	if !anyID && (len(want) != 12 || strings.Trim(want, "0123456789") != "") {
-		return s3err.Newf(s3err.InvalidBucketOwner, "The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", want)
+		return s3err.Newf(s3err.InvalidBucketOwner,
+			"The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", want)
 	}
 	owner, err := s.objects.Buckets.Owner(r.ctx, bucket)
 	if err != nil {

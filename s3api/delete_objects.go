@@ -34,8 +34,8 @@ func deleteObjects(r *request) (*response, error) {
 	return resp, nil
 }
 
-// deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the store,
-// so 1,000 deletes wait for some tens of syncs instead of 1,000.
+// deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
+// store, so 1,000 deletes wait for some tens of syncs instead of 1,000.
 const deleteWorkers = 32
 
 type deletion struct {

@@ -70,7 +70,8 @@ func TestDialectBuckets(t *testing.T) {
 		{"RecreateComparesACL", func(t *testing.T, f *fixture) string {
 			b := f.listed("again", types.ObjectOwnershipObjectWriter)
 			again := func(acl types.BucketCannedACL) string {
-				_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: b, ACL: acl, ObjectOwnership: "ObjectWriter"})
+				_, err := f.client().CreateBucket(ctx,
+					&s3.CreateBucketInput{Bucket: b, ACL: acl, ObjectOwnership: "ObjectWriter"})
 				created := outcome(err)
 				out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 				testutil.Must(t, err)
@@ -93,25 +94,32 @@ func TestDialectBuckets(t *testing.T) {
 			now := time.Now().UTC()
 			var got []string
 			for _, expires := range []string{"-1", "soon", "604801", "604800"} {
-				a := f.anonymous("GET", "/presign/key?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential="+testKeyID+"/"+now.Format("20060102")+
+				a := f.anonymous("GET", "/presign/key?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential="+testKeyID+"/"+
+					now.Format("20060102")+
 					"/us-east-1/s3/aws4_request&X-Amz-Date="+now.Format("20060102T150405Z")+"&X-Amz-Expires="+expires+
 					"&X-Amz-SignedHeaders=host&X-Amz-Signature="+strings.Repeat("0", 64), "")
 				got = append(got, brief(a, ""))
 			}
 			return strings.Join(got, "; ")
-		}, "400 AuthorizationQueryParametersError; 400 AuthorizationQueryParametersError; 400 AuthorizationQueryParametersError; 403 SignatureDoesNotMatch",
+		}, "400 AuthorizationQueryParametersError; 400 AuthorizationQueryParametersError; " +
+			"400 AuthorizationQueryParametersError; 403 SignatureDoesNotMatch",
 			"403 AccessDenied; 403 AccessDenied; 403 AccessDenied; 403 SignatureDoesNotMatch"},
 		{"GrantsByGrantee", func(t *testing.T, f *fixture) string {
 			b := f.listed("order", types.ObjectOwnershipObjectWriter)
 			_, root := f.iam.Root()
 			me := root.Principal.CanonicalID
-			_, err := f.client().PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, AccessControlPolicy: &types.AccessControlPolicy{
-				Owner: &types.Owner{ID: &me},
-				Grants: []types.Grant{
-					{Grantee: &types.Grantee{Type: "CanonicalUser", ID: &me}, Permission: "FULL_CONTROL"},
-					{Grantee: &types.Grantee{Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers")}, Permission: "WRITE"},
-					{Grantee: &types.Grantee{Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers")}, Permission: "READ"},
-				}}})
+			_, err := f.client().PutBucketAcl(ctx,
+				&s3.PutBucketAclInput{Bucket: b, AccessControlPolicy: &types.AccessControlPolicy{
+					Owner: &types.Owner{ID: &me},
+					Grants: []types.Grant{
+						{Grantee: &types.Grantee{Type: "CanonicalUser", ID: &me}, Permission: "FULL_CONTROL"},
+						{Grantee: &types.Grantee{
+							Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers"),
+						}, Permission: "WRITE"},
+						{Grantee: &types.Grantee{
+							Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers"),
+						}, Permission: "READ"},
+					}}})
 			testutil.Must(t, err)
 			out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 			testutil.Must(t, err)
@@ -119,14 +127,17 @@ func TestDialectBuckets(t *testing.T) {
 		}, "me=FULL_CONTROL AllUsers=WRITE AllUsers=READ", "AllUsers=WRITE AllUsers=READ me=FULL_CONTROL"},
 		{"GrantsByEmail", func(t *testing.T, f *fixture) string {
 			b := f.listed("mail", types.ObjectOwnershipObjectWriter)
-			for name, address := range map[string]string{"one": "one@example.com", "two": "shared@example.com", "three": "shared@example.com"} {
+			for name, address := range map[string]string{
+				"one": "one@example.com", "two": "shared@example.com", "three": "shared@example.com",
+			} {
 				_, _, err := f.iam.CreateUser(ctx, name, iam.CreateUserOptions{Email: address})
 				testutil.Must(t, err)
 			}
 			var got []string
 			for _, address := range []string{"one@example.com", "nobody@example.com", "shared@example.com", ""} {
 				got = append(got, f.brief("PUT", "/mail?acl", "", "", `x-amz-grant-read: emailAddress="`+address+`"`))
-				body := `<AccessControlPolicy xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Owner><ID>` + f.owner() + `</ID></Owner><AccessControlList>` +
+				body := `<AccessControlPolicy xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Owner><ID>` + f.owner() +
+					`</ID></Owner><AccessControlList>` +
 					`<Grant><Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="AmazonCustomerByEmail"><EmailAddress>` + address +
 					`</EmailAddress></Grantee><Permission>WRITE</Permission></Grant></AccessControlList></AccessControlPolicy>`
 				got = append(got, f.brief("PUT", "/mail?acl", body, ""))
@@ -138,9 +149,13 @@ func TestDialectBuckets(t *testing.T) {
 				list += aws.ToString(g.Grantee.DisplayName) + "=" + string(g.Permission) + " "
 			}
 			return strings.Join(got, "; ") + ": " + list
-		}, "405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed: root=FULL_CONTROL ",
-			"200; 200; 400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress; " +
-				"400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress: one=WRITE "},
+		}, "405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; " +
+			"405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed; 405 MethodNotAllowed: " +
+			"root=FULL_CONTROL ",
+			"200; 200; 400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress; " +
+				"400 UnresolvableGrantByEmailAddress; " +
+				"400 UnresolvableGrantByEmailAddress; 400 UnresolvableGrantByEmailAddress; " +
+				"400 UnresolvableGrantByEmailAddress: one=WRITE "},
 		{"ExpectedOwnerAnyID", func(t *testing.T, f *fixture) string {
 			f.bucket("expected")
 			var got []string
@@ -148,7 +163,8 @@ func TestDialectBuckets(t *testing.T) {
 				got = append(got, f.brief("GET", "/expected", "", "", "x-amz-expected-bucket-owner: "+id))
 			}
 			return strings.Join(got, "; ")
-		}, "200; 400 InvalidBucketOwnerAWSAccountID; 400 InvalidBucketOwnerAWSAccountID; 403 AccessDenied; 400 InvalidBucketOwnerAWSAccountID",
+		}, "200; 400 InvalidBucketOwnerAWSAccountID; 400 InvalidBucketOwnerAWSAccountID; 403 AccessDenied; " +
+			"400 InvalidBucketOwnerAWSAccountID",
 			"200; 200; 403 AccessDenied; 403 AccessDenied; 403 AccessDenied"},
 		{"ExcessTagsInvalid", func(t *testing.T, f *fixture) string {
 			f.bucket("tags")
@@ -158,11 +174,15 @@ func TestDialectBuckets(t *testing.T) {
 			for _, k := range "abcdefghijk" {
 				set += "<Tag><Key>" + string(k) + "</Key><Value></Value></Tag>"
 			}
-			return f.brief("PUT", "/tags/other", "", "", eleven) + "; " + f.brief("PUT", "/tags/key?tagging", set+"</TagSet></Tagging>", "")
+			return f.brief("PUT", "/tags/other", "", "", eleven) + "; " +
+				f.brief("PUT", "/tags/key?tagging", set+"</TagSet></Tagging>", "")
 		}, "400 BadRequest; 400 BadRequest", "400 InvalidTag; 400 InvalidTag"},
 		{"RetentionPeriodNamed", func(t *testing.T, f *fixture) string {
-			return f.brief("PUT", "/periods", "", "", "x-amz-bucket-object-lock-enabled: true") + "; " + f.brief("PUT", "/periods?object-lock", "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"+
-				"<Mode>GOVERNANCE</Mode><Days>-3</Days></DefaultRetention></Rule></ObjectLockConfiguration>", "")
+			return f.brief("PUT", "/periods", "", "", "x-amz-bucket-object-lock-enabled: true") + "; " +
+				f.brief("PUT", "/periods?object-lock",
+					"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"+
+						"<Mode>GOVERNANCE</Mode><Days>-3</Days></DefaultRetention></Rule></ObjectLockConfiguration>",
+					"")
 		}, "200; 400 InvalidArgument", "200; 400 InvalidRetentionPeriod"},
 		{"EmptyTokenStarts", func(t *testing.T, f *fixture) string {
 			f.bucket("empty")
@@ -172,22 +192,27 @@ func TestDialectBuckets(t *testing.T) {
 		}, "400 InvalidArgument false", "200 key true"},
 		{"StartAfterBesideToken", func(t *testing.T, f *fixture) string {
 			f.bucket("after")
-			testutil.Must(t, errors.Join(f.succeeds("PUT", "/after/a"), f.succeeds("PUT", "/after/b"), f.succeeds("PUT", "/after/c")))
+			testutil.Must(t, errors.Join(f.succeeds("PUT", "/after/a"), f.succeeds("PUT", "/after/b"),
+				f.succeeds("PUT", "/after/c")))
 			first := f.do("GET", "/after?list-type=2&start-after=a&max-keys=1", "")
 			token := element(first.body, "NextContinuationToken")
 			next := f.do("GET", "/after?list-type=2&start-after=a&continuation-token="+url.QueryEscape(token), "")
-			return element(first.body, "StartAfter") + ", " + element(next.body, "Key") + ", " + element(next.body, "StartAfter")
+			return element(first.body, "StartAfter") + ", " + element(next.body, "Key") + ", " +
+				element(next.body, "StartAfter")
 		}, "a, c, ", "a, c, a"},
 		{"NoTenantNamed", func(t *testing.T, f *fixture) string {
 			f.bucket("plain")
 			testutil.Must(t, f.succeeds("PUT", "/plain/key"))
 			created := f.brief("PUT", "/%3Amade", "", "")
 			return strings.Join([]string{
-				f.brief("GET", "/%3Aplain", "", "Key"), f.brief("GET", "/%3Aplain/key", "", ""), brief(f.anonymous("GET", "/:plain/key", ""), ""),
-				f.brief("PUT", "/plain/copy", "", "", "x-amz-copy-source: :plain/key"), f.brief("GET", "/tenant%3Aplain", "", ""), f.brief("GET", "/%3A", "", ""),
-				created, f.brief("GET", "/made", "", "Name"),
+				f.brief("GET", "/%3Aplain", "", "Key"), f.brief("GET", "/%3Aplain/key", "", ""),
+				brief(f.anonymous("GET", "/:plain/key", ""), ""),
+				f.brief("PUT", "/plain/copy", "", "", "x-amz-copy-source: :plain/key"),
+				f.brief("GET", "/tenant%3Aplain", "", ""), f.brief("GET", "/%3A", "", ""), created,
+				f.brief("GET", "/made", "", "Name"),
 			}, "; ")
-		}, "400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket; 400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket",
+		}, "400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket; " +
+			"400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket",
 			"200 key; 200; 403 AccessDenied; 200; 404 NoSuchBucket; 400 InvalidBucketName; 200; 200 made"},
 		{"ListPrefixPlain", func(t *testing.T, f *fixture) string {
 			f.bucket("prefix")
@@ -205,7 +230,8 @@ func (f *fixture) owner() string {
 	return root.Principal.CanonicalID
 }
 
-// brief sends a request. It returns the status and the code of the response or, after a success, the text of an element.
+// brief sends a request. It returns the status and the code of the response or, after a success, the text of an
+// element.
 func (f *fixture) brief(method, target, body, name string, header ...string) string {
 	return brief(f.do(method, target, body, header...), name)
 }

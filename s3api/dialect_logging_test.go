@@ -19,7 +19,8 @@ func TestDialectPolicies(t *testing.T) {
 		if resource != "" {
 			resource = `,"Resource":"` + resource + `"`
 		}
-		return `{"Sid":"` + sid + `","Effect":"Allow","Action":"s3:ListBucket","Principal":{"AWS":"` + principal + `"}` + resource + `}`
+		return `{"Sid":"` + sid + `","Effect":"Allow","Action":"s3:ListBucket","Principal":{"AWS":"` + principal +
+			`"}` + resource + `}`
 	}
 	put := func(f *fixture, bucket string, statements ...string) string {
 		_, err := f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket,
@@ -35,47 +36,60 @@ func TestDialectPolicies(t *testing.T) {
 			f.bucket("tenants")
 			other := f.party("tenant-other")
 			var got []string
-			for _, p := range []string{"arn:aws:iam::s3tenant1:root", "arn:aws:iam::s3tenant1:user/alice", "arn:aws:iam:::user/alice", "s3tenant1",
-				"arn:aws:iam::*:root", "a/b", "arn:aws:iam::s3tenant1:group/g", "arn:aws:s3:::tenants"} {
+			for _, p := range []string{"arn:aws:iam::s3tenant1:root", "arn:aws:iam::s3tenant1:user/alice",
+				"arn:aws:iam:::user/alice", "s3tenant1", "arn:aws:iam::*:root", "a/b", "arn:aws:iam::s3tenant1:group/g",
+				"arn:aws:s3:::tenants"} {
 				got = append(got, put(f, "tenants", statement("s", p, "arn:aws:s3:::tenants")))
 			}
 			testutil.Must(t, f.succeeds("PUT", "/tenants/key"))
-			return strings.Join(got, "; ") + "; others: " + list(other.Client, "tenants") + ", anonymous: " + brief(f.anonymous("GET", "/tenants", ""), "")
+			return strings.Join(got, "; ") + "; others: " + list(other.Client, "tenants") + ", anonymous: " +
+				brief(f.anonymous("GET", "/tenants", ""), "")
 		}, strings.Repeat("400 MalformedPolicy; ", 8) + "others: 403 AccessDenied, anonymous: 403 AccessDenied",
-			strings.Repeat("200; ", 4) + strings.Repeat("400 MalformedPolicy; ", 4) + "others: 403 AccessDenied, anonymous: 403 AccessDenied"},
+			strings.Repeat("200; ", 4) + strings.Repeat("400 MalformedPolicy; ", 4) +
+				"others: 403 AccessDenied, anonymous: 403 AccessDenied"},
 		{"StatementsWithoutResource", func(t *testing.T, f *fixture) string {
 			f.bucket("no-resource")
 			got := put(f, "no-resource", statement("s", "*", ""))
-			return got + "; " + brief(f.anonymous("GET", "/no-resource", ""), "") + "; " + f.brief("GET", "/no-resource?policyStatus", "", "IsPublic")
+			return got + "; " + brief(f.anonymous("GET", "/no-resource", ""), "") + "; " +
+				f.brief("GET", "/no-resource?policyStatus", "", "IsPublic")
 		}, "400 MalformedPolicy; 403 AccessDenied; 404 NoSuchBucketPolicy", "200; 403 AccessDenied; 200 false"},
 		{"RepeatedSids", func(t *testing.T, f *fixture) string {
 			f.bucket("sids")
 			one, two := f.party("sids-one"), f.party("sids-two")
-			got := put(f, "sids", statement("s", one.account, "arn:aws:s3:::sids"), statement("s", two.account, "arn:aws:s3:::sids"))
+			got := put(f, "sids", statement("s", one.account, "arn:aws:s3:::sids"),
+				statement("s", two.account, "arn:aws:s3:::sids"))
 			return got + "; " + list(one.Client, "sids") + "; " + list(two.Client, "sids")
 		}, "400 MalformedPolicy; 403 AccessDenied; 403 AccessDenied", "200; 200; 200"},
 		{"PolicyNamesUnfit", func(t *testing.T, f *fixture) string {
 			f.bucket("names")
 			var got []string
 			for _, change := range [][2]string{{"s3:ListBucket", "s3:ListBuckets"}, {"s3:ListBucket", "s3:GetObject"},
-				{`"Principal"`, `"Condition":{"StringEquals":{"s3:prefixes":"a"}},"Principal"`}, {`"AWS":"*"`, `"Service":"none"`}} {
-				got = append(got, put(f, "names", strings.Replace(statement("s", "*", "arn:aws:s3:::names"), change[0], change[1], 1)))
+				{`"Principal"`, `"Condition":{"StringEquals":{"s3:prefixes":"a"}},"Principal"`},
+				{`"AWS":"*"`, `"Service":"none"`}} {
+				got = append(got, put(f, "names",
+					strings.Replace(statement("s", "*", "arn:aws:s3:::names"), change[0], change[1], 1)))
 			}
 			return strings.Join(got, "; ") + "; " + brief(f.anonymous("GET", "/names", ""), "")
-		}, "400 MalformedPolicy; 400 MalformedPolicy; 400 MalformedPolicy; 400 MalformedPolicy; 403 AccessDenied", "400 MalformedPolicy; 200; 200; 200; 403 AccessDenied"},
+		}, "400 MalformedPolicy; 400 MalformedPolicy; 400 MalformedPolicy; 400 MalformedPolicy; 403 AccessDenied",
+			"400 MalformedPolicy; 200; 200; 200; 403 AccessDenied"},
 	})
 }
 
 // logTo sets the target bucket for the access logs of a bucket.
 func logTo(c *s3.Client, source, target string, grants ...types.TargetGrant) string {
-	_, err := c.PutBucketLogging(context.Background(), &s3.PutBucketLoggingInput{Bucket: &source, BucketLoggingStatus: &types.BucketLoggingStatus{
-		LoggingEnabled: &types.LoggingEnabled{TargetBucket: &target, TargetPrefix: aws.String("log/"), TargetGrants: grants}}})
+	_, err := c.PutBucketLogging(context.Background(),
+		&s3.PutBucketLoggingInput{Bucket: &source, BucketLoggingStatus: &types.BucketLoggingStatus{
+			LoggingEnabled: &types.LoggingEnabled{
+				TargetBucket: &target, TargetPrefix: aws.String("log/"), TargetGrants: grants,
+			}}})
 	return outcome(err)
 }
 
-// allowLogsStatement returns a statement that allows the principal to write to the prefix log/, for source buckets of an account.
+// allowLogsStatement returns a statement that allows the principal to write to the prefix log/, for source buckets of
+// an account.
 func allowLogsStatement(target, principal, account string) string {
-	return `{"Effect":"Allow","Principal":` + principal + `,"Action":"s3:PutObject","Resource":"arn:aws:s3:::` + target +
+	return `{"Effect":"Allow","Principal":` + principal + `,"Action":"s3:PutObject","Resource":"arn:aws:s3:::` +
+		target +
 		`/log/","Condition":{"StringEquals":{"aws:SourceAccount":"` + account + `"}}}`
 }
 
@@ -94,8 +108,14 @@ func TestDialectLogging(t *testing.T) {
 			targets := map[string]func(b *string) error{
 				"plain-itself": func(*string) error { return nil },
 				"plain-encrypted": func(b *string) error {
-					_, err := c.PutBucketEncryption(ctx, &s3.PutBucketEncryptionInput{Bucket: b, ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{
-						Rules: []types.ServerSideEncryptionRule{{ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "AES256"}}}}})
+					_, err := c.PutBucketEncryption(ctx,
+						&s3.PutBucketEncryptionInput{Bucket: b,
+							ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{
+								Rules: []types.ServerSideEncryptionRule{
+									{ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{
+										SSEAlgorithm: "AES256",
+									}},
+								}}})
 					return err
 				},
 				"plain-paid": func(b *string) error {
@@ -146,7 +166,8 @@ func TestDialectLogging(t *testing.T) {
 			source, target := f.bucket("by-owner"), f.bucket("by-owner-logs")
 			other := f.party("by-owner-other")
 			f.putPolicy(target, allowLogsStatement(target, logService, f.owner()))
-			f.putPolicy(source, `{"Effect":"Allow","Principal":{"AWS":"`+other.account+`"},"Action":"s3:PutBucketLogging","Resource":"arn:aws:s3:::`+source+`"}`)
+			f.putPolicy(source, `{"Effect":"Allow","Principal":{"AWS":"`+other.account+
+				`"},"Action":"s3:PutBucketLogging","Resource":"arn:aws:s3:::`+source+`"}`)
 			return logTo(other.Client, source, target) + "; " + logTo(f.client(), source, target)
 		}, "200; 200", "403 AccessDenied; 200"},
 		{"LoggingShowsDefaults", func(t *testing.T, f *fixture) string {
@@ -158,7 +179,8 @@ func TestDialectLogging(t *testing.T) {
 			out, err := f.client().GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: &source})
 			testutil.Must(t, err)
 			format := out.LoggingEnabled.TargetObjectKeyFormat
-			return fmt.Sprint(put, ", ", len(out.LoggingEnabled.TargetGrants), " grants, format ", format != nil && format.SimplePrefix != nil)
+			return fmt.Sprint(put, ", ", len(out.LoggingEnabled.TargetGrants), " grants, format ",
+				format != nil && format.SimplePrefix != nil)
 		}, "200, 1 grants, format false", "200, 0 grants, format true"},
 	})
 }

@@ -21,7 +21,8 @@ const (
 )
 
 var encryptionMethods = [...]string{
-	object.EncryptNone: "", object.EncryptS3: "AES256", object.EncryptKMS: "aws:kms", object.EncryptKMSTwice: "aws:kms:dsse",
+	object.EncryptNone: "", object.EncryptS3: "AES256", object.EncryptKMS: "aws:kms",
+	object.EncryptKMSTwice: "aws:kms:dsse",
 	object.EncryptCustomer: "",
 }
 
@@ -35,8 +36,8 @@ func encryptionMethod(v string) (object.EncryptionMethod, bool) {
 	return object.EncryptNone, false
 }
 
-// recordEncryption records whether the request has any encryption headers. Most do not, and then other functions need not look
-// for them.
+// recordEncryption records whether the request has any encryption headers. Most do not, and then other functions need
+// not look for them.
 func (r *request) recordEncryption() {
 	for i := range r.headers {
 		name := r.headers[i].Name
@@ -86,9 +87,11 @@ func (r *request) parseEncryption(get func(string) string) (e object.Encryption,
 	case usesKMS:
 	case e.KeyID != "":
 		return e, s3err.Argument(hdrSSE, method,
-			"Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms")
+			"Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : "+
+				"aws:kms")
 	case e.Context != "":
-		return e, s3err.Argument(hdrSSEContext, e.Context, "The header 'x-amz-server-side-encryption-context' is only valid with aws:kms")
+		return e, s3err.Argument(hdrSSEContext, e.Context,
+			"The header 'x-amz-server-side-encryption-context' is only valid with aws:kms")
 	}
 	switch v := get(hdrSSEBucketKey); v {
 	case "":
@@ -96,13 +99,14 @@ func (r *request) parseEncryption(get func(string) string) (e object.Encryption,
 		on := v == "true"
 		e.BucketKey = &on
 	default:
-		return e, s3err.Argument(hdrSSEBucketKey, v, "The value of x-amz-server-side-encryption-bucket-key-enabled must be true or false")
+		return e, s3err.Argument(hdrSSEBucketKey, v,
+			"The value of x-amz-server-side-encryption-bucket-key-enabled must be true or false")
 	}
 	return e, nil
 }
 
-// customerKeyForRead returns the customer's key for a read. It returns an error if the request has encryption headers that are only
-// for writes.
+// customerKeyForRead returns the customer's key for a read. It returns an error if the request has encryption headers
+// that are only for writes.
 func (r *request) customerKeyForRead() (*object.CustomerKey, error) {
 	if !r.encrypts {
 		return nil, nil
@@ -132,15 +136,20 @@ func (r *request) parseCustomerKey(get func(string) string, prefix string) (*obj
 	case algorithm == "" && encoded == "" && sum == "":
 		return nil, nil
 	case r.srv.cfg.CustomerKeysNeedTLS && !r.fctx.IsTLS():
-		return nil, s3err.Newf(s3err.InvalidRequest, "Requests specifying Server Side Encryption with Customer provided keys must be made over a secure connection.")
+		return nil, s3err.Newf(s3err.InvalidRequest, "Requests specifying Server Side Encryption with Customer "+
+			"provided keys must be made over a secure connection.")
 	case algorithm == "":
-		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide a valid encryption algorithm.")
+		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide a valid " +
+			"encryption algorithm.")
 	case encoded == "":
-		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide an appropriate secret key.")
+		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide an " +
+			"appropriate secret key.")
 	case sum == "":
-		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide the client calculated MD5 of the secret key.")
+		return nil, bad("Requests specifying Server Side Encryption with Customer provided keys must provide the " +
+			"client calculated MD5 of the secret key.")
 	case algorithm != customerAlgorithm:
-		return nil, s3err.New(s3err.InvalidEncryptionAlgorithm).With("ArgumentName", hdrSSE).With("ArgumentValue", algorithm)
+		return nil, s3err.New(s3err.InvalidEncryptionAlgorithm).With("ArgumentName", hdrSSE).With("ArgumentValue",
+			algorithm)
 	}
 	plain, err := base64.StdEncoding.DecodeString(encoded)
 	var key object.CustomerKey

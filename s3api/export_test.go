@@ -12,8 +12,8 @@ func Rows() []Row {
 	var rows []Row
 	for _, op := range operations() {
 		rows = append(rows, Row{Name: op.name, Method: op.method, Sub: op.sub, Header: op.header, Query: op.query,
-			OnBucket: op.level == onBucket, OnObject: op.level == onObject, OnControl: op.level == onControl, OnAccount: op.level == onAccount,
-			Built: op.handler != nil, Signed: op.auth == byRequest})
+			OnBucket: op.level == onBucket, OnObject: op.level == onObject, OnControl: op.level == onControl,
+			OnAccount: op.level == onAccount, Built: op.handler != nil, Signed: op.auth == byRequest})
 	}
 	return rows
 }

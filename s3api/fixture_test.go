@@ -54,7 +54,8 @@ const (
 	testAccount = "123456789012"
 )
 
-// fixture is a complete server in the test process, with the store, blobs, IAM, objects and the front end on a TCP port.
+// fixture is a complete server in the test process, with the store, blobs, IAM, objects and the front end on a TCP
+// port.
 type fixture struct {
 	t       testing.TB
 	server  *s3api.Server
@@ -127,11 +128,14 @@ func start(t testing.TB, options ...option) *fixture {
 	testutil.Must(t, err)
 	id, err := b.Add(ring.Device{Weight: 1})
 	testutil.Must(t, err)
-	dev, err := blob.Open(ctx, blob.Options{FS: mem, Dir: "dev", Device: id, Reserve: -1, SegmentSize: 256 << 20, Preallocate: 1 << 20})
+	dev, err := blob.Open(ctx, blob.Options{
+		FS: mem, Dir: "dev", Device: id, Reserve: -1, SegmentSize: 256 << 20, Preallocate: 1 << 20,
+	})
 	testutil.Must(t, err)
 	placement, _, err := b.Build(time.Now(), 1)
 	testutil.Must(t, err)
-	pool, err := blobpool.New(blobpool.DefaultConfig(), placement, map[blobref.DeviceID]blobpool.Device{id: blobpool.Local{Device: dev}})
+	pool, err := blobpool.New(blobpool.DefaultConfig(), placement,
+		map[blobref.DeviceID]blobpool.Device{id: blobpool.Local{Device: dev}})
 	testutil.Must(t, err)
 
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{7}, 32))
@@ -290,7 +294,8 @@ func (f *fixture) send(r *rawRequest) response {
 	c := f.dial()
 	defer c.Close()
 	r.sign(f.addr, testKeyID, testSecret)
-	// The server may refuse the request without reading the body. Then the write can fail, but there must be a response.
+	// The server may refuse the request without reading the body. Then the write can fail, but there must be a
+	// response.
 	go func() { _, _ = io.WriteString(c, r.wire()) }()
 	return c.read(r.method)
 }

@@ -12,19 +12,23 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// FuzzRequest sends correctly signed requests with arbitrary contents. Each must get a response that is no internal error.
+// FuzzRequest sends correctly signed requests with arbitrary contents. Each must get a response that is no internal
+// error.
 func FuzzRequest(f *testing.F) {
 	s := start(f)
 	s.events.off = true
 	s.bucket("bkt")
 	s.do("PUT", "/bkt/key", "0123456789")
 	for _, seed := range [][4]string{
-		{"GET", "/bkt/key?partNumber=1&response-expires=x", "Range: bytes=1-2\nIf-Range: x\nIf-None-Match: \"a\",b", ""},
+		{"GET", "/bkt/key?partNumber=1&response-expires=x", "Range: bytes=1-2\nIf-Range: x\nIf-None-Match: \"a\",b",
+			""},
 		{"PUT", "/bkt/a%2F%zz//..", "x-amz-meta-a: =?UTF-8?Q?=C3?=\nx-amz-tagging: a=b&c\nContent-MD5: xx", "body"},
 		{"PUT", "/bkt/k", "x-amz-copy-source: bkt/key?versionId=null\nx-amz-metadata-directive: REPLACE", ""},
 		{"POST", "/bkt?delete", "x-amz-checksum-crc32: AAAAAA==", "<Delete><Object><Key>k</Key></Object></Delete>"},
-		{"POST", "/bkt", "Content-Type: multipart/form-data; boundary=x", "--x\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--x--"},
-		{"POST", "/bkt/k?uploadId=x", "", "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber></Part></CompleteMultipartUpload>"},
+		{"POST", "/bkt", "Content-Type: multipart/form-data; boundary=x",
+			"--x\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--x--"},
+		{"POST", "/bkt/k?uploadId=x", "",
+			"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber></Part></CompleteMultipartUpload>"},
 		{"GET", "/bkt?list-type=2&continuation-token=AWE&max-keys=5&delimiter=%2F", "", ""},
 		{"GET", "/bkt/key?attributes", "x-amz-object-attributes: ETag,ObjectParts", ""},
 		{"PUT", "/bkt?tagging", "", "<Tagging><TagSet/></Tagging>"},
@@ -33,7 +37,8 @@ func FuzzRequest(f *testing.F) {
 		f.Add(seed[0], seed[1], seed[2], seed[3])
 	}
 	f.Fuzz(func(t *testing.T, method, target, headers, body string) {
-		if strings.ContainsAny(method+target, " \r\n") || !strings.HasPrefix(target, "/") || method == "" || len(body) > 1<<16 {
+		if strings.ContainsAny(method+target, " \r\n") || !strings.HasPrefix(target, "/") || method == "" ||
+			len(body) > 1<<16 {
 			return
 		}
 		var header []string
@@ -55,8 +60,10 @@ func FuzzRequest(f *testing.F) {
 			t.Fatalf("no response to %q: %v", r.wire(), err)
 		}
 		defer resp.Body.Close()
-		if response, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode == http.StatusInternalServerError || resp.Header.Get("x-amz-request-id") == "" {
-			t.Errorf("request %q: got %d %s, %v, want a complete response with a request ID and no status 500", r.wire(), resp.StatusCode, response, err)
+		if response, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode == http.StatusInternalServerError ||
+			resp.Header.Get("x-amz-request-id") == "" {
+			t.Errorf("request %q: got %d %s, %v, want a complete response with a request ID and no status 500",
+				r.wire(), resp.StatusCode, response, err)
 		}
 	})
 }

@@ -51,7 +51,8 @@ type reader func(context.Context, iam.Principal, *object.GetInput) (*object.GetR
 // ignored, and the response has the whole object.
 func (r *request) read(f reader, in *object.GetInput) (*object.GetResult, error) {
 	v := r.header("If-Range")
-	if v == "" || in.Range.Kind == object.RangeNone || len(in.Conditions.IfMatch) > 0 || !in.Conditions.IfUnmodifiedSince.IsZero() {
+	if v == "" || in.Range.Kind == object.RangeNone || len(in.Conditions.IfMatch) > 0 ||
+		!in.Conditions.IfUnmodifiedSince.IsZero() {
 		return f(r.ctx, r.who, in)
 	}
 	requested := *in
@@ -82,7 +83,8 @@ func (r *request) readInput() (object.GetInput, error) {
 			return in, err
 		}
 		if in.Range.Kind != object.RangeNone {
-			return in, s3err.Newf(s3err.InvalidRequest, "Cannot specify both Range header and partNumber query parameter")
+			return in, s3err.Newf(s3err.InvalidRequest,
+				"Cannot specify both Range header and partNumber query parameter")
 		}
 		in.PartNumber = n
 	}
@@ -94,8 +96,8 @@ func (r *request) readInput() (object.GetInput, error) {
 	return in, r.checkOverrides()
 }
 
-// checkOverrides returns an error for response-* parameters in anonymous requests, and for those of headers that cannot be
-// overridden.
+// checkOverrides returns an error for response-* parameters in anonymous requests, and for those of headers that cannot
+// be overridden.
 func (r *request) checkOverrides() error {
 	for i := range r.query {
 		p := &r.query[i]
@@ -103,7 +105,8 @@ func (r *request) checkOverrides() error {
 		case !strings.HasPrefix(p.Name, "response-"):
 			continue
 		case r.who.Anonymous:
-			return s3err.Newf(s3err.InvalidRequest, "Request specific response headers cannot be used for anonymous GET requests.")
+			return s3err.Newf(s3err.InvalidRequest,
+				"Request specific response headers cannot be used for anonymous GET requests.")
 		}
 		switch p.Name[len("response-"):] {
 		case "content-type", "content-language", "expires", "cache-control", "content-disposition", "content-encoding":
@@ -187,8 +190,8 @@ func (r *request) overrides() func(name, stored string) string {
 	}
 }
 
-// readFailure adds headers to the error of a read: those of the version if it was not modified, and the size if the range
-// was not satisfiable.
+// readFailure adds headers to the error of a read: those of the version if it was not modified, and the size if the
+// range was not satisfiable.
 func (r *request) readFailure(err error) error {
 	switch errs.KindOf(err) {
 	case errs.NotModified:

@@ -95,7 +95,8 @@ func parseAttributes(v string) (map[string]bool, error) {
 		}
 	}
 	if len(requested) == 0 {
-		return nil, s3err.Newf(s3err.InvalidRequest, "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
+		return nil, s3err.Newf(s3err.InvalidRequest,
+			"The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
 	}
 	return requested, nil
 }

@@ -23,7 +23,8 @@ func getPart(r *request) (*response, error) {
 	}
 	for i := range r.headers {
 		if hasPrefixFold(r.headers[i].Name, "x-amz-server-side-encryption") {
-			return nil, s3err.Newf(s3err.InvalidRequest, "Encryption headers are not supported for GetPart.").With("Header", strings.ToLower(r.headers[i].Name))
+			return nil, s3err.Newf(s3err.InvalidRequest,
+				"Encryption headers are not supported for GetPart.").With("Header", strings.ToLower(r.headers[i].Name))
 		}
 	}
 	if v := r.header("Range"); v != "" {

@@ -76,7 +76,8 @@ func decodeMeta(v string) string {
 	if utf8.ValidString(v) {
 		return v
 	}
-	runes := make([]rune, 0, len(v)) // the value is not UTF-8, so read it as ISO 8859-1, the former encoding of HTTP headers
+	// the value is not UTF-8, so read it as ISO 8859-1, the former encoding of HTTP headers
+	runes := make([]rune, 0, len(v))
 	for i := range len(v) {
 		runes = append(runes, rune(v[i]))
 	}
@@ -133,14 +134,17 @@ func parseTagging(v string) ([]tagging.Tag, error) {
 	}
 	if malformed {
 		return nil, s3err.Argument("x-amz-tagging", v,
-			"The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates.")
+			"The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag "+
+				"name duplicates.")
 	}
 	return tags, nil
 }
 
 // writeConditions returns the conditions of a PutObject, CompleteMultipartUpload or CopyObject.
 func (r *request) writeConditions() (object.WriteConditions, error) {
-	c := object.WriteConditions{IfMatch: bareETag(r.header("If-Match")), IfNoneMatch: bareETag(r.header("If-None-Match"))}
+	c := object.WriteConditions{
+		IfMatch: bareETag(r.header("If-Match")), IfNoneMatch: bareETag(r.header("If-None-Match")),
+	}
 	refuse := func(header, why string) error { return s3err.Header(header).With("additionalMessage", why) }
 	byETag := r.srv.cfg.Dialect.WriteConditionsByETag
 	switch {
@@ -151,7 +155,8 @@ func (r *request) writeConditions() (object.WriteConditions, error) {
 	case c.IfMatch == "*" && !byETag:
 		return c, refuse("If-Match", "We don't accept the provided value of If-Match header for this API")
 	case r.hasHeader("If-Modified-Since"):
-		return c, s3err.Header("If-Modified-Since").With("additionalMessage", "We don't accept the provided value of If-Modified-Since header for this API")
+		return c, s3err.Header("If-Modified-Since").With("additionalMessage",
+			"We don't accept the provided value of If-Modified-Since header for this API")
 	}
 	return c, nil
 }
@@ -169,7 +174,8 @@ func (r *request) deleteConditions() (object.WriteConditions, error) {
 	if v := r.header("x-amz-if-match-last-modified-time"); v != "" {
 		t, ok := parseTime(v)
 		if !ok {
-			return c, s3err.Argument("x-amz-if-match-last-modified-time", v, "Invalid x-amz-if-match-last-modified-time")
+			return c, s3err.Argument("x-amz-if-match-last-modified-time", v,
+				"Invalid x-amz-if-match-last-modified-time")
 		}
 		c.IfMatchLastModified = t
 	}

@@ -19,8 +19,8 @@ type outcome struct {
 // and white space keeps the connection alive. The result or the error follows as a document, which is why SDKs check
 // the body of these operations for errors.
 //
-// f runs in another goroutine. It may use the strings of the request, but not fasthttp's context, and must create its own
-// response. It continues if the client disconnects.
+// f runs in another goroutine. It may use the strings of the request, but not fasthttp's context, and must create its
+// own response. It continues if the client disconnects.
 func (r *request) withKeepAlive(f func() (*response, error)) (*response, error) {
 	ended := make(chan outcome, 1)
 	r.srv.slow.Add(1)
@@ -41,7 +41,9 @@ func (r *request) withKeepAlive(f func() (*response, error)) (*response, error) 
 	case <-keepAlive.C:
 	}
 	resp := r.ok()
-	resp.slow = &slowBody{r: r, ended: ended, rest: []byte(s3xml.Header), beat: time.NewTicker(r.srv.cfg.Limits.Heartbeat)}
+	resp.slow = &slowBody{
+		r: r, ended: ended, rest: []byte(s3xml.Header), beat: time.NewTicker(r.srv.cfg.Limits.Heartbeat),
+	}
 	return resp, nil
 }
 

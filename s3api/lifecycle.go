@@ -130,8 +130,8 @@ func putBucketLifecycle(r *request) (*response, error) {
 	return resp, nil
 }
 
-// lifecycleRule converts a rule. It returns MalformedXML if something is missing or cannot be parsed. Package bucketconfig
-// checks the rest.
+// lifecycleRule converts a rule. It returns MalformedXML if something is missing or cannot be parsed. Package
+// bucketconfig checks the rest.
 func lifecycleRule(in *s3xml.LifecycleRule) (rule bucketconfig.LifecycleRule, err error) {
 	malformed := s3err.New(s3err.MalformedXML)
 	rule = bucketconfig.LifecycleRule{ID: in.ID, Enabled: in.Status == "Enabled", Prefix: in.Prefix}
@@ -166,7 +166,8 @@ func lifecycleRule(in *s3xml.LifecycleRule) (rule bucketconfig.LifecycleRule, er
 		if t.Days == nil {
 			return rule, malformed
 		}
-		rule.NoncurrentTransitions = append(rule.NoncurrentTransitions, bucketconfig.NoncurrentTransition{Days: *t.Days, Keep: t.Keep, Class: t.Class})
+		rule.NoncurrentTransitions = append(rule.NoncurrentTransitions,
+			bucketconfig.NoncurrentTransition{Days: *t.Days, Keep: t.Keep, Class: t.Class})
 	}
 	if in.Abort != nil {
 		if in.Abort.Days == nil {
@@ -216,7 +217,8 @@ func lifecycleDate(v *string) (*time.Time, error) {
 // setExpiry adds the header that says when lifecycle rules delete an object.
 func (p *response) setExpiry(e *bucketconfig.Expiry) {
 	if e != nil {
-		p.set("x-amz-expiration", `expiry-date="`+httpTime(e.Date)+`", rule-id="`+string(appendPathEscaped(nil, e.Rule))+`"`)
+		p.set("x-amz-expiration",
+			`expiry-date="`+httpTime(e.Date)+`", rule-id="`+string(appendPathEscaped(nil, e.Rule))+`"`)
 	}
 }
 

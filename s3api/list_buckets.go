@@ -22,7 +22,8 @@ func listBuckets(r *request) (*response, error) {
 		}
 		in.Max = n
 	}
-	noRegion := s3err.Newf(s3err.InvalidArgument, "Argument value %s is not a valid AWS Region", in.Region).With("ArgumentName", "bucket-region")
+	noRegion := s3err.Newf(s3err.InvalidArgument, "Argument value %s is not a valid AWS Region",
+		in.Region).With("ArgumentName", "bucket-region")
 	if in.Region != "" && !validRegion(in.Region) {
 		return nil, noRegion
 	}
@@ -37,7 +38,8 @@ func listBuckets(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(page.Buckets) == 0 && in.Region != "" && in.Region != r.srv.cfg.Region && !amazonRegion.MatchString(in.Region) {
+	if len(page.Buckets) == 0 && in.Region != "" && in.Region != r.srv.cfg.Region &&
+		!amazonRegion.MatchString(in.Region) {
 		return nil, noRegion // versity/versitygw#1923; but here a bucket may have a region of any name
 	}
 	// Responses have the region only if the request has parameters (reference of ListBuckets, BucketRegion).

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// listBuffer is reusable memory for the XML of a listing. A full page has 350 KiB; allocating that for each request would
-// keep the garbage collector busy. It is the body stream of the response, which fasthttp closes when it was sent.
+// listBuffer is reusable memory for the XML of a listing. A full page has 350 KiB; allocating that for each request
+// would keep the garbage collector busy. It is the body stream of the response, which fasthttp closes when it was sent.
 type listBuffer struct {
 	bytes.Reader
 	memory []byte

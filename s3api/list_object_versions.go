@@ -6,21 +6,23 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// listObjectVersions handles GET /bucket?versions. In a bucket that was never versioned, every object has one version with the ID
-// null.
+// listObjectVersions handles GET /bucket?versions. In a bucket that was never versioned, every object has one version
+// with the ID null.
 func listObjectVersions(r *request) (*response, error) {
 	shared, urlEncoded, err := r.listInput()
 	if err != nil {
 		return nil, err
 	}
 	in := &object.ListVersionsInput{
-		Bucket: r.bucket, Prefix: shared.Prefix, Delimiter: shared.Delimiter, MaxKeys: shared.MaxKeys, Restores: shared.Restores,
-		KeyMarker: r.query.get("key-marker"), VersionIDMarker: r.query.get("version-id-marker"),
+		Bucket: r.bucket, Prefix: shared.Prefix, Delimiter: shared.Delimiter, MaxKeys: shared.MaxKeys,
+		Restores: shared.Restores, KeyMarker: r.query.get("key-marker"),
+		VersionIDMarker: r.query.get("version-id-marker"),
 	}
 	if v, ok := r.query.lookup("version-id-marker"); ok {
 		switch {
 		case in.KeyMarker == "" && v != "":
-			return nil, s3err.Argument("version-id-marker", v, "A version-id marker cannot be specified without a key marker.")
+			return nil, s3err.Argument("version-id-marker", v,
+				"A version-id marker cannot be specified without a key marker.")
 		case in.KeyMarker != "" && v == "":
 			return nil, s3err.Argument("version-id-marker", v, "A version-id marker cannot be empty.")
 		}

@@ -15,9 +15,12 @@ func listObjects(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range [...]struct{ name, called string }{{"continuation-token", "continuation-token"}, {"start-after", "startAfter"}} {
+	for _, c := range [...]struct{ name, called string }{
+		{"continuation-token", "continuation-token"}, {"start-after", "startAfter"},
+	} {
 		if r.query.has(c.name) { // the client would get the first page again and again
-			return nil, s3err.Newf(s3err.InvalidArgument, "%s only supported in REST.GET.BUCKET with list-type=2", c.called).With("ArgumentName", c.name)
+			return nil, s3err.Newf(s3err.InvalidArgument, "%s only supported in REST.GET.BUCKET with list-type=2",
+				c.called).With("ArgumentName", c.name)
 		}
 	}
 	in.StartAfter = r.query.get("marker")
@@ -49,7 +52,8 @@ func listObjectsV2(r *request) (*response, error) {
 		return nil, err
 	}
 	if r.query.has("marker") {
-		return nil, s3err.Newf(s3err.InvalidArgument, "Marker unsupported with REST.GET.BUCKET in list-type=2").With("ArgumentName", "marker")
+		return nil, s3err.Newf(s3err.InvalidArgument,
+			"Marker unsupported with REST.GET.BUCKET in list-type=2").With("ArgumentName", "marker")
 	}
 	startAfter := r.query.get("start-after")
 	in.StartAfter = startAfter
@@ -57,7 +61,8 @@ func listObjectsV2(r *request) (*response, error) {
 	switch {
 	case hasToken && token == "":
 		if !r.srv.cfg.Dialect.EmptyTokenStarts {
-			return nil, s3err.Newf(s3err.InvalidArgument, "The continuation token provided is incorrect").With("ArgumentName", "continuation-token")
+			return nil, s3err.Newf(s3err.InvalidArgument,
+				"The continuation token provided is incorrect").With("ArgumentName", "continuation-token")
 		}
 		in.StartAfter = ""
 	case hasToken:
@@ -102,7 +107,8 @@ func (r *request) listInput() (*object.ListInput, bool, error) {
 		return nil, false, err
 	}
 	return &object.ListInput{
-		Bucket: r.bucket, Prefix: r.query.get("prefix"), Delimiter: r.query.get("delimiter"), MaxKeys: min(n, object.MaxListKeys),
+		Bucket: r.bucket, Prefix: r.query.get("prefix"), Delimiter: r.query.get("delimiter"),
+		MaxKeys:  min(n, object.MaxListKeys),
 		Restores: r.listsRestores(),
 	}, urlEncoded, nil
 }

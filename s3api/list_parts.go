@@ -23,7 +23,8 @@ func listParts(r *request) (*response, error) {
 		return nil, err
 	}
 	in := &object.ListPartsInput{
-		Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), After: after, Max: min(limit, object.MaxListKeys),
+		Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), After: after,
+		Max: min(limit, object.MaxListKeys),
 	}
 	page, err := r.srv.objects.Uploads.ListParts(r.ctx, r.who, in)
 	if err != nil {
@@ -77,7 +78,8 @@ func abortMultipartUpload(r *request) (*response, error) {
 		}
 		initiated = t
 	}
-	if err := r.srv.objects.Uploads.AbortUploadOf(r.ctx, r.who, r.bucket, r.key, r.query.get("uploadId"), initiated); err != nil {
+	if err := r.srv.objects.Uploads.AbortUploadOf(r.ctx, r.who, r.bucket, r.key, r.query.get("uploadId"),
+		initiated); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -95,7 +97,8 @@ func listMultipartUploads(r *request) (*response, error) {
 	}
 	in := &object.ListUploadsInput{
 		Bucket: r.bucket, Prefix: r.query.get("prefix"), Delimiter: r.query.get("delimiter"),
-		KeyMarker: r.query.get("key-marker"), UploadIDMarker: r.query.get("upload-id-marker"), Max: min(limit, object.MaxListKeys),
+		KeyMarker: r.query.get("key-marker"), UploadIDMarker: r.query.get("upload-id-marker"),
+		Max: min(limit, object.MaxListKeys),
 	}
 	page, err := r.srv.objects.Uploads.ListUploads(r.ctx, r.who, in)
 	if err != nil {

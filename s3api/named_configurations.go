@@ -32,31 +32,37 @@ func group(name string, children ...s3xml.Element) s3xml.Element {
 // tagElement describes a Tag with its key and value.
 func tagElement() s3xml.Element { return group("Tag", required(leaf("Key")), required(leaf("Value"))) }
 
-// filterElement describes the filter that these kinds have in common. further are alternatives to the prefix and the tags.
+// filterElement describes the filter that these kinds have in common. further are alternatives to the prefix and the
+// tags.
 func filterElement(further ...s3xml.Element) s3xml.Element {
 	and := append([]s3xml.Element{leaf("Prefix"), many(tagElement())}, further...)
 	return group("Filter", append([]s3xml.Element{leaf("Prefix"), tagElement(), group("And", and...)}, further...)...)
 }
 
 func analyticsConfig() configList {
-	return configList{kind: object.NamedAnalytics, list: "ListBucketAnalyticsConfigurationsResult", check: sameID(s3err.New(s3err.MalformedXML)),
+	return configList{kind: object.NamedAnalytics, list: "ListBucketAnalyticsConfigurationsResult",
+		check: sameID(s3err.New(s3err.MalformedXML)),
 		root: group("AnalyticsConfiguration", required(filled("Id")), filterElement(),
 			required(group("StorageClassAnalysis", group("DataExport",
 				required(leaf("OutputSchemaVersion", "V_1")),
 				required(group("Destination", required(group("S3BucketDestination",
-					required(leaf("Format", "CSV")), leaf("BucketAccountId"), required(filled("Bucket")), leaf("Prefix"))))))))),
+					required(leaf("Format", "CSV")), leaf("BucketAccountId"), required(filled("Bucket")),
+					leaf("Prefix"))))))))),
 	}
 }
 
 func metricsConfig() configList {
-	return configList{kind: object.NamedMetrics, list: "ListMetricsConfigurationsResult", check: sameID(s3err.New(s3err.MalformedXML)),
-		root: group("MetricsConfiguration", required(filled("Id")), filterElement(leaf("AccessPointArn")))}
+	return configList{kind: object.NamedMetrics, list: "ListMetricsConfigurationsResult",
+		check: sameID(s3err.New(s3err.MalformedXML)),
+		root:  group("MetricsConfiguration", required(filled("Id")), filterElement(leaf("AccessPointArn")))}
 }
 
 func tieringConfig() configList {
 	return configList{kind: object.NamedTiering, list: "ListBucketIntelligentTieringConfigurationsOutput",
-		root: group("IntelligentTieringConfiguration", required(filled("Id")), filterElement(), required(leaf("Status", "Enabled", "Disabled")),
-			required(many(group("Tiering", required(s3xml.Element{Name: "Days", Type: s3xml.Integer}), required(leaf("AccessTier", "ARCHIVE_ACCESS", "DEEP_ARCHIVE_ACCESS")))))),
+		root: group("IntelligentTieringConfiguration", required(filled("Id")), filterElement(),
+			required(leaf("Status", "Enabled", "Disabled")),
+			required(many(group("Tiering", required(s3xml.Element{Name: "Days", Type: s3xml.Integer}),
+				required(leaf("AccessTier", "ARCHIVE_ACCESS", "DEEP_ARCHIVE_ACCESS")))))),
 		check: func(r *request, n *s3xml.Node) error {
 			tiers := n.All("Tiering")
 			days := map[string]int{}
@@ -67,7 +73,8 @@ func tieringConfig() configList {
 					minimum = 180
 				}
 				if d := t.Int("Days"); d < minimum || d > 730 {
-					return s3err.Argument("Days", t.Text("Days"), "'Days' for "+tier+" is outside the range that it may have")
+					return s3err.Argument("Days", t.Text("Days"),
+						"'Days' for "+tier+" is outside the range that it may have")
 				}
 				if _, twice := days[tier]; twice {
 					return s3err.New(s3err.MalformedXML)
@@ -75,22 +82,29 @@ func tieringConfig() configList {
 				days[tier] = t.Int("Days")
 			}
 			if a, b := days["ARCHIVE_ACCESS"], days["DEEP_ARCHIVE_ACCESS"]; a != 0 && b != 0 && a >= b {
-				return s3err.Newf(s3err.InvalidRequest, "'Days' of DEEP_ARCHIVE_ACCESS must be greater than those of ARCHIVE_ACCESS")
+				return s3err.Newf(s3err.InvalidRequest,
+					"'Days' of DEEP_ARCHIVE_ACCESS must be greater than those of ARCHIVE_ACCESS")
 			}
 			return sameID(s3err.New(s3err.MalformedXML))(r, n)
 		}}
 }
 
 func inventoryConfig() configList {
-	fields := leaf("Field", "Size", "LastModifiedDate", "StorageClass", "ETag", "IsMultipartUploaded", "ReplicationStatus", "EncryptionStatus",
-		"ObjectLockRetainUntilDate", "ObjectLockMode", "ObjectLockLegalHoldStatus", "IntelligentTieringAccessTier", "BucketKeyStatus",
+	fields := leaf("Field", "Size", "LastModifiedDate", "StorageClass", "ETag", "IsMultipartUploaded",
+		"ReplicationStatus", "EncryptionStatus",
+		"ObjectLockRetainUntilDate", "ObjectLockMode", "ObjectLockLegalHoldStatus", "IntelligentTieringAccessTier",
+		"BucketKeyStatus",
 		"ChecksumAlgorithm", "ObjectAccessControlList", "ObjectOwner", "LifecycleExpirationDate",
 		"ObjectLockEventHoldStatus", "ObjectLockEventHoldDuration", "IntelligentTieringReferenceDate")
 	return configList{kind: object.NamedInventory, list: "ListInventoryConfigurationsResult",
 		root: group("InventoryConfiguration",
-			required(group("Destination", required(group("S3BucketDestination", leaf("AccountId"), required(leaf("Bucket")), required(leaf("Format", "CSV", "ORC", "Parquet")),
-				leaf("Prefix"), group("Encryption", leaf("SSE-S3"), group("SSE-KMS", required(filled("KeyId")))))))),
-			required(s3xml.Element{Name: "IsEnabled", Type: s3xml.Boolean}), group("Filter", required(leaf("Prefix"))), required(filled("Id")),
+			required(group("Destination",
+				required(group("S3BucketDestination", leaf("AccountId"), required(leaf("Bucket")),
+					required(leaf("Format", "CSV", "ORC", "Parquet")),
+					leaf("Prefix"),
+					group("Encryption", leaf("SSE-S3"), group("SSE-KMS", required(filled("KeyId")))))))),
+			required(s3xml.Element{Name: "IsEnabled", Type: s3xml.Boolean}), group("Filter", required(leaf("Prefix"))),
+			required(filled("Id")),
 			required(leaf("IncludedObjectVersions", "All", "Current")), group("OptionalFields", many(fields)),
 			required(group("Schedule", required(leaf("Frequency", "Daily", "Weekly"))))),
 		check: func(r *request, n *s3xml.Node) error {
@@ -104,7 +118,8 @@ func inventoryConfig() configList {
 		}}
 }
 
-// sameID returns a check that the ID in a document is the one in the request. If it is not, the check returns otherwise.
+// sameID returns a check that the ID in a document is the one in the request. If it is not, the check returns
+// otherwise.
 func sameID(otherwise *s3err.Error) func(*request, *s3xml.Node) error {
 	return func(r *request, n *s3xml.Node) error {
 		if n.Text("Id") != r.query.get("id") {
@@ -153,7 +168,8 @@ func putConfigEntry(c configList) handler {
 		if err := c.check(r, n); err != nil {
 			return nil, err
 		}
-		if err := r.srv.objects.Configs.PutConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"), n.Fragment()); err != nil {
+		if err := r.srv.objects.Configs.PutConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"),
+			n.Fragment()); err != nil {
 			return nil, err
 		}
 		return r.noContent(), nil
@@ -206,7 +222,8 @@ func listConfigEntries(c configList) handler {
 
 func deleteConfigEntry(c configList) handler {
 	return func(r *request) (*response, error) {
-		if err := r.srv.objects.Configs.DeleteConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id")); err != nil {
+		if err := r.srv.objects.Configs.DeleteConfigEntry(r.ctx, r.who, r.bucket, c.kind,
+			r.query.get("id")); err != nil {
 			return nil, err
 		}
 		return r.noContent(), nil

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestEventHoldsAreRefused checks that event holds are refused, because they are not implemented. If the header were ignored, the
-// object would not be protected.
+// TestEventHoldsAreRefused checks that event holds are refused, because they are not implemented. If the header were
+// ignored, the object would not be protected.
 func TestEventHoldsAreRefused(t *testing.T) {
 	f := start(t)
 	if a := f.do("PUT", "/held", "", "x-amz-bucket-object-lock-enabled: true"); a.status != 200 {
@@ -21,7 +21,8 @@ func TestEventHoldsAreRefused(t *testing.T) {
 	ways := []struct{ method, target, header string }{
 		{"PUT", "/held/new", ""}, {"PUT", "/held/new", "x-amz-copy-source: /held/k"}, {"POST", "/held/new?uploads", ""},
 	}
-	if a := f.do("PUT", "/held/k", "x", "x-amz-object-lock-event-hold: on"); a.code() != "InvalidArgument" || unescapeXML(element(a.body, "Message")) != "Event hold must be either of 'ON' or 'OFF'" {
+	if a := f.do("PUT", "/held/k", "x", "x-amz-object-lock-event-hold: on"); a.code() != "InvalidArgument" ||
+		unescapeXML(element(a.body, "Message")) != "Event hold must be either of 'ON' or 'OFF'" {
 		t.Errorf("neither ON nor OFF: %d %s", a.status, a.body)
 	}
 	for _, header := range []string{"x-amz-object-lock-event-hold: ON",
@@ -34,7 +35,8 @@ func TestEventHoldsAreRefused(t *testing.T) {
 			a := f.do(way.method, way.target, "", headers...)
 			name, _, _ := strings.Cut(strings.ToLower(header), ":")
 			if a.status != 501 || a.code() != "NotImplemented" || element(a.body, "Header") != name {
-				t.Errorf("%s of %s with %s: %d %s, want 501 NotImplemented naming the header", way.method, way.target, header, a.status, a.body)
+				t.Errorf("%s of %s with %s: %d %s, want 501 NotImplemented naming the header", way.method, way.target,
+					header, a.status, a.body)
 			}
 		}
 	}
@@ -49,7 +51,8 @@ func TestEventHoldsAreRefused(t *testing.T) {
 		}
 	}
 	posted := form{file: "x", fields: append([][2]string{{"key", "new"}, {"x-amz-object-lock-event-hold", "ON"}},
-		policyV2(time.Now().Add(time.Hour), `{"bucket": "held"}, ["eq", "$key", "new"], ["eq", "$x-amz-object-lock-event-hold", "ON"]`)...)}
+		policyV2(time.Now().Add(time.Hour),
+			`{"bucket": "held"}, ["eq", "$key", "new"], ["eq", "$x-amz-object-lock-event-hold", "ON"]`)...)}
 	body, contentType := posted.encode(t)
 	if a := f.anonymous("POST", "/held", body, contentType); a.status != 501 || a.code() != "NotImplemented" {
 		t.Errorf("POST form with an event hold: got %d %s, want 501 NotImplemented", a.status, a.body)
@@ -62,8 +65,8 @@ func TestEventHoldsAreRefused(t *testing.T) {
 	}
 }
 
-// TestAnnotationDirective checks that a copy has the annotations of its source, unless the directive excludes them. Invalid
-// directives are refused.
+// TestAnnotationDirective checks that a copy has the annotations of its source, unless the directive excludes them.
+// Invalid directives are refused.
 func TestAnnotationDirective(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
@@ -81,7 +84,8 @@ func TestAnnotationDirective(t *testing.T) {
 	for query, headers := range map[string][]string{"": {source, name + ": copy"}, "?" + name + "=ALL": {source}} {
 		a := f.do("PUT", "/bkt/c"+query, "", headers...)
 		if a.status != 400 || a.code() != "InvalidArgument" || element(a.body, "ArgumentName") != name {
-			t.Errorf("PUT %s with %v: got %d %s, want 400 InvalidArgument for %s", query, headers, a.status, a.body, name)
+			t.Errorf("PUT %s with %v: got %d %s, want 400 InvalidArgument for %s", query, headers, a.status, a.body,
+				name)
 		}
 	}
 }
@@ -102,7 +106,8 @@ func TestAbortChecksInitiationTime(t *testing.T) {
 	const layout = "Mon, 02 Jan 2006 15:04:05 GMT"
 	if a := abort(initiated.Add(-time.Second).Format(layout)); a.status != 412 || a.code() != "PreconditionFailed" ||
 		element(a.body, "Condition") != "x-amz-if-match-initiated-time" {
-		t.Errorf("abort with another initiation time: got %d %s, want 412 PreconditionFailed naming the header", a.status, a.body)
+		t.Errorf("abort with another initiation time: got %d %s, want 412 PreconditionFailed naming the header",
+			a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/k?uploadId="+id, ""); a.status != 200 {
 		t.Errorf("the upload is gone: %d", a.status)
@@ -120,17 +125,28 @@ func TestUnknownElementsAreRefused(t *testing.T) {
 	const malformed = "MalformedXML"
 	for _, c := range []struct{ method, target, body, code string }{
 		{"PUT", "/other", `<CreateBucketConfiguration><Region>x</Region></CreateBucketConfiguration>`, malformed},
-		{"PUT", "/bkt?versioning", `<VersioningConfiguration><Status>Enabled</Status><ExcludeFolders>true</ExcludeFolders></VersioningConfiguration>`, malformed},
-		{"PUT", "/bkt?versioning", `<VersioningConfiguration><Status>Enabled</Status><Status>Suspended</Status></VersioningConfiguration>`, malformed},
-		{"PUT", "/bkt?tagging", `<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value><Scope>c</Scope></Tag></TagSet></Tagging>`, malformed},
+		{"PUT", "/bkt?versioning",
+			`<VersioningConfiguration><Status>Enabled</Status><ExcludeFolders>true</ExcludeFolders></VersioningConfiguration>`, malformed},
+		{"PUT", "/bkt?versioning",
+			`<VersioningConfiguration><Status>Enabled</Status><Status>Suspended</Status></VersioningConfiguration>`,
+			malformed},
+		{"PUT", "/bkt?tagging",
+			`<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value><Scope>c</Scope></Tag></TagSet></Tagging>`, malformed},
 		{"PUT", "/bkt/k?tagging", `<Tagging><TagSet><Key>a</Key></TagSet></Tagging>`, malformed},
-		{"PUT", "/bkt?cors", `<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin><AllowCredentials/></CORSRule></CORSConfiguration>`, malformed},
-		{"PUT", "/bkt?lifecycle", `<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix/><Expiration><Days>1</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration></Rule></LifecycleConfiguration>`, malformed},
-		{"PUT", "/bkt?publicAccessBlock", `<PublicAccessBlockConfiguration><BlockAll>true</BlockAll></PublicAccessBlockConfiguration>`, malformed},
-		{"PUT", "/bkt?acl", `<AccessControlPolicy><Owner><ID>x</ID></Owner><AccessControlList/><Everybody/></AccessControlPolicy>`, "MalformedACLError"},
-		{"POST", "/bkt?delete", `<Delete><Object><Key>k</Key><IfUnmodified>x</IfUnmodified></Object></Delete>`, malformed},
+		{"PUT", "/bkt?cors",
+			`<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>*</AllowedOrigin><AllowCredentials/></CORSRule></CORSConfiguration>`, malformed},
+		{"PUT", "/bkt?lifecycle",
+			`<LifecycleConfiguration><Rule><Status>Enabled</Status><Prefix/><Expiration><Days>1</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration></Rule></LifecycleConfiguration>`, malformed},
+		{"PUT", "/bkt?publicAccessBlock",
+			`<PublicAccessBlockConfiguration><BlockAll>true</BlockAll></PublicAccessBlockConfiguration>`, malformed},
+		{"PUT", "/bkt?acl",
+			`<AccessControlPolicy><Owner><ID>x</ID></Owner><AccessControlList/><Everybody/></AccessControlPolicy>`,
+			"MalformedACLError"},
+		{"POST", "/bkt?delete", `<Delete><Object><Key>k</Key><IfUnmodified>x</IfUnmodified></Object></Delete>`,
+			malformed},
 		{"POST", "/bkt/k?restore", `<RestoreRequest><Days>1</Days><Retain>true</Retain></RestoreRequest>`, malformed},
-		{"POST", "/bkt/k?restore", `<RestoreRequest><OutputLocation><S3/></OutputLocation></RestoreRequest>`, "NotImplemented"},
+		{"POST", "/bkt/k?restore", `<RestoreRequest><OutputLocation><S3/></OutputLocation></RestoreRequest>`,
+			"NotImplemented"},
 	} {
 		if a := f.do(c.method, c.target, c.body, md5Header(c.body)); a.code() != c.code {
 			t.Errorf("%s %s: %d %s, want %s", c.target, c.body, a.status, a.body, c.code)
@@ -144,8 +160,8 @@ func TestUnknownElementsAreRefused(t *testing.T) {
 	}
 }
 
-// TestBucketNamespace checks bucket names that end with an account ID and a region. They can only be used by this account
-// in this region, and only if the request has the header for this namespace.
+// TestBucketNamespace checks bucket names that end with an account ID and a region. They can only be used by this
+// account in this region, and only if the request has the header for this namespace.
 func TestBucketNamespace(t *testing.T) {
 	f := start(t)
 	const own, foreign = "bkt-" + testAccount + "-us-east-1-an", "bkt-999999999999-us-east-1-an"
@@ -169,7 +185,8 @@ func TestBucketNamespace(t *testing.T) {
 		}
 		body := ""
 		if c.location != "" {
-			body = "<CreateBucketConfiguration><LocationConstraint>" + c.location + "</LocationConstraint></CreateBucketConfiguration>"
+			body = "<CreateBucketConfiguration><LocationConstraint>" + c.location +
+				"</LocationConstraint></CreateBucketConfiguration>"
 		}
 		if a := f.do("PUT", "/"+c.bucket, body, headers...); a.code() != c.code || (a.status == 200) != (c.code == "") {
 			t.Errorf("CreateBucket %+v: got %d %s, want code %q", c, a.status, a.body, c.code)

@@ -9,7 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-var lockModes = [...]string{object.LockNone: "", object.LockGovernance: "GOVERNANCE", object.LockCompliance: "COMPLIANCE"}
+var lockModes = [...]string{
+	object.LockNone: "", object.LockGovernance: "GOVERNANCE", object.LockCompliance: "COMPLIANCE",
+}
 
 var legalHolds = [...]string{object.HoldUnset: "", object.HoldOn: "ON", object.HoldOff: "OFF"}
 
@@ -33,8 +35,8 @@ func legalHold(v string) (object.LegalHold, bool) {
 	return object.HoldUnset, false
 }
 
-// lockTime parses a date of ISO 8601. Unlike the dates of conditions, an invalid one is an error, because it may protect a
-// version for years.
+// lockTime parses a date of ISO 8601. Unlike the dates of conditions, an invalid one is an error, because it may
+// protect a version for years.
 func lockTime(v string) (time.Time, bool) {
 	for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04:05", "20060102T150405Z0700", "2006-01-02"} {
 		if t, err := time.Parse(layout, strings.TrimSpace(v)); err == nil {
@@ -50,8 +52,8 @@ const (
 	hdrLockHold  = "x-amz-object-lock-legal-hold"
 )
 
-// The headers of event holds. An event hold protects a version until it is released, and for some time after that. They are
-// not implemented.
+// The headers of event holds. An event hold protects a version until it is released, and for some time after that. They
+// are not implemented.
 const (
 	hdrEventHold      = "x-amz-object-lock-event-hold"
 	hdrEventHoldDays  = "x-amz-object-lock-event-hold-duration-days"
@@ -81,7 +83,8 @@ func parseLock(mode, until, hold string) (l object.ObjectLock, err error) {
 		if until == "" {
 			missing = hdrLockUntil
 		}
-		return l, s3err.Newf(s3err.InvalidArgument, "%s and %s must both be supplied", hdrLockUntil, hdrLockMode).With("ArgumentName", missing)
+		return l, s3err.Newf(s3err.InvalidArgument, "%s and %s must both be supplied", hdrLockUntil,
+			hdrLockMode).With("ArgumentName", missing)
 	}
 	var ok bool
 	if mode != "" {

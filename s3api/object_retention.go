@@ -63,7 +63,8 @@ func getObjectLegalHold(r *request) (*response, error) {
 func putObjectLegalHold(r *request) (*response, error) {
 	var doc s3xml.LegalHold
 	err := r.readXML("LegalHold", r.srv.cfg.Limits.XMLBody, mustDigest, &doc)
-	if err != nil && s3err.From(err).Code != s3err.MissingRequestBody { // a missing document is like one without a status
+	if err != nil && s3err.From(err).Code != s3err.MissingRequestBody {
+		// a missing document is like one without a status
 		return nil, err
 	}
 	hold, ok := legalHold(doc.Status)

@@ -38,8 +38,8 @@ func (o *operation) refusal(r *request) error {
 	return s3err.Newf(s3err.NotImplemented, "%s is not implemented", o.name)
 }
 
-// signedByV2 reports whether a Version 2 signature covers all parts of the URL that determine the operation. Otherwise the
-// holder of a presigned URL could change it to use another operation.
+// signedByV2 reports whether a Version 2 signature covers all parts of the URL that determine the operation. Otherwise
+// the holder of a presigned URL could change it to use another operation.
 func (o *operation) signedByV2() bool {
 	switch o.sub {
 	case "":
@@ -92,8 +92,9 @@ func newRoutes(ops []operation) routes {
 	return t
 }
 
-// checkParams returns an error for parameters that belong to another operation, because the client probably meant that one.
-// The errors are those of Amazon, recorded in September and November 2026 (brekkylab/backlot, faiscadev/fakecloud).
+// checkParams returns an error for parameters that belong to another operation, because the client probably meant that
+// one. The errors are those of Amazon, recorded in September and November 2026 (brekkylab/backlot,
+// faiscadev/fakecloud).
 func (r *request) checkParams() error {
 	if len(r.query) == 0 || r.method == http.MethodOptions {
 		return nil
@@ -123,10 +124,11 @@ func (r *request) checkParams() error {
 	return s3err.Argument("versionId", version, "This operation does not accept a version-id.")
 }
 
-// subResource returns the sub-resource in the query. A part of an upload has two additional parameters. Other combinations
-// are refused, because it would not be clear which operation the client meant.
+// subResource returns the sub-resource in the query. A part of an upload has two additional parameters. Other
+// combinations are refused, because it would not be clear which operation the client meant.
 func (s *Server) subResource(r *request) (string, error) {
-	if r.level() > onObject || r.method == http.MethodOptions { // a preflight request can precede a request for any sub-resource
+	if r.level() > onObject || r.method == http.MethodOptions {
+		// a preflight request can precede a request for any sub-resource
 		return "", nil
 	}
 	sub, several, number, upload := "", false, false, false
@@ -192,8 +194,8 @@ func (s *Server) route(r *request) error {
 	return s.routes.noRouteError(at, sub)
 }
 
-// noRouteError returns the error for a request that no operation matches: the sub-resource does not support the method, or not
-// at this level.
+// noRouteError returns the error for a request that no operation matches: the sub-resource does not support the method,
+// or not at this level.
 func (t *routes) noRouteError(at routeKey, sub string) error {
 	switch {
 	case at.level == onObject && sub == "versions":
@@ -204,9 +206,12 @@ func (t *routes) noRouteError(at routeKey, sub string) error {
 		return s3err.Newf(s3err.InvalidRequest, "A key must be specified")
 	}
 	var allowed []string
-	for _, method := range [...]string{http.MethodDelete, http.MethodPost, http.MethodGet, http.MethodPut, http.MethodHead} {
+	for _, method := range [...]string{
+		http.MethodDelete, http.MethodPost, http.MethodGet, http.MethodPut, http.MethodHead,
+	} {
 		other := routeKey{at.level, method}
-		if method != at.method && (sub == "" && t.plain[other] != nil || sub != "" && t.subs[subKey{other, sub}] != nil) {
+		if method != at.method &&
+			(sub == "" && t.plain[other] != nil || sub != "" && t.subs[subKey{other, sub}] != nil) {
 			allowed = append(allowed, method)
 		}
 	}

@@ -62,7 +62,10 @@ func TestSplitURI(t *testing.T) {
 
 func TestParseQuery(t *testing.T) {
 	q, ok := parseQuery("acl&a=1&a=2&b=x%20y+z%2B&=v&%70=%&&c==")
-	want := query{{Name: "acl", Bare: true}, {Name: "a", Value: "1"}, {Name: "a", Value: "2"}, {Name: "b", Value: "x y z+"}, {Value: "v"}, {Name: "p", Value: "%"}, {Name: "c", Value: "="}}
+	want := query{
+		{Name: "acl", Bare: true}, {Name: "a", Value: "1"}, {Name: "a", Value: "2"}, {Name: "b", Value: "x y z+"},
+		{Value: "v"}, {Name: "p", Value: "%"}, {Name: "c", Value: "="},
+	}
 	if !ok || len(q) != len(want) {
 		t.Fatalf("parsed query = %v, want %v", q, want)
 	}
@@ -107,7 +110,9 @@ func TestParseCopySource(t *testing.T) {
 			t.Errorf("parseCopySource(%q) = %q, %q, %q, %v, want %q", in, b, k, v, err, want)
 		}
 	}
-	for _, in := range []string{"", "/", "b", "b/", "/b/", "//k", "b/%ff", "b/k?versionId=", "arn:aws:s3:us-east-1:1:accesspoint/x/object/k"} {
+	for _, in := range []string{
+		"", "/", "b", "b/", "/b/", "//k", "b/%ff", "b/k?versionId=", "arn:aws:s3:us-east-1:1:accesspoint/x/object/k",
+	} {
 		if b, k, _, err := parseCopySource(in); err == nil {
 			t.Errorf("%q: %q %q, want an error", in, b, k)
 		}
@@ -143,7 +148,8 @@ func TestETags(t *testing.T) {
 
 func TestMetadataText(t *testing.T) {
 	for in, want := range map[string]string{
-		"plain": "plain", "=?UTF-8?Q?=C3=BC?=": "ü", "=?UTF-8?b?w7w=?= x": "ü x", "=?nonsense": "=?nonsense", "\xfc": "ü", "ü": "ü",
+		"plain": "plain", "=?UTF-8?Q?=C3=BC?=": "ü", "=?UTF-8?b?w7w=?= x": "ü x", "=?nonsense": "=?nonsense",
+		"\xfc": "ü", "ü": "ü",
 	} {
 		if got := decodeMeta(in); got != want {
 			t.Errorf("decode %q: %q, want %q", in, got, want)
@@ -151,8 +157,9 @@ func TestMetadataText(t *testing.T) {
 	}
 	// Results that Amazon returns for the same values.
 	for in, want := range map[string]string{
-		"plain\ttext": "plain\ttext", "ÄMÄZÕÑ S3": "=?UTF-8?Q?=C3=84M=C3=84Z=C3=95=C3=91_S3?=", "\x00\x01\x02\x03": "=?UTF-8?B?AAECAw==?=",
-		"\ufffd\ufffd": "=?UTF-8?B?77+977+9?=", "test_—_file%E2%80%94_é_2?.pdf": "=?UTF-8?Q?test=5F=E2=80=94=5Ffile%E2%80%94=5F=C3=A9=5F2=3F.pdf?=",
+		"plain\ttext": "plain\ttext", "ÄMÄZÕÑ S3": "=?UTF-8?Q?=C3=84M=C3=84Z=C3=95=C3=91_S3?=",
+		"\x00\x01\x02\x03": "=?UTF-8?B?AAECAw==?=", "\ufffd\ufffd": "=?UTF-8?B?77+977+9?=",
+		"test_—_file%E2%80%94_é_2?.pdf": "=?UTF-8?Q?test=5F=E2=80=94=5Ffile%E2%80%94=5F=C3=A9=5F2=3F.pdf?=",
 	} {
 		if got := encodeMeta(in); got != want {
 			t.Errorf("encode %q: %q, want %q", in, got, want)
@@ -225,8 +232,10 @@ func FuzzTarget(f *testing.F) {
 			t.Errorf("splitURI(%q) = %q, %q, want no more bytes than the input", uri, path, raw)
 		}
 		got, err := parseTarget(host, path, domains)
-		if err == nil && (!utf8.ValidString(got.key) || strings.Contains(got.key, "\x00") || got.bucket == "" && got.key != "") {
-			t.Errorf("parseTarget(%q, %q) = %+v, want a UTF-8 key without NUL, and no key without a bucket", host, uri, got)
+		if err == nil &&
+			(!utf8.ValidString(got.key) || strings.Contains(got.key, "\x00") || got.bucket == "" && got.key != "") {
+			t.Errorf("parseTarget(%q, %q) = %+v, want a UTF-8 key without NUL, and no key without a bucket", host, uri,
+				got)
 		}
 		if got.hostBucket != "" && !strings.HasPrefix(strings.ToLower(host), got.hostBucket+".s3.example.org") {
 			t.Errorf("host %q gave bucket %q, want a prefix of the host", host, got.hostBucket)
@@ -278,7 +287,9 @@ func FuzzGrants(f *testing.F) {
 	f.Add(`id="a", uri="http://acs.amazonaws.com/groups/global/AllUsers",emailAddress="a@b"`)
 	f.Add(`id=a,id=,=`)
 	f.Fuzz(func(t *testing.T, v string) {
-		grants, err := parseGrants("x-amz-grant-read", v, object.PermRead, func(a string) (string, error) { return "of " + a, nil })
+		grants, err := parseGrants("x-amz-grant-read", v, object.PermRead, func(a string) (string, error) {
+			return "of " + a, nil
+		})
 		if err != nil {
 			return
 		}
@@ -295,9 +306,13 @@ func FuzzGrants(f *testing.F) {
 
 func TestHTTPTime(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	times := []time.Time{time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(-1, 1, 1, 0, 0, 0, 0, time.UTC)}
+	times := []time.Time{
+		time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC),
+		time.Date(-1, 1, 1, 0, 0, 0, 0, time.UTC),
+	}
 	for range 5000 {
-		times = append(times, time.Unix(rng.Int64N(200<<30), rng.Int64N(1e9)).In(time.FixedZone("", rng.IntN(80_000)-40_000)))
+		times = append(times,
+			time.Unix(rng.Int64N(200<<30), rng.Int64N(1e9)).In(time.FixedZone("", rng.IntN(80_000)-40_000)))
 	}
 	for _, at := range times {
 		if got, want := httpTime(at), at.UTC().Format(http.TimeFormat); got != want {

@@ -20,7 +20,8 @@ func TestBucketPolicyOfEarlierVersion(t *testing.T) {
 	f := start(t)
 	ctx, b := t.Context(), f.versioned("bkt")
 	sam := f.user("sam", testAccount, onSrc)
-	_, err := f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(`{"Statement":{"Effect":"Allow",
+	_, err := f.client().PutBucketPolicy(ctx,
+		&s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(`{"Statement":{"Effect":"Allow",
 		"Principal":{"AWS":"` + testAccount + `"},"Action":"s3:ListBucket","Resource":"arn:aws:s3:::bkt"}}`)})
 	testutil.Must(t, err)
 	list := func() error { _, err := sam.ListObjects(ctx, &s3.ListObjectsInput{Bucket: b}); return err }
@@ -51,10 +52,13 @@ func TestExplicitDenyCannotBeAvoided(t *testing.T) {
 		in   s3.PutObjectInput
 		want string
 	}{
-		{"a tag in two spellings", s3.PutObjectInput{Tagging: aws.String("env=prod&Env=test&ENV=test")}, "AccessDenied"},
+		{"a tag in two spellings", s3.PutObjectInput{Tagging: aws.String("env=prod&Env=test&ENV=test")},
+			"AccessDenied"},
 		{"the other order", s3.PutObjectInput{Tagging: aws.String("ENV=test&Env=test&env=prod")}, "AccessDenied"},
 		{"the managed key of S3", s3.PutObjectInput{ServerSideEncryption: "aws:kms"}, "AccessDenied"},
-		{"nothing that is denied", s3.PutObjectInput{ServerSideEncryption: "AES256", Tagging: aws.String("env=test")}, ""},
+		{"nothing that is denied", s3.PutObjectInput{
+			ServerSideEncryption: "AES256", Tagging: aws.String("env=test"),
+		}, ""},
 	} {
 		tc.in.Bucket, tc.in.Key = b, aws.String("k")
 		_, err := sam.PutObject(t.Context(), &tc.in)

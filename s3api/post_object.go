@@ -23,7 +23,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// postForm is a browser-based upload: the fields before the file, with names in lower case, and the file, which is streamed.
+// postForm is a browser-based upload: the fields before the file, with names in lower case, and the file, which is
+// streamed.
 type postForm struct {
 	fields   map[string]string
 	filename string
@@ -123,12 +124,13 @@ func (r *request) openForm() (*upload, *postForm, error) {
 // maxEpilogue is the maximum size of the data after the file: the last boundary, and fields that S3 ignores.
 const maxEpilogue = 64 << 10
 
-// endOfForm returns an error if the form is truncated. It must end with its closing boundary, and the body must have its
-// full length.
+// endOfForm returns an error if the form is truncated. It must end with its closing boundary, and the body must have
+// its full length.
 func endOfForm(parts *multipart.Reader, up *upload) error {
 	for {
 		part, err := parts.NextRawPart()
-		if err == io.EOF { // a bare io.EOF means that the closing boundary was found; a wrapped one, that the form is truncated
+		if err == io.EOF {
+			// a bare io.EOF means that the closing boundary was found; a wrapped one, that the form is truncated
 			break
 		}
 		if err != nil {
@@ -187,7 +189,8 @@ func (r *request) authenticateForm(form *postForm) (*postpolicy.Policy, error) {
 	r.identify(cred.Principal)
 	policy, err := postpolicy.Parse(form.fields["policy"])
 	if err != nil {
-		return nil, s3err.Newf(s3err.InvalidPolicyDocument, "Invalid Policy: %s", strings.TrimPrefix(err.Error(), postpolicy.ErrDocument.Error()+": "))
+		return nil, s3err.Newf(s3err.InvalidPolicyDocument, "Invalid Policy: %s",
+			strings.TrimPrefix(err.Error(), postpolicy.ErrDocument.Error()+": "))
 	}
 	if err := policy.Check(r.policyFields(form), r.start); err != nil {
 		return nil, s3err.Newf(s3err.AccessDenied, "%s", err.Error())
@@ -213,20 +216,23 @@ func (r *request) formInput(form *postForm) (*object.PutInput, error) {
 	f := form.fields
 	key, ok := f["key"]
 	if !ok {
-		return nil, s3err.Argument("key", "", "Bucket POST must contain a field named 'key'.  If it is specified, please check the order of the fields.")
+		return nil, s3err.Argument("key", "",
+			"Bucket POST must contain a field named 'key'.  If it is specified, please check the order of the fields.")
 	}
 	key = strings.ReplaceAll(key, "${filename}", form.filename)
 	switch {
 	case key == "":
-		return nil, s3err.Newf(s3err.InvalidArgument, "User key must have a length greater than 0.").With("ArgumentName", "key").With("ArgumentValue", "")
+		return nil, s3err.Newf(s3err.InvalidArgument,
+			"User key must have a length greater than 0.").With("ArgumentName", "key").With("ArgumentValue", "")
 	case !validKeyText(key):
 		return nil, s3err.New(s3err.InvalidURI).With("URI", key)
 	}
 	in := &object.PutInput{
 		Bucket: r.bucket, Key: key, Size: -1,
 		Headers: object.Headers{
-			ContentType: f["content-type"], CacheControl: f["cache-control"], ContentDisposition: f["content-disposition"],
-			ContentEncoding: f["content-encoding"], ContentLanguage: f["content-language"], Expires: f["expires"],
+			ContentType: f["content-type"], CacheControl: f["cache-control"],
+			ContentDisposition: f["content-disposition"], ContentEncoding: f["content-encoding"],
+			ContentLanguage: f["content-language"], Expires: f["expires"],
 			WebsiteRedirect: f["x-amz-website-redirect-location"],
 		},
 		Form:         true,
@@ -263,7 +269,8 @@ func (r *request) formInput(form *postForm) (*object.PutInput, error) {
 				continue
 			}
 			if len(in.Checksums) > 0 {
-				return nil, s3err.Newf(s3err.InvalidRequest, "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
+				return nil, s3err.Newf(s3err.InvalidRequest,
+					"Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 			}
 			if _, err := checksum.Decode(alg, value); err != nil {
 				return nil, r.invalidChecksum(alg, "header")
@@ -307,7 +314,8 @@ func (r *request) formResponse(form *postForm, in *object.PutInput, res *object.
 		target = form.fields["redirect"]
 	}
 	if u, err := url.Parse(target); err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" {
-		q := "bucket=" + url.QueryEscape(in.Bucket) + "&key=" + url.QueryEscape(in.Key) + "&etag=" + url.QueryEscape(etag)
+		q := "bucket=" + url.QueryEscape(in.Bucket) + "&key=" + url.QueryEscape(in.Key) + "&etag=" +
+			url.QueryEscape(etag)
 		if u.RawQuery != "" {
 			q = u.RawQuery + "&" + q
 		}
@@ -349,8 +357,8 @@ func (b *budgeted) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// sizedFile is the file of a form. While it is read, its size is compared with the content-length-range of the policy. If it
-// is too short, it returns an error instead of io.EOF.
+// sizedFile is the file of a form. While it is read, its size is compared with the content-length-range of the policy.
+// If it is too short, it returns an error instead of io.EOF.
 type sizedFile struct {
 	src            io.Reader
 	n              int64

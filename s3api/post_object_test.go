@@ -74,17 +74,21 @@ func policyV4(expires time.Time, conditions string) [][2]string {
 	policy := base64.StdEncoding.EncodeToString([]byte(doc))
 	key := mac(mac(mac(mac([]byte("AWS4"+testSecret), day), "us-east-1"), "s3"), "aws4_request")
 	return [][2]string{
-		{"X-Amz-Credential", credential}, {"X-Amz-Algorithm", "AWS4-HMAC-SHA256"}, {"X-Amz-Date", stamp}, {"Policy", policy},
+		{"X-Amz-Credential", credential}, {"X-Amz-Algorithm", "AWS4-HMAC-SHA256"}, {"X-Amz-Date", stamp},
+		{"Policy", policy},
 		{"X-Amz-Signature", hex.EncodeToString(mac(key, policy))},
 	}
 }
 
 func policyV2(expires time.Time, conditions string) [][2]string {
-	doc := fmt.Sprintf(`{"expiration": %q, "conditions": [%s]}`, expires.UTC().Format("2006-01-02T15:04:05.000Z"), conditions)
+	doc := fmt.Sprintf(`{"expiration": %q, "conditions": [%s]}`, expires.UTC().Format("2006-01-02T15:04:05.000Z"),
+		conditions)
 	policy := base64.StdEncoding.EncodeToString([]byte(doc))
 	h := hmac.New(sha1.New, []byte(testSecret))
 	h.Write([]byte(policy))
-	return [][2]string{{"AWSAccessKeyId", testKeyID}, {"policy", policy}, {"signature", base64.StdEncoding.EncodeToString(h.Sum(nil))}}
+	return [][2]string{
+		{"AWSAccessKeyId", testKeyID}, {"policy", policy}, {"signature", base64.StdEncoding.EncodeToString(h.Sum(nil))},
+	}
 }
 
 func TestPostObject(t *testing.T) {
@@ -94,7 +98,11 @@ func TestPostObject(t *testing.T) {
 	const conditions = `{"bucket": "forms"}, ["starts-with", "$key", "user/"], {"acl": "private"}, ["starts-with", "$Content-Type", "image/"],` +
 		`["starts-with", "$x-amz-meta-tag", ""], ["content-length-range", 5, 100000], ["starts-with", "$success_action_status", ""],` +
 		`["starts-with", "$success_action_redirect", ""], ["starts-with", "$tagging", ""]`
-	base := form{file: "file content", fields: [][2]string{{"key", "user/${filename}"}, {"acl", "private"}, {"Content-Type", "image/jpeg"}, {"x-amz-meta-tag", "ü"}}}
+	base := form{
+		file: "file content", fields: [][2]string{
+			{"key", "user/${filename}"}, {"acl", "private"}, {"Content-Type", "image/jpeg"}, {"x-amz-meta-tag", "ü"},
+		},
+	}
 	v4, v2 := base, base
 	v4.fields = append(append([][2]string{}, base.fields...), policyV4(soon, conditions)...)
 	v2.fields = append(append([][2]string{}, base.fields...), policyV2(soon, conditions)...)
@@ -114,21 +122,27 @@ func TestPostObject(t *testing.T) {
 
 	for name, m := range map[string]form{"v4": v4, "v2": v2, "large": big} {
 		a := send(m)
-		if a.status != 204 || a.body != "" || a.header.Get("ETag") == "" || !strings.HasSuffix(a.header.Get("Location"), "/forms/user%2Fmy%20photo.jpg") {
-			t.Errorf("%s: got %d %s %v, want 204 with an ETag and the object's Location", name, a.status, a.body, a.header)
+		if a.status != 204 || a.body != "" || a.header.Get("ETag") == "" ||
+			!strings.HasSuffix(a.header.Get("Location"), "/forms/user%2Fmy%20photo.jpg") {
+			t.Errorf("%s: got %d %s %v, want 204 with an ETag and the object's Location", name, a.status, a.body,
+				a.header)
 		}
 		g := f.do("GET", "/forms/user/my%20photo.jpg", "")
-		if g.body != m.file || g.header.Get("Content-Type") != "image/jpeg" || g.header.Get("x-amz-meta-tag") != "=?UTF-8?B?w7w=?=" {
-			t.Errorf("%s: stored %d bytes, %v, want the file with its content type and metadata", name, len(g.body), g.header)
+		if g.body != m.file || g.header.Get("Content-Type") != "image/jpeg" ||
+			g.header.Get("x-amz-meta-tag") != "=?UTF-8?B?w7w=?=" {
+			t.Errorf("%s: stored %d bytes, %v, want the file with its content type and metadata", name, len(g.body),
+				g.header)
 		}
 		f.do("DELETE", "/forms/user%2Fmy%20photo.jpg", "")
 	}
 	a := send(v4.with("success_action_status", "201"))
-	if a.status != 201 || element(a.body, "Key") != "user/my photo.jpg" || element(a.body, "Bucket") != "forms" || element(a.body, "ETag") == "" {
+	if a.status != 201 || element(a.body, "Key") != "user/my photo.jpg" || element(a.body, "Bucket") != "forms" ||
+		element(a.body, "ETag") == "" {
 		t.Errorf("form that asks for 201: got %d %s, want 201 with key, bucket and ETag", a.status, a.body)
 	}
 	a = send(v4.with("success_action_redirect", "http://example.org/done?a=b"))
-	if a.status != 303 || !strings.HasPrefix(a.header.Get("Location"), "http://example.org/done?a=b&bucket=forms&key=user%2Fmy+photo.jpg&etag=%22") {
+	if a.status != 303 || !strings.HasPrefix(a.header.Get("Location"),
+		"http://example.org/done?a=b&bucket=forms&key=user%2Fmy+photo.jpg&etag=%22") {
 		t.Errorf("redirect: %d %v, want 303 to the form's URL with bucket, key and ETag", a.status, a.header)
 	}
 	a = send(v4.with("tagging", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"))
@@ -138,9 +152,11 @@ func TestPostObject(t *testing.T) {
 	f.do("DELETE", "/forms/user%2Fmy%20photo.jpg", "")
 
 	expired := base
-	expired.fields = append(append([][2]string{}, base.fields...), policyV4(time.Now().Add(-time.Minute), conditions)...)
+	expired.fields = append(append([][2]string{}, base.fields...),
+		policyV4(time.Now().Add(-time.Minute), conditions)...)
 	unbound := base
-	unbound.fields = append(append([][2]string{}, base.fields...), policyV4(soon, strings.Replace(conditions, `{"bucket": "forms"}, `, "", 1))...)
+	unbound.fields = append(append([][2]string{}, base.fields...),
+		policyV4(soon, strings.Replace(conditions, `{"bucket": "forms"}, `, "", 1))...)
 	elsewhere := base
 	elsewhere.fields = append(append([][2]string{{"x-amz-website-redirect-location", "ftp://x"}}, base.fields...),
 		policyV4(soon, conditions+`, {"x-amz-website-redirect-location": "ftp://x"}`)...)
@@ -151,22 +167,29 @@ func TestPostObject(t *testing.T) {
 		code string
 		msg  string
 	}{
-		"anonymous":        {base, "AccessDenied", ""},
-		"expired":          {expired, "AccessDenied", "Invalid according to Policy: Policy expired."},
-		"garbled":          {garbled, "InvalidPolicyDocument", "Invalid Policy: Invalid Condition: a condition is an object or a list of three"},
-		"signature":        {v4.with("X-Amz-Signature", strings.Repeat("0", 64)), "SignatureDoesNotMatch", ""},
-		"signature v2":     {v2.with("signature", "AAAA"), "SignatureDoesNotMatch", ""},
-		"other key":        {v4.with("key", "other/x"), "AccessDenied", `Invalid according to Policy: Policy Condition failed: ["starts-with", "$key", "user/"]`},
-		"extra field":      {v4.with("x-amz-meta-extra", "1"), "AccessDenied", "Invalid according to Policy: Extra input fields: x-amz-meta-extra"},
-		"any bucket":       {unbound, "AccessDenied", "Invalid according to Policy: Extra input fields: bucket"}, // aws/aws-sdk-php#3292
-		"two checksums":    {v4.with("x-amz-checksum-crc32", "AAAAAA==").with("x-amz-checksum-crc32c", "AAAAAA=="), "InvalidRequest", "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed."},
-		"redirect":         {elsewhere, "InvalidRedirectLocation", ""},
-		"no key":           {v4.with("key", "-"), "AccessDenied", ""},
-		"too large":        {tooBig, "EntityTooLarge", ""},
-		"too small":        {small, "EntityTooSmall", ""},
-		"no file":          {none, "IncorrectNumberOfFilesInPostRequest", ""},
-		"fields too large": {v4.with("x-amz-meta-tag", strings.Repeat("v", 30<<10)), "MaxPostPreDataLengthExceededError", ""},
-		"endless field":    {v4.with("x-amz-meta-tag", strings.Repeat("v", 3<<20)), "MaxPostPreDataLengthExceededError", ""},
+		"anonymous": {base, "AccessDenied", ""},
+		"expired":   {expired, "AccessDenied", "Invalid according to Policy: Policy expired."},
+		"garbled": {garbled, "InvalidPolicyDocument",
+			"Invalid Policy: Invalid Condition: a condition is an object or a list of three"},
+		"signature":    {v4.with("X-Amz-Signature", strings.Repeat("0", 64)), "SignatureDoesNotMatch", ""},
+		"signature v2": {v2.with("signature", "AAAA"), "SignatureDoesNotMatch", ""},
+		"other key": {v4.with("key", "other/x"), "AccessDenied",
+			`Invalid according to Policy: Policy Condition failed: ["starts-with", "$key", "user/"]`},
+		"extra field": {v4.with("x-amz-meta-extra", "1"), "AccessDenied",
+			"Invalid according to Policy: Extra input fields: x-amz-meta-extra"},
+		// aws/aws-sdk-php#3292
+		"any bucket": {unbound, "AccessDenied", "Invalid according to Policy: Extra input fields: bucket"},
+		"two checksums": {v4.with("x-amz-checksum-crc32", "AAAAAA==").with("x-amz-checksum-crc32c", "AAAAAA=="),
+			"InvalidRequest", "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed."},
+		"redirect":  {elsewhere, "InvalidRedirectLocation", ""},
+		"no key":    {v4.with("key", "-"), "AccessDenied", ""},
+		"too large": {tooBig, "EntityTooLarge", ""},
+		"too small": {small, "EntityTooSmall", ""},
+		"no file":   {none, "IncorrectNumberOfFilesInPostRequest", ""},
+		"fields too large": {v4.with("x-amz-meta-tag", strings.Repeat("v", 30<<10)),
+			"MaxPostPreDataLengthExceededError", ""},
+		"endless field": {v4.with("x-amz-meta-tag", strings.Repeat("v", 3<<20)), "MaxPostPreDataLengthExceededError",
+			""},
 	} {
 		a := send(c.form)
 		if a.code() != c.code || c.msg != "" && unescapeXML(element(a.body, "Message")) != c.msg {
@@ -174,7 +197,8 @@ func TestPostObject(t *testing.T) {
 		}
 	}
 	truncated, contentType := v4.encode(t)
-	if a := f.anonymous("POST", "/forms", truncated[:len(truncated)-30], contentType); a.code() != "MalformedPOSTRequest" {
+	if a := f.anonymous("POST", "/forms", truncated[:len(truncated)-30],
+		contentType); a.code() != "MalformedPOSTRequest" {
 		t.Errorf("truncated form: got %d %s, want MalformedPOSTRequest", a.status, a.body)
 	}
 	if a := f.do("GET", "/forms", ""); strings.Contains(a.body, "<Key>") {
@@ -186,8 +210,8 @@ func unescapeXML(s string) string {
 	return strings.NewReplacer("&quot;", `"`, "&lt;", "<", "&gt;", ">", "&amp;", "&").Replace(s)
 }
 
-// TestPostObjectEndingAtBufferBoundary uploads files that end exactly at the end of a buffer. Then the server reads again after the
-// end of the file.
+// TestPostObjectEndingAtBufferBoundary uploads files that end exactly at the end of a buffer. Then the server reads
+// again after the end of the file.
 func TestPostObjectEndingAtBufferBoundary(t *testing.T) {
 	f := start(t)
 	f.bucket("whole")
@@ -211,18 +235,22 @@ func TestPostObjectEndingAtBufferBoundary(t *testing.T) {
 	}
 }
 
-// TestPostObjectFieldsAreAuthorizedLikeHeaders checks that conditions of bucket policies and ACLs use the fields of forms like headers.
+// TestPostObjectFieldsAreAuthorizedLikeHeaders checks that conditions of bucket policies and ACLs use the fields of
+// forms like headers.
 func TestPostObjectFieldsAreAuthorizedLikeHeaders(t *testing.T) {
 	f := start(t)
 	f.listed("shared-forms", "ObjectWriter")
-	f.putPolicy("shared-forms", `{"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::shared-forms/*",
+	f.putPolicy("shared-forms",
+		`{"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::shared-forms/*",
 		"Condition":{"StringEquals":{"s3:x-amz-acl":"public-read","s3:x-amz-storage-class":"STANDARD_IA"}}}`)
 	send := func(m form) int {
 		t.Helper()
 		body, contentType := m.encode(t)
 		return f.anonymous("POST", "/shared-forms", body, contentType).status
 	}
-	m := form{file: "x", fields: [][2]string{{"key", "k"}, {"acl", "public-read"}, {"x-amz-storage-class", "STANDARD_IA"}}}
+	m := form{
+		file: "x", fields: [][2]string{{"key", "k"}, {"acl", "public-read"}, {"x-amz-storage-class", "STANDARD_IA"}},
+	}
 	for what, tc := range map[string]struct {
 		m    form
 		want int
@@ -240,18 +268,25 @@ func TestPostObjectFieldsAreAuthorizedLikeHeaders(t *testing.T) {
 	}
 	// The policy of the form is checked with the final key. The permission to write also includes tags.
 	f.listed("named-forms", "ObjectWriter")
-	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: aws.String("named-forms"), ACL: "public-read-write"})
+	_, err := f.client().PutBucketAcl(context.Background(),
+		&s3.PutBucketAclInput{Bucket: aws.String("named-forms"), ACL: "public-read-write"})
 	testutil.Must(t, err)
 	for name, want := range map[string]int{"my": 201, "other": 403} {
 		m := form{file: "x", fields: append([][2]string{{"key", "${filename}"}, {"success_action_status", "201"}},
-			policyV2(time.Now().Add(time.Minute), `{"bucket": "named-forms"}, ["starts-with", "$key", "`+name+`"], {"success_action_status": "201"}`)...)}
+			policyV2(time.Now().Add(time.Minute),
+				`{"bucket": "named-forms"}, ["starts-with", "$key", "`+name+`"], {"success_action_status": "201"}`)...)}
 		body, contentType := m.encode(t)
 		a := f.anonymous("POST", "/named-forms", body, contentType)
 		if a.status != want || want == 201 && !strings.Contains(a.body, "<PostResponse><Location>") {
 			t.Errorf("key %s: %d %s, want %d", name, a.status, a.body, want)
 		}
 	}
-	tagged := form{file: "x", fields: [][2]string{{"key", "t"}, {"acl", "public-read"}, {"tagging", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"}}}
+	tagged := form{
+		file: "x", fields: [][2]string{
+			{"key", "t"}, {"acl", "public-read"},
+			{"tagging", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"},
+		},
+	}
 	body, contentType := tagged.encode(t)
 	if a := f.anonymous("POST", "/named-forms", body, contentType); a.status != 204 {
 		t.Errorf("anonymous form with tags: got %d %s, want 204", a.status, a.body)

@@ -31,7 +31,8 @@ func putObject(r *request) (*response, error) {
 	}
 	if lock != (object.ObjectLock{}) && up.md5 == nil && len(up.checksums) == 0 {
 		return nil, s3err.Newf(s3err.InvalidRequest,
-			"Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
+			"Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock "+
+				"parameters")
 	}
 	res, err := r.srv.objects.Put(r.ctx, r.who, &object.PutInput{
 		Bucket: r.bucket, Key: r.key,
@@ -60,8 +61,8 @@ func putObject(r *request) (*response, error) {
 	return resp, nil
 }
 
-// objectOptions returns the access control list in the headers. It returns an error if the request asks for options that
-// this server does not support. Storing the object without them would be worse.
+// objectOptions returns the access control list in the headers. It returns an error if the request asks for options
+// that this server does not support. Storing the object without them would be worse.
 func (r *request) objectOptions() (object.ACLInput, error) {
 	lists := false
 	for i := range r.headers {
@@ -76,7 +77,8 @@ func (r *request) objectOptions() (object.ACLInput, error) {
 			if err := refuseEventHold(strings.ToLower(name), value); err != nil {
 				return object.ACLInput{}, err
 			}
-		case "x-amz-acl", "x-amz-grant-read", "x-amz-grant-write", "x-amz-grant-read-acp", "x-amz-grant-write-acp", "x-amz-grant-full-control":
+		case "x-amz-acl", "x-amz-grant-read", "x-amz-grant-write", "x-amz-grant-read-acp", "x-amz-grant-write-acp",
+			"x-amz-grant-full-control":
 			lists = true
 		case "x-amz-website-redirect-location":
 			if err := checkRedirect(value); err != nil {
@@ -92,7 +94,8 @@ func (r *request) objectOptions() (object.ACLInput, error) {
 
 // checkRedirect returns an error if a website redirect has an invalid target.
 func checkRedirect(location string) error {
-	if location == "" || location[0] == '/' || strings.HasPrefix(location, "http://") || strings.HasPrefix(location, "https://") {
+	if location == "" || location[0] == '/' || strings.HasPrefix(location, "http://") ||
+		strings.HasPrefix(location, "https://") {
 		return nil
 	}
 	return s3err.New(s3err.InvalidRedirectLocation)

@@ -7,7 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// renameObject handles PUT /bucket/key?renameObject with x-amz-rename-source. At Amazon only directory buckets support it.
+// renameObject handles PUT /bucket/key?renameObject with x-amz-rename-source. At Amazon only directory buckets support
+// it.
 func renameObject(r *request) (*response, error) {
 	if err := r.refuseBody(); err != nil {
 		return nil, err

@@ -29,11 +29,14 @@ func TestReplicationDestinations(t *testing.T) {
 		{"rule", "<Account></Account>", "InvalidArgument"},
 		{"rule", "<Account>999999999999</Account>", "InvalidArgument"},
 		{"régle", "", "InvalidArgument"},
-		{"rule", "<EncryptionConfiguration><UseSourceMultiRegionKey>true</UseSourceMultiRegionKey></EncryptionConfiguration>", "NotImplemented"},
+		{"rule",
+			"<EncryptionConfiguration><UseSourceMultiRegionKey>true</UseSourceMultiRegionKey></EncryptionConfiguration>", "NotImplemented"},
 	} {
-		body := "<ReplicationConfiguration><Role>arn:aws:iam::123456789012:role/r</Role><Rule><ID>" + c.id + "</ID><Status>Enabled</Status><Priority>1</Priority><Filter/>" +
+		body := "<ReplicationConfiguration><Role>arn:aws:iam::123456789012:role/r</Role><Rule><ID>" + c.id +
+			"</ID><Status>Enabled</Status><Priority>1</Priority><Filter/>" +
 			"<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication><Destination><Bucket>arn:aws:s3:::dst</Bucket>" + c.more + "</Destination></Rule></ReplicationConfiguration>"
-		if a := f.do("PUT", "/src?replication", body, md5Header(body)); a.code() != c.code || (a.status == 200) != (c.code == "") {
+		if a := f.do("PUT", "/src?replication", body, md5Header(body)); a.code() != c.code ||
+			(a.status == 200) != (c.code == "") {
 			t.Errorf("PutBucketReplication %+v: got %d %s, want code %q", c, a.status, a.body, c.code)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// request is a request that is being processed. All of its strings are copies, so it may be used after fasthttp has reused
-// its buffers.
+// request is a request that is being processed. All of its strings are copies, so it may be used after fasthttp has
+// reused its buffers.
 type request struct {
 	target
 	srv   *Server
@@ -107,8 +107,8 @@ func methodName(m []byte) string {
 }
 
 // parseHeaders splits the header section of a request. fasthttp has checked its syntax, but its own list of headers is
-// reordered and incomplete, and signatures cover the headers as sent. Repeated x-amz-* headers are joined to one, as for the
-// signature. Otherwise a signed value could be sent in two headers, and only the first one would be used.
+// reordered and incomplete, and signatures cover the headers as sent. Repeated x-amz-* headers are joined to one, as
+// for the signature. Otherwise a signed value could be sent in two headers, and only the first one would be used.
 func parseHeaders(raw string) []sigv4.Field {
 	fields := make([]sigv4.Field, 0, strings.Count(raw, "\n"))
 	for raw != "" {

@@ -166,11 +166,12 @@ func (r *request) errorBody(e *s3err.Error) []byte {
 	return e.AppendXML(make([]byte, 0, 512), r.id, r.srv.ids.hostID)
 }
 
-// mustClose reports whether the connection must be closed after an error: the body was incomplete or missing, or was not the
-// announced one, so that its length may be wrong, too. Amazon also closes it.
+// mustClose reports whether the connection must be closed after an error: the body was incomplete or missing, or was
+// not the announced one, so that its length may be wrong, too. Amazon also closes it.
 func mustClose(e *s3err.Error) bool {
 	switch e.Code {
-	case s3err.BadDigest, s3err.XAmzContentSHA256Mismatch, s3err.RequestTimeout, s3err.IncompleteBody, s3err.BadRequest, s3err.RequestHeaderSectionTooLarge:
+	case s3err.BadDigest, s3err.XAmzContentSHA256Mismatch, s3err.RequestTimeout, s3err.IncompleteBody, s3err.BadRequest,
+		s3err.RequestHeaderSectionTooLarge:
 		return true
 	}
 	return false
@@ -185,7 +186,8 @@ func (r *request) explain(err error) *s3err.Error {
 		return e.With("Method", r.method)
 	}
 	e := s3err.From(err)
-	if (e.Code == s3err.NoSuchKey || e.Code == s3err.NoSuchVersion) && (r.method == "GET" || r.method == "HEAD") && r.srv.cfg.Dialect.AbsenceTellsMarker {
+	if (e.Code == s3err.NoSuchKey || e.Code == s3err.NoSuchVersion) && (r.method == "GET" || r.method == "HEAD") &&
+		r.srv.cfg.Dialect.AbsenceTellsMarker {
 		e = e.WithHeader("x-amz-delete-marker", "false")
 	}
 	if e.Code == s3err.NoSuchBucket && s3err.Resource(err) == r.bucket && r.op != &opWebsite && !r.couldBeBucket() {
@@ -194,7 +196,8 @@ func (r *request) explain(err error) *s3err.Error {
 	// If an error does not say what was not found, it is the most specific resource in the request.
 	switch e.Code {
 	case s3err.NoSuchBucket, s3err.BucketNotEmpty, s3err.NoSuchBucketPolicy, s3err.NoSuchCORSConfiguration,
-		s3err.NoSuchLifecycleConfiguration, s3err.NoSuchWebsiteConfiguration, s3err.NoSuchTagSet, s3err.InvalidBucketName,
+		s3err.NoSuchLifecycleConfiguration, s3err.NoSuchWebsiteConfiguration, s3err.NoSuchTagSet,
+		s3err.InvalidBucketName,
 		s3err.BucketAlreadyExists, s3err.BucketAlreadyOwnedByYou, s3err.SSEConfigurationNotFound,
 		s3err.ReplicationConfigurationNotFound, s3err.ObjectLockConfigurationNotFound, s3err.OwnershipControlsNotFound,
 		s3err.NoSuchPublicAccessBlock:
@@ -267,8 +270,8 @@ func (t *tracked) WriteTo(w io.Writer) (int64, error) {
 	return n, err
 }
 
-// clientWriter is the client's connection. It remembers write errors, to distinguish a client that disconnected from an error of
-// the server.
+// clientWriter is the client's connection. It remembers write errors, to distinguish a client that disconnected from an
+// error of the server.
 type clientWriter struct {
 	w     io.Writer
 	pipes io.ReaderFrom // w, if the connection can read from pipes without copying the data

@@ -64,7 +64,9 @@ func TestBucketPolicyDocument(t *testing.T) {
 		wantCode(t, name, err, "MalformedPolicy")
 	}
 	for _, resource := range []string{"arn:aws:s3:::*/*", "arn:aws:s3:::polic*", "arn:aws:s3:::policies*"} {
-		_, err = c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(strings.ReplaceAll(good, "arn:aws:s3:::policies/*", resource))})
+		_, err = c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{
+			Bucket: b, Policy: aws.String(strings.ReplaceAll(good, "arn:aws:s3:::policies/*", resource)),
+		})
 		wantCode(t, "resource "+resource, err, "")
 	}
 	_, err = other.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(good)})
@@ -103,7 +105,9 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("decides"))
 	other, account := f.otherAccount("other")
 	put := func(c *s3.Client, key string) error {
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("team=" + key)})
+		_, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: b, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("team=" + key),
+		})
 		return err
 	}
 	get := func(c *s3.Client, key string) error {
@@ -126,7 +130,8 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 	}
 
 	// One account can read objects. Conditions on their tags and keys restrict this.
-	f.putPolicy(*b, fmt.Sprintf(`{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::decides/*",
+	f.putPolicy(*b,
+		fmt.Sprintf(`{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::decides/*",
 		"Condition":{"StringEquals":{"s3:ExistingObjectTag/team":"red"}}},
 		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::%s:root"},"Action":"s3:ListBucket","Resource":"arn:aws:s3:::decides",
 		"Condition":{"StringLike":{"s3:prefix":"pub/*"}}}`, account, account))
@@ -141,7 +146,8 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 	}
 
 	// Everybody can read and list, so the response for a missing object is 404, and conditions are evaluated.
-	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:ListBucket"],"Resource":["arn:aws:s3:::decides","arn:aws:s3:::decides/*"]}`)
+	f.putPolicy(*b,
+		`{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:ListBucket"],"Resource":["arn:aws:s3:::decides","arn:aws:s3:::decides/*"]}`)
 	if a := f.anonymous("GET", "/decides/red", ""); a.status != 200 || a.body != "x" {
 		t.Errorf("anonymous read: %d %q, want 200 with the object", a.status, a.body)
 	}
@@ -156,17 +162,21 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 	}
 
 	// An explicit deny also applies to the owner, who can still change the policy.
-	f.putPolicy(*b, `{"Effect":"Deny","Principal":"*","Action":"*","Resource":["arn:aws:s3:::decides","arn:aws:s3:::decides/*"]}`)
+	f.putPolicy(*b,
+		`{"Effect":"Deny","Principal":"*","Action":"*","Resource":["arn:aws:s3:::decides","arn:aws:s3:::decides/*"]}`)
 	wantCode(t, "denied owner", get(c, "red"), "AccessDenied")
 	wantCode(t, "denied owner with a condition", func() error {
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("red"), Body: strings.NewReader(""), IfNoneMatch: aws.String("*")})
+		_, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: b, Key: aws.String("red"), Body: strings.NewReader(""), IfNoneMatch: aws.String("*"),
+		})
 		return err
 	}(), "AccessDenied")
 	_, err := c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "denied owner reads the policy", err, "")
 
 	// Conditions on the tags and headers of writes.
-	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":["s3:PutObject","s3:PutObjectTagging"],"Resource":"arn:aws:s3:::decides/*"},
+	f.putPolicy(*b,
+		`{"Effect":"Allow","Principal":"*","Action":["s3:PutObject","s3:PutObjectTagging"],"Resource":"arn:aws:s3:::decides/*"},
 		{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::decides/*",
 		"Condition":{"StringNotEquals":{"s3:RequestObjectTag/team":"red"}}},
 		{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::decides/*",
@@ -197,7 +207,8 @@ func TestPublicAccessBlock(t *testing.T) {
 	wantCode(t, "get of none", err, "NoSuchPublicAccessBlockConfiguration")
 	block := func(p types.PublicAccessBlockConfiguration) {
 		t.Helper()
-		_, err := c.PutPublicAccessBlock(ctx, &s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
+		_, err := c.PutPublicAccessBlock(ctx,
+			&s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
 		testutil.Must(t, err)
 	}
 	public := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::blocked/*"}]}`
@@ -222,7 +233,8 @@ func TestPublicAccessBlock(t *testing.T) {
 	block(types.PublicAccessBlockConfiguration{RestrictPublicBuckets: aws.Bool(true)})
 	got, err := c.GetPublicAccessBlock(ctx, &s3.GetPublicAccessBlockInput{Bucket: b})
 	testutil.Must(t, err)
-	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || *p.BlockPublicPolicy || *p.IgnorePublicAcls || *p.BlockPublicAcls {
+	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || *p.BlockPublicPolicy ||
+		*p.IgnorePublicAcls || *p.BlockPublicAcls {
 		t.Errorf("public access block %+v, want only RestrictPublicBuckets", p)
 	}
 	wantCode(t, "an account that is named", get(), "")
@@ -250,20 +262,27 @@ func TestCORS(t *testing.T) {
 	_, err := c.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
 	wantCode(t, "get of none", err, "NoSuchCORSConfiguration")
 	set := func(rules ...types.CORSRule) error {
-		_, err := c.PutBucketCors(ctx, &s3.PutBucketCorsInput{Bucket: b, CORSConfiguration: &types.CORSConfiguration{CORSRules: rules}})
+		_, err := c.PutBucketCors(ctx, &s3.PutBucketCorsInput{
+			Bucket: b, CORSConfiguration: &types.CORSConfiguration{CORSRules: rules},
+		})
 		return err
 	}
 	any := []string{"*"}
-	wantCode(t, "bad method", set(types.CORSRule{AllowedMethods: []string{"PATCH"}, AllowedOrigins: any}), "InvalidRequest")
-	wantCode(t, "two wildcards", set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: []string{"a*b*"}}), "InvalidRequest")
-	wantCode(t, "exposed wildcard", set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: any, ExposeHeaders: any}), "InvalidRequest")
+	wantCode(t, "bad method", set(types.CORSRule{AllowedMethods: []string{"PATCH"}, AllowedOrigins: any}),
+		"InvalidRequest")
+	wantCode(t, "two wildcards", set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: []string{"a*b*"}}),
+		"InvalidRequest")
+	wantCode(t, "exposed wildcard",
+		set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: any, ExposeHeaders: any}), "InvalidRequest")
 	testutil.Must(t, set(
-		types.CORSRule{ID: aws.String("one"), AllowedMethods: []string{"GET", "PUT"}, AllowedOrigins: []string{"http://*.example.com"},
-			AllowedHeaders: []string{"X-Amz-*", "content-type"}, ExposeHeaders: []string{"ETag", "x-amz-version-id"}, MaxAgeSeconds: aws.Int32(60)},
+		types.CORSRule{ID: aws.String("one"), AllowedMethods: []string{"GET", "PUT"},
+			AllowedOrigins: []string{"http://*.example.com"}, AllowedHeaders: []string{"X-Amz-*", "content-type"},
+			ExposeHeaders: []string{"ETag", "x-amz-version-id"}, MaxAgeSeconds: aws.Int32(60)},
 		types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: any}))
 	got, err := c.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
 	testutil.Must(t, err)
-	if r := got.CORSRules; len(r) != 2 || *r[0].ID != "one" || r[0].AllowedOrigins[0] != "http://*.example.com" || *r[0].MaxAgeSeconds != 60 || r[1].MaxAgeSeconds != nil {
+	if r := got.CORSRules; len(r) != 2 || *r[0].ID != "one" || r[0].AllowedOrigins[0] != "http://*.example.com" ||
+		*r[0].MaxAgeSeconds != 60 || r[1].MaxAgeSeconds != nil {
 		t.Errorf("CORS rules = %+v, want the 2 rules that were put", r)
 	}
 	for name, tc := range map[string]struct {
@@ -271,19 +290,23 @@ func TestCORS(t *testing.T) {
 		status                       int
 		allow, methods               string
 	}{
-		"preflight":                    {"OPTIONS", "http://a.example.com", "PUT", "x-amz-date, Content-Type", 200, "http://a.example.com", "GET, PUT"},
-		"preflight, any origin":        {"OPTIONS", "http://other", "GET", "", 200, "*", "GET"},
-		"preflight, other header":      {"OPTIONS", "http://a.example.com", "PUT", "x-other", 403, "", ""},
-		"preflight, other method":      {"OPTIONS", "http://other", "PUT", "", 403, "", ""},
-		"preflight without origin":     {"OPTIONS", "", "PUT", "", 400, "", ""},
-		"preflight without method":     {"OPTIONS", "http://other", "", "", 400, "", ""},
-		"answer":                       {"GET", "http://a.example.com", "", "", 404, "http://a.example.com", "GET, PUT"},
+		"preflight": {"OPTIONS", "http://a.example.com", "PUT", "x-amz-date, Content-Type", 200,
+			"http://a.example.com", "GET, PUT"},
+		"preflight, any origin":    {"OPTIONS", "http://other", "GET", "", 200, "*", "GET"},
+		"preflight, other header":  {"OPTIONS", "http://a.example.com", "PUT", "x-other", 403, "", ""},
+		"preflight, other method":  {"OPTIONS", "http://other", "PUT", "", 403, "", ""},
+		"preflight without origin": {"OPTIONS", "", "PUT", "", 400, "", ""},
+		"preflight without method": {"OPTIONS", "http://other", "", "", 400, "", ""},
+		"answer": {"GET", "http://a.example.com", "", "", 404, "http://a.example.com",
+			"GET, PUT"},
 		"response, any origin":         {"GET", "http://other", "", "", 404, "*", "GET"},
 		"response to a foreign delete": {"DELETE", "http://other", "", "", 204, "", ""},
 		"response without origin":      {"GET", "", "", "", 404, "", ""},
 	} {
 		var header []string
-		for name, v := range map[string]string{"Origin": tc.origin, "Access-Control-Request-Method": tc.ask, "Access-Control-Request-Headers": tc.headers} {
+		for name, v := range map[string]string{
+			"Origin": tc.origin, "Access-Control-Request-Method": tc.ask, "Access-Control-Request-Headers": tc.headers,
+		} {
 			if v != "" {
 				header = append(header, name+": "+v)
 			}
@@ -293,29 +316,44 @@ func TestCORS(t *testing.T) {
 			send = f.anonymous
 		}
 		a := send(tc.method, "/cors/key", "", header...)
-		if a.status != tc.status || a.header.Get("Access-Control-Allow-Origin") != tc.allow || a.header.Get("Access-Control-Allow-Methods") != tc.methods {
-			t.Errorf("%s: got %d %v, want %d with allowed origin %q and methods %q", name, a.status, a.header, tc.status, tc.allow, tc.methods)
+		if a.status != tc.status || a.header.Get("Access-Control-Allow-Origin") != tc.allow ||
+			a.header.Get("Access-Control-Allow-Methods") != tc.methods {
+			t.Errorf("%s: got %d %v, want %d with allowed origin %q and methods %q", name, a.status, a.header,
+				tc.status, tc.allow, tc.methods)
 		}
-		if named := tc.allow != "" && tc.allow != "*"; named != (a.header.Get("Access-Control-Allow-Credentials") == "true") ||
-			named != (a.header.Get("Access-Control-Max-Age") == "60") || named != (a.header.Get("Access-Control-Expose-Headers") == "ETag, x-amz-version-id") {
-			t.Errorf("%s: got headers %v, want credentials, max age and exposed headers exactly for a named origin", name, a.header)
+		if named := tc.allow != "" &&
+			tc.allow != "*"; named != (a.header.Get("Access-Control-Allow-Credentials") == "true") ||
+			named != (a.header.Get("Access-Control-Max-Age") == "60") ||
+			named != (a.header.Get("Access-Control-Expose-Headers") == "ETag, x-amz-version-id") {
+			t.Errorf("%s: got headers %v, want credentials, max age and exposed headers exactly for a named origin",
+				name, a.header)
 		}
 		if (tc.allow != "") != strings.Contains(a.header.Get("Vary"), "Origin") {
 			t.Errorf("%s: Vary %q, want Origin exactly if the origin is allowed", name, a.header.Get("Vary"))
 		}
 	}
 	for _, target := range []string{"/no-such-bucket-here/key", "/no-such-bucket-here"} {
-		for method, header := range map[string][]string{"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"}} {
+		for method, header := range map[string][]string{
+			"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"},
+		} {
 			a := f.anonymous("OPTIONS", target, "", header...)
-			if a.status != 403 || a.code() != "AccessForbidden" || !strings.Contains(a.body, "<Message>CORSResponse: Bucket not found</Message><Method>"+method+"</Method><ResourceType>BUCKET</ResourceType>") {
-				t.Errorf("preflight of %s: %d %s, want 403 AccessForbidden for a missing bucket", target, a.status, a.body)
+			if a.status != 403 || a.code() != "AccessForbidden" ||
+				!strings.Contains(a.body,
+					"<Message>CORSResponse: Bucket not found</Message><Method>"+method+
+						"</Method><ResourceType>BUCKET</ResourceType>") {
+				t.Errorf("preflight of %s: %d %s, want 403 AccessForbidden for a missing bucket", target, a.status,
+					a.body)
 			}
 		}
 	}
-	if a := f.anonymous("OPTIONS", "/cors", "", "Origin: http://other", "Access-Control-Request-Method: PUT"); a.status != 403 || a.code() != "AccessForbidden" {
+	if a := f.anonymous("OPTIONS", "/cors", "", "Origin: http://other",
+		"Access-Control-Request-Method: PUT"); a.status != 403 || a.code() != "AccessForbidden" {
 		t.Errorf("preflight of a bucket by another origin: %d %s", a.status, a.code())
 	}
-	for _, target := range []string{"/cors/key?uploadId=1&partNumber=1", "/cors/key?uploads", "/cors/key?tagging&versionId=null", "/cors?uploads", "/cors?acl", "/cors?lifecycle&acl"} {
+	for _, target := range []string{
+		"/cors/key?uploadId=1&partNumber=1", "/cors/key?uploads", "/cors/key?tagging&versionId=null", "/cors?uploads",
+		"/cors?acl", "/cors?lifecycle&acl",
+	} {
 		a := f.anonymous("OPTIONS", target, "", "Origin: http://a.example.com", "Access-Control-Request-Method: PUT")
 		if a.status != 200 || a.header.Get("Access-Control-Allow-Origin") != "http://a.example.com" {
 			t.Errorf("preflight of %s: %d %v %s, want 200 with the allowed origin", target, a.status, a.header, a.body)
@@ -326,24 +364,30 @@ func TestCORS(t *testing.T) {
 	wantCode(t, "delete by a stranger", err, "AccessDenied")
 	_, err = c.DeleteBucketCors(ctx, &s3.DeleteBucketCorsInput{Bucket: b})
 	testutil.Must(t, err)
-	for method, header := range map[string][]string{"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"}} {
+	for method, header := range map[string][]string{
+		"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"},
+	} {
 		a := f.anonymous("OPTIONS", "/cors/key", "", header...)
-		if a.status != 403 || !strings.Contains(a.body, "CORS is not enabled for this bucket.</Message><Method>"+method+"</Method><ResourceType>BUCKET</ResourceType>") {
+		if a.status != 403 || !strings.Contains(a.body,
+			"CORS is not enabled for this bucket.</Message><Method>"+method+
+				"</Method><ResourceType>BUCKET</ResourceType>") {
 			t.Errorf("preflight without rules: %d %s, want 403 saying that CORS is not enabled", a.status, a.body)
 		}
 	}
 }
 
-// TestMissingKeyIsRevealedOnlyWithListPermission checks that only requests with permission to list a key get 404 if it does not exist. The
-// permission to read it does not matter.
+// TestMissingKeyIsRevealedOnlyWithListPermission checks that only requests with permission to list a key get 404 if it
+// does not exist. The permission to read it does not matter.
 func TestMissingKeyIsRevealedOnlyWithListPermission(t *testing.T) {
 	f := start(t)
 	f.bucket("absent")
-	f.putPolicy("absent", `{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::absent","Condition":{"StringLike":{"s3:prefix":"open/*"}}},
+	f.putPolicy("absent",
+		`{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::absent","Condition":{"StringLike":{"s3:prefix":"open/*"}}},
 		{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::absent/readable/*"}`)
 	testutil.Must(t, party{Client: f.client()}.put(aws.String("absent"), "open/there", ""))
 	for target, want := range map[string]int{
-		"/absent/open/there": 403, "/absent/open/not-there": 404, "/absent/closed": 403, "/absent/readable/not-there": 403,
+		"/absent/open/there": 403, "/absent/open/not-there": 404, "/absent/closed": 403,
+		"/absent/readable/not-there": 403,
 	} {
 		for _, method := range []string{"GET", "HEAD"} {
 			if got := f.anonymousStatus(method, target); got != want {
@@ -368,7 +412,8 @@ func TestExpectIsAuthorized(t *testing.T) {
 	f.bucket("expect")
 	c := f.dial()
 	defer c.Close()
-	_, err := fmt.Fprintf(c, "PUT /expect/k HTTP/1.1\r\nHost: %s\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n", f.addr)
+	_, err := fmt.Fprintf(c, "PUT /expect/k HTTP/1.1\r\nHost: %s\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n",
+		f.addr)
 	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 403 {
 		t.Errorf("got the unexpected status %d", a.status)

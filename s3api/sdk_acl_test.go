@@ -38,7 +38,9 @@ func (f *fixture) listed(name string, o types.ObjectOwnership) *string {
 }
 
 func (p party) put(b *string, key string, acl types.ObjectCannedACL) error {
-	_, err := p.PutObject(context.Background(), &s3.PutObjectInput{Bucket: b, Key: &key, Body: strings.NewReader("x"), ACL: acl})
+	_, err := p.PutObject(context.Background(), &s3.PutObjectInput{
+		Bucket: b, Key: &key, Body: strings.NewReader("x"), ACL: acl,
+	})
 	return err
 }
 
@@ -80,12 +82,15 @@ func TestCannedACLs(t *testing.T) {
 		"authenticated-read":        "AuthenticatedUsers=READ " + me + "=FULL_CONTROL",
 		"bucket-owner-read":         me + "=FULL_CONTROL",
 		"bucket-owner-full-control": me + "=FULL_CONTROL",
-		"aws-exec-read":             me + "=FULL_CONTROL 6aa5a366c34c1cbe25dc49211496e913e0351eb0e8c37aa3477e40942ec6b97c=READ",
-		"log-delivery-write":        "LogDelivery=WRITE LogDelivery=READ_ACP " + me + "=FULL_CONTROL",
+		"aws-exec-read": me +
+			"=FULL_CONTROL 6aa5a366c34c1cbe25dc49211496e913e0351eb0e8c37aa3477e40942ec6b97c=READ",
+		"log-delivery-write": "LogDelivery=WRITE LogDelivery=READ_ACP " + me + "=FULL_CONTROL",
 	} {
 		if canned != "log-delivery-write" {
 			key := aws.String("o/" + canned)
-			_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: key, Body: strings.NewReader("x"), ACL: types.ObjectCannedACL(canned)})
+			_, err := c.PutObject(ctx, &s3.PutObjectInput{
+				Bucket: b, Key: key, Body: strings.NewReader("x"), ACL: types.ObjectCannedACL(canned),
+			})
 			testutil.Must(t, err)
 			acl, err := c.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: b, Key: key})
 			testutil.Must(t, err)
@@ -113,7 +118,9 @@ func TestCannedACLs(t *testing.T) {
 			t.Errorf("%s by another account: %v, want the result of status %d", key, err, want[1])
 		}
 	}
-	for acl, want := range map[types.BucketCannedACL][2]int{"private": {403, 403}, "public-read": {200, 403}, "public-read-write": {200, 200}} {
+	for acl, want := range map[types.BucketCannedACL][2]int{
+		"private": {403, 403}, "public-read": {200, 403}, "public-read-write": {200, 200},
+	} {
 		_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: acl})
 		testutil.Must(t, err)
 		if got := f.anonymousStatus("GET", "/canned"); got != want[0] {
@@ -137,11 +144,18 @@ func TestACLGrants(t *testing.T) {
 	me := root.Principal.CanonicalID
 	b := f.listed("grants", types.ObjectOwnershipObjectWriter)
 	id := func(p party) *string { return aws.String(`id="` + p.canonical + `"`) }
-	_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
+	_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+		Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+	})
 	testutil.Must(t, err)
-	first, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader("1"), GrantRead: id(alice), GrantFullControl: aws.String("id=" + me)})
+	first, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: b, Key: aws.String("k"), Body: strings.NewReader("1"), GrantRead: id(alice),
+		GrantFullControl: aws.String("id=" + me),
+	})
 	testutil.Must(t, err)
-	second, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader("2"), GrantReadACP: id(bob), GrantWriteACP: id(bob)})
+	second, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: b, Key: aws.String("k"), Body: strings.NewReader("2"), GrantReadACP: id(bob), GrantWriteACP: id(bob),
+	})
 	testutil.Must(t, err)
 	version := func(p party, v *string) error {
 		out, err := p.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("k"), VersionId: v})
@@ -168,7 +182,9 @@ func TestACLGrants(t *testing.T) {
 	wantCode(t, "current, granted since", alice.get(b, "k"), "")
 	_, err = bob.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), ACL: "private"})
 	wantCode(t, "list set by who may no longer", err, "AccessDenied")
-	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), VersionId: first.VersionId, ACL: "public-read"})
+	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{
+		Bucket: b, Key: aws.String("k"), VersionId: first.VersionId, ACL: "public-read",
+	})
 	testutil.Must(t, err)
 	if got := f.anonymousStatus("GET", "/grants/k?versionId="+*first.VersionId); got != 200 {
 		t.Errorf("anonymous read of the public version: %d, want 200", got)
@@ -178,9 +194,13 @@ func TestACLGrants(t *testing.T) {
 	}
 
 	otherAccount := &types.AccessControlPolicy{Owner: &types.Owner{ID: &bob.canonical}, Grants: policy.Grants}
-	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), AccessControlPolicy: otherAccount})
+	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{
+		Bucket: b, Key: aws.String("k"), AccessControlPolicy: otherAccount,
+	})
 	wantCode(t, "list with another owner", err, "AccessDenied")
-	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, GrantRead: aws.String(`id="` + strings.Repeat("0", 64) + `"`)})
+	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{
+		Bucket: b, GrantRead: aws.String(`id="` + strings.Repeat("0", 64) + `"`),
+	})
 	wantCode(t, "grant to no account", err, "InvalidArgument")
 	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("none"), ACL: "private"})
 	wantCode(t, "list of no object", err, "NoSuchKey")
@@ -197,7 +217,10 @@ func TestACLGrants(t *testing.T) {
 	wantCode(t, "read of the bucket's list, granted", err, "")
 	_, err = alice.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 	wantCode(t, "read of the bucket's list, not granted", err, "AccessDenied")
-	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, AccessControlPolicy: &types.AccessControlPolicy{Owner: &types.Owner{ID: &me}, Grants: []types.Grant{}}})
+	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{
+		Bucket:              b,
+		AccessControlPolicy: &types.AccessControlPolicy{Owner: &types.Owner{ID: &me}, Grants: []types.Grant{}},
+	})
 	testutil.Must(t, err)
 	_, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
 	wantCode(t, "the owner's root without any grant", err, "")
@@ -254,9 +277,13 @@ func TestObjectOwnership(t *testing.T) {
 		t.Errorf("writer: shared is %s's", got)
 	}
 	wantCode(t, "the bucket owner reads what it was given", mine.get(b, "shared"), "")
-	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: b, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("a"), Value: aws.String("b")}}}})
+	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{
+		Bucket: b, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("a"), Value: aws.String("b")}}},
+	})
 	testutil.Must(t, err)
-	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: b, Key: aws.String("hers"), Tagging: &types.Tagging{TagSet: []types.Tag{}}})
+	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{
+		Bucket: b, Key: aws.String("hers"), Tagging: &types.Tagging{TagSet: []types.Tag{}},
+	})
 	wantCode(t, "the bucket owner tags what is not its own", err, "")
 
 	// A policy can only allow access to objects of the bucket owner, but it can deny access to all.
@@ -294,7 +321,9 @@ func TestObjectOwnership(t *testing.T) {
 	}
 	wantCode(t, "set by a stranger", func() error {
 		_, err := alice.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: b,
-			OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}}}})
+			OwnershipControls: &types.OwnershipControls{
+				Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}},
+			}})
 		return err
 	}(), "AccessDenied")
 }
@@ -306,16 +335,27 @@ func TestACLOfCopiesAndUploads(t *testing.T) {
 	ctx, c := context.Background(), f.client()
 	b := f.listed("made", types.ObjectOwnershipObjectWriter)
 	testutil.Must(t, party{Client: c}.put(b, "src", "public-read"))
-	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("made/src")})
+	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: b, Key: aws.String("copy"), CopySource: aws.String("made/src"),
+	})
 	testutil.Must(t, err)
-	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("public-copy"), CopySource: aws.String("made/src"), ACL: "public-read"})
+	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: b, Key: aws.String("public-copy"), CopySource: aws.String("made/src"), ACL: "public-read",
+	})
 	testutil.Must(t, err)
-	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("parts"), ACL: "public-read"})
+	up, err := c.CreateMultipartUpload(ctx,
+		&s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("parts"), ACL: "public-read"})
 	testutil.Must(t, err)
-	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
+	part, err := c.UploadPart(ctx, &s3.UploadPartInput{
+		Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1),
+		Body: strings.NewReader("x"),
+	})
 	testutil.Must(t, err)
-	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
+	_, err = c.CompleteMultipartUpload(ctx,
+		&s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId,
+			MultipartUpload: &types.CompletedMultipartUpload{
+				Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}},
+			}})
 	testutil.Must(t, err)
 	for key, want := range map[string]int{"src": 200, "copy": 403, "public-copy": 200, "parts": 200} {
 		if got := f.anonymousStatus("GET", "/made/"+key); got != want {
@@ -336,11 +376,15 @@ func TestPublicAccessBlockOfACLs(t *testing.T) {
 	b := f.listed("blocked", types.ObjectOwnershipObjectWriter)
 	testutil.Must(t, mine.put(b, "public", "public-read"))
 	testutil.Must(t, mine.put(b, "signed", "authenticated-read"))
-	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("hers"), Body: strings.NewReader("x"), GrantRead: aws.String("id=" + alice.canonical)})
+	_, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: b, Key: aws.String("hers"), Body: strings.NewReader("x"),
+		GrantRead: aws.String("id=" + alice.canonical),
+	})
 	testutil.Must(t, err)
 	block := func(p types.PublicAccessBlockConfiguration) {
 		t.Helper()
-		_, err := c.PutPublicAccessBlock(ctx, &s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
+		_, err := c.PutPublicAccessBlock(ctx,
+			&s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
 		testutil.Must(t, err)
 	}
 	block(types.PublicAccessBlockConfiguration{BlockPublicAcls: aws.Bool(true)})
@@ -350,7 +394,9 @@ func TestPublicAccessBlockOfACLs(t *testing.T) {
 	wantCode(t, "public bucket", err, "AccessDenied")
 	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("new"), ACL: "public-read"})
 	wantCode(t, "public list of an object", err, "AccessDenied")
-	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("blocked/new"), ACL: "public-read"})
+	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: b, Key: aws.String("copy"), CopySource: aws.String("blocked/new"), ACL: "public-read",
+	})
 	wantCode(t, "public copy", err, "AccessDenied")
 	if got := f.anonymousStatus("GET", "/blocked/public"); got != 200 {
 		t.Errorf("what was public before: %d", got)

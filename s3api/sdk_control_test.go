@@ -40,18 +40,21 @@ func (f *fixture) control(host, id, secret string) *s3control.Client {
 func TestBucketTaggingThroughS3Control(t *testing.T) {
 	f := start(t)
 	ctx := context.Background()
-	_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("bkt.with-dots"), CreateBucketConfiguration: &s3types.CreateBucketConfiguration{
-		Tags: []s3types.Tag{{Key: aws.String("made"), Value: aws.String("with")}}}})
+	_, err := f.client().CreateBucket(ctx,
+		&s3.CreateBucketInput{Bucket: aws.String("bkt.with-dots"),
+			CreateBucketConfiguration: &s3types.CreateBucketConfiguration{
+				Tags: []s3types.Tag{{Key: aws.String("made"), Value: aws.String("with")}}}})
 	testutil.Must(t, err)
 	arn := aws.String("arn:aws:s3:::bkt.with-dots")
 	account := aws.String(testAccount)
-	// With a host name of the server, the account ID could be mistaken for the name of a bucket. The other host name is not
-	// configured.
+	// With a host name of the server, the account ID could be mistaken for the name of a bucket. The other host name is
+	// not configured.
 	for _, host := range []string{"s3.example.test", "s3-control.example.org:9000"} {
 		c := f.control(host, testKeyID, testSecret)
 		list := func() (all []string) {
 			t.Helper()
-			out, err := c.ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: arn})
+			out, err := c.ListTagsForResource(ctx,
+				&s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: arn})
 			testutil.Must(t, err)
 			for _, tag := range out.Tags {
 				all = append(all, *tag.Key+"="+*tag.Value)
@@ -89,34 +92,47 @@ func TestBucketTaggingThroughS3Control(t *testing.T) {
 		if got := list(); len(got) != 3 {
 			t.Errorf("refused tags were added: %v", got)
 		}
-		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{AccountId: account, ResourceArn: arn, TagKeys: []string{"a", "b", "none", "made"}})
+		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{
+			AccountId: account, ResourceArn: arn, TagKeys: []string{"a", "b", "none", "made"},
+		})
 		testutil.Must(t, err)
 		if got := list(); len(got) != 0 {
 			t.Errorf("tags = %v, want none", got)
 		}
 		testutil.Must(t, tag("made=with"))
-		for name, want := range map[string]string{"arn:aws:s3:::none-such": "NoSuchBucket", "arn:aws:s3:us-east-1:1:x": "InvalidRequest", "arn:aws:s3:::bkt/key": "InvalidRequest"} {
-			_, err := c.ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: &name})
+		for name, want := range map[string]string{
+			"arn:aws:s3:::none-such": "NoSuchBucket", "arn:aws:s3:us-east-1:1:x": "InvalidRequest",
+			"arn:aws:s3:::bkt/key": "InvalidRequest",
+		} {
+			_, err := c.ListTagsForResource(ctx,
+				&s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: &name})
 			wantAPI(t, err, want)
 		}
 		other := aws.String("999999999999")
 		_, err = c.ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: other, ResourceArn: arn})
 		wantAPI(t, err, "AccessDenied")
-		_, err = c.TagResource(ctx, &s3control.TagResourceInput{AccountId: other, ResourceArn: arn, Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}}})
+		_, err = c.TagResource(ctx, &s3control.TagResourceInput{
+			AccountId: other, ResourceArn: arn, Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}},
+		})
 		wantAPI(t, err, "AccessDenied")
-		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{AccountId: other, ResourceArn: arn, TagKeys: []string{"made"}})
+		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{
+			AccountId: other, ResourceArn: arn, TagKeys: []string{"made"},
+		})
 		wantAPI(t, err, "AccessDenied")
 		if got := list(); len(got) != 1 {
 			t.Errorf("refused calls changed the tags: %v", got)
 		}
 		_, err = c.ListAccessPoints(ctx, &s3control.ListAccessPointsInput{AccountId: account})
 		wantAPI(t, err, "NotImplemented")
-		_, err = f.control(host, testKeyID, "wrong").ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: arn})
+		_, err = f.control(host, testKeyID, "wrong").ListTagsForResource(ctx,
+			&s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: arn})
 		wantAPI(t, err, "SignatureDoesNotMatch")
 	}
 	// A bucket can have the same name as the first part of the path.
 	f.bucket("v20180820")
-	_, err = f.client().PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String("v20180820"), Key: aws.String("tags/arn:aws:s3:::bkt"), Body: strings.NewReader("x")})
+	_, err = f.client().PutObject(ctx, &s3.PutObjectInput{
+		Bucket: aws.String("v20180820"), Key: aws.String("tags/arn:aws:s3:::bkt"), Body: strings.NewReader("x"),
+	})
 	testutil.Must(t, err)
 }
 

@@ -43,32 +43,40 @@ func (f *fixture) logsOf(bucket, prefix string, minimum int) (keys, lines []stri
 	}
 }
 
-var logLine = regexp.MustCompile(`^[0-9a-f]{64} src \[\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d \+0000\] 127\.0\.0\.1 (\S+) [0-9A-F]{16} (\S+) (\S+) "([^"]*)" (\d+) (\S+) (\S+) (\S+) \d+ - "([^"]*)" "([^"]*)" (\S+) \S+ (\S+) - (\S+) \S+ - - -$`)
+var logLine = regexp.MustCompile(
+	`^[0-9a-f]{64} src \[\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d \+0000\] 127\.0\.0\.1 (\S+) [0-9A-F]{16} (\S+) (\S+) "([^"]*)" (\d+) (\S+) (\S+) (\S+) \d+ - "([^"]*)" "([^"]*)" (\S+) \S+ (\S+) - (\S+) \S+ - - -$`)
 
 func TestSDKBucketLogging(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.LogInterval = 30 * time.Millisecond })
 	c := f.client()
 	ctx := context.Background()
 	src, dst := aws.String(f.bucket("src")), aws.String(f.bucket("dst"))
-	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil || l.LoggingEnabled != nil {
+	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil ||
+		l.LoggingEnabled != nil {
 		t.Errorf("GetBucketLogging of a new bucket = %+v %v, want logging off", l, err)
 	}
 	enable := func(format *types.TargetObjectKeyFormat) error {
-		_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{
-			LoggingEnabled: &types.LoggingEnabled{TargetBucket: dst, TargetPrefix: aws.String("log/"), TargetObjectKeyFormat: format}}})
+		_, err := c.PutBucketLogging(ctx,
+			&s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{
+				LoggingEnabled: &types.LoggingEnabled{
+					TargetBucket: dst, TargetPrefix: aws.String("log/"), TargetObjectKeyFormat: format,
+				}}})
 		return err
 	}
 	testutil.Must(t, enable(nil))
 	l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src})
 	testutil.Must(t, err)
-	if e := l.LoggingEnabled; e == nil || aws.ToString(e.TargetBucket) != "dst" || aws.ToString(e.TargetPrefix) != "log/" || e.TargetObjectKeyFormat != nil {
+	if e := l.LoggingEnabled; e == nil || aws.ToString(e.TargetBucket) != "dst" ||
+		aws.ToString(e.TargetPrefix) != "log/" || e.TargetObjectKeyFormat != nil {
 		t.Errorf("logging configuration = %+v, want target dst, prefix log/ and no key format", e)
 	}
 	// No logs are delivered without permission.
 	f.do("PUT", "/src/lost", "x")
 	time.Sleep(100 * time.Millisecond)
-	f.putPolicy("dst", `{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/log/*",
-		"Condition":{"ArnLike":{"aws:SourceArn":"arn:aws:s3:::src"},"StringEquals":{"aws:SourceAccount":"`+testAccount+`"}}}`)
+	f.putPolicy("dst",
+		`{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/log/*",
+		"Condition":{"ArnLike":{"aws:SourceArn":"arn:aws:s3:::src"},"StringEquals":{"aws:SourceAccount":"`+testAccount+
+			`"}}}`)
 	f.do("PUT", "/src/a%20b", "hello", "User-Agent: test \"quoted\"", "Referer: http://from.example/")
 	f.do("GET", "/src/a%20b?versionId=null", "")
 	f.anonymous("GET", "/src/a%20b?X=1&Signature=secret", "")
@@ -89,7 +97,8 @@ func TestSDKBucketLogging(t *testing.T) {
 		}
 		got = append(got, strings.Join(m[2:8], " "))
 		switch {
-		case m[2] == "REST.PUT.OBJECT" && (m[9] != "5" && m[8] != "5" || m[10] != "http://from.example/" && m[9] != "http://from.example/"):
+		case m[2] == "REST.PUT.OBJECT" &&
+			(m[9] != "5" && m[8] != "5" || m[10] != "http://from.example/" && m[9] != "http://from.example/"):
 			t.Errorf("log record of the put = %q, want size 5 and the referrer", m)
 		case strings.Contains(line, "secret"), strings.Contains(line, `"quoted"`):
 			t.Errorf("log record %q contains a secret or unescaped quotes", line)
@@ -108,13 +117,18 @@ func TestSDKBucketLogging(t *testing.T) {
 		}
 	}
 
-	testutil.Must(t, enable(&types.TargetObjectKeyFormat{PartitionedPrefix: &types.PartitionedPrefix{PartitionDateSource: types.PartitionDateSourceEventTime}}))
+	testutil.Must(t, enable(&types.TargetObjectKeyFormat{
+		PartitionedPrefix: &types.PartitionedPrefix{PartitionDateSource: types.PartitionDateSourceEventTime},
+	}))
 	f.do("PUT", "/src/k", "x")
 	day := time.Now().UTC()
 	f.logsOf("dst", "log/"+testAccount+"/us-east-1/src/"+day.Format("2006/01/02")+"/"+day.Format("2006-01-02"), 1)
-	_, err = c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{}})
+	_, err = c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{
+		Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{},
+	})
 	testutil.Must(t, err)
-	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil || l.LoggingEnabled != nil {
+	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil ||
+		l.LoggingEnabled != nil {
 		t.Errorf("GetBucketLogging after it was turned off = %+v %v, want logging off", l, err)
 	}
 }
@@ -123,7 +137,8 @@ func TestBucketLoggingErrors(t *testing.T) {
 	f := start(t)
 	f.bucket("src")
 	f.bucket("dst")
-	if a := f.do("PUT", "/far", "<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>"); a.status != 200 {
+	if a := f.do("PUT", "/far",
+		"<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>"); a.status != 200 {
 		t.Logf("no bucket of another region: %d %s", a.status, a.body)
 	}
 	other, _ := f.otherAccount("logger")
@@ -138,12 +153,19 @@ func TestBucketLoggingErrors(t *testing.T) {
 		status       int
 		code         string
 	}{
-		"no target":   {"/src", status("<TargetBucket>nothing-there</TargetBucket>" + prefix), 400, "InvalidTargetBucketForLogging"},
-		"theirs":      {"/src", status("<TargetBucket>theirs</TargetBucket>" + prefix), 400, "InvalidTargetBucketForLogging"},
-		"no prefix":   {"/src", status("<TargetBucket>dst</TargetBucket>"), 400, "MalformedXML"},
-		"no bucket":   {"/src", status(prefix), 400, "MalformedXML"},
-		"format":      {"/src", status("<TargetBucket>dst</TargetBucket>" + prefix + "<TargetObjectKeyFormat><PartitionedPrefix><PartitionDateSource>x</PartitionDateSource></PartitionedPrefix></TargetObjectKeyFormat>"), 400, "MalformedXML"},
-		"grants":      {"/src", status("<TargetBucket>dst</TargetBucket>" + prefix + "<TargetGrants><Grant><Grantee><ID>" + strings.Repeat("a", 64) + "</ID></Grantee><Permission>READ</Permission></Grant></TargetGrants>"), 400, "InvalidArgument"},
+		"no target": {"/src", status("<TargetBucket>nothing-there</TargetBucket>" + prefix), 400,
+			"InvalidTargetBucketForLogging"},
+		"theirs": {"/src", status("<TargetBucket>theirs</TargetBucket>" + prefix), 400,
+			"InvalidTargetBucketForLogging"},
+		"no prefix": {"/src", status("<TargetBucket>dst</TargetBucket>"), 400, "MalformedXML"},
+		"no bucket": {"/src", status(prefix), 400, "MalformedXML"},
+		"format": {"/src",
+			status("<TargetBucket>dst</TargetBucket>" + prefix +
+				"<TargetObjectKeyFormat><PartitionedPrefix><PartitionDateSource>x</PartitionDateSource></PartitionedPrefix></TargetObjectKeyFormat>"), 400, "MalformedXML"},
+		"grants": {"/src",
+			status("<TargetBucket>dst</TargetBucket>" + prefix + "<TargetGrants><Grant><Grantee><ID>" +
+				strings.Repeat("a", 64) + "</ID></Grantee><Permission>READ</Permission></Grant></TargetGrants>"), 400,
+			"InvalidArgument"},
 		"nowhere":     {"/nobody", status("<TargetBucket>dst</TargetBucket>" + prefix), 404, "NoSuchBucket"},
 		"not theirs":  {"/theirs", status("<TargetBucket>theirs</TargetBucket>" + prefix), 403, "AccessDenied"},
 		"into itself": {"/src", status("<TargetBucket>src</TargetBucket>" + prefix), 200, ""},
@@ -154,23 +176,28 @@ func TestBucketLoggingErrors(t *testing.T) {
 	}
 }
 
-// TestSDKBucketLoggingBatchDelete checks that DeleteObjects causes one record for the request and one for each key, as at
-// Amazon.
+// TestSDKBucketLoggingBatchDelete checks that DeleteObjects causes one record for the request and one for each key, as
+// at Amazon.
 func TestSDKBucketLoggingBatchDelete(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.LogInterval = 30 * time.Millisecond })
 	c := f.client()
 	ctx := context.Background()
 	f.bucket("src")
 	f.bucket("dst")
-	f.putPolicy("dst", `{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/*"}`)
-	f.putPolicy("src", `{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::src/kept"}`)
+	f.putPolicy("dst",
+		`{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/*"}`)
+	f.putPolicy("src",
+		`{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::src/kept"}`)
 	f.do("PUT", "/src/kept", "x")
 	f.do("PUT", "/src/a%20b", "x")
-	_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
-		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
+	_, err := c.PutBucketLogging(ctx,
+		&s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
+			LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
 	testutil.Must(t, err)
-	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: aws.String("src"), Delete: &types.Delete{Objects: []types.ObjectIdentifier{
-		{Key: aws.String("a b")}, {Key: aws.String("kept")}, {Key: aws.String("never"), VersionId: aws.String("null")}}}})
+	_, err = c.DeleteObjects(ctx,
+		&s3.DeleteObjectsInput{Bucket: aws.String("src"), Delete: &types.Delete{Objects: []types.ObjectIdentifier{
+			{Key: aws.String("a b")}, {Key: aws.String("kept")},
+			{Key: aws.String("never"), VersionId: aws.String("null")}}}})
 	testutil.Must(t, err)
 	_, err = c.DeleteBucketPolicy(ctx, &s3.DeleteBucketPolicyInput{Bucket: aws.String("src")})
 	testutil.Must(t, err)
@@ -189,22 +216,25 @@ func TestSDKBucketLoggingBatchDelete(t *testing.T) {
 	}
 }
 
-// TestBucketLoggingOfCopies checks that a copy is recorded in the log of the source bucket, whether the destination has a
-// log or not.
+// TestBucketLoggingOfCopies checks that a copy is recorded in the log of the source bucket, whether the destination has
+// a log or not.
 func TestBucketLoggingOfCopies(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.LogInterval = 30 * time.Millisecond })
 	for _, b := range []string{"src", "dst", "other"} {
 		f.bucket(b)
 	}
-	f.putPolicy("dst", `{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/*"}`)
+	f.putPolicy("dst",
+		`{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::dst/*"}`)
 	f.do("PUT", "/src/a%20b", "hello")
-	_, err := f.client().PutBucketLogging(context.Background(), &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
-		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
+	_, err := f.client().PutBucketLogging(context.Background(),
+		&s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
+			LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
 	testutil.Must(t, err)
 	f.do("PUT", "/src/refused", "", "x-amz-copy-source: /other/none")
 	f.do("PUT", "/other/copy", "", "x-amz-copy-source: /src/a%20b")
 	f.do("PUT", "/src/copy", "", "x-amz-copy-source: /src/a%20b?versionId=null")
-	up, err := f.client().CreateMultipartUpload(context.Background(), &s3.CreateMultipartUploadInput{Bucket: aws.String("other"), Key: aws.String("parts")})
+	up, err := f.client().CreateMultipartUpload(context.Background(),
+		&s3.CreateMultipartUploadInput{Bucket: aws.String("other"), Key: aws.String("parts")})
 	testutil.Must(t, err)
 	f.do("PUT", "/other/parts?partNumber=1&uploadId="+*up.UploadId, "", "x-amz-copy-source: /src/a%20b")
 	_, lines := f.logsOf("dst", "", 6)

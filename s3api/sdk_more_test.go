@@ -24,8 +24,11 @@ func TestSDKBuckets(t *testing.T) {
 	for i := range 5 {
 		f.bucket(fmt.Sprintf("bucket-%d", i))
 	}
-	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("frankfurt"), CreateBucketConfiguration: &types.CreateBucketConfiguration{
-		LocationConstraint: "eu-central-1", Tags: []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}}})
+	_, err := c.CreateBucket(ctx,
+		&s3.CreateBucketInput{Bucket: aws.String("frankfurt"),
+			CreateBucketConfiguration: &types.CreateBucketConfiguration{
+				LocationConstraint: "eu-central-1",
+				Tags:               []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}}})
 	testutil.Must(t, err)
 	tags, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
@@ -72,12 +75,14 @@ func TestSDKBuckets(t *testing.T) {
 		t.Errorf("ListBuckets by region: %+v, want 1 bucket and the owner", page)
 	}
 	if a := f.do("GET", "/?bucket-region=eu%20central", ""); a.status != 400 || a.code() != "InvalidArgument" ||
-		!strings.Contains(a.body, "<Message>Argument value eu central is not a valid AWS Region</Message><ArgumentName>bucket-region</ArgumentName>") {
+		!strings.Contains(a.body, "<Message>Argument value eu central is not a valid AWS "+
+			"Region</Message><ArgumentName>bucket-region</ArgumentName>") {
 		t.Errorf("ListBuckets by an invalid region: %d %s", a.status, a.body)
 	}
 	_, err = c.DeleteBucketTagging(ctx, &s3.DeleteBucketTaggingInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
-	if _, err = c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")}); errorCode(err) != "NoSuchTagSet" {
+	if _, err = c.GetBucketTagging(ctx,
+		&s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")}); errorCode(err) != "NoSuchTagSet" {
 		t.Errorf("tags after delete: %v, want NoSuchTagSet", err)
 	}
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("frankfurt")})
@@ -106,49 +111,64 @@ func TestSDKMultipart(t *testing.T) {
 					data = data[:12345]
 				}
 				whole = append(whole, data...)
-				part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: &n,
-					Body: bytes.NewReader(data), ChecksumAlgorithm: types.ChecksumAlgorithmCrc32c})
+				part, err := c.UploadPart(ctx,
+					&s3.UploadPartInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: &n,
+						Body: bytes.NewReader(data), ChecksumAlgorithm: types.ChecksumAlgorithmCrc32c})
 				testutil.Must(t, err)
 				if part.ChecksumCRC32C == nil {
 					t.Error("the part's checksum was not echoed")
 				}
-				done = append(done, types.CompletedPart{PartNumber: &n, ETag: part.ETag, ChecksumCRC32C: part.ChecksumCRC32C})
+				done = append(done, types.CompletedPart{
+					PartNumber: &n, ETag: part.ETag, ChecksumCRC32C: part.ChecksumCRC32C,
+				})
 			}
-			parts, err := c.ListParts(ctx, &s3.ListPartsInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MaxParts: aws.Int32(1)})
+			parts, err := c.ListParts(ctx, &s3.ListPartsInput{
+				Bucket: &bucket, Key: key, UploadId: up.UploadId, MaxParts: aws.Int32(1),
+			})
 			testutil.Must(t, err)
-			if len(parts.Parts) != 1 || !aws.ToBool(parts.IsTruncated) || aws.ToString(parts.NextPartNumberMarker) != "1" ||
+			if len(parts.Parts) != 1 || !aws.ToBool(parts.IsTruncated) ||
+				aws.ToString(parts.NextPartNumberMarker) != "1" ||
 				aws.ToInt64(parts.Parts[0].Size) != 5<<20 || parts.ChecksumAlgorithm != types.ChecksumAlgorithmCrc32c {
 				t.Errorf("ListParts: %+v, want only the first part, of 5 MiB with CRC32C, truncated", parts)
 			}
-			ups, err := c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &bucket, Prefix: aws.String("big/")})
+			ups, err := c.ListMultipartUploads(ctx,
+				&s3.ListMultipartUploadsInput{Bucket: &bucket, Prefix: aws.String("big/")})
 			testutil.Must(t, err)
 			if len(ups.Uploads) != 1 || *ups.Uploads[0].UploadId != *up.UploadId {
 				t.Errorf("ListMultipartUploads: %+v, want only the created upload", ups.Uploads)
 			}
-			res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId,
-				MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, MpuObjectSize: aws.Int64(int64(len(whole))), ChecksumType: typ})
+			res, err := c.CompleteMultipartUpload(ctx,
+				&s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId,
+					MultipartUpload: &types.CompletedMultipartUpload{Parts: done},
+					MpuObjectSize:   aws.Int64(int64(len(whole))), ChecksumType: typ})
 			testutil.Must(t, err)
-			if !strings.HasSuffix(aws.ToString(res.ETag), `-2"`) || res.ChecksumType != typ || !strings.HasSuffix(*res.Location, "/multi/big%2Fobject%2B1") {
+			if !strings.HasSuffix(aws.ToString(res.ETag), `-2"`) || res.ChecksumType != typ ||
+				!strings.HasSuffix(*res.Location, "/multi/big%2Fobject%2B1") {
 				t.Errorf("completed: %+v, want an ETag of 2 parts, checksum type %v and the escaped location", res, typ)
 			}
 			get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key})
 			testutil.Must(t, err)
 			got, err := io.ReadAll(get.Body) // the SDK also verifies the checksum of the whole object
 			testutil.Must(t, err)
-			if !bytes.Equal(got, whole) || get.Metadata["a"] != "b" || aws.ToInt32(get.TagCount) != 1 || aws.ToString(get.ContentType) != "x/y" {
-				t.Errorf("GetObject: got %d bytes, %+v, want the whole body with the metadata, tag and content type of the upload", len(got), get)
+			if !bytes.Equal(got, whole) || get.Metadata["a"] != "b" || aws.ToInt32(get.TagCount) != 1 ||
+				aws.ToString(get.ContentType) != "x/y" {
+				t.Errorf("GetObject: got %d bytes, %+v, want the whole body with the metadata, tag and content type "+
+					"of the upload", len(got), get)
 			}
 			second, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key, PartNumber: aws.Int32(2)})
 			testutil.Must(t, err)
 			got, err = io.ReadAll(second.Body)
 			testutil.Must(t, err)
 			if !bytes.Equal(got, whole[5<<20:]) || aws.ToInt32(second.PartsCount) != 2 {
-				t.Errorf("part 2: %d bytes, %d parts, want the second of 2 parts", len(got), aws.ToInt32(second.PartsCount))
+				t.Errorf("part 2: %d bytes, %d parts, want the second of 2 parts", len(got),
+					aws.ToInt32(second.PartsCount))
 			}
-			attr, err := c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &bucket, Key: key, ObjectAttributes: []types.ObjectAttributes{
-				"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}})
+			attr, err := c.GetObjectAttributes(ctx,
+				&s3.GetObjectAttributesInput{Bucket: &bucket, Key: key, ObjectAttributes: []types.ObjectAttributes{
+					"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}})
 			testutil.Must(t, err)
-			if aws.ToInt64(attr.ObjectSize) != int64(len(whole)) || attr.ObjectParts == nil || aws.ToInt32(attr.ObjectParts.TotalPartsCount) != 2 ||
+			if aws.ToInt64(attr.ObjectSize) != int64(len(whole)) || attr.ObjectParts == nil ||
+				aws.ToInt32(attr.ObjectParts.TotalPartsCount) != 2 ||
 				attr.Checksum == nil || attr.Checksum.ChecksumType != typ {
 				t.Errorf("attributes: %+v, want the whole size, 2 parts and checksum type %v", attr, typ)
 			}
@@ -159,20 +179,24 @@ func TestSDKMultipart(t *testing.T) {
 	}
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: key})
 	testutil.Must(t, err)
-	copied, err := c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
-		CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99")})
+	copied, err := c.UploadPartCopy(ctx,
+		&s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
+			CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99")})
 	testutil.Must(t, err)
 	if copied.CopyPartResult == nil || aws.ToString(copied.CopyPartResult.ETag) == "" {
 		t.Errorf("part copy: %+v, want an ETag", copied)
 	}
-	_, err = c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
-		CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99999999")})
+	_, err = c.UploadPartCopy(ctx,
+		&s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
+			CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99999999")})
 	if errorCode(err) != "InvalidArgument" {
 		t.Errorf("part copy beyond the end: %v", err)
 	}
-	_, err = c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId})
+	_, err = c.AbortMultipartUpload(ctx,
+		&s3.AbortMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId})
 	testutil.Must(t, err)
-	if _, err = c.ListParts(ctx, &s3.ListPartsInput{Bucket: &bucket, Key: key, UploadId: up.UploadId}); errorCode(err) != "NoSuchUpload" {
+	if _, err = c.ListParts(ctx,
+		&s3.ListPartsInput{Bucket: &bucket, Key: key, UploadId: up.UploadId}); errorCode(err) != "NoSuchUpload" {
 		t.Errorf("parts of an aborted upload: %v", err)
 	}
 }
@@ -189,27 +213,34 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	}
 	src := "dir/söurce +%?&.txt"
 	put(src, "content")
-	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("/copies/dir/s%C3%B6urce%20+%25%3F%26.txt")})
+	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("/copies/dir/s%C3%B6urce%20+%25%3F%26.txt"),
+	})
 	testutil.Must(t, err)
 	head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
 	if head.Metadata["m"] != "1" || aws.ToString(head.ContentType) != "a/b" || aws.ToInt64(head.ContentLength) != 7 {
 		t.Errorf("copied: %+v, want the metadata, content type and size of the source", head)
 	}
-	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy")})
+	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy"),
+	})
 	if errorCode(err) != "InvalidRequest" {
 		t.Errorf("copy onto itself: %v, want InvalidRequest", err)
 	}
-	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy"),
-		MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"n": "2"}, TaggingDirective: types.TaggingDirectiveReplace, Tagging: aws.String("x=y")})
+	_, err = c.CopyObject(ctx,
+		&s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy"),
+			MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"n": "2"},
+			TaggingDirective: types.TaggingDirectiveReplace, Tagging: aws.String("x=y")})
 	testutil.Must(t, err)
 	tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Key != "x" {
 		t.Errorf("tags: %+v, want only x", tags.TagSet)
 	}
-	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy"), Tagging: &types.Tagging{TagSet: []types.Tag{
-		{Key: aws.String("k1"), Value: aws.String("v1")}, {Key: aws.String("k2"), Value: aws.String("")}}}})
+	_, err = c.PutObjectTagging(ctx,
+		&s3.PutObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy"), Tagging: &types.Tagging{TagSet: []types.Tag{
+			{Key: aws.String("k1"), Value: aws.String("v1")}, {Key: aws.String("k2"), Value: aws.String("")}}}})
 	testutil.Must(t, err)
 	_, err = c.DeleteObjectTagging(ctx, &s3.DeleteObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
@@ -218,34 +249,50 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	if len(tags.TagSet) != 0 {
 		t.Errorf("tags after delete: %+v, want none", tags.TagSet)
 	}
-	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("c2"), CopySource: aws.String("copies/copy"), CopySourceIfMatch: aws.String(`"nope"`)})
+	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: &bucket, Key: aws.String("c2"), CopySource: aws.String("copies/copy"),
+		CopySourceIfMatch: aws.String(`"nope"`),
+	})
 	if errorCode(err) != "PreconditionFailed" {
 		t.Errorf("conditional copy: %v, want PreconditionFailed", err)
 	}
 
 	// Conditional writes.
-	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("copy"), Body: strings.NewReader("x"), IfNoneMatch: aws.String("*")})
+	_, err = c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: &bucket, Key: aws.String("copy"), Body: strings.NewReader("x"), IfNoneMatch: aws.String("*"),
+	})
 	if errorCode(err) != "PreconditionFailed" {
 		t.Errorf("If-None-Match: %v, want PreconditionFailed", err)
 	}
-	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("absent"), Body: strings.NewReader("x"), IfMatch: aws.String(`"x"`)})
+	_, err = c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: &bucket, Key: aws.String("absent"), Body: strings.NewReader("x"), IfMatch: aws.String(`"x"`),
+	})
 	if errorCode(err) != "NoSuchKey" {
 		t.Errorf("If-Match on a missing key: %v", err)
 	}
-	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: aws.String("copy"), IfMatch: aws.String(`"x"`)})
+	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{
+		Bucket: &bucket, Key: aws.String("copy"), IfMatch: aws.String(`"x"`),
+	})
 	if errorCode(err) != "PreconditionFailed" {
 		t.Errorf("conditional delete: %v, want PreconditionFailed", err)
 	}
 
 	put("one", "1")
 	put("two", "2")
-	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
-		{Key: aws.String("one")}, {Key: aws.String("two"), ETag: aws.String("wrong")}, {Key: aws.String("never")}}}})
+	res, err := c.DeleteObjects(ctx,
+		&s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
+			{Key: aws.String("one")}, {Key: aws.String("two"), ETag: aws.String("wrong")},
+			{Key: aws.String("never")}}}})
 	testutil.Must(t, err)
-	if len(res.Deleted) != 2 || len(res.Errors) != 1 || *res.Errors[0].Key != "two" || *res.Errors[0].Code != "PreconditionFailed" {
+	if len(res.Deleted) != 2 || len(res.Errors) != 1 || *res.Errors[0].Key != "two" ||
+		*res.Errors[0].Code != "PreconditionFailed" {
 		t.Errorf("DeleteObjects: %+v %+v, want 2 deleted and PreconditionFailed for key two", res.Deleted, res.Errors)
 	}
-	res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Quiet: aws.Bool(true), Objects: []types.ObjectIdentifier{{Key: aws.String("two")}}}})
+	res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+		Bucket: &bucket, Delete: &types.Delete{
+			Quiet: aws.Bool(true), Objects: []types.ObjectIdentifier{{Key: aws.String("two")}},
+		},
+	})
 	testutil.Must(t, err)
 	if len(res.Deleted) != 0 || len(res.Errors) != 0 {
 		t.Errorf("quiet DeleteObjects = %+v, want an empty result", res)
@@ -259,7 +306,9 @@ func TestSDKPresigned(t *testing.T) {
 	bucket := f.bucket("presigned")
 	key := "a b/ü+&.txt"
 	p := s3.NewPresignClient(c)
-	put, err := p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Metadata: map[string]string{"x": "y"}, ContentType: aws.String("q/r")},
+	put, err := p.PresignPutObject(ctx, &s3.PutObjectInput{
+		Bucket: &bucket, Key: &key, Metadata: map[string]string{"x": "y"}, ContentType: aws.String("q/r"),
+	},
 		s3.WithPresignExpires(time.Minute))
 	testutil.Must(t, err)
 	send := func(method, url string, body string, header http.Header) (*http.Response, string) {
@@ -282,17 +331,23 @@ func TestSDKPresigned(t *testing.T) {
 	if resp, body := send("PUT", put.URL, "presigned content", put.SignedHeader); resp.StatusCode != 200 {
 		t.Fatalf("presigned PUT: %d %s, want 200", resp.StatusCode, body)
 	}
-	get, err := p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, ResponseContentDisposition: aws.String(`attachment; filename="ü.txt"`),
-		ResponseContentType: aws.String("text/other")}, s3.WithPresignExpires(time.Minute))
+	get, err := p.PresignGetObject(ctx,
+		&s3.GetObjectInput{Bucket: &bucket, Key: &key,
+			ResponseContentDisposition: aws.String(`attachment; filename="ü.txt"`),
+			ResponseContentType:        aws.String("text/other")}, s3.WithPresignExpires(time.Minute))
 	testutil.Must(t, err)
 	resp, body := send("GET", get.URL, "", nil)
 	if resp.StatusCode != 200 || body != "presigned content" || resp.Header.Get("Content-Type") != "text/other" ||
-		resp.Header.Get("Content-Disposition") != `attachment; filename="ü.txt"` || resp.Header.Get("x-amz-meta-x") != "y" {
-		t.Errorf("presigned GET: %d %q %v, want 200 with the body, its metadata and the overridden headers", resp.StatusCode, body, resp.Header)
+		resp.Header.Get("Content-Disposition") != `attachment; filename="ü.txt"` ||
+		resp.Header.Get("x-amz-meta-x") != "y" {
+		t.Errorf("presigned GET: %d %q %v, want 200 with the body, its metadata and the overridden headers",
+			resp.StatusCode, body, resp.Header)
 	}
 	resp, body = send("GET", strings.Replace(get.URL, "X-Amz-Expires=60", "X-Amz-Expires=61", 1), "", nil)
-	if resp.StatusCode != 403 || element(body, "Code") != "SignatureDoesNotMatch" || element(body, "StringToSign") == "" {
-		t.Errorf("tampered URL: got %d %s, want 403 SignatureDoesNotMatch with the string to sign", resp.StatusCode, body)
+	if resp.StatusCode != 403 || element(body, "Code") != "SignatureDoesNotMatch" ||
+		element(body, "StringToSign") == "" {
+		t.Errorf("tampered URL: got %d %s, want 403 SignatureDoesNotMatch with the string to sign", resp.StatusCode,
+			body)
 	}
 }
 
@@ -320,14 +375,21 @@ func TestSDKVersionsOfUnversioned(t *testing.T) {
 	if strings.Join(keys, " ") != "a/1 a/2 b c" {
 		t.Errorf("listed keys: %v, want a/1 a/2 b c", keys)
 	}
-	get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("b"), VersionId: aws.String("null")})
+	get, err := c.GetObject(ctx, &s3.GetObjectInput{
+		Bucket: &bucket, Key: aws.String("b"), VersionId: aws.String("null"),
+	})
 	testutil.Must(t, err)
 	if body, _ := io.ReadAll(get.Body); string(body) != "b" {
 		t.Errorf("body of version null: %q, want b", body)
 	}
-	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("b"), VersionId: aws.String("null")}}}})
+	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+		Bucket: &bucket, Delete: &types.Delete{
+			Objects: []types.ObjectIdentifier{{Key: aws.String("b"), VersionId: aws.String("null")}},
+		},
+	})
 	testutil.Must(t, err)
-	if _, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("b")}); errorCode(err) != "NotFound" {
+	if _, err = c.HeadObject(ctx,
+		&s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("b")}); errorCode(err) != "NotFound" {
 		t.Errorf("HeadObject after the delete: %v, want NotFound", err)
 	}
 }
@@ -339,7 +401,9 @@ func TestSDKDeleteThousand(t *testing.T) {
 	bucket := f.bucket("thousand")
 	var objects []types.ObjectIdentifier
 	for i := range 1000 {
-		objects = append(objects, types.ObjectIdentifier{Key: aws.String(fmt.Sprintf("%s-%d", strings.Repeat("&", 1010), i))})
+		objects = append(objects, types.ObjectIdentifier{
+			Key: aws.String(fmt.Sprintf("%s-%d", strings.Repeat("&", 1010), i)),
+		})
 	}
 	for _, o := range objects[:20] {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: o.Key, Body: strings.NewReader("x")})
@@ -348,7 +412,8 @@ func TestSDKDeleteThousand(t *testing.T) {
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: objects}})
 	testutil.Must(t, err)
 	if len(res.Deleted) != 1000 || len(res.Errors) != 0 || *res.Deleted[999].Key != *objects[999].Key {
-		t.Errorf("DeleteObjects: %d deleted, %d errors, want all 1000 deleted in order", len(res.Deleted), len(res.Errors))
+		t.Errorf("DeleteObjects: %d deleted, %d errors, want all 1000 deleted in order", len(res.Deleted),
+			len(res.Errors))
 	}
 	list, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket})
 	testutil.Must(t, err)
@@ -364,7 +429,9 @@ func TestSDKCreateBucketAgain(t *testing.T) {
 	c := f.client()
 	ctx := context.Background()
 	create := func(tags ...types.Tag) (*s3.CreateBucketOutput, error) {
-		return c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("again"), CreateBucketConfiguration: &types.CreateBucketConfiguration{Tags: tags}})
+		return c.CreateBucket(ctx, &s3.CreateBucketInput{
+			Bucket: aws.String("again"), CreateBucketConfiguration: &types.CreateBucketConfiguration{Tags: tags},
+		})
 	}
 	tag := types.Tag{Key: aws.String("tag1"), Value: aws.String("value1")}
 	out, err := create(tag)

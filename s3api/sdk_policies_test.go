@@ -17,13 +17,14 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestInvalidBucketPolicyStatementsAreRefused checks that invalid statements are refused with Amazon's messages. If they were accepted,
-// a policy could protect less than its author expects.
+// TestInvalidBucketPolicyStatementsAreRefused checks that invalid statements are refused with Amazon's messages. If
+// they were accepted, a policy could protect less than its author expects.
 func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 	f := start(t)
 	f.bucket("means")
 	const good = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::means/*"}]}`
-	const noAction, noResource, noKey, noPrincipal = "Policy has invalid action", "Action does not apply to any resource(s) in statement",
+	const noAction, noResource, noKey, noPrincipal = "Policy has invalid action",
+		"Action does not apply to any resource(s) in statement",
 		"Policy has an invalid condition key", "Invalid principal in policy"
 	const noCondition = "Conditions do not apply to combination of actions and resources in statement"
 	condition := func(op, key string) [2]string {
@@ -40,39 +41,57 @@ func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 		"all actions":                          {[2]string{"s3:GetObject", "s3:*"}, ""},
 		"an action on the bucket, for objects": {[2]string{"s3:GetObject", "s3:ListBucket"}, noResource},
 		"an action on objects, for the bucket": {[2]string{"means/*", "means"}, noResource},
-		"one of two does not apply":            {[2]string{`"s3:GetObject"`, `["s3:GetObject","s3:ListBucket"]`}, noResource},
-		"a wildcard may stand for keys":        {[2]string{"means/*", "means*"}, ""},
-		"all but some resources":               {[2]string{"Resource", "NotResource"}, ""},
-		"a condition key of S3 that is not":    {condition("StringEquals", "s3:prefixes"), noKey},
-		"a condition key of no service":        {condition("StringEquals", "username"), noKey},
-		"a tag without a key":                  {condition("StringEquals", "s3:ExistingObjectTag/"), noKey},
-		"a tag":                                {condition("StringEquals", "s3:ExistingObjectTag/team"), ""},
-		"the version of TLS":                   {condition("NumericLessThan", "s3:TlsVersion"), ""},
-		"a key of another service":             {condition("StringEquals", "aws:PrincipalTag/team"), ""},
-		"a wildcard in a principal":            {[2]string{`"*"`, `{"AWS":"arn:aws:iam::111122223333:user/*"}`}, noPrincipal},
-		"any service":                          {[2]string{`"*"`, `{"Service":"*"}`}, noPrincipal},
-		"a service":                            {[2]string{`"*"`, `{"Service":"logging.s3.amazonaws.com"}`}, ""},
-		"a canonical id that is none":          {[2]string{`"*"`, `{"CanonicalUser":"c1"}`}, noPrincipal},
-		"principals in a bare list":            {[2]string{`"*"`, `["*"]`}, noPrincipal},
-		"a number for a principal":             {[2]string{`"*"`, `{"AWS":7}`}, noPrincipal},
-		"a number for an action":               {[2]string{`"s3:GetObject"`, `7`}, "Invalid policy syntax."},
-		"a number for a Sid":                   {[2]string{`"Effect"`, `"Sid":7,"Effect"`}, "Invalid policy syntax."},
-		"a list for a statement":               {[2]string{`[{`, `[[{`}, "This policy contains invalid Json"},
-		"a text for a condition":               {[2]string{`"Effect"`, `"Condition":"x","Effect"`}, "Invalid policy syntax."},
-		"an empty version":                     {[2]string{"2012-10-17", ""}, "The policy must contain a valid version string"},
-		"a condition of listings, for reads":   {condition("StringEquals", "s3:prefix"), noCondition},
-		"a condition of writes, for reads":     {condition("StringEquals", "s3:x-amz-acl"), noCondition},
-		"of annotations, for reads":            {condition("StringLike", "s3:annotation-prefix"), noCondition},
-		"a condition of versions, for reads":   {condition("StringEquals", "s3:VersionId"), noCondition},
-		"one of two actions knows it":          {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:x-amz-acl":"private"}},"Action":["s3:PutObject","s3:GetObject"]`}, noCondition},
-		"some of all actions know it":          {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:x-amz-acl":"private"}},"Action":"s3:*"`}, ""},
-		"not on these resources":               {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:prefix":"a"}},"Action":"s3:*"`}, noCondition},
-		"a condition that the action knows":    {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"Action":"s3:PutObject"`}, ""},
-		"all actions but one":                  {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"NotAction":"s3:GetObject"`}, ""},
-		"an unknown member":                    {[2]string{"Effect", "Efect"}, "Unknown field Efect"},
-		"another version":                      {[2]string{"2012", "2013"}, "The policy must contain a valid version string"},
-		"another effect":                       {[2]string{"Deny", "Forbid"}, "Invalid effect: Forbid"},
-		"no JSON":                              {[2]string{"]}", "]"}, "This policy contains invalid Json"},
+		"one of two does not apply": {[2]string{`"s3:GetObject"`, `["s3:GetObject","s3:ListBucket"]`},
+			noResource},
+		"a wildcard may stand for keys":     {[2]string{"means/*", "means*"}, ""},
+		"all but some resources":            {[2]string{"Resource", "NotResource"}, ""},
+		"a condition key of S3 that is not": {condition("StringEquals", "s3:prefixes"), noKey},
+		"a condition key of no service":     {condition("StringEquals", "username"), noKey},
+		"a tag without a key":               {condition("StringEquals", "s3:ExistingObjectTag/"), noKey},
+		"a tag":                             {condition("StringEquals", "s3:ExistingObjectTag/team"), ""},
+		"the version of TLS":                {condition("NumericLessThan", "s3:TlsVersion"), ""},
+		"a key of another service":          {condition("StringEquals", "aws:PrincipalTag/team"), ""},
+		"a wildcard in a principal": {[2]string{`"*"`, `{"AWS":"arn:aws:iam::111122223333:user/*"}`},
+			noPrincipal},
+		"any service":                 {[2]string{`"*"`, `{"Service":"*"}`}, noPrincipal},
+		"a service":                   {[2]string{`"*"`, `{"Service":"logging.s3.amazonaws.com"}`}, ""},
+		"a canonical id that is none": {[2]string{`"*"`, `{"CanonicalUser":"c1"}`}, noPrincipal},
+		"principals in a bare list":   {[2]string{`"*"`, `["*"]`}, noPrincipal},
+		"a number for a principal":    {[2]string{`"*"`, `{"AWS":7}`}, noPrincipal},
+		"a number for an action":      {[2]string{`"s3:GetObject"`, `7`}, "Invalid policy syntax."},
+		"a number for a Sid":          {[2]string{`"Effect"`, `"Sid":7,"Effect"`}, "Invalid policy syntax."},
+		"a list for a statement":      {[2]string{`[{`, `[[{`}, "This policy contains invalid Json"},
+		"a text for a condition": {[2]string{`"Effect"`, `"Condition":"x","Effect"`},
+			"Invalid policy syntax."},
+		"an empty version": {[2]string{"2012-10-17", ""},
+			"The policy must contain a valid version string"},
+		"a condition of listings, for reads": {condition("StringEquals", "s3:prefix"), noCondition},
+		"a condition of writes, for reads":   {condition("StringEquals", "s3:x-amz-acl"), noCondition},
+		"of annotations, for reads":          {condition("StringLike", "s3:annotation-prefix"), noCondition},
+		"a condition of versions, for reads": {condition("StringEquals", "s3:VersionId"), noCondition},
+		"one of two actions knows it": {[2]string{
+			`"Action":"s3:GetObject"`,
+			`"Condition":{"StringEquals":{"s3:x-amz-acl":"private"}},"Action":["s3:PutObject","s3:GetObject"]`,
+		}, noCondition},
+		"some of all actions know it": {[2]string{
+			`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:x-amz-acl":"private"}},"Action":"s3:*"`,
+		}, ""},
+		"not on these resources": {[2]string{
+			`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:prefix":"a"}},"Action":"s3:*"`,
+		}, noCondition},
+		"a condition that the action knows": {[2]string{
+			`"Action":"s3:GetObject"`,
+			`"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"Action":"s3:PutObject"`,
+		}, ""},
+		"all actions but one": {[2]string{
+			`"Action":"s3:GetObject"`,
+			`"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"NotAction":"s3:GetObject"`,
+		}, ""},
+		"an unknown member": {[2]string{"Effect", "Efect"}, "Unknown field Efect"},
+		"another version": {[2]string{"2012", "2013"},
+			"The policy must contain a valid version string"},
+		"another effect": {[2]string{"Deny", "Forbid"}, "Invalid effect: Forbid"},
+		"no JSON":        {[2]string{"]}", "]"}, "This policy contains invalid Json"},
 	} {
 		_, err := f.client().PutBucketPolicy(context.Background(), &s3.PutBucketPolicyInput{Bucket: aws.String("means"),
 			Policy: aws.String(strings.Replace(good, row.change[0], row.change[1], 1))})
@@ -87,24 +106,30 @@ func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 	}
 }
 
-// TestOnlyOwnerAccountManagesBucketPolicy checks that only the account that owns a bucket can read, replace or delete its policy,
-// even if the policy allows it to others.
+// TestOnlyOwnerAccountManagesBucketPolicy checks that only the account that owns a bucket can read, replace or delete
+// its policy, even if the policy allows it to others.
 func TestOnlyOwnerAccountManagesBucketPolicy(t *testing.T) {
 	f := start(t)
 	ctx, b := context.Background(), aws.String(f.bucket("stays"))
 	other, account := f.otherAccount("other")
-	all := fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}]}`, account)
+	all := fmt.Sprintf(
+		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}]}`, account)
 	_, err := f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
 	testutil.Must(t, err)
 	_, err = other.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "get", err, "MethodNotAllowed")
-	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}`)
-	if a := f.anonymous("GET", "/stays?policy", ""); a.status != 405 || element(a.body, "ResourceType") != "BUCKETPOLICY" || a.header.Get("x-amz-delete-marker") != "" {
-		t.Errorf("anonymous GetBucketPolicy: got %d %v %s, want 405 for BUCKETPOLICY without a delete marker header", a.status, a.header, a.body)
+	f.putPolicy(*b,
+		`{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}`)
+	if a := f.anonymous("GET", "/stays?policy", ""); a.status != 405 ||
+		element(a.body, "ResourceType") != "BUCKETPOLICY" || a.header.Get("x-amz-delete-marker") != "" {
+		t.Errorf("anonymous GetBucketPolicy: got %d %v %s, want 405 for BUCKETPOLICY without a delete marker header",
+			a.status, a.header, a.body)
 	}
 	_, err = f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
 	testutil.Must(t, err)
-	_, err = other.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(strings.ReplaceAll(all, "Allow", "Deny"))})
+	_, err = other.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{
+		Bucket: b, Policy: aws.String(strings.ReplaceAll(all, "Allow", "Deny")),
+	})
 	wantCode(t, "put", err, "MethodNotAllowed")
 	_, err = other.DeleteBucketPolicy(ctx, &s3.DeleteBucketPolicyInput{Bucket: b})
 	wantCode(t, "delete", err, "MethodNotAllowed")
@@ -117,8 +142,8 @@ func TestOnlyOwnerAccountManagesBucketPolicy(t *testing.T) {
 	}
 }
 
-// TestUserPoliciesSupportObjectConditions checks that policies of users can have the same conditions as those of buckets, on versions
-// and on the tags of existing objects.
+// TestUserPoliciesSupportObjectConditions checks that policies of users can have the same conditions as those of
+// buckets, on versions and on the tags of existing objects.
 func TestUserPoliciesSupportObjectConditions(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("looks"))
@@ -129,12 +154,15 @@ func TestUserPoliciesSupportObjectConditions(t *testing.T) {
 	})}
 	held := func(statements string) {
 		t.Helper()
-		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "lou"}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
+		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "lou"}, "p",
+			[]byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
 	}
 	f.versioning(*b, types.BucketVersioningStatusEnabled)
 	ids := map[string]string{}
 	for _, team := range []string{"red", "blue"} {
-		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: &team, Body: strings.NewReader("x"), Tagging: aws.String("team=" + team)})
+		out, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: b, Key: &team, Body: strings.NewReader("x"), Tagging: aws.String("team=" + team),
+		})
 		testutil.Must(t, err)
 		ids[team] = *out.VersionId
 	}
@@ -181,25 +209,31 @@ func TestUserPoliciesSupportObjectConditions(t *testing.T) {
 	wantCode(t, "elsewhere", create("looks-d", "", "eu-west-2"), "AccessDenied")
 }
 
-// TestPolicyCanRequireConditionalWrites checks a policy that only allows conditional writes of objects. It must not affect the
-// parts of uploads.
+// TestPolicyCanRequireConditionalWrites checks a policy that only allows conditional writes of objects. It must not
+// affect the parts of uploads.
 func TestPolicyCanRequireConditionalWrites(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("once"))
 	f.putPolicy(*b, `{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::once/*",
 		"Condition":{"Null":{"s3:if-none-match":"true"},"Bool":{"s3:ObjectCreationOperation":"true"}}}`)
 	put := func(key string, once *string) error {
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: &key, Body: strings.NewReader("x"), IfNoneMatch: once})
+		_, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: b, Key: &key, Body: strings.NewReader("x"), IfNoneMatch: once,
+		})
 		return err
 	}
 	wantCode(t, "put", put("a", nil), "AccessDenied")
 	wantCode(t, "put once", put("a", aws.String("*")), "")
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("m")})
 	testutil.Must(t, err)
-	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("m"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
+	part, err := c.UploadPart(ctx, &s3.UploadPartInput{
+		Bucket: b, Key: aws.String("m"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x"),
+	})
 	testutil.Must(t, err)
 	done := &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("m"), UploadId: up.UploadId,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}}
+		MultipartUpload: &types.CompletedMultipartUpload{
+			Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}},
+		}}
 	_, err = c.CompleteMultipartUpload(ctx, done)
 	wantCode(t, "complete", err, "AccessDenied")
 	done.IfNoneMatch = aws.String("*")
@@ -207,8 +241,8 @@ func TestPolicyCanRequireConditionalWrites(t *testing.T) {
 	wantCode(t, "complete once", err, "")
 }
 
-// TestLockConditionsApplyToRequestBodies checks that conditions on object lock also apply to a lock in the request body, not only to
-// headers.
+// TestLockConditionsApplyToRequestBodies checks that conditions on object lock also apply to a lock in the request
+// body, not only to headers.
 func TestLockConditionsApplyToRequestBodies(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String("locks")
@@ -216,15 +250,21 @@ func TestLockConditionsApplyToRequestBodies(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, party{Client: c}.put(b, "key", ""))
 	retain := func(mode types.ObjectLockRetentionMode, days int) error {
-		_, err := c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: b, Key: aws.String("key"), BypassGovernanceRetention: aws.Bool(true),
-			Retention: &types.ObjectLockRetention{Mode: mode, RetainUntilDate: aws.Time(time.Now().AddDate(0, 0, days))}})
+		_, err := c.PutObjectRetention(ctx,
+			&s3.PutObjectRetentionInput{Bucket: b, Key: aws.String("key"), BypassGovernanceRetention: aws.Bool(true),
+				Retention: &types.ObjectLockRetention{
+					Mode: mode, RetainUntilDate: aws.Time(time.Now().AddDate(0, 0, days)),
+				}})
 		return err
 	}
 	hold := func(s types.ObjectLockLegalHoldStatus) error {
-		_, err := c.PutObjectLegalHold(ctx, &s3.PutObjectLegalHoldInput{Bucket: b, Key: aws.String("key"), LegalHold: &types.ObjectLockLegalHold{Status: s}})
+		_, err := c.PutObjectLegalHold(ctx, &s3.PutObjectLegalHoldInput{
+			Bucket: b, Key: aws.String("key"), LegalHold: &types.ObjectLockLegalHold{Status: s},
+		})
 		return err
 	}
-	f.putPolicy(*b, `{"Effect":"Deny","Principal":"*","Action":"s3:PutObjectRetention","Resource":"arn:aws:s3:::locks/*",
+	f.putPolicy(*b,
+		`{"Effect":"Deny","Principal":"*","Action":"s3:PutObjectRetention","Resource":"arn:aws:s3:::locks/*",
 			"Condition":{"NumericGreaterThan":{"s3:object-lock-remaining-retention-days":"10"}}},
 		{"Effect":"Deny","Principal":"*","Action":"s3:PutObjectRetention","Resource":"arn:aws:s3:::locks/*",
 			"Condition":{"StringEquals":{"s3:object-lock-mode":"COMPLIANCE"}}},
@@ -237,11 +277,13 @@ func TestLockConditionsApplyToRequestBodies(t *testing.T) {
 	wantCode(t, "no hold", hold(types.ObjectLockLegalHoldStatusOff), "")
 }
 
-// TestStrictLocations checks LocationConstraint on a server that only accepts its own region, like Amazon. For us-east-1 it
-// must be missing. In other regions it must be the region of the server.
+// TestStrictLocations checks LocationConstraint on a server that only accepts its own region, like Amazon. For
+// us-east-1 it must be missing. In other regions it must be the region of the server.
 func TestStrictLocations(t *testing.T) {
 	for region, rows := range map[string]map[string]string{
-		"us-east-1": {"": "", "us-east-1": "InvalidLocationConstraint", "eu-west-1": "IllegalLocationConstraintException"},
+		"us-east-1": {
+			"": "", "us-east-1": "InvalidLocationConstraint", "eu-west-1": "IllegalLocationConstraintException",
+		},
 		"eu-west-1": {"eu-west-1": "", "us-east-1": "IllegalLocationConstraintException"},
 	} {
 		f := start(t, func(c *s3api.Config) { c.Region, c.StrictRegion = region, true })
@@ -249,7 +291,9 @@ func TestStrictLocations(t *testing.T) {
 		for location, want := range rows {
 			in := &s3.CreateBucketInput{Bucket: aws.String("located")}
 			if location != "" {
-				in.CreateBucketConfiguration = &types.CreateBucketConfiguration{LocationConstraint: types.BucketLocationConstraint(location)}
+				in.CreateBucketConfiguration = &types.CreateBucketConfiguration{
+					LocationConstraint: types.BucketLocationConstraint(location),
+				}
 			}
 			_, err := c.CreateBucket(context.Background(), in)
 			wantCode(t, region+" asked for "+location, err, want)

@@ -18,7 +18,9 @@ func TestRenameObject(t *testing.T) {
 	c, b := f.client(), f.bucket("bkt")
 	ctx := context.Background()
 	put := func(key, body string) *s3.PutObjectOutput {
-		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: strings.NewReader(body), Metadata: map[string]string{"m": "1"}})
+		out, err := c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: &b, Key: &key, Body: strings.NewReader(body), Metadata: map[string]string{"m": "1"},
+		})
 		testutil.Must(t, err)
 		return out
 	}
@@ -45,17 +47,25 @@ func TestRenameObject(t *testing.T) {
 		_, err := c.RenameObject(ctx, &in)
 		return err
 	}
-	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), DestinationIfNoneMatch: aws.String("*")}), "PreconditionFailed")
-	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), SourceIfMatch: aws.String("other")}), "PreconditionFailed")
-	if a := f.do("PUT", "/"+b+"/x?renameObject", "", "x-amz-rename-source: d2", "x-amz-rename-source-if-match: other"); !strings.Contains(a.body, "<Condition>x-amz-rename-source-If-Match</Condition>") {
+	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), DestinationIfNoneMatch: aws.String("*")}),
+		"PreconditionFailed")
+	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), SourceIfMatch: aws.String("other")}),
+		"PreconditionFailed")
+	if a := f.do("PUT", "/"+b+"/x?renameObject", "", "x-amz-rename-source: d2",
+		"x-amz-rename-source-if-match: other"); !strings.Contains(a.body,
+		"<Condition>x-amz-rename-source-If-Match</Condition>") {
 		t.Errorf("rename with a mismatched source: %d %s", a.status, a.body)
 	}
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("d2")}), "InvalidRequest")
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), RenameSource: aws.String("none")}), "NoSuchKey")
 	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
 	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
-	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), RenameSource: aws.String("y"), ClientToken: aws.String("t1")}), "IdempotencyParameterMismatch")
+	wantAPI(t, rename(s3.RenameObjectInput{
+		Key: aws.String("c"), RenameSource: aws.String("y"), ClientToken: aws.String("t1"),
+	}), "IdempotencyParameterMismatch")
 	otherAccount, _ := f.otherAccount("eve")
-	_, err = otherAccount.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("x"), RenameSource: aws.String("c")})
+	_, err = otherAccount.RenameObject(ctx, &s3.RenameObjectInput{
+		Bucket: &b, Key: aws.String("x"), RenameSource: aws.String("c"),
+	})
 	wantAPI(t, err, "AccessDenied")
 }

@@ -35,7 +35,8 @@ func (f *fixture) user(name, account, statements string) party {
 
 func (f *fixture) grant(name, statements string) {
 	f.t.Helper()
-	testutil.Must(f.t, f.iam.PutPolicy(context.Background(), iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Statement":[`+statements+`]}`)))
+	testutil.Must(f.t, f.iam.PutPolicy(context.Background(), iam.Holder{Kind: iam.KindUser, Name: name}, "p",
+		[]byte(`{"Statement":[`+statements+`]}`)))
 }
 
 // role creates the role that party.replicate names, with all permissions in its account, and returns its ARN.
@@ -55,18 +56,25 @@ func (f *fixture) replicateAs(user, src, dst string) {
 	who := all[slices.IndexFunc(all, func(p iam.Principal) bool { return p.UserName == user })]
 	ref, err := json.Marshal(who.Ref())
 	testutil.Must(f.t, err)
-	testutil.Must(f.t, f.objects.Configs.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
-		`{"Role":"arn:aws:iam::123456789012:role/replication","RequestedBy":%s,`+
-			`"Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::%s","Markers":true}]}`, ref, dst)))
+	testutil.Must(f.t,
+		f.objects.Configs.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
+			`{"Role":"arn:aws:iam::123456789012:role/replication","RequestedBy":%s,`+
+				`"Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::%s","Markers":true}]}`,
+			ref, dst)))
 }
 
 func (p party) replicate(src, dst string) error {
-	_, err := p.PutBucketReplication(context.Background(), &s3.PutBucketReplicationInput{Bucket: &src, ReplicationConfiguration: &types.ReplicationConfiguration{
-		Role: aws.String("arn:aws:iam::" + cmp.Or(p.account, testAccount) + ":role/replication"), Rules: []types.ReplicationRule{{
-			Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1), Filter: &types.ReplicationRuleFilter{},
-			DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: types.DeleteMarkerReplicationStatusEnabled},
-			Destination:             &types.Destination{Bucket: aws.String("arn:aws:s3:::" + dst)},
-		}}}})
+	_, err := p.PutBucketReplication(context.Background(),
+		&s3.PutBucketReplicationInput{Bucket: &src, ReplicationConfiguration: &types.ReplicationConfiguration{
+			Role: aws.String("arn:aws:iam::" + cmp.Or(p.account, testAccount) + ":role/replication"),
+			Rules: []types.ReplicationRule{{
+				Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1),
+				Filter: &types.ReplicationRuleFilter{},
+				DeleteMarkerReplication: &types.DeleteMarkerReplication{
+					Status: types.DeleteMarkerReplicationStatusEnabled,
+				},
+				Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::" + dst)},
+			}}}})
 	return err
 }
 
@@ -80,7 +88,9 @@ func (f *fixture) replicated(c *s3.Client, bucket, key string) types.Replication
 func (f *fixture) replicatedWithin(timeout time.Duration, c *s3.Client, bucket, key string) types.ReplicationStatus {
 	f.t.Helper()
 	ctx := context.Background()
-	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("k=v")})
+	_, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("k=v"),
+	})
 	testutil.Must(f.t, err)
 	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
@@ -93,8 +103,8 @@ func (f *fixture) replicatedWithin(timeout time.Duration, c *s3.Client, bucket, 
 
 const onSrc = `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::src","arn:aws:s3:::src/*"]}`
 
-// TestLegacyReplicationUsesAuthorPermissions checks that a configuration from before there were roles uses the current permissions of
-// the user who put it, even if its role exists now.
+// TestLegacyReplicationUsesAuthorPermissions checks that a configuration from before there were roles uses the current
+// permissions of the user who put it, even if its role exists now.
 func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
@@ -117,12 +127,16 @@ func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 	status("into a bucket that the author may not write", "1", "FAILED")
 	f.grant("sam", onSrc+`,{"Effect":"Allow","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::dst/*"}`)
 	status("when he may replicate there", "2", "COMPLETED")
-	if tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: aws.String("dst"), Key: aws.String("2")}); err != nil || len(tags.TagSet) != 0 {
+	if tags, err := c.GetObjectTagging(ctx,
+		&s3.GetObjectTaggingInput{Bucket: aws.String("dst"), Key: aws.String("2")}); err != nil ||
+		len(tags.TagSet) != 0 {
 		t.Errorf("tags came without s3:ReplicateTags: %+v %v", tags, err)
 	}
 	f.grant("sam", onSrc+`,{"Effect":"Allow","Action":"s3:Replicate*","Resource":"arn:aws:s3:::dst/*"}`)
 	status("when he may set tags there", "3", "COMPLETED")
-	if tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: aws.String("dst"), Key: aws.String("3")}); err != nil || len(tags.TagSet) != 1 {
+	if tags, err := c.GetObjectTagging(ctx,
+		&s3.GetObjectTaggingInput{Bucket: aws.String("dst"), Key: aws.String("3")}); err != nil ||
+		len(tags.TagSet) != 1 {
 		t.Errorf("tags with s3:ReplicateTags: %+v %v", tags, err)
 	}
 	// Annotations require no additional permission, but a policy can deny them.
@@ -132,15 +146,20 @@ func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 		want             types.ReplicationStatus
 	}{
 		{"allowed", onSrc + onDst, "COMPLETED"},
-		{"denied", onSrc + onDst + `,{"Effect":"Deny","Action":"s3:ReplicateObjectAnnotation","Resource":"*"}`, "FAILED"},
-		{"unread", onSrc + onDst + `,{"Effect":"Deny","Action":"s3:GetObjectVersionAnnotationForReplication","Resource":"*"}`, "FAILED"},
+		{"denied", onSrc + onDst + `,{"Effect":"Deny","Action":"s3:ReplicateObjectAnnotation","Resource":"*"}`,
+			"FAILED"},
+		{"unread", onSrc + onDst +
+			`,{"Effect":"Deny","Action":"s3:GetObjectVersionAnnotationForReplication","Resource":"*"}`, "FAILED"},
 	} {
 		f.grant("sam", step.statements)
-		_, err := c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name,
-			AnnotationPayload: strings.NewReader("x")})
+		_, err := c.PutObjectAnnotation(ctx,
+			&s3.PutObjectAnnotationInput{Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name,
+				AnnotationPayload: strings.NewReader("x")})
 		testutil.Must(t, err)
 		testutil.Eventually(t, "the annotation "+step.name+" is not "+string(step.want), func() bool {
-			a, err := c.GetObjectAnnotation(ctx, &s3.GetObjectAnnotationInput{Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name})
+			a, err := c.GetObjectAnnotation(ctx, &s3.GetObjectAnnotationInput{
+				Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name,
+			})
 			testutil.Must(t, err)
 			a.AnnotationPayload.Close()
 			return a.ReplicationStatus == step.want
@@ -152,7 +171,8 @@ func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 	status("when he may again", "5", "COMPLETED")
 	sam, err := f.iam.User(ctx, testAccount, "sam")
 	testutil.Must(t, err)
-	testutil.Must(t, errors.Join(f.iam.DeleteAccessKey(ctx, sam.AccessKeys[0]), f.iam.DeletePolicy(ctx, sam.Holder(), "p"), f.iam.Delete(ctx, sam.Holder())))
+	testutil.Must(t, errors.Join(f.iam.DeleteAccessKey(ctx, sam.AccessKeys[0]),
+		f.iam.DeletePolicy(ctx, sam.Holder(), "p"), f.iam.Delete(ctx, sam.Holder())))
 	status("when he is no more", "6", "FAILED")
 	f.user("sam", testAccount, `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`)
 	status("when somebody else has his name", "7", "FAILED")
@@ -160,14 +180,15 @@ func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 	status("by the role, once it is put again", "8", "COMPLETED")
 
 	// A user who can configure replication but cannot read the bucket must not get copies of its objects.
-	eve := f.user("eve", testAccount, `{"Effect":"Allow","Action":"s3:PutReplicationConfiguration","Resource":"*"},{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::dst*"}`)
+	eve := f.user("eve", testAccount,
+		`{"Effect":"Allow","Action":"s3:PutReplicationConfiguration","Resource":"*"},{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::dst*"}`)
 	wantCode(t, "a role that the caller may not pass", eve.replicate("src", "dst"), "AccessDenied")
 	f.grant("eve", `{"Effect":"Allow","Action":["s3:PutReplicationConfiguration","iam:PassRole"],"Resource":"*"}`)
 	wantCode(t, "a role that the caller may pass", eve.replicate("src", "dst"), "")
 }
 
-// TestReplicationWithoutAuthor checks configurations that were stored without their author. They still work, unless a user
-// of the account who may have put the configuration would get more permissions by it.
+// TestReplicationWithoutAuthor checks configurations that were stored without their author. They still work, unless a
+// user of the account who may have put the configuration would get more permissions by it.
 func TestReplicationWithoutAuthor(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
@@ -181,8 +202,10 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 		want                   types.ReplicationStatus
 	}{
 		{"of the root alone", "", "", "COMPLETED"},
-		{"beside a user who cannot have put it", "backup", `{"Effect":"Allow","Action":"s3:*Object","Resource":"*"}`, "COMPLETED"},
-		{"beside a user who may have put it and may do as much", "admin", `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, "COMPLETED"},
+		{"beside a user who cannot have put it", "backup", `{"Effect":"Allow","Action":"s3:*Object","Resource":"*"}`,
+			"COMPLETED"},
+		{"beside a user who may have put it and may do as much", "admin",
+			`{"Effect":"Allow","Action":"s3:*","Resource":"*"}`, "COMPLETED"},
 		{"beside a user who may have put it and may do less", "sam", onSrc, "FAILED"},
 	} {
 		if step.user != "" {
@@ -194,16 +217,19 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 	}
 }
 
-// TestTargetsAreIsolatedByAccount checks that only the accounts of a target can use it, and that it stores the replicas of each
-// account separately.
+// TestTargetsAreIsolatedByAccount checks that only the accounts of a target can use it, and that it stores the replicas
+// of each account separately.
 func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	source, destination := start(t), start(t)
 	ctx, c, remoteClient := context.Background(), source.client(), destination.client()
 	destination.versioned("copies")
-	far := delivery.Target{Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
+	far := delivery.Target{Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies",
+		AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
 		Accounts: []string{testAccount}}
 	testutil.Must(t, source.targets.Put(ctx, far))
-	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount}}))
+	testutil.Must(t, source.targets.Put(ctx, delivery.Target{
+		Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount},
+	}))
 	bob := source.party("bob")
 	source.role(testAccount)
 	source.role(bob.account)
@@ -211,13 +237,19 @@ func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	for _, name := range []string{*his, "hers"} {
 		_, err := bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name})
 		testutil.Must(t, err)
-		_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
+		_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+			Bucket: &name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+		})
 		testutil.Must(t, err)
 	}
 	testutil.Must(t, party{Client: c}.replicate(*mine, "far"))
 	wantCode(t, "to a target of another account", bob.replicate(*his, "far"), "InvalidRequest")
-	_, err := bob.PutBucketNotificationConfiguration(ctx, &s3.PutBucketNotificationConfigurationInput{Bucket: his, NotificationConfiguration: &types.NotificationConfiguration{
-		QueueConfigurations: []types.QueueConfiguration{{QueueArn: aws.String("arn:aureole:webhook:::hook"), Events: []types.Event{"s3:ObjectCreated:*"}}}}})
+	_, err := bob.PutBucketNotificationConfiguration(ctx,
+		&s3.PutBucketNotificationConfigurationInput{Bucket: his,
+			NotificationConfiguration: &types.NotificationConfiguration{
+				QueueConfigurations: []types.QueueConfiguration{
+					{QueueArn: aws.String("arn:aureole:webhook:::hook"), Events: []types.Event{"s3:ObjectCreated:*"}},
+				}}})
 	wantCode(t, "notifications to a target of another account", err, "InvalidArgument")
 
 	far.Accounts = []string{delivery.AllAccounts}
@@ -252,7 +284,9 @@ func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	testutil.Must(t, source.targets.Delete(ctx, "far"))
 	_, err = bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("far")})
 	testutil.Must(t, err)
-	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("far"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
+	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+		Bucket: aws.String("far"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+	})
 	testutil.Must(t, err)
 	_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: aws.String("far"), Policy: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":"*","Action":["s3:ReplicateObject","s3:PutObject"],"Resource":"arn:aws:s3:::far/*"}}`)})
@@ -272,7 +306,8 @@ func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	// The same applies to a bucket that was deleted and then created by another account.
 	allow := func(bucket string) {
 		_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: aws.String(
-			`{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`)})
+			`{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::` +
+				bucket + `/*"}}`)})
 		testutil.Must(t, err)
 	}
 	allow("hers")
@@ -286,7 +321,9 @@ func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	testutil.Must(t, err)
 	_, err = bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("next")})
 	testutil.Must(t, err)
-	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("next"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
+	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+		Bucket: aws.String("next"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+	})
 	testutil.Must(t, err)
 	allow("next")
 	if got := source.replicated(c, "mine", "sniped"); got != "FAILED" {

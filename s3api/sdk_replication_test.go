@@ -35,19 +35,37 @@ func TestSDKReplication(t *testing.T) {
 	ctx := context.Background()
 	src, dst := source.versioned("src"), source.versioned("dst")
 	destination.versioned("copies")
-	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
-	if _, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src}); errorCode(err) != "ReplicationConfigurationNotFoundError" {
+	testutil.Must(t, source.targets.Put(ctx, delivery.Target{
+		Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr,
+		Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
+	}))
+	if _, err := c.GetBucketReplication(ctx,
+		&s3.GetBucketReplicationInput{Bucket: src}); errorCode(err) != "ReplicationConfigurationNotFoundError" {
 		t.Errorf("GetBucketReplication: got %v, want ReplicationConfigurationNotFoundError", err)
 	}
 	conf := &types.ReplicationConfiguration{Role: source.role(testAccount), Rules: []types.ReplicationRule{
-		{ID: aws.String("near"), Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1), Filter: &types.ReplicationRuleFilter{},
+		{ID: aws.String("near"), Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1),
+			Filter:                  &types.ReplicationRuleFilter{},
 			DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: types.DeleteMarkerReplicationStatusEnabled},
-			Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::dst"), Metrics: &types.Metrics{Status: types.MetricsStatusEnabled, EventThreshold: &types.ReplicationTimeValue{Minutes: aws.Int32(15)}},
-				ReplicationTime: &types.ReplicationTime{Status: types.ReplicationTimeStatusEnabled, Time: &types.ReplicationTimeValue{Minutes: aws.Int32(15)}}}},
+			Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::dst"), Metrics: &types.Metrics{
+				Status: types.MetricsStatusEnabled, EventThreshold: &types.ReplicationTimeValue{Minutes: aws.Int32(15)},
+			},
+				ReplicationTime: &types.ReplicationTime{
+					Status: types.ReplicationTimeStatusEnabled,
+					Time:   &types.ReplicationTimeValue{Minutes: aws.Int32(15)},
+				}}},
 		{ID: aws.String("far"), Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(2),
-			Filter:                  &types.ReplicationRuleFilter{And: &types.ReplicationRuleAndOperator{Prefix: aws.String("a"), Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}}}},
-			DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: types.DeleteMarkerReplicationStatusDisabled},
-			Destination:             &types.Destination{Bucket: aws.String("arn:aws:s3:::far"), StorageClass: types.StorageClassStandardIa}},
+			Filter: &types.ReplicationRuleFilter{
+				And: &types.ReplicationRuleAndOperator{
+					Prefix: aws.String("a"), Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("v")}},
+				},
+			},
+			DeleteMarkerReplication: &types.DeleteMarkerReplication{
+				Status: types.DeleteMarkerReplicationStatusDisabled,
+			},
+			Destination: &types.Destination{
+				Bucket: aws.String("arn:aws:s3:::far"), StorageClass: types.StorageClassStandardIa,
+			}},
 	}}
 	_, err := c.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: src, ReplicationConfiguration: conf})
 	testutil.Must(t, err)
@@ -57,7 +75,10 @@ func TestSDKReplication(t *testing.T) {
 		t.Errorf("replication configuration = %+v, want %+v", got.ReplicationConfiguration, conf)
 	}
 	data := bytes.Repeat([]byte("0123456789abcdef"), 20<<10)
-	put, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: aws.String("a/b c"), Body: bytes.NewReader(data), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"}, ContentType: aws.String("text/x")})
+	put, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: src, Key: aws.String("a/b c"), Body: bytes.NewReader(data), Tagging: aws.String("k=v"),
+		Metadata: map[string]string{"m": "1"}, ContentType: aws.String("text/x"),
+	})
 	testutil.Must(t, err)
 	testutil.Eventually(t, "the version is not replicated", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: src, Key: aws.String("a/b c")})
@@ -69,7 +90,8 @@ func TestSDKReplication(t *testing.T) {
 			return c.GetObject(ctx, &s3.GetObjectInput{Bucket: dst, Key: aws.String("a/b c"), VersionId: put.VersionId})
 		},
 		"far": func() (*s3.GetObjectOutput, error) {
-			return remoteClient.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/b c")})
+			return remoteClient.GetObject(ctx,
+				&s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/b c")})
 		},
 	} {
 		g, err := get()
@@ -80,22 +102,32 @@ func TestSDKReplication(t *testing.T) {
 		body, err := io.ReadAll(g.Body)
 		check(t, err)
 		check(t, g.Body.Close())
-		if !bytes.Equal(body, data) || g.Metadata["m"] != "1" || aws.ToString(g.ContentType) != "text/x" || aws.ToInt32(g.TagCount) != 1 ||
-			where == "near" && g.ReplicationStatus != "REPLICA" || where == "far" && g.StorageClass != types.StorageClassStandardIa {
-			t.Errorf("replica %s: %d bytes, %+v, want the source's body and attributes, with the status and class of the destination", where, len(body), g)
+		if !bytes.Equal(body, data) || g.Metadata["m"] != "1" || aws.ToString(g.ContentType) != "text/x" ||
+			aws.ToInt32(g.TagCount) != 1 ||
+			where == "near" && g.ReplicationStatus != "REPLICA" ||
+			where == "far" && g.StorageClass != types.StorageClassStandardIa {
+			t.Errorf("replica %s: %d bytes, %+v, want the source's body and attributes, with the status and class of "+
+				"the destination", where, len(body), g)
 		}
 	}
 	// The replica of a multipart upload has the same parts, and so the same ETag.
 	parts := [][]byte{bytes.Repeat([]byte("p"), 5<<20+1), bytes.Repeat([]byte("q"), 5<<20), []byte("end")}
-	u, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: src, Key: aws.String("a/parts"), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"}})
+	u, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+		Bucket: src, Key: aws.String("a/parts"), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"},
+	})
 	testutil.Must(t, err)
 	done := &types.CompletedMultipartUpload{}
 	for i, part := range parts {
-		p, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, PartNumber: aws.Int32(int32(2*i + 1)), Body: bytes.NewReader(part)})
+		p, err := c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, PartNumber: aws.Int32(int32(2*i + 1)),
+			Body: bytes.NewReader(part),
+		})
 		testutil.Must(t, err)
 		done.Parts = append(done.Parts, types.CompletedPart{PartNumber: aws.Int32(int32(2*i + 1)), ETag: p.ETag})
 	}
-	whole, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, MultipartUpload: done})
+	whole, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+		Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, MultipartUpload: done,
+	})
 	testutil.Must(t, err)
 	testutil.Eventually(t, "the upload is not replicated", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: src, Key: aws.String("a/parts")})
@@ -104,10 +136,14 @@ func TestSDKReplication(t *testing.T) {
 	})
 	for where, get := range map[string]func(part int32) (*s3.GetObjectOutput, error){
 		"near": func(part int32) (*s3.GetObjectOutput, error) {
-			return c.GetObject(ctx, &s3.GetObjectInput{Bucket: dst, Key: aws.String("a/parts"), PartNumber: aws.Int32(2*part - 1)})
+			return c.GetObject(ctx, &s3.GetObjectInput{
+				Bucket: dst, Key: aws.String("a/parts"), PartNumber: aws.Int32(2*part - 1),
+			})
 		},
 		"far": func(part int32) (*s3.GetObjectOutput, error) {
-			return remoteClient.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/parts"), PartNumber: &part})
+			return remoteClient.GetObject(ctx, &s3.GetObjectInput{
+				Bucket: aws.String("copies"), Key: aws.String("a/parts"), PartNumber: &part,
+			})
 		},
 	} {
 		for i, part := range parts {
@@ -116,8 +152,10 @@ func TestSDKReplication(t *testing.T) {
 			body, err := io.ReadAll(g.Body)
 			check(t, err)
 			check(t, g.Body.Close())
-			if !bytes.Equal(body, part) || aws.ToString(g.ETag) != aws.ToString(whole.ETag) || g.Metadata["m"] != "1" || aws.ToInt32(g.TagCount) != 1 || aws.ToInt32(g.PartsCount) != 3 {
-				t.Errorf("replica %s: part %d has %d bytes, %+v, want the source's part, ETag and attributes", where, i+1, len(body), g)
+			if !bytes.Equal(body, part) || aws.ToString(g.ETag) != aws.ToString(whole.ETag) || g.Metadata["m"] != "1" ||
+				aws.ToInt32(g.TagCount) != 1 || aws.ToInt32(g.PartsCount) != 3 {
+				t.Errorf("replica %s: part %d has %d bytes, %+v, want the source's part, ETag and attributes", where,
+					i+1, len(body), g)
 			}
 		}
 	}
@@ -146,18 +184,28 @@ func TestReplicationErrors(t *testing.T) {
 		status       int
 		code         string
 	}{
-		"unversioned":    {"/plain", rule(dst + filter + rest), 400, "InvalidRequest"},
-		"into plain":     {"/src", rule("<Destination><Bucket>arn:aws:s3:::plain</Bucket></Destination>" + filter + rest), 400, "InvalidRequest"},
-		"no rules":       {"/src", "<ReplicationConfiguration><Role>r</Role></ReplicationConfiguration>", 400, "MalformedXML"},
-		"no role":        {"/src", "<ReplicationConfiguration><Rule><Status>Enabled</Status>" + dst + "</Rule></ReplicationConfiguration>", 400, "MalformedXML"},
+		"unversioned": {"/plain", rule(dst + filter + rest), 400, "InvalidRequest"},
+		"into plain": {"/src",
+			rule("<Destination><Bucket>arn:aws:s3:::plain</Bucket></Destination>" + filter + rest), 400,
+			"InvalidRequest"},
+		"no rules": {"/src", "<ReplicationConfiguration><Role>r</Role></ReplicationConfiguration>", 400,
+			"MalformedXML"},
+		"no role": {"/src",
+			"<ReplicationConfiguration><Rule><Status>Enabled</Status>" + dst + "</Rule></ReplicationConfiguration>",
+			400, "MalformedXML"},
 		"no destination": {"/src", rule(filter + rest), 400, "MalformedXML"},
 		"no priority":    {"/src", rule(dst + filter), 400, "InvalidRequest"},
-		"a name as role": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "arn:aws:iam::123456789012:role/a/path/r", "r", 1), 400, "InvalidArgument"},
-		"a user as role": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), ":role/a/path/", ":user/", 1), 400, "InvalidArgument"},
-		"role of nobody": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "123456789012", "1", 1), 400, "InvalidArgument"},
-		"role no name":   {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "a/path/r", "", 1), 400, "InvalidArgument"},
-		"old form":       {"/src", rule(dst + "<Prefix>x</Prefix>"), 200, ""},
-		"nowhere":        {"/nobody", rule(dst + filter + rest), 404, "NoSuchBucket"},
+		"a name as role": {"/src",
+			strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "arn:aws:iam::123456789012:role/a/path/r", "r", 1), 400,
+			"InvalidArgument"},
+		"a user as role": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), ":role/a/path/", ":user/", 1), 400,
+			"InvalidArgument"},
+		"role of nobody": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "123456789012", "1", 1), 400,
+			"InvalidArgument"},
+		"role no name": {"/src", strings.Replace(rule(dst+"<Prefix>x</Prefix>"), "a/path/r", "", 1), 400,
+			"InvalidArgument"},
+		"old form": {"/src", rule(dst + "<Prefix>x</Prefix>"), 200, ""},
+		"nowhere":  {"/nobody", rule(dst + filter + rest), 404, "NoSuchBucket"},
 	} {
 		if a := f.do("PUT", c.target+"?replication", c.body); a.status != c.status || a.code() != c.code {
 			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
@@ -178,10 +226,17 @@ func TestSDKNotificationReachesWebhook(t *testing.T) {
 	}))
 	defer hook.Close()
 	ctx := context.Background()
-	testutil.Must(t, f.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL}))
+	testutil.Must(t, f.targets.Put(ctx, delivery.Target{
+		Accounts: []string{testAccount}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL,
+	}))
 	b := aws.String(f.bucket("tell"))
-	_, err := f.client().PutBucketNotificationConfiguration(ctx, &s3.PutBucketNotificationConfigurationInput{Bucket: b, NotificationConfiguration: &types.NotificationConfiguration{
-		QueueConfigurations: []types.QueueConfiguration{{Id: aws.String("q"), QueueArn: aws.String("arn:aws:sqs:us-east-1:123456789012:hook"), Events: []types.Event{"s3:ObjectCreated:*"}}}}})
+	_, err := f.client().PutBucketNotificationConfiguration(ctx,
+		&s3.PutBucketNotificationConfigurationInput{Bucket: b,
+			NotificationConfiguration: &types.NotificationConfiguration{
+				QueueConfigurations: []types.QueueConfiguration{
+					{Id: aws.String("q"), QueueArn: aws.String("arn:aws:sqs:us-east-1:123456789012:hook"),
+						Events: []types.Event{"s3:ObjectCreated:*"}},
+				}}})
 	testutil.Must(t, err)
 	if m := <-heard; !strings.Contains(m, `"Event":"s3:TestEvent"`) || !strings.Contains(m, `"Bucket":"tell"`) {
 		t.Error(m)
@@ -189,8 +244,10 @@ func TestSDKNotificationReachesWebhook(t *testing.T) {
 	f.do("PUT", "/tell/a%20b", "hello")
 	select {
 	case m := <-heard:
-		for _, part := range []string{`"eventVersion":"2.1"`, `"eventSource":"aws:s3"`, `"awsRegion":"us-east-1"`, `"eventName":"ObjectCreated:Put"`, `"userIdentity":{"principalId":"` + testAccount + `"}`,
-			`"requestParameters":{"sourceIPAddress":"127.0.0.1"}`, `"x-amz-request-id":"`, `"configurationId":"q"`, `"bucket":{"name":"tell","ownerIdentity":{"principalId":"`, `"arn":"arn:aws:s3:::tell"`,
+		for _, part := range []string{`"eventVersion":"2.1"`, `"eventSource":"aws:s3"`, `"awsRegion":"us-east-1"`,
+			`"eventName":"ObjectCreated:Put"`, `"userIdentity":{"principalId":"` + testAccount + `"}`,
+			`"requestParameters":{"sourceIPAddress":"127.0.0.1"}`, `"x-amz-request-id":"`, `"configurationId":"q"`,
+			`"bucket":{"name":"tell","ownerIdentity":{"principalId":"`, `"arn":"arn:aws:s3:::tell"`,
 			`"object":{"key":"a+b","size":5,"eTag":"5d41402abc4b2a76b9719d911017c592","sequencer":"`} {
 			if !strings.Contains(m, part) {
 				t.Errorf("event %s lacks %s", m, part)

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// longQuery returns a query that runs for about a minute on an object of 100 KiB. The object has many large records, and
-// none of them matches.
+// longQuery returns a query that runs for about a minute on an object of 100 KiB. The object has many large records,
+// and none of them matches.
 func longQuery(f *fixture) *s3.SelectObjectContentInput {
 	f.t.Helper()
 	var b bytes.Buffer
@@ -29,18 +29,22 @@ func longQuery(f *fixture) *s3.SelectObjectContentInput {
 		testutil.Must(f.t, err)
 	}
 	testutil.Must(f.t, z.Close())
-	_, err := f.client().PutObject(context.Background(), &s3.PutObjectInput{Bucket: aws.String("bkt"), Key: aws.String("a.gz"), Body: bytes.NewReader(b.Bytes())})
+	_, err := f.client().PutObject(context.Background(), &s3.PutObjectInput{
+		Bucket: aws.String("bkt"), Key: aws.String("a.gz"), Body: bytes.NewReader(b.Bytes()),
+	})
 	testutil.Must(f.t, err)
 	return &s3.SelectObjectContentInput{
 		Bucket: aws.String("bkt"), Key: aws.String("a.gz"), ExpressionType: types.ExpressionTypeSql,
-		Expression:          aws.String("SELECT 1 FROM S3Object WHERE _1 LIKE '%" + strings.Repeat("a", 500) + "_b%'"),
-		InputSerialization:  &types.InputSerialization{CSV: &types.CSVInput{}, CompressionType: types.CompressionTypeGzip},
+		Expression: aws.String("SELECT 1 FROM S3Object WHERE _1 LIKE '%" + strings.Repeat("a", 500) + "_b%'"),
+		InputSerialization: &types.InputSerialization{
+			CSV: &types.CSVInput{}, CompressionType: types.CompressionTypeGzip,
+		},
 		OutputSerialization: toCSV,
 	}
 }
 
-// TestConcurrentSelectsAreLimited checks that the number of concurrent queries is limited, because each needs memory. If the client of a
-// query disconnects, the query ends and another one can start.
+// TestConcurrentSelectsAreLimited checks that the number of concurrent queries is limited, because each needs memory.
+// If the client of a query disconnects, the query ends and another one can start.
 func TestConcurrentSelectsAreLimited(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.Selects = 1 })
 	f.bucket("bkt")
@@ -52,7 +56,10 @@ func TestConcurrentSelectsAreLimited(t *testing.T) {
 		t.Errorf("a second query: %v, want Busy", err)
 	}
 	testutil.Must(t, out.GetStream().Close())
-	short := &s3.SelectObjectContentInput{Key: in.Key, Expression: aws.String("SELECT 1 FROM S3Object LIMIT 1"), InputSerialization: in.InputSerialization, OutputSerialization: toCSV}
+	short := &s3.SelectObjectContentInput{
+		Key: in.Key, Expression: aws.String("SELECT 1 FROM S3Object LIMIT 1"),
+		InputSerialization: in.InputSerialization, OutputSerialization: toCSV,
+	}
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		got, _, err := selected(f.client(), short)
 		if err == nil && got == "1\n" {

@@ -37,7 +37,8 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 			data := randomBytes(uint64(size), size)
 			put, err := c.PutObject(ctx, &s3.PutObjectInput{
 				Bucket: &bucket, Key: &key, Body: bytes.NewReader(data), ContentType: aws.String("text/x-test"),
-				Metadata: map[string]string{"Mixed-Case": "value", "german": "Grüße"}, CacheControl: aws.String("no-cache"),
+				Metadata:     map[string]string{"Mixed-Case": "value", "german": "Grüße"},
+				CacheControl: aws.String("no-cache"),
 			})
 			testutil.Must(t, err)
 			sum := md5.Sum(data)
@@ -56,9 +57,11 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 			if !bytes.Equal(got, data) {
 				t.Error("the body came back different")
 			}
-			if aws.ToString(get.ETag) != etag || aws.ToString(get.ContentType) != "text/x-test" || aws.ToInt64(get.ContentLength) != int64(size) ||
+			if aws.ToString(get.ETag) != etag || aws.ToString(get.ContentType) != "text/x-test" ||
+				aws.ToInt64(get.ContentLength) != int64(size) ||
 				aws.ToString(get.CacheControl) != "no-cache" || get.Metadata["mixed-case"] != "value" ||
-				aws.ToString(get.ChecksumCRC32) != aws.ToString(put.ChecksumCRC32) || get.ChecksumType != types.ChecksumTypeFullObject {
+				aws.ToString(get.ChecksumCRC32) != aws.ToString(put.ChecksumCRC32) ||
+				get.ChecksumType != types.ChecksumTypeFullObject {
 				t.Errorf("GetObject = %+v, want the ETag, headers, metadata and checksum of the put", get)
 			}
 			if m := get.Metadata["german"]; m != "=?UTF-8?Q?Gr=C3=BC=C3=9Fe?=" {
@@ -66,15 +69,19 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 			}
 			head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
 			testutil.Must(t, err)
-			if aws.ToInt64(head.ContentLength) != int64(size) || aws.ToString(head.ETag) != etag || head.ChecksumCRC32 != nil {
+			if aws.ToInt64(head.ContentLength) != int64(size) || aws.ToString(head.ETag) != etag ||
+				head.ChecksumCRC32 != nil {
 				t.Errorf("head: %+v, want the size and ETag of the put, and no checksum", head)
 			}
 			if size > 100 {
-				part, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, Range: aws.String("bytes=10-99")})
+				part, err := c.GetObject(ctx, &s3.GetObjectInput{
+					Bucket: &bucket, Key: &key, Range: aws.String("bytes=10-99"),
+				})
 				testutil.Must(t, err)
 				got, err := io.ReadAll(part.Body)
 				testutil.Must(t, err)
-				if !bytes.Equal(got, data[10:100]) || aws.ToString(part.ContentRange) != fmt.Sprintf("bytes 10-99/%d", size) {
+				if !bytes.Equal(got, data[10:100]) ||
+					aws.ToString(part.ContentRange) != fmt.Sprintf("bytes 10-99/%d", size) {
 					t.Errorf("range: %d bytes, %s, want bytes 10-99", len(got), aws.ToString(part.ContentRange))
 				}
 			}
@@ -104,7 +111,9 @@ func TestSDKListing(t *testing.T) {
 	}
 	for _, encoding := range []types.EncodingType{"", types.EncodingTypeUrl} {
 		var got []string
-		p := s3.NewListObjectsV2Paginator(c, &s3.ListObjectsV2Input{Bucket: &bucket, MaxKeys: aws.Int32(7), EncodingType: encoding, FetchOwner: aws.Bool(true)})
+		p := s3.NewListObjectsV2Paginator(c, &s3.ListObjectsV2Input{
+			Bucket: &bucket, MaxKeys: aws.Int32(7), EncodingType: encoding, FetchOwner: aws.Bool(true),
+		})
 		for p.HasMorePages() {
 			page, err := p.NextPage(ctx)
 			testutil.Must(t, err)
@@ -114,7 +123,8 @@ func TestSDKListing(t *testing.T) {
 					key = urlDecode(t, key)
 				}
 				got = append(got, key)
-				if aws.ToInt64(o.Size) != 1 || o.Owner == nil || o.StorageClass != "STANDARD" || aws.ToString(o.ETag) == "" || o.LastModified == nil {
+				if aws.ToInt64(o.Size) != 1 || o.Owner == nil || o.StorageClass != "STANDARD" ||
+					aws.ToString(o.ETag) == "" || o.LastModified == nil {
 					t.Errorf("listed entry: %+v, want size 1, class STANDARD, an owner, an ETag and a time", o)
 				}
 			}
@@ -123,12 +133,16 @@ func TestSDKListing(t *testing.T) {
 			t.Errorf("encoding %q: got %q, want %q", encoding, got, want)
 		}
 	}
-	page, err := c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), MaxKeys: aws.Int32(2)})
+	page, err := c.ListObjects(ctx, &s3.ListObjectsInput{
+		Bucket: &bucket, Delimiter: aws.String("/"), MaxKeys: aws.Int32(2),
+	})
 	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 2 || !aws.ToBool(page.IsTruncated) || aws.ToString(page.NextMarker) != "b c/" {
 		t.Errorf("listing with a delimiter: %+v, want 2 common prefixes, truncated at b c/", page)
 	}
-	page, err = c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), Marker: page.NextMarker})
+	page, err = c.ListObjects(ctx, &s3.ListObjectsInput{
+		Bucket: &bucket, Delimiter: aws.String("/"), Marker: page.NextMarker,
+	})
 	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 0 || len(page.Contents) != 1 || aws.ToString(page.Contents[0].Key) != "z" {
 		t.Errorf("second page: %+v, want only key z", page)

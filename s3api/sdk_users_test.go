@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestUserPolicies checks how policies of users, groups and buckets are combined. Within an account, one of them must allow
-// the request. Across accounts, both sides must allow it. An explicit deny always wins.
+// TestUserPolicies checks how policies of users, groups and buckets are combined. Within an account, one of them must
+// allow the request. Across accounts, both sides must allow it. An explicit deny always wins.
 func TestUserPolicies(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
@@ -30,7 +30,8 @@ func TestUserPolicies(t *testing.T) {
 	sam, eve := user("sam", testAccount), user("eve", hers.account)
 	held := func(name, statements string) {
 		t.Helper()
-		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
+		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: name}, "p",
+			[]byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
 	}
 	b := aws.String(f.bucket("shared"))
 	testutil.Must(t, party{Client: c}.put(b, "sam/1", ""))
@@ -58,7 +59,9 @@ func TestUserPolicies(t *testing.T) {
 	wantCode(t, "denied by the group", err, "AccessDenied")
 	_, err = sam.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("sams")})
 	wantCode(t, "create a bucket as a member", err, "")
-	_, err = sam.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("sams-public"), ACL: "public-read", ObjectOwnership: "ObjectWriter"})
+	_, err = sam.CreateBucket(ctx, &s3.CreateBucketInput{
+		Bucket: aws.String("sams-public"), ACL: "public-read", ObjectOwnership: "ObjectWriter",
+	})
 	wantCode(t, "create one with a list and an ownership", err, "AccessDenied")
 	buckets, err := sam.ListBuckets(ctx, &s3.ListBucketsInput{})
 	testutil.Must(t, err)
@@ -69,9 +72,11 @@ func TestUserPolicies(t *testing.T) {
 	_, err = sam.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
 	wantCode(t, "list when no longer a member", err, "AccessDenied")
 
-	f.putPolicy("shared", `{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+testAccount+`:user/sam"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/eve/*"},
+	f.putPolicy("shared", `{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+testAccount+
+		`:user/sam"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/eve/*"},
 		{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::shared/sam/*"},
-		{"Effect":"Allow","Principal":{"AWS":"`+hers.account+`"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/eve/*"}`)
+		{"Effect":"Allow","Principal":{"AWS":"`+hers.account+
+		`"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/eve/*"}`)
 	wantCode(t, "the bucket's policy alone", sam.get(b, "eve/1"), "")
 	wantCode(t, "denied by the bucket's policy", sam.put(b, "sam/2", ""), "AccessDenied")
 	wantCode(t, "the root of another account", hers.get(b, "eve/1"), "")
@@ -80,8 +85,8 @@ func TestUserPolicies(t *testing.T) {
 	wantCode(t, "a user of another account, allowed by both", eve.get(b, "eve/1"), "")
 	wantCode(t, "a user of another account, allowed by its own only", eve.get(b, "sam/1"), "AccessDenied")
 
-	// ACLs behave like policies of buckets: if another account gets a permission, its users also need one from their own
-	// account.
+	// ACLs behave like policies of buckets: if another account gets a permission, its users also need one from their
+	// own account.
 	lists := f.listed("lists", types.ObjectOwnershipObjectWriter)
 	for key, to := range map[string]string{"to-account": hers.canonical, "to-nobody": ""} {
 		in := &s3.PutObjectInput{Bucket: lists, Key: &key, Body: strings.NewReader("x")}
@@ -100,5 +105,6 @@ func TestUserPolicies(t *testing.T) {
 	wantCode(t, "the default list is the root's", sam.get(lists, "to-nobody"), "AccessDenied")
 	held("sam", `{"Effect":"Allow","Action":"s3:PutObject","Resource":"*"}`)
 	wantCode(t, "write", sam.put(lists, "sam", ""), "")
-	wantCode(t, "write with a list, which needs its own permission", sam.put(lists, "sam", "public-read"), "AccessDenied")
+	wantCode(t, "write with a list, which needs its own permission", sam.put(lists, "sam", "public-read"),
+		"AccessDenied")
 }

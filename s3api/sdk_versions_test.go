@@ -22,8 +22,8 @@ func (f *fixture) versioning(bucket string, status types.BucketVersioningStatus)
 	testutil.Must(f.t, err)
 }
 
-// allVersions returns the complete listing, read in pages of n entries. An entry has the form "key id [latest] [marker]".
-// Common prefixes are unchanged.
+// allVersions returns the complete listing, read in pages of n entries. An entry has the form "key id [latest]
+// [marker]". Common prefixes are unchanged.
 func (f *fixture) allVersions(bucket string, n int32) (all []string) {
 	f.t.Helper()
 	p := s3.NewListObjectVersionsPaginator(f.client(), &s3.ListObjectVersionsInput{Bucket: &bucket, MaxKeys: &n})
@@ -73,7 +73,8 @@ func TestSDKVersions(t *testing.T) {
 		t.Errorf("unversioned put returned version %q", v)
 	}
 	f.versioning(b, types.BucketVersioningStatusEnabled)
-	if s, err := c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}); err != nil || s.Status != types.BucketVersioningStatusEnabled {
+	if s, err := c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}); err != nil ||
+		s.Status != types.BucketVersioningStatusEnabled {
 		t.Errorf("GetBucketVersioning = %+v %v, want Enabled", s, err)
 	}
 	one, two := put("k", "one"), put("k", "two")
@@ -90,23 +91,28 @@ func TestSDKVersions(t *testing.T) {
 	if got := f.allVersions(b, 1); len(got) != 4 {
 		t.Errorf("by pages of one: %q", got)
 	}
-	for version, body := range map[string]string{"": "NoSuchKey", marker: "MethodNotAllowed", two: "two", one: "one", "null": "old",
-		strings.Repeat("ab", 16): "NoSuchVersion", "nonsense": "InvalidArgument"} {
+	for version, body := range map[string]string{"": "NoSuchKey", marker: "MethodNotAllowed", two: "two", one: "one",
+		"null": "old", strings.Repeat("ab", 16): "NoSuchVersion", "nonsense": "InvalidArgument"} {
 		if got := read("k", version); got != body {
 			t.Errorf("version %q: %q, want %q", version, got, body)
 		}
 	}
-	cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k?versionId=" + one)})
+	cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{
+		Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k?versionId=" + one),
+	})
 	testutil.Must(t, err)
 	if aws.ToString(cp.CopySourceVersionId) != one || aws.ToString(cp.VersionId) == "" || read("copy", "") != "one" {
 		t.Errorf("CopyObject = %+v, want a new version with the content of source version %s", cp, one)
 	}
 	// After the delete marker is deleted, the key exists again.
-	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
-		{Key: aws.String("k"), VersionId: &marker}, {Key: aws.String("copy")}}}})
+	res, err := c.DeleteObjects(ctx,
+		&s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
+			{Key: aws.String("k"), VersionId: &marker}, {Key: aws.String("copy")}}}})
 	testutil.Must(t, err)
-	if len(res.Errors) != 0 || !aws.ToBool(res.Deleted[0].DeleteMarker) || aws.ToString(res.Deleted[0].DeleteMarkerVersionId) != marker ||
-		!aws.ToBool(res.Deleted[1].DeleteMarker) || aws.ToString(res.Deleted[1].DeleteMarkerVersionId) == "" || res.Deleted[1].VersionId != nil {
+	if len(res.Errors) != 0 || !aws.ToBool(res.Deleted[0].DeleteMarker) ||
+		aws.ToString(res.Deleted[0].DeleteMarkerVersionId) != marker ||
+		!aws.ToBool(res.Deleted[1].DeleteMarker) || aws.ToString(res.Deleted[1].DeleteMarkerVersionId) == "" ||
+		res.Deleted[1].VersionId != nil {
 		t.Errorf("DeleteObjects = %+v, want the old delete marker removed and a new one created", res)
 	}
 	if got := read("k", ""); got != "two" {
@@ -133,7 +139,9 @@ func TestDeleteMarkerResponses(t *testing.T) {
 	f.versioning(b, types.BucketVersioningStatusEnabled)
 	f.do("PUT", "/markers/k", "x")
 	marker := f.do("DELETE", "/markers/k", "").header.Get("x-amz-version-id")
-	for _, target := range []string{"/markers/k", "/markers/k?tagging", "/markers/k?versionId=" + marker, "/markers/k?tagging&versionId=" + marker} {
+	for _, target := range []string{
+		"/markers/k", "/markers/k?tagging", "/markers/k?versionId=" + marker, "/markers/k?tagging&versionId=" + marker,
+	} {
 		for _, method := range []string{"GET", "HEAD"} {
 			if method == "HEAD" && strings.Contains(target, "tagging") {
 				continue
@@ -149,9 +157,11 @@ func TestDeleteMarkerResponses(t *testing.T) {
 					t.Errorf("%s %s: got headers %v, want Last-Modified and Allow: DELETE", method, target, a.header)
 				}
 			}
-			if a.status != status || method == "GET" && a.code() != code || a.header.Get("x-amz-delete-marker") != "true" ||
+			if a.status != status || method == "GET" && a.code() != code ||
+				a.header.Get("x-amz-delete-marker") != "true" ||
 				a.header.Get("x-amz-version-id") != marker {
-				t.Errorf("%s %s: got %d %v %s, want %d %s with the headers of the delete marker", method, target, a.status, a.header, a.body, status, code)
+				t.Errorf("%s %s: got %d %v %s, want %d %s with the headers of the delete marker", method, target,
+					a.status, a.header, a.body, status, code)
 			}
 		}
 	}
@@ -165,14 +175,21 @@ func TestVersioningErrors(t *testing.T) {
 		status               int
 		code                 string
 	}{
-		"no such bucket":       {"PUT", "/nobody?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", 404, "NoSuchBucket"},
-		"get of no bucket":     {"GET", "/nobody?versioning", "", 404, "NoSuchBucket"},
-		"no body":              {"PUT", "/bkt?versioning", "", 400, "MissingRequestBodyError"},
-		"no status":            {"PUT", "/bkt?versioning", "<VersioningConfiguration></VersioningConfiguration>", 400, "IllegalVersioningConfigurationException"},
-		"bad status":           {"PUT", "/bkt?versioning", "<VersioningConfiguration><Status>enabled</Status></VersioningConfiguration>", 400, "MalformedXML"},
-		"another document":     {"PUT", "/bkt?versioning", "<Tagging></Tagging>", 400, "MalformedXML"},
-		"mfa":                  {"PUT", "/bkt?versioning", "<VersioningConfiguration><Status>Enabled</Status><MfaDelete>Enabled</MfaDelete></VersioningConfiguration>", 403, "AccessDenied"},
-		"mfa unknown":          {"PUT", "/bkt?versioning", "<VersioningConfiguration><Status>Enabled</Status><MfaDelete>x</MfaDelete></VersioningConfiguration>", 400, "MalformedXML"},
+		"no such bucket": {"PUT", "/nobody?versioning",
+			"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>", 404, "NoSuchBucket"},
+		"get of no bucket": {"GET", "/nobody?versioning", "", 404, "NoSuchBucket"},
+		"no body":          {"PUT", "/bkt?versioning", "", 400, "MissingRequestBodyError"},
+		"no status": {"PUT", "/bkt?versioning", "<VersioningConfiguration></VersioningConfiguration>", 400,
+			"IllegalVersioningConfigurationException"},
+		"bad status": {"PUT", "/bkt?versioning",
+			"<VersioningConfiguration><Status>enabled</Status></VersioningConfiguration>", 400, "MalformedXML"},
+		"another document": {"PUT", "/bkt?versioning", "<Tagging></Tagging>", 400, "MalformedXML"},
+		"mfa": {"PUT", "/bkt?versioning",
+			"<VersioningConfiguration><Status>Enabled</Status><MfaDelete>Enabled</MfaDelete></VersioningConfiguration>",
+			403, "AccessDenied"},
+		"mfa unknown": {"PUT", "/bkt?versioning",
+			"<VersioningConfiguration><Status>Enabled</Status><MfaDelete>x</MfaDelete></VersioningConfiguration>", 400,
+			"MalformedXML"},
 		"empty version":        {"GET", "/bkt/k?versionId=", "", 400, "InvalidArgument"},
 		"delete empty version": {"DELETE", "/bkt/k?versionId=", "", 400, "InvalidArgument"},
 		"marker without key":   {"GET", "/bkt?versions&version-id-marker=null", "", 400, "InvalidArgument"},

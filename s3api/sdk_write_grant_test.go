@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// destructiveRequests returns all requests that replace, hide or delete the object "mine", or that use an upload of its owner.
+// destructiveRequests returns all requests that replace, hide or delete the object "mine", or that use an upload of its
+// owner.
 func destructiveRequests(f *fixture, p party, b *string, upload *string) map[string]func() error {
 	ctx := context.Background()
 	key := aws.String("mine")
@@ -22,12 +23,18 @@ func destructiveRequests(f *fixture, p party, b *string, upload *string) map[str
 	return map[string]func() error{
 		"put": func() error { return p.put(b, "mine", "") },
 		"copy": func() error {
-			_, err := p.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: key, CopySource: aws.String(*b + "/public")})
+			_, err := p.CopyObject(ctx,
+				&s3.CopyObjectInput{Bucket: b, Key: key, CopySource: aws.String(*b + "/public")})
 			return err
 		},
-		"delete": func() error { _, err := p.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: key}); return err },
+		"delete": func() error {
+			_, err := p.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: key})
+			return err
+		},
 		"delete several": func() error {
-			out, err := p.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: key}}}})
+			out, err := p.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+				Bucket: b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: key}}},
+			})
 			if err == nil && len(out.Errors) > 0 {
 				return apiError(*out.Errors[0].Code)
 			}
@@ -43,7 +50,8 @@ func destructiveRequests(f *fixture, p party, b *string, upload *string) map[str
 		},
 		"rename onto it": func() error {
 			testutil.Must(f.t, p.put(b, "source", ""))
-			_, err := p.RenameObject(ctx, &s3.RenameObjectInput{Bucket: b, Key: key, RenameSource: aws.String("source")})
+			_, err := p.RenameObject(ctx,
+				&s3.RenameObjectInput{Bucket: b, Key: key, RenameSource: aws.String("source")})
 			return err
 		},
 		"rename it": func() error {
@@ -51,7 +59,9 @@ func destructiveRequests(f *fixture, p party, b *string, upload *string) map[str
 			return err
 		},
 		"tag": func() error {
-			_, err := p.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: b, Key: key, Tagging: &types.Tagging{TagSet: []types.Tag{}}})
+			_, err := p.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{
+				Bucket: b, Key: key, Tagging: &types.Tagging{TagSet: []types.Tag{}},
+			})
 			return err
 		},
 		"untag": func() error {
@@ -76,7 +86,10 @@ func destructiveRequests(f *fixture, p party, b *string, upload *string) map[str
 			return nil
 		},
 		"upload a part of another's": func() error {
-			_, err := p.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("large"), UploadId: upload, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
+			_, err := p.UploadPart(ctx, &s3.UploadPartInput{
+				Bucket: b, Key: aws.String("large"), UploadId: upload, PartNumber: aws.Int32(1),
+				Body: strings.NewReader("x"),
+			})
 			return err
 		},
 		"list parts of another's": func() error {
@@ -84,7 +97,8 @@ func destructiveRequests(f *fixture, p party, b *string, upload *string) map[str
 			return err
 		},
 		"abort another's": func() error {
-			_, err := p.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: b, Key: aws.String("large"), UploadId: upload})
+			_, err := p.AbortMultipartUpload(ctx,
+				&s3.AbortMultipartUploadInput{Bucket: b, Key: aws.String("large"), UploadId: upload})
 			return err
 		},
 	}
@@ -112,13 +126,16 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 			_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
 			testutil.Must(t, err)
 			if versioned {
-				_, err = c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
+				_, err = c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+					Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+				})
 				testutil.Must(t, err)
 			}
 			for what, owner := range map[string]party{"the bucket owner's": {Client: c}, "another grantee's": alice} {
 				testutil.Must(t, owner.put(b, "mine", "public-read"))
 				testutil.Must(t, owner.put(b, "public", "public-read"))
-				up, err := owner.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("large")})
+				up, err := owner.CreateMultipartUpload(ctx,
+					&s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("large")})
 				testutil.Must(t, err)
 				for how, do := range destructiveRequests(f, bob, b, up.UploadId) {
 					if !strings.HasPrefix(how, "rename") || !versioned {
@@ -126,7 +143,8 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 					}
 				}
 				wantCode(t, "the object is there", owner.get(b, "mine"), "")
-				_, err = owner.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: b, Key: aws.String("large"), UploadId: up.UploadId})
+				_, err = owner.AbortMultipartUpload(ctx,
+					&s3.AbortMultipartUploadInput{Bucket: b, Key: aws.String("large"), UploadId: up.UploadId})
 				wantCode(t, "its owner aborts an upload", err, "")
 				_, err = owner.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("mine")})
 				wantCode(t, "its owner deletes it", err, "")
@@ -141,13 +159,20 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 			_, err = bob.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("absent")})
 			wantCode(t, "delete what is not there", err, "")
 			// An upload that began before the object existed.
-			up, err := bob.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("late")})
+			up, err := bob.CreateMultipartUpload(ctx,
+				&s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("late")})
 			testutil.Must(t, err)
-			part, err := bob.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("late"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
+			part, err := bob.UploadPart(ctx, &s3.UploadPartInput{
+				Bucket: b, Key: aws.String("late"), UploadId: up.UploadId, PartNumber: aws.Int32(1),
+				Body: strings.NewReader("x"),
+			})
 			testutil.Must(t, err)
 			complete := func() error {
-				_, err := bob.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("late"), UploadId: up.UploadId,
-					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
+				_, err := bob.CompleteMultipartUpload(ctx,
+					&s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("late"), UploadId: up.UploadId,
+						MultipartUpload: &types.CompletedMultipartUpload{
+							Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}},
+						}})
 				return err
 			}
 			testutil.Must(t, alice.put(b, "late", ""))
@@ -156,7 +181,8 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 			testutil.Must(t, err)
 			wantCode(t, "complete it when that is gone", complete(), "")
 			// A policy can still allow more.
-			f.putPolicy(name, `{"Effect":"Allow","Principal":{"AWS":"`+bob.account+`"},"Action":["s3:PutObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::`+name+`/*"}`)
+			f.putPolicy(name, `{"Effect":"Allow","Principal":{"AWS":"`+bob.account+
+				`"},"Action":["s3:PutObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::`+name+`/*"}`)
 			testutil.Must(t, alice.put(b, "hers", ""))
 			wantCode(t, "overwrite by a policy", bob.put(b, "hers", ""), "")
 			testutil.Must(t, party{Client: c}.put(b, "mine", ""))
@@ -166,8 +192,8 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 	}
 }
 
-// TestWriteGrantAndNullVersion checks a put to a bucket with suspended versioning. It replaces the null version, which can
-// belong to another owner although the current version does not.
+// TestWriteGrantAndNullVersion checks a put to a bucket with suspended versioning. It replaces the null version, which
+// can belong to another owner although the current version does not.
 func TestWriteGrantAndNullVersion(t *testing.T) {
 	f := start(t)
 	ctx, c, bob := context.Background(), f.client(), f.party("bob")
@@ -175,7 +201,9 @@ func TestWriteGrantAndNullVersion(t *testing.T) {
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
 	testutil.Must(t, err)
 	state := func(s types.BucketVersioningStatus) {
-		_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: s}})
+		_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{
+			Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: s},
+		})
 		testutil.Must(t, err)
 	}
 	testutil.Must(t, party{Client: c}.put(b, "k", ""))

@@ -48,7 +48,9 @@ func selectObjectContent(r *request) (*response, error) {
 		return nil, err
 	}
 	s := &selectStream{r: r, slot: place, body: res.Body, progress: doc.RequestProgress.Enabled}
-	if s.runner, err = s3select.NewRunner(statement, in, out, res.Body, func() error { return place.pause(r.ctx) }); err != nil {
+	if s.runner, err = s3select.NewRunner(statement, in, out, res.Body, func() error {
+		return place.pause(r.ctx)
+	}); err != nil {
 		s.Close()
 		return nil, selectFailure(err)
 	}
@@ -79,17 +81,21 @@ func badSelect(code, message string) error {
 func selectForms(doc *s3xml.SelectObjectContentRequest) (in s3select.Input, out s3select.Output, err error) {
 	in.LastStart = -1
 	if doc.ExpressionType != "SQL" {
-		return in, out, badSelect("InvalidExpressionType", "The ExpressionType is invalid. Only SQL expressions are supported.")
+		return in, out, badSelect("InvalidExpressionType",
+			"The ExpressionType is invalid. Only SQL expressions are supported.")
 	}
 	if doc.Expression == "" {
-		return in, out, badSelect("MissingRequiredParameter", "The SelectRequest entity is missing a required parameter: Expression.")
+		return in, out, badSelect("MissingRequiredParameter",
+			"The SelectRequest entity is missing a required parameter: Expression.")
 	}
 	i, o := doc.InputSerialization, doc.OutputSerialization
 	switch {
 	case i == nil || o == nil || i.CSV == nil && i.JSON == nil && i.Parquet == nil || o.CSV == nil && o.JSON == nil:
-		return in, out, badSelect("MissingRequiredParameter", "The SelectRequest entity is missing a required parameter.")
+		return in, out, badSelect("MissingRequiredParameter",
+			"The SelectRequest entity is missing a required parameter.")
 	case i.CSV != nil && i.JSON != nil || o.CSV != nil && o.JSON != nil:
-		return in, out, badSelect("ObjectSerializationConflict", "The SelectRequest entity can only contain one of CSV or JSON.")
+		return in, out, badSelect("ObjectSerializationConflict",
+			"The SelectRequest entity can only contain one of CSV or JSON.")
 	case i.Parquet != nil:
 		return in, out, s3err.Newf(s3err.NotImplemented, "Selecting from Parquet is not implemented")
 	}
@@ -98,15 +104,18 @@ func selectForms(doc *s3xml.SelectObjectContentRequest) (in s3select.Input, out 
 		switch strings.ToUpper(c.FileHeaderInfo) {
 		case "", "NONE", "USE", "IGNORE":
 		default:
-			return in, out, badSelect("InvalidFileHeaderInfo", "The FileHeaderInfo is invalid. Only NONE, USE, and IGNORE are supported.")
+			return in, out, badSelect("InvalidFileHeaderInfo",
+				"The FileHeaderInfo is invalid. Only NONE, USE, and IGNORE are supported.")
 		}
 		in.CSV = &s3select.CSVInput{
-			Header: c.FileHeaderInfo, RecordDelimiter: c.RecordDelimiter, FieldDelimiter: c.FieldDelimiter, Quote: c.QuoteCharacter,
-			Escape: c.QuoteEscapeCharacter, Comment: c.Comments, QuotedDelimiters: c.AllowQuotedRecordDelimiter,
+			Header: c.FileHeaderInfo, RecordDelimiter: c.RecordDelimiter, FieldDelimiter: c.FieldDelimiter,
+			Quote: c.QuoteCharacter, Escape: c.QuoteEscapeCharacter, Comment: c.Comments,
+			QuotedDelimiters: c.AllowQuotedRecordDelimiter,
 		}
 	} else {
 		if t := strings.ToUpper(i.JSON.Type); t != "LINES" && t != "DOCUMENT" {
-			return in, out, badSelect("InvalidJsonType", "The JsonType is invalid. Only DOCUMENT and LINES are supported.")
+			return in, out, badSelect("InvalidJsonType",
+				"The JsonType is invalid. Only DOCUMENT and LINES are supported.")
 		}
 		in.JSON = i.JSON.Type
 	}
@@ -114,11 +123,12 @@ func selectForms(doc *s3xml.SelectObjectContentRequest) (in s3select.Input, out 
 		switch strings.ToUpper(c.QuoteFields) {
 		case "", "ASNEEDED", "ALWAYS":
 		default:
-			return in, out, badSelect("InvalidQuoteFields", "The QuoteFields is invalid. Only ALWAYS and ASNEEDED are supported.")
+			return in, out, badSelect("InvalidQuoteFields",
+				"The QuoteFields is invalid. Only ALWAYS and ASNEEDED are supported.")
 		}
 		out.CSV = &s3select.CSVOutput{
-			QuoteAlways: strings.EqualFold(c.QuoteFields, "ALWAYS"), Escape: c.QuoteEscapeCharacter, RecordDelimiter: c.RecordDelimiter,
-			FieldDelimiter: c.FieldDelimiter, Quote: c.QuoteCharacter,
+			QuoteAlways: strings.EqualFold(c.QuoteFields, "ALWAYS"), Escape: c.QuoteEscapeCharacter,
+			RecordDelimiter: c.RecordDelimiter, FieldDelimiter: c.FieldDelimiter, Quote: c.QuoteCharacter,
 		}
 		return in, out, nil
 	}
@@ -126,10 +136,11 @@ func selectForms(doc *s3xml.SelectObjectContentRequest) (in s3select.Input, out 
 	return in, out, nil
 }
 
-// scanRange limits the query to the records that begin within a range of bytes. Both ends are included. Without a start, the
-// end is the number of bytes at the end of the object.
+// scanRange limits the query to the records that begin within a range of bytes. Both ends are included. Without a
+// start, the end is the number of bytes at the end of the object.
 func (r *request) scanRange(doc *s3xml.SelectObjectContentRequest, in *s3select.Input, get *object.GetInput) error {
-	if c := strings.ToUpper(in.Compression); c != "" && c != "NONE" || strings.EqualFold(in.JSON, "DOCUMENT") || in.CSV != nil && in.CSV.QuotedDelimiters {
+	if c := strings.ToUpper(in.Compression); c != "" && c != "NONE" || strings.EqualFold(in.JSON, "DOCUMENT") ||
+		in.CSV != nil && in.CSV.QuotedDelimiters {
 		return badSelect("UnsupportedScanRangeInput", "Scan range queries are not supported on this type of object.")
 	}
 	info, err := r.srv.objects.Head(r.ctx, r.who, get)

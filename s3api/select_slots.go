@@ -13,8 +13,8 @@ import (
 // selectTimeSlice is how long a query may run while others wait.
 const selectTimeSlice = 50 * time.Millisecond
 
-// selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at the
-// same time. At least one processor remains for other requests.
+// selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at
+// the same time. At least one processor remains for other requests.
 type selects struct {
 	open      chan struct{}
 	anonymous chan struct{} // the anonymous queries among them
@@ -40,7 +40,9 @@ type selectSlot struct {
 
 // enter returns a slot for a query. If there is none, it returns an error. The caller must call leave.
 func (s *selects) enter(anonymous bool) (*selectSlot, error) {
-	busy := &s3err.Error{Code: "Busy", Message: "The service is unavailable. Try again later.", Status: http.StatusServiceUnavailable}
+	busy := &s3err.Error{
+		Code: "Busy", Message: "The service is unavailable. Try again later.", Status: http.StatusServiceUnavailable,
+	}
 	if anonymous {
 		select {
 		case s.anonymous <- struct{}{}:
@@ -86,8 +88,8 @@ func (p *selectSlot) end() {
 	}
 }
 
-// pause is called regularly while a query runs. It lets other queries run if this one has used up its turn. It returns an
-// error if ctx is done.
+// pause is called regularly while a query runs. It lets other queries run if this one has used up its turn. It returns
+// an error if ctx is done.
 func (p *selectSlot) pause(ctx context.Context) error {
 	p.paused = true
 	if err := ctx.Err(); err != nil || !p.computing || time.Since(p.since) < selectTimeSlice {

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	selectBatch = 64 << 10    // bytes of records that are sent at once
-	selectBeat  = time.Second // maximum interval between messages, so that the client and the server each notice a lost connection
+	selectBatch = 64 << 10 // bytes of records that are sent at once
+	// maximum interval between messages, so that the client and the server each notice a lost connection
+	selectBeat = time.Second
 )
 
 // selectStream is the response to a SelectObjectContent. The query runs while it is read.
@@ -68,8 +69,9 @@ func (s *selectStream) send(err error) {
 	b := s.buffer[:0]
 	for rest := s.records; len(rest) > 0; {
 		n := min(len(rest), eventstream.MaxPayload)
-		b = eventstream.Append(b, []eventstream.Header{{Name: ":message-type", Value: "event"}, {Name: ":event-type", Value: "Records"},
-			{Name: ":content-type", Value: "application/octet-stream"}}, rest[:n])
+		b = eventstream.Append(b,
+			[]eventstream.Header{{Name: ":message-type", Value: "event"}, {Name: ":event-type", Value: "Records"},
+				{Name: ":content-type", Value: "application/octet-stream"}}, rest[:n])
 		rest = rest[n:]
 	}
 	s.returned += int64(len(s.records))
@@ -83,8 +85,9 @@ func (s *selectStream) send(err error) {
 	case err != nil:
 		e := s3err.From(selectFailure(err))
 		s.r.failure = e
-		b = eventstream.Append(b, []eventstream.Header{{Name: ":message-type", Value: "error"}, {Name: ":error-code", Value: string(e.Code)},
-			{Name: ":error-message", Value: e.Message[:min(len(e.Message), 1024)]}}, nil)
+		b = eventstream.Append(b,
+			[]eventstream.Header{{Name: ":message-type", Value: "error"}, {Name: ":error-code", Value: string(e.Code)},
+				{Name: ":error-message", Value: e.Message[:min(len(e.Message), 1024)]}}, nil)
 		s.ended = true
 	}
 	if s.progress && !s.ended {

@@ -28,8 +28,8 @@ import (
 // ServerName is the value of the Server header.
 const ServerName = "Aureole"
 
-// Server implements the S3 API. Call Serve to use its own listeners, or pass Handler, Expect and Broken to an httpd.Server
-// that serves several front ends.
+// Server implements the S3 API. Call Serve to use its own listeners, or pass Handler, Expect and Broken to an
+// httpd.Server that serves several front ends.
 type Server struct {
 	cfg      Config
 	objects  *object.Service
@@ -69,9 +69,12 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, objects: cfg.Objects, iam: cfg.IAM, verifier: v, domains: cleanDomains(cfg.Domains),
 		websites: cleanDomains(cfg.WebsiteDomains),
-		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()), observer: cfg.Observer, log: cfg.Logger,
+		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
+		observer: cfg.Observer, log: cfg.Logger,
 	}
-	s.accessLog = accesslog.New(accesslog.Config{Deliver: s.objects.DeliverLog, Interval: cfg.LogInterval, Logger: cfg.Logger})
+	s.accessLog = accesslog.New(accesslog.Config{
+		Deliver: s.objects.DeliverLog, Interval: cfg.LogInterval, Logger: cfg.Logger,
+	})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.http, err = httpd.New(httpd.Config{
 		Handler: s.Handler(), Expect: s.Expect, Broken: s.Broken, Busy: s.Busy(),
@@ -91,8 +94,8 @@ func (s *Server) Serve(ln net.Listener) error { return s.http.Serve(ln) }
 // ServeTLS is like Serve, but with TLS.
 func (s *Server) ServeTLS(ln net.Listener, c *tls.Config) error { return s.http.ServeTLS(ln, c) }
 
-// Shutdown stops accepting connections and waits for active requests. If ctx is done before they have ended, it cancels them
-// and closes their connections.
+// Shutdown stops accepting connections and waits for active requests. If ctx is done before they have ended, it cancels
+// them and closes their connections.
 func (s *Server) Shutdown(ctx context.Context) error {
 	err := s.http.Shutdown(ctx)
 	return errors.Join(err, s.Drain(ctx))
@@ -101,9 +104,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // lastLogs is the timeout for delivering access logs during Shutdown.
 const lastLogs = 5 * time.Second
 
-// Drain waits for operations that continue after their response has begun, and cancels them if ctx is done first. Then it
-// delivers the access logs. Shutdown calls it. A server that is used with the listener of another one must call it instead
-// of Shutdown.
+// Drain waits for operations that continue after their response has begun, and cancels them if ctx is done first. Then
+// it delivers the access logs. Shutdown calls it. A server that is used with the listener of another one must call it
+// instead of Shutdown.
 func (s *Server) Drain(ctx context.Context) error {
 	ended := make(chan struct{})
 	go func() {
@@ -184,7 +187,9 @@ func (s *Server) withRecover(fctx *fasthttp.RequestCtx, f func() *request) {
 		if p := recover(); p != nil {
 			s.log.Error("panic", "value", p, "uri", string(fctx.RequestURI()), "stack", string(debug.Stack()))
 			fctx.Response.Reset()
-			r := &request{srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), method: string(fctx.Method()), op: &opUnknown}
+			r := &request{
+				srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), method: string(fctx.Method()), op: &opUnknown,
+			}
 			r.respond(nil, s3err.New(s3err.InternalError))
 			httpd.WillClose(fctx)
 		}
@@ -251,22 +256,25 @@ func (s *Server) serve(r *request) (*response, error) {
 	return resp, err
 }
 
-// orNoUpload replaces an error in the part or the document by NoSuchUpload if the upload does not exist and the principal
-// may list its parts. Amazon checks the upload first (faiscadev/fakecloud).
+// orNoUpload replaces an error in the part or the document by NoSuchUpload if the upload does not exist and the
+// principal may list its parts. Amazon checks the upload first (faiscadev/fakecloud).
 func (s *Server) orNoUpload(r *request, err error) error {
 	var e *s3err.Error
-	if !errors.As(err, &e) || e.Code != s3err.InvalidArgument && (e.Code != s3err.MalformedXML || s.cfg.Dialect.EmptyCompletionMalformed) {
+	if !errors.As(err, &e) ||
+		e.Code != s3err.InvalidArgument && (e.Code != s3err.MalformedXML || s.cfg.Dialect.EmptyCompletionMalformed) {
 		return err
 	}
-	_, none := s.objects.Uploads.ListParts(r.ctx, r.who, &object.ListPartsInput{Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), Max: 1})
+	_, none := s.objects.Uploads.ListParts(r.ctx, r.who, &object.ListPartsInput{
+		Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), Max: 1,
+	})
 	if errs.ReasonOf(none) == object.NoSuchUpload {
 		return none
 	}
 	return err
 }
 
-// orNoBucket replaces an error in a document by NoSuchBucket if the bucket does not exist. Amazon checks the bucket first.
-// Here only the operation does, after the document was read.
+// orNoBucket replaces an error in a document by NoSuchBucket if the bucket does not exist. Amazon checks the bucket
+// first. Here only the operation does, after the document was read.
 func (s *Server) orNoBucket(r *request, err error) error {
 	var e *s3err.Error
 	if !errors.As(err, &e) || r.bucket == "" || r.op.name == "CreateBucket" {
@@ -308,7 +316,8 @@ func (s *Server) Broken(fctx *fasthttp.RequestCtx, f httpd.Fault) {
 // Busy returns the response for connections beyond the limit.
 func (s *Server) Busy() []byte {
 	body := s3err.New(s3err.SlowDown).AppendXML(nil, s.ids.next(), s.ids.hostID)
-	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nServer: %s\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
+	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nServer: %s\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: "+
+		"%s\r\nContent-Length: %d\r\n\r\n%s",
 		http.StatusServiceUnavailable, "Slow Down", ServerName, xmlType, len(body), body)
 }
 

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// rawRequest is a request whose bytes a test controls completely. sign implements Signature Version 4 independently of the
-// server.
+// rawRequest is a request whose bytes a test controls completely. sign implements Signature Version 4 independently of
+// the server.
 type rawRequest struct {
 	method, target, body string
 	header               []string // "Name: value"
@@ -89,8 +89,9 @@ func (r *rawRequest) sign(host, keyID, secret string) {
 	scope := day + "/us-east-1/s3/aws4_request"
 	toSign := "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + sha(canonical)
 	key := mac(mac(mac(mac([]byte("AWS4"+secret), day), "us-east-1"), "s3"), "aws4_request")
-	r.header = append(r.header, fmt.Sprintf("Authorization: AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",
-		keyID, scope, signed, hex.EncodeToString(mac(key, toSign))))
+	r.header = append(r.header,
+		fmt.Sprintf("Authorization: AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",
+			keyID, scope, signed, hex.EncodeToString(mac(key, toSign))))
 }
 
 func mac(key []byte, s string) []byte {

@@ -32,7 +32,8 @@ func TestSignatureV2(t *testing.T) {
 		t.Fatalf("Version 2 signature in the header: %d %s, want 200", a.status, a.body)
 	}
 	expires := time.Now().Add(time.Minute).Unix()
-	target := fmt.Sprintf("/old/dir/k?AWSAccessKeyId=%s&Expires=%d&Signature=%s", testKeyID, expires, url.QueryEscape(signV2(fmt.Sprintf("GET\n\n\n%d\n/old/dir/k", expires))))
+	target := fmt.Sprintf("/old/dir/k?AWSAccessKeyId=%s&Expires=%d&Signature=%s", testKeyID, expires,
+		url.QueryEscape(signV2(fmt.Sprintf("GET\n\n\n%d\n/old/dir/k", expires))))
 	if a := f.anonymous("GET", target, ""); a.body != "content" || a.header.Get("x-amz-meta-a") != "b" {
 		t.Errorf("presigned: %d %s, want the object with its metadata", a.status, a.body)
 	}
@@ -52,7 +53,8 @@ func TestSignatureV2URLDeletesNoBucket(t *testing.T) {
 	f.bucket("bkt")
 	for _, sub := range []string{"publicAccessBlock", "encryption", "ownershipControls"} {
 		if a := f.anonymous("DELETE", "/bkt?"+presignV2("DELETE", "/bkt?"+sub), ""); a.code() != "InvalidRequest" {
-			t.Errorf("DELETE by a URL for ?%s, without that parameter: %d %s; want InvalidRequest", sub, a.status, a.body)
+			t.Errorf("DELETE by a URL for ?%s, without that parameter: %d %s; want InvalidRequest", sub, a.status,
+				a.body)
 		}
 	}
 	date := time.Now().UTC().Format(http.TimeFormat)
@@ -91,19 +93,21 @@ func presignV2(method, target string) string {
 }
 
 // botocoreSubresources is HmacV1Auth.QSAOfInterest of botocore 1.44.
-var botocoreSubresources = []string{"accelerate", "acl", "cors", "defaultObjectAcl", "location", "logging", "partNumber", "policy",
-	"requestPayment", "torrent", "versioning", "versionId", "versions", "website", "uploads", "uploadId", "response-content-type",
-	"response-content-language", "response-expires", "response-cache-control", "response-content-disposition",
-	"response-content-encoding", "delete", "lifecycle", "tagging", "restore", "storageClass", "notification", "replication",
-	"analytics", "metrics", "inventory", "select", "select-type", "object-lock"}
+var botocoreSubresources = []string{"accelerate", "acl", "cors", "defaultObjectAcl", "location", "logging",
+	"partNumber", "policy", "requestPayment", "torrent", "versioning", "versionId", "versions", "website", "uploads",
+	"uploadId", "response-content-type", "response-content-language", "response-expires", "response-cache-control",
+	"response-content-disposition", "response-content-encoding", "delete", "lifecycle", "tagging", "restore",
+	"storageClass", "notification", "replication", "analytics", "metrics", "inventory", "select", "select-type",
+	"object-lock"}
 
-// TestSignatureV2CannotBeWidened checks that a URL that was presigned with Version 2 cannot be changed to one for another
-// operation, by adding, removing or escaping parameters. For example, a link to an object must not give access to its ACL.
-// Requests that Version 2 cannot sign safely are refused.
+// TestSignatureV2CannotBeWidened checks that a URL that was presigned with Version 2 cannot be changed to one for
+// another operation, by adding, removing or escaping parameters. For example, a link to an object must not give access
+// to its ACL. Requests that Version 2 cannot sign safely are refused.
 func TestSignatureV2CannotBeWidened(t *testing.T) {
 	f := start(t)
 	refused := func(a response) bool {
-		return a.code() == "SignatureDoesNotMatch" || a.code() == "InvalidRequest" && strings.Contains(a.body, "Please use AWS4-HMAC-SHA256")
+		return a.code() == "SignatureDoesNotMatch" ||
+			a.code() == "InvalidRequest" && strings.Contains(a.body, "Please use AWS4-HMAC-SHA256")
 	}
 	query := func(op s3api.Row, escape bool) string {
 		name := op.Sub
@@ -151,7 +155,8 @@ func TestSignatureV2CannotBeWidened(t *testing.T) {
 		}
 		signed++
 		for _, other := range s3api.Rows() {
-			if !other.Signed || other.Header != "" || path(other) != path(op) || other.Method != op.Method || other.Name == op.Name {
+			if !other.Signed || other.Header != "" || path(other) != path(op) || other.Method != op.Method ||
+				other.Name == op.Name {
 				continue
 			}
 			if op.Sub+other.Sub == "list-type" {
@@ -159,7 +164,8 @@ func TestSignatureV2CannotBeWidened(t *testing.T) {
 			}
 			for _, escape := range []bool{false, true} {
 				if a := send(other, signature, escape); !refused(a) {
-					t.Errorf("a link to %s is good for %s (escaped: %v): %d %s", op.Name, other.Name, escape, a.status, a.body)
+					t.Errorf("a link to %s is good for %s (escaped: %v): %d %s", op.Name, other.Name, escape, a.status,
+						a.body)
 				}
 			}
 		}
@@ -169,8 +175,8 @@ func TestSignatureV2CannotBeWidened(t *testing.T) {
 	}
 }
 
-// TestSignatureV2IsUnambiguous checks that the string to sign has only one meaning, although Version 2 does not separate
-// its parts clearly.
+// TestSignatureV2IsUnambiguous checks that the string to sign has only one meaning, although Version 2 does not
+// separate its parts clearly.
 func TestSignatureV2IsUnambiguous(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
@@ -182,7 +188,8 @@ func TestSignatureV2IsUnambiguous(t *testing.T) {
 	if a := f.anonymous("GET", link+"&"+signature, ""); a.body != "old" || a.header.Get("Content-Type") != "a&b" {
 		t.Errorf("URL as signed: %d %s, want the old version with the overridden content type", a.status, a.body)
 	}
-	if a := f.anonymous("GET", "/bkt/k?response-content-type=a%26b%26versionId%3D"+old+"&"+signature, ""); a.code() != "SignatureDoesNotMatch" {
+	if a := f.anonymous("GET", "/bkt/k?response-content-type=a%26b%26versionId%3D"+old+"&"+signature,
+		""); a.code() != "SignatureDoesNotMatch" {
 		t.Errorf("the version in the value before it: %d %s", a.status, a.body)
 	}
 	link = "/bkt/m?x-amz-meta-a=1&x-amz-meta-b=2"
@@ -208,7 +215,8 @@ func (f *fixture) presignV4(method, target string) string {
 	now := time.Now().UTC()
 	stamp, day := now.Format("20060102T150405Z"), now.Format("20060102")
 	scope := day + "/us-east-1/s3/aws4_request"
-	auth := "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=" + url.QueryEscape(testKeyID+"/"+scope) + "&X-Amz-Date=" + stamp +
+	auth := "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=" + url.QueryEscape(testKeyID+"/"+scope) +
+		"&X-Amz-Date=" + stamp +
 		"&X-Amz-Expires=60&X-Amz-SignedHeaders=host"
 	var params []string
 	for item := range strings.SplitSeq(query+"&"+auth, "&") {
@@ -219,7 +227,8 @@ func (f *fixture) presignV4(method, target string) string {
 		params = append(params, reencode(name)+"="+reencode(value))
 	}
 	slices.Sort(params)
-	canonical := method + "\n" + path + "\n" + strings.Join(params, "&") + "\nhost:" + f.addr + "\n\nhost\nUNSIGNED-PAYLOAD"
+	canonical := method + "\n" + path + "\n" + strings.Join(params, "&") + "\nhost:" + f.addr +
+		"\n\nhost\nUNSIGNED-PAYLOAD"
 	toSign := "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + sha(canonical)
 	key := mac(mac(mac(mac([]byte("AWS4"+testSecret), day), "us-east-1"), "s3"), "aws4_request")
 	return auth + "&X-Amz-Signature=" + fmt.Sprintf("%x", mac(key, toSign))
@@ -234,8 +243,8 @@ func reencode(s string) string {
 	return strings.ReplaceAll(url.QueryEscape(plain), "+", "%20")
 }
 
-// TestHoistedHeaders checks that parameters of a presigned URL are treated like headers, except for those about checksums.
-// SDKs presign the checksum of an empty body, and S3 stores the object nevertheless (aws/aws-sdk-go-v2#2610,
+// TestHoistedHeaders checks that parameters of a presigned URL are treated like headers, except for those about
+// checksums. SDKs presign the checksum of an empty body, and S3 stores the object nevertheless (aws/aws-sdk-go-v2#2610,
 // localstack/localstack#12169). A checksum in a real header is checked.
 func TestHoistedHeaders(t *testing.T) {
 	f := start(t)
@@ -245,7 +254,8 @@ func TestHoistedHeaders(t *testing.T) {
 		link := "/bkt/k?" + query
 		return f.anonymous("PUT", link+"&"+f.presignV4("PUT", link), body, header...)
 	}
-	if a := put("x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-meta-m=1&x-amz-sdk-checksum-algorithm=CRC32&x-id=PutObject", "body"); a.status != 200 {
+	if a := put("x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-meta-m=1&x-amz-sdk-checksum-algorithm=CRC32&x-id=PutObject",
+		"body"); a.status != 200 {
 		t.Fatalf("PutObject with hoisted headers: got %d %s, want 200", a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/k", ""); a.header.Get("x-amz-meta-m") != "1" || a.body != "body" {

@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestSlowResponsesAreKeptAlive sets a very short time after which the server sends white space to keep the connection open. Clients must
-// still find the result or the error of completions and copies in the body.
+// TestSlowResponsesAreKeptAlive sets a very short time after which the server sends white space to keep the connection
+// open. Clients must still find the result or the error of completions and copies in the body.
 func TestSlowResponsesAreKeptAlive(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.KeepAliveAfter, c.Limits.Heartbeat = 1, time.Millisecond })
 	c := f.client()
@@ -28,20 +28,32 @@ func TestSlowResponsesAreKeptAlive(t *testing.T) {
 	for range 20 {
 		up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: key})
 		testutil.Must(t, err)
-		part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("part")})
+		part, err := c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("part"),
+		})
 		testutil.Must(t, err)
-		done := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}
-		bad := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(2), ETag: part.ETag}}}
-		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: bad})
+		done := &types.CompletedMultipartUpload{
+			Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}},
+		}
+		bad := &types.CompletedMultipartUpload{
+			Parts: []types.CompletedPart{{PartNumber: aws.Int32(2), ETag: part.ETag}},
+		}
+		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+			Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: bad,
+		})
 		if errorCode(err) != "InvalidPart" {
 			t.Errorf("wrong part: %v, want InvalidPart", err)
 		}
-		res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: done})
+		res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+			Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: done,
+		})
 		testutil.Must(t, err)
 		if !strings.HasSuffix(aws.ToString(res.ETag), `-1"`) {
 			t.Errorf("completed: %+v, want an ETag of 1 part", res)
 		}
-		cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("slow/k")})
+		cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{
+			Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("slow/k"),
+		})
 		testutil.Must(t, err)
 		if cp.CopyObjectResult == nil || aws.ToString(cp.CopyObjectResult.ETag) == "" {
 			t.Errorf("copied: %+v, want an ETag", cp)

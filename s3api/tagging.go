@@ -53,7 +53,8 @@ func tagSet(tags []tagging.Tag) []byte {
 func getObjectTagging(r *request) (*response, error) {
 	tags, version, err := r.srv.objects.Tagging(r.ctx, r.who, r.bucket, r.key, r.query.get("versionId"))
 	if err != nil {
-		if errs.ReasonOf(err) == object.NoSuchKey { // only this operation returns the bucket, too, as recorded responses of Amazon show
+		if errs.ReasonOf(err) == object.NoSuchKey {
+			// only this operation returns the bucket, too, as recorded responses of Amazon show
 			return nil, s3err.From(err).With("Key", r.bucket+"/"+r.key)
 		}
 		return nil, deleteMarkerError(err)

@@ -45,8 +45,8 @@ func (t *target) level() level {
 	return onObject
 }
 
-// splitURI splits a request target into path and query. It removes the scheme and host of the absolute form, which proxies
-// use.
+// splitURI splits a request target into path and query. It removes the scheme and host of the absolute form, which
+// proxies use.
 func splitURI(uri string) (path, query string) {
 	if !strings.HasPrefix(uri, "/") {
 		if _, rest, ok := strings.Cut(uri, "://"); ok {
@@ -63,8 +63,8 @@ func splitURI(uri string) (path, query string) {
 	return path, query
 }
 
-// parseTarget returns the target of a request. If host is a subdomain of one of domains, the bucket is the part before the
-// domain, which may contain dots. Otherwise it is the first segment of the path.
+// parseTarget returns the target of a request. If host is a subdomain of one of domains, the bucket is the part before
+// the domain, which may contain dots. Otherwise it is the first segment of the path.
 func parseTarget(host, path string, domains []string) (target, error) {
 	t := target{rawPath: path}
 	rest := strings.TrimPrefix(path, "/")
@@ -97,7 +97,8 @@ func (r *request) couldBeBucket() bool {
 		return false
 	}
 	return strings.IndexFunc(name, func(c rune) bool {
-		return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '-' || c == '_')
+		return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '-' ||
+			c == '_')
 	}) < 0
 }
 

@@ -15,15 +15,17 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestUnauthenticatedBodiesHaveADeadline checks that unauthenticated documents and forms must be complete within a time limit,
-// even if the client sends data all the time. Signed requests have no such limit.
+// TestUnauthenticatedBodiesHaveADeadline checks that unauthenticated documents and forms must be complete within a time
+// limit, even if the client sends data all the time. Signed requests have no such limit.
 func TestUnauthenticatedBodiesHaveADeadline(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.UnknownTime = 300 * time.Millisecond })
 	f.bucket("bkt")
 	half := strings.Repeat(" ", 9000) // the first 8 KiB are read with the header
 	for what, request := range map[string]string{
-		"document": "POST /bkt?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: 100000\r\n\r\n" + half,
-		"form": "POST /bkt HTTP/1.1\r\nHost: a\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: 100000\r\n\r\n" +
+		"document": "POST /bkt?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: " +
+			"1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: 100000\r\n\r\n" + half,
+		"form": "POST /bkt HTTP/1.1\r\nHost: a\r\nContent-Type: multipart/form-data; boundary=b\r\nContent-Length: " +
+			"100000\r\n\r\n" +
 			"--b\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\n" + half,
 	} {
 		c := f.dial()
@@ -60,8 +62,8 @@ func TestUnauthenticatedBodiesHaveADeadline(t *testing.T) {
 	}
 }
 
-// TestMemoryOfAnonymousRequestsIsLimited checks that the memory for anonymous requests is limited, and that this does not affect
-// signed requests.
+// TestMemoryOfAnonymousRequestsIsLimited checks that the memory for anonymous requests is limited, and that this does
+// not affect signed requests.
 func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 	f := start(t, func(c *s3api.Config) {
 		c.HTTPClients = httpd.NewClients(100, 400_000, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")})
@@ -69,7 +71,9 @@ func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 	f.bucket("bkt")
 	body := strings.Repeat("x", 300_000)
 	c := f.dial()
-	_, err := fmt.Fprintf(c, "POST /bkt?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: %d\r\n\r\n%s", len(body), body[:200_000])
+	_, err := fmt.Fprintf(c,
+		"POST /bkt?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: "+
+			"%d\r\n\r\n%s", len(body), body[:200_000])
 	testutil.Must(t, err)
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(time.Millisecond) {
 		if a := f.anonymous("PUT", "/bkt/k", body); a.code() == "SlowDown" && a.status == 503 {
@@ -82,7 +86,8 @@ func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 		t.Errorf("a signed upload: %d %s, want 200", a.status, a.body)
 	}
 	_ = c.Close()
-	for deadline := time.Now().Add(60 * time.Second); f.anonymous("PUT", "/bkt/k", body).status != 403; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(60 * time.Second); f.anonymous("PUT", "/bkt/k",
+		body).status != 403; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the memory of anonymous requests was not released")
 		}

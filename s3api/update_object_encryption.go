@@ -23,19 +23,24 @@ func updateObjectEncryption(r *request) (*response, error) {
 		return refuse("Requests that modify an object encryption configuration require AWS Signature Version 4. " +
 			"Modify the request to use AWS Signature Version 4, and then try again.")
 	case in.KMS == nil || in.S3 != nil:
-		return refuse("Requests that modify an object encryption configuration require a valid new encryption type. Valid values are SSEKMS. " +
+		return refuse("Requests that modify an object encryption configuration require a valid new encryption type. " +
+			"Valid values are SSEKMS. " +
 			"Modify the request to specify SSE-KMS for the updated encryption type, and then try again.")
 	case in.KMS.KeyARN == "":
-		return refuse("Requests that modify an object's encryption type to SSE-KMS require an AWS KMS key Amazon Resource Name (ARN). " +
+		return refuse("Requests that modify an object's encryption type to SSE-KMS require an AWS KMS key Amazon " +
+			"Resource Name (ARN). " +
 			"Modify the request to specify a KMS key ARN, and then try again.")
 	case !kmsKeyARN.MatchString(in.KMS.KeyARN):
-		return refuse("Requests that modify an object's encryption type to SSE-KMS require a valid AWS KMS key Amazon Resource Name (ARN). " +
+		return refuse("Requests that modify an object's encryption type to SSE-KMS require a valid AWS KMS key " +
+			"Amazon Resource Name (ARN). " +
 			"Confirm that you have a correctly formatted KMS key ARN in your request, and then try again.")
 	case in.KMS.BucketKey != "" && in.KMS.BucketKey != "true" && in.KMS.BucketKey != "false":
-		return refuse("The BucketKeyEnabled value isn't valid. Valid values are true or false. Modify the request to specify a valid value, and then try again.")
+		return refuse("The BucketKeyEnabled value isn't valid. Valid values are true or false. " +
+			"Modify the request to specify a valid value, and then try again.")
 	}
 	err := r.srv.objects.UpdateEncryption(r.ctx, r.who, &object.UpdateEncryptionInput{
-		Bucket: r.bucket, Key: r.key, VersionID: r.query.get("versionId"), KeyARN: in.KMS.KeyARN, BucketKey: in.KMS.BucketKey == "true",
+		Bucket: r.bucket, Key: r.key, VersionID: r.query.get("versionId"), KeyARN: in.KMS.KeyARN,
+		BucketKey: in.KMS.BucketKey == "true",
 	})
 	if err != nil {
 		return nil, deleteMarkerError(err)

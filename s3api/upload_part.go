@@ -55,7 +55,8 @@ func uploadPartCopy(r *request) (*response, error) {
 		var ok bool
 		if in.SrcRange, ok = parseCopyRange(v); !ok {
 			return nil, s3err.Argument("x-amz-copy-source-range", v,
-				"The x-amz-copy-source-range value must be of the form bytes=first-last where first and last are the zero-based offsets of the first and last bytes to copy")
+				"The x-amz-copy-source-range value must be of the form bytes=first-last where first and last are the "+
+					"zero-based offsets of the first and last bytes to copy")
 		}
 	}
 	return r.withKeepAlive(func() (*response, error) {

@@ -86,8 +86,8 @@ func markerFailure(err error) *s3err.Error {
 	return e
 }
 
-// deleteMarkerError returns the error for an operation on a part of a version, such as its tags. If the current version is a
-// delete marker, this is MethodNotAllowed instead of a 404.
+// deleteMarkerError returns the error for an operation on a part of a version, such as its tags. If the current version
+// is a delete marker, this is MethodNotAllowed instead of a 404.
 func deleteMarkerError(err error) error {
 	var from *errs.E
 	if !errors.As(err, &from) || from.Reason != object.MarkerNotFound {
@@ -98,8 +98,8 @@ func deleteMarkerError(err error) error {
 	return &e
 }
 
-// setNewVersionID adds the version ID that a write has created. It omits that of a null version, because clients that do not use
-// versioning do not expect the header.
+// setNewVersionID adds the version ID that a write has created. It omits that of a null version, because clients that
+// do not use versioning do not expect the header.
 func (p *response) setNewVersionID(version string) {
 	if version != "null" {
 		p.set("x-amz-version-id", version)

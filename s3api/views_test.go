@@ -41,9 +41,9 @@ func (o operations) of(a response) awshttp.Event {
 	return awshttp.Event{}
 }
 
-// FuzzSignedQuery signs a URL and sends another one with this signature. If the server accepts it, the operation and the
-// response must be those of the signed URL. So the signature and the router must interpret the query in the same way,
-// including the escaping, order, case and number of parameters.
+// FuzzSignedQuery signs a URL and sends another one with this signature. If the server accepts it, the operation and
+// the response must be those of the signed URL. So the signature and the router must interpret the query in the same
+// way, including the escaping, order, case and number of parameters.
 func FuzzSignedQuery(f *testing.F) {
 	watch, observed := watchOperations()
 	s := start(f, observed)
@@ -90,8 +90,11 @@ func FuzzSignedQuery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, kind byte, signed, sent string) {
 		for _, q := range []string{signed, sent} {
 			decoded := strings.ToLower(unescapeAll(q))
-			if strings.ContainsFunc(q, func(c rune) bool { return c <= ' ' || c == '#' || c == 0x7f }) || len(q) > 1000 || strings.Contains(decoded, "signature") || strings.Contains(decoded, "awsaccess") ||
-				strings.Contains(decoded, "expires") || strings.Contains(decoded, "x-amz-") && strings.Contains(decoded, "alg") || strings.Contains(decoded, "x-amz-cred") ||
+			if strings.ContainsFunc(q, func(c rune) bool { return c <= ' ' || c == '#' || c == 0x7f }) ||
+				len(q) > 1000 || strings.Contains(decoded, "signature") || strings.Contains(decoded, "awsaccess") ||
+				strings.Contains(decoded, "expires") ||
+				strings.Contains(decoded, "x-amz-") && strings.Contains(decoded, "alg") ||
+				strings.Contains(decoded, "x-amz-cred") ||
 				strings.Contains(decoded, "x-amz-date") || strings.Contains(decoded, "action=") {
 				return // the signature itself was changed
 			}
@@ -104,19 +107,24 @@ func FuzzSignedQuery(f *testing.F) {
 			signature = s.presignV4("GET", path+"?"+signed)
 		}
 		got, gotOp := ask(t, path+"?"+sent+"&"+signature)
-		if code := got.code(); got.status == 403 || gotOp == "Unknown" || code == "InvalidRequest" || code == "InvalidArgument" || code == "AuthorizationQueryParametersError" {
+		if code := got.code(); got.status == 403 || gotOp == "Unknown" || code == "InvalidRequest" ||
+			code == "InvalidArgument" || code == "AuthorizationQueryParametersError" {
 			return // the server refused the request
 		}
 		want, wantOp := ask(t, path+"?"+signed+"&"+signature)
-		if strings.Contains(want.body, "Please use AWS4-HMAC-SHA256") || wantOp == "Unknown" || kind&1 == 0 && want.code() == "InvalidArgument" {
+		if strings.Contains(want.body, "Please use AWS4-HMAC-SHA256") || wantOp == "Unknown" ||
+			kind&1 == 0 && want.code() == "InvalidArgument" {
 			return // no such URL can have been signed; Version 2 does not sign unknown parameters
 		}
 		if kind&3 == 2 && strings.HasPrefix(gotOp, "ListObjects") && strings.HasPrefix(wantOp, "ListObjects") {
 			return // Version 2 does not sign the parameters that select a part of a listing
 		}
-		if got.status != want.status || got.code() != want.code() || gotOp != wantOp || got.code() == "" && got.body != want.body ||
-			got.header.Get("Content-Type") != want.header.Get("Content-Type") || got.header.Get("x-amz-version-id") != want.header.Get("x-amz-version-id") {
-			t.Errorf("GET %s signed as %q and sent as %q\ngot  %s %d %.300s\nwant %s %d %.300s", path, signed, sent, gotOp, got.status, got.body, wantOp, want.status, want.body)
+		if got.status != want.status || got.code() != want.code() || gotOp != wantOp ||
+			got.code() == "" && got.body != want.body ||
+			got.header.Get("Content-Type") != want.header.Get("Content-Type") ||
+			got.header.Get("x-amz-version-id") != want.header.Get("x-amz-version-id") {
+			t.Errorf("GET %s signed as %q and sent as %q\ngot  %s %d %.300s\nwant %s %d %.300s", path, signed, sent,
+				gotOp, got.status, got.body, wantOp, want.status, want.body)
 		}
 	})
 }
@@ -133,18 +141,20 @@ func unescapeAll(s string) string {
 	return s
 }
 
-// FuzzSignedForm sends a form with an additional field that its policy does not contain, before or after the other fields.
-// If the server accepts it, the object must be exactly as the policy says.
+// FuzzSignedForm sends a form with an additional field that its policy does not contain, before or after the other
+// fields. If the server accepts it, the object must be exactly as the policy says.
 func FuzzSignedForm(f *testing.F) {
 	watch, observed := watchOperations()
 	s := start(f, observed)
 	s.bucket("bkt")
 	s.bucket("other")
 	for _, seed := range [][3]string{
-		{"key", "stolen", "f"}, {"KEY", "stolen", "f"}, {"Key", "up/../stolen", "f"}, {"x-amz-meta-a", "2", "f"}, {"X-Amz-Meta-A", "2", "f"},
-		{"x-amz-meta-b", "1", ""}, {"bucket", "other", "f"}, {"acl", "public-read", "f"}, {"x-ignore-a", "1", "${filename}"},
-		{"policy", "", "f"}, {"Content-Type", "text/html", "f"}, {"content-type ", "text/html", "f"}, {"%6bey", "stolen", "f"}, {"", "x", "f"},
-		{"x-amz-storage-class", "GLACIER", "f"}, {"tagging", "<Tagging><TagSet/></Tagging>", "f"}, {"redirect", "http://x", "f"},
+		{"key", "stolen", "f"}, {"KEY", "stolen", "f"}, {"Key", "up/../stolen", "f"}, {"x-amz-meta-a", "2", "f"},
+		{"X-Amz-Meta-A", "2", "f"}, {"x-amz-meta-b", "1", ""}, {"bucket", "other", "f"}, {"acl", "public-read", "f"},
+		{"x-ignore-a", "1", "${filename}"}, {"policy", "", "f"}, {"Content-Type", "text/html", "f"},
+		{"content-type ", "text/html", "f"}, {"%6bey", "stolen", "f"}, {"", "x", "f"},
+		{"x-amz-storage-class", "GLACIER", "f"}, {"tagging", "<Tagging><TagSet/></Tagging>", "f"},
+		{"redirect", "http://x", "f"},
 	} {
 		f.Add(seed[0], seed[1], seed[2], true)
 		f.Add(seed[0], seed[1], seed[2], false)
@@ -153,7 +163,8 @@ func FuzzSignedForm(f *testing.F) {
 		if len(name)+len(value)+len(filename) > 2000 {
 			return
 		}
-		policy := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"expiration": %q, "conditions": [{"bucket": "bkt"}, ["starts-with", "$key", "up/"], {"x-amz-meta-a": "1"}, {"content-type": "text/plain"}]}`,
+		policy := base64.StdEncoding.EncodeToString(fmt.Appendf(nil,
+			`{"expiration": %q, "conditions": [{"bucket": "bkt"}, ["starts-with", "$key", "up/"], {"x-amz-meta-a": "1"}, {"content-type": "text/plain"}]}`,
 			time.Now().Add(time.Minute).UTC().Format(time.RFC3339)))
 		fields := [][2]string{{"key", "up/${filename}"}, {"x-amz-meta-a", "1"}, {"Content-Type", "text/plain"},
 			{"AWSAccessKeyId", testKeyID}, {"policy", policy}, {"signature", signV2(policy)}}
@@ -185,9 +196,11 @@ func FuzzSignedForm(f *testing.F) {
 				meta = append(meta, h+"="+o.header.Get(h))
 			}
 		}
-		if o.status != 200 || len(meta) != 1 || o.header.Get("x-amz-meta-a") != "1" || o.header.Get("Content-Type") != "text/plain" ||
+		if o.status != 200 || len(meta) != 1 || o.header.Get("x-amz-meta-a") != "1" ||
+			o.header.Get("Content-Type") != "text/plain" ||
 			o.header.Get("x-amz-storage-class") != "" || o.header.Get("x-amz-tagging-count") != "" {
-			t.Errorf("field %q=%q (first: %v) created an object with HEAD response %d %v, want only what the policy allows", name, value, first, o.status, o.header)
+			t.Errorf("field %q=%q (first: %v) created an object with HEAD response %d %v, want only what the policy "+
+				"allows", name, value, first, o.status, o.header)
 		}
 	})
 }

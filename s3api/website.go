@@ -61,7 +61,8 @@ func (r *request) serveWebsite() (*response, error) {
 		return preflight(r)
 	}
 	if r.method != http.MethodGet && r.method != http.MethodHead {
-		return r.errorPage(s3err.New(s3err.MethodNotAllowed).With("Method", r.method).With("ResourceType", "OBJECT"), nil), nil
+		return r.errorPage(s3err.New(s3err.MethodNotAllowed).With("Method", r.method).With("ResourceType", "OBJECT"),
+			nil), nil
 	}
 	w, err := r.srv.objects.Configs.WebsiteOf(r.ctx, r.bucket)
 	if err != nil {
@@ -88,7 +89,8 @@ func (r *request) serveWebsite() (*response, error) {
 		return resp, nil
 	}
 	e := r.explainKey(err, key)
-	if (e.Status == http.StatusNotFound || e.Status == http.StatusForbidden) && key == r.key && r.hasIndexDocument(key+"/"+w.Index) {
+	if (e.Status == http.StatusNotFound || e.Status == http.StatusForbidden) && key == r.key &&
+		r.hasIndexDocument(key+"/"+w.Index) {
 		resp := r.ok()
 		resp.status = http.StatusFound
 		resp.set("Location", "/"+string(appendPathEscaped(nil, key))+"/")
@@ -139,7 +141,8 @@ func (r *request) hasIndexDocument(key string) bool {
 	return err == nil
 }
 
-// websiteError returns the response to a request that failed: a redirect by a rule, the error document, or a generated page.
+// websiteError returns the response to a request that failed: a redirect by a rule, the error document, or a generated
+// page.
 func (r *request) websiteError(w *bucketconfig.Website, key string, e *s3err.Error) *response {
 	if rule := matchRule(w, key, strconv.Itoa(e.Status)); rule != nil {
 		return r.redirect(&rule.Redirect, replaced(rule, r.key))
@@ -211,8 +214,8 @@ func (r *request) errorPage(e, document *s3err.Error) *response {
 	return resp
 }
 
-// matchRule returns the first rule that applies to a key and to the status of the response. status is "" before an error has
-// occurred.
+// matchRule returns the first rule that applies to a key and to the status of the response. status is "" before an
+// error has occurred.
 func matchRule(w *bucketconfig.Website, key, status string) *bucketconfig.RoutingRule {
 	for i := range w.Rules {
 		rule := &w.Rules[i]

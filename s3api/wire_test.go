@@ -30,8 +30,9 @@ func TestUnusualKeysRoundTrip(t *testing.T) {
 	ctx := context.Background()
 	bucket := f.bucket("odd")
 	keys := []string{
-		"a//b", "a/./b", "a/../b", "../x", "./x", "/leading", "trailing/", "//", ".", "..", "...", "a%2Fb", "a%b", "%", "%%%", "a+b", "a b", " ", "a\\b",
-		"ü/ñ/日本語", "😀", "q?x=1&y", "h#frag", "a;b=c", "quote\"'<>&", "tab\there", strings.Repeat("x", 1024), strings.Repeat("ü", 512), "key\u2028sep", "~-_.!*'()",
+		"a//b", "a/./b", "a/../b", "../x", "./x", "/leading", "trailing/", "//", ".", "..", "...", "a%2Fb", "a%b", "%",
+		"%%%", "a+b", "a b", " ", "a\\b", "ü/ñ/日本語", "😀", "q?x=1&y", "h#frag", "a;b=c", "quote\"'<>&", "tab\there",
+		strings.Repeat("x", 1024), strings.Repeat("ü", 512), "key\u2028sep", "~-_.!*'()",
 	}
 	for _, key := range keys {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader(key)})
@@ -97,7 +98,8 @@ func TestConditionalReads(t *testing.T) {
 	put := f.do("PUT", "/bkt/k", "content", "Cache-Control: max-age=5")
 	etag := put.header.Get("ETag")
 	modified := f.do("HEAD", "/bkt/k", "").header.Get("Last-Modified")
-	past, future := "Mon, 02 Jan 2006 15:04:05 GMT", time.Now().Add(time.Hour).UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT")
+	past, future := "Mon, 02 Jan 2006 15:04:05 GMT",
+		time.Now().Add(time.Hour).UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT")
 	for _, c := range []struct {
 		header []string
 		status int
@@ -125,8 +127,10 @@ func TestConditionalReads(t *testing.T) {
 			if a.status != c.status {
 				t.Errorf("%s %v: got %d, want %d", method, c.header, a.status, c.status)
 			}
-			if a.status == 304 && (a.body != "" || a.header.Get("ETag") != etag || a.header.Get("Last-Modified") != modified) {
-				t.Errorf("%s %v: 304 with %q %v, want no body, and the ETag and Last-Modified of the object", method, c.header, a.body, a.header)
+			if a.status == 304 &&
+				(a.body != "" || a.header.Get("ETag") != etag || a.header.Get("Last-Modified") != modified) {
+				t.Errorf("%s %v: 304 with %q %v, want no body, and the ETag and Last-Modified of the object", method,
+					c.header, a.body, a.header)
 			}
 		}
 	}
@@ -156,8 +160,10 @@ func TestRangeRequests(t *testing.T) {
 		"bytes=99999999999999999999-": {416, "", "bytes */10"},
 	} {
 		a := f.do("GET", "/bkt/k", "", "Range: "+spec, "x-amz-checksum-mode: ENABLED")
-		if a.status != want.status || a.header.Get("Content-Range") != want.cr || a.status < 400 && a.body != want.body {
-			t.Errorf("range %s: got %d %q %q, want %d %q %q", spec, a.status, a.body, a.header.Get("Content-Range"), want.status, want.body, want.cr)
+		if a.status != want.status || a.header.Get("Content-Range") != want.cr ||
+			a.status < 400 && a.body != want.body {
+			t.Errorf("range %s: got %d %q %q, want %d %q %q", spec, a.status, a.body, a.header.Get("Content-Range"),
+				want.status, want.body, want.cr)
 		}
 		if sum := a.header.Get("x-amz-checksum-crc32"); (sum != "") != (a.status < 400 && len(a.body) == 10) {
 			t.Errorf("%s: checksum %q with status %d, want a checksum only for the whole object", spec, sum, a.status)
@@ -194,14 +200,17 @@ func TestStreamingUploads(t *testing.T) {
 	length := fmt.Sprintf("x-amz-decoded-content-length: %d", len(content))
 	for i, chunked := range []bool{false, true} {
 		target := fmt.Sprintf("/bkt/u%d", i)
-		a := send(target, unsigned(content, "x-amz-checksum-crc32:"+sum), chunked, length, "x-amz-trailer: x-amz-checksum-crc32",
+		a := send(target, unsigned(content, "x-amz-checksum-crc32:"+sum), chunked, length,
+			"x-amz-trailer: x-amz-checksum-crc32",
 			"x-amz-sdk-checksum-algorithm: CRC32", "Content-Encoding: gzip,aws-chunked")
 		if a.status != 200 || a.header.Get("x-amz-checksum-crc32") != sum {
 			t.Fatalf("chunked=%t: %d %s %v, want 200 with CRC32 %s", chunked, a.status, a.body, a.header, sum)
 		}
 		g := f.do("GET", target, "", "x-amz-checksum-mode: ENABLED")
-		if g.body != content || g.header.Get("x-amz-checksum-crc32") != sum || g.header.Get("Content-Encoding") != "gzip" {
-			t.Errorf("chunked=%t: stored %q %v, want the decoded content with its checksum and Content-Encoding gzip", chunked, g.body, g.header)
+		if g.body != content || g.header.Get("x-amz-checksum-crc32") != sum ||
+			g.header.Get("Content-Encoding") != "gzip" {
+			t.Errorf("chunked=%t: stored %q %v, want the decoded content with its checksum and Content-Encoding gzip",
+				chunked, g.body, g.header)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -209,13 +218,21 @@ func TestStreamingUploads(t *testing.T) {
 		header []string
 		code   string
 	}{
-		"wrong trailer":        {unsigned(content, "x-amz-checksum-crc32:AAAAAA=="), []string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "BadDigest"},
-		"missing trailer":      {fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(content), content), []string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "MalformedTrailerError"},
-		"unannounced trailer":  {unsigned(content, "x-amz-checksum-crc32:"+sum), []string{length}, "MalformedTrailerError"},
-		"unknown trailer":      {unsigned(content, "x-amz-checksum-crc9:"+sum), []string{length, "x-amz-trailer: x-amz-checksum-crc9"}, "InvalidRequest"},
-		"malformed trailer":    {unsigned(content, "x-amz-checksum-crc32:zz"), []string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "InvalidRequest"},
-		"no decoded length":    {unsigned(content, "x-amz-checksum-crc32:"+sum), []string{"x-amz-trailer: x-amz-checksum-crc32"}, "MissingContentLength"},
-		"wrong decoded length": {unsigned(content, "x-amz-checksum-crc32:"+sum), []string{"x-amz-decoded-content-length: 5", "x-amz-trailer: x-amz-checksum-crc32"}, "IncompleteBody"},
+		"wrong trailer": {unsigned(content, "x-amz-checksum-crc32:AAAAAA=="),
+			[]string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "BadDigest"},
+		"missing trailer": {fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(content), content),
+			[]string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "MalformedTrailerError"},
+		"unannounced trailer": {unsigned(content, "x-amz-checksum-crc32:"+sum), []string{length},
+			"MalformedTrailerError"},
+		"unknown trailer": {unsigned(content, "x-amz-checksum-crc9:"+sum),
+			[]string{length, "x-amz-trailer: x-amz-checksum-crc9"}, "InvalidRequest"},
+		"malformed trailer": {unsigned(content, "x-amz-checksum-crc32:zz"),
+			[]string{length, "x-amz-trailer: x-amz-checksum-crc32"}, "InvalidRequest"},
+		"no decoded length": {unsigned(content, "x-amz-checksum-crc32:"+sum),
+			[]string{"x-amz-trailer: x-amz-checksum-crc32"}, "MissingContentLength"},
+		"wrong decoded length": {unsigned(content, "x-amz-checksum-crc32:"+sum), []string{
+			"x-amz-decoded-content-length: 5", "x-amz-trailer: x-amz-checksum-crc32",
+		}, "IncompleteBody"},
 	} {
 		if a := send("/bkt/bad", c.body, false, c.header...); a.code() != c.code {
 			t.Errorf("%s: got %d %s, want %s\n%s", name, a.status, a.code(), c.code, a.body)
@@ -261,7 +278,8 @@ func (r *rawRequest) signedChunks(secret string, chunks ...string) string {
 	key := mac(mac(mac(mac([]byte("AWS4"+secret), stamp[:8]), "us-east-1"), "s3"), "aws4_request")
 	var b strings.Builder
 	for _, c := range chunks {
-		previous = hex.EncodeToString(mac(key, "AWS4-HMAC-SHA256-PAYLOAD\n"+stamp+"\n"+scope+"\n"+previous+"\n"+sha("")+"\n"+sha(c)))
+		previous = hex.EncodeToString(
+			mac(key, "AWS4-HMAC-SHA256-PAYLOAD\n"+stamp+"\n"+scope+"\n"+previous+"\n"+sha("")+"\n"+sha(c)))
 		fmt.Fprintf(&b, "%x;chunk-signature=%s\r\n%s\r\n", len(c), previous, c)
 	}
 	return b.String()
@@ -293,12 +311,14 @@ func TestExpectContinue(t *testing.T) {
 	fmt.Fprint(c, head+"\r\n\r\n")
 	a := c.read("PUT")
 	if a.status != 403 || a.code() != "SignatureDoesNotMatch" || !a.close || a.header.Get("x-amz-request-id") == "" {
-		t.Errorf("PUT with a wrong signature: got %d %s close=%t, want 403 SignatureDoesNotMatch with a request ID, and the connection closed", a.status, a.code(), a.close)
+		t.Errorf("PUT with a wrong signature: got %d %s close=%t, want 403 SignatureDoesNotMatch with a request ID, "+
+			"and the connection closed", a.status, a.code(), a.close)
 	}
 	f.events.waitFor(t, a.header.Get("x-amz-request-id"))
 }
 
-// TestInterruptedUploadsStoreNothing checks that nothing is stored if a client stops sending or disconnects before the end of the body.
+// TestInterruptedUploadsStoreNothing checks that nothing is stored if a client stops sending or disconnects before the
+// end of the body.
 func TestInterruptedUploadsStoreNothing(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{BodyIdle: 300 * time.Millisecond} })
 	f.bucket("bkt")
@@ -314,7 +334,8 @@ func TestInterruptedUploadsStoreNothing(t *testing.T) {
 		if size > 8<<10 { // for smaller bodies, the timeout for the header still applies
 			a := c.read("PUT")
 			if a.status != 400 || a.code() != "RequestTimeout" || !a.close {
-				t.Errorf("%d bytes, stalled: %d %s, want 400 RequestTimeout and the connection closed", size, a.status, a.code())
+				t.Errorf("%d bytes, stalled: %d %s, want 400 RequestTimeout and the connection closed", size, a.status,
+					a.code())
 			}
 		}
 		c.Close()
@@ -330,8 +351,8 @@ func TestInterruptedUploadsStoreNothing(t *testing.T) {
 	}
 }
 
-// TestInterruptedDownloadsLeakNothing checks that clients that disconnect during a download leave no resources in use. goleak finds
-// goroutines, and Close of the object service waits for readers.
+// TestInterruptedDownloadsLeakNothing checks that clients that disconnect during a download leave no resources in use.
+// goleak finds goroutines, and Close of the object service waits for readers.
 func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
@@ -357,7 +378,8 @@ func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 			if ev.Operation == "GetObject" {
 				left++
 				if ev.Status != 200 || ev.Err == nil || ev.Code != "" || ev.Cut || ev.BytesOut >= 8<<20 {
-					t.Errorf("event of an interrupted download = %+v, want status 200, a client error and a partial body", ev)
+					t.Errorf("event of an interrupted download = %+v, want status 200, a client error and a "+
+						"partial body", ev)
 				}
 			}
 		}
@@ -374,10 +396,12 @@ func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 func TestMalformedRequestsAreRefused(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{HeaderTimeout: 300 * time.Millisecond} })
 	for name, c := range map[string]struct{ send, code string }{
-		"garbage":         {"\x16\x03\x01\x02\x00\r\n\r\n", "BadRequest"},
-		"no host":         {"GET / HTTP/1.1\r\n\r\n", "BadRequest"},
-		"header too long": {"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 20<<10) + "\r\n\r\n", "RequestHeaderSectionTooLarge"},
-		"uri too long":    {"GET /" + strings.Repeat("x", 20<<10) + " HTTP/1.1\r\nHost: a\r\n\r\n", "RequestHeaderSectionTooLarge"},
+		"garbage": {"\x16\x03\x01\x02\x00\r\n\r\n", "BadRequest"},
+		"no host": {"GET / HTTP/1.1\r\n\r\n", "BadRequest"},
+		"header too long": {"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 20<<10) + "\r\n\r\n",
+			"RequestHeaderSectionTooLarge"},
+		"uri too long": {"GET /" + strings.Repeat("x", 20<<10) + " HTTP/1.1\r\nHost: a\r\n\r\n",
+			"RequestHeaderSectionTooLarge"},
 		"coding":          {"PUT /b/k HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n", "NotImplemented"},
 		"slow":            {"GET / HTTP/1.1\r\nHost: a\r\n", "RequestTimeout"},
 		"many parameters": {"GET /b?" + strings.Repeat("a&", 300) + " HTTP/1.1\r\nHost: a\r\n\r\n", "InvalidURI"},
@@ -387,13 +411,15 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 		testutil.Must(t, err)
 		a := conn.read("GET")
 		if a.code() != c.code || a.header.Get("x-amz-request-id") == "" || a.header.Get("Date") == "" {
-			t.Errorf("%s: got %d %s %v, want code %s with a request ID and a date", name, a.status, a.body, a.header, c.code)
+			t.Errorf("%s: got %d %s %v, want code %s with a request ID and a date", name, a.status, a.body, a.header,
+				c.code)
 		}
 		conn.Close()
 	}
 }
 
-var volatile = regexp.MustCompile(`<(LastModified|CreationDate|RequestId|HostId|ID|Initiated|UploadId|NextUploadIdMarker)>[^<]*<`)
+var volatile = regexp.MustCompile(
+	`<(LastModified|CreationDate|RequestId|HostId|ID|Initiated|UploadId|NextUploadIdMarker)>[^<]*<`)
 
 // TestResponsesMatchGoldenDocuments compares complete documents.
 func TestResponsesMatchGoldenDocuments(t *testing.T) {
@@ -402,37 +428,52 @@ func TestResponsesMatchGoldenDocuments(t *testing.T) {
 	f.do("PUT", "/gold/a%20b/%3C%26%3E", "x", "x-amz-checksum-sha256: LXEWQrcmsEQBYnyp+6wy9chTD7GQPMTbAiWHF5IaSIE=")
 	f.do("PUT", "/gold/top", "y", "x-amz-storage-class: STANDARD_IA")
 	up := f.do("POST", "/gold/up?uploads", "")
-	if !strings.HasPrefix(up.body, `<?xml version="1.0" encoding="UTF-8"?>`+"\n"+`<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>gold</Bucket><Key>up</Key><UploadId>`) {
+	if !strings.HasPrefix(up.body,
+		`<?xml version="1.0" encoding="UTF-8"?>`+"\n"+
+			`<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>gold</Bucket><Key>up</Key><UploadId>`) {
 		t.Errorf("CreateMultipartUpload: %s, want the golden document", up.body)
 	}
 	const ns = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 	for _, c := range []struct{ method, target, body, want string }{
 		{"GET", "/gold?versioning", "", `<VersioningConfiguration` + ns + `></VersioningConfiguration>`},
 		{"GET", "/gold?location", "", `<LocationConstraint` + ns + `></LocationConstraint>`},
-		{"GET", "/gold?requestPayment", "", `<RequestPaymentConfiguration` + ns + `><Payer>BucketOwner</Payer></RequestPaymentConfiguration>`},
+		{"GET", "/gold?requestPayment", "",
+			`<RequestPaymentConfiguration` + ns + `><Payer>BucketOwner</Payer></RequestPaymentConfiguration>`},
 		{"GET", "/gold?logging", "", `<BucketLoggingStatus` + ns + `></BucketLoggingStatus>`},
-		{"GET", "/gold?acl", "", `<AccessControlPolicy` + ns + `><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><AccessControlList><Grant>` +
-			`<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>*</ID><DisplayName>root</DisplayName></Grantee>` +
-			`<Permission>FULL_CONTROL</Permission></Grant></AccessControlList></AccessControlPolicy>`},
-		{"GET", "/", "", `<ListAllMyBucketsResult` + ns + `><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><Buckets><Bucket><Name>gold</Name>` +
+		{"GET", "/gold?acl", "",
+			`<AccessControlPolicy` + ns +
+				`><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><AccessControlList><Grant>` +
+				`<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="CanonicalUser"><ID>*</ID><DisplayName>root</DisplayName></Grantee>` +
+				`<Permission>FULL_CONTROL</Permission></Grant></AccessControlList></AccessControlPolicy>`},
+		{"GET", "/", "", `<ListAllMyBucketsResult` + ns +
+			`><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><Buckets><Bucket><Name>gold</Name>` +
 			`<CreationDate>*</CreationDate><BucketArn>arn:aws:s3:::gold</BucketArn></Bucket></Buckets></ListAllMyBucketsResult>`},
-		{"GET", "/gold?delimiter=%20", "", `<ListBucketResult` + ns + `><Name>gold</Name><Prefix></Prefix><Marker></Marker><MaxKeys>1000</MaxKeys>` +
-			`<Delimiter> </Delimiter><IsTruncated>false</IsTruncated><Contents><Key>top</Key><LastModified>*</LastModified>` +
-			`<ETag>&quot;415290769594460e2e485922904f345d&quot;</ETag><ChecksumAlgorithm>CRC64NVME</ChecksumAlgorithm><ChecksumType>FULL_OBJECT</ChecksumType>` +
-			`<Size>1</Size><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><StorageClass>STANDARD_IA</StorageClass></Contents>` +
-			`<CommonPrefixes><Prefix>a </Prefix></CommonPrefixes></ListBucketResult>`},
-		{"GET", "/gold?encoding-type=url&list-type=2&max-keys=1&prefix=a%20b&start-after=a%20a", "", `<ListBucketResult` + ns + `><Name>gold</Name><Prefix>a%20b</Prefix>` +
-			`<StartAfter>a%20a</StartAfter><KeyCount>1</KeyCount><MaxKeys>1</MaxKeys><EncodingType>url</EncodingType><IsTruncated>false</IsTruncated>` +
-			`<Contents><Key>a%20b/%3C%26%3E</Key><LastModified>*</LastModified><ETag>&quot;9dd4e461268c8034f5c8564e155c67a6&quot;</ETag>` +
-			`<ChecksumAlgorithm>SHA256</ChecksumAlgorithm><ChecksumType>FULL_OBJECT</ChecksumType><Size>1</Size><StorageClass>STANDARD</StorageClass></Contents></ListBucketResult>`},
-		{"GET", "/gold?max-keys=0", "", `<ListBucketResult` + ns + `><Name>gold</Name><Prefix></Prefix><Marker></Marker><MaxKeys>0</MaxKeys><IsTruncated>false</IsTruncated></ListBucketResult>`},
-		{"GET", "/gold?uploads", "", `<ListMultipartUploadsResult` + ns + `><Bucket>gold</Bucket><KeyMarker></KeyMarker><UploadIdMarker></UploadIdMarker><NextKeyMarker>up</NextKeyMarker><NextUploadIdMarker>*</NextUploadIdMarker>` +
-			`<MaxUploads>1000</MaxUploads><IsTruncated>false</IsTruncated><Upload><Key>up</Key><UploadId>*</UploadId><Initiator><ID>*</ID><DisplayName>root</DisplayName></Initiator>` +
-			`<Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><StorageClass>STANDARD</StorageClass><Initiated>*</Initiated></Upload></ListMultipartUploadsResult>`},
-		{"POST", "/gold?delete", `<Delete xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Object><Key>top</Key></Object><Object><Key>a b/&lt;&amp;&gt;</Key><ETag>"no"</ETag></Object></Delete>`,
-			`<DeleteResult` + ns + `><Deleted><Key>top</Key></Deleted><Error><Key>a b/&lt;&amp;&gt;</Key><Code>PreconditionFailed</Code>` +
+		{"GET", "/gold?delimiter=%20", "",
+			`<ListBucketResult` + ns + `><Name>gold</Name><Prefix></Prefix><Marker></Marker><MaxKeys>1000</MaxKeys>` +
+				`<Delimiter> </Delimiter><IsTruncated>false</IsTruncated><Contents><Key>top</Key><LastModified>*</LastModified>` +
+				`<ETag>&quot;415290769594460e2e485922904f345d&quot;</ETag><ChecksumAlgorithm>CRC64NVME</ChecksumAlgorithm><ChecksumType>FULL_OBJECT</ChecksumType>` +
+				`<Size>1</Size><Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><StorageClass>STANDARD_IA</StorageClass></Contents>` +
+				`<CommonPrefixes><Prefix>a </Prefix></CommonPrefixes></ListBucketResult>`},
+		{"GET", "/gold?encoding-type=url&list-type=2&max-keys=1&prefix=a%20b&start-after=a%20a", "",
+			`<ListBucketResult` + ns + `><Name>gold</Name><Prefix>a%20b</Prefix>` +
+				`<StartAfter>a%20a</StartAfter><KeyCount>1</KeyCount><MaxKeys>1</MaxKeys><EncodingType>url</EncodingType><IsTruncated>false</IsTruncated>` +
+				`<Contents><Key>a%20b/%3C%26%3E</Key><LastModified>*</LastModified><ETag>&quot;9dd4e461268c8034f5c8564e155c67a6&quot;</ETag>` +
+				`<ChecksumAlgorithm>SHA256</ChecksumAlgorithm><ChecksumType>FULL_OBJECT</ChecksumType><Size>1</Size><StorageClass>STANDARD</StorageClass></Contents></ListBucketResult>`},
+		{"GET", "/gold?max-keys=0", "",
+			`<ListBucketResult` + ns +
+				`><Name>gold</Name><Prefix></Prefix><Marker></Marker><MaxKeys>0</MaxKeys><IsTruncated>false</IsTruncated></ListBucketResult>`},
+		{"GET", "/gold?uploads", "",
+			`<ListMultipartUploadsResult` + ns +
+				`><Bucket>gold</Bucket><KeyMarker></KeyMarker><UploadIdMarker></UploadIdMarker><NextKeyMarker>up</NextKeyMarker><NextUploadIdMarker>*</NextUploadIdMarker>` +
+				`<MaxUploads>1000</MaxUploads><IsTruncated>false</IsTruncated><Upload><Key>up</Key><UploadId>*</UploadId><Initiator><ID>*</ID><DisplayName>root</DisplayName></Initiator>` +
+				`<Owner><ID>*</ID><DisplayName>root</DisplayName></Owner><StorageClass>STANDARD</StorageClass><Initiated>*</Initiated></Upload></ListMultipartUploadsResult>`},
+		{"POST", "/gold?delete",
+			`<Delete xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Object><Key>top</Key></Object><Object><Key>a b/&lt;&amp;&gt;</Key><ETag>"no"</ETag></Object></Delete>`,
+			`<DeleteResult` + ns +
+				`><Deleted><Key>top</Key></Deleted><Error><Key>a b/&lt;&amp;&gt;</Key><Code>PreconditionFailed</Code>` +
 				`<Message>At least one of the pre-conditions you specified did not hold</Message></Error></DeleteResult>`},
-		{"GET", "/gold/none", "", `<Error><Code>NoSuchKey</Code><Message>The specified key does not exist.</Message><Key>none</Key><RequestId>*</RequestId><HostId>*</HostId></Error>`},
+		{"GET", "/gold/none", "",
+			`<Error><Code>NoSuchKey</Code><Message>The specified key does not exist.</Message><Key>none</Key><RequestId>*</RequestId><HostId>*</HostId></Error>`},
 	} {
 		a := f.do(c.method, c.target, c.body)
 		got := volatile.ReplaceAllString(a.body, "<$1>*<")
@@ -443,8 +484,8 @@ func TestResponsesMatchGoldenDocuments(t *testing.T) {
 	}
 }
 
-// TestConcurrentRequestsShareNoBuffers checks that concurrent requests on few connections do not get strings of each other, because fasthttp
-// reuses its buffers.
+// TestConcurrentRequestsShareNoBuffers checks that concurrent requests on few connections do not get strings of each
+// other, because fasthttp reuses its buffers.
 func TestConcurrentRequestsShareNoBuffers(t *testing.T) {
 	f := start(t)
 	c := f.client()
@@ -457,8 +498,10 @@ func TestConcurrentRequestsShareNoBuffers(t *testing.T) {
 			for i := range 20 {
 				key := fmt.Sprintf("w%d/%s/%d", w, strings.Repeat("k", (w*7+i)%50), i)
 				data := randomBytes(uint64(w*100+i), (w*3001+i*997)%40_000)
-				_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(data), Metadata: map[string]string{"key": key},
-					ContentType: aws.String("type/" + key)})
+				_, err := c.PutObject(ctx,
+					&s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(data),
+						Metadata:    map[string]string{"key": key},
+						ContentType: aws.String("type/" + key)})
 				if err != nil {
 					errs <- err
 					return
@@ -470,7 +513,8 @@ func TestConcurrentRequestsShareNoBuffers(t *testing.T) {
 				}
 				got, err := io.ReadAll(get.Body)
 				get.Body.Close()
-				if err != nil || !bytes.Equal(got, data) || get.Metadata["key"] != key || *get.ContentType != "type/"+key {
+				if err != nil || !bytes.Equal(got, data) || get.Metadata["key"] != key ||
+					*get.ContentType != "type/"+key {
 					errs <- fmt.Errorf("%s: %d bytes, %v, %v, %w", key, len(got), get.Metadata, *get.ContentType, err)
 					return
 				}
@@ -497,7 +541,8 @@ func TestIfRange(t *testing.T) {
 	}
 }
 
-// TestStalledReaderIsDisconnected checks that the server disconnects a client that stops reading, and releases the object.
+// TestStalledReaderIsDisconnected checks that the server disconnects a client that stops reading, and releases the
+// object.
 func TestStalledReaderIsDisconnected(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{WriteIdle: 400 * time.Millisecond} })
 	f.bucket("bkt")
@@ -505,7 +550,8 @@ func TestStalledReaderIsDisconnected(t *testing.T) {
 		t.Fatal(a.body)
 	}
 	c := f.dial()
-	testutil.Must(t, c.Conn.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel would buffer the whole response
+	// otherwise the kernel would buffer the whole response
+	testutil.Must(t, c.Conn.(*net.TCPConn).SetReadBuffer(64<<10))
 	r := newRequest("GET", "/bkt/big", "")
 	r.sign(f.addr, testKeyID, testSecret)
 	_, err := io.WriteString(c, r.wire())
@@ -521,8 +567,8 @@ func TestStalledReaderIsDisconnected(t *testing.T) {
 	}
 }
 
-// TestTransferEncodingChunkedNeedsDecodedLength checks bodies with Transfer-Encoding: chunked. They are refused unless the request has the decoded
-// length, as at Amazon.
+// TestTransferEncodingChunkedNeedsDecodedLength checks bodies with Transfer-Encoding: chunked. They are refused unless
+// the request has the decoded length, as at Amazon.
 func TestTransferEncodingChunkedNeedsDecodedLength(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
@@ -551,8 +597,8 @@ func TestTransferEncodingChunkedNeedsDecodedLength(t *testing.T) {
 	}
 }
 
-// TestWrongContentLengthClosesConnection checks a body that is longer than its Content-Length. The remaining bytes must not be read as
-// another request.
+// TestWrongContentLengthClosesConnection checks a body that is longer than its Content-Length. The remaining bytes must
+// not be read as another request.
 func TestWrongContentLengthClosesConnection(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")

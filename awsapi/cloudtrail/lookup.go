@@ -1,5 +1,5 @@
-// Package cloudtrail makes CloudTrail's records of the events of all front ends, without their secrets, and has the action
-// LookupEvents. An account finds only the calls of its own principals.
+// Package cloudtrail makes CloudTrail's records of the events of all front ends, without their secrets, and has the
+// action LookupEvents. An account finds only the calls of its own principals.
 package cloudtrail
 
 import (
@@ -34,7 +34,9 @@ func New(c awshttp.Config, log *audit.Log) (awshttp.Service, error) {
 	}})
 }
 
-func (s *service) lookupEvents(ctx context.Context, r *awsjson.Request, in *model.LookupEventsRequest) (*model.LookupEventsResponse, error) {
+func (s *service) lookupEvents(
+	ctx context.Context, r *awsjson.Request, in *model.LookupEventsRequest,
+) (*model.LookupEventsResponse, error) {
 	const token = "%x-%x"
 	if err := r.Authorize(ctx, iam.Request{}); err != nil {
 		return nil, err
@@ -47,9 +49,11 @@ func (s *service) lookupEvents(ctx context.Context, r *awsjson.Request, in *mode
 	case limit < 1 || limit > 50:
 		return nil, errs.New(errs.Invalid, "InvalidMaxResultsException", "MaxResults must be between 1 and 50.")
 	case len(in.LookupAttributes) > 1:
-		return nil, errs.New(errs.Invalid, "InvalidLookupAttributesException", "Only one lookup attribute can be given.")
+		return nil, errs.New(errs.Invalid, "InvalidLookupAttributesException",
+			"Only one lookup attribute can be given.")
 	case in.EndTime != nil && in.StartTime != nil && in.EndTime.Before(in.StartTime.Time):
-		return nil, errs.New(errs.Invalid, "InvalidTimeRangeException", "The start time must not be after the end time.")
+		return nil, errs.New(errs.Invalid, "InvalidTimeRangeException",
+			"The start time must not be after the end time.")
 	}
 	s.busy.Lock()
 	defer s.busy.Unlock()
@@ -68,7 +72,8 @@ func (s *service) lookupEvents(ctx context.Context, r *awsjson.Request, in *mode
 }
 
 func matches(in *model.LookupEventsRequest, r *audit.Record) bool {
-	if in.StartTime != nil && r.Time.Unix() < in.StartTime.Unix() || in.EndTime != nil && r.Time.After(in.EndTime.Time) {
+	if in.StartTime != nil && r.Time.Unix() < in.StartTime.Unix() ||
+		in.EndTime != nil && r.Time.After(in.EndTime.Time) {
 		return false
 	}
 	if len(in.LookupAttributes) == 0 {
@@ -76,13 +81,14 @@ func matches(in *model.LookupEventsRequest, r *audit.Record) bool {
 	}
 	key, want := in.LookupAttributes[0].AttributeKey, in.LookupAttributes[0].AttributeValue
 	for _, res := range r.Resources {
-		if key == "ResourceType" && want == res.Type || key == "ResourceName" && (want == res.ARN || want == lastName(res.ARN)) {
+		if key == "ResourceType" && want == res.Type ||
+			key == "ResourceName" && (want == res.ARN || want == lastName(res.ARN)) {
 			return true
 		}
 	}
 	return want == map[string]string{
-		"EventId": r.ID, "EventName": r.Name, "ReadOnly": strconv.FormatBool(r.ReadOnly), "Username": lastName(r.Identity.ARN),
-		"EventSource": r.Source, "AccessKeyId": r.Identity.AccessKeyID,
+		"EventId": r.ID, "EventName": r.Name, "ReadOnly": strconv.FormatBool(r.ReadOnly),
+		"Username": lastName(r.Identity.ARN), "EventSource": r.Source, "AccessKeyId": r.Identity.AccessKeyID,
 	}[key]
 }
 

@@ -26,7 +26,8 @@ func parameters(input string) map[string]any {
 	var compact bytes.Buffer
 	isJSON := strings.HasPrefix(strings.TrimSpace(input), "{")
 	if !isJSON { // read as the front ends do: padding and semicolons must not hide parameters
-		input = strings.ReplaceAll(strings.Join(strings.FieldsFunc(input, func(r rune) bool { return r == '&' }), "&"), ";", "%3B")
+		input = strings.ReplaceAll(strings.Join(strings.FieldsFunc(input, func(r rune) bool { return r == '&' }), "&"),
+			";", "%3B")
 	} else if json.Compact(&compact, []byte(input)) == nil {
 		input = compact.String()
 	}
@@ -60,14 +61,16 @@ func parameters(input string) map[string]any {
 	return all
 }
 
-// secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added later.
+// secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added
+// later.
 func secret(name string) bool {
 	switch name = strings.ToLower(name); name {
 	case "clienttoken", "nexttoken", "httptokens", "subjectfromwebidentitytoken", "publickeymaterial":
 		return false
 	}
 	return strings.HasSuffix(name, "password") || slices.ContainsFunc([]string{
-		"secret", "token", "signature", "plaintext", "ciphertext", "userdata", "keymaterial", "privatekey", "sharedkey", "customer-key", "assertion",
+		"secret", "token", "signature", "plaintext", "ciphertext", "userdata", "keymaterial", "privatekey", "sharedkey",
+		"customer-key", "assertion",
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
@@ -80,8 +83,8 @@ type cleaner struct {
 	types  map[ids.Kind]string
 }
 
-// clean returns the value of a member without secrets, with names that begin in lower case, and with lists for the numbered
-// members of a form.
+// clean returns the value of a member without secrets, with names that begin in lower case, and with lists for the
+// numbered members of a form.
 func (c *cleaner) clean(name string, value any) any {
 	text, _ := value.(string)
 	if secret(name) || presigned(text) {
@@ -128,13 +131,18 @@ func (c *cleaner) addResource(name, value string) {
 	switch kind, isID := ids.KindOf(value); {
 	case name == "UserName", name == "RoleName", name == "GroupName" && r.Source == "iam.amazonaws.com":
 		noun := strings.TrimSuffix(name, "Name")
-		res = audit.Resource{Type: "AWS::IAM::" + noun, ARN: "arn:aws:iam::" + r.Account + ":" + strings.ToLower(noun) + "/" + value}
+		res = audit.Resource{
+			Type: "AWS::IAM::" + noun, ARN: "arn:aws:iam::" + r.Account + ":" + strings.ToLower(noun) + "/" + value,
+		}
 	case name == "RoleArn", name == "PolicyArn":
 		res = audit.Resource{Type: "AWS::IAM::" + strings.TrimSuffix(name, "Arn"), ARN: value}
 	case name == "Arn" && r.Source == "kms.amazonaws.com":
 		res = audit.Resource{Type: "AWS::KMS::Key", ARN: value}
 	case isID && kind.Names().Type != "" && !r.ReadOnly:
-		res = audit.Resource{Type: c.typeOf(kind), ARN: "arn:aws:ec2:" + r.Region + ":" + r.Account + ":" + kind.Names().Type + "/" + value}
+		res = audit.Resource{
+			Type: c.typeOf(kind),
+			ARN:  "arn:aws:ec2:" + r.Region + ":" + r.Account + ":" + kind.Names().Type + "/" + value,
+		}
 	default:
 		return
 	}

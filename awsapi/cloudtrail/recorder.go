@@ -56,7 +56,8 @@ func aboutObjects(e *awshttp.Event) bool {
 		return true
 	}
 	switch e.Operation {
-	case "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "HeadBucket", "DeleteObjects", "PostObject",
+	case "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "HeadBucket", "DeleteObjects",
+		"PostObject",
 		"ebs:PutSnapshotBlock", "ebs:GetSnapshotBlock", "ebs:ListSnapshotBlocks", "ebs:ListChangedBlocks":
 		return true
 	}
@@ -76,9 +77,10 @@ func assumedByToken(e *awshttp.Event) bool {
 func (c *Recorder) record(t *translator, e *awshttp.Event, data bool) *audit.Record {
 	name := e.Operation[strings.IndexByte(e.Operation, ':')+1:]
 	r := &audit.Record{
-		Version: "1.08", Type: "AwsApiCall", ID: uuid.NewString(), RequestID: e.RequestID, Time: e.Start.UTC().Truncate(time.Second),
-		Source: e.Service + ".amazonaws.com", Name: name, Region: c.Region, ReadOnly: readOnly(name), ErrorCode: e.Code,
-		Identity: identity(e.Principal), Account: cmp.Or(e.Account, c.Account), UserAgent: clip(e.UserAgent), Management: !data, Category: "Management",
+		Version: "1.08", Type: "AwsApiCall", ID: uuid.NewString(), RequestID: e.RequestID,
+		Time: e.Start.UTC().Truncate(time.Second), Source: e.Service + ".amazonaws.com", Name: name, Region: c.Region,
+		ReadOnly: readOnly(name), ErrorCode: e.Code, Identity: identity(e.Principal),
+		Account: cmp.Or(e.Account, c.Account), UserAgent: clip(e.UserAgent), Management: !data, Category: "Management",
 	}
 	if data {
 		r.Category = "Data"
@@ -121,7 +123,9 @@ func addObject(r *audit.Record, request map[string]any, bucket, key string) map[
 	r.Resources = []audit.Resource{{Type: "AWS::S3::Bucket", ARN: "arn:aws:s3:::" + bucket}}
 	if key != "" {
 		request["key"] = key
-		r.Resources = append(r.Resources, audit.Resource{Type: "AWS::S3::Object", ARN: "arn:aws:s3:::" + bucket + "/" + key})
+		r.Resources = append(r.Resources, audit.Resource{
+			Type: "AWS::S3::Object", ARN: "arn:aws:s3:::" + bucket + "/" + key,
+		})
 	}
 	return request
 }
@@ -146,7 +150,8 @@ func readOnly(action string) bool {
 		return false
 	}
 	return slices.ContainsFunc([]string{
-		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt", "ReEncrypt", "Generate",
+		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
+		"ReEncrypt", "Generate",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })
 }
 
@@ -159,8 +164,12 @@ func identity(p *iam.Principal) audit.Identity {
 	case p.RoleName != "":
 		role, _, _ := strings.Cut(p.UserID, ":")
 		id.Type, id.Session = "AssumedRole", map[string]any{
-			"sessionIssuer": audit.Identity{Type: "Role", PrincipalID: role, ARN: p.Issuer(), AccountID: p.AccountID, UserName: p.RoleName},
-			"attributes":    map[string]string{"creationDate": p.Issued.UTC().Format(time.RFC3339), "mfaAuthenticated": "false"},
+			"sessionIssuer": audit.Identity{
+				Type: "Role", PrincipalID: role, ARN: p.Issuer(), AccountID: p.AccountID, UserName: p.RoleName,
+			},
+			"attributes": map[string]string{
+				"creationDate": p.Issued.UTC().Format(time.RFC3339), "mfaAuthenticated": "false",
+			},
 		}
 	case strings.Contains(p.ARN, ":federated-user/"):
 		id.Type = "FederatedUser"

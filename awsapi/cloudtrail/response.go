@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/audit"
 )
 
-// response returns the members of a response in XML or JSON, as clean does; nil if there are none. The result may use the
-// memory of t until that is reset.
+// response returns the members of a response in XML or JSON, as clean does; nil if there are none. The result may use
+// the memory of t until that is reset.
 func (c *cleaner) response(t *translator, output []byte) any {
 	if len(output) > maxDocument {
 		return map[string]any{"omitted": true}
@@ -44,8 +44,8 @@ const (
 )
 
 // translator turns XML into JSON in one pass. It knows only what package queryxml writes: elements with either text or
-// children. With encoding/xml, recording a RunInstances took several times as long as carrying it out. The zero value is
-// ready for use.
+// children. With encoding/xml, recording a RunInstances took several times as long as carrying it out. The zero value
+// is ready for use.
 type translator struct {
 	*cleaner
 	rest    []byte

@@ -27,7 +27,9 @@ func token(snapshot string, index int64) string {
 }
 
 // list returns a page of the blocks in which two snapshots differ, and the rest of the output.
-func (s *service) list(ctx context.Context, r *awsjson.Request, first, second string) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
+func (s *service) list(
+	ctx context.Context, r *awsjson.Request, first, second string,
+) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
 	p := parser{s.authorize(ctx, r, second)}
 	if first != "" && p.err == nil {
 		p.err = s.authorize(ctx, r, first)
@@ -39,7 +41,8 @@ func (s *service) list(ctx context.Context, r *awsjson.Request, first, second st
 	}
 	if next := r.Query("pageToken"); next != "" {
 		text, _ := base64.StdEncoding.DecodeString(next) // any fault shows in the comparison
-		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 || token(second, from) != next {
+		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 ||
+			token(second, from) != next {
 			return nil, out, exception(validation, "INVALID_PAGE_TOKEN", "The page token is not valid.")
 		}
 	}
@@ -48,7 +51,8 @@ func (s *service) list(ctx context.Context, r *awsjson.Request, first, second st
 		return nil, out, err
 	}
 	out = model.ListSnapshotBlocksResponse{
-		ExpiryTime: &awsjson.Time{Time: r.Start.Add(tokenLife)}, VolumeSize: new(int64(snapshot.SizeGiB)), BlockSize: new(int(chunk.Size)),
+		ExpiryTime: &awsjson.Time{Time: r.Start.Add(tokenLife)}, VolumeSize: new(int64(snapshot.SizeGiB)),
+		BlockSize: new(int(chunk.Size)),
 	}
 	if len(page) > size {
 		page, out.NextToken = page[:size], new(token(second, page[size].Index))
@@ -75,7 +79,8 @@ func (s *service) listChangedBlocks(ctx context.Context, r *awsjson.Request, _ s
 	page, list, err := s.list(ctx, r, first, second)
 	out := model.ListChangedBlocksResponse{
 		ChangedBlocks: make([]model.ChangedBlock, len(page)),
-		ExpiryTime:    list.ExpiryTime, VolumeSize: list.VolumeSize, BlockSize: list.BlockSize, NextToken: list.NextToken,
+		ExpiryTime:    list.ExpiryTime, VolumeSize: list.VolumeSize, BlockSize: list.BlockSize,
+		NextToken: list.NextToken,
 	}
 	for n, c := range page {
 		b := &out.ChangedBlocks[n]

@@ -1,9 +1,9 @@
 // Package ebs serves the EBS direct APIs, which read and write snapshots block by block
 // (https://docs.aws.amazon.com/ebs/latest/APIReference/).
 //
-// Every action asks for permission on its snapshots. So a block token grants nothing, and does not expire: it only shows
-// that the client has the block from a list of this snapshot. The package translates and knows nothing of how blocks are
-// kept.
+// Every action asks for permission on its snapshots. So a block token grants nothing, and does not expire: it only
+// shows that the client has the block from a list of this snapshot. The package translates and knows nothing of how
+// blocks are kept.
 package ebs
 
 import (
@@ -97,7 +97,9 @@ func exceptionOf(err error) error {
 		}
 		return err
 	}
-	return &errs.E{Kind: errs.Invalid, Reason: name, Msg: e.Msg, Detail: map[string]string{"Reason": reason}, Err: e.Err}
+	return &errs.E{
+		Kind: errs.Invalid, Reason: name, Msg: e.Msg, Detail: map[string]string{"Reason": reason}, Err: e.Err,
+	}
 }
 
 func (s *service) arn(id string) string { return "arn:aws:ec2:" + s.region + "::snapshot/" + id }

@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// startInput is a request to start a snapshot. The hash of its JSON form is stored with the client token, so the form must
-// not change with the API model.
+// startInput is a request to start a snapshot. The hash of its JSON form is stored with the client token, so the form
+// must not change with the API model.
 type startInput struct {
 	VolumeSize  int
 	Parent      string `json:"ParentSnapshotId"`
@@ -37,10 +37,13 @@ type startInput struct {
 // defaultTimeout is in minutes.
 const defaultTimeout = 60
 
-func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *model.StartSnapshotRequest) (*model.StartSnapshotResponse, error) {
+func (s *service) startSnapshot(
+	ctx context.Context, r *awsjson.Request, req *model.StartSnapshotRequest,
+) (*model.StartSnapshotResponse, error) {
 	in := &startInput{
-		VolumeSize: int(awsjson.Value(req.VolumeSize)), Parent: req.ParentSnapshotId, Description: awsjson.Value(req.Description),
-		ClientToken: awsjson.Value(req.ClientToken), Encrypted: req.Encrypted, KmsKeyArn: req.KmsKeyArn, Timeout: req.Timeout,
+		VolumeSize: int(awsjson.Value(req.VolumeSize)), Parent: req.ParentSnapshotId,
+		Description: awsjson.Value(req.Description), ClientToken: awsjson.Value(req.ClientToken),
+		Encrypted: req.Encrypted, KmsKeyArn: req.KmsKeyArn, Timeout: req.Timeout,
 	}
 	for _, t := range req.Tags {
 		in.Tags = append(in.Tags, tags.Tag{Key: awsjson.Value(t.Key), Value: awsjson.Value(t.Value)})
@@ -60,8 +63,11 @@ func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *mo
 		return nil, err
 	}
 	p, err := s.snapshots.StartSnapshot(ctx, r.Who, &snapshot.StartInput{
-		Token:   idempotency.Token{Account: r.Who.AccountID, Action: r.Action, Token: in.ClientToken, Hash: sha256.Sum256(text), Time: r.Start},
-		SizeGiB: in.VolumeSize, Parent: in.Parent, Description: in.Description, Timeout: awsjson.Or(in.Timeout, defaultTimeout), Tags: tagged,
+		Token: idempotency.Token{
+			Account: r.Who.AccountID, Action: r.Action, Token: in.ClientToken, Hash: sha256.Sum256(text), Time: r.Start,
+		},
+		SizeGiB: in.VolumeSize, Parent: in.Parent, Description: in.Description,
+		Timeout: awsjson.Or(in.Timeout, defaultTimeout), Tags: tagged,
 		Encryption: volumekey.Encryption{On: awsjson.Or(in.Encrypted, false), Key: in.KmsKeyArn},
 	})
 	if err != nil {
@@ -70,7 +76,8 @@ func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *mo
 	out := &model.StartSnapshotResponse{
 		SnapshotId: &p.ID, OwnerId: &p.Account, ParentSnapshotId: awsjson.Optional(p.Parent), Status: &p.State,
 		Description: awsjson.Optional(p.Description), KmsKeyArn: awsjson.Optional(p.Key.ARN),
-		StartTime: &awsjson.Time{Time: records.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)), BlockSize: new(int(chunk.Size)),
+		StartTime: &awsjson.Time{Time: records.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)),
+		BlockSize: new(int(chunk.Size)),
 	}
 	for _, t := range tagged {
 		out.Tags = append(out.Tags, model.Tag{Key: &t.Key, Value: &t.Value})
@@ -116,7 +123,8 @@ func (s *service) completeSnapshot(ctx context.Context, r *awsjson.Request, _ st
 	var sum []byte
 	if r.Header(checksumHeader) != "" {
 		sum = p.checksum(r)
-		p.require(r.Header("x-amz-Checksum-Aggregation-Method") == "LINEAR", "ChecksumAggregationMethod must be LINEAR.")
+		p.require(r.Header("x-amz-Checksum-Aggregation-Method") == "LINEAR",
+			"ChecksumAggregationMethod must be LINEAR.")
 	}
 	if p.err != nil {
 		return nil, p.err

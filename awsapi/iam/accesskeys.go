@@ -23,20 +23,27 @@ func (in *createAccessKeyRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	in.id, in.secret = d.String(n, "AccessKeyId"), d.String(n, "SecretAccessKey")
 }
 
-func (s *server) createAccessKey(ctx context.Context, c *call, in *createAccessKeyRequest) (*model.CreateAccessKeyResponse, error) {
+func (s *server) createAccessKey(
+	ctx context.Context, c *call, in *createAccessKeyRequest,
+) (*model.CreateAccessKeyResponse, error) {
 	if cmp.Or(in.id, in.secret) != nil && !c.Operator {
 		return nil, invalidInput("Only the operator can choose an access key.")
 	}
 	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.on.Name, val(in.id), iam.NewSecret(val(in.secret)))
 	return &model.CreateAccessKeyResponse{AccessKey: &model.AccessKey{
-		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), SecretAccessKey: new(k.Secret.Reveal()), CreateDate: &k.Created,
+		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), SecretAccessKey: new(k.Secret.Reveal()),
+		CreateDate: &k.Created,
 	}}, err
 }
 
-func (s *server) listAccessKeys(ctx context.Context, c *call, _ *model.ListAccessKeysRequest) (*model.ListAccessKeysResponse, error) {
+func (s *server) listAccessKeys(
+	ctx context.Context, c *call, _ *model.ListAccessKeysRequest,
+) (*model.ListAccessKeysResponse, error) {
 	all, err := s.iam.ListAccessKeys(ctx, c.Account(), c.on.Name)
 	out := new(model.ListAccessKeysResponse)
-	out.AccessKeyMetadata, out.IsTruncated, out.Marker = page(c, all, func(k iam.AccessKey) string { return k.ID }, encodeAccessKey)
+	out.AccessKeyMetadata, out.IsTruncated, out.Marker = page(c, all, func(k iam.AccessKey) string {
+		return k.ID
+	}, encodeAccessKey)
 	return out, err
 }
 
@@ -54,8 +61,12 @@ func (s *server) deleteAccessKey(ctx context.Context, c *call, in *model.DeleteA
 	return nil, s.iam.DeleteAccessKey(ctx, *in.AccessKeyId)
 }
 
-func (s *server) getAccessKeyLastUsed(ctx context.Context, c *call, in *model.GetAccessKeyLastUsedRequest) (*model.GetAccessKeyLastUsedResponse, error) {
-	return &model.GetAccessKeyLastUsedResponse{UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, *in.AccessKeyId)}, nil
+func (s *server) getAccessKeyLastUsed(
+	ctx context.Context, c *call, in *model.GetAccessKeyLastUsedRequest,
+) (*model.GetAccessKeyLastUsedResponse, error) {
+	return &model.GetAccessKeyLastUsedResponse{
+		UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, *in.AccessKeyId),
+	}, nil
 }
 
 func (s *server) lastUsed(ctx context.Context, key string) *model.AccessKeyLastUsed {
@@ -89,5 +100,7 @@ func encodeStatus(off bool) *string {
 }
 
 func encodeAccessKey(k iam.AccessKey) model.AccessKeyMetadata {
-	return model.AccessKeyMetadata{UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), CreateDate: &k.Created}
+	return model.AccessKeyMetadata{
+		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), CreateDate: &k.Created,
+	}
 }

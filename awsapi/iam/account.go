@@ -17,27 +17,37 @@ func (s *server) deleteAccountAlias(ctx context.Context, c *call, in *model.Dele
 	return nil, s.iam.DeleteAlias(ctx, c.Account(), *in.AccountAlias)
 }
 
-func (s *server) listAccountAliases(ctx context.Context, c *call, _ *model.ListAccountAliasesRequest) (*model.ListAccountAliasesResponse, error) {
+func (s *server) listAccountAliases(
+	ctx context.Context, c *call, _ *model.ListAccountAliasesRequest,
+) (*model.ListAccountAliasesResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	out := new(model.ListAccountAliasesResponse)
 	out.AccountAliases, out.IsTruncated, out.Marker = page(c, strings.Fields(a.Alias), same, same)
 	return out, err
 }
 
-func (s *server) setSecurityTokenServicePreferences(ctx context.Context, c *call, in *model.SetSecurityTokenServicePreferencesRequest) (*done, error) {
-	return nil, s.iam.SetTokenVersion(ctx, c.Account(), map[string]int{"v1Token": 1, "v2Token": 2}[*in.GlobalEndpointTokenVersion])
+func (s *server) setSecurityTokenServicePreferences(
+	ctx context.Context, c *call, in *model.SetSecurityTokenServicePreferencesRequest,
+) (*done, error) {
+	return nil, s.iam.SetTokenVersion(ctx, c.Account(),
+		map[string]int{"v1Token": 1, "v2Token": 2}[*in.GlobalEndpointTokenVersion])
 }
 
 // getAccountSummary counts what the account has, and returns its quotas.
-func (s *server) getAccountSummary(ctx context.Context, c *call, _ *model.GetAccountSummaryRequest) (*model.GetAccountSummaryResponse, error) {
+func (s *server) getAccountSummary(
+	ctx context.Context, c *call, _ *model.GetAccountSummaryRequest,
+) (*model.GetAccountSummaryResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	root, _ := s.iam.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root") // the operator may have deleted it
 	m := map[string]int{
-		"GroupsPerUserQuota": iam.MaxGroupsOfUser, "AccessKeysPerUserQuota": iam.MaxAccessKeys, "SigningCertificatesPerUserQuota": iam.MaxSigningCertificates,
-		"PolicySizeQuota": iam.MaxManagedBytes, "VersionsPerPolicyQuota": iam.MaxPolicyVersions, "AssumeRolePolicySizeQuota": iam.MaxTrustBytes,
-		"PolicyVersionsInUse": 0, "PolicyVersionsInUseQuota": iam.KindPolicy.Quota() * iam.MaxPolicyVersions, "GlobalEndpointTokenVersion": a.TokenVersion,
-		"AccountAccessKeysPresent": min(len(root.AccessKeys), 1), "AccountSigningCertificatesPresent": min(len(root.PublicKeys), 1), "AccountPasswordPresent": 0,
-		"AccountMFAEnabled": 0, "MFADevices": 0, "MFADevicesInUse": 0, "Providers": len(s.iam.Entities(ctx, iam.KindProvider, a.ID)),
+		"GroupsPerUserQuota": iam.MaxGroupsOfUser, "AccessKeysPerUserQuota": iam.MaxAccessKeys,
+		"SigningCertificatesPerUserQuota": iam.MaxSigningCertificates, "PolicySizeQuota": iam.MaxManagedBytes,
+		"VersionsPerPolicyQuota": iam.MaxPolicyVersions, "AssumeRolePolicySizeQuota": iam.MaxTrustBytes,
+		"PolicyVersionsInUse": 0, "PolicyVersionsInUseQuota": iam.KindPolicy.Quota() * iam.MaxPolicyVersions,
+		"GlobalEndpointTokenVersion": a.TokenVersion, "AccountAccessKeysPresent": min(len(root.AccessKeys), 1),
+		"AccountSigningCertificatesPresent": min(len(root.PublicKeys), 1), "AccountPasswordPresent": 0,
+		"AccountMFAEnabled": 0, "MFADevices": 0, "MFADevicesInUse": 0,
+		"Providers": len(s.iam.Entities(ctx, iam.KindProvider, a.ID)),
 	}
 	if root.Login != nil {
 		m["AccountPasswordPresent"] = 1
@@ -48,7 +58,8 @@ func (s *server) getAccountSummary(ctx context.Context, c *call, _ *model.GetAcc
 	} {
 		m[name], m[name+"Quota"] = len(s.iam.Entities(ctx, k, a.ID)), k.Quota()
 		if k <= iam.KindRole {
-			m[k.Title()+"PolicySizeQuota"], m["AttachedPoliciesPer"+k.Title()+"Quota"] = k.InlineQuota(), iam.MaxAttachedPolicies
+			m[k.Title()+"PolicySizeQuota"], m["AttachedPoliciesPer"+k.Title()+"Quota"] =
+				k.InlineQuota(), iam.MaxAttachedPolicies
 		}
 	}
 	for _, p := range s.iam.ListManagedPolicies(ctx, a.ID) {
@@ -59,8 +70,11 @@ func (s *server) getAccountSummary(ctx context.Context, c *call, _ *model.GetAcc
 	return &model.GetAccountSummaryResponse{SummaryMap: m}, err
 }
 
-// getAccountAuthorizationDetails lists users, groups, roles and policies. Of AWS's policies it has those that are in use.
-func (s *server) getAccountAuthorizationDetails(ctx context.Context, c *call, in *model.GetAccountAuthorizationDetailsRequest) (*model.GetAccountAuthorizationDetailsResponse, error) {
+// getAccountAuthorizationDetails lists users, groups, roles and policies. Of AWS's policies it has those that are in
+// use.
+func (s *server) getAccountAuthorizationDetails(
+	ctx context.Context, c *call, in *model.GetAccountAuthorizationDetailsRequest,
+) (*model.GetAccountAuthorizationDetailsResponse, error) {
 	wanted := func(name string) bool { return in.Filter == nil || slices.Contains(in.Filter, name) }
 	var all []iam.Entity
 	for k := iam.KindUser; k <= iam.KindRole; k++ {
@@ -74,7 +88,8 @@ func (s *server) getAccountAuthorizationDetails(ctx context.Context, c *call, in
 		}
 	}
 	out := &model.GetAccountAuthorizationDetailsResponse{
-		UserDetailList: []model.UserDetail{}, GroupDetailList: []model.GroupDetail{}, RoleDetailList: []model.RoleDetail{}, Policies: []model.ManagedPolicyDetail{},
+		UserDetailList: []model.UserDetail{}, GroupDetailList: []model.GroupDetail{},
+		RoleDetailList: []model.RoleDetail{}, Policies: []model.ManagedPolicyDetail{},
 	}
 	all, out.IsTruncated, out.Marker = page(c, all, byName, same)
 	profiles := s.profilesByRole(ctx, c)
@@ -86,7 +101,10 @@ func (s *server) getAccountAuthorizationDetails(ctx context.Context, c *call, in
 
 // addDetail adds an entity to out. An error of core only means that the entity was deleted just now; its details are
 // then empty.
-func (s *server) addDetail(ctx context.Context, c *call, out *model.GetAccountAuthorizationDetailsResponse, e iam.Entity, profiles []iam.InstanceProfile) {
+func (s *server) addDetail(
+	ctx context.Context, c *call, out *model.GetAccountAuthorizationDetailsResponse, e iam.Entity,
+	profiles []iam.InstanceProfile,
+) {
 	policies, _ := s.iam.ListPolicies(ctx, e.Holder())
 	arns, _ := s.iam.AttachedPolicies(ctx, e.Holder())
 	attached, tags := convert(arns, encodeAttached), convert(e.Tags, encodeTag)
@@ -97,26 +115,30 @@ func (s *server) addDetail(ctx context.Context, c *call, out *model.GetAccountAu
 	case iam.KindUser:
 		u, _ := s.iam.User(ctx, e.AccountID, e.Name)
 		out.UserDetailList = append(out.UserDetailList, model.UserDetail{
-			Path: &e.Path, UserName: &e.Name, UserId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created, UserPolicyList: inline, GroupList: convert(u.Groups, same),
-			AttachedManagedPolicies: attached, PermissionsBoundary: encodeBoundary(e.Boundary), Tags: tags,
+			Path: &e.Path, UserName: &e.Name, UserId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
+			UserPolicyList: inline, GroupList: convert(u.Groups, same), AttachedManagedPolicies: attached,
+			PermissionsBoundary: encodeBoundary(e.Boundary), Tags: tags,
 		})
 	case iam.KindGroup:
 		out.GroupDetailList = append(out.GroupDetailList, model.GroupDetail{
-			Path: &e.Path, GroupName: &e.Name, GroupId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created, GroupPolicyList: inline, AttachedManagedPolicies: attached,
+			Path: &e.Path, GroupName: &e.Name, GroupId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
+			GroupPolicyList: inline, AttachedManagedPolicies: attached,
 		})
 	case iam.KindRole:
 		r, _ := s.iam.Role(ctx, e.AccountID, e.Name)
 		out.RoleDetailList = append(out.RoleDetailList, model.RoleDetail{
-			Path: &e.Path, RoleName: &e.Name, RoleId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created, AssumeRolePolicyDocument: encodeDocument(r.Trust),
-			InstanceProfileList: convert(profiles, encodeProfile), RolePolicyList: inline, AttachedManagedPolicies: attached,
-			PermissionsBoundary: encodeBoundary(e.Boundary), Tags: tags, RoleLastUsed: s.roleLastUsed(ctx, e.ID),
+			Path: &e.Path, RoleName: &e.Name, RoleId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
+			AssumeRolePolicyDocument: encodeDocument(r.Trust), InstanceProfileList: convert(profiles, encodeProfile),
+			RolePolicyList: inline, AttachedManagedPolicies: attached, PermissionsBoundary: encodeBoundary(e.Boundary),
+			Tags: tags, RoleLastUsed: s.roleLastUsed(ctx, e.ID),
 		})
 	default:
 		p, versions, _ := s.iam.ManagedPolicy(ctx, c.Account(), e.ARN)
 		out.Policies = append(out.Policies, model.ManagedPolicyDetail{
-			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default, AttachmentCount: &p.Attached,
-			PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true), Description: optional(p.Description), CreateDate: &e.Created,
-			UpdateDate: &p.Updated, PolicyVersionList: convert(versions, encodeWholeVersion),
+			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default,
+			AttachmentCount: &p.Attached, PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true),
+			Description: optional(p.Description), CreateDate: &e.Created, UpdateDate: &p.Updated,
+			PolicyVersionList: convert(versions, encodeWholeVersion),
 		})
 	}
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its end it
-// means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, and "key" the user of an access key.
+// resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its
+// end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, and "key" the user of an
+// access key.
 type resource string
 
 var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)
@@ -50,7 +51,8 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 		a, _ := c.iam.Account(ctx, c.Account())
 		c.ask.Granted = val(a.Passwords).UsersMayChange
 	}
-	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() && c.form.Values("Tags.member.*.Key") != nil {
+	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() &&
+		c.form.Values("Tags.member.*.Key") != nil {
 		err = c.may(ctx, "Tag"+c.on.Kind.Title(), c.ask.Resource)
 	}
 	return cmp.Or(err, missing)
@@ -62,7 +64,8 @@ func (c *call) checkARNs() error {
 		first, last iam.Kind
 	}{
 		{"PolicyArn", iam.KindPolicy, iam.KindPolicy}, {"PermissionsBoundary", iam.KindPolicy, iam.KindPolicy},
-		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider}, {"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
+		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider},
+		{"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
 	} {
 		if arn := c.form.Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
 			return invalidInput("ARN %s is not valid.", errs.Clip(arn))
@@ -94,7 +97,8 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 		}
 		k, name, mayBeRoot = iam.KindUser, key.UserName, true
 	case k == 0:
-		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) + strings.TrimPrefix(c.form.Get("PathPrefix"), "/")
+		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
+			strings.TrimPrefix(c.form.Get("PathPrefix"), "/")
 		return nil
 	case k == iam.KindProvider:
 		name = iam.ProviderName(c.form.Get("Url"))
@@ -106,7 +110,8 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	c.on = iam.Holder{Kind: k, Account: c.Account(), Name: cmp.Or(arn, name)}
 	c.ask.Resource = cmp.Or(arn, k.ARN(c.Account(), c.form.Get("Path"), name))
 	c.ask.ResourceAccount, _ = iam.SplitARN(arn)
-	if c.ask.ResourceAccount == "aws" && (on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
+	if c.ask.ResourceAccount == "aws" &&
+		(on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
 		c.ask.ResourceAccount = "" // every account may read AWS's policies
 	}
 	if c.creates() {
@@ -145,7 +150,8 @@ func (c *call) may(ctx context.Context, action, arn string) error {
 
 // rename changes the name or the path of the entity. The caller needs the permission for the new ARN too.
 func (c *call) rename(ctx context.Context, name, path *string) error {
-	if err := c.may(ctx, c.Action, c.on.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.on.Name))); err != nil {
+	if err := c.may(ctx, c.Action,
+		c.on.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.on.Name))); err != nil {
 		return err
 	}
 	return c.iam.Rename(ctx, c.on, val(name), val(path))

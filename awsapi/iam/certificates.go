@@ -13,7 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) uploadSSHPublicKey(ctx context.Context, c *call, in *model.UploadSSHPublicKeyRequest) (*model.UploadSSHPublicKeyResponse, error) {
+func (s *server) uploadSSHPublicKey(
+	ctx context.Context, c *call, in *model.UploadSSHPublicKeyRequest,
+) (*model.UploadSSHPublicKeyResponse, error) {
 	k, err := s.iam.Certificates.AddSSHKey(ctx, c.on, *in.SSHPublicKeyBody)
 	if err != nil {
 		return nil, err
@@ -22,7 +24,9 @@ func (s *server) uploadSSHPublicKey(ctx context.Context, c *call, in *model.Uplo
 	return &model.UploadSSHPublicKeyResponse{SSHPublicKey: out}, err
 }
 
-func (s *server) getSSHPublicKey(ctx context.Context, c *call, in *model.GetSSHPublicKeyRequest) (*model.GetSSHPublicKeyResponse, error) {
+func (s *server) getSSHPublicKey(
+	ctx context.Context, c *call, in *model.GetSSHPublicKeyRequest,
+) (*model.GetSSHPublicKeyResponse, error) {
 	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
 	i, missing := iam.FindPublicKey(u.PublicKeys, true, *in.SSHPublicKeyId)
 	if missing != nil {
@@ -32,10 +36,14 @@ func (s *server) getSSHPublicKey(ctx context.Context, c *call, in *model.GetSSHP
 	return &model.GetSSHPublicKeyResponse{SSHPublicKey: out}, err
 }
 
-func (s *server) listSSHPublicKeys(ctx context.Context, c *call, _ *model.ListSSHPublicKeysRequest) (*model.ListSSHPublicKeysResponse, error) {
+func (s *server) listSSHPublicKeys(
+	ctx context.Context, c *call, _ *model.ListSSHPublicKeysRequest,
+) (*model.ListSSHPublicKeysResponse, error) {
 	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
 	encode := func(k iam.PublicKey) model.SSHPublicKeyMetadata {
-		return model.SSHPublicKeyMetadata{UserName: &u.Name, SSHPublicKeyId: &k.ID, Status: encodeStatus(k.Off), UploadDate: &k.Created}
+		return model.SSHPublicKeyMetadata{
+			UserName: &u.Name, SSHPublicKeyId: &k.ID, Status: encodeStatus(k.Off), UploadDate: &k.Created,
+		}
 	}
 	out := new(model.ListSSHPublicKeysResponse)
 	out.SSHPublicKeys, out.IsTruncated, out.Marker = page(c, publicKeys(u, true), publicKeyID, encode)
@@ -46,7 +54,8 @@ func (s *server) updateSSHPublicKey(ctx context.Context, c *call, in *model.Upda
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, true, *in.SSHPublicKeyId, *in.Status == model.StatusTypeActive)
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, true, *in.SSHPublicKeyId,
+		*in.Status == model.StatusTypeActive)
 }
 
 func (s *server) deleteSSHPublicKey(ctx context.Context, c *call, in *model.DeleteSSHPublicKeyRequest) (*done, error) {
@@ -66,8 +75,8 @@ func (c *call) encodeSSHKey(k iam.PublicKey, encoding string) (*model.SSHPublicK
 		k.Body = string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 	}
 	return &model.SSHPublicKey{
-		UserName: &c.on.Name, SSHPublicKeyId: &k.ID, Fingerprint: new(ssh.FingerprintLegacyMD5(key)), SSHPublicKeyBody: &k.Body,
-		Status: encodeStatus(k.Off), UploadDate: &k.Created,
+		UserName: &c.on.Name, SSHPublicKeyId: &k.ID, Fingerprint: new(ssh.FingerprintLegacyMD5(key)),
+		SSHPublicKeyBody: &k.Body, Status: encodeStatus(k.Off), UploadDate: &k.Created,
 	}, nil
 }
 
@@ -77,62 +86,91 @@ func publicKeys(u iam.User, isSSH bool) []iam.PublicKey {
 
 func publicKeyID(k iam.PublicKey) string { return k.ID }
 
-func (s *server) uploadSigningCertificate(ctx context.Context, c *call, in *model.UploadSigningCertificateRequest) (*model.UploadSigningCertificateResponse, error) {
+func (s *server) uploadSigningCertificate(
+	ctx context.Context, c *call, in *model.UploadSigningCertificateRequest,
+) (*model.UploadSigningCertificateResponse, error) {
 	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.on, *in.CertificateBody)
 	return &model.UploadSigningCertificateResponse{Certificate: new(c.encodeSigningCertificate(k))}, err
 }
 
-func (s *server) listSigningCertificates(ctx context.Context, c *call, _ *model.ListSigningCertificatesRequest) (*model.ListSigningCertificatesResponse, error) {
+func (s *server) listSigningCertificates(
+	ctx context.Context, c *call, _ *model.ListSigningCertificatesRequest,
+) (*model.ListSigningCertificatesResponse, error) {
 	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
 	out := new(model.ListSigningCertificatesResponse)
-	out.Certificates, out.IsTruncated, out.Marker = page(c, publicKeys(u, false), publicKeyID, c.encodeSigningCertificate)
+	out.Certificates, out.IsTruncated, out.Marker = page(c, publicKeys(u, false), publicKeyID,
+		c.encodeSigningCertificate)
 	return out, err
 }
 
-func (s *server) updateSigningCertificate(ctx context.Context, c *call, in *model.UpdateSigningCertificateRequest) (*done, error) {
+func (s *server) updateSigningCertificate(
+	ctx context.Context, c *call, in *model.UpdateSigningCertificateRequest,
+) (*done, error) {
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, false, *in.CertificateId, *in.Status == model.StatusTypeActive)
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, false, *in.CertificateId,
+		*in.Status == model.StatusTypeActive)
 }
 
-func (s *server) deleteSigningCertificate(ctx context.Context, c *call, in *model.DeleteSigningCertificateRequest) (*done, error) {
+func (s *server) deleteSigningCertificate(
+	ctx context.Context, c *call, in *model.DeleteSigningCertificateRequest,
+) (*done, error) {
 	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.on, false, *in.CertificateId)
 }
 
 func (c *call) encodeSigningCertificate(k iam.PublicKey) model.SigningCertificate {
-	return model.SigningCertificate{UserName: &c.on.Name, CertificateId: &k.ID, CertificateBody: &k.Body, Status: encodeStatus(k.Off), UploadDate: &k.Created}
+	return model.SigningCertificate{
+		UserName: &c.on.Name, CertificateId: &k.ID, CertificateBody: &k.Body, Status: encodeStatus(k.Off),
+		UploadDate: &k.Created,
+	}
 }
 
-func (s *server) uploadServerCertificate(ctx context.Context, c *call, in *model.UploadServerCertificateRequest) (*model.UploadServerCertificateResponse, error) {
-	cert, err := s.iam.Certificates.CreateServerCertificate(ctx, c.Account(), *in.ServerCertificateName, *in.CertificateBody, val(in.CertificateChain),
+func (s *server) uploadServerCertificate(
+	ctx context.Context, c *call, in *model.UploadServerCertificateRequest,
+) (*model.UploadServerCertificateResponse, error) {
+	cert, err := s.iam.Certificates.CreateServerCertificate(ctx, c.Account(), *in.ServerCertificateName,
+		*in.CertificateBody, val(in.CertificateChain),
 		iam.NewSecret(*in.PrivateKey), decodeOptions(in.Path, in.Tags, nil))
-	return &model.UploadServerCertificateResponse{ServerCertificateMetadata: new(encodeServerCertificate(cert)), Tags: encodeTags(cert.Tags)}, err
+	return &model.UploadServerCertificateResponse{
+		ServerCertificateMetadata: new(encodeServerCertificate(cert)), Tags: encodeTags(cert.Tags),
+	}, err
 }
 
-func (s *server) getServerCertificate(ctx context.Context, c *call, _ *model.GetServerCertificateRequest) (*model.GetServerCertificateResponse, error) {
+func (s *server) getServerCertificate(
+	ctx context.Context, c *call, _ *model.GetServerCertificateRequest,
+) (*model.GetServerCertificateResponse, error) {
 	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
-		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body, CertificateChain: optional(cert.Chain), Tags: encodeTags(cert.Tags),
+		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body,
+		CertificateChain: optional(cert.Chain), Tags: encodeTags(cert.Tags),
 	}}, err
 }
 
-func (s *server) listServerCertificates(ctx context.Context, c *call, _ *model.ListServerCertificatesRequest) (*model.ListServerCertificatesResponse, error) {
+func (s *server) listServerCertificates(
+	ctx context.Context, c *call, _ *model.ListServerCertificatesRequest,
+) (*model.ListServerCertificatesResponse, error) {
 	out := new(model.ListServerCertificatesResponse)
-	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, below(c, s.iam.Certificates.ListServerCertificates(ctx, c.Account())), byName, encodeServerCertificate)
+	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c,
+		below(c, s.iam.Certificates.ListServerCertificates(ctx, c.Account())), byName, encodeServerCertificate)
 	return out, nil
 }
 
-func (s *server) updateServerCertificate(ctx context.Context, c *call, in *model.UpdateServerCertificateRequest) (*done, error) {
+func (s *server) updateServerCertificate(
+	ctx context.Context, c *call, in *model.UpdateServerCertificateRequest,
+) (*done, error) {
 	return nil, c.rename(ctx, in.NewServerCertificateName, in.NewPath)
 }
 
-func (s *server) deleteServerCertificate(ctx context.Context, c *call, _ *model.DeleteServerCertificateRequest) (*done, error) {
+func (s *server) deleteServerCertificate(
+	ctx context.Context, c *call, _ *model.DeleteServerCertificateRequest,
+) (*done, error) {
 	return nil, s.iam.Delete(ctx, c.on)
 }
 
 func encodeServerCertificate(c iam.ServerCertificate) model.ServerCertificateMetadata {
 	return model.ServerCertificateMetadata{
-		Path: &c.Path, ServerCertificateName: &c.Name, ServerCertificateId: &c.ID, Arn: &c.ARN, UploadDate: &c.Created, Expiration: &c.Expires,
+		Path: &c.Path, ServerCertificateName: &c.Name, ServerCertificateId: &c.ID, Arn: &c.ARN, UploadDate: &c.Created,
+		Expiration: &c.Expires,
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createGroup(ctx context.Context, c *call, in *model.CreateGroupRequest) (*model.CreateGroupResponse, error) {
+func (s *server) createGroup(
+	ctx context.Context, c *call, in *model.CreateGroupRequest,
+) (*model.CreateGroupResponse, error) {
 	g, err := s.iam.CreateGroup(ctx, c.Account(), *in.GroupName, val(in.Path))
 	return &model.CreateGroupResponse{Group: new(encodeGroup(g))}, err
 }
@@ -21,7 +23,9 @@ func (s *server) getGroup(ctx context.Context, c *call, _ *model.GetGroupRequest
 	return out, err
 }
 
-func (s *server) listGroups(ctx context.Context, c *call, _ *model.ListGroupsRequest) (*model.ListGroupsResponse, error) {
+func (s *server) listGroups(
+	ctx context.Context, c *call, _ *model.ListGroupsRequest,
+) (*model.ListGroupsResponse, error) {
 	all, err := s.iam.ListGroups(ctx, c.Account())
 	out := new(model.ListGroupsResponse)
 	out.Groups, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeGroup)
@@ -36,11 +40,15 @@ func (s *server) addUserToGroup(ctx context.Context, c *call, in *model.AddUserT
 	return nil, s.iam.AddToGroup(ctx, c.Account(), c.on.Name, *in.UserName)
 }
 
-func (s *server) removeUserFromGroup(ctx context.Context, c *call, in *model.RemoveUserFromGroupRequest) (*done, error) {
+func (s *server) removeUserFromGroup(
+	ctx context.Context, c *call, in *model.RemoveUserFromGroupRequest,
+) (*done, error) {
 	return nil, s.iam.RemoveFromGroup(ctx, c.Account(), c.on.Name, *in.UserName)
 }
 
-func (s *server) listGroupsForUser(ctx context.Context, c *call, _ *model.ListGroupsForUserRequest) (*model.ListGroupsForUserResponse, error) {
+func (s *server) listGroupsForUser(
+	ctx context.Context, c *call, _ *model.ListGroupsForUserRequest,
+) (*model.ListGroupsForUserResponse, error) {
 	all, err := s.iam.ListGroups(ctx, c.Account())
 	all = slices.DeleteFunc(all, func(g iam.Group) bool { return !slices.Contains(g.Members, c.on.Name) })
 	out := new(model.ListGroupsForUserResponse)

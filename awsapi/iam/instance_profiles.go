@@ -8,43 +8,61 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createInstanceProfile(ctx context.Context, c *call, in *model.CreateInstanceProfileRequest) (*model.CreateInstanceProfileResponse, error) {
-	p, err := s.iam.CreateInstanceProfile(ctx, c.Account(), *in.InstanceProfileName, decodeOptions(in.Path, in.Tags, nil))
+func (s *server) createInstanceProfile(
+	ctx context.Context, c *call, in *model.CreateInstanceProfileRequest,
+) (*model.CreateInstanceProfileResponse, error) {
+	p, err := s.iam.CreateInstanceProfile(ctx, c.Account(), *in.InstanceProfileName,
+		decodeOptions(in.Path, in.Tags, nil))
 	return &model.CreateInstanceProfileResponse{InstanceProfile: encodeWholeProfile(p)}, err
 }
 
-func (s *server) getInstanceProfile(ctx context.Context, c *call, _ *model.GetInstanceProfileRequest) (*model.GetInstanceProfileResponse, error) {
+func (s *server) getInstanceProfile(
+	ctx context.Context, c *call, _ *model.GetInstanceProfileRequest,
+) (*model.GetInstanceProfileResponse, error) {
 	p, err := s.iam.InstanceProfile(ctx, c.Account(), c.on.Name)
 	return &model.GetInstanceProfileResponse{InstanceProfile: encodeWholeProfile(p)}, err
 }
 
-func (s *server) listInstanceProfiles(ctx context.Context, c *call, _ *model.ListInstanceProfilesRequest) (*model.ListInstanceProfilesResponse, error) {
+func (s *server) listInstanceProfiles(
+	ctx context.Context, c *call, _ *model.ListInstanceProfilesRequest,
+) (*model.ListInstanceProfilesResponse, error) {
 	out := new(model.ListInstanceProfilesResponse)
-	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListInstanceProfiles(ctx, c.Account())), byName, encodeProfile)
+	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListInstanceProfiles(ctx, c.Account())),
+		byName, encodeProfile)
 	return out, nil
 }
 
-func (s *server) listInstanceProfilesForRole(ctx context.Context, c *call, _ *model.ListInstanceProfilesForRoleRequest) (*model.ListInstanceProfilesForRoleResponse, error) {
+func (s *server) listInstanceProfilesForRole(
+	ctx context.Context, c *call, _ *model.ListInstanceProfilesForRoleRequest,
+) (*model.ListInstanceProfilesForRoleResponse, error) {
 	out := new(model.ListInstanceProfilesForRoleResponse)
-	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, s.profilesByRole(ctx, c)[c.on.Name], byName, encodeProfile)
+	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, s.profilesByRole(ctx, c)[c.on.Name], byName,
+		encodeProfile)
 	return out, nil
 }
 
-func (s *server) deleteInstanceProfile(ctx context.Context, c *call, _ *model.DeleteInstanceProfileRequest) (*done, error) {
+func (s *server) deleteInstanceProfile(
+	ctx context.Context, c *call, _ *model.DeleteInstanceProfileRequest,
+) (*done, error) {
 	return nil, s.iam.Delete(ctx, c.on)
 }
 
 // addRoleToInstanceProfile needs PassRole, because instances that have the profile get the role.
-func (s *server) addRoleToInstanceProfile(ctx context.Context, c *call, in *model.AddRoleToInstanceProfileRequest) (*done, error) {
+func (s *server) addRoleToInstanceProfile(
+	ctx context.Context, c *call, in *model.AddRoleToInstanceProfileRequest,
+) (*done, error) {
 	r, missing := s.iam.Role(ctx, c.Account(), *in.RoleName)
 	arn := cmp.Or(r.ARN, iam.KindRole.ARN(c.Account(), "/", *in.RoleName))
-	if err := cmp.Or(s.iam.PassRole(ctx, c.Who, arn, "ec2.amazonaws.com", c.ConditionKeys("us-east-1")), missing); err != nil {
+	if err := cmp.Or(s.iam.PassRole(ctx, c.Who, arn, "ec2.amazonaws.com", c.ConditionKeys("us-east-1")),
+		missing); err != nil {
 		return nil, err
 	}
 	return nil, s.iam.AddRoleToProfile(ctx, c.on, arn)
 }
 
-func (s *server) removeRoleFromInstanceProfile(ctx context.Context, c *call, in *model.RemoveRoleFromInstanceProfileRequest) (*done, error) {
+func (s *server) removeRoleFromInstanceProfile(
+	ctx context.Context, c *call, in *model.RemoveRoleFromInstanceProfileRequest,
+) (*done, error) {
 	return nil, s.iam.RemoveRoleFromProfile(ctx, c.on, *in.RoleName)
 }
 
@@ -59,7 +77,10 @@ func (s *server) profilesByRole(ctx context.Context, c *call) map[string][]iam.I
 }
 
 func encodeProfile(p iam.InstanceProfile) model.InstanceProfile {
-	out := model.InstanceProfile{Path: &p.Path, InstanceProfileName: &p.Name, InstanceProfileId: &p.ID, Arn: &p.ARN, CreateDate: &p.Created, Roles: []model.Role{}}
+	out := model.InstanceProfile{
+		Path: &p.Path, InstanceProfileName: &p.Name, InstanceProfileId: &p.ID, Arn: &p.ARN, CreateDate: &p.Created,
+		Roles: []model.Role{},
+	}
 	if p.Role != nil {
 		out.Roles = append(out.Roles, encodeRole(*p.Role))
 	}

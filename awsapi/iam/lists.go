@@ -19,9 +19,11 @@ import (
 
 const defaultItems = 100
 
-// page returns the part of a list that a request asks for, sorted by key. The marker is the last key of the part before, so
-// it stays valid if members are added or deleted.
-func page[T, M any](c *call, all []T, key func(T) string, encode func(T) M) (members []M, truncated *bool, marker *string) {
+// page returns the part of a list that a request asks for, sorted by key. The marker is the last key of the part
+// before, so it stays valid if members are added or deleted.
+func page[T, M any](
+	c *call, all []T, key func(T) string, encode func(T) M,
+) (members []M, truncated *bool, marker *string) {
 	byKey := map[string]*T{}
 	for i := range all {
 		if k := key(all[i]); k > string(c.after) {

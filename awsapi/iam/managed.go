@@ -10,8 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createPolicy(ctx context.Context, c *call, in *model.CreatePolicyRequest) (*model.CreatePolicyResponse, error) {
-	p, err := s.iam.CreateManagedPolicy(ctx, c.Account(), *in.PolicyName, val(in.Description), []byte(*in.PolicyDocument), decodeOptions(in.Path, in.Tags, nil))
+func (s *server) createPolicy(
+	ctx context.Context, c *call, in *model.CreatePolicyRequest,
+) (*model.CreatePolicyResponse, error) {
+	p, err := s.iam.CreateManagedPolicy(ctx, c.Account(), *in.PolicyName, val(in.Description),
+		[]byte(*in.PolicyDocument), decodeOptions(in.Path, in.Tags, nil))
 	out := encodePolicy(p)
 	out.Tags = encodeTags(p.Tags)
 	return &model.CreatePolicyResponse{Policy: &out}, err
@@ -24,10 +27,13 @@ func (s *server) getPolicy(ctx context.Context, c *call, in *model.GetPolicyRequ
 	return &model.GetPolicyResponse{Policy: &out}, err
 }
 
-func (s *server) listPolicies(ctx context.Context, c *call, in *model.ListPoliciesRequest) (*model.ListPoliciesResponse, error) {
+func (s *server) listPolicies(
+	ctx context.Context, c *call, in *model.ListPoliciesRequest,
+) (*model.ListPoliciesResponse, error) {
 	scope, usage := val(in.Scope), val(in.PolicyUsageFilter)
 	all := slices.DeleteFunc(s.iam.ListManagedPolicies(ctx, c.Account()), func(p iam.ManagedPolicy) bool {
-		return scope == "AWS" && !p.AWS || scope == "Local" && p.AWS || val(in.OnlyAttached) && p.Attached+p.Bounded == 0 ||
+		return scope == "AWS" && !p.AWS || scope == "Local" && p.AWS ||
+			val(in.OnlyAttached) && p.Attached+p.Bounded == 0 ||
 			usage == "PermissionsBoundary" && p.Bounded == 0 || usage == "PermissionsPolicy" && p.Attached == 0
 	})
 	out := new(model.ListPoliciesResponse)
@@ -39,12 +45,17 @@ func (s *server) deletePolicy(ctx context.Context, c *call, _ *model.DeletePolic
 	return nil, s.iam.Delete(ctx, c.on)
 }
 
-func (s *server) createPolicyVersion(ctx context.Context, c *call, in *model.CreatePolicyVersionRequest) (*model.CreatePolicyVersionResponse, error) {
-	v, err := s.iam.CreatePolicyVersion(ctx, c.Account(), *in.PolicyArn, []byte(*in.PolicyDocument), val(in.SetAsDefault))
+func (s *server) createPolicyVersion(
+	ctx context.Context, c *call, in *model.CreatePolicyVersionRequest,
+) (*model.CreatePolicyVersionResponse, error) {
+	v, err := s.iam.CreatePolicyVersion(ctx, c.Account(), *in.PolicyArn, []byte(*in.PolicyDocument),
+		val(in.SetAsDefault))
 	return &model.CreatePolicyVersionResponse{PolicyVersion: new(encodeVersion(v))}, err
 }
 
-func (s *server) getPolicyVersion(ctx context.Context, c *call, in *model.GetPolicyVersionRequest) (*model.GetPolicyVersionResponse, error) {
+func (s *server) getPolicyVersion(
+	ctx context.Context, c *call, in *model.GetPolicyVersionRequest,
+) (*model.GetPolicyVersionResponse, error) {
 	_, versions, err := s.iam.ManagedPolicy(ctx, c.Account(), *in.PolicyArn)
 	i := slices.IndexFunc(versions, func(v iam.PolicyVersion) bool { return v.ID == *in.VersionId })
 	if i < 0 {
@@ -53,22 +64,32 @@ func (s *server) getPolicyVersion(ctx context.Context, c *call, in *model.GetPol
 	return &model.GetPolicyVersionResponse{PolicyVersion: new(encodeWholeVersion(versions[i]))}, nil
 }
 
-func (s *server) listPolicyVersions(ctx context.Context, c *call, in *model.ListPolicyVersionsRequest) (*model.ListPolicyVersionsResponse, error) {
+func (s *server) listPolicyVersions(
+	ctx context.Context, c *call, in *model.ListPolicyVersionsRequest,
+) (*model.ListPolicyVersionsResponse, error) {
 	_, versions, err := s.iam.ManagedPolicy(ctx, c.Account(), *in.PolicyArn)
 	out := new(model.ListPolicyVersionsResponse)
-	out.Versions, out.IsTruncated, out.Marker = page(c, versions, func(v iam.PolicyVersion) string { return fmt.Sprintf("%12s", v.ID) }, encodeVersion)
+	out.Versions, out.IsTruncated, out.Marker = page(c, versions, func(v iam.PolicyVersion) string {
+		return fmt.Sprintf("%12s", v.ID)
+	}, encodeVersion)
 	return out, err
 }
 
-func (s *server) setDefaultPolicyVersion(ctx context.Context, c *call, in *model.SetDefaultPolicyVersionRequest) (*done, error) {
+func (s *server) setDefaultPolicyVersion(
+	ctx context.Context, c *call, in *model.SetDefaultPolicyVersionRequest,
+) (*done, error) {
 	return nil, s.iam.SetDefaultPolicyVersion(ctx, c.Account(), *in.PolicyArn, *in.VersionId)
 }
 
-func (s *server) deletePolicyVersion(ctx context.Context, c *call, in *model.DeletePolicyVersionRequest) (*done, error) {
+func (s *server) deletePolicyVersion(
+	ctx context.Context, c *call, in *model.DeletePolicyVersionRequest,
+) (*done, error) {
 	return nil, s.iam.DeletePolicyVersion(ctx, c.Account(), *in.PolicyArn, *in.VersionId)
 }
 
-func (s *server) listEntitiesForPolicy(ctx context.Context, c *call, in *model.ListEntitiesForPolicyRequest) (*model.ListEntitiesForPolicyResponse, error) {
+func (s *server) listEntitiesForPolicy(
+	ctx context.Context, c *call, in *model.ListEntitiesForPolicyRequest,
+) (*model.ListEntitiesForPolicyResponse, error) {
 	all, bounded := s.iam.PolicyHolders(ctx, c.Account(), *in.PolicyArn)
 	switch val(in.PolicyUsageFilter) {
 	case "PermissionsBoundary":
@@ -81,7 +102,9 @@ func (s *server) listEntitiesForPolicy(ctx context.Context, c *call, in *model.L
 		seen[e.ID]++
 		return seen[e.ID] > 1 || in.EntityFilter != nil && *in.EntityFilter != e.Kind.Title()
 	})
-	out := &model.ListEntitiesForPolicyResponse{PolicyGroups: []model.PolicyGroup{}, PolicyUsers: []model.PolicyUser{}, PolicyRoles: []model.PolicyRole{}}
+	out := &model.ListEntitiesForPolicyResponse{
+		PolicyGroups: []model.PolicyGroup{}, PolicyUsers: []model.PolicyUser{}, PolicyRoles: []model.PolicyRole{},
+	}
 	all, out.IsTruncated, out.Marker = page(c, below(c, all), byName, same)
 	for _, e := range all {
 		switch e.Kind {
@@ -98,8 +121,9 @@ func (s *server) listEntitiesForPolicy(ctx context.Context, c *call, in *model.L
 
 func encodePolicy(p iam.ManagedPolicy) model.Policy {
 	return model.Policy{
-		PolicyName: &p.Name, PolicyId: &p.ID, Arn: &p.ARN, Path: &p.Path, DefaultVersionId: &p.Default, AttachmentCount: &p.Attached,
-		PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true), CreateDate: &p.Created, UpdateDate: &p.Updated,
+		PolicyName: &p.Name, PolicyId: &p.ID, Arn: &p.ARN, Path: &p.Path, DefaultVersionId: &p.Default,
+		AttachmentCount: &p.Attached, PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true),
+		CreateDate: &p.Created, UpdateDate: &p.Updated,
 	}
 }
 

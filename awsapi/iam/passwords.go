@@ -9,25 +9,35 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createLoginProfile(ctx context.Context, c *call, in *model.CreateLoginProfileRequest) (*model.CreateLoginProfileResponse, error) {
-	if err := s.iam.SetLogin(ctx, c.on, iam.Login{Create: true, Password: iam.NewSecret(val(in.Password)), ResetRequired: in.PasswordResetRequired}); err != nil {
+func (s *server) createLoginProfile(
+	ctx context.Context, c *call, in *model.CreateLoginProfileRequest,
+) (*model.CreateLoginProfileResponse, error) {
+	if err := s.iam.SetLogin(ctx, c.on, iam.Login{
+		Create: true, Password: iam.NewSecret(val(in.Password)), ResetRequired: in.PasswordResetRequired,
+	}); err != nil {
 		return nil, err
 	}
 	out, err := s.getLoginProfile(ctx, c, nil)
 	return (*model.CreateLoginProfileResponse)(out), err
 }
 
-func (s *server) getLoginProfile(ctx context.Context, c *call, _ *model.GetLoginProfileRequest) (*model.GetLoginProfileResponse, error) {
+func (s *server) getLoginProfile(
+	ctx context.Context, c *call, _ *model.GetLoginProfileRequest,
+) (*model.GetLoginProfileResponse, error) {
 	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
 	if u.Login == nil {
 		return nil, cmp.Or(err, iam.NoLoginProfile(c.on.Name))
 	}
-	p := &model.LoginProfile{UserName: &u.Name, CreateDate: &u.Login.Created, PasswordResetRequired: &u.Login.ResetRequired}
+	p := &model.LoginProfile{
+		UserName: &u.Name, CreateDate: &u.Login.Created, PasswordResetRequired: &u.Login.ResetRequired,
+	}
 	return &model.GetLoginProfileResponse{LoginProfile: p}, nil
 }
 
 func (s *server) updateLoginProfile(ctx context.Context, c *call, in *model.UpdateLoginProfileRequest) (*done, error) {
-	return nil, s.iam.SetLogin(ctx, c.on, iam.Login{Password: iam.NewSecret(val(in.Password)), ResetRequired: in.PasswordResetRequired})
+	return nil, s.iam.SetLogin(ctx, c.on, iam.Login{
+		Password: iam.NewSecret(val(in.Password)), ResetRequired: in.PasswordResetRequired,
+	})
 }
 
 func (s *server) deleteLoginProfile(ctx context.Context, c *call, _ *model.DeleteLoginProfileRequest) (*done, error) {
@@ -38,30 +48,41 @@ func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePa
 	if c.Who.Root {
 		return nil, errs.New(errs.Invalid, "InvalidUserType", "Only IAM Users can change their own password.")
 	}
-	return nil, s.iam.SetLogin(ctx, c.on, iam.Login{Old: iam.NewSecret(*in.OldPassword), Password: iam.NewSecret(*in.NewPassword), ResetRequired: new(false)})
+	return nil, s.iam.SetLogin(ctx, c.on, iam.Login{
+		Old: iam.NewSecret(*in.OldPassword), Password: iam.NewSecret(*in.NewPassword), ResetRequired: new(false),
+	})
 }
 
-func (s *server) updateAccountPasswordPolicy(ctx context.Context, c *call, in *model.UpdateAccountPasswordPolicyRequest) (*done, error) {
+func (s *server) updateAccountPasswordPolicy(
+	ctx context.Context, c *call, in *model.UpdateAccountPasswordPolicyRequest,
+) (*done, error) {
 	return nil, s.iam.SetPasswordPolicy(ctx, c.Account(), &iam.PasswordPolicy{
-		MinLength: cmp.Or(val(in.MinimumPasswordLength), 6), Symbols: val(in.RequireSymbols), Numbers: val(in.RequireNumbers),
-		Uppercase: val(in.RequireUppercaseCharacters), Lowercase: val(in.RequireLowercaseCharacters), UsersMayChange: val(in.AllowUsersToChangePassword),
+		MinLength: cmp.Or(val(in.MinimumPasswordLength), 6), Symbols: val(in.RequireSymbols),
+		Numbers: val(in.RequireNumbers), Uppercase: val(in.RequireUppercaseCharacters),
+		Lowercase: val(in.RequireLowercaseCharacters), UsersMayChange: val(in.AllowUsersToChangePassword),
 		MaxAge: val(in.MaxPasswordAge), Remembered: val(in.PasswordReusePrevention), HardExpiry: val(in.HardExpiry),
 	})
 }
 
-func (s *server) getAccountPasswordPolicy(ctx context.Context, c *call, _ *model.GetAccountPasswordPolicyRequest) (*model.GetAccountPasswordPolicyResponse, error) {
+func (s *server) getAccountPasswordPolicy(
+	ctx context.Context, c *call, _ *model.GetAccountPasswordPolicyRequest,
+) (*model.GetAccountPasswordPolicyResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
 	p := a.Passwords
 	if p == nil {
-		return nil, errs.New(errs.NotFound, iam.NoSuchEntity, "The Password Policy with domain name %s cannot be found.", c.Account())
+		return nil, errs.New(errs.NotFound, iam.NoSuchEntity,
+			"The Password Policy with domain name %s cannot be found.", c.Account())
 	}
 	return &model.GetAccountPasswordPolicyResponse{PasswordPolicy: &model.PasswordPolicy{
-		MinimumPasswordLength: &p.MinLength, RequireSymbols: &p.Symbols, RequireNumbers: &p.Numbers, RequireUppercaseCharacters: &p.Uppercase,
-		RequireLowercaseCharacters: &p.Lowercase, AllowUsersToChangePassword: &p.UsersMayChange, ExpirePasswords: new(p.MaxAge > 0),
+		MinimumPasswordLength: &p.MinLength, RequireSymbols: &p.Symbols, RequireNumbers: &p.Numbers,
+		RequireUppercaseCharacters: &p.Uppercase, RequireLowercaseCharacters: &p.Lowercase,
+		AllowUsersToChangePassword: &p.UsersMayChange, ExpirePasswords: new(p.MaxAge > 0),
 		MaxPasswordAge: optional(p.MaxAge), PasswordReusePrevention: optional(p.Remembered), HardExpiry: &p.HardExpiry,
 	}}, err
 }
 
-func (s *server) deleteAccountPasswordPolicy(ctx context.Context, c *call, _ *model.DeleteAccountPasswordPolicyRequest) (*done, error) {
+func (s *server) deleteAccountPasswordPolicy(
+	ctx context.Context, c *call, _ *model.DeleteAccountPasswordPolicyRequest,
+) (*done, error) {
 	return nil, s.iam.SetPasswordPolicy(ctx, c.Account(), nil)
 }

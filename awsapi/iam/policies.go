@@ -13,9 +13,13 @@ func (s *server) putUserPolicy(ctx context.Context, c *call, in *model.PutUserPo
 	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
-func (s *server) getUserPolicy(ctx context.Context, c *call, in *model.GetUserPolicyRequest) (*model.GetUserPolicyResponse, error) {
+func (s *server) getUserPolicy(
+	ctx context.Context, c *call, in *model.GetUserPolicyRequest,
+) (*model.GetUserPolicyResponse, error) {
 	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
-	return &model.GetUserPolicyResponse{UserName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+	return &model.GetUserPolicyResponse{
+		UserName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document),
+	}, err
 }
 
 func (s *server) deleteUserPolicy(ctx context.Context, c *call, in *model.DeleteUserPolicyRequest) (*done, error) {
@@ -34,9 +38,13 @@ func (s *server) putGroupPolicy(ctx context.Context, c *call, in *model.PutGroup
 	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
-func (s *server) getGroupPolicy(ctx context.Context, c *call, in *model.GetGroupPolicyRequest) (*model.GetGroupPolicyResponse, error) {
+func (s *server) getGroupPolicy(
+	ctx context.Context, c *call, in *model.GetGroupPolicyRequest,
+) (*model.GetGroupPolicyResponse, error) {
 	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
-	return &model.GetGroupPolicyResponse{GroupName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+	return &model.GetGroupPolicyResponse{
+		GroupName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document),
+	}, err
 }
 
 func (s *server) deleteGroupPolicy(ctx context.Context, c *call, in *model.DeleteGroupPolicyRequest) (*done, error) {
@@ -55,9 +63,13 @@ func (s *server) putRolePolicy(ctx context.Context, c *call, in *model.PutRolePo
 	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
-func (s *server) getRolePolicy(ctx context.Context, c *call, in *model.GetRolePolicyRequest) (*model.GetRolePolicyResponse, error) {
+func (s *server) getRolePolicy(
+	ctx context.Context, c *call, in *model.GetRolePolicyRequest,
+) (*model.GetRolePolicyResponse, error) {
 	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
-	return &model.GetRolePolicyResponse{RoleName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+	return &model.GetRolePolicyResponse{
+		RoleName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document),
+	}, err
 }
 
 func (s *server) deleteRolePolicy(ctx context.Context, c *call, in *model.DeleteRolePolicyRequest) (*done, error) {
@@ -76,7 +88,8 @@ func (s *server) detachRolePolicy(ctx context.Context, c *call, in *model.Detach
 func listInline[In any](ctx context.Context, c *call, _ *In) (*model.ListUserPoliciesResponse, error) {
 	all, err := c.iam.ListPolicies(ctx, c.on)
 	out := new(model.ListUserPoliciesResponse)
-	out.PolicyNames, out.IsTruncated, out.Marker = page(c, convert(all, func(p iam.Policy) string { return p.Name }), same, same)
+	out.PolicyNames, out.IsTruncated, out.Marker = page(c, convert(all, func(p iam.Policy) string { return p.Name }),
+		same, same)
 	return out, err
 }
 
@@ -90,7 +103,8 @@ func listAttached[In any](ctx context.Context, c *call, _ *In) (*model.ListAttac
 		}
 	}
 	out := new(model.ListAttachedUserPoliciesResponse)
-	out.AttachedPolicies, out.IsTruncated, out.Marker = page(c, below(c, all), byName, func(p iam.Entity) model.AttachedPolicy { return encodeAttached(p.ARN) })
+	out.AttachedPolicies, out.IsTruncated, out.Marker = page(c, below(c, all), byName,
+		func(p iam.Entity) model.AttachedPolicy { return encodeAttached(p.ARN) })
 	return out, err
 }
 
@@ -103,19 +117,27 @@ func encodeDocument(document string) *string {
 	return new(strings.ReplaceAll(url.QueryEscape(document), "+", "%20"))
 }
 
-func (s *server) putUserPermissionsBoundary(ctx context.Context, c *call, in *model.PutUserPermissionsBoundaryRequest) (*done, error) {
+func (s *server) putUserPermissionsBoundary(
+	ctx context.Context, c *call, in *model.PutUserPermissionsBoundaryRequest,
+) (*done, error) {
 	return nil, s.iam.SetBoundary(ctx, c.on, *in.PermissionsBoundary)
 }
 
-func (s *server) deleteUserPermissionsBoundary(ctx context.Context, c *call, _ *model.DeleteUserPermissionsBoundaryRequest) (*done, error) {
+func (s *server) deleteUserPermissionsBoundary(
+	ctx context.Context, c *call, _ *model.DeleteUserPermissionsBoundaryRequest,
+) (*done, error) {
 	return nil, s.iam.SetBoundary(ctx, c.on, "")
 }
 
-func (s *server) putRolePermissionsBoundary(ctx context.Context, c *call, in *model.PutRolePermissionsBoundaryRequest) (*done, error) {
+func (s *server) putRolePermissionsBoundary(
+	ctx context.Context, c *call, in *model.PutRolePermissionsBoundaryRequest,
+) (*done, error) {
 	return nil, s.iam.SetBoundary(ctx, c.on, *in.PermissionsBoundary)
 }
 
-func (s *server) deleteRolePermissionsBoundary(ctx context.Context, c *call, _ *model.DeleteRolePermissionsBoundaryRequest) (*done, error) {
+func (s *server) deleteRolePermissionsBoundary(
+	ctx context.Context, c *call, _ *model.DeleteRolePermissionsBoundaryRequest,
+) (*done, error) {
 	return nil, s.iam.SetBoundary(ctx, c.on, "")
 }
 
@@ -123,5 +145,6 @@ func encodeBoundary(arn string) *model.AttachedPermissionsBoundary {
 	if arn == "" {
 		return nil
 	}
-	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn} // AWS responds so, although its model differs
+	// AWS responds so, although its model differs
+	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn}
 }

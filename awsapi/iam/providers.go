@@ -9,38 +9,56 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/oidc"
 )
 
-func (s *server) createOpenIDConnectProvider(ctx context.Context, c *call, in *model.CreateOpenIDConnectProviderRequest) (*model.CreateOpenIDConnectProviderResponse, error) {
-	p, err := s.iam.CreateProvider(ctx, c.Account(), oidc.Provider{URL: *in.Url, ClientIDs: in.ClientIDList, Thumbprints: in.ThumbprintList}, decodeTags(in.Tags))
+func (s *server) createOpenIDConnectProvider(
+	ctx context.Context, c *call, in *model.CreateOpenIDConnectProviderRequest,
+) (*model.CreateOpenIDConnectProviderResponse, error) {
+	p, err := s.iam.CreateProvider(ctx, c.Account(), oidc.Provider{
+		URL: *in.Url, ClientIDs: in.ClientIDList, Thumbprints: in.ThumbprintList,
+	}, decodeTags(in.Tags))
 	return &model.CreateOpenIDConnectProviderResponse{OpenIDConnectProviderArn: &p.ARN, Tags: encodeTags(p.Tags)}, err
 }
 
-func (s *server) getOpenIDConnectProvider(ctx context.Context, c *call, _ *model.GetOpenIDConnectProviderRequest) (*model.GetOpenIDConnectProviderResponse, error) {
+func (s *server) getOpenIDConnectProvider(
+	ctx context.Context, c *call, _ *model.GetOpenIDConnectProviderRequest,
+) (*model.GetOpenIDConnectProviderResponse, error) {
 	p, err := s.iam.Provider(ctx, c.on)
 	return &model.GetOpenIDConnectProviderResponse{
-		Url: new(strings.TrimPrefix(p.URL, "https://")), ClientIDList: convert(p.ClientIDs, same), ThumbprintList: convert(p.Thumbprints, same),
-		CreateDate: &p.Created, Tags: convert(p.Tags, encodeTag),
+		Url: new(strings.TrimPrefix(p.URL, "https://")), ClientIDList: convert(p.ClientIDs, same),
+		ThumbprintList: convert(p.Thumbprints, same), CreateDate: &p.Created, Tags: convert(p.Tags, encodeTag),
 	}, err
 }
 
-func (s *server) listOpenIDConnectProviders(ctx context.Context, c *call, _ *model.ListOpenIDConnectProvidersRequest) (*model.ListOpenIDConnectProvidersResponse, error) {
+func (s *server) listOpenIDConnectProviders(
+	ctx context.Context, c *call, _ *model.ListOpenIDConnectProvidersRequest,
+) (*model.ListOpenIDConnectProvidersResponse, error) {
 	encode := func(p iam.Entity) model.OpenIDConnectProviderListEntry {
 		return model.OpenIDConnectProviderListEntry{Arn: &p.ARN}
 	}
-	return &model.ListOpenIDConnectProvidersResponse{OpenIDConnectProviderList: convert(s.iam.Entities(ctx, iam.KindProvider, c.Account()), encode)}, nil
+	return &model.ListOpenIDConnectProvidersResponse{
+		OpenIDConnectProviderList: convert(s.iam.Entities(ctx, iam.KindProvider, c.Account()), encode),
+	}, nil
 }
 
-func (s *server) addClientIDToOpenIDConnectProvider(ctx context.Context, c *call, in *model.AddClientIDToOpenIDConnectProviderRequest) (*done, error) {
+func (s *server) addClientIDToOpenIDConnectProvider(
+	ctx context.Context, c *call, in *model.AddClientIDToOpenIDConnectProviderRequest,
+) (*done, error) {
 	return nil, s.iam.SetClientID(ctx, c.on, *in.ClientID, true)
 }
 
-func (s *server) removeClientIDFromOpenIDConnectProvider(ctx context.Context, c *call, in *model.RemoveClientIDFromOpenIDConnectProviderRequest) (*done, error) {
+func (s *server) removeClientIDFromOpenIDConnectProvider(
+	ctx context.Context, c *call, in *model.RemoveClientIDFromOpenIDConnectProviderRequest,
+) (*done, error) {
 	return nil, s.iam.SetClientID(ctx, c.on, *in.ClientID, false)
 }
 
-func (s *server) updateOpenIDConnectProviderThumbprint(ctx context.Context, c *call, in *model.UpdateOpenIDConnectProviderThumbprintRequest) (*done, error) {
+func (s *server) updateOpenIDConnectProviderThumbprint(
+	ctx context.Context, c *call, in *model.UpdateOpenIDConnectProviderThumbprintRequest,
+) (*done, error) {
 	return nil, s.iam.SetThumbprints(ctx, c.on, in.ThumbprintList)
 }
 
-func (s *server) deleteOpenIDConnectProvider(ctx context.Context, c *call, _ *model.DeleteOpenIDConnectProviderRequest) (*done, error) {
+func (s *server) deleteOpenIDConnectProvider(
+	ctx context.Context, c *call, _ *model.DeleteOpenIDConnectProviderRequest,
+) (*done, error) {
 	return nil, s.iam.Delete(ctx, c.on)
 }

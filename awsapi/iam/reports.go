@@ -28,22 +28,34 @@ const reportColumns = "user,arn,user_creation_time,password_enabled,password_las
 	"access_key_2_active,access_key_2_last_rotated,access_key_2_last_used_date,access_key_2_last_used_region,access_key_2_last_used_service," +
 	"cert_1_active,cert_1_last_rotated,cert_2_active,cert_2_last_rotated"
 
-func (s *server) generateCredentialReport(ctx context.Context, c *call, _ *model.GenerateCredentialReportRequest) (*model.GenerateCredentialReportResponse, error) {
+func (s *server) generateCredentialReport(
+	ctx context.Context, c *call, _ *model.GenerateCredentialReportRequest,
+) (*model.GenerateCredentialReportResponse, error) {
 	if a, err := s.iam.Account(ctx, c.Account()); err != nil || c.Time.Sub(a.Reported) < reportLifetime {
 		return &model.GenerateCredentialReportResponse{State: new("COMPLETE")}, err
 	}
-	out := &model.GenerateCredentialReportResponse{State: new("STARTED"), Description: new("No report exists. Starting a new report generation task")}
+	out := &model.GenerateCredentialReportResponse{
+		State: new("STARTED"), Description: new("No report exists. Starting a new report generation task"),
+	}
 	return out, s.iam.SetReported(ctx, c.Account(), c.Time)
 }
 
-func (s *server) getCredentialReport(ctx context.Context, c *call, _ *model.GetCredentialReportRequest) (*model.GetCredentialReportResponse, error) {
+func (s *server) getCredentialReport(
+	ctx context.Context, c *call, _ *model.GetCredentialReportRequest,
+) (*model.GetCredentialReportResponse, error) {
 	switch a, err := s.iam.Account(ctx, c.Account()); {
 	case err != nil:
 		return nil, err
 	case a.Reported.Unix() == 0:
-		return nil, &queryerr.Error{Status: 410, Code: "ReportNotPresent", Message: "There is no credential report. Call GenerateCredentialReport."}
+		return nil, &queryerr.Error{
+			Status: 410, Code: "ReportNotPresent",
+			Message: "There is no credential report. Call GenerateCredentialReport.",
+		}
 	case c.Time.Sub(a.Reported) >= reportLifetime:
-		return nil, &queryerr.Error{Status: 410, Code: "ReportExpired", Message: "The credential report has expired. Call GenerateCredentialReport."}
+		return nil, &queryerr.Error{
+			Status: 410, Code: "ReportExpired",
+			Message: "The credential report has expired. Call GenerateCredentialReport.",
+		}
 	}
 	users, err := s.iam.ListUsers(ctx, c.Account())
 	rows := [][]string{strings.Split(reportColumns, ",")}
@@ -56,7 +68,9 @@ func (s *server) getCredentialReport(ctx context.Context, c *call, _ *model.GetC
 	}
 	var b bytes.Buffer
 	err = cmp.Or(err, csv.NewWriter(&b).WriteAll(rows))
-	return &model.GetCredentialReportResponse{Content: bytes.TrimSpace(b.Bytes()), ReportFormat: new("text/csv"), GeneratedTime: &c.Time}, err
+	return &model.GetCredentialReportResponse{
+		Content: bytes.TrimSpace(b.Bytes()), ReportFormat: new("text/csv"), GeneratedTime: &c.Time,
+	}, err
 }
 
 func (s *server) reportRow(ctx context.Context, u iam.User, name string) []string {
@@ -72,11 +86,15 @@ func (s *server) reportRow(ctx context.Context, u iam.User, name string) []strin
 			next = u.Login.Changed.AddDate(0, 0, u.Account.Passwords.MaxAge)
 		}
 	}
-	row := []string{name, u.ARN, date(u.Created), strconv.FormatBool(u.Login != nil), used, date(val(u.Login).Changed), date(next), "false"}
+	row := []string{
+		name, u.ARN, date(u.Created), strconv.FormatBool(u.Login != nil), used, date(val(u.Login).Changed), date(next),
+		"false",
+	}
 	for _, id := range append(u.AccessKeys, "", "")[:2] {
 		k, err := s.iam.AccessKey(ctx, id)
 		last := s.lastUsed(ctx, id)
-		row = append(row, strconv.FormatBool(err == nil && !k.Off), date(k.Created), date(val(last.LastUsedDate)), *last.Region, *last.ServiceName)
+		row = append(row, strconv.FormatBool(err == nil && !k.Off), date(k.Created), date(val(last.LastUsedDate)),
+			*last.Region, *last.ServiceName)
 	}
 	for _, k := range append(publicKeys(u, false), iam.PublicKey{Off: true}, iam.PublicKey{Off: true})[:2] {
 		row = append(row, strconv.FormatBool(!k.Off), date(k.Created))
@@ -86,17 +104,24 @@ func (s *server) reportRow(ctx context.Context, u iam.User, name string) []strin
 
 // serviceNames holds AWS's names of the services whose use is recorded.
 var serviceNames = map[string]string{
-	"s3": "Amazon S3", "ec2": "Amazon EC2", "iam": "AWS Identity and Access Management", "sts": "AWS Security Token Service",
-	"kms": "AWS Key Management Service", "organizations": "AWS Organizations", "cloudtrail": "AWS CloudTrail",
+	"s3": "Amazon S3", "ec2": "Amazon EC2", "iam": "AWS Identity and Access Management",
+	"sts": "AWS Security Token Service", "kms": "AWS Key Management Service", "organizations": "AWS Organizations",
+	"cloudtrail": "AWS CloudTrail",
 }
 
 // generateServiceLastAccessedDetails returns the id of a job, which is that of the entity and the time.
-func (s *server) generateServiceLastAccessedDetails(_ context.Context, c *call, _ *model.GenerateServiceLastAccessedDetailsRequest) (*model.GenerateServiceLastAccessedDetailsResponse, error) {
-	return &model.GenerateServiceLastAccessedDetailsResponse{JobId: new(fmt.Sprintf("%s-%014d", c.entity.ID, c.Time.UnixMilli()))}, nil
+func (s *server) generateServiceLastAccessedDetails(
+	_ context.Context, c *call, _ *model.GenerateServiceLastAccessedDetailsRequest,
+) (*model.GenerateServiceLastAccessedDetailsResponse, error) {
+	return &model.GenerateServiceLastAccessedDetailsResponse{
+		JobId: new(fmt.Sprintf("%s-%014d", c.entity.ID, c.Time.UnixMilli())),
+	}, nil
 }
 
 // job returns the entity of a job, and the users and roles that have its permissions.
-func (s *server) job(ctx context.Context, c *call, id string) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
+func (s *server) job(
+	ctx context.Context, c *call, id string,
+) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
 	entity, at, _ := strings.Cut(id, "-")
 	millis, err := strconv.ParseInt(at, 10, 44)
 	of, ok := s.iam.EntityByID(ctx, c.Account(), entity)
@@ -112,7 +137,9 @@ func (s *server) job(ctx context.Context, c *call, id string) (of iam.Entity, ac
 	}
 	users, err := s.iam.ListUsers(ctx, c.Account())
 	for _, u := range users {
-		if has[u.Holder()] || slices.ContainsFunc(u.Groups, func(g string) bool { return has[iam.Holder{Kind: iam.KindGroup, Account: u.AccountID, Name: g}] }) {
+		if has[u.Holder()] || slices.ContainsFunc(u.Groups, func(g string) bool {
+			return has[iam.Holder{Kind: iam.KindGroup, Account: u.AccountID, Name: g}]
+		}) {
 			actors = append(actors, u.Entity)
 		}
 	}
@@ -128,41 +155,60 @@ func (s *server) lastCall(ctx context.Context, e iam.Entity, service string) *ti
 	return nil
 }
 
-func (s *server) getServiceLastAccessedDetails(ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsRequest) (*model.GetServiceLastAccessedDetailsResponse, error) {
+func (s *server) getServiceLastAccessedDetails(
+	ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsRequest,
+) (*model.GetServiceLastAccessedDetailsResponse, error) {
 	of, actors, created, err := s.job(ctx, c, *in.JobId)
 	if err != nil {
 		return nil, err
 	}
 	allowed := slices.DeleteFunc(slices.Collect(maps.Keys(serviceNames)), func(service string) bool {
-		grants, _ := s.iam.Grants(ctx, of.Holder(), service) // an entity that was deleted just now has no users or roles
+		// an entity that was deleted just now has no users or roles
+		grants, _ := s.iam.Grants(ctx, of.Holder(), service)
 		return grants == nil
 	})
-	out := &model.GetServiceLastAccessedDetailsResponse{JobStatus: new("COMPLETED"), JobType: new("SERVICE_LEVEL"), JobCreationDate: &created, JobCompletionDate: &c.Time}
-	out.ServicesLastAccessed, out.IsTruncated, out.Marker = page(c, allowed, same, func(service string) model.ServiceLastAccessed {
-		m := model.ServiceLastAccessed{ServiceName: new(serviceNames[service]), ServiceNamespace: &service, TotalAuthenticatedEntities: new(0)}
-		for _, e := range actors {
-			if at := s.lastCall(ctx, e, service); at != nil {
-				if *m.TotalAuthenticatedEntities++; at.After(val(m.LastAuthenticated)) {
-					m.LastAuthenticated, m.LastAuthenticatedEntity, m.LastAuthenticatedRegion = at, &e.ARN, &s.region
+	out := &model.GetServiceLastAccessedDetailsResponse{
+		JobStatus: new("COMPLETED"), JobType: new("SERVICE_LEVEL"), JobCreationDate: &created,
+		JobCompletionDate: &c.Time,
+	}
+	out.ServicesLastAccessed, out.IsTruncated, out.Marker = page(c, allowed, same,
+		func(service string) model.ServiceLastAccessed {
+			m := model.ServiceLastAccessed{
+				ServiceName: new(serviceNames[service]), ServiceNamespace: &service, TotalAuthenticatedEntities: new(0),
+			}
+			for _, e := range actors {
+				if at := s.lastCall(ctx, e, service); at != nil {
+					if *m.TotalAuthenticatedEntities++; at.After(val(m.LastAuthenticated)) {
+						m.LastAuthenticated, m.LastAuthenticatedEntity, m.LastAuthenticatedRegion =
+							at, &e.ARN, &s.region
+					}
 				}
 			}
-		}
-		return m
-	})
+			return m
+		})
 	return out, nil
 }
 
-func (s *server) getServiceLastAccessedDetailsWithEntities(ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsWithEntitiesRequest) (*model.GetServiceLastAccessedDetailsWithEntitiesResponse, error) {
+func (s *server) getServiceLastAccessedDetailsWithEntities(
+	ctx context.Context, c *call, in *model.GetServiceLastAccessedDetailsWithEntitiesRequest,
+) (*model.GetServiceLastAccessedDetailsWithEntitiesResponse, error) {
 	_, actors, created, err := s.job(ctx, c, *in.JobId)
-	out := &model.GetServiceLastAccessedDetailsWithEntitiesResponse{JobStatus: new("COMPLETED"), JobCreationDate: &created, JobCompletionDate: &c.Time}
-	out.EntityDetailsList, out.IsTruncated, out.Marker = page(c, actors, byName, func(e iam.Entity) model.EntityDetails {
-		info := &model.EntityInfo{Arn: &e.ARN, Name: &e.Name, Type: new(strings.ToUpper(e.Kind.String())), Id: &e.ID, Path: &e.Path}
-		return model.EntityDetails{EntityInfo: info, LastAuthenticated: s.lastCall(ctx, e, *in.ServiceNamespace)}
-	})
+	out := &model.GetServiceLastAccessedDetailsWithEntitiesResponse{
+		JobStatus: new("COMPLETED"), JobCreationDate: &created, JobCompletionDate: &c.Time,
+	}
+	out.EntityDetailsList, out.IsTruncated, out.Marker = page(c, actors, byName,
+		func(e iam.Entity) model.EntityDetails {
+			info := &model.EntityInfo{
+				Arn: &e.ARN, Name: &e.Name, Type: new(strings.ToUpper(e.Kind.String())), Id: &e.ID, Path: &e.Path,
+			}
+			return model.EntityDetails{EntityInfo: info, LastAuthenticated: s.lastCall(ctx, e, *in.ServiceNamespace)}
+		})
 	return out, err
 }
 
-func (s *server) listPoliciesGrantingServiceAccess(ctx context.Context, c *call, in *model.ListPoliciesGrantingServiceAccessRequest) (*model.ListPoliciesGrantingServiceAccessResponse, error) {
+func (s *server) listPoliciesGrantingServiceAccess(
+	ctx context.Context, c *call, in *model.ListPoliciesGrantingServiceAccessRequest,
+) (*model.ListPoliciesGrantingServiceAccessResponse, error) {
 	out := &model.ListPoliciesGrantingServiceAccessResponse{IsTruncated: new(false)}
 	for _, service := range in.ServiceNamespaces {
 		grants, err := s.iam.Grants(ctx, c.on, service)
@@ -170,16 +216,21 @@ func (s *server) listPoliciesGrantingServiceAccess(ctx context.Context, c *call,
 			return nil, err
 		}
 		out.PoliciesGrantingServiceAccess = append(out.PoliciesGrantingServiceAccess,
-			model.ListPoliciesGrantingServiceAccessEntry{ServiceNamespace: &service, Policies: convert(grants, encodeGrant)})
+			model.ListPoliciesGrantingServiceAccessEntry{
+				ServiceNamespace: &service, Policies: convert(grants, encodeGrant),
+			})
 	}
 	return out, nil
 }
 
 func encodeGrant(g iam.Grant) model.PolicyGrantingServiceAccess {
 	if g.Holder.Kind == 0 {
-		return model.PolicyGrantingServiceAccess{PolicyName: encodeAttached(g.Name).PolicyName, PolicyType: new("MANAGED"), PolicyArn: &g.Name}
+		return model.PolicyGrantingServiceAccess{
+			PolicyName: encodeAttached(g.Name).PolicyName, PolicyType: new("MANAGED"), PolicyArn: &g.Name,
+		}
 	}
 	return model.PolicyGrantingServiceAccess{
-		PolicyName: &g.Name, PolicyType: new("INLINE"), EntityType: new(strings.ToUpper(g.Holder.Kind.String())), EntityName: &g.Holder.Name,
+		PolicyName: &g.Name, PolicyType: new("INLINE"), EntityType: new(strings.ToUpper(g.Holder.Kind.String())),
+		EntityName: &g.Holder.Name,
 	}
 }

@@ -7,8 +7,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createRole(ctx context.Context, c *call, in *model.CreateRoleRequest) (*model.CreateRoleResponse, error) {
-	o := iam.RoleOptions{Options: decodeOptions(in.Path, in.Tags, in.PermissionsBoundary), Description: val(in.Description), MaxSession: val(in.MaxSessionDuration)}
+func (s *server) createRole(
+	ctx context.Context, c *call, in *model.CreateRoleRequest,
+) (*model.CreateRoleResponse, error) {
+	o := iam.RoleOptions{
+		Options: decodeOptions(in.Path, in.Tags, in.PermissionsBoundary), Description: val(in.Description),
+		MaxSession: val(in.MaxSessionDuration),
+	}
 	r, err := s.iam.CreateRole(ctx, c.Account(), *in.RoleName, []byte(*in.AssumeRolePolicyDocument), o)
 	return &model.CreateRoleResponse{Role: encodeWholeRole(r)}, err
 }
@@ -30,15 +35,21 @@ func (s *server) deleteRole(ctx context.Context, c *call, _ *model.DeleteRoleReq
 	return nil, s.iam.Delete(ctx, c.on)
 }
 
-func (s *server) updateAssumeRolePolicy(ctx context.Context, c *call, in *model.UpdateAssumeRolePolicyRequest) (*done, error) {
+func (s *server) updateAssumeRolePolicy(
+	ctx context.Context, c *call, in *model.UpdateAssumeRolePolicyRequest,
+) (*done, error) {
 	return nil, s.iam.SetTrust(ctx, c.Account(), c.on.Name, []byte(*in.PolicyDocument))
 }
 
-func (s *server) updateRole(ctx context.Context, c *call, in *model.UpdateRoleRequest) (*model.UpdateRoleResponse, error) {
+func (s *server) updateRole(
+	ctx context.Context, c *call, in *model.UpdateRoleRequest,
+) (*model.UpdateRoleResponse, error) {
 	return new(model.UpdateRoleResponse), s.iam.UpdateRole(ctx, c.on, in.Description, in.MaxSessionDuration)
 }
 
-func (s *server) updateRoleDescription(ctx context.Context, c *call, in *model.UpdateRoleDescriptionRequest) (*model.UpdateRoleDescriptionResponse, error) {
+func (s *server) updateRoleDescription(
+	ctx context.Context, c *call, in *model.UpdateRoleDescriptionRequest,
+) (*model.UpdateRoleDescriptionResponse, error) {
 	if err := s.iam.UpdateRole(ctx, c.on, in.Description, nil); err != nil {
 		return nil, err
 	}
@@ -48,8 +59,11 @@ func (s *server) updateRoleDescription(ctx context.Context, c *call, in *model.U
 
 // createServiceLinkedRole returns AWS's error for a service that has no service-linked role. No service here has such a
 // role.
-func (s *server) createServiceLinkedRole(_ context.Context, _ *call, in *model.CreateServiceLinkedRoleRequest) (*model.CreateServiceLinkedRoleResponse, error) {
-	return nil, invalidInput("Cannot find Service Linked Role template for %s: the services of this server need none.", *in.AWSServiceName)
+func (s *server) createServiceLinkedRole(
+	_ context.Context, _ *call, in *model.CreateServiceLinkedRoleRequest,
+) (*model.CreateServiceLinkedRoleResponse, error) {
+	return nil, invalidInput("Cannot find Service Linked Role template for %s: the services of this server need none.",
+		*in.AWSServiceName)
 }
 
 func (s *server) roleLastUsed(ctx context.Context, id string) *model.RoleLastUsed {
@@ -68,7 +82,8 @@ func encodeWholeRole(r iam.Role) *model.Role {
 
 func encodeRole(r iam.Role) model.Role {
 	return model.Role{
-		Path: &r.Path, RoleName: &r.Name, RoleId: &r.ID, Arn: &r.ARN, CreateDate: &r.Created, AssumeRolePolicyDocument: encodeDocument(r.Trust),
-		Description: optional(r.Description), MaxSessionDuration: &r.MaxSession,
+		Path: &r.Path, RoleName: &r.Name, RoleId: &r.ID, Arn: &r.ARN, CreateDate: &r.Created,
+		AssumeRolePolicyDocument: encodeDocument(r.Trust), Description: optional(r.Description),
+		MaxSessionDuration: &r.MaxSession,
 	}
 }

@@ -1,6 +1,6 @@
 // Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
-// actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow the
-// action. Requests see and change only the account of their caller; core/iam carries them out.
+// actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow
+// the action. Requests see and change only the account of their caller; core/iam carries them out.
 package iam
 
 import (
@@ -32,11 +32,14 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
 		}
 		if r.Who.Temporary() && r.Who.RoleName == "" { // as at AWS without MFA, sessions of users cannot use IAM
-			return nil, errs.New(errs.Denied, "InvalidClientTokenId", "The security token included in the request is invalid")
+			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
+				"The security token included in the request is invalid")
 		}
 		return a(ctx, &call{Request: r, iam: s.iam, form: form}, form)
 	}
-	return queryserver.New(cfg, queryserver.Service{Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), Run: run})
+	return queryserver.New(cfg, queryserver.Service{
+		Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), Run: run,
+	})
 }
 
 // call is a request to an action.
@@ -53,7 +56,9 @@ type call struct {
 type action = func(context.Context, *call, *query.Form) (queryserver.Result, error)
 
 // handle returns an action that policies must allow on the given resource.
-func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](h func(context.Context, *call, *In) (*Out, error), on resource) action {
+func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
+	h func(context.Context, *call, *In) (*Out, error), on resource,
+) action {
 	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit, h)
 }
 

@@ -19,15 +19,20 @@ const (
 	maxMatched         = 32        // statements in a result
 )
 
-func (s *server) simulatePrincipalPolicy(ctx context.Context, c *call, in *model.SimulatePrincipalPolicyRequest) (*model.SimulatePolicyResponse, error) {
+func (s *server) simulatePrincipalPolicy(
+	ctx context.Context, c *call, in *model.SimulatePrincipalPolicyRequest,
+) (*model.SimulatePolicyResponse, error) {
 	return s.simulateCustomPolicy(ctx, c, &model.SimulateCustomPolicyRequest{
-		PolicyInputList: in.PolicyInputList, PermissionsBoundaryPolicyInputList: in.PermissionsBoundaryPolicyInputList, ActionNames: in.ActionNames,
-		ResourceArns: in.ResourceArns, ResourcePolicy: in.ResourcePolicy, ResourceOwner: in.ResourceOwner, CallerArn: in.CallerArn, ContextEntries: in.ContextEntries,
+		PolicyInputList: in.PolicyInputList, PermissionsBoundaryPolicyInputList: in.PermissionsBoundaryPolicyInputList,
+		ActionNames: in.ActionNames, ResourceArns: in.ResourceArns, ResourcePolicy: in.ResourcePolicy,
+		ResourceOwner: in.ResourceOwner, CallerArn: in.CallerArn, ContextEntries: in.ContextEntries,
 	})
 }
 
 // simulateCustomPolicy returns one result for each action and resource.
-func (s *server) simulateCustomPolicy(ctx context.Context, c *call, in *model.SimulateCustomPolicyRequest) (*model.SimulatePolicyResponse, error) {
+func (s *server) simulateCustomPolicy(
+	ctx context.Context, c *call, in *model.SimulateCustomPolicyRequest,
+) (*model.SimulatePolicyResponse, error) {
 	ask, err := decodeSimulation(c, in)
 	if err != nil {
 		return nil, err
@@ -59,8 +64,9 @@ func (s *server) simulateCustomPolicy(ctx context.Context, c *call, in *model.Si
 func decodeSimulation(c *call, in *model.SimulateCustomPolicyRequest) (iam.Simulation, error) {
 	owner, _ := iam.SplitARN(val(in.ResourceOwner))
 	ask := iam.Simulation{
-		Account: c.Account(), Source: c.on, Policies: in.PolicyInputList, Boundary: cmp.Or(in.PermissionsBoundaryPolicyInputList...),
-		ResourcePolicy: val(in.ResourcePolicy), ResourceOwner: owner, CallerARN: val(in.CallerArn), Context: map[string][]string{},
+		Account: c.Account(), Source: c.on, Policies: in.PolicyInputList,
+		Boundary: cmp.Or(in.PermissionsBoundaryPolicyInputList...), ResourcePolicy: val(in.ResourcePolicy),
+		ResourceOwner: owner, CallerARN: val(in.CallerArn), Context: map[string][]string{},
 	}
 	size := len(strings.Join(in.PolicyInputList, ""))
 	for _, e := range in.ContextEntries {
@@ -76,24 +82,32 @@ func decodeSimulation(c *call, in *model.SimulateCustomPolicyRequest) (iam.Simul
 	case in.ResourceOwner != nil && owner == "":
 		return ask, invalidInput("ResourceOwner is not the ARN of an account.")
 	case len(in.ActionNames)*max(len(in.ResourceArns), 1) > maxSimulated || size > maxSimulatedInputs:
-		return ask, invalidInput("A simulation has at most %d pairs of action and resource, and %d bytes of policies and context.", maxSimulated, maxSimulatedInputs)
+		return ask, invalidInput(
+			"A simulation has at most %d pairs of action and resource, and %d bytes of policies and context.",
+			maxSimulated, maxSimulatedInputs)
 	}
 	return ask, nil
 }
 
 func encodeSimulated(action, arn string, r iam.Simulated) model.EvaluationResult {
-	decision := [...]string{policy.ImplicitDeny: "implicitDeny", policy.Allowed: "allowed", policy.ExplicitDeny: "explicitDeny"}[r.Decision]
+	decision := [...]string{
+		policy.ImplicitDeny: "implicitDeny", policy.Allowed: "allowed", policy.ExplicitDeny: "explicitDeny",
+	}[r.Decision]
 	out := model.EvaluationResult{
-		EvalActionName: &action, EvalResourceName: &arn, EvalDecision: &decision, MissingContextValues: convert(r.Missing[:min(len(r.Missing), maxMatched)], same),
-		MatchedStatements: convert(r.Statements[:min(len(r.Statements), maxMatched)], encodeStatement),
+		EvalActionName: &action, EvalResourceName: &arn, EvalDecision: &decision,
+		MissingContextValues: convert(r.Missing[:min(len(r.Missing), maxMatched)], same),
+		MatchedStatements:    convert(r.Statements[:min(len(r.Statements), maxMatched)], encodeStatement),
 	}
 	if r.ByBoundary != nil {
-		out.PermissionsBoundaryDecisionDetail = &model.PermissionsBoundaryDecisionDetail{AllowedByPermissionsBoundary: r.ByBoundary}
+		out.PermissionsBoundaryDecisionDetail = &model.PermissionsBoundaryDecisionDetail{
+			AllowedByPermissionsBoundary: r.ByBoundary,
+		}
 	}
 	if arn != "*" {
 		out.ResourceSpecificResults = []model.ResourceSpecificResult{{
 			EvalResourceName: &arn, EvalResourceDecision: &decision, MatchedStatements: out.MatchedStatements,
-			MissingContextValues: out.MissingContextValues, PermissionsBoundaryDecisionDetail: out.PermissionsBoundaryDecisionDetail,
+			MissingContextValues:              out.MissingContextValues,
+			PermissionsBoundaryDecisionDetail: out.PermissionsBoundaryDecisionDetail,
 		}}
 	}
 	return out
@@ -106,15 +120,21 @@ func encodeStatement(m policy.Match) model.Statement {
 	}
 	return model.Statement{
 		SourcePolicyId: encodeAttached(m.Policy).PolicyName, SourcePolicyType: &source,
-		StartPosition: &model.Position{Line: &m.Start.Line, Column: &m.Start.Column}, EndPosition: &model.Position{Line: &m.End.Line, Column: &m.End.Column},
+		StartPosition: &model.Position{Line: &m.Start.Line, Column: &m.Start.Column},
+		EndPosition:   &model.Position{Line: &m.End.Line, Column: &m.End.Column},
 	}
 }
 
-func (s *server) getContextKeysForPrincipalPolicy(ctx context.Context, c *call, in *model.GetContextKeysForPrincipalPolicyRequest) (*model.GetContextKeysForPolicyResponse, error) {
-	return s.getContextKeysForCustomPolicy(ctx, c, &model.GetContextKeysForCustomPolicyRequest{PolicyInputList: in.PolicyInputList})
+func (s *server) getContextKeysForPrincipalPolicy(
+	ctx context.Context, c *call, in *model.GetContextKeysForPrincipalPolicyRequest,
+) (*model.GetContextKeysForPolicyResponse, error) {
+	return s.getContextKeysForCustomPolicy(ctx, c,
+		&model.GetContextKeysForCustomPolicyRequest{PolicyInputList: in.PolicyInputList})
 }
 
-func (s *server) getContextKeysForCustomPolicy(ctx context.Context, c *call, in *model.GetContextKeysForCustomPolicyRequest) (*model.GetContextKeysForPolicyResponse, error) {
+func (s *server) getContextKeysForCustomPolicy(
+	ctx context.Context, c *call, in *model.GetContextKeysForCustomPolicyRequest,
+) (*model.GetContextKeysForPolicyResponse, error) {
 	sim, err := s.iam.Simulator(ctx, iam.Simulation{Account: c.Account(), Source: c.on, Policies: in.PolicyInputList})
 	if err != nil {
 		return nil, err

@@ -57,22 +57,32 @@ func (s *server) tagInstanceProfile(ctx context.Context, c *call, in *model.TagI
 	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
 }
 
-func (s *server) untagInstanceProfile(ctx context.Context, c *call, in *model.UntagInstanceProfileRequest) (*done, error) {
+func (s *server) untagInstanceProfile(
+	ctx context.Context, c *call, in *model.UntagInstanceProfileRequest,
+) (*done, error) {
 	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
 }
 
-func (s *server) tagOpenIDConnectProvider(ctx context.Context, c *call, in *model.TagOpenIDConnectProviderRequest) (*done, error) {
+func (s *server) tagOpenIDConnectProvider(
+	ctx context.Context, c *call, in *model.TagOpenIDConnectProviderRequest,
+) (*done, error) {
 	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
 }
 
-func (s *server) untagOpenIDConnectProvider(ctx context.Context, c *call, in *model.UntagOpenIDConnectProviderRequest) (*done, error) {
+func (s *server) untagOpenIDConnectProvider(
+	ctx context.Context, c *call, in *model.UntagOpenIDConnectProviderRequest,
+) (*done, error) {
 	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
 }
 
-func (s *server) tagServerCertificate(ctx context.Context, c *call, in *model.TagServerCertificateRequest) (*done, error) {
+func (s *server) tagServerCertificate(
+	ctx context.Context, c *call, in *model.TagServerCertificateRequest,
+) (*done, error) {
 	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
 }
 
-func (s *server) untagServerCertificate(ctx context.Context, c *call, in *model.UntagServerCertificateRequest) (*done, error) {
+func (s *server) untagServerCertificate(
+	ctx context.Context, c *call, in *model.UntagServerCertificateRequest,
+) (*done, error) {
 	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
 }

@@ -8,9 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-func (s *server) createUser(ctx context.Context, c *call, in *model.CreateUserRequest) (*model.CreateUserResponse, error) {
+func (s *server) createUser(
+	ctx context.Context, c *call, in *model.CreateUserRequest,
+) (*model.CreateUserResponse, error) {
 	o := decodeOptions(in.Path, in.Tags, in.PermissionsBoundary)
-	u, _, err := s.iam.CreateUser(ctx, *in.UserName, iam.CreateUserOptions{AccountID: c.Account(), NoAccessKey: true, Options: o})
+	u, _, err := s.iam.CreateUser(ctx, *in.UserName,
+		iam.CreateUserOptions{AccountID: c.Account(), NoAccessKey: true, Options: o})
 	return &model.CreateUserResponse{User: encodeWholeUser(u)}, err
 }
 

@@ -10,20 +10,26 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 )
 
-func (s *service) createAlias(ctx context.Context, r *awsjson.Request, in *model.CreateAliasRequest) (awsjson.None, error) {
+func (s *service) createAlias(
+	ctx context.Context, r *awsjson.Request, in *model.CreateAliasRequest,
+) (awsjson.None, error) {
 	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, false, in.TargetKeyId)
 }
 
-func (s *service) updateAlias(ctx context.Context, r *awsjson.Request, in *model.UpdateAliasRequest) (awsjson.None, error) {
+func (s *service) updateAlias(
+	ctx context.Context, r *awsjson.Request, in *model.UpdateAliasRequest,
+) (awsjson.None, error) {
 	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, true, in.TargetKeyId)
 }
 
-func (s *service) deleteAlias(ctx context.Context, r *awsjson.Request, in *model.DeleteAliasRequest) (awsjson.None, error) {
+func (s *service) deleteAlias(
+	ctx context.Context, r *awsjson.Request, in *model.DeleteAliasRequest,
+) (awsjson.None, error) {
 	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, true, "")
 }
 
-// moveAlias gives an alias to the key target, or to none. The caller needs permission for the alias, for the key that has it if
-// it exists, and for the target.
+// moveAlias gives an alias to the key target, or to none. The caller needs permission for the alias, for the key that
+// has it if it exists, and for the target.
 func (s *service) moveAlias(ctx context.Context, r *awsjson.Request, name string, exists bool, target string) error {
 	if err := kms.CheckAlias(name); err != nil {
 		return err
@@ -44,7 +50,9 @@ func (s *service) moveAlias(ctx context.Context, r *awsjson.Request, name string
 	return s.keys.MoveAlias(ctx, r.Who.AccountID, name, from.ID, to.ID)
 }
 
-func (s *service) listAliases(ctx context.Context, r *awsjson.Request, in *model.ListAliasesRequest) (*model.ListAliasesResponse, error) {
+func (s *service) listAliases(
+	ctx context.Context, r *awsjson.Request, in *model.ListAliasesRequest,
+) (*model.ListAliasesResponse, error) {
 	err := r.Authorize(ctx, iam.Request{})
 	if err != nil {
 		return nil, err
@@ -68,8 +76,11 @@ func (s *service) listAliases(ctx context.Context, r *awsjson.Request, in *model
 		}
 	}
 	for _, name := range []string{kms.DefaultAlias, kms.VolumeAlias} { // listed before their keys are made, as at AWS
-		if in.KeyId == "" && !slices.ContainsFunc(all, func(a model.AliasListEntry) bool { return *a.AliasName == name }) {
-			all = append(all, model.AliasListEntry{AliasName: &name, AliasArn: new(s.keys.AliasARN(r.Who.AccountID, name))})
+		if in.KeyId == "" &&
+			!slices.ContainsFunc(all, func(a model.AliasListEntry) bool { return *a.AliasName == name }) {
+			all = append(all, model.AliasListEntry{
+				AliasName: &name, AliasArn: new(s.keys.AliasARN(r.Who.AccountID, name)),
+			})
 		}
 	}
 	items, next, err := page(all, func(a model.AliasListEntry) string { return *a.AliasName }, in.Marker, in.Limit)

@@ -16,7 +16,8 @@ type facts = map[string][]string
 // takesAlias reports whether an action accepts an alias for its key. Those that manage a key do not.
 func takesAlias(action string) bool {
 	switch action {
-	case "kms:DescribeKey", "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt", "kms:GenerateDataKey", "kms:GenerateDataKeyWithoutPlaintext":
+	case "kms:DescribeKey", "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt", "kms:GenerateDataKey",
+		"kms:GenerateDataKeyWithoutPlaintext":
 		return true
 	}
 	return false
@@ -51,7 +52,8 @@ func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u km
 // find returns the key with a name. It does not ask for permission.
 func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (kms.Key, error) {
 	if aliasIn(name) != "" && !takesAlias(r.Action) {
-		return kms.Key{}, errs.New(errs.Invalid, "InvalidArnException", "Key Aliases are not supported for this operation.")
+		return kms.Key{}, errs.New(errs.Invalid, "InvalidArnException",
+			"Key Aliases are not supported for this operation.")
 	}
 	k, err := s.keys.Find(ctx, r.Who.AccountID, name)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(r.Who.AccountID, name) {
@@ -80,14 +82,18 @@ func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, 
 
 // hidden returns the error for a key of another account that does not exist or that the caller may not use.
 func hidden(r *awsjson.Request, cause error) error {
-	e := errs.New(errs.Denied, awsjson.AccessDenied, "User: %s is not authorized to perform: %s on this resource because the resource does "+
-		"not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly denies access", r.Who.ARN, r.Action)
+	e := errs.New(errs.Denied, awsjson.AccessDenied,
+		"User: %s is not authorized to perform: %s on this resource because the resource does "+
+			"not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly "+
+			"denies access", r.Who.ARN, r.Action)
 	e.Err = cause
 	return e
 }
 
 // change calls fn with the key of a name if the caller may perform the action of the request on it.
-func (s *service) change(ctx context.Context, r *awsjson.Request, name string, f facts, fn func(kms.Key) error) (awsjson.None, error) {
+func (s *service) change(
+	ctx context.Context, r *awsjson.Request, name string, f facts, fn func(kms.Key) error,
+) (awsjson.None, error) {
 	k, err := s.key(ctx, r, name, kms.Use{Facts: f})
 	if err == nil {
 		err = fn(k)

@@ -17,14 +17,17 @@ import (
 func checkAlgorithms(names ...string) error {
 	for _, name := range names {
 		if cmp.Or(name, symmetric) != symmetric {
-			return errs.New(errs.Invalid, "InvalidKeyUsageException", "Algorithm %.64s is incompatible with key spec %s.", name, symmetric)
+			return errs.New(errs.Invalid, "InvalidKeyUsageException",
+				"Algorithm %.64s is incompatible with key spec %s.", name, symmetric)
 		}
 	}
 	return nil
 }
 
 // seal encrypts data with the key of a name, if the caller may.
-func (s *service) seal(ctx context.Context, r *awsjson.Request, name string, plain []byte, u kms.Use) (kms.Key, []byte, error) {
+func (s *service) seal(
+	ctx context.Context, r *awsjson.Request, name string, plain []byte, u kms.Use,
+) (kms.Key, []byte, error) {
 	k, err := s.key(ctx, r, name, u)
 	if err != nil {
 		return k, nil, err
@@ -34,7 +37,9 @@ func (s *service) seal(ctx context.Context, r *awsjson.Request, name string, pla
 }
 
 // open decrypts a ciphertext if the caller has the permission. If name is not empty, it must name the ciphertext's key.
-func (s *service) open(ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use) (kms.Key, []byte, error) {
+func (s *service) open(
+	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
+) (kms.Key, []byte, error) {
 	k, err := s.keys.KeyOf(ctx, blob)
 	switch {
 	case errs.ReasonOf(err) == kms.NotFound:
@@ -45,7 +50,8 @@ func (s *service) open(ctx context.Context, r *awsjson.Request, name string, blo
 	if err == nil && name != "" {
 		var named kms.Key
 		if named, err = s.key(ctx, r, name, u); err == nil && named.ID != k.ID {
-			err = errs.New(errs.Invalid, "IncorrectKeyException", "The key ID in the request does not identify a CMK that can perform this operation.")
+			err = errs.New(errs.Invalid, "IncorrectKeyException",
+				"The key ID in the request does not identify a CMK that can perform this operation.")
 		}
 	}
 	if err != nil {
@@ -55,7 +61,9 @@ func (s *service) open(ctx context.Context, r *awsjson.Request, name string, blo
 	return k, plain, err
 }
 
-func (s *service) encrypt(ctx context.Context, r *awsjson.Request, in *model.EncryptRequest) (*model.EncryptResponse, error) {
+func (s *service) encrypt(
+	ctx context.Context, r *awsjson.Request, in *model.EncryptRequest,
+) (*model.EncryptResponse, error) {
 	k, blob, err := s.seal(ctx, r, in.KeyId, in.Plaintext, kms.Use{Context: in.EncryptionContext})
 	if err != nil {
 		return nil, err
@@ -64,7 +72,9 @@ func (s *service) encrypt(ctx context.Context, r *awsjson.Request, in *model.Enc
 	return out, orDryRun(checkAlgorithms(in.EncryptionAlgorithm), in.DryRun)
 }
 
-func (s *service) decrypt(ctx context.Context, r *awsjson.Request, in *model.DecryptRequest) (*model.DecryptResponse, error) {
+func (s *service) decrypt(
+	ctx context.Context, r *awsjson.Request, in *model.DecryptRequest,
+) (*model.DecryptResponse, error) {
 	k, plain, err := s.open(ctx, r, in.KeyId, in.CiphertextBlob, kms.Use{Context: in.EncryptionContext})
 	if err != nil {
 		return nil, err
@@ -73,15 +83,21 @@ func (s *service) decrypt(ctx context.Context, r *awsjson.Request, in *model.Dec
 	return out, orDryRun(checkAlgorithms(in.EncryptionAlgorithm), in.DryRun)
 }
 
-func (s *service) reEncrypt(ctx context.Context, r *awsjson.Request, in *model.ReEncryptRequest) (*model.ReEncryptResponse, error) {
+func (s *service) reEncrypt(
+	ctx context.Context, r *awsjson.Request, in *model.ReEncryptRequest,
+) (*model.ReEncryptResponse, error) {
 	from, _ := s.keys.KeyOf(ctx, in.CiphertextBlob) // open and seal report the errors
 	to, _ := s.find(ctx, r, in.DestinationKeyId)
 	f := facts{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
-	from, plain, err := s.open(ctx, r, in.SourceKeyId, in.CiphertextBlob, kms.Use{Action: "kms:ReEncryptFrom", Context: in.SourceEncryptionContext, Facts: f})
+	from, plain, err := s.open(ctx, r, in.SourceKeyId, in.CiphertextBlob, kms.Use{
+		Action: "kms:ReEncryptFrom", Context: in.SourceEncryptionContext, Facts: f,
+	})
 	if err != nil {
 		return nil, err
 	}
-	to, blob, err := s.seal(ctx, r, in.DestinationKeyId, plain, kms.Use{Action: "kms:ReEncryptTo", Context: in.DestinationEncryptionContext, Facts: f})
+	to, blob, err := s.seal(ctx, r, in.DestinationKeyId, plain, kms.Use{
+		Action: "kms:ReEncryptTo", Context: in.DestinationEncryptionContext, Facts: f,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +108,9 @@ func (s *service) reEncrypt(ctx context.Context, r *awsjson.Request, in *model.R
 	return out, orDryRun(checkAlgorithms(in.SourceEncryptionAlgorithm, in.DestinationEncryptionAlgorithm), in.DryRun)
 }
 
-func (s *service) generateDataKey(ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyRequest) (*model.GenerateDataKeyResponse, error) {
+func (s *service) generateDataKey(
+	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyRequest,
+) (*model.GenerateDataKeyResponse, error) {
 	if (in.KeySpec == "") == (in.NumberOfBytes == nil) {
 		return nil, invalid("Please specify either number of bytes or key spec.")
 	}
@@ -104,7 +122,9 @@ func (s *service) generateDataKey(ctx context.Context, r *awsjson.Request, in *m
 	return &model.GenerateDataKeyResponse{KeyId: &k.ARN, CiphertextBlob: blob, Plaintext: plain}, nil
 }
 
-func (s *service) generateDataKeyWithoutPlaintext(ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyWithoutPlaintextRequest) (*model.GenerateDataKeyWithoutPlaintextResponse, error) {
+func (s *service) generateDataKeyWithoutPlaintext(
+	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyWithoutPlaintextRequest,
+) (*model.GenerateDataKeyWithoutPlaintextResponse, error) {
 	out, err := s.generateDataKey(ctx, r, &model.GenerateDataKeyRequest{
 		KeyId: in.KeyId, EncryptionContext: in.EncryptionContext, KeySpec: in.KeySpec, NumberOfBytes: in.NumberOfBytes,
 		DryRun: in.DryRun,
@@ -115,7 +135,9 @@ func (s *service) generateDataKeyWithoutPlaintext(ctx context.Context, r *awsjso
 	return &model.GenerateDataKeyWithoutPlaintextResponse{KeyId: out.KeyId, CiphertextBlob: out.CiphertextBlob}, nil
 }
 
-func (s *service) generateRandom(ctx context.Context, r *awsjson.Request, in *model.GenerateRandomRequest) (*model.GenerateRandomResponse, error) {
+func (s *service) generateRandom(
+	ctx context.Context, r *awsjson.Request, in *model.GenerateRandomRequest,
+) (*model.GenerateRandomResponse, error) {
 	return &model.GenerateRandomResponse{Plaintext: random(*in.NumberOfBytes)}, r.Authorize(ctx, iam.Request{})
 }
 

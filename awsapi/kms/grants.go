@@ -26,7 +26,8 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 		Subset: constraints.EncryptionContextSubset, Equals: constraints.EncryptionContextEquals,
 	}
 	u := kms.Use{Grant: g, Facts: facts{
-		"kms:granteeprincipal": {in.GranteePrincipal}, "kms:grantoperations": in.Operations, "kms:grantisforawsresource": {"false"},
+		"kms:granteeprincipal": {in.GranteePrincipal}, "kms:grantoperations": in.Operations,
+		"kms:grantisforawsresource": {"false"},
 	}}
 	if in.RetiringPrincipal != "" {
 		u.Facts["kms:retiringprincipal"] = []string{in.RetiringPrincipal}
@@ -47,7 +48,9 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	return u, nil
 }
 
-func (s *service) createGrant(ctx context.Context, r *awsjson.Request, in *model.CreateGrantRequest) (*model.CreateGrantResponse, error) {
+func (s *service) createGrant(
+	ctx context.Context, r *awsjson.Request, in *model.CreateGrantRequest,
+) (*model.CreateGrantResponse, error) {
 	u, err := grantUse(in, r.Who.AccountID)
 	if err != nil {
 		return nil, err
@@ -70,7 +73,9 @@ func (s *service) createGrant(ctx context.Context, r *awsjson.Request, in *model
 }
 
 // grantPage returns a page of the wanted grants of keys.
-func grantPage(marker string, limit *int, wanted func(kms.Grant) bool, of ...kms.Key) (*model.ListGrantsResponse, error) {
+func grantPage(
+	marker string, limit *int, wanted func(kms.Grant) bool, of ...kms.Key,
+) (*model.ListGrantsResponse, error) {
 	var all []model.GrantListEntry
 	for _, k := range of {
 		for _, g := range k.Grants() {
@@ -97,7 +102,9 @@ func grantEntry(k kms.Key, g kms.Grant) model.GrantListEntry {
 	return e
 }
 
-func (s *service) listGrants(ctx context.Context, r *awsjson.Request, in *model.ListGrantsRequest) (*model.ListGrantsResponse, error) {
+func (s *service) listGrants(
+	ctx context.Context, r *awsjson.Request, in *model.ListGrantsRequest,
+) (*model.ListGrantsResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err != nil {
 		return nil, err
@@ -107,12 +114,15 @@ func (s *service) listGrants(ctx context.Context, r *awsjson.Request, in *model.
 	}, k)
 }
 
-func (s *service) listRetirableGrants(ctx context.Context, r *awsjson.Request, in *model.ListRetirableGrantsRequest) (*model.ListGrantsResponse, error) {
+func (s *service) listRetirableGrants(
+	ctx context.Context, r *awsjson.Request, in *model.ListRetirableGrantsRequest,
+) (*model.ListGrantsResponse, error) {
 	if err := r.Authorize(ctx, iam.Request{}); err != nil {
 		return nil, err
 	}
 	if f := strings.Split(in.RetiringPrincipal, ":"); len(f) < 6 || f[4] != r.Who.AccountID {
-		return nil, errs.New(errs.Invalid, "InvalidArnException", "The retiring principal must be the ARN of a principal in your account.")
+		return nil, errs.New(errs.Invalid, "InvalidArnException",
+			"The retiring principal must be the ARN of a principal in your account.")
 	}
 	wanted := func(g kms.Grant) bool { return g.Retiring.ARN == in.RetiringPrincipal }
 	of, err := s.keys.KeysWithGrant(ctx, wanted)
@@ -122,7 +132,9 @@ func (s *service) listRetirableGrants(ctx context.Context, r *awsjson.Request, i
 	return grantPage(in.Marker, in.Limit, wanted, of...)
 }
 
-func (s *service) revokeGrant(ctx context.Context, r *awsjson.Request, in *model.RevokeGrantRequest) (awsjson.None, error) {
+func (s *service) revokeGrant(
+	ctx context.Context, r *awsjson.Request, in *model.RevokeGrantRequest,
+) (awsjson.None, error) {
 	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error {
 		if _, err := grantOf(k, in.GrantId); err != nil || awsjson.Value(in.DryRun) {
 			return orDryRun(err, in.DryRun)
@@ -140,7 +152,9 @@ func grantOf(k kms.Key, id string) (kms.Grant, error) {
 	return kms.Grant{}, errs.New(errs.NotFound, kms.NotFound, "Grant ID %s not found", id)
 }
 
-func (s *service) retireGrant(ctx context.Context, r *awsjson.Request, in *model.RetireGrantRequest) (none awsjson.None, _ error) {
+func (s *service) retireGrant(
+	ctx context.Context, r *awsjson.Request, in *model.RetireGrantRequest,
+) (none awsjson.None, _ error) {
 	if in.GrantToken != "" {
 		text, err := base64.RawURLEncoding.DecodeString(in.GrantToken)
 		if in.KeyId, in.GrantId, _ = strings.Cut(string(text), " "); err != nil || in.GrantId == "" {

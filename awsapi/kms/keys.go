@@ -38,7 +38,9 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 	return m
 }
 
-func (s *service) createKey(ctx context.Context, r *awsjson.Request, in *model.CreateKeyRequest) (*model.CreateKeyResponse, error) {
+func (s *service) createKey(
+	ctx context.Context, r *awsjson.Request, in *model.CreateKeyRequest,
+) (*model.CreateKeyResponse, error) {
 	tags, f, err := readTags(in.Tags)
 	if err != nil {
 		return nil, err
@@ -55,7 +57,8 @@ func (s *service) createKey(ctx context.Context, r *awsjson.Request, in *model.C
 	if cmp.Or(in.KeySpec, symmetric) != symmetric || cmp.Or(in.CustomerMasterKeySpec, symmetric) != symmetric ||
 		cmp.Or(in.KeyUsage, usage) != usage || cmp.Or(in.Origin, origin) != origin || awsjson.Value(in.MultiRegion) {
 		return nil, errs.New(errs.NotImplemented, "UnsupportedOperationException",
-			"This server has only keys of one region with the spec %s, the usage %s and the origin %s.", symmetric, usage, origin)
+			"This server has only keys of one region with the spec %s, the usage %s and the origin %s.", symmetric,
+			usage, origin)
 	}
 	n := kms.NewKey{Account: r.Who.AccountID, Description: awsjson.Value(in.Description), Tags: tags}
 	if in.Policy != "" {
@@ -68,12 +71,16 @@ func (s *service) createKey(ctx context.Context, r *awsjson.Request, in *model.C
 	return &model.CreateKeyResponse{KeyMetadata: keyMetadata(k)}, err
 }
 
-func (s *service) describeKey(ctx context.Context, r *awsjson.Request, in *model.DescribeKeyRequest) (*model.DescribeKeyResponse, error) {
+func (s *service) describeKey(
+	ctx context.Context, r *awsjson.Request, in *model.DescribeKeyRequest,
+) (*model.DescribeKeyResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	return &model.DescribeKeyResponse{KeyMetadata: keyMetadata(k)}, err
 }
 
-func (s *service) listKeys(ctx context.Context, r *awsjson.Request, in *model.ListKeysRequest) (*model.ListKeysResponse, error) {
+func (s *service) listKeys(
+	ctx context.Context, r *awsjson.Request, in *model.ListKeysRequest,
+) (*model.ListKeysResponse, error) {
 	if err := r.Authorize(ctx, iam.Request{}); err != nil {
 		return nil, err
 	}
@@ -89,15 +96,21 @@ func (s *service) listKeys(ctx context.Context, r *awsjson.Request, in *model.Li
 	return &model.ListKeysResponse{Keys: items, NextMarker: next, Truncated: new(next != nil)}, err
 }
 
-func (s *service) updateKeyDescription(ctx context.Context, r *awsjson.Request, in *model.UpdateKeyDescriptionRequest) (awsjson.None, error) {
-	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error { return s.keys.SetDescription(ctx, k, *in.Description) })
+func (s *service) updateKeyDescription(
+	ctx context.Context, r *awsjson.Request, in *model.UpdateKeyDescriptionRequest,
+) (awsjson.None, error) {
+	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error {
+		return s.keys.SetDescription(ctx, k, *in.Description)
+	})
 }
 
 func (s *service) enableKey(ctx context.Context, r *awsjson.Request, in *model.EnableKeyRequest) (awsjson.None, error) {
 	return s.setEnabled(ctx, r, in.KeyId, true)
 }
 
-func (s *service) disableKey(ctx context.Context, r *awsjson.Request, in *model.DisableKeyRequest) (awsjson.None, error) {
+func (s *service) disableKey(
+	ctx context.Context, r *awsjson.Request, in *model.DisableKeyRequest,
+) (awsjson.None, error) {
 	return s.setEnabled(ctx, r, in.KeyId, false)
 }
 
@@ -108,18 +121,25 @@ func (s *service) setEnabled(ctx context.Context, r *awsjson.Request, name strin
 	})
 }
 
-func (s *service) scheduleKeyDeletion(ctx context.Context, r *awsjson.Request, in *model.ScheduleKeyDeletionRequest) (*model.ScheduleKeyDeletionResponse, error) {
+func (s *service) scheduleKeyDeletion(
+	ctx context.Context, r *awsjson.Request, in *model.ScheduleKeyDeletionRequest,
+) (*model.ScheduleKeyDeletionResponse, error) {
 	days := awsjson.Or(in.PendingWindowInDays, 30)
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{Facts: facts{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(days)}}})
+	k, err := s.key(ctx, r, in.KeyId, kms.Use{
+		Facts: facts{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(days)}},
+	})
 	if err == nil {
 		k, err = s.keys.ScheduleDeletion(ctx, k, days)
 	}
 	return &model.ScheduleKeyDeletionResponse{
-		KeyId: &k.ARN, DeletionDate: awsjson.Seconds(k.Deletion), KeyState: new("PendingDeletion"), PendingWindowInDays: &days,
+		KeyId: &k.ARN, DeletionDate: awsjson.Seconds(k.Deletion), KeyState: new("PendingDeletion"),
+		PendingWindowInDays: &days,
 	}, err
 }
 
-func (s *service) cancelKeyDeletion(ctx context.Context, r *awsjson.Request, in *model.CancelKeyDeletionRequest) (*model.CancelKeyDeletionResponse, error) {
+func (s *service) cancelKeyDeletion(
+	ctx context.Context, r *awsjson.Request, in *model.CancelKeyDeletionRequest,
+) (*model.CancelKeyDeletionResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err == nil {
 		err = s.keys.CancelDeletion(ctx, k)

@@ -22,15 +22,21 @@ func checkPolicyName(name string) error {
 	return nil
 }
 
-func (s *service) getKeyPolicy(ctx context.Context, r *awsjson.Request, in *model.GetKeyPolicyRequest) (*model.GetKeyPolicyResponse, error) {
+func (s *service) getKeyPolicy(
+	ctx context.Context, r *awsjson.Request, in *model.GetKeyPolicyRequest,
+) (*model.GetKeyPolicyResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err != nil {
 		return nil, err
 	}
-	return &model.GetKeyPolicyResponse{Policy: new(k.Policy()), PolicyName: new(policyName)}, checkPolicyName(in.PolicyName)
+	return &model.GetKeyPolicyResponse{
+		Policy: new(k.Policy()), PolicyName: new(policyName),
+	}, checkPolicyName(in.PolicyName)
 }
 
-func (s *service) listKeyPolicies(ctx context.Context, r *awsjson.Request, in *model.ListKeyPoliciesRequest) (*model.ListKeyPoliciesResponse, error) {
+func (s *service) listKeyPolicies(
+	ctx context.Context, r *awsjson.Request, in *model.ListKeyPoliciesRequest,
+) (*model.ListKeyPoliciesResponse, error) {
 	if _, err := s.key(ctx, r, in.KeyId, kms.Use{}); err != nil {
 		return nil, err
 	}
@@ -38,7 +44,9 @@ func (s *service) listKeyPolicies(ctx context.Context, r *awsjson.Request, in *m
 	return &model.ListKeyPoliciesResponse{PolicyNames: items, NextMarker: next, Truncated: new(next != nil)}, err
 }
 
-func (s *service) putKeyPolicy(ctx context.Context, r *awsjson.Request, in *model.PutKeyPolicyRequest) (awsjson.None, error) {
+func (s *service) putKeyPolicy(
+	ctx context.Context, r *awsjson.Request, in *model.PutKeyPolicyRequest,
+) (awsjson.None, error) {
 	bypass := awsjson.Value(in.BypassPolicyLockoutSafetyCheck)
 	f := bypassFacts(bypass)
 	return s.change(ctx, r, in.KeyId, f, func(k kms.Key) error {
@@ -55,12 +63,16 @@ func bypassFacts(bypass bool) facts {
 	return facts{"kms:bypasspolicylockoutsafetycheck": {strconv.FormatBool(bypass)}}
 }
 
-// newPolicy validates a key policy. Unless bypass is set, the policy must allow the caller a later request that replaces it.
-func (s *service) newPolicy(ctx context.Context, r *awsjson.Request, text string, later iam.Request, bypass bool) (kms.Policy, error) {
+// newPolicy validates a key policy. Unless bypass is set, the policy must allow the caller a later request that
+// replaces it.
+func (s *service) newPolicy(
+	ctx context.Context, r *awsjson.Request, text string, later iam.Request, bypass bool,
+) (kms.Policy, error) {
 	p, err := kms.NewPolicy(ctx, s.iam, text)
 	later.Principal = r.Who
 	if err == nil && !bypass && s.iam.Authorize(ctx, p.Apply(later)) != nil {
-		err = errs.New(errs.Invalid, kms.MalformedPolicy, "The new key policy will not allow you to update the key policy in the future.")
+		err = errs.New(errs.Invalid, kms.MalformedPolicy,
+			"The new key policy will not allow you to update the key policy in the future.")
 	}
 	return p, err
 }

@@ -10,26 +10,36 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 )
 
-func (s *service) enableKeyRotation(ctx context.Context, r *awsjson.Request, in *model.EnableKeyRotationRequest) (awsjson.None, error) {
+func (s *service) enableKeyRotation(
+	ctx context.Context, r *awsjson.Request, in *model.EnableKeyRotationRequest,
+) (awsjson.None, error) {
 	days := awsjson.Or(in.RotationPeriodInDays, 365)
 	f := facts{"kms:rotationperiodindays": {strconv.Itoa(days)}}
 	return s.change(ctx, r, in.KeyId, f, func(k kms.Key) error { return s.keys.SetRotation(ctx, k, days) })
 }
 
-func (s *service) disableKeyRotation(ctx context.Context, r *awsjson.Request, in *model.DisableKeyRotationRequest) (awsjson.None, error) {
+func (s *service) disableKeyRotation(
+	ctx context.Context, r *awsjson.Request, in *model.DisableKeyRotationRequest,
+) (awsjson.None, error) {
 	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error { return s.keys.SetRotation(ctx, k, 0) })
 }
 
-func (s *service) getKeyRotationStatus(ctx context.Context, r *awsjson.Request, in *model.GetKeyRotationStatusRequest) (*model.GetKeyRotationStatusResponse, error) {
+func (s *service) getKeyRotationStatus(
+	ctx context.Context, r *awsjson.Request, in *model.GetKeyRotationStatusRequest,
+) (*model.GetKeyRotationStatusResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	out := &model.GetKeyRotationStatusResponse{KeyId: &k.ARN, KeyRotationEnabled: new(k.RotationDays != 0 && k.Deletion.IsZero())}
+	out := &model.GetKeyRotationStatusResponse{
+		KeyId: &k.ARN, KeyRotationEnabled: new(k.RotationDays != 0 && k.Deletion.IsZero()),
+	}
 	if *out.KeyRotationEnabled {
 		out.RotationPeriodInDays, out.NextRotationDate = &k.RotationDays, awsjson.Seconds(k.NextRotation)
 	}
 	return out, err
 }
 
-func (s *service) rotateKeyOnDemand(ctx context.Context, r *awsjson.Request, in *model.RotateKeyOnDemandRequest) (*model.RotateKeyOnDemandResponse, error) {
+func (s *service) rotateKeyOnDemand(
+	ctx context.Context, r *awsjson.Request, in *model.RotateKeyOnDemandRequest,
+) (*model.RotateKeyOnDemandResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err == nil {
 		err = s.keys.RotateOnDemand(ctx, k)
@@ -37,13 +47,19 @@ func (s *service) rotateKeyOnDemand(ctx context.Context, r *awsjson.Request, in 
 	return &model.RotateKeyOnDemandResponse{KeyId: &k.ARN}, err
 }
 
-func (s *service) listKeyRotations(ctx context.Context, r *awsjson.Request, in *model.ListKeyRotationsRequest) (*model.ListKeyRotationsResponse, error) {
+func (s *service) listKeyRotations(
+	ctx context.Context, r *awsjson.Request, in *model.ListKeyRotationsRequest,
+) (*model.ListKeyRotationsResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err != nil {
 		return nil, err
 	}
-	rotations, next, err := page(k.Rotations(), func(r kms.Rotation) string { return fmt.Sprintf("%05d", r.Version) }, in.Marker, in.Limit)
-	out := &model.ListKeyRotationsResponse{Rotations: []model.RotationsListEntry{}, NextMarker: next, Truncated: new(next != nil)}
+	rotations, next, err := page(k.Rotations(), func(r kms.Rotation) string {
+		return fmt.Sprintf("%05d", r.Version)
+	}, in.Marker, in.Limit)
+	out := &model.ListKeyRotationsResponse{
+		Rotations: []model.RotationsListEntry{}, NextMarker: next, Truncated: new(next != nil),
+	}
 	for _, done := range rotations {
 		kind := "ON_DEMAND"
 		if done.Automatic {

@@ -66,7 +66,8 @@ func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
 // orDryRun returns the error of an action that has changed nothing so far: err, or the result of a dry run.
 func orDryRun(err error, dryRun *bool) error {
 	if err == nil && awsjson.Value(dryRun) {
-		return errs.New(errs.Precondition, "DryRunOperationException", "The request would have succeeded, but the DryRun option is set.")
+		return errs.New(errs.Precondition, "DryRunOperationException",
+			"The request would have succeeded, but the DryRun option is set.")
 	}
 	return err
 }

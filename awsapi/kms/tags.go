@@ -24,7 +24,9 @@ func readTags(list []model.Tag) (map[string]string, facts, error) {
 	return tags, f, nil
 }
 
-func (s *service) tagResource(ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest) (awsjson.None, error) {
+func (s *service) tagResource(
+	ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest,
+) (awsjson.None, error) {
 	tags, f, err := readTags(in.Tags)
 	if err != nil {
 		return awsjson.None{}, err
@@ -32,11 +34,17 @@ func (s *service) tagResource(ctx context.Context, r *awsjson.Request, in *model
 	return s.change(ctx, r, in.KeyId, f, func(k kms.Key) error { return s.keys.Tag(ctx, k, tags) })
 }
 
-func (s *service) untagResource(ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest) (awsjson.None, error) {
-	return s.change(ctx, r, in.KeyId, facts{"aws:tagkeys": in.TagKeys}, func(k kms.Key) error { return s.keys.Untag(ctx, k, in.TagKeys) })
+func (s *service) untagResource(
+	ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest,
+) (awsjson.None, error) {
+	return s.change(ctx, r, in.KeyId, facts{"aws:tagkeys": in.TagKeys}, func(k kms.Key) error {
+		return s.keys.Untag(ctx, k, in.TagKeys)
+	})
 }
 
-func (s *service) listResourceTags(ctx context.Context, r *awsjson.Request, in *model.ListResourceTagsRequest) (*model.ListResourceTagsResponse, error) {
+func (s *service) listResourceTags(
+	ctx context.Context, r *awsjson.Request, in *model.ListResourceTagsRequest,
+) (*model.ListResourceTagsResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
 	if err != nil {
 		return nil, err

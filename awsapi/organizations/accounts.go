@@ -62,9 +62,12 @@ func refusal(exception errs.Reason, reason, message string) error {
 	return &errs.E{Kind: errs.Invalid, Reason: exception, Msg: message, Detail: map[string]string{"Reason": reason}}
 }
 
-func (s *service) describeOrganization(ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest) (*model.DescribeOrganizationResponse, error) {
+func (s *service) describeOrganization(
+	ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest,
+) (*model.DescribeOrganizationResponse, error) {
 	return &model.DescribeOrganizationResponse{Organization: &model.Organization{
-		Id: &s.id, Arn: new(s.arn("organization")), MasterAccountId: &s.management, MasterAccountArn: new(s.accountARN(s.management)),
+		Id: &s.id, Arn: new(s.arn("organization")), MasterAccountId: &s.management,
+		MasterAccountArn: new(s.accountARN(s.management)),
 		// This is the feature set without service control policies.
 		FeatureSet: new("CONSOLIDATED_BILLING"), AvailablePolicyTypes: []model.PolicyTypeSummary{},
 	}}, r.Authorize(ctx, iam.Request{})
@@ -77,11 +80,14 @@ const (
 	emailExists   = requestPrefix + "emailalreadyexists"
 )
 
-func (s *service) createAccount(ctx context.Context, r *awsjson.Request, in *model.CreateAccountRequest) (*model.CreateAccountResponse, error) {
+func (s *service) createAccount(
+	ctx context.Context, r *awsjson.Request, in *model.CreateAccountRequest,
+) (*model.CreateAccountResponse, error) {
 	if err := s.authorize(ctx, r, "*"); err != nil {
 		return nil, err
 	}
-	pattern := refusal(invalidInput, "INVALID_PATTERN", "You provided a value that does not match the required pattern.")
+	pattern := refusal(invalidInput, "INVALID_PATTERN",
+		"You provided a value that does not match the required pattern.")
 	role := awsjson.Value(in.RoleName)
 	if !emailAddress.MatchString(in.Email) || !roleName.MatchString(role) {
 		return nil, pattern
@@ -96,12 +102,15 @@ func (s *service) createAccount(ctx context.Context, r *awsjson.Request, in *mod
 	case errs.Invalid:
 		err = pattern
 	case errs.Limit:
-		err = refusal("ConstraintViolationException", "ACCOUNT_NUMBER_LIMIT_EXCEEDED", "You have exceeded the allowed number of AWS accounts.")
+		err = refusal("ConstraintViolationException", "ACCOUNT_NUMBER_LIMIT_EXCEEDED",
+			"You have exceeded the allowed number of AWS accounts.")
 	}
 	return nil, err
 }
 
-func (s *service) describeCreateAccountStatus(ctx context.Context, r *awsjson.Request, in *model.DescribeCreateAccountStatusRequest) (*model.DescribeCreateAccountStatusResponse, error) {
+func (s *service) describeCreateAccountStatus(
+	ctx context.Context, r *awsjson.Request, in *model.DescribeCreateAccountStatusRequest,
+) (*model.DescribeCreateAccountStatusResponse, error) {
 	if err := s.authorize(ctx, r, "*"); err != nil {
 		return nil, err
 	}
@@ -117,7 +126,8 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 	}
 	a, err := s.iam.Account(ctx, strings.TrimPrefix(id, requestPrefix))
 	if err != nil {
-		return nil, errs.New(errs.NotFound, "CreateAccountStatusNotFoundException", "You specified a create account request that doesn't exist.")
+		return nil, errs.New(errs.NotFound, "CreateAccountStatusNotFoundException",
+			"You specified a create account request that doesn't exist.")
 	}
 	return &model.CreateAccountResponse{CreateAccountStatus: &model.CreateAccountStatus{
 		Id: &id, State: new("SUCCEEDED"), AccountId: &a.ID, AccountName: &a.DisplayName,
@@ -148,12 +158,16 @@ func (s *service) encodeAccount(a iam.Account) model.Account {
 	return m
 }
 
-func (s *service) describeAccount(ctx context.Context, r *awsjson.Request, in *model.DescribeAccountRequest) (*model.DescribeAccountResponse, error) {
+func (s *service) describeAccount(
+	ctx context.Context, r *awsjson.Request, in *model.DescribeAccountRequest,
+) (*model.DescribeAccountResponse, error) {
 	a, err := s.account(ctx, r, *in.AccountId)
 	return &model.DescribeAccountResponse{Account: new(s.encodeAccount(a))}, err
 }
 
-func (s *service) listAccounts(ctx context.Context, r *awsjson.Request, in *model.ListAccountsRequest) (*model.ListAccountsResponse, error) {
+func (s *service) listAccounts(
+	ctx context.Context, r *awsjson.Request, in *model.ListAccountsRequest,
+) (*model.ListAccountsResponse, error) {
 	if err := s.authorize(ctx, r, "*"); err != nil {
 		return nil, err
 	}
@@ -169,14 +183,18 @@ func (s *service) listAccounts(ctx context.Context, r *awsjson.Request, in *mode
 	return out, nil
 }
 
-func (s *service) closeAccount(ctx context.Context, r *awsjson.Request, in *model.CloseAccountRequest) (none awsjson.None, _ error) {
+func (s *service) closeAccount(
+	ctx context.Context, r *awsjson.Request, in *model.CloseAccountRequest,
+) (none awsjson.None, _ error) {
 	switch a, err := s.account(ctx, r, *in.AccountId); {
 	case err != nil:
 		return none, err
 	case a.Closed:
-		return none, errs.New(errs.Conflict, "AccountAlreadyClosedException", "You attempted to close an account that is already closed.")
+		return none, errs.New(errs.Conflict, "AccountAlreadyClosedException",
+			"You attempted to close an account that is already closed.")
 	case a.ID == s.management:
-		return none, refusal("ConstraintViolationException", "CANNOT_CLOSE_MANAGEMENT_ACCOUNT", "The management account cannot be closed.")
+		return none, refusal("ConstraintViolationException", "CANNOT_CLOSE_MANAGEMENT_ACCOUNT",
+			"The management account cannot be closed.")
 	}
 	return none, s.iam.SetClosed(ctx, *in.AccountId, true)
 }

@@ -68,11 +68,16 @@ func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetR
 	return out
 }
 
-func (s *service) createRule(ctx context.Context, r *awsjson.Request, in *model.CreateRuleRequest) (*model.CreateRuleResponse, error) {
+func (s *service) createRule(
+	ctx context.Context, r *awsjson.Request, in *model.CreateRuleRequest,
+) (*model.CreateRuleResponse, error) {
 	given := decodeTags(in.Tags)
 	facts := requestFacts(given)
 	facts["rbin:request/resourcetype"] = []string{in.ResourceType}
-	rule := &records.Rule{Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description), Days: *in.RetentionPeriod.RetentionPeriodValue}
+	rule := &records.Rule{
+		Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description),
+		Days: *in.RetentionPeriod.RetentionPeriodValue,
+	}
 	selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
 	actions := []string{r.Action}
 	if l := in.LockConfiguration; l != nil {
@@ -94,13 +99,16 @@ func (s *service) createRule(ctx context.Context, r *awsjson.Request, in *model.
 	}
 	out := s.encodeRule(r, rule)
 	return &model.CreateRuleResponse{
-		Identifier: out.Identifier, RuleArn: out.RuleArn, Description: out.Description, RetentionPeriod: out.RetentionPeriod,
-		ResourceTags: out.ResourceTags, ExcludeResourceTags: out.ExcludeResourceTags, ResourceType: out.ResourceType,
-		Status: out.Status, LockState: out.LockState, LockConfiguration: out.LockConfiguration, Tags: in.Tags,
+		Identifier: out.Identifier, RuleArn: out.RuleArn, Description: out.Description,
+		RetentionPeriod: out.RetentionPeriod, ResourceTags: out.ResourceTags,
+		ExcludeResourceTags: out.ExcludeResourceTags, ResourceType: out.ResourceType, Status: out.Status,
+		LockState: out.LockState, LockConfiguration: out.LockConfiguration, Tags: in.Tags,
 	}, nil
 }
 
-func (s *service) getRule(ctx context.Context, r *awsjson.Request, _ *model.GetRuleRequest) (*model.GetRuleResponse, error) {
+func (s *service) getRule(
+	ctx context.Context, r *awsjson.Request, _ *model.GetRuleRequest,
+) (*model.GetRuleResponse, error) {
 	rule, err := s.find(ctx, r)
 	if err != nil {
 		return nil, err
@@ -108,7 +116,9 @@ func (s *service) getRule(ctx context.Context, r *awsjson.Request, _ *model.GetR
 	return s.encodeRule(r, rule), nil
 }
 
-func (s *service) updateRule(ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest) (*model.GetRuleResponse, error) {
+func (s *service) updateRule(
+	ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest,
+) (*model.GetRuleResponse, error) {
 	return s.change(ctx, r, func(rule *records.Rule) error {
 		if in.ResourceType != "" && in.ResourceType != typeOf(rule) {
 			return invalid("The resource type of a rule cannot be changed.")
@@ -122,15 +132,23 @@ func (s *service) updateRule(ctx context.Context, r *awsjson.Request, in *model.
 	})
 }
 
-func (s *service) lockRule(ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, func(rule *records.Rule) error { return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue) })
+func (s *service) lockRule(
+	ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest,
+) (*model.GetRuleResponse, error) {
+	return s.change(ctx, r, func(rule *records.Rule) error {
+		return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue)
+	})
 }
 
-func (s *service) unlockRule(ctx context.Context, r *awsjson.Request, _ *model.UnlockRuleRequest) (*model.GetRuleResponse, error) {
+func (s *service) unlockRule(
+	ctx context.Context, r *awsjson.Request, _ *model.UnlockRuleRequest,
+) (*model.GetRuleResponse, error) {
 	return s.change(ctx, r, (*records.Rule).Unlock)
 }
 
-func (s *service) deleteRule(ctx context.Context, r *awsjson.Request, _ *model.DeleteRuleRequest) (*model.DeleteRuleResponse, error) {
+func (s *service) deleteRule(
+	ctx context.Context, r *awsjson.Request, _ *model.DeleteRuleRequest,
+) (*model.DeleteRuleResponse, error) {
 	rule, err := s.find(ctx, r)
 	if err != nil {
 		return nil, err
@@ -138,8 +156,12 @@ func (s *service) deleteRule(ctx context.Context, r *awsjson.Request, _ *model.D
 	return &model.DeleteRuleResponse{}, s.recycleBin.DeleteRule(ctx, r.Who.AccountID, rule.ID)
 }
 
-func (s *service) listRules(ctx context.Context, r *awsjson.Request, in *model.ListRulesRequest) (*model.ListRulesResponse, error) {
-	if err := r.Authorize(ctx, iam.Request{Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}}}); err != nil {
+func (s *service) listRules(
+	ctx context.Context, r *awsjson.Request, in *model.ListRulesRequest,
+) (*model.ListRulesResponse, error) {
+	if err := r.Authorize(ctx, iam.Request{
+		Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}},
+	}); err != nil {
 		return nil, err
 	}
 	all, err := s.recycleBin.Rules(ctx, r.Who.AccountID)

@@ -1,4 +1,5 @@
-// Package rbin serves the retention rules of the Recycle Bin (https://docs.aws.amazon.com/recyclebin/latest/APIReference/).
+// Package rbin serves the retention rules of the Recycle Bin
+// (https://docs.aws.amazon.com/recyclebin/latest/APIReference/).
 //
 // A rule is in force when the call that made it returns. Every action asks for permission on its rule. The package
 // translates; what the rules retain is listed and restored by actions of EC2.
@@ -65,7 +66,9 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Ta
 }
 
 // change is like find, and changes the rule.
-func (s *service) change(ctx context.Context, r *awsjson.Request, f func(*records.Rule) error, given ...tags.Tag) (*model.GetRuleResponse, error) {
+func (s *service) change(
+	ctx context.Context, r *awsjson.Request, f func(*records.Rule) error, given ...tags.Tag,
+) (*model.GetRuleResponse, error) {
 	rule, err := s.find(ctx, r, given...)
 	if err == nil {
 		rule, err = s.recycleBin.ChangeRule(ctx, r.Who.AccountID, rule.ID, f)
@@ -107,7 +110,9 @@ func addTags(rule *records.Rule, given []tags.Tag) error {
 	return err
 }
 
-func (s *service) listTagsForResource(ctx context.Context, r *awsjson.Request, _ *model.ListTagsForResourceRequest) (*model.ListTagsForResourceResponse, error) {
+func (s *service) listTagsForResource(
+	ctx context.Context, r *awsjson.Request, _ *model.ListTagsForResourceRequest,
+) (*model.ListTagsForResourceResponse, error) {
 	rule, err := s.find(ctx, r)
 	if err != nil {
 		return nil, err
@@ -126,13 +131,17 @@ func decodeTags(list []model.Tag) (given []tags.Tag) {
 	return given
 }
 
-func (s *service) tagResource(ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest) (*model.TagResourceResponse, error) {
+func (s *service) tagResource(
+	ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest,
+) (*model.TagResourceResponse, error) {
 	given := decodeTags(in.Tags)
 	_, err := s.change(ctx, r, func(rule *records.Rule) error { return addTags(rule, given) }, given...)
 	return &model.TagResourceResponse{}, err
 }
 
-func (s *service) untagResource(ctx context.Context, r *awsjson.Request, _ *model.UntagResourceRequest) (*model.UntagResourceResponse, error) {
+func (s *service) untagResource(
+	ctx context.Context, r *awsjson.Request, _ *model.UntagResourceRequest,
+) (*model.UntagResourceResponse, error) {
 	var given []tags.Tag
 	for _, key := range r.QueryAll("tagKeys") {
 		given = append(given, tags.Tag{Key: key})

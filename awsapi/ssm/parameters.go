@@ -1,5 +1,5 @@
-// Package ssm has the actions of AWS Systems Manager that read the public parameters which name machine images. There are no
-// other parameters.
+// Package ssm has the actions of AWS Systems Manager that read the public parameters which name machine images. There
+// are no other parameters.
 package ssm
 
 import (
@@ -36,7 +36,9 @@ func (s *service) arn(name string) string {
 }
 
 // parameters returns all parameters, if the caller may ask for the given names.
-func (s *service) parameters(ctx context.Context, r *awsjson.Request, names ...string) (map[string]*model.Parameter, error) {
+func (s *service) parameters(
+	ctx context.Context, r *awsjson.Request, names ...string,
+) (map[string]*model.Parameter, error) {
 	for _, name := range names {
 		if err := r.Authorize(ctx, iam.Request{Resource: s.arn(name)}); err != nil {
 			return nil, err
@@ -53,16 +55,21 @@ func (s *service) parameters(ctx context.Context, r *awsjson.Request, names ...s
 	return all, err
 }
 
-func (s *service) getParameter(ctx context.Context, r *awsjson.Request, in *model.GetParameterRequest) (*model.GetParameterResult, error) {
+func (s *service) getParameter(
+	ctx context.Context, r *awsjson.Request, in *model.GetParameterRequest,
+) (*model.GetParameterResult, error) {
 	all, err := s.parameters(ctx, r, in.Name)
 	if err == nil && all[in.Name] == nil {
 		err = errs.New(errs.NotFound, "ParameterNotFound",
-			"Parameter %s not found. The operator publishes one below /aws/service/ by giving a public image a tag with that key.", in.Name)
+			"Parameter %s not found. The operator publishes one below /aws/service/ by giving a public image a tag "+
+				"with that key.", in.Name)
 	}
 	return &model.GetParameterResult{Parameter: all[in.Name]}, err
 }
 
-func (s *service) getParameters(ctx context.Context, r *awsjson.Request, in *model.GetParametersRequest) (*model.GetParametersResult, error) {
+func (s *service) getParameters(
+	ctx context.Context, r *awsjson.Request, in *model.GetParametersRequest,
+) (*model.GetParametersResult, error) {
 	all, err := s.parameters(ctx, r, in.Names...)
 	found, absent := []model.Parameter{}, []string{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(in.Names))) {
@@ -75,14 +82,17 @@ func (s *service) getParameters(ctx context.Context, r *awsjson.Request, in *mod
 	return &model.GetParametersResult{Parameters: found, InvalidParameters: absent}, err
 }
 
-func (s *service) getParametersByPath(ctx context.Context, r *awsjson.Request, in *model.GetParametersByPathRequest) (*model.GetParametersByPathResult, error) {
+func (s *service) getParametersByPath(
+	ctx context.Context, r *awsjson.Request, in *model.GetParametersByPathRequest,
+) (*model.GetParametersByPathResult, error) {
 	all, err := s.parameters(ctx, r, in.Path)
 	if err != nil {
 		return nil, err
 	}
 	var below []model.Parameter
 	for name, p := range all {
-		if rest, ok := strings.CutPrefix(name, strings.TrimSuffix(in.Path, "/")+"/"); ok && (awsjson.Value(in.Recursive) || !strings.Contains(rest, "/")) {
+		if rest, ok := strings.CutPrefix(name, strings.TrimSuffix(in.Path, "/")+"/"); ok &&
+			(awsjson.Value(in.Recursive) || !strings.Contains(rest, "/")) {
 			below = append(below, *p)
 		}
 	}

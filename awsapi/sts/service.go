@@ -1,5 +1,5 @@
-// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/iam decides who gets
-// a session, because policies of other accounts may allow it.
+// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/iam decides who
+// gets a session, because policies of other accounts may allow it.
 package sts
 
 import (
@@ -36,7 +36,8 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		"GetCallerIdentity":          queryserver.Handler(anybody, s.getCallerIdentity),
 	}
 	run := func(ctx context.Context, c *call, form *query.Form) (queryserver.Result, error) {
-		if c.Who.Temporary() && c.Who.RoleName == "" && c.Action != "GetCallerIdentity" && (c.Action != "AssumeRole" || c.Who.UserName == "") {
+		if c.Who.Temporary() && c.Who.RoleName == "" && c.Action != "GetCallerIdentity" &&
+			(c.Action != "AssumeRole" || c.Who.UserName == "") {
 			// Federated users may only ask who they are. Sessions of users may also assume roles.
 			return nil, errs.New(errs.Denied, iam.AccessDenied, "Cannot call %s with session credentials", c.Action)
 		}
@@ -45,25 +46,35 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		}
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", c.Action)
 	}
-	return queryserver.New(cfg, queryserver.Service{Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Unsigned: "AssumeRoleWithWebIdentity", Run: run})
+	return queryserver.New(cfg, queryserver.Service{
+		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Unsigned: "AssumeRoleWithWebIdentity", Run: run,
+	})
 }
 
-func (s *server) getCallerIdentity(_ context.Context, c *call, _ *model.GetCallerIdentityRequest) (*model.GetCallerIdentityResponse, error) {
+func (s *server) getCallerIdentity(
+	_ context.Context, c *call, _ *model.GetCallerIdentityRequest,
+) (*model.GetCallerIdentityResponse, error) {
 	return &model.GetCallerIdentityResponse{Arn: &c.Who.ARN, UserId: &c.Who.UserID, Account: &c.Who.AccountID}, nil
 }
 
 // authorize returns an error if the policies of the caller do not allow an action that has no resource.
 func (s *server) authorize(ctx context.Context, c *call) error {
-	return s.iam.Authorize(ctx, iam.Request{Principal: c.Who, Action: "sts:" + c.Action, Resource: "*", Context: c.ConditionKeys(s.region)})
+	return s.iam.Authorize(ctx, iam.Request{
+		Principal: c.Who, Action: "sts:" + c.Action, Resource: "*", Context: c.ConditionKeys(s.region),
+	})
 }
 
-func (s *server) getAccessKeyInfo(ctx context.Context, _ *call, in *model.GetAccessKeyInfoRequest) (*model.GetAccessKeyInfoResponse, error) {
+func (s *server) getAccessKeyInfo(
+	ctx context.Context, _ *call, in *model.GetAccessKeyInfoRequest,
+) (*model.GetAccessKeyInfoResponse, error) {
 	account, err := s.iam.AccountOfKey(ctx, *in.AccessKeyId)
 	return &model.GetAccessKeyInfoResponse{Account: &account}, err
 }
 
 // decodeAuthorizationMessage opens a message about a principal of the caller's account.
-func (s *server) decodeAuthorizationMessage(_ context.Context, c *call, in *model.DecodeAuthorizationMessageRequest) (*model.DecodeAuthorizationMessageResponse, error) {
+func (s *server) decodeAuthorizationMessage(
+	_ context.Context, c *call, in *model.DecodeAuthorizationMessageRequest,
+) (*model.DecodeAuthorizationMessageResponse, error) {
 	text, err := s.iam.OpenMessage(*in.EncodedMessage)
 	if err != nil {
 		return nil, err

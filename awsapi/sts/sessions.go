@@ -13,7 +13,9 @@ import (
 // defaultUserSession is the length of the sessions of users and federated users in seconds.
 const defaultUserSession = 43200
 
-func (s *server) assumeRole(ctx context.Context, c *call, in *model.AssumeRoleRequest) (*model.AssumeRoleResponse, error) {
+func (s *server) assumeRole(
+	ctx context.Context, c *call, in *model.AssumeRoleRequest,
+) (*model.AssumeRoleResponse, error) {
 	a, err := s.decodeAssumption(c, in.RoleArn, in.RoleSessionName, in.DurationSeconds)
 	if err := cmp.Or(err, checkNoMFA(in.SerialNumber, in.TokenCode)); err != nil {
 		return nil, err
@@ -27,7 +29,9 @@ func (s *server) assumeRole(ctx context.Context, c *call, in *model.AssumeRoleRe
 	return encodeSession(&cred, a.SessionOptions), err
 }
 
-func (s *server) assumeRoleWithWebIdentity(ctx context.Context, c *call, in *model.AssumeRoleWithWebIdentityRequest) (*model.AssumeRoleWithWebIdentityResponse, error) {
+func (s *server) assumeRoleWithWebIdentity(
+	ctx context.Context, c *call, in *model.AssumeRoleWithWebIdentityRequest,
+) (*model.AssumeRoleWithWebIdentityResponse, error) {
 	a, err := s.decodeAssumption(c, in.RoleArn, in.RoleSessionName, in.DurationSeconds)
 	if err != nil {
 		return nil, err
@@ -37,12 +41,15 @@ func (s *server) assumeRoleWithWebIdentity(ctx context.Context, c *call, in *mod
 	c.Who = cred.Principal // for the observer
 	out := encodeSession(&cred, a.SessionOptions)
 	return &model.AssumeRoleWithWebIdentityResponse{
-		Credentials: out.Credentials, AssumedRoleUser: out.AssumedRoleUser, PackedPolicySize: out.PackedPolicySize, SourceIdentity: out.SourceIdentity,
-		SubjectFromWebIdentityToken: &who.Subject, Provider: &who.Provider, Audience: &who.Audience,
+		Credentials: out.Credentials, AssumedRoleUser: out.AssumedRoleUser, PackedPolicySize: out.PackedPolicySize,
+		SourceIdentity: out.SourceIdentity, SubjectFromWebIdentityToken: &who.Subject, Provider: &who.Provider,
+		Audience: &who.Audience,
 	}, err
 }
 
-func (s *server) getSessionToken(ctx context.Context, c *call, in *model.GetSessionTokenRequest) (*model.GetSessionTokenResponse, error) {
+func (s *server) getSessionToken(
+	ctx context.Context, c *call, in *model.GetSessionTokenRequest,
+) (*model.GetSessionTokenResponse, error) {
 	if err := checkNoMFA(in.SerialNumber, in.TokenCode); err != nil {
 		return nil, err
 	}
@@ -50,17 +57,23 @@ func (s *server) getSessionToken(ctx context.Context, c *call, in *model.GetSess
 	return &model.GetSessionTokenResponse{Credentials: encodeCredentials(&cred)}, err
 }
 
-func (s *server) getFederationToken(ctx context.Context, c *call, in *model.GetFederationTokenRequest) (*model.GetFederationTokenResponse, error) {
+func (s *server) getFederationToken(
+	ctx context.Context, c *call, in *model.GetFederationTokenRequest,
+) (*model.GetFederationTokenResponse, error) {
 	o := decodeOptions(in.Policy, in.PolicyArns, in.Tags)
-	cred, err := s.iam.Sessions.FederationToken(ctx, c.Who, *in.Name, or(in.DurationSeconds, defaultUserSession), o, c.ConditionKeys(s.region))
+	cred, err := s.iam.Sessions.FederationToken(ctx, c.Who, *in.Name, or(in.DurationSeconds, defaultUserSession), o,
+		c.ConditionKeys(s.region))
 	user := &model.FederatedUser{FederatedUserId: &cred.Principal.UserID, Arn: &cred.Principal.ARN}
-	return &model.GetFederationTokenResponse{Credentials: encodeCredentials(&cred), FederatedUser: user, PackedPolicySize: new(cred.Utilization())}, err
+	return &model.GetFederationTokenResponse{
+		Credentials: encodeCredentials(&cred), FederatedUser: user, PackedPolicySize: new(cred.Utilization()),
+	}, err
 }
 
 // checkNoMFA refuses a code of an MFA device, because no user has one.
 func checkNoMFA(serial, code *string) error {
 	if serial != nil || code != nil {
-		return errs.New(errs.Denied, iam.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code. This server has no MFA devices.")
+		return errs.New(errs.Denied, iam.AccessDenied,
+			"MultiFactorAuthentication failed, unable to validate MFA code. This server has no MFA devices.")
 	}
 	return nil
 }
@@ -73,9 +86,13 @@ func (s *server) decodeAssumption(c *call, role, name *string, seconds *int) (a 
 		return a, queryerr.New(queryerr.ValidationError, "%s is invalid", errs.Clip(*role))
 	}
 	if name == nil {
-		return a, queryerr.New(queryerr.ValidationError, "1 validation error detected: Value null at 'roleSessionName' failed to satisfy constraint: Member must not be null")
+		return a, queryerr.New(queryerr.ValidationError, "1 validation error detected: "+
+			"Value null at 'roleSessionName' failed to satisfy constraint: Member must not be null")
 	}
-	return iam.AssumeRole{Principal: c.Who, Role: *role, Session: *name, Seconds: or(seconds, iam.DefaultSession), Context: c.ConditionKeys(s.region)}, nil
+	return iam.AssumeRole{
+		Principal: c.Who, Role: *role, Session: *name, Seconds: or(seconds, iam.DefaultSession),
+		Context: c.ConditionKeys(s.region),
+	}, nil
 }
 
 func decodeOptions(inline *string, managed []model.PolicyDescriptorType, tags []model.Tag) iam.SessionOptions {
@@ -91,7 +108,10 @@ func decodeOptions(inline *string, managed []model.PolicyDescriptorType, tags []
 
 func encodeSession(c *iam.Credential, o iam.SessionOptions) *model.AssumeRoleResponse {
 	p := &c.Principal
-	out := &model.AssumeRoleResponse{Credentials: encodeCredentials(c), AssumedRoleUser: &model.AssumedRoleUser{AssumedRoleId: &p.UserID, Arn: &p.ARN}}
+	out := &model.AssumeRoleResponse{
+		Credentials:     encodeCredentials(c),
+		AssumedRoleUser: &model.AssumedRoleUser{AssumedRoleId: &p.UserID, Arn: &p.ARN},
+	}
 	if o.Policy != "" || o.PolicyARNs != nil || o.Tags != nil {
 		out.PackedPolicySize = new(c.Utilization())
 	}
@@ -103,6 +123,7 @@ func encodeSession(c *iam.Credential, o iam.SessionOptions) *model.AssumeRoleRes
 
 func encodeCredentials(c *iam.Credential) *model.Credentials {
 	return &model.Credentials{
-		AccessKeyId: &c.Principal.AccessKeyID, SecretAccessKey: new(c.Secret.Reveal()), SessionToken: new(c.SessionToken.Reveal()), Expiration: &c.Expires,
+		AccessKeyId: &c.Principal.AccessKeyID, SecretAccessKey: new(c.Secret.Reveal()),
+		SessionToken: new(c.SessionToken.Reveal()), Expiration: &c.Expires,
 	}
 }

@@ -19,8 +19,9 @@ import (
 // Action decodes the body of a request and performs it.
 type Action func(ctx context.Context, r *Request, body string) (any, error)
 
-// Do makes an Action of a function. The fields of In are the members of the input. A member that In does not have is refused,
-// because it would have no effect. The generated tag "check" of a field lists its constraints, with commas between:
+// Do makes an Action of a function. The fields of In are the members of the input. A member that In does not have is
+// refused, because it would have no effect. The generated tag "check" of a field lists its constraints, with commas
+// between:
 //
 //	required     the member is present and not empty
 //	min=N max=N  bounds of a number, or of the length of anything else
@@ -33,9 +34,11 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 		in := new(In)
 		if err := json.Unmarshal([]byte(cmp.Or(body, "{}")), in); err != nil {
 			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-				return nil, errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.", errs.Clip(wrong.Field))
+				return nil, errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.",
+					errs.Clip(wrong.Field))
 			}
-			return nil, errs.New(errs.Invalid, "SerializationException", "The request is not valid JSON, or a blob is not valid base64.")
+			return nil, errs.New(errs.Invalid, "SerializationException",
+				"The request is not valid JSON, or a blob is not valid base64.")
 		}
 		strict := json.NewDecoder(strings.NewReader(cmp.Or(body, "{}")))
 		strict.DisallowUnknownFields()
@@ -44,7 +47,8 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 				errs.Clip(strings.TrimPrefix(err.Error(), "json: unknown field ")))
 		}
 		if at, must := check(reflect.ValueOf(in), ""); must != "" { // the value is not shown: it may be a secret
-			return nil, errs.New(errs.Invalid, invalid, "1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)
+			return nil, errs.New(errs.Invalid, invalid,
+				"1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)
 		}
 		return f(ctx, r, in)
 	}

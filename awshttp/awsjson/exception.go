@@ -44,7 +44,10 @@ func exceptionOf(err error) *exception {
 	switch e, _ := errors.AsType[*errs.E](err); errs.KindOf(err) {
 	case errs.Internal, errs.Corrupt:
 	case errs.Unavailable, errs.Canceled, errs.NoSpace:
-		return &exception{status: 503, code: "ServiceUnavailable", message: "The request has failed due to a temporary failure of the server.", cause: err}
+		return &exception{
+			status: 503, code: "ServiceUnavailable",
+			message: "The request has failed due to a temporary failure of the server.", cause: err,
+		}
 	default:
 		if reason := string(e.Reason); reason != "" { // S3 puts the service before the name: KMS.DisabledException
 			return &exception{400, reason[strings.LastIndexByte(reason, '.')+1:], e.Msg, e.Detail, e.Err}
@@ -67,8 +70,9 @@ func unauthenticated(err error) error {
 	case !ok:
 		return err
 	case e.Reason == sigv4.SignatureDoesNotMatch:
-		x.code, x.message = "InvalidSignatureException", "The request signature we calculated does not match the signature you provided. "+
-			"Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
+		x.code, x.message = "InvalidSignatureException",
+			"The request signature we calculated does not match the signature you provided. "+
+				"Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
 	case e.Reason == sigv4.RequestTimeTooSkewed:
 		x.code, x.message = "InvalidSignatureException", "Signature expired: "+e.Msg
 	default:

@@ -47,8 +47,8 @@ func (r *Request) Conditions() map[string][]string {
 	return c
 }
 
-// Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of the
-// request, and its resource "*".
+// Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of
+// the request, and its resource "*".
 func (r *Request) Authorize(ctx context.Context, q iam.Request) error {
 	q.Principal, q.Action, q.Resource = r.Who, cmp.Or(q.Action, r.Action), cmp.Or(q.Resource, "*")
 	err := r.server.cfg.IAM.Authorize(ctx, q)
@@ -92,8 +92,8 @@ func Seconds(t time.Time) *Time { return &Time{t.Truncate(time.Second)} }
 // None is the input or the output of an action that has none.
 type None struct{}
 
-// Page sorts items by their unique names, and returns at most limit of those after token. next is the token for the rest, or
-// empty. ok is false if token does not come from Page.
+// Page sorts items by their unique names, and returns at most limit of those after token. next is the token for the
+// rest, or empty. ok is false if token does not come from Page.
 func Page[T any](items []T, name func(T) string, token string, limit int) (page []T, next string, ok bool) {
 	const prefix = "after:"
 	text, err := base64.RawURLEncoding.DecodeString(token)

@@ -1,5 +1,5 @@
-// Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1), where the header X-Amz-Target of a signed POST names
-// the action, and the REST JSON protocol, where the method and the path name the action.
+// Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1), where the header X-Amz-Target of a signed POST
+// names the action, and the REST JSON protocol, where the method and the path name the action.
 //
 // The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is one
 // function from its input to its output. The function is called only if the signature is valid and the input meets the
@@ -72,8 +72,8 @@ func New(c awshttp.Config, api API) (*Server, error) {
 	return &Server{c.WithDefaults(), api, auth}, nil
 }
 
-// NewFallback returns a server without actions for the services that Aureole lacks, so that their clients get an error in
-// their own protocol.
+// NewFallback returns a server without actions for the services that Aureole lacks, so that their clients get an error
+// in their own protocol.
 func NewFallback(c awshttp.Config) (*Server, error) {
 	return New(c, API{Model: Model{Target: awshttp.Any}})
 }
@@ -109,9 +109,11 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 		e.Input = ""
 	}
 	awshttp.DelayResponse(fctx, r.Start)
-	e.RequestID, e.Method, e.UserAgent, e.Remote = r.ID, string(fctx.Method()), string(fctx.UserAgent()), fctx.RemoteAddr()
+	e.RequestID, e.Method, e.UserAgent, e.Remote =
+		r.ID, string(fctx.Method()), string(fctx.UserAgent()), fctx.RemoteAddr()
 	e.Principal, e.AccessKey, e.Account, e.Resource = &r.Who, r.Who.AccessKeyID, r.Who.AccountID, r.resource
-	e.BytesIn, e.BytesOut, e.Start, e.Duration = int64(len(body)), int64(len(fctx.Response.Body())), r.Start, time.Since(r.Start)
+	e.BytesIn, e.BytesOut, e.Start, e.Duration =
+		int64(len(body)), int64(len(fctx.Response.Body())), r.Start, time.Since(r.Start)
 	s.cfg.Observer.Observe(&e)
 }
 
@@ -150,14 +152,18 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		e.Operation, e.Status = r.Action, cmp.Or(s.api.Operations[name].Status, fasthttp.StatusOK)
 	}
 	if tooLarge {
-		return nil, &exception{status: 413, code: "RequestEntityTooLargeException", message: "The request is larger than this server takes."}
+		return nil, &exception{
+			status: 413, code: "RequestEntityTooLargeException",
+			message: "The request is larger than this server takes.",
+		}
 	}
 	ctx := context.Background() // a change is committed even if the client disconnects
 	if r.Who, e.Scheme, err = s.auth.Who(ctx, r.fctx, e.Input, r.Start); err != nil {
 		return nil, unauthenticated(err)
 	}
 	if action == nil {
-		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.", errs.Clip(target))
+		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.",
+			errs.Clip(target))
 	}
 	r.Who.Facts = r
 	r.Who.MarkUsed(s.api.SigningName, r.Start)

@@ -14,7 +14,8 @@ func (g *generator) decoders() string {
 			continue
 		}
 		s := g.Shapes[name]
-		fmt.Fprintf(&b, "// DecodeQuery reads the structure from a form.\nfunc (v *%s) DecodeQuery(d *query.Decoder, n *query.Node) {\n", name)
+		fmt.Fprintf(&b, "// DecodeQuery reads the structure from a form.\nfunc (v *%s) DecodeQuery(d *query.Decoder, "+
+			"n *query.Node) {\n", name)
 		for i := range s.Members {
 			g.decodeMember(&b, name, &s.Members[i])
 		}
@@ -35,7 +36,8 @@ func (g *generator) constraint(name string) string {
 	case "accountAliasType": // Go's expressions cannot look ahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
 	}
-	text := fmt.Sprintf("Type: %q, Min: %.0f, Max: %.0f, Sensitive: %t", s.Type, *cmp.Or(s.Min, new(0.0)), *cmp.Or(s.Max, new(1<<31-1.0)), s.Sensitive)
+	text := fmt.Sprintf("Type: %q, Min: %.0f, Max: %.0f, Sensitive: %t", s.Type, *cmp.Or(s.Min, new(0.0)),
+		*cmp.Or(s.Max, new(1<<31-1.0)), s.Sensitive)
 	switch {
 	case s.Pattern != "":
 		text += fmt.Sprintf(", Pattern: query.NewPattern(%#q)", s.Pattern)
@@ -107,7 +109,9 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		fmt.Fprintf(b, "%s = d.IntIn(n, %q, %s, %s)\n", field, q, strings.ReplaceAll(least, "math.MinInt32", "-1<<31"),
 			strings.ReplaceAll(most, "math.MaxInt32", "1<<31-1"))
 	default:
-		method := map[string]string{"boolean": "Bool", "long": "Long", "double": "Float", "float": "Float", "timestamp": "Time", "blob": "Blob"}[t.Type]
+		method := map[string]string{
+			"boolean": "Bool", "long": "Long", "double": "Float", "float": "Float", "timestamp": "Time", "blob": "Blob",
+		}[t.Type]
 		fmt.Fprintf(b, "%s = d.%s(n, %q)\n", field, method, q)
 	}
 	if g.isEC2() && g.Shapes[name].requires(m.name) && !checkedByHandler[name+"."+m.name] {
@@ -126,8 +130,10 @@ func (g *generator) encoders() string {
 		if !g.out[name] {
 			continue
 		}
-		fmt.Fprintf(&b, "// EncodeXML writes the members of the structure.\nfunc (v *%s) EncodeXML(w *queryxml.Writer) {\n", name)
-		top := strings.HasPrefix(name, "Describe") && strings.HasSuffix(name, "Result") && !strings.HasSuffix(name, "AttributeResult")
+		fmt.Fprintf(&b,
+			"// EncodeXML writes the members of the structure.\nfunc (v *%s) EncodeXML(w *queryxml.Writer) {\n", name)
+		top := strings.HasPrefix(name, "Describe") && strings.HasSuffix(name, "Result") &&
+			!strings.HasSuffix(name, "AttributeResult")
 		for _, m := range g.Shapes[name].Members {
 			g.encodeMember(&b, &m, top)
 		}
@@ -164,8 +170,8 @@ func (g *generator) encodeMember(b *strings.Builder, m *member, top bool) {
 			b.WriteString("}\n")
 		}
 	default:
-		method := map[string]string{"string": "Str", "boolean": "Bool", "integer": "Int", "long": "Long", "double": "Float", "float": "Float",
-			"timestamp": "Time", "blob": "Blob"}[t.Type]
+		method := map[string]string{"string": "Str", "boolean": "Bool", "integer": "Int", "long": "Long",
+			"double": "Float", "float": "Float", "timestamp": "Time", "blob": "Blob"}[t.Type]
 		fmt.Fprintf(b, "w.%s(%q, %s)\n", method, name, field)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// openEnums are enumerations that decoders do not check, because the server adds values or handlers return errors of their
-// own.
+// openEnums are enumerations that decoders do not check, because the server adds values or handlers return errors of
+// their own.
 var openEnums = map[string]bool{
 	"InstanceType":         true, // the configuration can add types
 	"VolumeType":           true,
@@ -17,11 +17,12 @@ var openEnums = map[string]bool{
 	"AccountAttributeName": true,
 }
 
-// checkedByHandler are members for which handlers return other errors than MissingParameter or InvalidParameterValue if they are
-// missing or have an invalid length.
+// checkedByHandler are members for which handlers return other errors than MissingParameter or InvalidParameterValue if
+// they are missing or have an invalid length.
 var checkedByHandler = map[string]bool{
-	"RebootInstancesRequest.InstanceIds": true, "StartInstancesRequest.InstanceIds": true, "StopInstancesRequest.InstanceIds": true,
-	"TerminateInstancesRequest.InstanceIds": true, "MonitorInstancesRequest.InstanceIds": true, "UnmonitorInstancesRequest.InstanceIds": true,
+	"RebootInstancesRequest.InstanceIds": true, "StartInstancesRequest.InstanceIds": true,
+	"StopInstancesRequest.InstanceIds": true, "TerminateInstancesRequest.InstanceIds": true,
+	"MonitorInstancesRequest.InstanceIds": true, "UnmonitorInstancesRequest.InstanceIds": true,
 	"RegisterImageRequest.Name": true,
 }
 
@@ -40,7 +41,10 @@ type generator struct {
 }
 
 func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) {
-	g := &generator{apiModel: m, built: built, unsupported: map[string][]string{}, in: map[string]bool{}, out: map[string]bool{}, constraints: map[string]string{}}
+	g := &generator{
+		apiModel: m, built: built, unsupported: map[string][]string{}, in: map[string]bool{}, out: map[string]bool{},
+		constraints: map[string]string{},
+	}
 	for _, line := range unsupported {
 		f := strings.Fields(line)
 		g.unsupported[f[0]] = f[1:]
@@ -57,7 +61,8 @@ func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) 
 	}
 	for name := range g.unsupported {
 		of, field, _ := strings.Cut(name, ".")
-		if s := m.Shapes[of]; !g.in[of] || !slices.ContainsFunc(s.Members, func(m member) bool { return m.name == field }) {
+		if s := m.Shapes[of]; !g.in[of] ||
+			!slices.ContainsFunc(s.Members, func(m member) bool { return m.name == field }) {
 			return nil, fmt.Errorf("%s: no request has %s", unsupportedFile, name)
 		}
 	}
@@ -113,8 +118,9 @@ func (g *generator) goType(name string) string {
 	case "blob":
 		return "[]byte"
 	}
-	return "*" + map[string]string{"string": "string", "boolean": "bool", "integer": "int", "long": "int64", "double": "float64",
-		"float": "float64", "timestamp": "time.Time"}[s.Type]
+	return "*" +
+		map[string]string{"string": "string", "boolean": "bool", "integer": "int", "long": "int64", "double": "float64",
+			"float": "float64", "timestamp": "time.Time"}[s.Type]
 }
 
 func (g *generator) requests() string { return g.types(func(n string) bool { return g.in[n] }) }
@@ -158,12 +164,14 @@ func (g *generator) common() string {
 	var b strings.Builder
 	for _, a := range g.built {
 		name := g.Operations[a].Input.Shape
-		fmt.Fprintf(&b, "// Common returns the parameters that mean the same in every action.\nfunc (v *%s) Common() Common {\nreturn Common{", name)
+		fmt.Fprintf(&b, "// Common returns the parameters that mean the same in every action.\nfunc (v *%s) Common() "+
+			"Common {\nreturn Common{", name)
 		var fields []string
 		for _, m := range g.Shapes[name].Members {
 			switch n := upper(m.name); n {
 			case "DryRun", "ClientToken", "MaxResults", "NextToken", "Filters", "TagSpecifications":
-				if n == "Filters" && g.goType(m.Shape) != "[]Filter" || n == "MaxResults" && g.goType(m.Shape) != "*int" ||
+				if n == "Filters" && g.goType(m.Shape) != "[]Filter" ||
+					n == "MaxResults" && g.goType(m.Shape) != "*int" ||
 					n == "TagSpecifications" && g.goType(m.Shape) != "[]TagSpecification" {
 					continue
 				}
@@ -242,7 +250,8 @@ func (g *generator) actions() string {
 	if !g.isEC2() {
 		return b.String() + "}\n}\n"
 	}
-	b.WriteString("}\n}\n\n// filterNames are the filters that an action documents; \"tag\" stands for tag:KEY.\nfunc filterNames(action string) string {\nswitch action {\n")
+	b.WriteString("}\n}\n\n// filterNames are the filters that an action documents; " +
+		"\"tag\" stands for tag:KEY.\nfunc filterNames(action string) string {\nswitch action {\n")
 	for _, a := range sortedKeys(g.Operations) {
 		if f := g.Operations[a].Filters; len(f) > 0 {
 			fmt.Fprintf(&b, "case %q:\nreturn %q\n", a, strings.Join(f, " "))

@@ -48,7 +48,8 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 	return withImports(b.String(), awsjsonPackage), nil
 }
 
-// jsonType returns the Go type of a member of a structure. In a request, a string that cannot be empty is not a pointer.
+// jsonType returns the Go type of a member of a structure. In a request, a string that cannot be empty is not a
+// pointer.
 func (g *generator) jsonType(structure string, m *member) string {
 	s := g.Shapes[m.Shape]
 	switch {
@@ -98,7 +99,8 @@ func (g *generator) jsonService() string {
 			continue
 		}
 		path := strings.ReplaceAll(call.RequestURI, "{resourceArn}", "*/*") // the ARN of a resource has a slash
-		fmt.Fprintf(&b, "%q: {Route: %q, Status: %d},\n", name, call.Method+" "+pathLabel.ReplaceAllString(path, "*"), call.ResponseCode)
+		fmt.Fprintf(&b, "%q: {Route: %q, Status: %d},\n", name, call.Method+" "+pathLabel.ReplaceAllString(path, "*"),
+			call.ResponseCode)
 	}
 	b.WriteString("},\n")
 	if g.Metadata.Protocol == "rest-json" {

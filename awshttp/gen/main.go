@@ -1,5 +1,6 @@
 // Command gen generates the package model of a service from AWS's API model: the types of requests and results, and the
-// code or the tags by which they are decoded, checked and encoded. Its output is committed, so builds need neither the generator nor the network.
+// code or the tags by which they are decoded, checked and encoded. Its output is committed, so builds need neither the
+// generator nor the network.
 //
 //	go run ./awshttp/gen -service iam [-update] awsapi/iam/model
 //

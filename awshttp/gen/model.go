@@ -44,8 +44,9 @@ type route struct {
 }
 
 type ref struct {
-	Shape        string `json:"shape"`
-	Location     string `json:"location,omitempty"` // REST protocol: "uri", "querystring" or "header"; empty for the body
+	Shape string `json:"shape"`
+	// REST protocol: "uri", "querystring" or "header"; empty for the body
+	Location     string `json:"location,omitempty"`
 	LocationName string `json:"locationName,omitempty"`
 	QueryName    string `json:"queryName,omitempty"`
 }
@@ -169,8 +170,8 @@ func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys
 
 func (s *shape) requires(name string) bool { return slices.Contains(s.Required, name) }
 
-// queryName returns the name of the parameter for a member: its queryName, or its locationName with a capital first letter,
-// or its own name.
+// queryName returns the name of the parameter for a member: its queryName, or its locationName with a capital first
+// letter, or its own name.
 func (m *member) queryName() string {
 	if m.QueryName != "" {
 		return m.QueryName

@@ -17,7 +17,8 @@ var plainValue = regexp.MustCompile(`^[\w.:-]+$`)
 // implemented. The descriptions have the text format that model.LookupUntyped parses.
 func (g *generator) queries() string {
 	var b strings.Builder
-	b.WriteString("// queryText returns the description of a read-only action that has no Go types.\nfunc queryText(action string) string {\nswitch action {\n")
+	b.WriteString("// queryText returns the description of a read-only action that has no Go types.\nfunc " +
+		"queryText(action string) string {\nswitch action {\n")
 	for _, a := range sortedKeys(g.Operations) {
 		op := g.Operations[a]
 		if !readOnlyAction.MatchString(a) || slices.Contains(g.built, a) {
@@ -65,7 +66,8 @@ func (g *generator) typeText(name string) string {
 			return fmt.Sprintf("integer(%d,%d)", int(*s.Min), int(*s.Max))
 		}
 	case "string":
-		if len(s.Enum) > 0 && len(s.Enum) < 20 && !openEnums[name] && !slices.ContainsFunc(s.Enum, func(v string) bool { return !plainValue.MatchString(v) }) {
+		if len(s.Enum) > 0 && len(s.Enum) < 20 && !openEnums[name] &&
+			!slices.ContainsFunc(s.Enum, func(v string) bool { return !plainValue.MatchString(v) }) {
 			return "(" + strings.Join(s.Enum, "|") + ")"
 		}
 	case "float":

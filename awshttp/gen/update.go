@@ -18,8 +18,8 @@ import (
 	"strings"
 )
 
-// update replaces the model by that of the newest botocore and prints the changes that matter for this server. It adds new
-// parameters of implemented actions to unsupported.txt.
+// update replaces the model by that of the newest botocore and prints the changes that matter for this server. It adds
+// new parameters of implemented actions to unsupported.txt.
 func update(service, here string, built []string) error {
 	old, err := readModel(filepath.Join(here, service+".json"))
 	if err != nil {
@@ -69,8 +69,8 @@ func update(service, here string, built []string) error {
 	return errors.Join(err, f.Close())
 }
 
-// since prints the parameters and enumeration values of a request that the old model does not have, and returns the lines
-// for unsupported.txt. was is the name of the shape in the old model.
+// since prints the parameters and enumeration values of a request that the old model does not have, and returns the
+// lines for unsupported.txt. was is the name of the shape in the old model.
 func (m *apiModel) since(old *apiModel, name, was, path string, seen map[string]bool) (lines []string) {
 	if seen[name] {
 		return nil
@@ -80,7 +80,9 @@ func (m *apiModel) since(old *apiModel, name, was, path string, seen map[string]
 	if s.Member != nil && before.Member != nil {
 		return m.since(old, s.Member.Shape, before.Member.Shape, path+".N", seen)
 	}
-	if fresh := slices.DeleteFunc(slices.Clone(s.Enum), func(v string) bool { return slices.Contains(before.Enum, v) }); len(fresh) > 0 && !openEnums[name] {
+	if fresh := slices.DeleteFunc(slices.Clone(s.Enum), func(v string) bool {
+		return slices.Contains(before.Enum, v)
+	}); len(fresh) > 0 && !openEnums[name] {
 		fmt.Printf("new values    %s: %s\n", path, strings.Join(fresh, " "))
 	}
 	for i := range s.Members {
@@ -107,7 +109,8 @@ func download(service string) (*apiModel, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if out, err := exec.Command("python3", "-m", "pip", "download", "--no-deps", "--only-binary=:all:", "--dest", dir, "botocore").CombinedOutput(); err != nil {
+	if out, err := exec.Command("python3", "-m", "pip", "download", "--no-deps", "--only-binary=:all:", "--dest", dir,
+		"botocore").CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("pip download botocore: %w: %s", err, out)
 	}
 	wheels, err := filepath.Glob(filepath.Join(dir, "*.whl"))
@@ -158,8 +161,8 @@ func download(service string) (*apiModel, error) {
 // contain lists of their values.
 var filterItem = regexp.MustCompile(`<ul>|</ul>|<li>\s*<p>\s*<code>([^<]+)</code>`)
 
-// readFilters reads the names of filters from the documentation, because the model has them nowhere else. "tag" stands for
-// tag:KEY.
+// readFilters reads the names of filters from the documentation, because the model has them nowhere else. "tag" stands
+// for tag:KEY.
 func (m *apiModel) readFilters() {
 	for _, op := range m.Operations {
 		for _, mem := range m.Shapes[op.Input.Shape].Members {

@@ -13,9 +13,9 @@ import (
 // Clients limits how many connections and how much memory each client address can use. The memory is what requests hold
 // before their callers are authenticated. All servers of a process share one Clients.
 //
-// An address may use no more than it leaves free for all others. So a single address can use half of the total, and each
-// one less if there are more of them. This way a proxy or a gateway with many clients works normally, and no address can
-// keep the others out. The addresses in shared have no limit of their own.
+// An address may use no more than it leaves free for all others. So a single address can use half of the total, and
+// each one less if there are more of them. This way a proxy or a gateway with many clients works normally, and no
+// address can keep the others out. The addresses in shared have no limit of their own.
 type Clients struct {
 	conns, memory share
 	shared        []netip.Prefix
@@ -68,8 +68,8 @@ func (s *share) give(a netip.Addr, n int64) {
 	}
 }
 
-// client returns the address to which a connection is counted, or the zero address for those in shared. For IPv6 it is the
-// /64 network, because a single machine can use all of its addresses.
+// client returns the address to which a connection is counted, or the zero address for those in shared. For IPv6 it is
+// the /64 network, because a single machine can use all of its addresses.
 func (c *Clients) client(conn net.Conn) netip.Addr {
 	t, ok := conn.RemoteAddr().(*net.TCPAddr)
 	if !ok {
@@ -117,8 +117,8 @@ func Release(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// Listener returns a listener for a server that does not use this package. It closes connections that exceed the limit of
-// their address.
+// Listener returns a listener for a server that does not use this package. It closes connections that exceed the limit
+// of their address.
 func (c *Clients) Listener(ln net.Listener) net.Listener { return &sharedListener{ln, c} }
 
 type sharedListener struct {

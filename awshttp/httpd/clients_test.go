@@ -76,7 +76,9 @@ func TestOneAddressCannotTakeAllConnections(t *testing.T) {
 
 // The address of a proxy with many clients is limited only by the total.
 func TestProxyAddressHasNoLimitOfItsOwn(t *testing.T) {
-	s := startWith(t, httpd.Config{Clients: httpd.NewClients(4, 0, []netip.Prefix{netip.MustParsePrefix("127.0.0.2/31")})}, nil)
+	s := startWith(t, httpd.Config{
+		Clients: httpd.NewClients(4, 0, []netip.Prefix{netip.MustParsePrefix("127.0.0.2/31")}),
+	}, nil)
 	for i := range 4 {
 		if got := status(t, dialFrom(t, s, "127.0.0.2"), hello); got != 200 {
 			t.Fatalf("connection %d: %d", i, got)
@@ -141,7 +143,9 @@ func TestMemoryOfUnauthenticatedRequestsIsLimited(t *testing.T) {
 		}
 	}
 	c := dialFrom(t, s, "127.0.0.2")
-	for deadline := time.Now().Add(60 * time.Second); status(t, c, wait("PUT /")+rest) == 503; time.Sleep(time.Millisecond) { // until they are closed
+	// until they are closed
+	for deadline := time.Now().Add(60 * time.Second); status(t, c,
+		wait("PUT /")+rest) == 503; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("memory is not given back")
 		}

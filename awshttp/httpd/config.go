@@ -27,8 +27,8 @@ type Config struct {
 	// Clients limits what each address can use. Nil means one with MaxConns and DefaultMemory.
 	Clients *Clients
 
-	// Busy is the complete response, with its status line, that is sent on a connection that exceeds the limit, before it
-	// is closed.
+	// Busy is the complete response, with its status line, that is sent on a connection that exceeds the limit, before
+	// it is closed.
 	Busy []byte
 
 	ServerName string // value of the Server header
@@ -61,8 +61,9 @@ func DefaultLimits() Limits {
 		BodyIdle:       30 * time.Second,
 		WriteIdle:      60 * time.Second,
 		MinProgress:    1 << 10,
-		LingerBytes:    16 << 20, // the usual size of an upload's part; with less, its client would get a reset instead of the response
-		LingerTime:     2 * time.Second,
+		// the usual size of an upload's part; with less, its client would get a reset instead of the response
+		LingerBytes: 16 << 20,
+		LingerTime:  2 * time.Second,
 	}
 }
 
@@ -119,8 +120,8 @@ const (
 	Disconnected                   // the connection failed, so no response can be sent
 )
 
-// serverTLS returns the TLS configuration for ServeTLS. TLS runs on top of a conn, so the deadlines apply to the bytes on
-// the network.
+// serverTLS returns the TLS configuration for ServeTLS. TLS runs on top of a conn, so the deadlines apply to the bytes
+// on the network.
 func serverTLS(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	c.NextProtos = []string{"http/1.1"}

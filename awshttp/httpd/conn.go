@@ -164,9 +164,9 @@ func (c *conn) armWrite() error {
 	return c.Conn.SetWriteDeadline(c.writeArmed)
 }
 
-// Close closes the connection. If the client is still sending, closing the socket at once would cause a reset, which can
-// reach the client before the last response does. In that case Close first closes only the sending half, and reads and
-// drops some input.
+// Close closes the connection. If the client is still sending, closing the socket at once would cause a reset, which
+// can reach the client before the last response does. In that case Close first closes only the sending half, and reads
+// and drops some input.
 func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed

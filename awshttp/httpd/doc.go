@@ -8,8 +8,10 @@
 //   - a client can read the response even if the server closes the connection without reading the whole request,
 //     because some of the input is read and dropped first;
 //   - no address can use all connections, or all of the memory for requests of unauthenticated callers;
-//   - without TLS, connections to nearby clients have small send buffers, and others have as much as the kernel gives them;
-//   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front end;
+//   - without TLS, connections to nearby clients have small send buffers, and others have as much as the kernel gives
+//     them;
+//   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front
+//     end;
 //   - Shutdown lets running requests finish, and closes their connections when its context is done.
 //
 // The package knows nothing of S3 and EC2: Config provides all responses. One Server can serve several listeners.

@@ -156,13 +156,16 @@ func TestMalformedRequestsGetAResponse(t *testing.T) {
 		send string
 		want httpd.Fault
 	}{
-		"no request":        {"nonsense\r\n\r\n", httpd.Malformed},
-		"no host":           {"GET / HTTP/1.1\r\n\r\n", httpd.Malformed},
-		"bad length":        {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n", httpd.Malformed},
-		"two lengths":       {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", httpd.Malformed},
-		"transfer coding":   {"PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n", httpd.BadTransferCoding},
-		"long header":       {"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 9<<10) + "\r\n\r\n", httpd.HeadersTooLarge},
-		"long uri":          {"GET /" + strings.Repeat("x", 9<<10) + " HTTP/1.1\r\nHost: a\r\n\r\n", httpd.HeadersTooLarge},
+		"no request": {"nonsense\r\n\r\n", httpd.Malformed},
+		"no host":    {"GET / HTTP/1.1\r\n\r\n", httpd.Malformed},
+		"bad length": {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n", httpd.Malformed},
+		"two lengths": {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
+			httpd.Malformed},
+		"transfer coding": {"PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n", httpd.BadTransferCoding},
+		"long header": {"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 9<<10) + "\r\n\r\n",
+			httpd.HeadersTooLarge},
+		"long uri": {"GET /" + strings.Repeat("x", 9<<10) + " HTTP/1.1\r\nHost: a\r\n\r\n",
+			httpd.HeadersTooLarge},
 		"unfinished header": {"GET / HTTP/1.1\r\nHost: a\r\nX: ", httpd.TimedOut},
 		"end in the header": {"GET / HTTP/1.1\r\nHost: a\r\nX: ", httpd.Malformed},
 	} {
@@ -280,7 +283,8 @@ func TestBusyServerBlamesNoClient(t *testing.T) {
 	}
 }
 
-// An early response must reach a client that is still sending, and the rest of the body must never be read as a request.
+// An early response must reach a client that is still sending, and the rest of the body must never be read as a
+// request.
 func TestEarlyResponseWithUnreadBody(t *testing.T) {
 	s := start(t, httpd.Limits{LingerTime: time.Second}, nil)
 	for _, size := range []int{10, 100 << 10, 8 << 20} {
@@ -345,7 +349,8 @@ func TestShutdownWaitsAndCuts(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	cert := selfSigned(t)
-	s := start(t, httpd.Limits{BodyIdle: 300 * time.Millisecond, MinProgress: 1000}, &tls.Config{Certificates: []tls.Certificate{cert}})
+	s := start(t, httpd.Limits{BodyIdle: 300 * time.Millisecond, MinProgress: 1000},
+		&tls.Config{Certificates: []tls.Certificate{cert}})
 	raw := dial(t, s)
 	c := tls.Client(raw, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
 	br := bufio.NewReader(c)
@@ -388,7 +393,9 @@ func selfSigned(t *testing.T) tls.Certificate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, NotAfter: time.Now().Add(time.Hour)}
+	tmpl := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test"}, NotAfter: time.Now().Add(time.Hour),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)

@@ -15,8 +15,8 @@ import (
 // With TLS the buffer is not limited: TLS writes records of 16 KiB, and waiting for space every few records costs more
 // than the caches save. Spliced bodies do not limit it either, because they are not copied.
 //
-// nearBuffer bytes per nearTrip are 15 Gbit/s, so the limit slows down no connection. For longer round trips, the kernel
-// decides.
+// nearBuffer bytes per nearTrip are 15 Gbit/s, so the limit slows down no connection. For longer round trips, the
+// kernel decides.
 const (
 	nearTrip   = 200 * time.Microsecond
 	nearBuffer = 384 << 10

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// minRoundTrip returns the shortest round trip time that the kernel has measured on a connection, or 0 if it is unknown.
+// minRoundTrip returns the shortest round trip time that the kernel has measured on a connection, or 0 if it is
+// unknown.
 func minRoundTrip(c *net.TCPConn) time.Duration {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -36,7 +36,9 @@ func TestSendBufferOfANearClient(t *testing.T) {
 	buffer := func() (n int) {
 		raw, err := nc.(*conn).Conn.(*net.TCPConn).SyscallConn()
 		if err == nil {
-			err = raw.Control(func(fd uintptr) { n, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF) })
+			err = raw.Control(func(fd uintptr) {
+				n, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF)
+			})
 		}
 		if err != nil {
 			t.Fatal(err)

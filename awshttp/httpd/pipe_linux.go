@@ -75,8 +75,10 @@ func (c *conn) splice(fd, n int) (int, error) {
 		var serr error
 		err := raw.Write(func(socket uintptr) bool {
 			for sent < n {
-				// The call never blocks, so it is raw: the scheduler would give the processor to another thread meanwhile.
-				k, _, errno := unix.RawSyscall6(unix.SYS_SPLICE, uintptr(fd), 0, socket, 0, uintptr(n-sent), unix.SPLICE_F_NONBLOCK)
+				// The call never blocks, so it is raw: the scheduler would give the processor to another thread
+				// meanwhile.
+				k, _, errno := unix.RawSyscall6(unix.SYS_SPLICE, uintptr(fd), 0, socket, 0, uintptr(n-sent),
+					unix.SPLICE_F_NONBLOCK)
 				switch {
 				case errno == unix.EINTR:
 				case errno == unix.EAGAIN:

@@ -67,8 +67,8 @@ func New(cfg Config) (*Server, error) {
 	fast := s.app.Server()
 	fast.Handler = func(ctx *fasthttp.RequestCtx) {
 		if !knownMethod(ctx.Method()) {
-			// Fiber accepts only a fixed set of methods. Replace others with TRACE, so that the front end can refuse them
-			// in its own format.
+			// Fiber accepts only a fixed set of methods. Replace others with TRACE, so that the front end can refuse
+			// them in its own format.
 			ctx.Request.Header.SetMethod(fiber.MethodTrace)
 		}
 		inner(ctx)
@@ -85,8 +85,8 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// bodyFollows is the read timeout that headerReceived returns for a request with a body. It tells conn that a body begins,
-// because fasthttp reads the first 8 KiB of it before it calls the handler.
+// bodyFollows is the read timeout that headerReceived returns for a request with a body. It tells conn that a body
+// begins, because fasthttp reads the first 8 KiB of it before it calls the handler.
 const bodyFollows = 1 << 20 * time.Hour
 
 func headerReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
@@ -129,8 +129,8 @@ func (s *Server) serve(ln net.Listener, tc *tls.Config) error {
 	return s.app.Server().Serve(l)
 }
 
-// Shutdown stops accepting connections and waits for running requests. If ctx ends first, it closes their connections and
-// returns the error of ctx.
+// Shutdown stops accepting connections and waits for running requests. If ctx ends first, it closes their connections
+// and returns the error of ctx.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.closing = true
@@ -212,8 +212,8 @@ func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	if c == nil || ctx.RequestBodyStream() == nil {
 		return
 	}
-	// fasthttp reads and drops a little of the rest and keeps the connection, or closes it. Which of the two is not known
-	// here. The next request on the connection removes the mark.
+	// fasthttp reads and drops a little of the rest and keeps the connection, or closes it. Which of the two is not
+	// known here. The next request on the connection removes the mark.
 	c.unread.Store(ctx.Response.StatusCode() >= fasthttp.StatusBadRequest)
 	if !c.inBody {
 		c.startBody()
@@ -226,9 +226,11 @@ const plainOnTLS = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConn
 
 func (s *Server) broken(ctx *fasthttp.RequestCtx, err error) {
 	var record tls.RecordHeaderError
-	if c := connOf(ctx); c != nil && errors.As(err, &record) && record.Conn != nil && looksLikeHTTP(record.RecordHeader) {
+	if c := connOf(ctx); c != nil && errors.As(err, &record) && record.Conn != nil &&
+		looksLikeHTTP(record.RecordHeader) {
 		c.unread.Store(true)
-		_, _ = io.WriteString(c, plainOnTLS) // below TLS: what fasthttp writes afterwards finds no session and is dropped
+		// below TLS: what fasthttp writes afterwards finds no session and is dropped
+		_, _ = io.WriteString(c, plainOnTLS)
 		return
 	}
 	f := faultOf(err)
@@ -261,7 +263,8 @@ func faultOf(err error) Fault {
 		return TimedOut
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		return BodyTooLarge
-	case errors.Is(err, fasthttp.ErrUnsupportedTransferEncoding), strings.Contains(err.Error(), "unsupported transfer-encoding"):
+	case errors.Is(err, fasthttp.ErrUnsupportedTransferEncoding),
+		strings.Contains(err.Error(), "unsupported transfer-encoding"):
 		return BadTransferCoding
 	case errors.As(err, &chunk):
 		return Truncated

@@ -70,11 +70,13 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	case c.Pattern == nil || c.Pattern.compiled().MatchString(kid.value):
 	case c.Pattern.text == `[\w+=,.@-]+`: // IAM has a message of its own for names
 		d.fail(queryerr.New(queryerr.ValidationError,
-			"The specified value for %s is invalid. It must contain only alphanumeric characters and/or the following: +=,.@_-", field))
+			"The specified value for %s is invalid. It must contain only alphanumeric characters and/or the "+
+				"following: +=,.@_-", field))
 	default:
 		rule = "satisfy regular expression pattern: " + c.Pattern.text
 	}
 	if rule != "" {
-		d.broken = append(d.broken, fmt.Sprintf("Value %sat '%s' failed to satisfy constraint: Member must %s", value, field, rule))
+		d.broken = append(d.broken,
+			fmt.Sprintf("Value %sat '%s' failed to satisfy constraint: Member must %s", value, field, rule))
 	}
 }

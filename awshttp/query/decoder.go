@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// Decoder reads typed values from a form. It keeps the first error and continues, so that the code that uses it needs no
-// error checks.
+// Decoder reads typed values from a form. It keeps the first error and continues, so that the code that uses it needs
+// no error checks.
 type Decoder struct {
 	form   *Form
 	err    *queryerr.Error
@@ -35,7 +35,8 @@ func (d *Decoder) Err() error {
 		return queryerr.New(queryerr.UnknownParameter, "The parameter %s is not recognized", errs.Clip(u.path()))
 	}
 	if n := len(d.broken); n > 0 {
-		return queryerr.New(queryerr.ValidationError, "%d validation error%s detected: %s", n, "s"[:min(n-1, 1)], strings.Join(d.broken[:min(n, 20)], "; "))
+		return queryerr.New(queryerr.ValidationError, "%d validation error%s detected: %s", n, "s"[:min(n-1, 1)],
+			strings.Join(d.broken[:min(n, 20)], "; "))
 	}
 	if d.err != nil {
 		return d.err
@@ -70,7 +71,8 @@ func (d *Decoder) String(n *Node, name string) *string {
 
 func (d *Decoder) text(kid *Node) *string {
 	if !utf8.ValidString(kid.value) {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid UTF-8.", kid.path()))
+		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid UTF-8.",
+			kid.path()))
 	}
 	return &kid.value
 }
@@ -96,7 +98,8 @@ func (d *Decoder) Sized(n *Node, name string, least, most int) *string {
 	s := d.String(n, name)
 	if s != nil {
 		if l := utf8.RuneCountInString(*s); l < least || l > most {
-			d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. It must have between %d and %d characters.",
+			d.fail(queryerr.New(queryerr.InvalidParameterValue,
+				"Value (%s) for parameter %s is invalid. It must have between %d and %d characters.",
 				errs.Clip(*s), queryerr.Name(n.kids[name].path()), least, most))
 		}
 	}
@@ -115,7 +118,8 @@ func (d *Decoder) Bool(n *Node, name string) *bool {
 	case strings.EqualFold(kid.value, "false"):
 		return new(false)
 	}
-	d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected true or false.",
+	d.fail(queryerr.New(queryerr.InvalidParameterValue,
+		"Value (%s) for parameter %s is invalid. Expected true or false.",
 		errs.Clip(kid.value), queryerr.Name(kid.path())))
 	return nil
 }
@@ -138,7 +142,8 @@ func (d *Decoder) integer(kid *Node, least, most int) *int {
 	v, err := strconv.ParseInt(kid.value, 10, 32)
 	switch {
 	case err != nil:
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected an integer.",
+		d.fail(queryerr.New(queryerr.InvalidParameterValue,
+			"Value (%s) for parameter %s is invalid. Expected an integer.",
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	case int(v) < least:
@@ -157,7 +162,8 @@ func (d *Decoder) Long(n *Node, name string) *int64 {
 	}
 	v, err := strconv.ParseInt(kid.value, 10, 64)
 	if err != nil {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected an integer.",
+		d.fail(queryerr.New(queryerr.InvalidParameterValue,
+			"Value (%s) for parameter %s is invalid. Expected an integer.",
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
@@ -172,7 +178,8 @@ func (d *Decoder) Float(n *Node, name string) *float64 {
 	}
 	v, err := strconv.ParseFloat(kid.value, 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected a number.",
+		d.fail(queryerr.New(queryerr.InvalidParameterValue,
+			"Value (%s) for parameter %s is invalid. Expected a number.",
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
@@ -180,7 +187,8 @@ func (d *Decoder) Float(n *Node, name string) *float64 {
 }
 
 // timeLayouts are the ISO 8601 formats that clients send.
-var timeLayouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", "2006-01-02",
+var timeLayouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
+	"2006-01-02",
 	"20060102T150405Z"}
 
 // Time reads a timestamp.
@@ -194,7 +202,8 @@ func (d *Decoder) Time(n *Node, name string) *time.Time {
 			return new(t.UTC())
 		}
 	}
-	d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected a timestamp in ISO 8601 format.",
+	d.fail(queryerr.New(queryerr.InvalidParameterValue,
+		"Value (%s) for parameter %s is invalid. Expected a timestamp in ISO 8601 format.",
 		errs.Clip(kid.value), queryerr.Name(kid.path())))
 	return nil
 }
@@ -207,7 +216,8 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 	}
 	b, err := base64.StdEncoding.DecodeString(kid.value) // line breaks are ignored
 	if err != nil {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid base64.", kid.path()))
+		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid base64.",
+			kid.path()))
 		return nil
 	}
 	return b
@@ -295,12 +305,13 @@ func (d *Decoder) Required(n *Node, name string, there bool) {
 // AtMost records an error if a list has too many members.
 func (d *Decoder) AtMost(n *Node, name string, have, most int) {
 	if have > most {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The parameter %s has %d values; it may have at most %d.", name, have, most))
+		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The parameter %s has %d values; it may have at most %d.",
+			name, have, most))
 	}
 }
 
-// Unsupported reads a parameter that this server does not support. The values in harmless are accepted, since they change
-// nothing. Any other value is an error that names the parameter.
+// Unsupported reads a parameter that this server does not support. The values in harmless are accepted, since they
+// change nothing. Any other value is an error that names the parameter.
 func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 	if kid := n.kids[name]; kid != nil {
 		d.unsupported(kid, harmless)
@@ -309,7 +320,8 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 
 func (d *Decoder) unsupported(n *Node, harmless []string) {
 	n.read = true
-	if n.set && n.value != "" && !slices.ContainsFunc(harmless, func(v string) bool { return strings.EqualFold(v, n.value) }) {
+	if n.set && n.value != "" &&
+		!slices.ContainsFunc(harmless, func(v string) bool { return strings.EqualFold(v, n.value) }) {
 		d.fail(queryerr.Unsupported("The value %s of the parameter %s is not supported.", errs.Clip(n.value), n.path()))
 	}
 	for _, kid := range n.order {

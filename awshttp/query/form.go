@@ -72,12 +72,13 @@ func (d Dialect) Parse(rawQuery, body string) (*Form, error) {
 
 // keepsEmpty reports whether an empty value of a parameter has a meaning. Other parameters with an empty value count as
 // missing: Packer, for example, sends SubnetId= if its template names no subnet, and EC2 then uses the default subnet.
-// Empty values have a meaning for Value (of a tag, a filter or a description that is removed), for members of lists, and
-// for NoDevice, for which AWS's reference requires an empty string. Terraform makes a launch template without settings by
-// empty user data.
+// Empty values have a meaning for Value (of a tag, a filter or a description that is removed), for members of lists,
+// and for NoDevice, for which AWS's reference requires an empty string. Terraform makes a launch template without
+// settings by empty user data.
 func keepsEmpty(name string) bool {
 	last := name[strings.LastIndexByte(name, '.')+1:]
-	return last == "Value" || last == "NoDevice" || name == "LaunchTemplateData.UserData" || last != "" && last[0] >= '0' && last[0] <= '9'
+	return last == "Value" || last == "NoDevice" || name == "LaunchTemplateData.UserData" ||
+		last != "" && last[0] >= '0' && last[0] <= '9'
 }
 
 func (f *Form) parse(raw string) error {

@@ -17,8 +17,8 @@ func (f *Form) Values(pattern string) []string {
 	return out
 }
 
-// Pairs returns the values of all parameters whose names match a pattern. The keys of the map are the parts that the last
-// * matches.
+// Pairs returns the values of all parameters whose names match a pattern. The keys of the map are the parts that the
+// last * matches.
 func (f *Form) Pairs(pattern string) map[string]string {
 	out := map[string]string{}
 	for i := range f.params {

@@ -1,7 +1,7 @@
 // Package queryauth authenticates requests of the Query protocol, for EC2, STS and IAM.
 //
-// The principal that it returns has signed the request, including the body. The signature is in the header (SigV4), or in
-// the query or the form (SigV4 and SigV2). It may name any region and service. Errors are those of core/sigv4 and
+// The principal that it returns has signed the request, including the body. The signature is in the header (SigV4), or
+// in the query or the form (SigV4 and SigV2). It may name any region and service. Errors are those of core/sigv4 and
 // core/iam, and [ErrUnsigned]; the front ends convert them to error codes.
 package queryauth
 
@@ -53,7 +53,9 @@ func Parts(fctx *fasthttp.RequestCtx) (path, rawQuery string) {
 
 // Who verifies the signature of a request with the given body and returns the caller. scheme says how the request was
 // signed, also if there is an error.
-func (a *Authenticator) Who(ctx context.Context, fctx *fasthttp.RequestCtx, body string, now time.Time) (who iam.Principal, scheme string, err error) {
+func (a *Authenticator) Who(
+	ctx context.Context, fctx *fasthttp.RequestCtx, body string, now time.Time,
+) (who iam.Principal, scheme string, err error) {
 	path, rawQuery := Parts(fctx)
 	h := &fctx.Request.Header
 	sum := sha256.Sum256([]byte(body))
@@ -80,8 +82,8 @@ func (a *Authenticator) Who(ctx context.Context, fctx *fasthttp.RequestCtx, body
 	return cred.Principal, scheme, nil
 }
 
-// CheckKey returns an error if the access key in the header or the query of a request does not exist. It does not need the
-// body. Who checks everything else.
+// CheckKey returns an error if the access key in the header or the query of a request does not exist. It does not need
+// the body. Who checks everything else.
 func (a *Authenticator) CheckKey(ctx context.Context, fctx *fasthttp.RequestCtx, now time.Time) error {
 	path, rawQuery := Parts(fctx)
 	h := &fctx.Request.Header
@@ -91,8 +93,8 @@ func (a *Authenticator) CheckKey(ctx context.Context, fctx *fasthttp.RequestCtx,
 	}
 	params, _ := sigv4.ParseQuery(nil, rawQuery, math.MaxInt) // no limit, because the size of the headers is limited
 	auth, err := a.verifier.Parse(&sigv4.Request{
-		Method: string(fctx.Method()), RawPath: path, Query: params, Host: string(h.Peek("Host")), Headers: fields(string(h.RawHeaders())),
-		Now: now, BodySHA256: hash,
+		Method: string(fctx.Method()), RawPath: path, Query: params, Host: string(h.Peek("Host")),
+		Headers: fields(string(h.RawHeaders())), Now: now, BodySHA256: hash,
 	})
 	if err != nil || !auth.Signed() {
 		return nil
@@ -124,8 +126,8 @@ func fields(raw string) []sigv4.Field {
 	return list
 }
 
-// Why returns the end of AWS's message for a refusal by core/iam. It says whether a policy denies the action or none allows
-// it.
+// Why returns the end of AWS's message for a refusal by core/iam. It says whether a policy denies the action or none
+// allows it.
 func Why(err error, action string) string {
 	return cmp.Or(iam.DenialOf(err), &iam.Denial{Action: action, By: "identity-based policy"}).Why()
 }

@@ -38,7 +38,8 @@ func StatusOf(code string) int {
 		return 412
 	case RequestEntityTooLarge:
 		return 413
-	case InternalError, "InternalFailure", "InsufficientInstanceCapacity", "InsufficientCapacity", "InsufficientVolumeCapacity",
+	case InternalError, "InternalFailure", "InsufficientInstanceCapacity", "InsufficientCapacity",
+		"InsufficientVolumeCapacity",
 		"InsufficientHostCapacity":
 		return 500
 	case Unavailable, RequestLimitExceeded, "ServiceUnavailable":

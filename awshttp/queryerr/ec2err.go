@@ -51,15 +51,17 @@ func Value(param, value string) *Error {
 	return New(InvalidParameterValue, "Value (%s) for parameter %s is invalid.", errs.Clip(value), Name(param))
 }
 
-// Low returns the error for a number that is too small. Like EC2, the message names the minimum, although that is allowed:
-// "Value ( 1 ) for parameter maxResults is invalid. Expecting a value greater than 5."
+// Low returns the error for a number that is too small. Like EC2, the message names the minimum, although that is
+// allowed: "Value ( 1 ) for parameter maxResults is invalid. Expecting a value greater than 5."
 func Low(param string, value, least int) *Error {
-	return New(InvalidParameterValue, "Value ( %d ) for parameter %s is invalid. Expecting a value greater than %d.", value, Name(param), least)
+	return New(InvalidParameterValue, "Value ( %d ) for parameter %s is invalid. Expecting a value greater than %d.",
+		value, Name(param), least)
 }
 
 // High returns the error for a number that is too large.
 func High(param string, value, most int) *Error {
-	return New(InvalidParameterValue, "Value ( %d ) for parameter %s is invalid. Expecting a value less than %d.", value, Name(param), most)
+	return New(InvalidParameterValue, "Value ( %d ) for parameter %s is invalid. Expecting a value less than %d.",
+		value, Name(param), most)
 }
 
 // Name returns the name of a parameter as EC2 writes it in errors for invalid values: with a lower case first letter.

@@ -57,7 +57,9 @@ func From(err error) *Error {
 	var e *errs.E
 	if !errors.As(err, &e) {
 		if errs.KindOf(err) == errs.Canceled {
-			return &Error{Code: Unavailable, Message: "The request was cancelled.", Status: StatusOf(Unavailable), Cause: err}
+			return &Error{
+				Code: Unavailable, Message: "The request was cancelled.", Status: StatusOf(Unavailable), Cause: err,
+			}
 		}
 		return &Error{Code: InternalError, Message: internal, Status: StatusOf(InternalError), Cause: err}
 	}

@@ -18,7 +18,8 @@ func failure(status int, code, message string, cause error) *queryerr.Error {
 func ec2AuthError(err error) error {
 	switch {
 	case errors.Is(err, queryauth.ErrUnsigned):
-		return queryerr.New(queryerr.MissingAuthenticationToken, "The request must contain valid AWS access credentials: it is not signed.")
+		return queryerr.New(queryerr.MissingAuthenticationToken,
+			"The request must contain valid AWS access credentials: it is not signed.")
 	case errors.Is(err, iam.ErrToken):
 		return queryerr.New(queryerr.AuthFailure, "AWS was not able to validate the provided access credentials")
 	case errors.Is(err, iam.ErrExpired):
@@ -46,8 +47,10 @@ func authError(err error) *queryerr.Error {
 	case iam.InvalidAccessKeyID:
 		return failure(403, "InvalidClientTokenId", badToken, nil)
 	case sigv4.SignatureDoesNotMatch:
-		return failure(403, "SignatureDoesNotMatch", "The request signature we calculated does not match the signature you provided. "+
-			"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.", nil)
+		return failure(403, "SignatureDoesNotMatch",
+			"The request signature we calculated does not match the signature you provided. "+
+				"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
+			nil)
 	case sigv4.RequestTimeTooSkewed:
 		return failure(403, "SignatureDoesNotMatch", "Signature expired: "+e.Msg, nil)
 	}
@@ -55,12 +58,15 @@ func authError(err error) *queryerr.Error {
 }
 
 // statuses holds the HTTP statuses for errors of core whose reason is an error code.
-var statuses = map[errs.Kind]int{errs.Invalid: 400, errs.Denied: 403, errs.NotFound: 404, errs.Exists: 409, errs.Conflict: 409, errs.Limit: 409}
+var statuses = map[errs.Kind]int{
+	errs.Invalid: 400, errs.Denied: 403, errs.NotFound: 404, errs.Exists: 409, errs.Conflict: 409, errs.Limit: 409,
+}
 
 // actionError returns the error for an action that failed.
 func actionError(err error) *queryerr.Error {
 	if e, ok := errors.AsType[*queryerr.Error](err); ok {
-		if e.Code == queryerr.UnknownParameter || e.Code == queryerr.InvalidParameterValue || e.Code == queryerr.UnsupportedOperation {
+		if e.Code == queryerr.UnknownParameter || e.Code == queryerr.InvalidParameterValue ||
+			e.Code == queryerr.UnsupportedOperation {
 			return failure(400, "InvalidInput", e.Message, nil) // the decoder has EC2's codes
 		}
 		return e
@@ -73,7 +79,8 @@ func actionError(err error) *queryerr.Error {
 	case errs.Conflict:
 		return failure(409, "ConcurrentModification", "Too many concurrent changes; try again.", nil)
 	case errs.Unavailable, errs.Canceled:
-		return failure(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server.", err)
+		return failure(503, "ServiceUnavailable", "The request has failed due to a temporary failure of the server.",
+			err)
 	}
 	return failure(500, "ServiceFailure", "The request processing has failed because of an unknown error.", err)
 }

@@ -34,10 +34,11 @@ func (r *exchange) respond(out Result, err error) {
 	r.compress()
 	awshttp.DelayResponse(r.fctx, r.Time)
 	e := awshttp.Event{
-		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()), Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent,
-		AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID, Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause,
-		BytesIn: int64(r.bytesIn), BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time),
-		Principal: &r.Who, Message: failure.Message, Input: r.input, Output: output,
+		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()),
+		Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent, AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID,
+		Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause, BytesIn: int64(r.bytesIn),
+		BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time), Principal: &r.Who,
+		Message: failure.Message, Input: r.input, Output: output,
 	}
 	if !r.isEC2() {
 		e.Operation = r.service.Name + ":" + r.Action
@@ -107,9 +108,9 @@ const (
 	maxKeptDocument = 128 << 10
 )
 
-// compress compresses a response if the client accepts this and the result is small enough to be sent without delay. The AWS
-// SDK for Go accepts it: a compressed description of five instances has 2.3 KiB. EC2 also sends the header Vary with
-// Accept-Encoding.
+// compress compresses a response if the client accepts this and the result is small enough to be sent without delay.
+// The AWS SDK for Go accepts it: a compressed description of five instances has 2.3 KiB. EC2 also sends the header Vary
+// with Accept-Encoding.
 func (r *exchange) compress() {
 	res := &r.fctx.Response
 	body := res.Body()

@@ -1,6 +1,6 @@
 // Package queryserver is the request path of all Query services. It parses a request, verifies its signature, calls the
-// service, writes the result or the error in the service's dialect, and calls the observer, also after a panic. It knows no
-// action and decides no permission.
+// service, writes the result or the error in the service's dialect, and calls the observer, also after a panic. It
+// knows no action and decides no permission.
 package queryserver
 
 import (
@@ -85,7 +85,9 @@ func New(c awshttp.Config, s Service) (*Server, error) {
 	if s.Dialect == query.EC2 { // EC2 has had many versions
 		route.Version = awshttp.Any
 	}
-	auth, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2})
+	auth, err := queryauth.New(c.IAM, sigv4.Config{
+		Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2,
+	})
 	return &Server{c.WithDefaults(), route, s, auth}, err
 }
 
@@ -133,7 +135,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	s.handle(fctx, body, tooLarge, nil)
 }
 
-// Perform handles a form without a signature as a request of who. It is for the operator, whom the caller has authenticated.
+// Perform handles a form without a signature as a request of who. It is for the operator, whom the caller has
+// authenticated.
 func (s *Server) Perform(who iam.Principal, form []byte) (status int, response []byte) {
 	var fctx fasthttp.RequestCtx
 	fctx.Init(new(fasthttp.Request), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
@@ -145,7 +148,10 @@ func (s *Server) Perform(who iam.Principal, form []byte) (status int, response [
 
 func (s *Server) handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool, operator *iam.Principal) {
 	r := &exchange{Server: s, fctx: fctx, bytesIn: len(body)}
-	r.Request = Request{Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), Secure: fctx.IsTLS(), UserAgent: string(fctx.UserAgent())}
+	r.Request = Request{
+		Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), Secure: fctx.IsTLS(),
+		UserAgent: string(fctx.UserAgent()),
+	}
 	if a, ok := fctx.RemoteAddr().(*net.TCPAddr); ok {
 		r.SourceIP = a.IP
 	}
@@ -159,9 +165,11 @@ func (s *Server) handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool, o
 			r.respond(nil, errors.New("the handler panicked"))
 		}
 	}()
-	ctx, cancel := context.WithTimeout(context.Background(), maxDuration) // a change is committed even if the client disconnects
+	// a change is committed even if the client disconnects
+	ctx, cancel := context.WithTimeout(context.Background(), maxDuration)
 	defer cancel()
-	r.respond(r.run(ctx, string(body), tooLarge)) // copied, because decoded strings may be used longer than the connection's buffer
+	// copied, because decoded strings may be used longer than the connection's buffer
+	r.respond(r.run(ctx, string(body), tooLarge))
 }
 
 // run authenticates a request and performs its action.
@@ -194,7 +202,8 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	case form.Action == "":
 		return nil, queryerr.New(queryerr.MissingAction, "The request must contain the parameter Action")
 	case !known:
-		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.", errs.Clip(form.Action))
+		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.",
+			errs.Clip(form.Action))
 	}
 	return r.service.Run(ctx, &r.Request, form)
 }

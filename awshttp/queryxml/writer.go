@@ -1,8 +1,8 @@
 // Package queryxml writes XML documents of the Query protocol. Only their root element has an attribute, which is the
 // namespace.
 //
-// The output is always well-formed UTF-8 XML 1.0: characters that XML does not allow are replaced with U+FFFD. The package
-// knows no schema. It does not check element names.
+// The output is always well-formed UTF-8 XML 1.0: characters that XML does not allow are replaced with U+FFFD. The
+// package knows no schema. It does not check element names.
 package queryxml
 
 import (
@@ -43,8 +43,8 @@ func (w *Writer) Header() { w.b = append(w.b, `<?xml version="1.0" encoding="UTF
 func (w *Writer) Open(name string) {
 	const free = 1 << 10
 	if cap(w.b)-len(w.b) < free {
-		// Double the capacity, so that a large document is copied once on average. append would grow it by only a quarter
-		// at a time and copy it four times.
+		// Double the capacity, so that a large document is copied once on average. append would grow it by only a
+		// quarter at a time and copy it four times.
 		w.b = append(make([]byte, 0, 2*cap(w.b)+free), w.b...)
 	}
 	w.b = append(append(append(w.b, '<'), name...), '>')
@@ -130,7 +130,8 @@ func (w *Writer) Float(name string, v *float64) {
 func (w *Writer) Time(name string, v *time.Time) {
 	if v != nil {
 		w.Open(name)
-		w.b = v.UTC().AppendFormat(w.b, time.RFC3339) // package time has a fast path for this layout, but not for TimeFormat
+		// package time has a fast path for this layout, but not for TimeFormat
+		w.b = v.UTC().AppendFormat(w.b, time.RFC3339)
 		ms := v.Nanosecond() / 1e6
 		w.b = append(w.b[:len(w.b)-len("Z")], '.', '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10), 'Z')
 		w.Close(name)

@@ -140,7 +140,8 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	if line = append(line, '\n'); cap(line) <= maxKeptLine {
 		l.line = line
 	}
-	if _, err := f.WriteAt(line, last.Offset); err != nil { // the next record overwrites a record that a full disk has truncated
+	if _, err := f.WriteAt(line, last.Offset); err != nil {
+		// the next record overwrites a record that a full disk has truncated
 		return err
 	}
 	n := int64(len(line))

@@ -79,7 +79,8 @@ func TestDeliveryResumesWhereItFailed(t *testing.T) {
 func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 	const quiet, many = 20, 1000
 	dir := t.TempDir()
-	testutil.Must(t, os.WriteFile(filepath.Join(dir, "0000000000007.jsonl"), []byte(`{"recipientAccountId":"1"}`+"\n"), 0o600))
+	testutil.Must(t,
+		os.WriteFile(filepath.Join(dir, "0000000000007.jsonl"), []byte(`{"recipientAccountId":"1"}`+"\n"), 0o600))
 	for run := 1; run <= 2; run++ {
 		l, err := audit.Open(dir, 64<<10)
 		testutil.Must(t, err)
@@ -91,10 +92,11 @@ func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 		}
 		left := make([]int, 1+quiet)
 		for i := range left {
-			testutil.Must(t, l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool {
-				left[i]++
-				return true
-			}))
+			testutil.Must(t,
+				l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool {
+					left[i]++
+					return true
+				}))
 		}
 		if left[0] < 50 || left[0] > many/2 || left[1] != 2*run+1 || slices.Min(left[2:]) != 2*run ||
 			slices.Max(left[2:]) != 2*run {

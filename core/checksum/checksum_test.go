@@ -39,7 +39,8 @@ func TestPublishedVectors(t *testing.T) {
 		{checksum.CRC64NVME, "123456789", "ae8b14860a799888"},
 		{checksum.SHA1, "abc", "a9993e364706816aba3e25717850c26c9cd0d89d"},
 		{checksum.SHA256, "abc", "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"},
-		{checksum.SHA512, "abc", "ddaf35a193617abacc417349ae20413112e6fa4e89a97ea20a9eeee64b55d39a2192992a274fc1a836ba3c23a3feebbd454d4423643ce80e2a9ac94fa54ca49f"},
+		{checksum.SHA512, "abc",
+			"ddaf35a193617abacc417349ae20413112e6fa4e89a97ea20a9eeee64b55d39a2192992a274fc1a836ba3c23a3feebbd454d4423643ce80e2a9ac94fa54ca49f"},
 		{checksum.MD5, "abc", "900150983cd24fb0d6963f7d28e17f72"},
 		{checksum.XXHASH64, "", "ef46db3751d8e999"},
 		{checksum.XXHASH64, "abc", "44bc2cf5ad770999"},
@@ -56,7 +57,8 @@ func TestPublishedVectors(t *testing.T) {
 
 func TestAlgorithmNamesAreParsed(t *testing.T) {
 	for _, a := range checksum.Algorithms() {
-		if h := a.New(); h.Size() != a.Size() || len(h.Sum(nil)) != a.Size() || len(h.Sum([]byte("x"))) != a.Size()+1 || a.Size() > checksum.MaxSize {
+		if h := a.New(); h.Size() != a.Size() || len(h.Sum(nil)) != a.Size() || len(h.Sum([]byte("x"))) != a.Size()+1 ||
+			a.Size() > checksum.MaxSize {
 			t.Errorf("%v: size %d, hasher %d", a, a.Size(), h.Size())
 		}
 		for _, name := range []string{a.String(), strings.ToLower(a.String())} {
@@ -81,7 +83,9 @@ func TestAlgorithmNamesAreParsed(t *testing.T) {
 			t.Errorf("ParseAlgorithm(%s): %v", name, err)
 		}
 	}
-	for _, name := range []string{"", "x-amz-checksum-", "x-amz-checksum-type", "x-amz-checksum-algorithm", "x-amz-checksum-mode", "content-md5"} {
+	for _, name := range []string{
+		"", "x-amz-checksum-", "x-amz-checksum-type", "x-amz-checksum-algorithm", "x-amz-checksum-mode", "content-md5",
+	} {
 		if a := checksum.FromHeader(name); a != checksum.None {
 			t.Errorf("FromHeader(%s) = %v", name, a)
 		}
@@ -91,8 +95,9 @@ func TestAlgorithmNamesAreParsed(t *testing.T) {
 func TestChecksumTypesOfAlgorithms(t *testing.T) {
 	const c, f = checksum.Composite, checksum.FullObject
 	for a, allowed := range map[checksum.Algorithm][]checksum.Type{
-		checksum.CRC32: {c, f}, checksum.CRC32C: {c, f}, checksum.CRC64NVME: {f}, checksum.SHA1: {c}, checksum.SHA256: {c},
-		checksum.SHA512: {c}, checksum.MD5: {c}, checksum.XXHASH64: {c}, checksum.XXHASH3: {c}, checksum.XXHASH128: {c},
+		checksum.CRC32: {c, f}, checksum.CRC32C: {c, f}, checksum.CRC64NVME: {f}, checksum.SHA1: {c},
+		checksum.SHA256: {c}, checksum.SHA512: {c}, checksum.MD5: {c}, checksum.XXHASH64: {c}, checksum.XXHASH3: {c},
+		checksum.XXHASH128: {c},
 	} {
 		if got, err := a.MultipartType(checksum.NoType); err != nil || got != allowed[0] {
 			t.Errorf("%v: default %v, %v", a, got, err)
@@ -100,10 +105,12 @@ func TestChecksumTypesOfAlgorithms(t *testing.T) {
 		for _, typ := range []checksum.Type{c, f} {
 			want := typ == allowed[0] || len(allowed) == 2
 			got, err := a.MultipartType(typ)
-			if a.Allows(typ) != want || want && (err != nil || got != typ) || !want && !errors.Is(err, checksum.ErrType) {
+			if a.Allows(typ) != want || want && (err != nil || got != typ) ||
+				!want && !errors.Is(err, checksum.ErrType) {
 				t.Errorf("%v with %v: %v, %v", a, typ, got, err)
 			}
-			if _, err := checksum.OfParts(a, typ, []checksum.Part{{Sum: make([]byte, a.Size())}}); want != (err == nil) {
+			if _, err := checksum.OfParts(a, typ,
+				[]checksum.Part{{Sum: make([]byte, a.Size())}}); want != (err == nil) {
 				t.Errorf("%v with %v: OfParts: %v", a, typ, err)
 			}
 		}
@@ -131,8 +138,9 @@ func TestValuesRoundTripAndMalformedOnesAreRejected(t *testing.T) {
 			}
 		}
 		enc := checksum.Encode(digest)
-		for _, bad := range []string{"", enc[1:], enc + "=", enc + "-", enc + "-0", enc + "-01", enc + "-+1", enc + "-10001", enc + "-x", "-1",
-			"*" + enc[1:], enc[:len(enc)-1] + "\n", base64.StdEncoding.EncodeToString(append(digest, 0, 0, 0)), strings.Repeat("\n", len(enc))} {
+		for _, bad := range []string{"", enc[1:], enc + "=", enc + "-", enc + "-0", enc + "-01", enc + "-+1",
+			enc + "-10001", enc + "-x", "-1", "*" + enc[1:], enc[:len(enc)-1] + "\n",
+			base64.StdEncoding.EncodeToString(append(digest, 0, 0, 0)), strings.Repeat("\n", len(enc))} {
 			if v, err := checksum.ParseValue(a, bad); !errors.Is(err, checksum.ErrMalformed) {
 				t.Errorf("ParseValue(%v, %q) = %v, %v, want ErrMalformed", a, bad, v, err)
 			}
@@ -202,7 +210,8 @@ func TestCombineLongLengths(t *testing.T) {
 		}
 		// (A|B)|C is A|(B|C) also where lengths differ by seven orders of magnitude.
 		ab, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{part, want})
-		left, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{{Sum: ab.Sum, Size: part.Size + want.Size}, part})
+		left, _ := checksum.OfParts(a, checksum.FullObject,
+			[]checksum.Part{{Sum: ab.Sum, Size: part.Size + want.Size}, part})
 		right, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{part, want, part})
 		if !left.Equal(right) {
 			t.Errorf("combining %v in two orders gives %v and %v, want equal values", a, left, right)
@@ -217,13 +226,17 @@ func TestCompositeOfParts(t *testing.T) {
 		}
 		p1, p2 := sum(a, []byte("one")), sum(a, []byte("two"))
 		v, err := checksum.OfParts(a, checksum.Composite, []checksum.Part{{p1, 3}, {p2, 3}})
-		if err != nil || !bytes.Equal(v.Sum, sum(a, append(bytes.Clone(p1), p2...))) || !strings.HasSuffix(v.String(), "-2") {
-			t.Errorf("composite %v of two parts = %v, %v, want the checksum of their checksums with the suffix -2", a, v, err)
+		if err != nil || !bytes.Equal(v.Sum, sum(a, append(bytes.Clone(p1), p2...))) ||
+			!strings.HasSuffix(v.String(), "-2") {
+			t.Errorf("composite %v of two parts = %v, %v, want the checksum of their checksums with the suffix -2", a,
+				v, err)
 		}
 	}
-	for name, parts := range map[string][]checksum.Part{"none": nil, "short": {{Sum: []byte{1}, Size: 1}}, "too many": make([]checksum.Part, checksum.MaxParts+1),
+	for name, parts := range map[string][]checksum.Part{"none": nil, "short": {{Sum: []byte{1}, Size: 1}},
+		"too many": make([]checksum.Part, checksum.MaxParts+1),
 		"negative": {{Sum: make([]byte, 4), Size: -1}}} {
-		if _, err := checksum.OfParts(checksum.CRC32, checksum.FullObject, parts); !errors.Is(err, checksum.ErrMalformed) {
+		if _, err := checksum.OfParts(checksum.CRC32, checksum.FullObject, parts); !errors.Is(err,
+			checksum.ErrMalformed) {
 			t.Errorf("OfParts, case %s: %v, want ErrMalformed", name, err)
 		}
 	}
@@ -248,7 +261,8 @@ func TestMultiHasher(t *testing.T) {
 				}
 				for j, a := range all {
 					v, ok := m.Value(a)
-					if want := j <= i || etag && a == checksum.MD5; ok != want || ok && !bytes.Equal(v.Sum, sum(a, data)) {
+					if want := j <= i || etag && a == checksum.MD5; ok != want ||
+						ok && !bytes.Equal(v.Sum, sum(a, data)) {
 						t.Errorf("set %v: %v: %v %v", set, a, v, ok)
 					}
 				}
@@ -275,7 +289,9 @@ func FuzzFullObject(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16, n uint8) {
 		a := checksum.CRC32 + checksum.Algorithm(n%3)
 		at := int(cut) % (len(data) + 1)
-		v, err := checksum.OfParts(a, checksum.FullObject, []checksum.Part{{sum(a, data[:at]), int64(at)}, {sum(a, data[at:]), int64(len(data) - at)}})
+		v, err := checksum.OfParts(a, checksum.FullObject, []checksum.Part{
+			{sum(a, data[:at]), int64(at)}, {sum(a, data[at:]), int64(len(data) - at)},
+		})
 		if err != nil || !bytes.Equal(v.Sum, sum(a, data)) {
 			t.Fatalf("%v cut at %d: %v, %v", a, at, v, err)
 		}

@@ -26,7 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-var chainSeed = flag.Uint64("chunk.seed", 0, "seed of TestDeletingAChainOfMapsLosesAndLeaksNothing; 0 is the default of the tier")
+var chainSeed = flag.Uint64("chunk.seed", 0,
+	"seed of TestDeletingAChainOfMapsLosesAndLeaksNothing; 0 is the default of the tier")
 
 var errKilled = errors.New("killed")
 
@@ -189,7 +190,8 @@ func TestConcurrentWritesAndDeletesOfTheSameContentAreSafe(t *testing.T) {
 		g.Go(func() (err error) {
 			for round := 0; round < 15 && err == nil; round++ {
 				id := fmt.Sprint(n, "-", round)
-				err = errors.Join(store(ctx, s, id, "", k, block(0, 1)), s.Export(ctx, id, k, disk{}), s.Delete(ctx, id), s.Collect(ctx))
+				err = errors.Join(store(ctx, s, id, "", k, block(0, 1)), s.Export(ctx, id, k, disk{}),
+					s.Delete(ctx, id), s.Collect(ctx))
 			}
 			return err
 		})
@@ -206,7 +208,9 @@ func TestDamageIsNeverServed(t *testing.T) {
 		check(t, store(t.Context(), s, "a", "", k, block(0, 1), block(1, 2)))
 		names := slices.Collect(maps.Keys(w.objects))
 		own := w.objects[names[0]]
-		for what, body := range map[string][]byte{"another chunk": w.objects[names[1]], "cut off": own[:len(own)-1], "empty": {}, "missing": nil} {
+		for what, body := range map[string][]byte{
+			"another chunk": w.objects[names[1]], "cut off": own[:len(own)-1], "empty": {}, "missing": nil,
+		} {
 			w.objects[names[0]] = body
 			if err := s.Export(t.Context(), "a", k, disk{}); !errors.Is(err, chunk.ErrDamaged) {
 				t.Errorf("%s: Export returned %v, want ErrDamaged", what, err)

@@ -1,5 +1,6 @@
 // Package chunk stores the content of snapshots. A map says which chunk holds each block of a disk. A chunk is a block,
-// compressed and perhaps encrypted, in the object store. It is stored once for all blocks with its content and its [Key].
+// compressed and perhaps encrypted, in the object store. It is stored once for all blocks with its content and its
+// [Key].
 //
 // # Guarantees
 //

@@ -102,7 +102,8 @@ func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter
 				return
 			}
 			for i := range a {
-				if index := at*pageBlocks + int64(i); index >= from && a[i] != b[i] && !yield(Change{index, a[i], b[i]}, nil) {
+				if index := at*pageBlocks + int64(i); index >= from && a[i] != b[i] &&
+					!yield(Change{index, a[i], b[i]}, nil) {
 					return
 				}
 			}

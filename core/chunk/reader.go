@@ -51,7 +51,8 @@ func (r *Reader) Blocks(ctx context.Context, from int64) iter.Seq2[int64, error]
 	}
 }
 
-// Extent returns how many bytes from an offset on, at most limit, are all in blocks with data or all in blocks of zeros.
+// Extent returns how many bytes from an offset on, at most limit, are all in blocks with data or all in blocks of
+// zeros.
 func (r *Reader) Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error) {
 	length = limit
 	next := offset / Size

@@ -52,7 +52,8 @@ func (s *Store) knownDamage(ctx context.Context) (map[Hash]bool, error) {
 	}
 }
 
-// Repair writes those blocks of an open map again whose chunks are known to be damaged. disk has the content of the map.
+// Repair writes those blocks of an open map again whose chunks are known to be damaged. disk has the content of the
+// map.
 func (s *Store) Repair(ctx context.Context, id string, k Key, disk io.ReaderAt) error {
 	damaged, err := s.knownDamage(ctx)
 	if err != nil || len(damaged) == 0 {

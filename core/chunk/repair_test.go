@@ -16,7 +16,8 @@ func TestGoodDataRepairsDamage(t *testing.T) {
 			if _, err := s.Read(ctx, "a", k, 1); !errors.Is(err, chunk.ErrDamaged) {
 				t.Fatalf("a damaged block: %v", err)
 			}
-			check(t, s.Create(ctx, "b", "a"), s.Repair(ctx, "b", k, bytes.NewReader(append(make([]byte, chunk.Size), good.Data...))))
+			check(t, s.Create(ctx, "b", "a"),
+				s.Repair(ctx, "b", k, bytes.NewReader(append(make([]byte, chunk.Size), good.Data...))))
 		},
 	} {
 		s, w := open(t)

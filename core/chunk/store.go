@@ -54,7 +54,8 @@ type Store struct {
 
 // New returns a Store with rows in the control shard.
 func New(store kv.Store, objects Objects) (*Store, error) {
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(parallel), zstd.WithWindowSize(Size), zstd.WithEncoderCRC(false))
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(parallel),
+		zstd.WithWindowSize(Size), zstd.WithEncoderCRC(false))
 	if err != nil {
 		return nil, fmt.Errorf("chunk: %w", err)
 	}
@@ -133,7 +134,8 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 	for first, gone := true, false; !gone; first = false {
 		err := s.update(ctx, func(t *tx) {
 			state := t.get(rowHead + id)
-			if gone = state == "" || state != deleting && !first; gone { // in the second case, another caller has deleted the map and created it again
+			if gone = state == "" || state != deleting && !first; gone {
+				// in the second case, another caller has deleted the map and created it again
 				return
 			}
 			if state != deleting { // in a commit of its own, after which no page is added

@@ -65,7 +65,9 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 
 // upload stores the content that no intact chunk holds, and returns the names of the objects, even after an error. The
 // objects are recorded as garbage first, so that a crash leaves no untracked object.
-func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][]byte, damaged map[Hash]string) (objects map[Hash]string, err error) {
+func (s *Store) upload(
+	ctx context.Context, id string, k Key, content map[Hash][]byte, damaged map[Hash]string,
+) (objects map[Hash]string, err error) {
 	err = s.update(ctx, func(t *tx) {
 		t.require(id, open)
 		objects = map[Hash]string{}
@@ -136,7 +138,8 @@ func (s *Store) abandon(ctx context.Context, objects map[Hash]string) error {
 	defer cancel()
 	return s.update(ctx, func(t *tx) {
 		for h, object := range objects {
-			if !strings.HasSuffix(t.get(chunkRow(h)), object) { // a commit of unknown outcome may have linked the object
+			if !strings.HasSuffix(t.get(chunkRow(h)), object) {
+				// a commit of unknown outcome may have linked the object
 				t.set(rowGarbage+object, noMap)
 			}
 		}
@@ -148,7 +151,9 @@ type Progress func(percent int) error
 
 // Import writes blocks of a disk to an open map. blocks yields their indexes, each with whether the block has to be
 // read; the other blocks are zeros. Import iterates over blocks twice.
-func (s *Store) Import(ctx context.Context, id string, k Key, disk io.ReaderAt, blocks iter.Seq2[int64, bool], progress Progress) error {
+func (s *Store) Import(
+	ctx context.Context, id string, k Key, disk io.ReaderAt, blocks iter.Seq2[int64, bool], progress Progress,
+) error {
 	total, done := 0, 0
 	for range blocks {
 		total++

@@ -67,7 +67,8 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	}
 	s.node.Peer().Refresh()
 	if change := s.ringChange(id, to); change != nil {
-		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) { // the coordinator may have changed the ring already
+		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) {
+			// the coordinator may have changed the ring already
 			return p, RingError(err)
 		}
 	}
@@ -171,7 +172,8 @@ func (s *Service) planChange(
 	}
 	if p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending; next.Width() < next.Quorum() {
 		return p, errs.New(errs.Conflict, "",
-			"a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(), next.Width())
+			"a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(),
+			next.Width())
 	}
 	for _, u := range s.ring.Pool().Usage() {
 		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))

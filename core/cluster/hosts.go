@@ -53,7 +53,8 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes),
 		Instances: []HostInstance{},
 	}
-	if h.State == records.HostUp { // a host is not empty until it has removed the files of volumes that have moved to other hosts
+	if h.State == records.HostUp {
+		// a host is not empty until it has removed the files of volumes that have moved to other hosts
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)
 		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
 	}

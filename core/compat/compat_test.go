@@ -17,8 +17,10 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"", "AWS", "minio"} {
-		if d, err := compat.Parse(name); err == nil || d != compat.Amazon() || !strings.Contains(err.Error(), "neither aws nor ceph") {
-			t.Errorf("Parse(%q) = %+v, %v, want the default dialect and an error that names both dialects", name, d, err)
+		if d, err := compat.Parse(name); err == nil || d != compat.Amazon() ||
+			!strings.Contains(err.Error(), "neither aws nor ceph") {
+			t.Errorf("Parse(%q) = %+v, %v, want the default dialect and an error that names both dialects", name, d,
+				err)
 		}
 	}
 }

@@ -118,8 +118,8 @@ type Console struct {
 const MaxConsole = 64 << 10
 
 // ConsoleOutput returns the end of what an instance wrote to its serial console. EC2 keeps it for an hour after the
-// instance was terminated (https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_GetConsoleOutput.html); here it is
-// kept as long as the terminated instance is visible.
+// instance was terminated (https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_GetConsoleOutput.html); here it
+// is kept as long as the terminated instance is visible.
 func (s *Service) ConsoleOutput(ctx context.Context, account, id string) (Console, error) {
 	i, err := s.Instance(ctx, account, id)
 	if err != nil {

@@ -77,7 +77,8 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 		}
 		before, began := get(), time.Now()
 		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, 7*time.Second, true))
-		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
+		// a restart with another setting
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, time.Millisecond, false))
 		for ; !get().Expired; time.Sleep(50 * time.Millisecond) {
 			if time.Since(began) > 2*time.Minute {
 				t.Fatal("the lease does not end")

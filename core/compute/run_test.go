@@ -289,7 +289,8 @@ func TestClientTokenLaunchesOnce(t *testing.T) {
 	}
 	work.Wait()
 	if all, err := c.Instances(t.Context(), c.who.AccountID); len(seen) != 1 || len(all) != 2 || err != nil {
-		t.Errorf("repeated launches with one token gave %d distinct results and %d instances, error %v; want 1 result and 2 instances", len(seen), len(all), err)
+		t.Errorf("repeated launches with one token gave %d distinct results and %d instances, error %v; "+
+			"want 1 result and 2 instances", len(seen), len(all), err)
 	}
 }
 

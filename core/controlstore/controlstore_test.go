@@ -251,7 +251,8 @@ func TestFollowerStops(t *testing.T) {
 func TestFollowRefusesRowsThatDoNotLoad(t *testing.T) {
 	bad := errors.New("bad row")
 	_, err := controlstore.Follow(t.Context(), openStore(t), slog.New(slog.DiscardHandler), controlstore.Memory{
-		Prefix: "a.", What: "letters", Load: func(kv.Iterator, kv.Index) error { return bad }, Apply: func(kv.Event) {}})
+		Prefix: "a.", What: "letters", Load: func(kv.Iterator, kv.Index) error { return bad },
+		Apply: func(kv.Event) {}})
 	if !errors.Is(err, bad) || !strings.Contains(err.Error(), "letters") {
 		t.Errorf("Follow returned %v, want the error of Load with the name of the rows", err)
 	}

@@ -1,6 +1,6 @@
-// Package controlstore holds what the packages with rows in the control shard (accounts, keys, networks, instances) share:
-// transactions, the encoding of records, the kinds of the store's errors, and copies of rows in memory that follow the
-// store. New kinds of records are encoded by [Schema].
+// Package controlstore holds what the packages with rows in the control shard (accounts, keys, networks, instances)
+// share: transactions, the encoding of records, the kinds of the store's errors, and copies of rows in memory that
+// follow the store. New kinds of records are encoded by [Schema].
 //
 // # Guarantees
 //
@@ -12,5 +12,6 @@
 //   - [Follower.Await] returns only once the copy includes the given commit, so that a caller reads its own writes.
 //   - [Invalidate] reports every changed row, or that it does not know which rows have changed.
 //
-// It knows nothing of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can encode.
+// It knows nothing of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can
+// encode.
 package controlstore

@@ -39,8 +39,8 @@ type Follower struct {
 	}
 }
 
-// Follow loads the rows and then follows the store, until Close is called or the store is closed. ctx applies to the first
-// loading only.
+// Follow loads the rows and then follows the store, until Close is called or the store is closed. ctx applies to the
+// first loading only.
 func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (*Follower, error) {
 	f := &Follower{store: store, mem: mem, stopped: make(chan struct{})}
 	f.mu.moved = make(chan struct{})

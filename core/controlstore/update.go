@@ -52,7 +52,9 @@ func Update(ctx context.Context, store kv.Store, op string, plan func(*kv.Batch)
 			return Failed(op, err)
 		}
 		if attempt == MaxAttempts {
-			return &errs.E{Op: op, Kind: errs.Unavailable, Reason: TooManyConflicts, Msg: "Request limit exceeded.", Err: err}
+			return &errs.E{
+				Op: op, Kind: errs.Unavailable, Reason: TooManyConflicts, Msg: "Request limit exceeded.", Err: err,
+			}
 		}
 		err = backOff(ctx, attempt)
 		for i := 0; err == nil && i < len(caches); i++ {
@@ -65,7 +67,9 @@ func Update(ctx context.Context, store kv.Store, op string, plan func(*kv.Batch)
 }
 
 // UpdateView is like [Update], and gives plan a new snapshot of the control shard for each attempt.
-func UpdateView(ctx context.Context, store kv.Store, op string, plan func(kv.View, *kv.Batch) error, caches ...Cache) error {
+func UpdateView(
+	ctx context.Context, store kv.Store, op string, plan func(kv.View, *kv.Batch) error, caches ...Cache,
+) error {
 	return Update(ctx, store, op, func(b *kv.Batch) error {
 		return View(ctx, store, op, func(v kv.View) error { return plan(v, b) })
 	}, caches...)

@@ -76,14 +76,17 @@ func TestUpdateGivesUpWithARetryableError(t *testing.T) {
 		s := &conflicting{conflicts: 1000}
 		err := controlstore.Update(t.Context(), s, "put", putRow)
 		if errs.KindOf(err) != errs.Unavailable || errs.ReasonOf(err) != "RequestLimitExceeded" || s.commits != 64 {
-			t.Errorf("Update that always conflicts: got %v after %d commits, want RequestLimitExceeded after 64", err, s.commits)
+			t.Errorf("Update that always conflicts: got %v after %d commits, want RequestLimitExceeded after 64", err,
+				s.commits)
 		}
 	})
 }
 
 func TestUpdateDoesNotCommitAFailedPlan(t *testing.T) {
 	s, refusal := &conflicting{}, errs.New(errs.Invalid, "Refused", "No.")
-	err := controlstore.Update(t.Context(), s, "put", func(b *kv.Batch) error { return errors.Join(putRow(b), refusal) })
+	err := controlstore.Update(t.Context(), s, "put", func(b *kv.Batch) error {
+		return errors.Join(putRow(b), refusal)
+	})
 	if !errors.Is(err, refusal) || s.commits != 0 {
 		t.Errorf("Update with a plan that fails: got %v and %d commits, want the plan's error and none", err, s.commits)
 	}

@@ -20,7 +20,8 @@ const maxAccounts = 1000
 
 func (t *Target) checkAccounts() error {
 	if len(t.Accounts) == 0 || len(t.Accounts) > maxAccounts {
-		return errs.New(errs.Invalid, "", "a target names 1 to %d accounts that may use it, or %q for all", maxAccounts, AllAccounts)
+		return errs.New(errs.Invalid, "", "a target names 1 to %d accounts that may use it, or %q for all", maxAccounts,
+			AllAccounts)
 	}
 	for _, a := range t.Accounts {
 		if a == AllAccounts && len(t.Accounts) == 1 {
@@ -61,8 +62,8 @@ func (t *Target) keyOf(account, key string) (string, error) {
 // alone reports whether account is the only one that may use the target.
 func (t *Target) alone(account string) bool { return len(t.Accounts) == 1 && t.Accounts[0] == account }
 
-// plainFrom returns the account whose replicas keep the keys of the originals. It stays the same as long as the target's
-// URL and bucket do.
+// plainFrom returns the account whose replicas keep the keys of the originals. It stays the same as long as the
+// target's URL and bucket do.
 func (t *Target) plainFrom(all []Target) string {
 	for i := range all {
 		if old := &all[i]; old.Name == t.Name && old.URL == t.URL && old.Bucket == t.Bucket && old.plain != "" {

@@ -29,7 +29,8 @@ import (
 
 func TestMain(m *testing.M) {
 	// Goroutines that the embedded NATS server leaves running.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*Server).gracefulShutdown"),
+	goleak.VerifyTestMain(m,
+		goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*Server).gracefulShutdown"),
 		goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*ipQueue[...]).recycle"))
 }
 
@@ -58,8 +59,13 @@ func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
 func TestTargetsAreStoredAndValidated(t *testing.T) {
 	ts, p, store := open(t)
 	secret := "very secret secret"
-	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "queue", Kind: delivery.SQS, URL: "http://sqs.example/1/queue", AccessKey: "AK", Secret: iam.NewSecret(secret)}))
-	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: "https://hook.example/x"}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{
+		Accounts: []string{account}, Name: "queue", Kind: delivery.SQS, URL: "http://sqs.example/1/queue",
+		AccessKey: "AK", Secret: iam.NewSecret(secret),
+	}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{
+		Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: "https://hook.example/x",
+	}))
 	got, err := ts.Get(ctx, "queue")
 	if err != nil || got.Secret.Reveal() != secret || got.AccessKey != "AK" || got.Created.IsZero() {
 		t.Errorf("Get = %+v %v, want the target with its secret, access key and creation time", got, err)
@@ -81,11 +87,17 @@ func TestTargetsAreStoredAndValidated(t *testing.T) {
 	}
 	testutil.Must(t, it.Close())
 	testutil.Must(t, view.Close())
-	for _, arn := range []string{"arn:aureole:sqs:::queue", "arn:aws:sqs:us-east-1:123456789012:queue", "arn:aws:lambda:us-east-1:123456789012:function:hook"} {
+	for _, arn := range []string{
+		"arn:aureole:sqs:::queue", "arn:aws:sqs:us-east-1:123456789012:queue",
+		"arn:aws:lambda:us-east-1:123456789012:function:hook",
+	} {
 		testutil.Must(t, p.Find(ctx, account, arn))
 	}
 	testutil.Must(t, ts.Delete(ctx, "queue"))
-	for _, err := range []error{ts.Delete(ctx, "queue"), p.Find(ctx, account, "arn:aureole:sqs:::queue"), p.Publish(ctx, account, "arn:aureole:sqs:::queue", nil)} {
+	for _, err := range []error{
+		ts.Delete(ctx, "queue"), p.Find(ctx, account, "arn:aureole:sqs:::queue"),
+		p.Publish(ctx, account, "arn:aureole:sqs:::queue", nil),
+	} {
 		if errs.KindOf(err) != errs.NotFound {
 			t.Errorf("unexpected result for a deleted target: %v", err)
 		}
@@ -115,14 +127,18 @@ func TestPublishToWebhook(t *testing.T) {
 	var got []string
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		got = append(got, r.Method+" "+r.URL.Path+" "+r.Header.Get("Content-Type")+" "+r.Header.Get("Authorization")+" "+string(body))
+		got = append(got, r.Method+" "+r.URL.Path+" "+r.Header.Get("Content-Type")+" "+r.Header.Get("Authorization")+
+			" "+string(body))
 		if status == http.StatusFound {
 			w.Header().Set("Location", "/elsewhere")
 		}
 		w.WriteHeader(status)
 	}))
 	defer hook.Close()
-	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events", Secret: iam.NewSecret("token")}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{
+		Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events",
+		Secret: iam.NewSecret("token"),
+	}))
 	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
 	if len(got) != 1 || got[0] != `POST /events application/json Bearer token {"a":1}` {
 		t.Errorf("the webhook received %q, want one JSON POST to /events with the bearer token", got)
@@ -139,7 +155,10 @@ func TestPublishToWebhook(t *testing.T) {
 
 func TestPublishToNATS(t *testing.T) {
 	ts, p, _ := open(t)
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true, Username: "u", Password: "p"})
+	srv, err := server.NewServer(&server.Options{
+		Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true, Username: "u",
+		Password: "p",
+	})
 	testutil.Must(t, err)
 	go srv.Start()
 	if !srv.ReadyForConnections(10 * time.Second) {
@@ -152,7 +171,10 @@ func TestPublishToNATS(t *testing.T) {
 	sub, err := conn.SubscribeSync("s3.events")
 	testutil.Must(t, err)
 	testutil.Must(t, conn.Flush())
-	target := delivery.Target{Accounts: []string{account}, Name: "bus", Kind: delivery.NATS, URL: srv.ClientURL(), Subject: "s3.events", AccessKey: "u", Secret: iam.NewSecret("p")}
+	target := delivery.Target{
+		Accounts: []string{account}, Name: "bus", Kind: delivery.NATS, URL: srv.ClientURL(), Subject: "s3.events",
+		AccessKey: "u", Secret: iam.NewSecret("p"),
+	}
 	testutil.Must(t, ts.Put(ctx, target))
 	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("one")))
 	m, err := sub.NextMsg(5 * time.Second)
@@ -201,7 +223,10 @@ func TestPublishToSQS(t *testing.T) {
 	}))
 	defer queue.Close()
 	url := queue.URL + "/123456789012/events"
-	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK", Secret: iam.NewSecret("s")}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{
+		Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK",
+		Secret: iam.NewSecret("s"),
+	}))
 	testutil.Must(t, p.Publish(ctx, account, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
 	if len(seen) != 1 || seen[0] != "AmazonSQS.SendMessage "+url+" message" {
 		t.Errorf("the queue received %q, want one SendMessage with the published message", seen)

@@ -5,8 +5,8 @@
 // Each target names the accounts that may use it. For other accounts it does not exist. Replicas of different accounts
 // never overwrite each other.
 //
-// Secrets are stored encrypted and never logged. A message counts as sent only once its receiver has confirmed it. Close
-// ends every connection. The package needs a store and a sealer.
+// Secrets are stored encrypted and never logged. A message counts as sent only once its receiver has confirmed it.
+// Close ends every connection. The package needs a store and a sealer.
 //
 // It knows neither the content of the messages nor when they are to be sent: core/object decides that.
 package delivery

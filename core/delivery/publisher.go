@@ -129,8 +129,8 @@ func (p *Publisher) post(ctx context.Context, t *Target, message []byte) error {
 	return nil
 }
 
-// publishNATS publishes a message to a subject. If the subject has no JetStream stream, the confirmation only means that
-// the server got the message, not that anybody received it.
+// publishNATS publishes a message to a subject. If the subject has no JetStream stream, the confirmation only means
+// that the server got the message, not that anybody received it.
 func (p *Publisher) publishNATS(ctx context.Context, t *Target, message []byte) error {
 	conn, err := p.natsConn(t)
 	if err != nil {
@@ -161,7 +161,9 @@ func (p *Publisher) natsConn(t *Target) (*nats.Conn, error) {
 		c.conn.Close()
 		delete(p.mu.conns, t.Name)
 	}
-	options := []nats.Option{nats.Name("aureole"), nats.Timeout(5 * time.Second), nats.MaxReconnects(-1), nats.ReconnectBufSize(-1)}
+	options := []nats.Option{
+		nats.Name("aureole"), nats.Timeout(5 * time.Second), nats.MaxReconnects(-1), nats.ReconnectBufSize(-1),
+	}
 	switch secret := t.Secret.Reveal(); {
 	case t.AccessKey != "":
 		options = append(options, nats.UserInfo(t.AccessKey, secret))

@@ -33,8 +33,9 @@ var _ replication.Replicator = (*Replicator)(nil)
 // NewReplicator returns a Replicator for the targets of kind S3.
 func NewReplicator(targets *Targets) *Replicator {
 	return &Replicator{targets, &http.Transport{
-		MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: time.Minute,
-		DisableCompression: true,
+		MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second,
+		ResponseHeaderTimeout: time.Minute,
+		DisableCompression:    true,
 	}}
 }
 
@@ -83,8 +84,8 @@ func (r *Replicator) location(ctx context.Context, to replication.RemoteBucket, 
 	return location{c, bucket, key}, err
 }
 
-// partSize is the size of a part of a large replica, and so the memory that an upload needs. 10,000 such parts exceed the
-// maximum size of an object.
+// partSize is the size of a part of a large replica, and so the memory that an upload needs. 10,000 such parts exceed
+// the maximum size of an object.
 const partSize = 64 << 20
 
 // abortTime is the timeout for aborting a failed multipart upload.
@@ -97,9 +98,11 @@ func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket
 		return err
 	}
 	options := minio.PutObjectOptions{
-		UserMetadata: o.Metadata, UserTags: map[string]string{}, ContentType: o.Headers.ContentType, ContentEncoding: o.Headers.ContentEncoding,
-		ContentDisposition: o.Headers.ContentDisposition, ContentLanguage: o.Headers.ContentLanguage, CacheControl: o.Headers.CacheControl,
-		WebsiteRedirectLocation: o.Headers.WebsiteRedirect, StorageClass: o.StorageClass, DisableContentSha256: false, NumThreads: 1,
+		UserMetadata: o.Metadata, UserTags: map[string]string{}, ContentType: o.Headers.ContentType,
+		ContentEncoding: o.Headers.ContentEncoding, ContentDisposition: o.Headers.ContentDisposition,
+		ContentLanguage: o.Headers.ContentLanguage, CacheControl: o.Headers.CacheControl,
+		WebsiteRedirectLocation: o.Headers.WebsiteRedirect, StorageClass: o.StorageClass, DisableContentSha256: false,
+		NumThreads: 1,
 	}
 	if t, err := http.ParseTime(o.Headers.Expires); err == nil {
 		options.Expires = t
@@ -125,8 +128,8 @@ func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket
 	return refusal(err)
 }
 
-// putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless one
-// of the two is encrypted with a KMS key.
+// putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless
+// one of the two is encrypted with a KMS key.
 func putParts(ctx context.Context, at location, o *replication.Replica, options minio.PutObjectOptions) (err error) {
 	c := minio.Core{Client: at.client}
 	id, err := c.NewMultipartUpload(ctx, at.bucket, at.key, options)
@@ -142,7 +145,8 @@ func putParts(ctx context.Context, at location, o *replication.Replica, options 
 	}()
 	parts := make([]minio.CompletePart, len(o.Parts))
 	for i, size := range o.Parts {
-		p, err := c.PutObjectPart(ctx, at.bucket, at.key, id, i+1, io.LimitReader(o.Body, size), size, minio.PutObjectPartOptions{})
+		p, err := c.PutObjectPart(ctx, at.bucket, at.key, id, i+1, io.LimitReader(o.Body, size), size,
+			minio.PutObjectPartOptions{})
 		if err != nil {
 			return err
 		}
@@ -153,7 +157,9 @@ func putParts(ctx context.Context, at location, o *replication.Replica, options 
 }
 
 // TagReplica replaces the tags of a replica.
-func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket, key string, list []tagging.Tag) error {
+func (r *Replicator) TagReplica(
+	ctx context.Context, to replication.RemoteBucket, key string, list []tagging.Tag,
+) error {
 	at, err := r.location(ctx, to, key)
 	if err != nil {
 		return err
@@ -172,10 +178,12 @@ func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket
 	return refusal(at.client.PutObjectTagging(ctx, at.bucket, at.key, t, minio.PutObjectTaggingOptions{}))
 }
 
-// AnnotateReplica stores an annotation of a replica. A server that does not support annotations would treat the request as
-// a PutObject and replace the object with the payload. So AnnotateReplica first lists annotations, to see whether the
-// server supports them.
-func (r *Replicator) AnnotateReplica(ctx context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
+// AnnotateReplica stores an annotation of a replica. A server that does not support annotations would treat the request
+// as a PutObject and replace the object with the payload. So AnnotateReplica first lists annotations, to see whether
+// the server supports them.
+func (r *Replicator) AnnotateReplica(
+	ctx context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64,
+) error {
 	at, err := r.location(ctx, to, key)
 	if err != nil {
 		return err
@@ -244,7 +252,8 @@ func refusal(err error) error {
 	var response minio.ErrorResponse
 	if errors.As(err, &response) {
 		switch s := response.StatusCode; {
-		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests, strings.Contains(response.Code, "Timeout"),
+		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests,
+			strings.Contains(response.Code, "Timeout"),
 			response.Code == "SlowDown", response.Code == "RequestTimeTooSkewed":
 		case s >= 400 && s < 500:
 			return fmt.Errorf("%w: %s: %s", replication.ErrRefused, response.Code, response.Message)

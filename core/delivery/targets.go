@@ -28,11 +28,12 @@ const (
 
 // Target is another system that this server sends data to. The meaning of some fields depends on the kind.
 type Target struct {
-	Name      string
-	Kind      Kind
-	URL       string     // of the webhook, the NATS server, the queue, or the S3 endpoint
-	Subject   string     // NATS
-	Stream    bool       // NATS: the subject belongs to a JetStream stream, which confirms that it has stored the message
+	Name    string
+	Kind    Kind
+	URL     string // of the webhook, the NATS server, the queue, or the S3 endpoint
+	Subject string // NATS
+	// NATS: the subject belongs to a JetStream stream, which confirms that it has stored the message
+	Stream    bool
 	Bucket    string     // S3; "" means the name of the target
 	Region    string     // SQS, S3; "" means us-east-1
 	AccessKey string     // SQS, S3; NATS: user
@@ -90,7 +91,8 @@ func targetKey(name string) []byte { return append([]byte(ctlTarget), name...) }
 // validate returns an error if a field is invalid.
 func (t *Target) validate() error {
 	bad := func(format string, args ...any) error { return errs.New(errs.Invalid, "", format, args...) }
-	if t.Name == "" || len(t.Name) > maxName || strings.Trim(t.Name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") != "" {
+	if t.Name == "" || len(t.Name) > maxName ||
+		strings.Trim(t.Name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") != "" {
 		return bad("the name %q is not 1 to %d letters, digits, dots, hyphens or underscores", t.Name, maxName)
 	}
 	for _, s := range [...]string{t.URL, t.Subject, t.Bucket, t.Region, t.AccessKey, t.Secret.Reveal()} {
@@ -102,7 +104,9 @@ func (t *Target) validate() error {
 	if err != nil || u.Host == "" || u.User != nil {
 		return bad("the URL %q is none with a host and without a password", t.URL)
 	}
-	schemes := map[Kind][]string{Webhook: {"http", "https"}, SQS: {"http", "https"}, S3: {"http", "https"}, NATS: {"nats", "tls", "ws", "wss"}}[t.Kind]
+	schemes := map[Kind][]string{
+		Webhook: {"http", "https"}, SQS: {"http", "https"}, S3: {"http", "https"}, NATS: {"nats", "tls", "ws", "wss"},
+	}[t.Kind]
 	if schemes == nil {
 		return bad("the kind %q is none of webhook, nats, sqs and s3", t.Kind)
 	}
@@ -133,8 +137,9 @@ func (ts *Targets) Put(ctx context.Context, t Target) error {
 	if len(all) >= MaxTargets {
 		return errs.New(errs.Limit, "", "there are %d targets already", MaxTargets)
 	}
-	r := row{Kind: t.Kind, URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region, AccessKey: t.AccessKey,
-		Accounts: t.Accounts, Plain: t.plainFrom(all), Created: time.Now().UTC().Truncate(time.Second)}
+	r := row{Kind: t.Kind, URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
+		AccessKey: t.AccessKey, Accounts: t.Accounts, Plain: t.plainFrom(all),
+		Created: time.Now().UTC().Truncate(time.Second)}
 	if t.Secret.Reveal() != "" {
 		r.Sealed = ts.sealer.Seal(sealContext(t.Name), t.Secret)
 	}
@@ -148,8 +153,8 @@ func (ts *Targets) Put(ctx context.Context, t Target) error {
 	return err
 }
 
-// sealContext returns the context that a target's secret is encrypted with, so that it cannot be decrypted as the secret
-// of another row.
+// sealContext returns the context that a target's secret is encrypted with, so that it cannot be decrypted as the
+// secret of another row.
 func sealContext(name string) string { return "remote.target " + name }
 
 // Get returns a target, or an error of kind NotFound if there is none.
@@ -171,8 +176,8 @@ func (ts *Targets) decode(name string, data []byte) (Target, error) {
 	if err := json.Unmarshal(data[1:], &r); err != nil {
 		return Target{}, fmt.Errorf("delivery: target %s: %w", name, err)
 	}
-	t := Target{Name: name, Kind: r.Kind, URL: r.URL, Subject: r.Subject, Stream: r.Stream, Bucket: r.Bucket, Region: r.Region,
-		AccessKey: r.AccessKey, Accounts: r.Accounts, plain: r.Plain, Created: r.Created}
+	t := Target{Name: name, Kind: r.Kind, URL: r.URL, Subject: r.Subject, Stream: r.Stream, Bucket: r.Bucket,
+		Region: r.Region, AccessKey: r.AccessKey, Accounts: r.Accounts, plain: r.Plain, Created: r.Created}
 	if t.Accounts == nil { // a row of an older version
 		t.Accounts, t.plain = []string{AllAccounts}, ts.operator
 	}

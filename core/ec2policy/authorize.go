@@ -157,7 +157,9 @@ func (a *Authorizer) AuthorizeTagging(ctx context.Context, c Caller, action stri
 		if resourceType == "" {
 			continue
 		}
-		r := Resource{Type: resourceType, ID: Any, Keys: Keys{"ec2:createaction": {action}}, RequestTags: given[resourceType]}
+		r := Resource{
+			Type: resourceType, ID: Any, Keys: Keys{"ec2:createaction": {action}}, RequestTags: given[resourceType],
+		}
 		if err := a.Authorize(ctx, c, "CreateTags", r); err != nil {
 			return err
 		}

@@ -70,7 +70,9 @@ func (a *Authorizer) VolumeKeys(
 }
 
 func (a *Authorizer) addVolumeKeys(k Keys, m records.Mapping) {
-	for name, n := range map[string]int{"volumesize": m.SizeGiB, "volumeiops": m.IOPS, "volumethroughput": m.Throughput} {
+	for name, n := range map[string]int{
+		"volumesize": m.SizeGiB, "volumeiops": m.IOPS, "volumethroughput": m.Throughput,
+	} {
 		if n != 0 {
 			k.Set(name, strconv.Itoa(n))
 		}

@@ -37,9 +37,9 @@ const (
 	Canceled                     // the caller cancelled or the deadline passed
 )
 
-var kindNames = [...]string{"internal", "invalid", "not found", "exists", "conflict", "precondition failed", "not modified",
-	"denied", "unauthenticated", "too large", "limit exceeded", "range not satisfiable", "unavailable", "no space",
-	"not implemented", "corrupt", "canceled"}
+var kindNames = [...]string{"internal", "invalid", "not found", "exists", "conflict", "precondition failed",
+	"not modified", "denied", "unauthenticated", "too large", "limit exceeded", "range not satisfiable", "unavailable",
+	"no space", "not implemented", "corrupt", "canceled"}
 
 // String names the kind.
 func (k Kind) String() string {
@@ -58,10 +58,11 @@ type E struct {
 	Op       string // the operation: "object.Put"
 	Kind     Kind
 	Reason   Reason
-	Resource string            // the affected resource: bucket, key, instance id
-	Msg      string            // a sentence for the person who sent the request; may be empty
-	Detail   map[string]string // additional named values that a protocol may show (the expected region, the actual size)
-	Err      error             // the cause, never shown to clients
+	Resource string // the affected resource: bucket, key, instance id
+	Msg      string // a sentence for the person who sent the request; may be empty
+	// additional named values that a protocol may show (the expected region, the actual size)
+	Detail map[string]string
+	Err    error // the cause, never shown to clients
 }
 
 // Error formats the failure for logs.

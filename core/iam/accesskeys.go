@@ -36,7 +36,9 @@ func (s *Service) planKey(b *kv.Batch, account, user, id string, secret Secret) 
 	if _, taken := s.mu.dir.keys[id]; taken {
 		return key, exists("Access key", id)
 	}
-	k := keyRecord{ID: id, Account: account, User: user, Sealed: s.sealer.Seal(rowKey+id, secret), Created: time.Now().Unix()}
+	k := keyRecord{
+		ID: id, Account: account, User: user, Sealed: s.sealer.Seal(rowKey+id, secret), Created: time.Now().Unix(),
+	}
 	b.Put(keyRow(id), schema.Encode(&k))
 	key = k.public()
 	key.Secret = secret
@@ -50,7 +52,9 @@ func deleteKey(b *kv.Batch, id string) {
 
 // CreateAccessKey creates another access key for a user. The secret is returned only by this call. id and secret must
 // both be given, or both be empty; then they are generated.
-func (s *Service) CreateAccessKey(ctx context.Context, account, name, id string, secret Secret) (key AccessKey, err error) {
+func (s *Service) CreateAccessKey(
+	ctx context.Context, account, name, id string, secret Secret,
+) (key AccessKey, err error) {
 	if err := (CreateUserOptions{AccessKeyID: id, Secret: secret}).validate(name); err != nil {
 		return key, err
 	}
@@ -75,7 +79,8 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 		case !ok:
 			return NoAccessKey(id)
 		case id == d.root.Key:
-			return errs.New(errs.Conflict, DeleteConflict, "The key of the root of this cloud cannot be deleted.").On(id)
+			return errs.New(errs.Conflict, DeleteConflict,
+				"The key of the root of this cloud cannot be deleted.").On(id)
 		}
 		u = clone(u)
 		u.Keys = slices.DeleteFunc(u.Keys, func(k string) bool { return k == id })
@@ -85,8 +90,8 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 	})
 }
 
-// SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key did
-// not exist.
+// SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key
+// did not exist.
 func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 	return s.update(ctx, "iam.SetAccessKey", func(b *kv.Batch) error {
 		k, ok := s.mu.dir.keys[id]
@@ -94,7 +99,8 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 		case !ok:
 			return NoAccessKey(id)
 		case id == s.mu.dir.root.Key && !on:
-			return errs.New(errs.Conflict, DeleteConflict, "The key of the root of this cloud cannot be turned off.").On(id)
+			return errs.New(errs.Conflict, DeleteConflict,
+				"The key of the root of this cloud cannot be turned off.").On(id)
 		}
 		k.Off = !on
 		b.Put(keyRow(id), schema.Encode(&k))

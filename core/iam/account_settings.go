@@ -24,8 +24,9 @@ type Account struct {
 
 func (a accountRecord) public() Account {
 	return Account{
-		ID: a.ID, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName, Email: a.Email, Created: unixTime(a.Created), Closed: a.Closed != 0,
-		Alias: a.Alias, Passwords: a.Passwords, TokenVersion: max(a.TokenVersion, 1), Reported: unixTime(a.Reported),
+		ID: a.ID, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName, Email: a.Email, Created: unixTime(a.Created),
+		Closed: a.Closed != 0, Alias: a.Alias, Passwords: a.Passwords, TokenVersion: max(a.TokenVersion, 1),
+		Reported: unixTime(a.Reported),
 	}
 }
 

@@ -35,10 +35,13 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 		if err != nil {
 			return err
 		}
-		root, _, err := s.planUser(b, a.ID, CreateUserOptions{AccountID: a.ID, DisplayName: name, Email: email, NoAccessKey: true})
+		root, _, err := s.planUser(b, a.ID, CreateUserOptions{
+			AccountID: a.ID, DisplayName: name, Email: email, NoAccessKey: true,
+		})
 		made = root.Account
 		h := Holder{KindRole, a.ID, role}
-		trust := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + d.root.Account + `:root"},"Action":"sts:AssumeRole"}]}`
+		trust := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` +
+			d.root.Account + `:root"},"Action":"sts:AssumeRole"}]}`
 		err = cmp.Or(err, s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession}))
 		putPolicy(b, h, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err

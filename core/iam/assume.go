@@ -30,9 +30,9 @@ type AssumeRole struct {
 	SessionOptions
 }
 
-// AssumeRole returns the credentials of a new session. Both the role and the account of the principal must allow it: the
-// role by its trust policy, and the account by a policy of the principal. The latter is not needed in the role's own account
-// if the trust policy names the principal and not only the account.
+// AssumeRole returns the credentials of a new session. Both the role and the account of the principal must allow it:
+// the role by its trust policy, and the account by a policy of the principal. The latter is not needed in the role's
+// own account if the trust policy names the principal and not only the account.
 func (si *SessionIssuer) AssumeRole(ctx context.Context, a AssumeRole) (Credential, error) {
 	p := &a.Principal
 	if p.Root || p.Anonymous {
@@ -48,12 +48,15 @@ func (si *SessionIssuer) AssumeRole(ctx context.Context, a AssumeRole) (Credenti
 		return Credential{}, err
 	}
 	if p.RoleName != "" && a.Seconds > DefaultSession {
-		return Credential{}, invalid("The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
+		return Credential{}, invalid(
+			"The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	return si.issueForRole(ctx, r, &a, nil)
 }
 
-func (si *SessionIssuer) issueForRole(ctx context.Context, r *roleRecord, a *AssumeRole, keys map[string][]string) (Credential, error) {
+func (si *SessionIssuer) issueForRole(
+	ctx context.Context, r *roleRecord, a *AssumeRole, keys map[string][]string,
+) (Credential, error) {
 	if a.Seconds > r.MaxSession {
 		return Credential{}, invalid("The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	}
@@ -62,7 +65,8 @@ func (si *SessionIssuer) issueForRole(ctx context.Context, r *roleRecord, a *Ass
 
 // inherit adds the attributes that pass unchanged along a chain of sessions: the source identity and transitive tags.
 func (o *SessionOptions) inherit(from *SessionOptions) error {
-	if o.SourceIdentity = cmp.Or(o.SourceIdentity, from.SourceIdentity); from.SourceIdentity != "" && o.SourceIdentity != from.SourceIdentity {
+	if o.SourceIdentity = cmp.Or(o.SourceIdentity, from.SourceIdentity); from.SourceIdentity != "" &&
+		o.SourceIdentity != from.SourceIdentity {
 		return invalid("The source identity is already set for this assume role session")
 	}
 	for _, t := range from.Tags {
@@ -71,7 +75,8 @@ func (o *SessionOptions) inherit(from *SessionOptions) error {
 		}
 		if findTag(o.Tags, t.Key) >= 0 {
 			return errs.New(errs.Invalid, invalidParameterValue,
-				"One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.")
+				"One of the specified transitive tag keys can't be set because it conflicts with a transitive tag "+
+					"key from the calling session.")
 		}
 		o.Tags, o.Transitive = append(slices.Clip(o.Tags), t), append(slices.Clip(o.Transitive), t.Key)
 	}
@@ -79,7 +84,9 @@ func (o *SessionOptions) inherit(from *SessionOptions) error {
 }
 
 // permissions returns the actions that a session with the options needs, and the condition keys for them.
-func (o *SessionOptions) permissions(action string, given map[string][]string) (actions []string, keys map[string][]string) {
+func (o *SessionOptions) permissions(
+	action string, given map[string][]string,
+) (actions []string, keys map[string][]string) {
 	actions, keys = []string{action}, map[string][]string{"sts:transitivetagkeys": o.Transitive}
 	maps.Copy(keys, given)
 	if AddRequestTags(keys, o.Tags); len(o.Tags) > 0 {
@@ -106,7 +113,8 @@ func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *po
 	AddResourceTags(keys, r.Tags)
 	for _, action := range actions {
 		e := si.iam.evaluate(&Request{
-			Principal: a.Principal, Action: action, Resource: a.Role, ResourceAccount: account, Context: keys, Policy: r.doc, Named: r.Named, PolicyRequired: true,
+			Principal: a.Principal, Action: action, Resource: a.Role, ResourceAccount: account, Context: keys,
+			Policy: r.doc, Named: r.Named, PolicyRequired: true,
 		})
 		if outsider != nil {
 			e.query.Principal = *outsider
@@ -149,7 +157,8 @@ func (s *Service) AssumeServiceRole(ctx context.Context, a ServiceRole) (Credent
 	}
 	keys := map[string][]string{"aws:sourceaccount": {a.Account}}
 	maps.Copy(keys, a.Context)
-	r, err := s.Sessions.checkTrusted(&AssumeRole{Role: a.Role, Session: a.Session, Context: keys}, "sts:AssumeRole", &policy.Principal{Service: a.Service, ByName: true})
+	r, err := s.Sessions.checkTrusted(&AssumeRole{Role: a.Role, Session: a.Session, Context: keys}, "sts:AssumeRole",
+		&policy.Principal{Service: a.Service, ByName: true})
 	if err != nil {
 		return Credential{}, err
 	}
@@ -162,7 +171,9 @@ func errCrossAccountRole() error {
 
 // PassRole returns an error if a principal may not pass a role to a service. Without this check, the principal could
 // use the service to gain the role's permissions.
-func (s *Service) PassRole(ctx context.Context, who Principal, roleARN, service string, given map[string][]string) error {
+func (s *Service) PassRole(
+	ctx context.Context, who Principal, roleARN, service string, given map[string][]string,
+) error {
 	if account, _ := SplitARN(roleARN); account != who.AccountID {
 		return errCrossAccountRole()
 	}
@@ -180,18 +191,25 @@ func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, second
 	return si.issueForUser(ctx, &who, "GetSessionToken", session{}, seconds)
 }
 
-// FederationToken returns credentials of a federated user, who may do what both the user and the session policies allow.
-func (si *SessionIssuer) FederationToken(ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string) (Credential, error) {
+// FederationToken returns credentials of a federated user, who may do what both the user and the session policies
+// allow.
+func (si *SessionIssuer) FederationToken(
+	ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string,
+) (Credential, error) {
 	actions, keys := o.permissions("sts:GetFederationToken", given)
 	for _, action := range actions {
-		if err := si.iam.Authorize(ctx, Request{Principal: who, Action: action, Resource: federatedARN(who.AccountID, name), Context: keys}); err != nil {
+		if err := si.iam.Authorize(ctx, Request{
+			Principal: who, Action: action, Resource: federatedARN(who.AccountID, name), Context: keys,
+		}); err != nil {
 			return Credential{}, err
 		}
 	}
 	return si.issueForUser(ctx, &who, "GetFederationToken", session{Name: name, SessionOptions: o}, seconds)
 }
 
-func (si *SessionIssuer) issueForUser(ctx context.Context, who *Principal, action string, ses session, seconds int) (Credential, error) {
+func (si *SessionIssuer) issueForUser(
+	ctx context.Context, who *Principal, action string, ses session, seconds int,
+) (Credential, error) {
 	if who.Temporary() || who.entity == nil {
 		return Credential{}, errs.New(errs.Denied, AccessDenied, "Cannot call %s with session credentials", action)
 	}

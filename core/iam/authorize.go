@@ -15,8 +15,8 @@ import (
 // AccessDenied is the reason of all errors of kind Denied that Authorize returns.
 const AccessDenied errs.Reason = "AccessDenied"
 
-// Authorize returns nil if r.Principal may perform r.Action on r.Resource, and an *errs.E of kind Denied if not. Its cause
-// is a [Denial].
+// Authorize returns nil if r.Principal may perform r.Action on r.Resource, and an *errs.E of kind Denied if not. Its
+// cause is a [Denial].
 //
 // It evaluates policies as IAM does:
 //
@@ -31,7 +31,8 @@ const AccessDenied errs.Reason = "AccessDenied"
 func (s *Service) Authorize(_ context.Context, r Request) error {
 	p := &r.Principal
 	r.ResourceAccount = cmp.Or(r.ResourceAccount, p.AccountID)
-	if p.Root && !p.Anonymous && p.AccountID != "" && p.AccountID == r.ResourceAccount && r.Policy == nil && !r.PolicyRequired {
+	if p.Root && !p.Anonymous && p.AccountID != "" && p.AccountID == r.ResourceAccount && r.Policy == nil &&
+		!r.PolicyRequired {
 		return nil // no policy applies
 	}
 	e := s.evaluate(&r)
@@ -62,7 +63,10 @@ func (s *Service) evaluate(r *Request) *evaluation {
 	p := &e.Principal
 	e.docs = s.policiesOf(p)
 	e.docs.Resource, e.docs.Granted, e.docs.Required = r.Policy, r.Granted, r.PolicyRequired
-	e.query = policy.Request{Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount, Keys: e}
+	e.query = policy.Request{
+		Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount,
+		Keys: e,
+	}
 	e.query.Principal.Bounded = e.docs.Boundary != nil
 	return e
 }
@@ -122,8 +126,8 @@ func (e *evaluation) Values(key string) (values []string) {
 // rootPath follows the id of the organization in the path of every account. There are no organizational units.
 const rootPath = "/r-root/"
 
-// globalKey returns the value of a key that follows from the principal, the resource or the time. An empty value means that
-// the request does not have the key.
+// globalKey returns the value of a key that follows from the principal, the resource or the time. An empty value means
+// that the request does not have the key.
 func (e *evaluation) globalKey(key string) (value string, known bool) {
 	p, service := &e.Principal, e.query.Principal.Service
 	when := func(condition bool, value string) (string, bool) {

@@ -37,8 +37,12 @@ var awsPolicies = sync.OnceValue(func() (policies []*managedRecord) {
 		}
 		doc.Name = KindPolicy.ARN(awsAccount, p.Path, p.Name)
 		policies = append(policies, &managedRecord{
-			entityRecord: entityRecord{kind: KindPolicy, arn: doc.Name, doc: doc, Account: awsAccount, Name: p.Name, Path: cmp.Or(p.Path, "/"), ID: p.ID, Created: since},
-			Description:  p.Description, Default: p.Version, Versions: []versionRecord{{Number: p.Version, Document: p.Document, Created: since}},
+			entityRecord: entityRecord{
+				kind: KindPolicy, arn: doc.Name, doc: doc, Account: awsAccount, Name: p.Name, Path: cmp.Or(p.Path, "/"),
+				ID: p.ID, Created: since,
+			},
+			Description: p.Description, Default: p.Version,
+			Versions: []versionRecord{{Number: p.Version, Document: p.Document, Created: since}},
 		})
 	}
 	return policies

@@ -33,19 +33,23 @@ func (cs *Certificates) AddSSHKey(ctx context.Context, user Holder, body string)
 	if block, _ := pem.Decode([]byte(body)); block != nil {
 		public, _ = x509.ParsePKIXPublicKey(block.Bytes) // nil is refused below
 	} else if key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(body)); err != nil {
-		return PublicKey{}, errs.New(errs.Invalid, "UnrecognizedPublicKeyEncoding", "The public key is neither in ssh-rsa nor in PEM format.")
+		return PublicKey{}, errs.New(errs.Invalid, "UnrecognizedPublicKeyEncoding",
+			"The public key is neither in ssh-rsa nor in PEM format.")
 	} else if key, ok := key.(ssh.CryptoPublicKey); ok {
 		public = key.CryptoPublicKey()
 	}
 	if key, ok := public.(*rsa.PublicKey); !ok || key.N.BitLen() < 2048 {
-		return PublicKey{}, errs.New(errs.Invalid, "InvalidPublicKey", "The public key must be an RSA key of at least 2048 bits.")
+		return PublicKey{}, errs.New(errs.Invalid, "InvalidPublicKey",
+			"The public key must be an RSA key of at least 2048 bits.")
 	}
 	key, err := ssh.NewPublicKey(public)
 	id, err2 := cs.iam.make.base32ID("APKA", 16)
 	if err := cmp.Or(err, err2); err != nil {
 		return PublicKey{}, err
 	}
-	return cs.addPublicKey(ctx, user, PublicKey{ID: id, SSH: true, Body: strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))})
+	return cs.addPublicKey(ctx, user, PublicKey{
+		ID: id, SSH: true, Body: strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))),
+	})
 }
 
 // AddSigningCertificate adds an X.509 certificate in PEM to a user.
@@ -60,9 +64,11 @@ func (cs *Certificates) AddSigningCertificate(ctx context.Context, user Holder, 
 
 func (cs *Certificates) addPublicKey(ctx context.Context, user Holder, k PublicKey) (PublicKey, error) {
 	k.Created = unixTime(time.Now().Unix())
-	quota, most, duplicate := "CertificatesPerUser", MaxSigningCertificates, errs.New(errs.Exists, "DuplicateCertificate", "The user has this certificate already.")
+	quota, most, duplicate := "CertificatesPerUser", MaxSigningCertificates,
+		errs.New(errs.Exists, "DuplicateCertificate", "The user has this certificate already.")
 	if k.SSH {
-		quota, most, duplicate = "SSHPublicKeysPerUser", MaxSSHKeys, errs.New(errs.Invalid, "DuplicateSSHPublicKey", "The user has this public key already.")
+		quota, most, duplicate = "SSHPublicKeysPerUser", MaxSSHKeys,
+			errs.New(errs.Invalid, "DuplicateSSHPublicKey", "The user has this public key already.")
 	}
 	return k, update(ctx, cs.iam, user, func(_ *directory, u *userRecord) error {
 		n := 0
@@ -117,7 +123,8 @@ func (cs *Certificates) DeletePublicKey(ctx context.Context, user Holder, isSSH 
 
 // parseCertificates returns the first certificate of a text that has only certificates.
 func parseCertificates(text string) (first *x509.Certificate, err error) {
-	malformed := errs.New(errs.Invalid, "MalformedCertificate", "Unable to parse certificate. Please ensure the certificate is in PEM format.")
+	malformed := errs.New(errs.Invalid, "MalformedCertificate",
+		"Unable to parse certificate. Please ensure the certificate is in PEM format.")
 	for rest := []byte(text); first == nil || len(bytes.TrimSpace(rest)) > 0; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {
@@ -140,7 +147,9 @@ type ServerCertificate struct {
 }
 
 // CreateServerCertificate stores a certificate with its chain, which may be empty, and its private key.
-func (cs *Certificates) CreateServerCertificate(ctx context.Context, account, name, body, chain string, key Secret, o Options) (ServerCertificate, error) {
+func (cs *Certificates) CreateServerCertificate(
+	ctx context.Context, account, name, body, chain string, key Secret, o Options,
+) (ServerCertificate, error) {
 	c, err := parseCertificates(body)
 	if err == nil && chain != "" {
 		_, err = parseCertificates(chain)
@@ -149,9 +158,13 @@ func (cs *Certificates) CreateServerCertificate(ctx context.Context, account, na
 		return ServerCertificate{}, err
 	}
 	if _, err := tls.X509KeyPair([]byte(body), []byte(key.Reveal())); err != nil {
-		return ServerCertificate{}, errs.New(errs.Invalid, "KeyPairMismatch", "The private key did not match the public key provided. Please verify the key material and try again.")
+		return ServerCertificate{}, errs.New(errs.Invalid, "KeyPairMismatch",
+			"The private key did not match the public key provided. Please verify the key material and try again.")
 	}
-	r := &certificateRecord{Body: body, Chain: chain, Expires: c.NotAfter.Unix(), Sealed: cs.iam.sealer.Seal(kinds[KindCertificate].row+account, key)}
+	r := &certificateRecord{
+		Body: body, Chain: chain, Expires: c.NotAfter.Unix(),
+		Sealed: cs.iam.sealer.Seal(kinds[KindCertificate].row+account, key),
+	}
 	err = cs.iam.create(ctx, Holder{KindCertificate, account, name}, o, r)
 	return serverCertificate(nil, r), err
 }

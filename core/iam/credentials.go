@@ -15,7 +15,8 @@ func (s *Service) WriteCredentialsFile(path string) error {
 	if id == "" || c.Secret.IsZero() {
 		return errors.New("iam: there is no root key")
 	}
-	text := fmt.Sprintf("# The root key of this Aureole. Keep it secret.\n[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n",
+	text := fmt.Sprintf("# The root key of this Aureole. Keep it secret.\n[default]\naws_access_key_id = "+
+		"%s\naws_secret_access_key = %s\n",
 		id, c.Secret.Reveal())
 	if info, err := os.Lstat(path); err == nil && info.Mode() == 0o600 {
 		if have, err := os.ReadFile(path); err == nil && string(have) == text {

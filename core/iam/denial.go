@@ -15,13 +15,15 @@ const maxExplained = 32
 
 // Denial says why policies refused a request. Its strings may share memory with the request.
 type Denial struct {
-	Principal  string // ARN
-	Action     string
-	Resource   string
-	Explicit   bool                // a statement denies the request; otherwise none allows it
-	By         policy.Type         // the type of policy that denies it, or that does not allow it
-	Statements []policy.Match      // statements that match the action: first those that deny, then those that allow, then the rest
-	Context    map[string][]string // the condition keys that the statements use; nil for keys that the request does not have
+	Principal string // ARN
+	Action    string
+	Resource  string
+	Explicit  bool        // a statement denies the request; otherwise none allows it
+	By        policy.Type // the type of policy that denies it, or that does not allow it
+	// statements that match the action: first those that deny, then those that allow, then the rest
+	Statements []policy.Match
+	// the condition keys that the statements use; nil for keys that the request does not have
+	Context map[string][]string
 }
 
 // DenialOf returns the Denial that caused an error of Authorize, or nil if the error has another cause.
@@ -62,7 +64,8 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	})
 	d := &Denial{
 		Principal: cmp.Or(e.Principal.ARN, q.Service, q.Provider, "anonymous"), Action: e.Action, Resource: e.Resource,
-		Explicit: decision == policy.ExplicitDeny, By: by, Statements: all[:min(len(all), maxExplained)], Context: e.seen,
+		Explicit: decision == policy.ExplicitDeny, By: by, Statements: all[:min(len(all), maxExplained)],
+		Context: e.seen,
 	}
 	message := d.Error()
 	if by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
@@ -70,10 +73,13 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 			message = "Access Denied"
 		}
 	}
-	return &errs.E{Op: "iam.Authorize", Kind: errs.Denied, Reason: AccessDenied, Resource: e.Resource, Msg: message, Err: d}
+	return &errs.E{
+		Op: "iam.Authorize", Kind: errs.Denied, Reason: AccessDenied, Resource: e.Resource, Msg: message, Err: d,
+	}
 }
 
-// ExplicitlyDenied reports whether err is a refusal because a policy denies the request, and not because none allows it.
+// ExplicitlyDenied reports whether err is a refusal because a policy denies the request, and not because none allows
+// it.
 func ExplicitlyDenied(err error) bool {
 	d := DenialOf(err)
 	return d != nil && d.Explicit

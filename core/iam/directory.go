@@ -73,9 +73,10 @@ func (x *index[A, B, V]) delete(a A, b B) {
 
 func newDirectory(s *Sealer) *directory {
 	d := &directory{
-		sealer: s, accounts: map[string]accountRecord{}, byCanon: map[string]string{}, owners: map[string]string{}, keys: map[string]keyRecord{},
-		creds: map[string]Credential{}, usage: map[string]*usage{}, byID: map[string]record{}, byARN: map[string]record{},
-		docs: map[Holder][]*policy.Document{}, stale: map[Holder]bool{},
+		sealer: s, accounts: map[string]accountRecord{}, byCanon: map[string]string{}, owners: map[string]string{},
+		keys: map[string]keyRecord{}, creds: map[string]Credential{}, usage: map[string]*usage{},
+		byID: map[string]record{}, byARN: map[string]record{}, docs: map[Holder][]*policy.Document{},
+		stale: map[Holder]bool{},
 	}
 	for _, p := range awsPolicies() {
 		d.link(p)
@@ -87,7 +88,8 @@ func newDirectory(s *Sealer) *directory {
 // names, the exact match wins.
 func (d *directory) lookup(h Holder) record {
 	if strings.HasPrefix(h.Name, "arn:aws:") {
-		if r := d.byARN[h.Name]; r != nil && r.common().kind == h.Kind && (r.common().Account == h.Account || r.common().Account == awsAccount) {
+		if r := d.byARN[h.Name]; r != nil && r.common().kind == h.Kind &&
+			(r.common().Account == h.Account || r.common().Account == awsAccount) {
 			return r
 		}
 		return nil
@@ -372,8 +374,8 @@ func (d *directory) principal(r record) Principal {
 	e := r.common()
 	a := d.accounts[e.Account]
 	p := Principal{
-		AccountID: a.ID, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName, UserName: e.Name, UserID: e.ID, ARN: e.arn, Root: isOwner(r),
-		Tags: e.Tags, entity: e,
+		AccountID: a.ID, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName, UserName: e.Name, UserID: e.ID,
+		ARN: e.arn, Root: isOwner(r), Tags: e.Tags, entity: e,
 	}
 	if p.Root {
 		p.UserID = a.ID

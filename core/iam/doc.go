@@ -12,8 +12,8 @@
 //
 // # What it does not do
 //
-// It does not verify signatures (core/sigv4 does) and knows no protocol. It does not store the policies of resources: the
-// package that keeps the resource passes them in [Request].
+// It does not verify signatures (core/sigv4 does) and knows no protocol. It does not store the policies of resources:
+// the package that keeps the resource passes them in [Request].
 //
 // # Rows of the control shard
 //

@@ -37,17 +37,28 @@ var kinds = [...]struct {
 	new             func() record
 }{
 	KindUser: {"user", "User", "iam.u", "AIDA", MaxUserName, MaxUsers,
-		"The user with name %s cannot be found.", "User with name %s already exists.", func() record { return new(userRecord) }},
+		"The user with name %s cannot be found.", "User with name %s already exists.", func() record {
+			return new(userRecord)
+		}},
 	KindGroup: {"group", "Group", "iam.g", "AGPA", 128, 300,
-		"The group with name %s cannot be found.", "Group with name %s already exists.", func() record { return new(groupRecord) }},
+		"The group with name %s cannot be found.", "Group with name %s already exists.", func() record {
+			return new(groupRecord)
+		}},
 	KindRole: {"role", "Role", "iam.t", "AROA", 64, 1000,
-		"The role with name %s cannot be found.", "Role with name %s already exists.", func() record { return new(roleRecord) }},
+		"The role with name %s cannot be found.", "Role with name %s already exists.", func() record {
+			return new(roleRecord)
+		}},
 	KindPolicy: {"policy", "Policy", "iam.m", "ANPA", MaxPolicyName, 1500,
-		"Policy %s was not found.", "A policy called %s already exists. Duplicate names are not allowed.", func() record { return new(managedRecord) }},
+		"Policy %s was not found.", "A policy called %s already exists. Duplicate names are not allowed.",
+		func() record { return new(managedRecord) }},
 	KindInstanceProfile: {"instance-profile", "InstanceProfile", "iam.i", "AIPA", 128, 1000,
-		"Instance Profile %s cannot be found.", "Instance Profile %s already exists.", func() record { return new(profileRecord) }},
+		"Instance Profile %s cannot be found.", "Instance Profile %s already exists.", func() record {
+			return new(profileRecord)
+		}},
 	KindProvider: {"oidc-provider", "OpenIDConnectProvider", "iam.f", "AOPA", 255, 100,
-		"OpenIDConnect Provider not found for arn %s", "Provider with url https://%s already exists.", func() record { return new(providerRecord) }},
+		"OpenIDConnect Provider not found for arn %s", "Provider with url https://%s already exists.", func() record {
+			return new(providerRecord)
+		}},
 	KindCertificate: {"server-certificate", "ServerCertificate", "iam.e", "ASCA", 128, 20,
 		"The Server Certificate with name %s cannot be found.", "The Server Certificate with name %s already exists.",
 		func() record { return new(certificateRecord) }},
@@ -87,8 +98,8 @@ func inUse(what string) error {
 	return errs.New(errs.Conflict, DeleteConflict, "Cannot delete entity, %s.", what)
 }
 
-// Holder names an entity, which holds policies or tags. Name is its name in any case, or its ARN. If Account is empty, the
-// name must be that of exactly one entity of the kind in all accounts.
+// Holder names an entity, which holds policies or tags. Name is its name in any case, or its ARN. If Account is empty,
+// the name must be that of exactly one entity of the kind in all accounts.
 type Holder struct {
 	Kind    Kind
 	Account string
@@ -135,7 +146,8 @@ func (e *entityRecord) row() []byte           { return []byte(kinds[e.kind].row 
 
 func (e *entityRecord) entity() Entity {
 	return Entity{
-		Kind: e.kind, AccountID: e.Account, Name: e.Name, ID: e.ID, ARN: e.arn, Path: e.Path, Tags: slices.Clone(e.Tags), Boundary: e.Boundary,
+		Kind: e.kind, AccountID: e.Account, Name: e.Name, ID: e.ID, ARN: e.arn, Path: e.Path,
+		Tags: slices.Clone(e.Tags), Boundary: e.Boundary,
 		Created: unixTime(e.Created),
 	}
 }
@@ -242,7 +254,8 @@ func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
 	d := s.mu.dir
 	id, err := s.make.base32ID(kinds[h.Kind].idPrefix, 17)
 	*r.common() = entityRecord{
-		kind: h.Kind, Account: h.Account, Name: h.Name, ID: id, Created: time.Now().Unix(), Path: cmp.Or(o.Path, "/"), Tags: o.Tags, Boundary: o.Boundary,
+		kind: h.Kind, Account: h.Account, Name: h.Name, ID: id, Created: time.Now().Unix(), Path: cmp.Or(o.Path, "/"),
+		Tags: o.Tags, Boundary: o.Boundary,
 	}
 	setARN(r)
 	if err := cmp.Or(err, checkTags(o.Tags), d.checkName(r.common()), d.checkBoundary(r.common())); err != nil {
@@ -272,7 +285,8 @@ func (d *directory) checkName(e *entityRecord) error {
 	case e.Name == "" || len(e.Name) > k.maxName || e.kind != KindProvider && !nameText(e.Name):
 		return invalid("The %s name must have 1 to %d letters, digits and characters +=,.@_-", e.kind, k.maxName)
 	case !validPath.MatchString(e.Path):
-		return invalid("The specified value for path is invalid. It must begin and end with / and contain only alphanumeric characters and/or / characters.")
+		return invalid("The specified value for path is invalid. It must begin and end with / and contain only " +
+			"alphanumeric characters and/or / characters.")
 	case other != nil && other.common().ID != e.ID:
 		return errs.New(errs.Exists, EntityAlreadyExists, k.exists, e.Name)
 	}
@@ -316,8 +330,8 @@ func (s *Service) Rename(ctx context.Context, h Holder, name, path string) error
 	})
 }
 
-// Delete deletes an entity. As in IAM, it fails while other things belong to the entity or refer to it. Sessions of a user
-// or a role end at once.
+// Delete deletes an entity. As in IAM, it fails while other things belong to the entity or refer to it. Sessions of a
+// user or a role end at once.
 func (s *Service) Delete(ctx context.Context, h Holder) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {
 		d.planDelete(b, r.common())
@@ -366,7 +380,8 @@ func (d *directory) checkUnused(r record) error {
 			return errs.New(errs.Conflict, DeleteConflict, "Cannot delete a policy attached to entities.")
 		}
 		if len(r.Versions) > 1 {
-			return errs.New(errs.Conflict, DeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. "+
+			return errs.New(errs.Conflict, DeleteConflict, "This policy has more than one version. "+
+				"Before you delete a policy, you must delete the policy's versions. "+
 				"The default version is deleted with the policy.")
 		}
 	}
@@ -375,7 +390,8 @@ func (d *directory) checkUnused(r record) error {
 
 func checkNotOwner(r record) error {
 	if isOwner(r) {
-		return invalid("%q is the root of its account: it may do everything there, and is no user of IAM.", r.common().Name)
+		return invalid("%q is the root of its account: it may do everything there, and is no user of IAM.",
+			r.common().Name)
 	}
 	return nil
 }

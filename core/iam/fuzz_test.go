@@ -16,7 +16,9 @@ func FuzzRows(f *testing.F) {
 	}
 	account := schema.Encode(&accountRecord{ID: "111111111111", CanonicalID: "c"})
 	user := schema.Encode(&userRecord{Owner: true, Keys: []string{"K"}})
-	key := schema.Encode(&keyRecord{ID: "K", Account: "111111111111", User: "u", Sealed: sealer.Seal(rowKey+"K", NewSecret("s"))})
+	key := schema.Encode(&keyRecord{
+		ID: "K", Account: "111111111111", User: "u", Sealed: sealer.Seal(rowKey+"K", NewSecret("s")),
+	})
 	f.Add([]byte(rowAccount+"111111111111"), account, []byte("iam.u111111111111u"), user, []byte(rowKey+"K"), key)
 	f.Add([]byte(rowRoot), schema.Encode(&rootRecord{}), []byte(rowOwner), []byte("x"), []byte("iam."), []byte{1})
 	f.Add([]byte("iam"), []byte{0}, []byte("iam.u12"), []byte{2}, []byte{}, []byte{})
@@ -50,7 +52,8 @@ func FuzzNames(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if CheckUserName(s) == nil && (s == "" || len(s) > 64 || strings.ContainsAny(s, " /:*?\n\x00") || !utf8.ValidString(s)) {
+		if CheckUserName(s) == nil &&
+			(s == "" || len(s) > 64 || strings.ContainsAny(s, " /:*?\n\x00") || !utf8.ValidString(s)) {
 			t.Errorf("CheckUserName accepted the unsafe name %q", s)
 		}
 		if CheckAccessKeyID(s) == nil && strings.ContainsAny(s, " ,/:=&%+\n") {

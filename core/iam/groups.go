@@ -35,7 +35,9 @@ func (s *Service) ListGroups(ctx context.Context, account string) ([]Group, erro
 			members[h] = append(members[h], u.Name)
 		}
 	}
-	return list(s, KindGroup, account, func(_ *directory, g *groupRecord) Group { return Group{g.entity(), members[g.holder()]} }), err
+	return list(s, KindGroup, account, func(_ *directory, g *groupRecord) Group {
+		return Group{g.entity(), members[g.holder()]}
+	}), err
 }
 
 // AddToGroup adds a user to a group of the same account. It is no error if the user is a member already.

@@ -133,7 +133,9 @@ func TestRootOptions(t *testing.T) {
 			t.Errorf("%s: the root options were accepted, want an error", name)
 		}
 	}
-	first := iam.RootOptions{AccessKeyID: "AKIDROOT", Secret: iam.NewSecret("secret-of-root"), AccountID: "000000000012"}
+	first := iam.RootOptions{
+		AccessKeyID: "AKIDROOT", Secret: iam.NewSecret("secret-of-root"), AccountID: "000000000012",
+	}
 	s, err := with(first)
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +144,9 @@ func TestRootOptions(t *testing.T) {
 	if id != "AKIDROOT" || cred.Secret != first.Secret || cred.Principal.AccountID != "000000000012" {
 		t.Errorf("the root has the key %s and the credential %+v, want the configured key and account", id, cred)
 	}
-	if _, _, err := s.CreateUser(t.Context(), "bob", iam.CreateUserOptions{AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("secret-of-bob")}); err != nil {
+	if _, _, err := s.CreateUser(t.Context(), "bob", iam.CreateUserOptions{
+		AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("secret-of-bob"),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -155,7 +159,8 @@ func TestRootOptions(t *testing.T) {
 	if _, err := s.Secret(t.Context(), "AKIDROOT"); errs.ReasonOf(err) != iam.InvalidAccessKeyID {
 		t.Errorf("Secret of the replaced key: %v, want InvalidAccessKeyID", err)
 	}
-	if got, err := s.Secret(t.Context(), "OTHER"); err != nil || got.Principal.AccountID != "000000000012" || !got.Principal.Root {
+	if got, err := s.Secret(t.Context(), "OTHER"); err != nil || got.Principal.AccountID != "000000000012" ||
+		!got.Principal.Root {
 		t.Errorf("Secret of the new key = %+v, %v, want the root of the same account", got, err)
 	}
 	s.Close()
@@ -170,7 +175,9 @@ func TestRootOptions(t *testing.T) {
 	if _, err = with(iam.RootOptions{AccountID: "000000000013"}); errs.KindOf(err) != errs.Conflict {
 		t.Errorf("another account: %v", err)
 	}
-	if _, err = with(iam.RootOptions{AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("another-secret")}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
+	if _, err = with(iam.RootOptions{
+		AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("another-secret"),
+	}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
 		t.Errorf("using a user's key as the root's key: %v, want EntityAlreadyExists", err)
 	}
 }
@@ -180,16 +187,20 @@ func TestUsers(t *testing.T) {
 	s := fresh(t)
 	rootID, root := s.Root()
 
-	owner, key, err := s.CreateUser(ctx, "tenant", iam.CreateUserOptions{AccessKeyID: "0555b35654ad1656d804", Secret: iam.NewSecret("h7GhxuBLTrlhVUyxSPUKUV8r/2EI4ngqJxD7iBdBYLhwluN30JaT3Q=="),
-		DisplayName: "M. Tester", Email: "tester@ceph.com"})
+	owner, key, err := s.CreateUser(ctx, "tenant",
+		iam.CreateUserOptions{AccessKeyID: "0555b35654ad1656d804",
+			Secret: iam.NewSecret("h7GhxuBLTrlhVUyxSPUKUV8r/2EI4ngqJxD7iBdBYLhwluN30JaT3Q=="), DisplayName: "M. Tester",
+			Email: "tester@ceph.com"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !owner.Owner || owner.Account.ID == root.Principal.AccountID || owner.Account.DisplayName != "M. Tester" || key.ID != "0555b35654ad1656d804" {
+	if !owner.Owner || owner.Account.ID == root.Principal.AccountID || owner.Account.DisplayName != "M. Tester" ||
+		key.ID != "0555b35654ad1656d804" {
 		t.Errorf("created the owner %+v with the key %+v, want a new account with the given name and key", owner, key)
 	}
 	cred, err := s.Secret(ctx, key.ID)
-	if err != nil || !cred.Principal.Root || cred.Principal.CanonicalID != owner.Account.CanonicalID || cred.Principal.DisplayName != "M. Tester" {
+	if err != nil || !cred.Principal.Root || cred.Principal.CanonicalID != owner.Account.CanonicalID ||
+		cred.Principal.DisplayName != "M. Tester" {
 		t.Errorf("Secret of the owner's key = %+v, %v, want the root of the account, named M. Tester", cred, err)
 	}
 
@@ -198,8 +209,10 @@ func TestUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	cred, _ = s.Secret(ctx, key2.ID)
-	if inside.Owner || cred.Principal.Root || cred.Principal.AccountID != owner.Account.ID || cred.Principal.ARN != "arn:aws:iam::"+owner.Account.ID+":user/worker" {
-		t.Errorf("created user %+v with principal %+v, want the ordinary user worker in the owner's account", inside, cred.Principal)
+	if inside.Owner || cred.Principal.Root || cred.Principal.AccountID != owner.Account.ID ||
+		cred.Principal.ARN != "arn:aws:iam::"+owner.Account.ID+":user/worker" {
+		t.Errorf("created user %+v with principal %+v, want the ordinary user worker in the owner's account", inside,
+			cred.Principal)
 	}
 	matches(t, "user id", cred.Principal.UserID, "AIDA[A-Z2-7]{17}")
 
@@ -208,11 +221,13 @@ func TestUsers(t *testing.T) {
 		o    iam.CreateUserOptions
 		want errs.Reason
 	}{
-		"owner's name taken":  {"tenant", iam.CreateUserOptions{}, iam.EntityAlreadyExists},
-		"root's name taken":   {"root", iam.CreateUserOptions{}, iam.EntityAlreadyExists},
-		"user's name taken":   {"worker", iam.CreateUserOptions{AccountID: owner.Account.ID}, iam.EntityAlreadyExists},
-		"key taken":           {"other", iam.CreateUserOptions{AccessKeyID: key.ID, Secret: iam.NewSecret("12345678")}, iam.EntityAlreadyExists},
-		"root's key taken":    {"other", iam.CreateUserOptions{AccessKeyID: rootID, Secret: iam.NewSecret("12345678")}, iam.EntityAlreadyExists},
+		"owner's name taken": {"tenant", iam.CreateUserOptions{}, iam.EntityAlreadyExists},
+		"root's name taken":  {"root", iam.CreateUserOptions{}, iam.EntityAlreadyExists},
+		"user's name taken":  {"worker", iam.CreateUserOptions{AccountID: owner.Account.ID}, iam.EntityAlreadyExists},
+		"key taken": {"other", iam.CreateUserOptions{AccessKeyID: key.ID, Secret: iam.NewSecret("12345678")},
+			iam.EntityAlreadyExists},
+		"root's key taken": {"other", iam.CreateUserOptions{AccessKeyID: rootID, Secret: iam.NewSecret("12345678")},
+			iam.EntityAlreadyExists},
 		"empty name":          {"", iam.CreateUserOptions{}, ""},
 		"bad name":            {"a b", iam.CreateUserOptions{}, ""},
 		"long name":           {strings.Repeat("a", 65), iam.CreateUserOptions{}, ""},
@@ -222,7 +237,8 @@ func TestUsers(t *testing.T) {
 		"account id not such": {"other", iam.CreateUserOptions{AccountID: "12"}, ""},
 	} {
 		_, _, err := s.CreateUser(ctx, tc.user, tc.o)
-		if want := tc.want; err == nil || want != "" && errs.ReasonOf(err) != want || want == "" && errs.ReasonOf(err) != iam.ValidationError {
+		if want := tc.want; err == nil || want != "" && errs.ReasonOf(err) != want ||
+			want == "" && errs.ReasonOf(err) != iam.ValidationError {
 			t.Errorf("CreateUser, case %s: %v, want the reason of that case (ValidationError by default)", name, err)
 		}
 	}
@@ -231,13 +247,15 @@ func TestUsers(t *testing.T) {
 	if err != nil || len(all) != 3 {
 		t.Errorf("listed %d users (error %v), want 3", len(all), err)
 	}
-	if in, err := s.ListUsers(ctx, owner.Account.ID); err != nil || len(in) != 2 || in[0].Name != "tenant" || in[1].Name != "worker" {
+	if in, err := s.ListUsers(ctx, owner.Account.ID); err != nil || len(in) != 2 || in[0].Name != "tenant" ||
+		in[1].Name != "worker" {
 		t.Errorf("ListUsers = %+v, %v, want tenant and worker", in, err)
 	}
 	if _, err := s.ListUsers(ctx, "999999999999"); errs.ReasonOf(err) != iam.NoSuchEntity {
 		t.Errorf("users of no account: %v", err)
 	}
-	if ks, err := s.ListAccessKeys(ctx, "", "worker"); err != nil || len(ks) != 1 || ks[0].ID != key2.ID || !ks[0].Secret.IsZero() {
+	if ks, err := s.ListAccessKeys(ctx, "", "worker"); err != nil || len(ks) != 1 || ks[0].ID != key2.ID ||
+		!ks[0].Secret.IsZero() {
 		t.Errorf("ListAccessKeys = %+v, %v, want the user's one key without its secret", ks, err)
 	}
 
@@ -306,7 +324,10 @@ func TestChangesAreFollowed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the change takes effect", func() bool { got, err := b.Secret(ctx, key.ID); return err == nil && got.Secret == key.Secret })
+	testutil.Eventually(t, "the change takes effect", func() bool {
+		got, err := b.Secret(ctx, key.ID)
+		return err == nil && got.Secret == key.Secret
+	})
 	// b plans from its cached state and detects a's changes only when it commits.
 	if _, _, err := b.CreateUser(ctx, "alice", iam.CreateUserOptions{}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
 		t.Errorf("creating the same user through the other service: %v, want EntityAlreadyExists", err)
@@ -314,7 +335,10 @@ func TestChangesAreFollowed(t *testing.T) {
 	if err := deleteUser(ctx, b, "alice"); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the change takes effect", func() bool { _, err := a.Secret(ctx, key.ID); return err != nil })
+	testutil.Eventually(t, "the change takes effect", func() bool {
+		_, err := a.Secret(ctx, key.ID)
+		return err != nil
+	})
 }
 
 // Of several concurrent creations of one name, one succeeds and the others leave nothing behind.
@@ -358,7 +382,9 @@ func TestSecretsAreEncryptedAtRest(t *testing.T) {
 	c := newCloud()
 	st := c.store(t)
 	s := open(t, c.config(t, st))
-	_, key, err := s.CreateUser(ctx, "alice", iam.CreateUserOptions{AccessKeyID: "AKIDALICE", Secret: iam.NewSecret("plain-text-secret")})
+	_, key, err := s.CreateUser(ctx, "alice", iam.CreateUserOptions{
+		AccessKeyID: "AKIDALICE", Secret: iam.NewSecret("plain-text-secret"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -435,8 +461,10 @@ func TestCredentialsFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, err := os.ReadFile(path)
-		if err != nil || !strings.Contains(string(text), "[default]\naws_access_key_id = "+id+"\naws_secret_access_key = "+c.Secret.Reveal()+"\n") {
-			t.Errorf("the credentials file contains %s (error %v), want a default profile with the root's key", text, err)
+		if err != nil || !strings.Contains(string(text),
+			"[default]\naws_access_key_id = "+id+"\naws_secret_access_key = "+c.Secret.Reveal()+"\n") {
+			t.Errorf("the credentials file contains %s (error %v), want a default profile with the root's key", text,
+				err)
 		}
 		if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
 			t.Errorf("Stat of the credentials file = %v, %v, want mode 0600", info, err)
@@ -470,8 +498,11 @@ func TestAuthorize(t *testing.T) {
 		{"nobody", iam.Principal{}, "", false},
 		{"root of nothing", iam.Principal{Root: true}, "", false},
 	} {
-		err := s.Authorize(t.Context(), iam.Request{Principal: tc.who, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: tc.account})
-		if (err == nil) != tc.allowed || err != nil && (errs.KindOf(err) != errs.Denied || errs.ReasonOf(err) != iam.AccessDenied) {
+		err := s.Authorize(t.Context(), iam.Request{
+			Principal: tc.who, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: tc.account,
+		})
+		if (err == nil) != tc.allowed ||
+			err != nil && (errs.KindOf(err) != errs.Denied || errs.ReasonOf(err) != iam.AccessDenied) {
 			t.Errorf("Authorize, case %s: %v, want allowed = %v, and AccessDenied otherwise", tc.name, err, tc.allowed)
 		}
 	}
@@ -484,7 +515,8 @@ func TestCreateUserAfterStoreClosed(t *testing.T) {
 	if err := st.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := s.CreateUser(context.Background(), "alice", iam.CreateUserOptions{}); errs.KindOf(err) != errs.Unavailable {
+	if _, _, err := s.CreateUser(context.Background(), "alice",
+		iam.CreateUserOptions{}); errs.KindOf(err) != errs.Unavailable {
 		t.Errorf("CreateUser on a closed store: %v, want an Unavailable error", err)
 	}
 	if id, _ := s.Root(); id == "" {
@@ -507,7 +539,10 @@ func BenchmarkAuthorize(b *testing.B) {
 	s := fresh(b)
 	_, c := s.Root()
 	b.ReportAllocs()
-	r := iam.Request{Principal: c.Principal, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: c.Principal.AccountID}
+	r := iam.Request{
+		Principal: c.Principal, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k",
+		ResourceAccount: c.Principal.AccountID,
+	}
 	for b.Loop() {
 		if err := s.Authorize(b.Context(), r); err != nil {
 			b.Fatal(err)

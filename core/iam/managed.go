@@ -57,17 +57,24 @@ func checkDescription(text string) error {
 }
 
 // CreateManagedPolicy creates a managed policy of an account. The document becomes its version v1.
-func (s *Service) CreateManagedPolicy(ctx context.Context, account, name, description string, document []byte, o Options) (ManagedPolicy, error) {
+func (s *Service) CreateManagedPolicy(
+	ctx context.Context, account, name, description string, document []byte, o Options,
+) (ManagedPolicy, error) {
 	if err := cmp.Or(checkDescription(description), checkManaged(document)); err != nil {
 		return ManagedPolicy{}, err
 	}
-	p := &managedRecord{Description: description, Default: 1, Last: 1, Versions: []versionRecord{{Number: 1, Document: document, Created: time.Now().Unix()}}}
+	p := &managedRecord{
+		Description: description, Default: 1, Last: 1,
+		Versions: []versionRecord{{Number: 1, Document: document, Created: time.Now().Unix()}},
+	}
 	err := s.create(ctx, Holder{KindPolicy, account, name}, o, p)
 	return p.public(0, 0), err
 }
 
 // ManagedPolicy returns a managed policy of an account or of AWS, and its versions, oldest first.
-func (s *Service) ManagedPolicy(_ context.Context, account, arn string) (p ManagedPolicy, versions []PolicyVersion, err error) {
+func (s *Service) ManagedPolicy(
+	_ context.Context, account, arn string,
+) (p ManagedPolicy, versions []PolicyVersion, err error) {
 	p, err = get(s, Holder{KindPolicy, account, arn}, func(d *directory, r *managedRecord) ManagedPolicy {
 		for _, v := range r.Versions {
 			versions = append(versions, v.public(r.Default))
@@ -89,8 +96,8 @@ func (d *directory) managed(account string, r *managedRecord) ManagedPolicy {
 
 func (r *managedRecord) public(attached, bounded int) ManagedPolicy {
 	return ManagedPolicy{
-		Entity: r.entity(), AWS: r.Account == awsAccount, Description: r.Description, Default: versionID(r.Default), Versions: len(r.Versions),
-		Attached: attached, Bounded: bounded, Updated: unixTime(max(r.Updated, r.Created)),
+		Entity: r.entity(), AWS: r.Account == awsAccount, Description: r.Description, Default: versionID(r.Default),
+		Versions: len(r.Versions), Attached: attached, Bounded: bounded, Updated: unixTime(max(r.Updated, r.Created)),
 	}
 }
 
@@ -103,14 +110,17 @@ func (s *Service) changeManaged(ctx context.Context, account, arn string, f func
 }
 
 // CreatePolicyVersion adds a version to a managed policy. If inForce is true, it becomes the default version.
-func (s *Service) CreatePolicyVersion(ctx context.Context, account, arn string, document []byte, inForce bool) (PolicyVersion, error) {
+func (s *Service) CreatePolicyVersion(
+	ctx context.Context, account, arn string, document []byte, inForce bool,
+) (PolicyVersion, error) {
 	if err := checkManaged(document); err != nil {
 		return PolicyVersion{}, err
 	}
 	var made PolicyVersion
 	err := s.changeManaged(ctx, account, arn, func(p *managedRecord) error {
 		if len(p.Versions) >= MaxPolicyVersions {
-			return errs.New(errs.Limit, LimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.",
+			return errs.New(errs.Limit, LimitExceeded, "A managed policy can have up to %d versions. "+
+				"Before you create a new version, you must delete an existing version.",
 				MaxPolicyVersions).On(arn)
 		}
 		p.Last++
@@ -154,7 +164,8 @@ func (s *Service) DeletePolicyVersion(ctx context.Context, account, arn, version
 
 // NoPolicyVersion returns the error for a version that a managed policy does not have.
 func NoPolicyVersion(arn, version string) error {
-	return errs.New(errs.NotFound, NoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn, version).On(arn)
+	return errs.New(errs.NotFound, NoSuchEntity, "Policy %s version %s does not exist or is not attachable.", arn,
+		version).On(arn)
 }
 
 // find returns the index of a version, or -1.
@@ -167,5 +178,7 @@ func (v *versionRecord) id() string { return versionID(v.Number) }
 func versionID(number int) string { return "v" + strconv.Itoa(number) }
 
 func (v *versionRecord) public(inForce int) PolicyVersion {
-	return PolicyVersion{ID: v.id(), Default: v.Number == inForce, Document: string(v.Document), Created: time.Unix(v.Created, 0).UTC()}
+	return PolicyVersion{
+		ID: v.id(), Default: v.Number == inForce, Document: string(v.Document), Created: time.Unix(v.Created, 0).UTC(),
+	}
 }

@@ -12,7 +12,8 @@ import (
 )
 
 func document(effect, action string) []byte {
-	return fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":[{"Effect":%q,"Action":%q,"Resource":"*"}]}`, effect, action)
+	return fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":[{"Effect":%q,"Action":%q,"Resource":"*"}]}`, effect,
+		action)
 }
 
 func mayDo(t *testing.T, s *iam.Service, key, action string) bool {
@@ -21,7 +22,9 @@ func mayDo(t *testing.T, s *iam.Service, key, action string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s.Authorize(t.Context(), iam.Request{Principal: cred.Principal, Action: action, Resource: "arn:aws:s3:::b"}) == nil
+	return s.Authorize(t.Context(), iam.Request{
+		Principal: cred.Principal, Action: action, Resource: "arn:aws:s3:::b",
+	}) == nil
 }
 
 func TestManagedPoliciesSurviveRestart(t *testing.T) {
@@ -40,12 +43,14 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 	}
 	sam, staff := iam.Holder{Kind: iam.KindUser, Name: "sam"}, iam.Holder{Kind: iam.KindGroup, Name: "staff"}
 	// White space does not count against the size limit, so a stored policy may be much larger than the limit.
-	p, err := s.CreateManagedPolicy(ctx, account, "work", "", append(document("Allow", "s3:Get*"), strings.Repeat(" ", 18<<10)...), iam.Options{})
+	p, err := s.CreateManagedPolicy(ctx, account, "work", "",
+		append(document("Allow", "s3:Get*"), strings.Repeat(" ", 18<<10)...), iam.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	reader := "arn:aws:iam::aws:policy/AmazonEC2ReadOnlyAccess"
-	err = errors.Join(s.AttachPolicy(ctx, sam, p.ARN), s.AttachPolicy(ctx, staff, reader), s.AddToGroup(ctx, account, "staff", "sam"))
+	err = errors.Join(s.AttachPolicy(ctx, sam, p.ARN), s.AttachPolicy(ctx, staff, reader),
+		s.AddToGroup(ctx, account, "staff", "sam"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,18 +81,23 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		t.Errorf("after a restart: may %s, want %s", got, want)
 	}
 	got, versions, err := s.ManagedPolicy(ctx, account, p.ARN)
-	if err != nil || got.ID != p.ID || got.Default != "v5" || got.Attached != 1 || len(versions) != 5 || !versions[4].Default {
-		t.Errorf("ManagedPolicy = %+v, %+v, %v, want the same policy with 1 attachment and 5 versions, v5 being the default", got, versions, err)
+	if err != nil || got.ID != p.ID || got.Default != "v5" || got.Attached != 1 || len(versions) != 5 ||
+		!versions[4].Default {
+		t.Errorf("ManagedPolicy = %+v, %+v, %v, want the same policy with 1 attachment and 5 versions, v5 being the "+
+			"default", got, versions, err)
 	}
-	if err := s.SetDefaultPolicyVersion(ctx, account, p.ARN, "v1"); err != nil || rights(s) != "s3:GetObject ec2:DescribeVpcs" {
+	if err := s.SetDefaultPolicyVersion(ctx, account, p.ARN, "v1"); err != nil ||
+		rights(s) != "s3:GetObject ec2:DescribeVpcs" {
 		t.Errorf("with v1: may %s, %v", rights(s), err)
 	}
 	// The number of a deleted version is not reused.
 	if err := s.DeletePolicyVersion(ctx, account, p.ARN, "v5"); err != nil {
 		t.Error(err)
 	}
-	if v, err := s.CreatePolicyVersion(ctx, account, p.ARN, document("Deny", "*"), true); err != nil || v.ID != "v6" || rights(s) != "" {
-		t.Errorf("CreatePolicyVersion = %+v, %v, leaving the permissions %q, want v6 and no permissions", v, err, rights(s))
+	if v, err := s.CreatePolicyVersion(ctx, account, p.ARN, document("Deny", "*"), true); err != nil || v.ID != "v6" ||
+		rights(s) != "" {
+		t.Errorf("CreatePolicyVersion = %+v, %v, leaving the permissions %q, want v6 and no permissions", v, err,
+			rights(s))
 	}
 	if err := s.DetachPolicy(ctx, sam, p.ARN); err != nil || rights(s) != "ec2:DescribeVpcs" {
 		t.Errorf("detached: may %s, %v", rights(s), err)
@@ -98,7 +108,8 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 	if err := errors.Join(s.AttachPolicy(ctx, sam, p.ARN), deleteUser(ctx, s, "sam")); err != nil {
 		t.Fatal(err)
 	}
-	if _, key, err = s.CreateUser(ctx, "sam", iam.CreateUserOptions{AccountID: account}); err != nil || rights(s) != "" {
+	if _, key, err = s.CreateUser(ctx, "sam", iam.CreateUserOptions{AccountID: account}); err != nil ||
+		rights(s) != "" {
 		t.Errorf("a new user may %s, %v", rights(s), err)
 	}
 	if holders, err := s.PolicyHolders(ctx, account, p.ARN); err != nil || len(holders) != 0 {
@@ -148,11 +159,15 @@ func TestAWSManagedPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	sam := iam.Holder{Kind: iam.KindUser, Account: account, Name: "sam"}
-	actions := []string{"s3:GetObject", "s3:ListBucket", "s3:PutObject", "ec2:DescribeVpcs", "ec2:RunInstances", "iam:GetUser", "iam:CreateUser", "iam:ListRoles"}
+	actions := []string{
+		"s3:GetObject", "s3:ListBucket", "s3:PutObject", "ec2:DescribeVpcs", "ec2:RunInstances", "iam:GetUser",
+		"iam:CreateUser", "iam:ListRoles",
+	}
 	want := map[string]string{ // by action, in that order
 		"AdministratorAccess": "++++++++", "PowerUserAccess": "+++++--+", "ReadOnlyAccess": "++-+-+-+",
-		"IAMFullAccess": "-----+++", "IAMReadOnlyAccess": "-----+-+", "AmazonS3FullAccess": "+++-----", "AmazonS3ReadOnlyAccess": "++------",
-		"AmazonEC2FullAccess": "---++---", "AmazonEC2ReadOnlyAccess": "---+----", "ViewOnlyAccess": "-+-+---+",
+		"IAMFullAccess": "-----+++", "IAMReadOnlyAccess": "-----+-+", "AmazonS3FullAccess": "+++-----",
+		"AmazonS3ReadOnlyAccess": "++------", "AmazonEC2FullAccess": "---++---", "AmazonEC2ReadOnlyAccess": "---+----",
+		"ViewOnlyAccess": "-+-+---+",
 	}
 	all := s.ListManagedPolicies(ctx, account)
 	if len(all) != len(want) {
@@ -172,7 +187,8 @@ func TestAWSManagedPolicies(t *testing.T) {
 		if err := s.DetachPolicy(ctx, sam, p.ARN); err != nil {
 			t.Error(err)
 		}
-		if err := s.Delete(ctx, iam.Holder{Kind: iam.KindPolicy, Account: account, Name: p.ARN}); errs.ReasonOf(err) != iam.NoSuchEntity {
+		if err := s.Delete(ctx,
+			iam.Holder{Kind: iam.KindPolicy, Account: account, Name: p.ARN}); errs.ReasonOf(err) != iam.NoSuchEntity {
 			t.Errorf("deleting %s: %v, want NoSuchEntity", p.Name, err)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// InvalidMessage is the reason of the error for a message that this node did not seal. STS returns it as the error code.
+// InvalidMessage is the reason of the error for a message that this node did not seal. STS returns it as the error
+// code.
 const InvalidMessage errs.Reason = "InvalidAuthorizationMessageException"
 
 const (
@@ -47,7 +48,10 @@ func compress(text []byte) string {
 // OpenMessage decrypts a message that SealMessage returned on a node with the same key.
 func (s *Service) OpenMessage(message string) ([]byte, error) {
 	invalid := func(err error) error {
-		return &errs.E{Op: "iam.OpenMessage", Kind: errs.Invalid, Reason: InvalidMessage, Msg: "The message is not an authorization message of this server.", Err: err}
+		return &errs.E{
+			Op: "iam.OpenMessage", Kind: errs.Invalid, Reason: InvalidMessage,
+			Msg: "The message is not an authorization message of this server.", Err: err,
+		}
 	}
 	if len(message) > maxMessage {
 		return nil, errs.New(errs.Invalid, InvalidMessage, "The message is longer than %d characters.", maxMessage)

@@ -59,8 +59,8 @@ func SplitARN(arn string) (account, resource string) {
 // principalElement matches the value of "AWS" in a Principal element.
 var principalElement = regexp.MustCompile(`"AWS"\s*:\s*("[^"]*"|\[[^\]]*\])`)
 
-// WithPresentNames returns a document as AWS shows it: with the new ARN of a renamed user, and the id of a deleted user or role.
-// ids is what Named returned for it.
+// WithPresentNames returns a document as AWS shows it: with the new ARN of a renamed user, and the id of a deleted user
+// or role. ids is what Named returned for it.
 func (s *Service) WithPresentNames(document string, ids map[string]string) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -85,7 +85,10 @@ func (d *directory) withPresentNames(document string, ids map[string]string) str
 // namedIn returns the principal as a resource policy sees it. The result has no ARN if the policy refers to another
 // principal of the same name, and has the former ARN if the principal was renamed.
 func (p *Principal) namedIn(ids map[string]string) policy.Principal {
-	q := policy.Principal{Anonymous: p.Anonymous, AccountID: p.AccountID, CanonicalID: p.CanonicalID, ARN: p.ARN, Root: p.Root && !p.Anonymous}
+	q := policy.Principal{
+		Anonymous: p.Anonymous, AccountID: p.AccountID, CanonicalID: p.CanonicalID, ARN: p.ARN,
+		Root: p.Root && !p.Anonymous,
+	}
 	e, own := p.entity, &q.ARN
 	if e == nil {
 		return q

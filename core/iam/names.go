@@ -59,8 +59,8 @@ func nameText(s string) bool {
 	return true
 }
 
-// CheckAccessKeyID returns an error if an access key id that a user chose cannot be part of a signature. AWS's ids have 16
-// to 128 characters; shorter ones are allowed here, because some other servers have them.
+// CheckAccessKeyID returns an error if an access key id that a user chose cannot be part of a signature. AWS's ids have
+// 16 to 128 characters; shorter ones are allowed here, because some other servers have them.
 func CheckAccessKeyID(s string) error {
 	if len(s) < MinAccessKey || len(s) > MaxAccessKey {
 		return invalid("An access key id has %d to %d characters.", MinAccessKey, MaxAccessKey)
@@ -157,7 +157,8 @@ func (m maker) accountID() (string, error) {
 		if i == 0 {
 			digits, base = 9, '1'
 		}
-		n := int(b[2*i])<<8 | int(b[2*i+1]) // 65,536 is no multiple of 10, but the slight bias does not matter for an id
+		// 65,536 is no multiple of 10, but the slight bias does not matter for an id
+		n := int(b[2*i])<<8 | int(b[2*i+1])
 		id[i] = base + byte(n%digits)
 	}
 	return string(id), nil

@@ -65,8 +65,10 @@ func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
 		if r.ResetRequired = *cmp.Or(l.ResetRequired, &r.ResetRequired); hash == nil {
 			return nil
 		}
-		if i := slices.IndexFunc(r.Hashes, func(h []byte) bool { return bytes.Equal(h, hash) }); rules != nil && i >= 0 && i < rules.Remembered {
-			return errs.New(errs.Invalid, PasswordPolicyViolation, "Policy constraint violation with password reuse prevention during password change.")
+		if i := slices.IndexFunc(r.Hashes, func(h []byte) bool { return bytes.Equal(h, hash) }); rules != nil &&
+			i >= 0 && i < rules.Remembered {
+			return errs.New(errs.Invalid, PasswordPolicyViolation,
+				"Policy constraint violation with password reuse prevention during password change.")
 		}
 		r.Hashes, r.Changed = append([][]byte{hash}, r.Hashes[:min(len(r.Hashes), maxRemembered-1)]...), now
 		return rules.check(l.Password.Reveal())
@@ -84,7 +86,8 @@ func (s *Service) DeleteLogin(ctx context.Context, user Holder) error {
 	})
 }
 
-// hashPassword returns the Argon2id hash of a password, with OWASP's parameters. The salt is the user's id, which is random.
+// hashPassword returns the Argon2id hash of a password, with OWASP's parameters. The salt is the user's id, which is
+// random.
 func (s *Service) hashPassword(userID string, password Secret) []byte {
 	if password.IsZero() {
 		return nil
@@ -105,8 +108,9 @@ func (p *PasswordPolicy) check(password string) error {
 		required         bool
 		name, characters string
 	}{
-		{rules.Uppercase, "uppercase letter", "ABCDEFGHIJKLMNOPQRSTUVWXYZ"}, {rules.Lowercase, "lowercase letter", "abcdefghijklmnopqrstuvwxyz"},
-		{rules.Numbers, "number", "0123456789"}, {rules.Symbols, "symbol", "!@#$%^&*()_+-=[]{}|'"},
+		{rules.Uppercase, "uppercase letter", "ABCDEFGHIJKLMNOPQRSTUVWXYZ"},
+		{rules.Lowercase, "lowercase letter", "abcdefghijklmnopqrstuvwxyz"}, {rules.Numbers, "number", "0123456789"},
+		{rules.Symbols, "symbol", "!@#$%^&*()_+-=[]{}|'"},
 	} {
 		if strings.ContainsAny(password, class.characters) {
 			classes++

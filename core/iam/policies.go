@@ -53,7 +53,8 @@ func checkDocument(document []byte) error {
 func parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.Parse(document, kind)
 	if err != nil {
-		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, "%s", strings.ReplaceAll(err.Error(), policy.ErrMalformed.Error()+": ", ""))
+		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, "%s",
+			strings.ReplaceAll(err.Error(), policy.ErrMalformed.Error()+": ", ""))
 	}
 	return doc, nil
 }
@@ -91,7 +92,8 @@ func (s *Service) PutPolicy(ctx context.Context, h Holder, name string, document
 
 // PutPolicyWithin is like PutPolicy, with a quota of bytes for all inline policies of the holder.
 func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, document []byte, quota int) error {
-	tooLarge := errs.New(errs.Limit, LimitExceeded, "Maximum policy size of %d bytes exceeded for %s %s", quota, h.Kind, h.Name)
+	tooLarge := errs.New(errs.Limit, LimitExceeded, "Maximum policy size of %d bytes exceeded for %s %s", quota, h.Kind,
+		h.Name)
 	if compactLen(document) > quota {
 		return tooLarge
 	}
@@ -115,7 +117,8 @@ func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, do
 
 func putPolicy(b *kv.Batch, h Holder, name string, document []byte) {
 	b.Put(policyRow(h, name), schema.Encode(&policyRecord{
-		Account: h.Account, Kind: uint8(h.Kind), Holder: h.Name, Name: name, Document: document, Changed: time.Now().Unix(),
+		Account: h.Account, Kind: uint8(h.Kind), Holder: h.Name, Name: name, Document: document,
+		Changed: time.Now().Unix(),
 	}))
 }
 
@@ -133,7 +136,10 @@ func (d *directory) inline(h Holder, name string) (found heldPolicy, err error) 
 }
 
 func (p *policyRecord) public() Policy {
-	return Policy{Holder: Holder{Kind(p.Kind), p.Account, p.Holder}, Name: p.Name, Document: string(p.Document), Changed: unixTime(p.Changed)}
+	return Policy{
+		Holder: Holder{Kind(p.Kind), p.Account, p.Holder}, Name: p.Name, Document: string(p.Document),
+		Changed: unixTime(p.Changed),
+	}
 }
 
 // Policy returns an inline policy.

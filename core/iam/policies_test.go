@@ -33,7 +33,9 @@ func TestPoliciesAndGroups(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s.Authorize(ctx, iam.Request{Principal: cred.Principal, Action: "s3:ListAllMyBuckets", Resource: "arn:aws:s3:::*"}) == nil
+		return s.Authorize(ctx, iam.Request{
+			Principal: cred.Principal, Action: "s3:ListAllMyBuckets", Resource: "arn:aws:s3:::*",
+		}) == nil
 	}
 	if may(s) {
 		t.Error("a user without policies may do something")
@@ -63,13 +65,17 @@ func TestPoliciesAndGroups(t *testing.T) {
 		err  error
 		want errs.Reason
 	}{
-		"no such user":         {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "eve"}, "p", []byte(look)), iam.NoSuchEntity},
-		"no such group":        {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindGroup, Name: "sam"}, "p", []byte(look)), iam.NoSuchEntity},
-		"no such policy":       {s.DeletePolicy(ctx, sam, "none"), iam.NoSuchEntity},
-		"of the root":          {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "root"}, "p", []byte(look)), iam.ValidationError},
-		"bad name":             {s.PutPolicy(ctx, sam, "a b", []byte(look)), iam.ValidationError},
-		"not JSON":             {s.PutPolicy(ctx, sam, "p", []byte("{")), iam.MalformedPolicyDocument},
-		"with a principal":     {s.PutPolicy(ctx, sam, "p", []byte(strings.Replace(look, `"Action"`, `"Principal":"*","Action"`, 1))), iam.MalformedPolicyDocument},
+		"no such user": {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "eve"}, "p", []byte(look)),
+			iam.NoSuchEntity},
+		"no such group": {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindGroup, Name: "sam"}, "p", []byte(look)),
+			iam.NoSuchEntity},
+		"no such policy": {s.DeletePolicy(ctx, sam, "none"), iam.NoSuchEntity},
+		"of the root": {s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "root"}, "p", []byte(look)),
+			iam.ValidationError},
+		"bad name": {s.PutPolicy(ctx, sam, "a b", []byte(look)), iam.ValidationError},
+		"not JSON": {s.PutPolicy(ctx, sam, "p", []byte("{")), iam.MalformedPolicyDocument},
+		"with a principal": {s.PutPolicy(ctx, sam, "p",
+			[]byte(strings.Replace(look, `"Action"`, `"Principal":"*","Action"`, 1))), iam.MalformedPolicyDocument},
 		"group taken":          {second(s.CreateGroup(ctx, account, "staff", "")), iam.EntityAlreadyExists},
 		"group's bad name":     {second(s.CreateGroup(ctx, account, "", "")), iam.ValidationError},
 		"group of no account":  {second(s.CreateGroup(ctx, "999999999999", "staff", "")), iam.NoSuchEntity},
@@ -99,7 +105,8 @@ func TestPoliciesAndGroups(t *testing.T) {
 		t.Errorf("Policy of the group = %+v, %v, want the stored document and account", p, err)
 	}
 	groups, err := s.ListGroups(ctx, account)
-	if err != nil || len(groups) != 1 || strings.Join(groups[0].Members, " ") != "sam" || !strings.HasSuffix(groups[0].ARN, ":group/staff") {
+	if err != nil || len(groups) != 1 || strings.Join(groups[0].Members, " ") != "sam" ||
+		!strings.HasSuffix(groups[0].ARN, ":group/staff") {
 		t.Errorf("ListGroups = %+v, %v, want the group staff with the member sam", groups, err)
 	}
 	// A new user does not inherit the policies or group memberships of a deleted user with the same name.
@@ -171,7 +178,8 @@ func TestAccessKeysCanBeDeactivatedAndActivated(t *testing.T) {
 	if err != nil || given.ID != "AKIAGIVEN" {
 		t.Errorf("CreateAccessKey with a given ID = %+v, %v, want the ID AKIAGIVEN", given, err)
 	}
-	if _, err := s.CreateAccessKey(ctx, "", "alice", "AKIAHALF", iam.Secret{}); errs.ReasonOf(err) != iam.ValidationError {
+	if _, err := s.CreateAccessKey(ctx, "", "alice", "AKIAHALF",
+		iam.Secret{}); errs.ReasonOf(err) != iam.ValidationError {
 		t.Errorf("CreateAccessKey with an ID but no secret: %v, want ValidationError", err)
 	}
 }
@@ -184,11 +192,14 @@ func TestTagsSurviveRestart(t *testing.T) {
 	_, root := s.Root()
 	account := root.Principal.AccountID
 	want := []iam.Tag{{Key: "team", Value: "blue"}, {Key: "empty"}}
-	if _, key, err := s.CreateUser(t.Context(), "dev", iam.CreateUserOptions{AccountID: account, NoAccessKey: true, Options: iam.Options{Tags: want[:1]}}); err != nil || key.ID != "" {
+	if _, key, err := s.CreateUser(t.Context(), "dev", iam.CreateUserOptions{
+		AccountID: account, NoAccessKey: true, Options: iam.Options{Tags: want[:1]},
+	}); err != nil || key.ID != "" {
 		t.Fatal(key.ID, err)
 	}
 	key, err := s.CreateAccessKey(t.Context(), account, "dev", "", iam.Secret{})
-	if err = errors.Join(err, s.Tag(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}, want[1:])); err != nil {
+	if err = errors.Join(err,
+		s.Tag(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}, want[1:])); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -200,10 +211,12 @@ func TestTagsSurviveRestart(t *testing.T) {
 	if err != nil || !slices.Equal(cred.Principal.Tags, want) {
 		t.Errorf("principal = %+v, %v, want the tags %v", cred.Principal, err, want)
 	}
-	if err := s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}); errs.ReasonOf(err) != iam.DeleteConflict {
+	if err := s.Delete(t.Context(),
+		iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}); errs.ReasonOf(err) != iam.DeleteConflict {
 		t.Errorf("deleting a user that has a key: %v, want DeleteConflict", err)
 	}
-	if err := errors.Join(s.DeleteAccessKey(t.Context(), key.ID), s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"})); err != nil {
+	if err := errors.Join(s.DeleteAccessKey(t.Context(), key.ID),
+		s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"})); err != nil {
 		t.Error(err)
 	}
 }

@@ -92,23 +92,24 @@ type Request struct {
 	Principal Principal
 	Action    string // s3:GetObject
 	Resource  string // an ARN: arn:aws:s3:::bucket/key
-	// ResourceAccount is the owner of the resource. Empty means the principal's own account; it is for resources that do
-	// not exist yet or have no owner, as with ListAllMyBuckets.
+	// ResourceAccount is the owner of the resource. Empty means the principal's own account; it is for resources that
+	// do not exist yet or have no owner, as with ListAllMyBuckets.
 	ResourceAccount string
 	// Context holds condition keys that are not in the principal's Facts, such as s3:prefix, in lower case.
 	Context map[string][]string
 	// Existing returns Context with the condition keys of the existing object added, those that begin with
-	// ExistingObjectTag. It is nil if there is no object, or if Context has them already. It is called only if a policy of
-	// the principal uses such keys.
+	// ExistingObjectTag. It is nil if there is no object, or if Context has them already. It is called only if a policy
+	// of the principal uses such keys.
 	Existing func() (map[string][]string, error)
 	// Policy is the resource policy; nil if there is none.
 	Policy *policy.Document
 	// Named holds what [Service.Named] returned when Policy was stored.
 	Named map[string]string
-	// Granted says that an access control list of the resource allows the request. It counts like an allow in a resource
-	// policy.
+	// Granted says that an access control list of the resource allows the request. It counts like an allow in a
+	// resource policy.
 	Granted bool
-	// PolicyRequired says that Policy or Granted must allow the request in the resource's own account too, even to its root.
+	// PolicyRequired says that Policy or Granted must allow the request in the resource's own account too, even to its
+	// root.
 	PolicyRequired bool
 	// ViaService says that a service makes the request for the principal.
 	ViaService bool

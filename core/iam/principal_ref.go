@@ -39,7 +39,8 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		d := s.mu.dir
-		if r := cmp.Or(d.byID[ref.UserID], d.byARN["arn:aws:iam::"+ref.UserID+":root"]); r != nil && d.accounts[ref.AccountID].Closed == 0 {
+		if r := cmp.Or(d.byID[ref.UserID], d.byARN["arn:aws:iam::"+ref.UserID+":root"]); r != nil &&
+			d.accounts[ref.AccountID].Closed == 0 {
 			return d.principal(r), nil
 		}
 	} else if ses := s.parseSession([]byte(ref.Session)); ses != nil {
@@ -71,7 +72,8 @@ func (s *Service) LastingPrincipal(ctx context.Context, name string) (Principal,
 type deletedPrincipalError PrincipalRef
 
 func (e deletedPrincipalError) Error() string {
-	return "the user or role " + cmp.Or(e.UserName, e.RoleName) + " of account " + e.AccountID + ", who asked for this, does not exist any more"
+	return "the user or role " + cmp.Or(e.UserName, e.RoleName) + " of account " + e.AccountID +
+		", who asked for this, does not exist any more"
 }
 
 // Principals returns the users of an account as principals. An empty account means all accounts.

@@ -53,7 +53,11 @@ func (r *providerRecord) check() error {
 func (s *Service) Provider(_ context.Context, h Holder) (Provider, error) { return get(s, h, provider) }
 
 func provider(_ *directory, r *providerRecord) Provider {
-	return Provider{r.entity(), oidc.Provider{URL: r.URL, ClientIDs: slices.Clone(r.ClientIDs), Thumbprints: slices.Clone(r.Thumbprints)}}
+	return Provider{
+		r.entity(), oidc.Provider{
+			URL: r.URL, ClientIDs: slices.Clone(r.ClientIDs), Thumbprints: slices.Clone(r.Thumbprints),
+		},
+	}
 }
 
 // SetClientID adds an audience to a provider or removes it. It is no error if that changes nothing.
@@ -82,15 +86,19 @@ type WebIdentity struct {
 	Subject, Audience string
 }
 
-// AssumeRoleWithWebIdentity returns a session for the holder of a token. The role's account must have the provider of the
-// token, and the trust policy must name it. Tags and the source identity come from the token; a.Principal is not used.
-func (si *SessionIssuer) AssumeRoleWithWebIdentity(ctx context.Context, a AssumeRole, token Secret) (c Credential, who WebIdentity, err error) {
+// AssumeRoleWithWebIdentity returns a session for the holder of a token. The role's account must have the provider of
+// the token, and the trust policy must name it. Tags and the source identity come from the token; a.Principal is not
+// used.
+func (si *SessionIssuer) AssumeRoleWithWebIdentity(
+	ctx context.Context, a AssumeRole, token Secret,
+) (c Credential, who WebIdentity, err error) {
 	account, _ := SplitARN(a.Role)
 	_, root := si.iam.Root()
 	var p Provider
 	id, err := si.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
 		for _, url := range []string{issuer, strings.TrimSuffix(issuer, "/")} {
-			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil && found.AccountID == account && found.URL == url {
+			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil &&
+				found.AccountID == account && found.URL == url {
 				p = found
 				p.Local = account == root.Principal.AccountID
 				return p.Provider, true
@@ -110,7 +118,8 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(ctx context.Context, a Assume
 	}
 	maps.Copy(keys, kept)
 	maps.Copy(keys, a.Context)
-	a.Principal, a.Context, a.Tags, a.Transitive, a.SourceIdentity = Principal{}, keys, nil, id.Transitive, id.SourceIdentity
+	a.Principal, a.Context, a.Tags, a.Transitive, a.SourceIdentity =
+		Principal{}, keys, nil, id.Transitive, id.SourceIdentity
 	for _, key := range slices.Sorted(maps.Keys(id.Tags)) {
 		a.Tags = append(a.Tags, Tag{key, id.Tags[key]})
 	}

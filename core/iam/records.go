@@ -10,8 +10,8 @@ import (
 
 //msgp:limit arrays:65536 maps:256
 
-// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change that
-// they must not skip needs a higher schema byte in front of the record.
+// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change
+// that they must not skip needs a higher schema byte in front of the record.
 
 // accountRecord is the row of an account.
 type accountRecord struct {
@@ -135,8 +135,8 @@ type roleRecord struct {
 	Named map[string]string `msg:"w"`
 }
 
-// policyRecord is the row of a policy of a user, a group or a role. If the policy is a managed one that is attached, Name is its
-// ARN and Document is empty.
+// policyRecord is the row of a policy of a user, a group or a role. If the policy is a managed one that is attached,
+// Name is its ARN and Document is empty.
 type policyRecord struct {
 	Account  string `msg:"a"`
 	Kind     uint8  `msg:"k"` // Kind

@@ -32,7 +32,8 @@ type RoleOptions struct {
 	MaxSession  int // 0 means DefaultSession
 }
 
-// checkTrust returns an error if a document cannot be a trust policy, or else the ids of the users and roles that it names.
+// checkTrust returns an error if a document cannot be a trust policy, or else the ids of the users and roles that it
+// names.
 func (s *Service) checkTrust(document []byte) (map[string]string, error) {
 	malformed := func(format string, args ...any) (map[string]string, error) {
 		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, format, args...)
@@ -47,7 +48,9 @@ func (s *Service) checkTrust(document []byte) (map[string]string, error) {
 			return malformed("Has prohibited field NotPrincipal")
 		case len(st.Principal.Canonical) > 0:
 			return malformed("Invalid principal in policy: CanonicalUser")
-		case slices.ContainsFunc(st.Actions, func(a string) bool { return !strings.HasPrefix(strings.ToLower(a), "sts:") }):
+		case slices.ContainsFunc(st.Actions, func(a string) bool {
+			return !strings.HasPrefix(strings.ToLower(a), "sts:")
+		}):
 			return malformed("AssumeRole policy may only specify STS AssumeRole actions.")
 		}
 		for _, name := range slices.Concat(st.Principal.Service, st.Principal.Federated) {
@@ -76,7 +79,9 @@ func (r *roleRecord) check() error {
 // CreateRole creates a role in an account.
 func (s *Service) CreateRole(ctx context.Context, account, name string, trust []byte, o RoleOptions) (Role, error) {
 	named, err := s.checkTrust(trust)
-	r := &roleRecord{Description: o.Description, Trust: trust, MaxSession: cmp.Or(o.MaxSession, DefaultSession), Named: named}
+	r := &roleRecord{
+		Description: o.Description, Trust: trust, MaxSession: cmp.Or(o.MaxSession, DefaultSession), Named: named,
+	}
 	if err = cmp.Or(r.check(), err); err == nil {
 		err = s.create(ctx, Holder{KindRole, account, name}, o.Options, r)
 	}

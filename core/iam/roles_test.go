@@ -11,7 +11,9 @@ import (
 )
 
 func trust(principal string) []byte {
-	return fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":%q},"Action":"sts:AssumeRole"}]}`, principal)
+	return fmt.Appendf(nil,
+		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":%q},"Action":"sts:AssumeRole"}]}`,
+		principal)
 }
 
 // A session is valid until it expires or its role is deleted, also after a restart, and only with its own token.
@@ -40,7 +42,9 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: sam.Principal, Role: role.ARN, Session: "work", Seconds: 900})
+		got, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{
+			Principal: sam.Principal, Role: role.ARN, Session: "work", Seconds: 900,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +59,8 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 
 	id, token, now := one.Principal.AccessKeyID, one.SessionToken.Reveal(), time.Now()
 	got, err := s.Credential(ctx, id, token, now)
-	if err != nil || got.Secret != one.Secret || got.Principal.ARN != "arn:aws:sts::"+account+":assumed-role/reader/work" {
+	if err != nil || got.Secret != one.Secret ||
+		got.Principal.ARN != "arn:aws:sts::"+account+":assumed-role/reader/work" {
 		t.Errorf("Credential = %+v, %v, want the secret and ARN of the session reader/work", got, err)
 	}
 	may := func(action string) error {
@@ -74,7 +79,9 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	for seconds, want := range map[int]errs.Reason{3600: "", 3601: iam.ValidationError} {
-		_, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: got.Principal, Role: chained.ARN, Session: "work", Seconds: seconds})
+		_, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{
+			Principal: got.Principal, Role: chained.ARN, Session: "work", Seconds: seconds,
+		})
 		if errs.ReasonOf(err) != want {
 			t.Errorf("%d seconds of a role by a role: %v", seconds, err)
 		}
@@ -101,10 +108,12 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 	}
 
 	// The sessions of a deleted role do not become valid again when a role with the same name is created.
-	if err := s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "reader"}); errs.ReasonOf(err) != iam.DeleteConflict {
+	if err := s.Delete(ctx,
+		iam.Holder{Kind: iam.KindRole, Account: account, Name: "reader"}); errs.ReasonOf(err) != iam.DeleteConflict {
 		t.Errorf("with a policy: %v", err)
 	}
-	err = errors.Join(s.DetachPolicy(ctx, policies, "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"), s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "reader"}))
+	err = errors.Join(s.DetachPolicy(ctx, policies, "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"),
+		s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "reader"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +124,8 @@ func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 		if _, err := s.Principal(ctx, got.Principal.Ref()); errs.KindOf(err) != errs.Denied {
 			t.Errorf("later work for a deleted role: %v", err)
 		}
-		if _, err := s.CreateRole(ctx, account, "reader", trust(user.ARN), iam.RoleOptions{}); err != nil && errs.ReasonOf(err) != iam.EntityAlreadyExists {
+		if _, err := s.CreateRole(ctx, account, "reader", trust(user.ARN), iam.RoleOptions{}); err != nil &&
+			errs.ReasonOf(err) != iam.EntityAlreadyExists {
 			t.Fatal(err)
 		}
 	}
@@ -133,15 +143,21 @@ func TestWhoMayAssume(t *testing.T) {
 		t.Fatal(err)
 	}
 	principals := map[string]iam.Principal{"root": root.Principal}
-	arns := map[string]string{"account": "arn:aws:iam::" + account + ":root", "other account": other.Account.ID, "everybody": "*"}
-	for name, in := range map[string]string{"plain": account, "may": account, "mayNot": account, "plainOther": other.Account.ID, "mayOther": other.Account.ID} {
+	arns := map[string]string{
+		"account": "arn:aws:iam::" + account + ":root", "other account": other.Account.ID, "everybody": "*",
+	}
+	for name, in := range map[string]string{
+		"plain": account, "may": account, "mayNot": account, "plainOther": other.Account.ID,
+		"mayOther": other.Account.ID,
+	} {
 		u, key, err := s.CreateUser(ctx, name, iam.CreateUserOptions{AccountID: in})
 		if err != nil {
 			t.Fatal(err)
 		}
 		effect := map[string]string{"may": "Allow", "mayOther": "Allow", "mayNot": "Deny"}[name]
 		if effect != "" {
-			if err := s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Account: in, Name: name}, "p", document(effect, "sts:AssumeRole")); err != nil {
+			if err := s.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Account: in, Name: name}, "p",
+				document(effect, "sts:AssumeRole")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -171,7 +187,9 @@ func TestWhoMayAssume(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: principals[tc.who], Role: role.ARN, Session: "s", Seconds: 900})
+		_, err = s.Sessions.AssumeRole(ctx, iam.AssumeRole{
+			Principal: principals[tc.who], Role: role.ARN, Session: "s", Seconds: 900,
+		})
 		if string(errs.ReasonOf(err)) != tc.want {
 			t.Errorf("%s, where the role trusts %s: %v, want %q", tc.who, tc.trusted, err, tc.want)
 		}
@@ -205,16 +223,22 @@ func TestRecreatedPrincipalIsNotTrusted(t *testing.T) {
 		return err
 	}
 	assume := func(p iam.Principal, name string) (iam.Principal, error) {
-		c, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: p, Role: arn("role", name), Session: "work", Seconds: 900})
+		c, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{
+			Principal: p, Role: arn("role", name), Session: "work", Seconds: 900,
+		})
 		return c.Principal, err
 	}
-	for _, absent := range []string{arn("user", "sam"), arn("user", "root"), arn("role", "first"), "arn:aws:sts::" + account + ":assumed-role/first/work"} {
+	for _, absent := range []string{
+		arn("user", "sam"), arn("user", "root"), arn("role", "first"),
+		"arn:aws:sts::" + account + ":assumed-role/first/work",
+	} {
 		if err := create("first", absent); errs.ReasonOf(err) != iam.MalformedPolicyDocument {
 			t.Errorf("trust in %s, which does not exist: %v", absent, err)
 		}
 	}
 	user := sam()
-	if err := errors.Join(create("first", arn("user", "sam")), create("second", arn("role", "first")), create("third", "arn:aws:sts::"+account+":assumed-role/first/work")); err != nil {
+	if err := errors.Join(create("first", arn("user", "sam")), create("second", arn("role", "first")),
+		create("third", "arn:aws:sts::"+account+":assumed-role/first/work")); err != nil {
 		t.Fatal(err)
 	}
 	check := func(user iam.Principal, want errs.Reason) {
@@ -243,7 +267,8 @@ func TestRecreatedPrincipalIsNotTrusted(t *testing.T) {
 	}
 	check(user, "")
 
-	if err := errors.Join(s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "first"}), create("first", arn("user", "sam"))); err != nil {
+	if err := errors.Join(s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "first"}),
+		create("first", arn("user", "sam"))); err != nil {
 		t.Fatal(err)
 	}
 	first, err := assume(user, "first")

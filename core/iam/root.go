@@ -18,11 +18,14 @@ func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 	return s.update(ctx, "iam.Open", func(b *kv.Batch) error {
 		switch root := s.mu.dir.root; {
 		case root.Account == "":
-			u, key, err := s.planUser(b, rootName, CreateUserOptions{AccountID: o.AccountID, AccessKeyID: o.AccessKeyID, Secret: o.Secret})
+			u, key, err := s.planUser(b, rootName, CreateUserOptions{
+				AccountID: o.AccountID, AccessKeyID: o.AccessKeyID, Secret: o.Secret,
+			})
 			b.Put(rootRow(), schema.Encode(&rootRecord{Account: u.AccountID, User: rootName, Key: key.ID}))
 			return err
 		case o.AccountID != "" && o.AccountID != root.Account:
-			return errs.New(errs.Conflict, ValidationError, "The root account is %s already; it cannot become %s.", root.Account, o.AccountID)
+			return errs.New(errs.Conflict, ValidationError, "The root account is %s already; it cannot become %s.",
+				root.Account, o.AccountID)
 		}
 		return s.planRootKey(b, o)
 	})
@@ -46,7 +49,8 @@ func (s *Service) planRootKey(b *kv.Batch, o RootOptions) error {
 	u.Keys = append(slices.DeleteFunc(u.Keys, func(k string) bool { return k == old || k == root.Key }), root.Key)
 	putRecord(b, u)
 	b.Put(keyRow(root.Key), schema.Encode(&keyRecord{
-		ID: root.Key, Account: root.Account, User: root.User, Created: time.Now().Unix(), Sealed: s.sealer.Seal(rowKey+root.Key, o.Secret),
+		ID: root.Key, Account: root.Account, User: root.User, Created: time.Now().Unix(),
+		Sealed: s.sealer.Seal(rowKey+root.Key, o.Secret),
 	}))
 	if old != root.Key {
 		deleteKey(b, old)

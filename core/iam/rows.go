@@ -24,9 +24,9 @@ func keyRow(id string) []byte       { return []byte(rowKey + id) }
 func ownerRow(name string) []byte   { return []byte(rowOwner + name) }
 func rootRow() []byte               { return []byte(rowRoot) }
 
-// policyRow puts a NUL after the holder's name, since names contain none. The name is that of an inline policy or the ARN
-// of an attached one; only the latter has colons. A program that does not know attached policies cannot parse the row and
-// does not start, instead of ignoring what the policy denies.
+// policyRow puts a NUL after the holder's name, since names contain none. The name is that of an inline policy or the
+// ARN of an attached one; only the latter has colons. A program that does not know attached policies cannot parse the
+// row and does not start, instead of ignoring what the policy denies.
 func policyRow(h Holder, name string) []byte {
 	return []byte(rowPolicy + h.Account + string(rune('0'+h.Kind)) + h.Name + "\x00" + name)
 }

@@ -21,8 +21,8 @@ var (
 
 // Sealer encrypts stored secrets with AES-256-GCM.
 //
-// A sealed secret is format (1 byte, 1) | key check (4 bytes of a hash of the key) | nonce | ciphertext | tag. It can be
-// opened only with the context that it was sealed with, which names its row. So it cannot be copied to another row.
+// A sealed secret is format (1 byte, 1) | key check (4 bytes of a hash of the key) | nonce | ciphertext | tag. It can
+// be opened only with the context that it was sealed with, which names its row. So it cannot be copied to another row.
 type Sealer struct {
 	aead  cipher.AEAD
 	check [4]byte

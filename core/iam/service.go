@@ -25,8 +25,9 @@ type Config struct {
 	Root   RootOptions
 	Random io.Reader // source of ids and secrets; nil means crypto/rand
 
-	PlainHTTP         bool           // also allow identity providers on other hosts without TLS
-	ProviderAddresses []netip.Prefix // ranges that providers of all accounts may use besides public addresses; the root's providers may use any address
+	PlainHTTP bool // also allow identity providers on other hosts without TLS
+	// ranges that providers of all accounts may use besides public addresses; the root's providers may use any address
+	ProviderAddresses []netip.Prefix
 }
 
 // RootOptions holds the root's access key and account id, if the operator sets them.
@@ -57,8 +58,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Service manages accounts, users and access keys, and authorizes requests. It is safe for concurrent use. Close it before
-// its store.
+// Service manages accounts, users and access keys, and authorizes requests. It is safe for concurrent use. Close it
+// before its store.
 type Service struct {
 	Sessions     *SessionIssuer
 	Certificates *Certificates
@@ -97,11 +98,15 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Random == nil {
 		c.Random = rand.Reader
 	}
-	s := &Service{store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1)}
+	s := &Service{
+		store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1),
+	}
 	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
 	s.Certificates = &Certificates{s}
 	var err error
-	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{Prefix: rowPrefix, What: "accounts", Load: s.load, Apply: s.apply})
+	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
+		Prefix: rowPrefix, What: "accounts", Load: s.load, Apply: s.apply,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("iam: %w", err)
 	}
@@ -137,7 +142,8 @@ func unknownKey(id string) error {
 	const shown = 128
 	id = string([]byte(id[:min(len(id), shown)])) // copied, because it may share memory with a request
 	return &errs.E{Op: "iam.Secret", Kind: errs.Unauthenticated, Reason: InvalidAccessKeyID, Resource: id,
-		Msg: "The AWS Access Key Id you provided does not exist in our records.", Detail: map[string]string{"AWSAccessKeyId": id}}
+		Msg:    "The AWS Access Key Id you provided does not exist in our records.",
+		Detail: map[string]string{"AWSAccessKeyId": id}}
 }
 
 // Root returns the root's access key id and credential.

@@ -85,8 +85,8 @@ type sessionCache struct {
 	byToken map[string]*session
 }
 
-// Credential returns the credential of an access key that came with a session token, or with none if token is empty. For a
-// session, the error is ErrToken or ErrExpired if it is not valid now.
+// Credential returns the credential of an access key that came with a session token, or with none if token is empty.
+// For a session, the error is ErrToken or ErrExpired if it is not valid now.
 func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now time.Time) (Credential, error) {
 	if token == "" {
 		return s.Secret(ctx, accessKeyID)
@@ -109,14 +109,17 @@ func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now
 	if !ok {
 		return Credential{}, ErrToken
 	}
-	r.credential = Credential{Secret: NewSecret(ses.Secret), SessionToken: NewSecret(strings.Clone(token)), Expires: unixTime(ses.Expires), Principal: p}
+	r.credential = Credential{
+		Secret: NewSecret(ses.Secret), SessionToken: NewSecret(strings.Clone(token)), Expires: unixTime(ses.Expires),
+		Principal: p,
+	}
 	r.docs = s.policiesOf(&p)
 	ses.resolved.Store(r)
 	return r.credential, nil
 }
 
-// resolved returns what an earlier request of a session has looked up, or nil if the directory has changed since. ses may be
-// nil.
+// resolved returns what an earlier request of a session has looked up, or nil if the directory has changed since. ses
+// may be nil.
 func (s *Service) resolved(ses *session) *resolvedSession {
 	if ses == nil || ses.resolved == nil {
 		return nil
@@ -192,7 +195,8 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 	defer s.mu.RUnlock()
 	d := s.mu.dir
 	r := d.byID[ses.Parent]
-	if r == nil || d.accounts[r.common().Account].Closed != 0 || ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
+	if r == nil || d.accounts[r.common().Account].Closed != 0 ||
+		ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
 		return p, false
 	}
 	p = d.principal(r)
@@ -217,18 +221,21 @@ func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *Se
 	case len(o.PolicyARNs) > maxSessionPolicies:
 		return invalid("Cannot provide more than %d policy ARNs.", maxSessionPolicies)
 	case compactLen([]byte(o.Policy)) > maxSessionPolicy:
-		return errs.New(errs.Invalid, PackedPolicyTooLarge, "The session policy has more than %d characters.", maxSessionPolicy)
+		return errs.New(errs.Invalid, PackedPolicyTooLarge, "The session policy has more than %d characters.",
+			maxSessionPolicy)
 	case o.SourceIdentity != "" && !validSessionName.MatchString(o.SourceIdentity):
 		return invalid("The source identity is not valid.")
 	case slices.ContainsFunc(o.Transitive, func(key string) bool { return findTag(o.Tags, key) < 0 }):
-		return errs.New(errs.Invalid, invalidParameterValue, "The specified transitive tag key must be included in the requested tags.")
+		return errs.New(errs.Invalid, invalidParameterValue,
+			"The specified transitive tag key must be included in the requested tags.")
 	}
 	if e, ok := errors.AsType[*errs.E](checkTags(o.Tags)); ok {
 		return errs.New(errs.Invalid, invalidParameterValue, "%s", e.Msg)
 	}
 	for _, arn := range o.PolicyARNs {
 		if _, err := si.iam.Entity(ctx, Holder{KindPolicy, account, arn}); err != nil || !isARN(arn) {
-			return errs.New(errs.Invalid, MalformedPolicyDocument, "At least one policy ARN in the PolicyArns parameter does not match an existing IAM Managed Policy ARN")
+			return errs.New(errs.Invalid, MalformedPolicyDocument,
+				"At least one policy ARN in the PolicyArns parameter does not match an existing IAM Managed Policy ARN")
 		}
 	}
 	if o.Policy == "" {
@@ -238,7 +245,9 @@ func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *Se
 }
 
 // issue returns the credentials of a new session of a user or a role.
-func (si *SessionIssuer) issue(ctx context.Context, parent *entityRecord, ses session, seconds int) (Credential, error) {
+func (si *SessionIssuer) issue(
+	ctx context.Context, parent *entityRecord, ses session, seconds int,
+) (Credential, error) {
 	key, err := si.iam.make.sessionKeyID(parent.Account)
 	secret, err2 := si.iam.make.secret()
 	if err := cmp.Or(err, err2, si.checkOptions(ctx, parent.Account, &ses.SessionOptions)); err != nil {
@@ -251,12 +260,16 @@ func (si *SessionIssuer) issue(ctx context.Context, parent *entityRecord, ses se
 	if len(text) > 512 {
 		text = packedMark + compress([]byte(text))
 	}
-	c := Credential{SessionToken: NewSecret(base64.StdEncoding.EncodeToString(si.iam.sealer.Seal(sessionPlace, NewSecret(text))))}
+	c := Credential{
+		SessionToken: NewSecret(base64.StdEncoding.EncodeToString(si.iam.sealer.Seal(sessionPlace, NewSecret(text)))),
+	}
 	if c.Utilization() > 100 {
-		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge, "Packed policies and tags consume %d%% of allotted space, please use smaller ones.", c.Utilization())
+		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge,
+			"Packed policies and tags consume %d%% of allotted space, please use smaller ones.", c.Utilization())
 	}
 	if c, err = si.iam.Credential(ctx, key, c.SessionToken.Reveal(), now); err != nil {
-		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err} // the parent was deleted just now
+		// the parent was deleted just now
+		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err}
 	}
 	return c, nil
 }
@@ -278,7 +291,8 @@ func (c *Credential) Utilization() int {
 func (m maker) sessionKeyID(account string) (string, error) {
 	n, _ := strconv.ParseUint(account, 10, 64) // it has 12 digits
 	random, err := m.bytes(5)
-	return sessionPrefix + base32.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint64(nil, n)[3:], random...)), err
+	return sessionPrefix +
+		base32.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint64(nil, n)[3:], random...)), err
 }
 
 // AccountOfKey returns the account of an access key of a user or of a session.
@@ -287,7 +301,8 @@ func (s *Service) AccountOfKey(ctx context.Context, id string) (string, error) {
 		return k.AccountID, nil
 	}
 	rest, ok := strings.CutPrefix(id, sessionPrefix)
-	if b, err := base32.StdEncoding.DecodeString(rest); ok && err == nil && len(b) == 10 && binary.BigEndian.Uint64(b)>>24 < 1e12 {
+	if b, err := base32.StdEncoding.DecodeString(rest); ok && err == nil && len(b) == 10 &&
+		binary.BigEndian.Uint64(b)>>24 < 1e12 {
 		return fmt.Sprintf("%012d", binary.BigEndian.Uint64(b)>>24), nil
 	}
 	return "", invalid("Access key ID is not valid.")

@@ -11,20 +11,25 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestSessionLimitsHoldOnOtherNodes shows that the limits of a session hold on another node, and in work that the server does for it later.
+// TestSessionLimitsHoldOnOtherNodes shows that the limits of a session hold on another node, and in work that the
+// server does for it later.
 func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	ctx, c := t.Context(), newCloud()
 	st := c.store(t)
 	s := open(t, c.config(t, st))
 	_, root := s.Root()
 	account := root.Principal.AccountID
-	limit := testutil.MustGet(s.CreateManagedPolicy(ctx, account, "limit", "", document("Allow", "s3:Get*"), iam.Options{}))(t)
+	limit := testutil.MustGet(
+		s.CreateManagedPolicy(ctx, account, "limit", "", document("Allow", "s3:Get*"), iam.Options{}))(t)
 	other := open(t, c.config(t, st))
-	made := testutil.MustGet(s.Sessions.FederationToken(ctx, root.Principal, "guest", 7200, iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))(t)
+	made := testutil.MustGet(
+		s.Sessions.FederationToken(ctx, root.Principal, "guest", 7200,
+			iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))(t)
 	if left := time.Until(made.Expires); left > time.Hour {
 		t.Errorf("a session of the root lasts %v, want at most an hour", left)
 	}
-	p := testutil.MustGet(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now()))(t).Principal
+	p := testutil.MustGet(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now()))(t).
+		Principal
 	if strings.Contains(p.Lasting(), made.Secret.Reveal()) {
 		t.Error("the stored form of a session has its secret")
 	}
@@ -32,7 +37,8 @@ func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 		return other.Authorize(ctx, iam.Request{Principal: p, Action: action, Resource: "arn:aws:s3:::b/k"}) == nil
 	}
 	for name, p := range map[string]iam.Principal{
-		"token": p, "reference": testutil.MustGet(other.Principal(ctx, p.Ref()))(t), "name": testutil.MustGet(other.LastingPrincipal(ctx, p.Lasting()))(t),
+		"token": p, "reference": testutil.MustGet(other.Principal(ctx, p.Ref()))(t),
+		"name": testutil.MustGet(other.LastingPrincipal(ctx, p.Lasting()))(t),
 	} {
 		if get, put := may(p, "s3:GetObject"), may(p, "s3:PutObject"); !get || put {
 			t.Errorf("by its %s the session may get: %t, put: %t; want only get", name, get, put)
@@ -74,7 +80,9 @@ func TestServiceRoles(t *testing.T) {
 	} {
 		text := `{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":` + tc.trusted + "}}"
 		role := testutil.MustGet(s.CreateRole(ctx, own, fmt.Sprint("r", i), []byte(text), iam.RoleOptions{}))(t)
-		_, err := s.AssumeServiceRole(ctx, iam.ServiceRole{Service: "ec2.amazonaws.com", Account: tc.account, Role: role.ARN, Session: "i-1"})
+		_, err := s.AssumeServiceRole(ctx, iam.ServiceRole{
+			Service: "ec2.amazonaws.com", Account: tc.account, Role: role.ARN, Session: "i-1",
+		})
 		if errs.ReasonOf(err) != tc.want || (err == nil) != (tc.want == "") {
 			t.Errorf("EC2 of %s assumes a role for %s: got %v, want %q", tc.account, tc.trusted, err, tc.want)
 		}

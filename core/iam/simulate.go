@@ -55,7 +55,9 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 		if account == "" {
 			return nil, invalidInput("CallerArn is not the ARN of a user.")
 		}
-		sim.who = Principal{AccountID: account, ARN: in.CallerARN, UserName: resource[strings.LastIndexByte(resource, '/')+1:]}
+		sim.who = Principal{
+			AccountID: account, ARN: in.CallerARN, UserName: resource[strings.LastIndexByte(resource, '/')+1:],
+		}
 	}
 	parse := func(name, text string, kind policy.Kind) *policy.Document {
 		doc, broken := policy.Parse([]byte(text), kind)
@@ -80,14 +82,19 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 	return sim, err
 }
 
-// Decide decides one request. The context of the simulation replaces the keys that follow from the principal and the time.
+// Decide decides one request. The context of the simulation replaces the keys that follow from the principal and the
+// time.
 func (s *Simulator) Decide(action, resource string) Simulated {
 	owner, _ := SplitARN(resource)
-	if CheckAccountID(owner) != nil || s.Documents.Resource == nil { // without a resource policy, only the principal's side is simulated
+	if CheckAccountID(owner) != nil || s.Documents.Resource == nil {
+		// without a resource policy, only the principal's side is simulated
 		owner = cmp.Or(s.ResourceOwner, s.who.AccountID)
 	}
 	e := &evaluation{Request: Request{Principal: s.who, Action: action, ResourceAccount: owner}}
-	q := policy.Request{Principal: s.who.namedIn(nil), Action: action, Resource: resource, ResourceAccount: owner, Context: s.Context, Keys: e}
+	q := policy.Request{
+		Principal: s.who.namedIn(nil), Action: action, Resource: resource, ResourceAccount: owner, Context: s.Context,
+		Keys: e,
+	}
 	if q.Principal.Bounded = s.Documents.Boundary != nil; s.who.RoleName != "" {
 		q.Principal.ARN, q.Principal.RoleARN = "", s.who.ARN
 	}

@@ -35,7 +35,8 @@ func checkTags(tags []Tag) error {
 		case strings.HasPrefix(strings.ToLower(t.Key), "aws:"):
 			return invalidInput("Tag keys beginning with aws: are reserved for system use.")
 		case findTag(tags[:i], t.Key) >= 0:
-			return errs.New(errs.Invalid, InvalidInput, "Duplicate tag keys found. Please note that Tag keys are case insensitive.")
+			return errs.New(errs.Invalid, InvalidInput,
+				"Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 		}
 	}
 	return nil
@@ -106,8 +107,8 @@ func AddResourceTags(keys map[string][]string, tags []Tag) {
 	}
 }
 
-// AddTagCondition adds a tag to the condition keys of a request. Condition keys ignore case, but the tags of most services do
-// not. Tags that differ only in case give one key several values, so that none of them hides another.
+// AddTagCondition adds a tag to the condition keys of a request. Condition keys ignore case, but the tags of most
+// services do not. Tags that differ only in case give one key several values, so that none of them hides another.
 func AddTagCondition(keys map[string][]string, prefix, key, value string) {
 	key = prefix + strings.ToLower(key)
 	keys[key] = append(slices.Clip(keys[key]), value)

@@ -46,7 +46,8 @@ func (o CreateUserOptions) validate(name string) error {
 	if o.AccountID != "" {
 		err = errors.Join(err, CheckAccountID(o.AccountID))
 	}
-	return errors.Join(err, checkTags(o.Tags), checkText("display name", o.DisplayName), checkText("e-mail address", o.Email))
+	return errors.Join(err, checkTags(o.Tags), checkText("display name", o.DisplayName),
+		checkText("e-mail address", o.Email))
 }
 
 // CreateUser creates a user and, unless o says otherwise, one access key, and returns both. The secret is returned only
@@ -117,17 +118,18 @@ func exists(what, name string) error {
 
 // DeleteRoot deletes the root of an account and its keys. The account stays, because resources may belong to it.
 func (s *Service) DeleteRoot(ctx context.Context, account string) error {
-	return change(ctx, s, Holder{KindUser, account, "arn:aws:iam::" + account + ":root"}, func(d *directory, b *kv.Batch, u *userRecord) error {
-		if u.Account == d.root.Account {
-			return errs.New(errs.Conflict, DeleteConflict, "The root of this cloud cannot be deleted.").On(u.Name)
-		}
-		d.planDelete(b, u.common())
-		for _, id := range u.Keys {
-			deleteKey(b, id)
-		}
-		b.Delete(ownerRow(u.Name))
-		return nil
-	})
+	return change(ctx, s, Holder{KindUser, account, "arn:aws:iam::" + account + ":root"},
+		func(d *directory, b *kv.Batch, u *userRecord) error {
+			if u.Account == d.root.Account {
+				return errs.New(errs.Conflict, DeleteConflict, "The root of this cloud cannot be deleted.").On(u.Name)
+			}
+			d.planDelete(b, u.common())
+			for _, id := range u.Keys {
+				deleteKey(b, id)
+			}
+			b.Delete(ownerRow(u.Name))
+			return nil
+		})
 }
 
 // User returns a user. If account is empty, the name must be that of exactly one user in all accounts.
@@ -145,11 +147,14 @@ func (s *Service) ListUsers(ctx context.Context, account string) ([]User, error)
 
 func (d *directory) user(r *userRecord) User {
 	u := User{
-		Entity: r.entity(), Owner: r.Owner, Account: d.accounts[r.Account].public(), AccessKeys: slices.Clone(r.Keys), Groups: slices.Clone(r.Groups),
+		Entity: r.entity(), Owner: r.Owner, Account: d.accounts[r.Account].public(), AccessKeys: slices.Clone(r.Keys),
+		Groups:     slices.Clone(r.Groups),
 		PublicKeys: slices.Clone(r.PublicKeys),
 	}
 	if l := r.Login; l != nil {
-		u.Login = &LoginProfile{ResetRequired: l.ResetRequired, Created: unixTime(l.Created), Changed: unixTime(l.Changed)}
+		u.Login = &LoginProfile{
+			ResetRequired: l.ResetRequired, Created: unixTime(l.Created), Changed: unixTime(l.Changed),
+		}
 	}
 	return u
 }

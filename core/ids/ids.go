@@ -1,12 +1,12 @@
-// Package ids creates and checks the IDs of resources. An ID is a prefix for the kind, a dash, and 17 hexadecimal digits:
-// vpc-0a1b2c3d4e5f60718.
+// Package ids creates and checks the IDs of resources. An ID is a prefix for the kind, a dash, and 17 hexadecimal
+// digits: vpc-0a1b2c3d4e5f60718.
 //
 // # Guarantees
 //
 //   - New IDs contain 64 random bits from crypto/rand, so collisions are very unlikely. Nevertheless, the commit that
 //     stores a new ID must require that its row does not exist.
-//   - [Check] accepts the 17 digits of new IDs and the 8 digits of old ones, in lower case, and nothing else. A fleet has a UUID
-//     instead.
+//   - [Check] accepts the 17 digits of new IDs and the 8 digits of old ones, in lower case, and nothing else. A fleet
+//     has a UUID instead.
 //
 // kinds.go is the only place with EC2's names for the kinds. The package knows nothing else about resources and uses no
 // store.
@@ -108,7 +108,8 @@ func Require(k Kind, list ...string) error {
 		switch shown := errs.Clip(id); {
 		case Check(k, id) == nil:
 		case k == Volume: // as in cloudavail/aws-missing-tools#59
-			return errs.New(errs.Invalid, "", "Value (%s) for parameter volumeId is invalid. Expected: 'vol-...'.", shown)
+			return errs.New(errs.Invalid, "", "Value (%s) for parameter volumeId is invalid. Expected: 'vol-...'.",
+				shown)
 		case strings.HasPrefix(id, string(k)+"-"):
 			return errs.New(errs.Invalid, k.Names().Malformed, `Invalid id: "%s"`, shown)
 		default:

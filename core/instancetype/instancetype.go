@@ -153,7 +153,8 @@ func (t *Type) check() error {
 	case t.VCPUs < 1 || t.VCPUs > maxVCPUs:
 		return fmt.Errorf("instancetype: %s: vcpus: %d is outside 1 to %d", t.Name, t.VCPUs, maxVCPUs)
 	case t.MemoryMiB < minMemory || t.MemoryMiB > maxMemory:
-		return fmt.Errorf("instancetype: %s: memory_mib: %d is outside %d to %d", t.Name, t.MemoryMiB, minMemory, maxMemory)
+		return fmt.Errorf("instancetype: %s: memory_mib: %d is outside %d to %d", t.Name, t.MemoryMiB, minMemory,
+			maxMemory)
 	case t.ThreadsPerCore < 1 || t.VCPUs%t.ThreadsPerCore != 0:
 		return fmt.Errorf("instancetype: %s: threads_per_core: %d does not divide the vcpus", t.Name, t.ThreadsPerCore)
 	case t.MaxInterfaces < 1 || t.MaxInterfaces > 32, t.AddressesEach < 1 || t.AddressesEach > 64:

@@ -21,7 +21,8 @@ func TestBuiltinCatalogue(t *testing.T) {
 		{"c5.9xlarge", 36, 73728, 18, ""}, {"r5.24xlarge", 96, 786432, 48, ""}, {"m1.small", 1, 1740, 1, ""},
 	} {
 		got, ok := c.Get(want.name)
-		if !ok || got.VCPUs != want.vcpus || got.MemoryMiB != want.memory || got.Cores() != want.cor || got.DefaultCredits() != want.credits ||
+		if !ok || got.VCPUs != want.vcpus || got.MemoryMiB != want.memory || got.Cores() != want.cor ||
+			got.DefaultCredits() != want.credits ||
 			!got.Supports("x86_64") || got.Supports("arm64") || got.Architecture() != "x86_64" {
 			t.Errorf("type %s = %+v, want %+v on x86_64 only", want.name, got, want)
 		}

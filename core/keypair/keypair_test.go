@@ -34,7 +34,8 @@ func open(t *testing.T) (kv.Store, *keypair.Service) {
 func TestCreate(t *testing.T) {
 	store, svc := open(t)
 	for _, kind := range []string{keypair.RSA, keypair.ED25519} {
-		p, private, err := svc.Create(t.Context(), account, kind+" key", kind, keypair.PEM, tags.Set{{Key: "a", Value: "b"}})
+		p, private, err := svc.Create(t.Context(), account, kind+" key", kind, keypair.PEM,
+			tags.Set{{Key: "a", Value: "b"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,14 +74,16 @@ func TestCreate(t *testing.T) {
 		byID, err2 := keypair.GetByID(v, account, p.ID)
 		v.Close()
 		if err1 != nil || err2 != nil || byName != p || byID != p {
-			t.Errorf("looking up the %s key by name and by ID: errors %v and %v, by name %+v, want %+v", kind, err1, err2, byName, p)
+			t.Errorf("looking up the %s key by name and by ID: errors %v and %v, by name %+v, want %+v", kind, err1,
+				err2, byName, p)
 		}
 	}
 	all, err := svc.List(t.Context(), account)
 	if err != nil || len(all) != 4 || len(all[0].Tags) != 1 {
 		t.Errorf("List = %v, %v, want 4 key pairs, the first with one tag", all, err)
 	}
-	if _, _, err := svc.Create(t.Context(), account, "rsa key", keypair.RSA, keypair.PEM, nil); errs.ReasonOf(err) != keypair.Duplicate {
+	if _, _, err := svc.Create(t.Context(), account, "rsa key", keypair.RSA, keypair.PEM,
+		nil); errs.ReasonOf(err) != keypair.Duplicate {
 		t.Errorf("creating a pair with an existing name: %v, want Duplicate", err)
 	}
 	if _, removed, err := svc.Delete(t.Context(), account, "rsa key", ""); !removed || err != nil {
@@ -108,19 +111,21 @@ func TestImport(t *testing.T) {
 	}
 	block, _ := pem.Decode(read("rsa.pem"))
 	// The fingerprints are what openssl md5 and ssh-keygen -l print.
-	const ofRSA, ofED25519 = "61:a0:0f:fe:52:1e:7d:f4:c5:d2:fa:84:e9:b1:99:5d", "hgk12EBnZqyCzlNzCyiGgSdBYtzeNKz0B5ZrTuMBtQQ="
+	const ofRSA, ofED25519 = "61:a0:0f:fe:52:1e:7d:f4:c5:d2:fa:84:e9:b1:99:5d",
+		"hgk12EBnZqyCzlNzCyiGgSdBYtzeNKz0B5ZrTuMBtQQ="
 	for name, tc := range map[string]struct {
 		material []byte
 		want     string
 	}{
-		"OpenSSH":        {read("rsa.openssh"), ofRSA},
-		"RFC 4716":       {read("rsa.rfc4716"), ofRSA},
-		"PEM":            {read("rsa.pem"), ofRSA},
-		"DER":            {block.Bytes, ofRSA},
-		"DER in base64":  {[]byte(base64.StdEncoding.EncodeToString(block.Bytes)), ofRSA},
-		"ED25519":        {read("ed25519.openssh"), ofED25519},
-		"no line's end":  {[]byte(strings.TrimSpace(string(read("ed25519.openssh")))), ofED25519},
-		"without a name": {[]byte(strings.TrimSuffix(strings.TrimSpace(string(read("ed25519.openssh"))), " test")), ofED25519},
+		"OpenSSH":       {read("rsa.openssh"), ofRSA},
+		"RFC 4716":      {read("rsa.rfc4716"), ofRSA},
+		"PEM":           {read("rsa.pem"), ofRSA},
+		"DER":           {block.Bytes, ofRSA},
+		"DER in base64": {[]byte(base64.StdEncoding.EncodeToString(block.Bytes)), ofRSA},
+		"ED25519":       {read("ed25519.openssh"), ofED25519},
+		"no line's end": {[]byte(strings.TrimSpace(string(read("ed25519.openssh")))), ofED25519},
+		"without a name": {[]byte(strings.TrimSuffix(strings.TrimSpace(string(read("ed25519.openssh"))), " test")),
+			ofED25519},
 	} {
 		p, err := svc.Import(t.Context(), account, name, tc.material, nil)
 		if err != nil || p.Fingerprint != tc.want {
@@ -128,20 +133,25 @@ func TestImport(t *testing.T) {
 			continue
 		}
 		if _, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(p.PublicKey)); err != nil || comment != name {
-			t.Errorf("Import of %s stored the public key %q (parse error %v), want the pair's name as its comment", name, p.PublicKey, err)
+			t.Errorf("Import of %s stored the public key %q (parse error %v), want the pair's name as its comment",
+				name, p.PublicKey, err)
 		}
 	}
 	for name, material := range map[string]string{
-		"empty": "", "text": "hello", "DSA": "ssh-dss AAAAB3NzaC1kc3M=", "cut": "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAABAQCujC5",
-		"two lines": "ssh-rsa AAAA\nssh-rsa AAAA", "RFC 4716 without end": "---- BEGIN SSH2 PUBLIC KEY ----\nAAAA",
-		"PEM of nothing": "-----BEGIN PUBLIC KEY-----\n-----END PUBLIC KEY-----", "large": "ssh-rsa " + strings.Repeat("A", 70000),
+		"empty": "", "text": "hello", "DSA": "ssh-dss AAAAB3NzaC1kc3M=",
+		"cut": "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAABAQCujC5", "two lines": "ssh-rsa AAAA\nssh-rsa AAAA",
+		"RFC 4716 without end": "---- BEGIN SSH2 PUBLIC KEY ----\nAAAA",
+		"PEM of nothing":       "-----BEGIN PUBLIC KEY-----\n-----END PUBLIC KEY-----",
+		"large":                "ssh-rsa " + strings.Repeat("A", 70000),
 	} {
-		if _, err := svc.Import(t.Context(), account, "bad "+name, []byte(material), nil); errs.ReasonOf(err) != keypair.BadFormat {
+		if _, err := svc.Import(t.Context(), account, "bad "+name, []byte(material),
+			nil); errs.ReasonOf(err) != keypair.BadFormat {
 			t.Errorf("Import of %s: %v, want the reason %s", name, err, keypair.BadFormat)
 		}
 	}
 	for _, name := range []string{"", strings.Repeat("x", 256), "é", "a\nb"} {
-		if _, err := svc.Import(t.Context(), account, name, read("rsa.openssh"), nil); errs.ReasonOf(err) != keypair.BadValue {
+		if _, err := svc.Import(t.Context(), account, name, read("rsa.openssh"),
+			nil); errs.ReasonOf(err) != keypair.BadValue {
 			t.Errorf("Import with the name %q: %v, want BadValue", name, err)
 		}
 	}
@@ -167,7 +177,9 @@ func FuzzParse(f *testing.F) {
 // RSA keys of every length that ssh-keygen generates are accepted, not only those of 1024, 2048 and 4096 bits.
 func TestImportAcceptsAllRSAKeyLengths(t *testing.T) {
 	_, svc := open(t)
-	for bits, taken := range map[int]bool{768: false, 1024: true, 2048: true, 3072: true, 4096: true, 8192: true, 16384: true, 16385: false} {
+	for bits, taken := range map[int]bool{
+		768: false, 1024: true, 2048: true, 3072: true, 4096: true, 8192: true, 16384: true, 16385: false,
+	} {
 		n := new(big.Int).SetBit(big.NewInt(1), bits-1, 1) // not a usable key, but nothing is signed with it
 		public, err := ssh.NewPublicKey(&rsa.PublicKey{N: n, E: 65537})
 		if err != nil {

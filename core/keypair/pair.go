@@ -63,7 +63,8 @@ func Get(v Getter, account, name string) (Pair, error) {
 	switch {
 	case errors.Is(err, kv.ErrNotFound):
 		const shown = 255
-		return Pair{}, errs.New(errs.NotFound, NotFound, "The key pair '%s' does not exist", name[:min(len(name), shown)]).On(name)
+		return Pair{}, errs.New(errs.NotFound, NotFound, "The key pair '%s' does not exist",
+			name[:min(len(name), shown)]).On(name)
 	case err != nil:
 		return Pair{}, errs.Wrap("keypair.Get", errs.Internal, err)
 	}

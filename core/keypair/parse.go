@@ -69,7 +69,8 @@ func checkPublic(public ssh.PublicKey) (ssh.PublicKey, string, error) {
 	switch k := key.CryptoPublicKey().(type) {
 	case *rsa.PublicKey:
 		if bits := k.N.BitLen(); bits < minRSA || bits > maxRSA {
-			return nil, "", errs.New(errs.Invalid, BadFormat, "Key length of %d bits is not supported; use %d to %d.", bits, minRSA, maxRSA)
+			return nil, "", errs.New(errs.Invalid, BadFormat, "Key length of %d bits is not supported; use %d to %d.",
+				bits, minRSA, maxRSA)
 		}
 		return public, RSA, nil
 	case ed25519.PublicKey:

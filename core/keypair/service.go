@@ -19,7 +19,9 @@ type Service struct{ store kv.Store }
 func NewService(store kv.Store) *Service { return &Service{store} }
 
 // Create generates a key pair and returns it with its private key, which is not stored.
-func (s *Service) Create(ctx context.Context, account, name, kind string, format Format, set tags.Set) (Pair, string, error) {
+func (s *Service) Create(
+	ctx context.Context, account, name, kind string, format Format, set tags.Set,
+) (Pair, string, error) {
 	if err := checkName(name); err != nil {
 		return Pair{}, "", err
 	}
@@ -35,7 +37,9 @@ func (s *Service) Create(ctx context.Context, account, name, kind string, format
 	if err != nil {
 		return Pair{}, "", err
 	}
-	p, err := s.put(ctx, account, Pair{Name: name, Type: kind, Fingerprint: made.fingerprint(), PublicKey: line(made.public, name)}, set)
+	p, err := s.put(ctx, account, Pair{
+		Name: name, Type: kind, Fingerprint: made.fingerprint(), PublicKey: line(made.public, name),
+	}, set)
 	return p, private, err
 }
 
@@ -52,17 +56,21 @@ func (s *Service) Import(ctx context.Context, account, name string, material []b
 	if err != nil {
 		return Pair{}, err
 	}
-	return s.put(ctx, account, Pair{Name: name, Type: kind, Fingerprint: fingerprint, PublicKey: line(public, name)}, set)
+	return s.put(ctx, account, Pair{
+		Name: name, Type: kind, Fingerprint: fingerprint, PublicKey: line(public, name),
+	}, set)
 }
 
 func checkName(name string) error {
 	const most = 255
 	if name == "" || len(name) > most {
-		return errs.New(errs.Invalid, BadValue, "Value for parameter KeyName is invalid. It must have between 1 and %d characters.", most)
+		return errs.New(errs.Invalid, BadValue,
+			"Value for parameter KeyName is invalid. It must have between 1 and %d characters.", most)
 	}
 	for i := range len(name) {
 		if name[i] < ' ' || name[i] > '~' {
-			return errs.New(errs.Invalid, BadValue, "Value for parameter KeyName is invalid. Character sets beyond ASCII are not supported.")
+			return errs.New(errs.Invalid, BadValue,
+				"Value for parameter KeyName is invalid. Character sets beyond ASCII are not supported.")
 		}
 	}
 	return nil
@@ -97,7 +105,8 @@ func (s *Service) put(ctx context.Context, account string, p Pair, set tags.Set)
 	var failed *kv.ConditionError
 	switch {
 	case errors.As(err, &failed) && failed.Kind == kv.CondAtMost:
-		return Pair{}, errs.New(errs.Limit, LimitExceeded, "The maximum number of key pairs (%d) has been reached.", MaxPairs)
+		return Pair{}, errs.New(errs.Limit, LimitExceeded, "The maximum number of key pairs (%d) has been reached.",
+			MaxPairs)
 	case errors.Is(err, kv.ErrConditionFailed):
 		return Pair{}, duplicate(p.Name)
 	}

@@ -41,7 +41,8 @@ func (k *key) aliasTimes(name string) aliasRecord {
 func CheckAlias(name string) error {
 	switch {
 	case !strings.HasPrefix(name, aliasPrefix):
-		return invalid(`Alias must start with the prefix "alias/". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html`)
+		return invalid(
+			`Alias must start with the prefix "alias/". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html`)
 	case !aliasName.MatchString(name):
 		return errs.New(errs.Invalid, "InvalidAliasNameException", "An alias has letters, digits, / _ and -.")
 	case strings.HasPrefix(name, reservedPrefix):
@@ -60,7 +61,8 @@ func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string)
 		case err != nil:
 			return err
 		case from == "" && id != "":
-			return errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", s.AliasARN(account, name))
+			return errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists",
+				s.AliasARN(account, name))
 		case id != from:
 			return notFound("Alias %s is not found.", s.AliasARN(account, name))
 		case from == to:

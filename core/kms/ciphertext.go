@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// A ciphertext is format (1 byte, 2) | id of the key (16 bytes) | version of the material (2 bytes) | nonce | data | tag.
+// A ciphertext is format (1 byte, 2) | id of the key (16 bytes) | version of the material (2 bytes) | nonce | data |
+// tag.
 const (
 	ciphertextFormat = 2
 	ciphertextHead   = 19
@@ -57,7 +58,8 @@ func (s *Service) Decrypt(ctx context.Context, ciphertext []byte, context map[st
 	if version < 1 || version > k.Versions {
 		return nil, invalidCiphertext()
 	}
-	plain, err := k.key.materials[version-1].Open(nil, nil, ciphertext[ciphertextHead:], additionalData(ciphertext[:ciphertextHead], context))
+	plain, err := k.key.materials[version-1].Open(nil, nil, ciphertext[ciphertextHead:],
+		additionalData(ciphertext[:ciphertextHead], context))
 	if err != nil {
 		return nil, invalidCiphertext()
 	}
@@ -77,5 +79,6 @@ func additionalData(head []byte, context map[string]string) []byte {
 }
 
 func invalidCiphertext() error {
-	return errs.New(errs.Invalid, InvalidCiphertext, "The ciphertext is damaged, or was encrypted with another encryption context.")
+	return errs.New(errs.Invalid, InvalidCiphertext,
+		"The ciphertext is damaged, or was encrypted with another encryption context.")
 }

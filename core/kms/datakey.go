@@ -113,7 +113,8 @@ func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (
 	}
 	version := int(binary.BigEndian.Uint16(sealed[1:]))
 	if version < 1 || version > len(k.materials) {
-		return DataKey{}, errs.Wrap("kms.Open", errs.Corrupt, fmt.Errorf("%w: version %d of key %s", ErrDataKey, version, id))
+		return DataKey{}, errs.Wrap("kms.Open", errs.Corrupt,
+			fmt.Errorf("%w: version %d of key %s", ErrDataKey, version, id))
 	}
 	data, err := openData(k.materials[version-1], sealed[sealedHead:], context)
 	return data, errs.Wrap("kms.Open", errs.Corrupt, err)

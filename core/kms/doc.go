@@ -5,10 +5,10 @@
 // The older material is kept, to open the data keys that it has sealed. Two kinds of keys are created on demand:
 // alias/aws/s3 and alias/aws/ebs of each account, and ManagedKey, the store's own key, which belongs to no account.
 //
-// Guarantees: key material is stored encrypted with the node key and is in the clear only in memory. A data key is sealed
-// with AES-256-GCM and bound to its master key, the version of the material and the caller's context. When a change
-// returns, it is durable and every later call on this node sees it; other nodes see it once their watch has caught up. A
-// disabled key neither seals nor opens.
+// Guarantees: key material is stored encrypted with the node key and is in the clear only in memory. A data key is
+// sealed with AES-256-GCM and bound to its master key, the version of the material and the caller's context. When a
+// change returns, it is durable and every later call on this node sees it; other nodes see it once their watch has
+// caught up. A disabled key neither seals nor opens.
 //
 // The package needs a store and the node's sealer. It knows nothing of the data that is encrypted and does not check
 // permissions: callers pass what [Key.Request] returns, with the key's policy and grants, to package iam.

@@ -25,9 +25,12 @@ func NewGrantee(ctx context.Context, users *iam.Service, arn string) (Grantee, e
 	if m := accountName.FindStringSubmatch(arn); m != nil {
 		return AccountGrantee(m[1] + m[2]), nil
 	}
-	id := users.Named(ctx, &policy.Document{Statements: []policy.Statement{{Principal: &policy.PrincipalSet{AWS: []string{arn}}}}})[arn]
+	id := users.Named(ctx, &policy.Document{
+		Statements: []policy.Statement{{Principal: &policy.PrincipalSet{AWS: []string{arn}}}},
+	})[arn]
 	if id == "" {
-		return Grantee{}, errs.New(errs.Invalid, "InvalidArnException", "ARN does not refer to a valid principal: %s", arn)
+		return Grantee{}, errs.New(errs.Invalid, "InvalidArnException", "ARN does not refer to a valid principal: %s",
+			arn)
 	}
 	return Grantee{arn, id}, nil
 }
@@ -70,8 +73,10 @@ func (g *Grant) admits(context map[string]string) bool {
 
 // repeats reports whether g has a name and the same parameters as old.
 func (g *Grant) repeats(old Grant) bool {
-	return g.Name != "" && g.Name == old.Name && g.Grantee == old.Grantee && g.Retiring == old.Retiring && g.Issuer == old.Issuer &&
-		slices.Equal(g.Operations, old.Operations) && maps.Equal(g.Subset, old.Subset) && maps.Equal(g.Equals, old.Equals)
+	return g.Name != "" && g.Name == old.Name && g.Grantee == old.Grantee && g.Retiring == old.Retiring &&
+		g.Issuer == old.Issuer &&
+		slices.Equal(g.Operations, old.Operations) && maps.Equal(g.Subset, old.Subset) &&
+		maps.Equal(g.Equals, old.Equals)
 }
 
 // Grants returns the grants of the key. The caller must not change them.

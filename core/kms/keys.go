@@ -54,7 +54,8 @@ func (s *Service) describe(k *key) Key {
 		ID: k.id, Account: k.Account, Description: k.Description, Aliases: slices.Clone(k.Aliases),
 		Managed: k.Managed, Shared: k.Shared, Enabled: !k.Disabled, Created: time.Unix(k.Created, 0).UTC(),
 		Rotated: time.Unix(k.Materials[len(k.Materials)-1].Created, 0).UTC(), Versions: len(k.Materials),
-		Deletion: unix(k.Deletion), RotationDays: k.RotationDays, NextRotation: unix(k.NextRotation), key: k, region: s.region,
+		Deletion: unix(k.Deletion), RotationDays: k.RotationDays, NextRotation: unix(k.NextRotation), key: k,
+		region: s.region,
 	}
 	if k.Account != "" {
 		out.ARN = s.ARN(k.Account, k.id)
@@ -141,14 +142,16 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 			n.Alias = aliasPrefix + n.Alias
 		}
 		if !aliasName.MatchString(n.Alias) || strings.HasPrefix(n.Alias, reservedPrefix) {
-			return Key{}, invalid("%q is not a name for an alias: letters, digits, / _ and -, not beginning with alias/aws/", n.Alias)
+			return Key{}, invalid(
+				"%q is not a name for an alias: letters, digits, / _ and -, not beginning with alias/aws/", n.Alias)
 		}
 	}
 	if err := checkTags(n.Tags); err != nil {
 		return Key{}, err
 	}
 	k, err := s.create(ctx, newID(), keyRecord{
-		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named, Tags: n.Tags,
+		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named,
+		Tags: n.Tags,
 	}, n.Alias)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return Key{}, errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", n.Alias)
@@ -214,7 +217,9 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 
 func (s *Service) newMaterial(id string, version int) materialRecord {
 	k := NewDataKey()
-	return materialRecord{Created: time.Now().Unix(), Sealed: s.sealer.Seal(sealContext(id, version), iam.NewSecret(string(k[:])))}
+	return materialRecord{
+		Created: time.Now().Unix(), Sealed: s.sealer.Seal(sealContext(id, version), iam.NewSecret(string(k[:]))),
+	}
 }
 
 // ListKeys returns the keys of an account. If account is empty, it returns those of all accounts and the store's own.

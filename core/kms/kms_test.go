@@ -65,15 +65,19 @@ func TestNamesOfKeys(t *testing.T) {
 		t.Errorf("by ARN from another account: %+v, %v", got, err)
 	}
 	for _, tc := range []struct{ account, name string }{
-		{other, k.ID}, {other, "alias/mine"}, {account, "min"}, {account, "alias/none"}, {account, strings.Repeat("x", 5000)},
-		{account, "arn:aws:kms:us-east-1:" + other + ":key/" + k.ID}, {account, "arn:aws:s3:::x"}, {account, "arn:"},
-		{account, "00000000-0000-4000-8000-000000000000"}, {account, "alias/ä"}, {account, " "},
+		{other, k.ID}, {other, "alias/mine"}, {account, "min"}, {account, "alias/none"},
+		{account, strings.Repeat("x", 5000)}, {account, "arn:aws:kms:us-east-1:" + other + ":key/" + k.ID},
+		{account, "arn:aws:s3:::x"}, {account, "arn:"}, {account, "00000000-0000-4000-8000-000000000000"},
+		{account, "alias/ä"}, {account, " "},
 	} {
 		if got, err := s.Resolve(ctx, tc.account, tc.name); errs.ReasonOf(err) != kms.NotFound {
 			t.Errorf("Resolve(%s, %.40s) = %+v, %v", tc.account, tc.name, got, err)
 		}
 	}
-	for _, n := range []kms.NewKey{{Account: account, Alias: "mine"}, {Account: account, Alias: "aws/s3"}, {Account: account, Alias: "a b"}, {Account: "1"}} {
+	for _, n := range []kms.NewKey{
+		{Account: account, Alias: "mine"}, {Account: account, Alias: "aws/s3"}, {Account: account, Alias: "a b"},
+		{Account: "1"},
+	} {
 		if _, err := s.CreateKey(ctx, n); err == nil {
 			t.Errorf("CreateKey(%+v) succeeded", n)
 		}

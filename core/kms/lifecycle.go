@@ -43,8 +43,10 @@ func (s *Service) RotateKey(ctx context.Context, account, name string) (Key, err
 // RotateOnDemand is RotateKey for clients: the key must be enabled, and the number of such rotations is limited.
 func (s *Service) RotateOnDemand(ctx context.Context, of Key) error {
 	return s.update(ctx, of, func(k *key) error {
-		if len(slices.DeleteFunc(slices.Clone(k.Materials), func(m materialRecord) bool { return m.Automatic })) > maxOnDemand {
-			return errs.New(errs.Limit, LimitExceeded, "The on-demand rotations limit has been reached for the given keyId.")
+		if len(slices.DeleteFunc(slices.Clone(k.Materials), func(m materialRecord) bool { return m.Automatic })) >
+			maxOnDemand {
+			return errs.New(errs.Limit, LimitExceeded,
+				"The on-demand rotations limit has been reached for the given keyId.")
 		}
 		return cmp.Or(s.checkEnabled(k), s.rotate(k, false))
 	})
@@ -94,8 +96,8 @@ func (s *Service) CancelDeletion(ctx context.Context, of Key) error {
 	})
 }
 
-// maintainHourly runs Maintain every hour until ctx is done. It also waits an hour before the first pass. That leaves time
-// to cancel a deletion after the restore of an old backup, and to correct a wrong clock.
+// maintainHourly runs Maintain every hour until ctx is done. It also waits an hour before the first pass. That leaves
+// time to cancel a deletion after the restore of an old backup, and to correct a wrong clock.
 func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metrics) {
 	select {
 	case <-ctx.Done():
@@ -113,7 +115,8 @@ func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metric
 // Maintain deletes and rotates the keys that are due at the given time. The Service calls it every hour.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	due := func(r *keyRecord) bool {
-		return r.Deletion != 0 && r.Deletion <= now.Unix() || !r.Disabled && r.NextRotation != 0 && r.NextRotation <= now.Unix()
+		return r.Deletion != 0 && r.Deletion <= now.Unix() ||
+			!r.Disabled && r.NextRotation != 0 && r.NextRotation <= now.Unix()
 	}
 	return s.rows(ctx, due, func(k *key) error {
 		var b kv.Batch

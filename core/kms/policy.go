@@ -29,7 +29,8 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 	for _, st := range doc.Statements {
 		for _, arn := range st.Principal.AWS {
 			if p.named[arn] == "" && strings.Contains(arn, "/") && !strings.Contains(arn, ":federated-user/") {
-				return Policy{}, errs.New(errs.Invalid, MalformedPolicy, "Policy contains a statement with one or more invalid principals.")
+				return Policy{}, errs.New(errs.Invalid, MalformedPolicy,
+					"Policy contains a statement with one or more invalid principals.")
 			}
 		}
 	}
@@ -76,20 +77,24 @@ func (k *keyRecord) policyText(region string) string {
 			service = "ec2"
 		}
 		return fmt.Sprintf(document, "auto-"+service,
-			fmt.Sprintf(account, "Allow direct access to key metadata to the account", k.Account, `["kms:Describe*","kms:Get*","kms:List*"]`)+
-				fmt.Sprintf(through, fmt.Sprintf(`"kms:CallerAccount":%q,"kms:ViaService":%q`, k.Account, viaService(service, region))))
+			fmt.Sprintf(account, "Allow direct access to key metadata to the account", k.Account,
+				`["kms:Describe*","kms:Get*","kms:List*"]`)+
+				fmt.Sprintf(through,
+					fmt.Sprintf(`"kms:CallerAccount":%q,"kms:ViaService":%q`, k.Account, viaService(service, region))))
 	}
 	statements := fmt.Sprintf(account, "Enable IAM User Permissions", k.Account, `"kms:*"`)
 	if k.Shared {
-		statements += fmt.Sprintf(through, fmt.Sprintf(`"kms:ViaService":[%q,%q]`, viaService("s3", region), viaService("ec2", region)))
+		statements += fmt.Sprintf(through,
+			fmt.Sprintf(`"kms:ViaService":[%q,%q]`, viaService("s3", region), viaService("ec2", region)))
 	}
 	return fmt.Sprintf(document, "key-default-1", statements)
 }
 
 func viaService(service, region string) string { return service + "." + region + ".amazonaws.com" }
 
-// AuthorizeService decides a use of the key through S3 or EC2. The managed keys of the principal's account, and a shared key
-// until it is given a policy, need no statement that allows the use. A statement that denies it counts for all keys.
+// AuthorizeService decides a use of the key through S3 or EC2. The managed keys of the principal's account, and a
+// shared key until it is given a policy, need no statement that allows the use. A statement that denies it counts for
+// all keys.
 func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Context, iam.Request) error, u Use) error {
 	open := k.Managed && k.Account == u.Principal.AccountID || k.Shared && k.key.Policy == ""
 	if open && u.Principal.Root {
@@ -116,7 +121,8 @@ type Use struct {
 // allow the use, even for the root of the key's account.
 func (k *Key) Request(u Use) iam.Request {
 	q := Policy{doc: k.key.policy, named: k.key.Named}.Apply(iam.Request{
-		Principal: *u.Principal, Action: u.Action, Resource: k.ARN, ResourceAccount: k.Account, Context: k.conditions(&u), ViaService: u.Via != "",
+		Principal: *u.Principal, Action: u.Action, Resource: k.ARN, ResourceAccount: k.Account,
+		Context: k.conditions(&u), ViaService: u.Via != "",
 	})
 	for i := range k.key.Grants {
 		switch g := &k.key.Grants[i]; {
@@ -137,8 +143,9 @@ func (k *Key) Request(u Use) iam.Request {
 func Conditions(who *iam.Principal) map[string][]string {
 	return map[string][]string{
 		"kms:calleraccount": {who.AccountID}, "kms:keyorigin": {"AWS_KMS"}, "kms:keyspec": {"SYMMETRIC_DEFAULT"},
-		"kms:keyusage": {"ENCRYPT_DECRYPT"}, "kms:multiregion": {"false"}, "kms:encryptionalgorithm": {"SYMMETRIC_DEFAULT"},
-		"kms:customermasterkeyspec": {"SYMMETRIC_DEFAULT"}, "kms:customermasterkeyusage": {"ENCRYPT_DECRYPT"},
+		"kms:keyusage": {"ENCRYPT_DECRYPT"}, "kms:multiregion": {"false"},
+		"kms:encryptionalgorithm": {"SYMMETRIC_DEFAULT"}, "kms:customermasterkeyspec": {"SYMMETRIC_DEFAULT"},
+		"kms:customermasterkeyusage": {"ENCRYPT_DECRYPT"},
 	}
 }
 

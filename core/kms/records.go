@@ -4,8 +4,8 @@ package kms
 
 //msgp:limit arrays:65536 maps:4096
 
-// The records below are MessagePack maps with short keys, after a schema byte. Older programs skip fields that were added
-// later. A change that they must not skip needs a higher schema byte.
+// The records below are MessagePack maps with short keys, after a schema byte. Older programs skip fields that were
+// added later. A change that they must not skip needs a higher schema byte.
 
 // keyRecord is the row of a key.
 type keyRecord struct {
@@ -50,7 +50,8 @@ type Grant struct {
 // Grantee is a principal that a grant names.
 type Grantee struct {
 	ARN string `msg:"a,omitempty"`
-	ID  string `msg:"i,omitempty"` // of the user or role, so that a later principal of the same name gets nothing; empty for an account
+	// of the user or role, so that a later principal of the same name gets nothing; empty for an account
+	ID string `msg:"i,omitempty"`
 }
 
 // materialRecord is one version of a key's material.

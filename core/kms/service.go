@@ -144,8 +144,8 @@ func (s *Service) changed(row []byte) {
 	}
 }
 
-// alias returns the id of the key that an alias refers to: one of the account, or a shared one. It returns "" if there is
-// no such alias.
+// alias returns the id of the key that an alias refers to: one of the account, or a shared one. It returns "" if there
+// is no such alias.
 func (s *Service) alias(ctx context.Context, account, name string) (string, error) {
 	id, err := s.lookup(ctx, aliasRow(account, name))
 	if id == "" && err == nil && name != DefaultAlias {

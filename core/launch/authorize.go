@@ -74,7 +74,8 @@ func (s *Service) Resources(ctx context.Context, account string, l *Launch) ([]e
 		r.RequestTags = requestTags[r.Type]
 		if l.fromTemplate != nil {
 			r.Keys.Set("launchtemplate", s.cfg.Policy.ARN(account, "launch-template", l.templates[0]))
-			r.Keys.Set("islaunchtemplateresource", strconv.FormatBool(fromTemplate[r.ID] || r.Type == "launch-template"))
+			r.Keys.Set("islaunchtemplateresource",
+				strconv.FormatBool(fromTemplate[r.ID] || r.Type == "launch-template"))
 		}
 	}
 	return all, nil

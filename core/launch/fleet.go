@@ -92,9 +92,11 @@ func (s *Service) RunFleet(ctx context.Context, r FleetRequest) (*Fleet, error) 
 		}
 		p, token := r.Common.Override(choice.parameters()), r.Token
 		p["MinCount"], p["MaxCount"] = strconv.Itoa(minimum), strconv.Itoa(wanted)
-		token.Action = fmt.Sprint(token.Action, launches) // a retry finds the same launches, whichever choices fail then
+		// a retry finds the same launches, whichever choices fail then
+		token.Action = fmt.Sprint(token.Action, launches)
 		result, err := s.Run(ctx, Request{
-			Caller: r.Caller, Parameters: p, Token: token, SystemTags: []tags.Tag{{Key: "aws:ec2:fleet-id", Value: fleet.ID}},
+			Caller: r.Caller, Parameters: p, Token: token,
+			SystemTags: []tags.Tag{{Key: "aws:ec2:fleet-id", Value: fleet.ID}},
 		})
 		if err == nil {
 			launches, wanted, minimum = launches+1, wanted-len(result.Instances), 1

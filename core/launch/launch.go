@@ -170,7 +170,8 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 		}
 		primary := "NetworkInterface." + number
 		base[primary+".DeviceIndex"] = "0"
-		if p.members()["NetworkInterface"] == nil { // what the request says about the instance applies to this interface
+		if p.members()["NetworkInterface"] == nil {
+			// what the request says about the instance applies to this interface
 			p[primary+".DeviceIndex"] = "0"
 			for _, name := range []string{"SubnetId", "SecurityGroupId", "PrivateIpAddress"} {
 				p.Put(primary+"."+name, p.Take(name))

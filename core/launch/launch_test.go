@@ -35,8 +35,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// TestLaunchesFollowTheRulesInTestdata runs the files in testdata; the flag -rewrite updates their expected output. Parameters are written as
-// NAME=VALUE, and the IDs of resources as @NAME. The commands are:
+// TestLaunchesFollowTheRulesInTestdata runs the files in testdata; the flag -rewrite updates their expected output.
+// Parameters are written as NAME=VALUE, and the IDs of resources as @NAME. The commands are:
 //
 //	template name=NAME    creates a template with the parameters of the input, or adds a version to it
 //	policy                replaces the policy of the calling user, who may do everything at first, by the statements
@@ -114,7 +114,9 @@ func newRegion(t *testing.T) *region {
 		Store: store, Network: nets, IAM: identities, Objects: discardedObjects{}, Scratch: t.TempDir(),
 		Types: func(name string) (compute.InstanceType, bool) {
 			it, ok := types.Get(name)
-			return compute.InstanceType{Name: name, VCPUs: it.VCPUs, MemoryMiB: 512, Architectures: it.Architectures}, ok
+			return compute.InstanceType{
+				Name: name, VCPUs: it.VCPUs, MemoryMiB: 512, Architectures: it.Architectures,
+			}, ok
 		},
 		Keys: func(kv.View, string, string) (compute.KeyPair, error) { return compute.KeyPair{}, nil },
 	}))(t)
@@ -126,7 +128,9 @@ func newRegion(t *testing.T) *region {
 	testutil.Must(t, errors.Join(err, nets.Ensure(ctx, account)))
 
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	spec := image.Spec{Name: "image", SizeGiB: 8, IMDS: "v2.0", Public: true, Tags: tags.Set{{Key: "/aws/service/linux"}}}
+	spec := image.Spec{
+		Name: "image", SizeGiB: 8, IMDS: "v2.0", Public: true, Tags: tags.Set{{Key: "/aws/service/linux"}},
+	}
 	img := testutil.MustGet(services.Images.AddImage(ctx, account, spec, func() (p image.Part, err error) {
 		if len(parts) == 0 {
 			return p, io.EOF
@@ -240,7 +244,9 @@ func (r *region) execute(t *testing.T, d *datadriven.TestData) string {
 	case "run":
 		request := r.request("MinCount=1 MaxCount=1 " + d.Input)
 		if d.MaybeScanArgs(t, "token", &name) {
-			request.Token = idempotency.Token{Account: r.caller.AccountID, Action: "RunInstances", Token: name, Time: time.Now()}
+			request.Token = idempotency.Token{
+				Account: r.caller.AccountID, Action: "RunInstances", Token: name, Time: time.Now(),
+			}
 		}
 		result, err := r.service.Run(ctx, request)
 		if request.Token.Given() {

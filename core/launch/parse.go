@@ -33,7 +33,8 @@ func (s *Service) parse(l *Launch) error {
 
 	var err error
 	placement := r.member("Placement")
-	in.Placement, err = Placement(placement.text("GroupId"), placement.text("GroupName"), placement.int("PartitionNumber"))
+	in.Placement, err = Placement(placement.text("GroupId"), placement.text("GroupName"),
+		placement.int("PartitionNumber"))
 	r.fail(err)
 	zones := s.cfg.Network.Zones()
 	in.Zone, err = ZoneName(zones, placement.text("AvailabilityZone"), placement.text("AvailabilityZoneId"))
@@ -74,7 +75,8 @@ func refuseUnsupported(r *reader) {
 	placement, reservation := r.member("Placement"), r.member("CapacityReservationSpecification")
 	tenancy := cmp.Or(placement.text("Tenancy"), "default")
 	refuse(tenancy != "default", "The tenancy %s is not built; hosts are shared.", errs.Clip(tenancy))
-	refuse(placement.has("HostId", "Affinity", "HostResourceGroupArn", "SpreadDomain"), "Dedicated hosts are not built.")
+	refuse(placement.has("HostId", "Affinity", "HostResourceGroupArn", "SpreadDomain"),
+		"Dedicated hosts are not built.")
 	refuse(r.int("Ipv6AddressCount") > 0, noIPv6)
 	refuse(r.has("Ipv6Address"), noIPv6)
 	refuse(r.bool("EnablePrimaryIpv6"), noIPv6)
@@ -119,7 +121,8 @@ func ZoneName(zones []network.Zone, name, id string) (string, error) {
 		return name, nil
 	}
 	if name != "" {
-		return name, invalidCombination("The parameter availabilityZoneId cannot be used with the parameter availabilityZone")
+		return name, invalidCombination(
+			"The parameter availabilityZoneId cannot be used with the parameter availabilityZone")
 	}
 	for _, z := range zones {
 		if z.ID == id {

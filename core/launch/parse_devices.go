@@ -83,8 +83,9 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 	refuseUnsupportedInterface(r)
 	deleteOnTermination := r.optionalBool("DeleteOnTermination")
 	n := compute.InterfaceRequest{
-		Existing: r.text("NetworkInterfaceId"), DeviceIndex: r.int("DeviceIndex"), NetworkCard: r.int("NetworkCardIndex"),
-		Keep: deleteOnTermination != nil && !*deleteOnTermination,
+		Existing: r.text("NetworkInterfaceId"), DeviceIndex: r.int("DeviceIndex"),
+		NetworkCard: r.int("NetworkCardIndex"),
+		Keep:        deleteOnTermination != nil && !*deleteOnTermination,
 		InterfaceSpec: network.InterfaceSpec{
 			Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), Description: r.text("Description"),
 			AutoPublic: r.optionalBool("AssociatePublicIpAddress"), SecondaryN: r.int("SecondaryPrivateIpAddressCount"),

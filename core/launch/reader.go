@@ -107,7 +107,8 @@ func (r *reader) address(name, shownName string) netip.Addr {
 	text := r.text(name)
 	a, err := netip.ParseAddr(text)
 	if text != "" && (err != nil || !a.Is4()) {
-		r.fail(invalidValue("Value (%s) for parameter %s is invalid. Invalid IPv4 address.", errs.Clip(text), shownName))
+		r.fail(invalidValue("Value (%s) for parameter %s is invalid. Invalid IPv4 address.", errs.Clip(text),
+			shownName))
 	}
 	return a
 }

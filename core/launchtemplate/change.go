@@ -21,7 +21,9 @@ const limitExceeded errs.Reason = "LaunchTemplateLimitExceeded"
 var validName = regexp.MustCompile(`^[a-zA-Z0-9()./_-]{3,128}$`)
 
 // change calls f with a template and a batch, and commits the changes of both.
-func (s *Service) change(ctx context.Context, r Ref, f func(kv.View, *kv.Batch, *Template) error) (t Template, err error) {
+func (s *Service) change(
+	ctx context.Context, r Ref, f func(kv.View, *kv.Batch, *Template) error,
+) (t Template, err error) {
 	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.change", func(v kv.View, b *kv.Batch) (err error) {
 		if t, err = find(v, r); err == nil {
 			err = f(v, b, &t)
@@ -39,17 +41,21 @@ func (t *Template) add(b *kv.Batch, account string, v *Version) error {
 	v.Number, t.Versions = t.Last, append(t.Versions, t.Last)
 	data := encode(v)
 	if len(t.Versions) > MaxVersions || len(data) > MaxData {
-		return errs.New(errs.Limit, limitExceeded, "A launch template has at most %d versions of %d bytes each.", MaxVersions, MaxData)
+		return errs.New(errs.Limit, limitExceeded, "A launch template has at most %d versions of %d bytes each.",
+			MaxVersions, MaxData)
 	}
 	b.Put(versionRow(account, t.ID, v.Number), data)
 	return nil
 }
 
 // Create creates a template with its first version.
-func (s *Service) Create(ctx context.Context, account, name string, first Version, set tags.Set, token idempotency.Token) (t Template, err error) {
+func (s *Service) Create(
+	ctx context.Context, account, name string, first Version, set tags.Set, token idempotency.Token,
+) (t Template, err error) {
 	if !validName.MatchString(name) {
 		return t, errs.New(errs.Invalid, "InvalidLaunchTemplateName.MalformedException",
-			"A launch template name must be between 3 and 128 characters, and may contain letters, numbers, and the following characters: - ( ) . / _.")
+			"A launch template name must be between 3 and 128 characters, and may contain letters, numbers, and the "+
+				"following characters: - ( ) . / _.")
 	}
 	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.Create", func(v kv.View, b *kv.Batch) error {
 		made, seen, err := token.Lookup(v)
@@ -60,12 +66,17 @@ func (s *Service) Create(ctx context.Context, account, name string, first Versio
 			return err
 		}
 		if _, err := v.Get(nameRow(account, name)); !errors.Is(err, kv.ErrNotFound) {
-			return cmp.Or[error](err, errs.New(errs.Exists, "InvalidLaunchTemplateName.AlreadyExistsException", "Launch template name already in use."))
+			return cmp.Or[error](err,
+				errs.New(errs.Exists, "InvalidLaunchTemplateName.AlreadyExistsException",
+					"Launch template name already in use."))
 		}
 		if n, err := controlstore.Counter(v, countRow(account)); err != nil || n >= MaxTemplates {
-			return cmp.Or[error](err, errs.New(errs.Limit, limitExceeded, "An account has at most %d launch templates.", MaxTemplates))
+			return cmp.Or[error](err,
+				errs.New(errs.Limit, limitExceeded, "An account has at most %d launch templates.", MaxTemplates))
 		}
-		t = Template{ID: ids.New(ids.LaunchTemplate), Name: name, Created: first.Created, CreatedBy: first.CreatedBy, Default: 1}
+		t = Template{
+			ID: ids.New(ids.LaunchTemplate), Name: name, Created: first.Created, CreatedBy: first.CreatedBy, Default: 1,
+		}
 		err = t.add(b, account, &first)
 		b.IfAbsent(nameRow(account, name))
 		b.IfCounterAtMost(countRow(account), MaxTemplates)
@@ -100,7 +111,8 @@ func (s *Service) AddVersion(ctx context.Context, r Ref, version *Version, token
 func (s *Service) SetDefault(ctx context.Context, r Ref, version string) (Template, error) {
 	return s.change(ctx, r, func(_ kv.View, _ *kv.Batch, t *Template) (err error) {
 		if t.Default, err = t.number(version); err != nil {
-			return errs.New(errs.NotFound, errs.ReasonOf(err), "The launch template version %.32s is not found for the specified launch template.", version)
+			return errs.New(errs.NotFound, errs.ReasonOf(err),
+				"The launch template version %.32s is not found for the specified launch template.", version)
 		}
 		return nil
 	})

@@ -18,7 +18,9 @@ func TestPruneFleets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.PruneFleets(ctx, mine, "new", func(f *launchtemplate.Fleet) (bool, error) { return f.ID == "over", nil }); err != nil {
+	if err := s.PruneFleets(ctx, mine, "new", func(f *launchtemplate.Fleet) (bool, error) {
+		return f.ID == "over", nil
+	}); err != nil {
 		t.Fatal(err)
 	}
 	for f, want := range kept {

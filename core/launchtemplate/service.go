@@ -1,6 +1,6 @@
-// Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its number is
-// never used again. Every change is one commit. The package does not know what the parameters of a version mean.
-// It also keeps the fleets that were launched by templates.
+// Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its
+// number is never used again. Every change is one commit. The package does not know what the parameters of a version
+// mean. It also keeps the fleets that were launched by templates.
 //
 // Rows of the control shard, each a schema byte and JSON:
 //
@@ -105,12 +105,14 @@ const NameNotFound errs.Reason = "InvalidLaunchTemplateName.NotFoundException"
 func find(v kv.View, r Ref) (t Template, err error) {
 	if r.ID == "" {
 		if _, err = read(v, nameRow(r.Account, r.Name), &r.ID); errors.Is(err, kv.ErrNotFound) {
-			err = errs.New(errs.NotFound, NameNotFound, "The specified launch template, with template name %.128s, does not exist.", r.Name)
+			err = errs.New(errs.NotFound, NameNotFound,
+				"The specified launch template, with template name %.128s, does not exist.", r.Name)
 		}
 	}
 	if err == nil {
 		if t.revision, err = read(v, templateRow(r.Account, r.ID), &t); errors.Is(err, kv.ErrNotFound) {
-			err = errs.New(errs.NotFound, ids.LaunchTemplate.Names().Absent, "The specified launch template, with template ID %s, does not exist.", r.ID)
+			err = errs.New(errs.NotFound, ids.LaunchTemplate.Names().Absent,
+				"The specified launch template, with template ID %s, does not exist.", r.ID)
 		}
 	}
 	return t, err
@@ -119,7 +121,8 @@ func find(v kv.View, r Ref) (t Template, err error) {
 // Latest returns the number of the newest version.
 func (t *Template) Latest() int64 { return t.Versions[len(t.Versions)-1] }
 
-// number returns the number of a version that exists. The name is a number, $Latest, or $Default, which is the same as none.
+// number returns the number of a version that exists. The name is a number, $Latest, or $Default, which is the same as
+// none.
 func (t *Template) number(name string) (int64, error) {
 	switch n, _ := strconv.ParseInt(name, 10, 64); {
 	case name == "" || name == "$Default":
@@ -129,7 +132,8 @@ func (t *Template) number(name string) (int64, error) {
 	case slices.Contains(t.Versions, n):
 		return n, nil
 	}
-	return 0, errs.New(errs.NotFound, "InvalidLaunchTemplateId.VersionNotFound", "Could not find the specified version %.32s for the launch template with ID %s.", name, t.ID)
+	return 0, errs.New(errs.NotFound, "InvalidLaunchTemplateId.VersionNotFound",
+		"Could not find the specified version %.32s for the launch template with ID %s.", name, t.ID)
 }
 
 // Get returns a template without its tags, and the versions with the given names; all if there are no names.

@@ -27,7 +27,9 @@ func (s *Service) ACLAssociations(acl string) []*Subnet {
 }
 
 // CreateACL creates an ACL without entries, which therefore denies all traffic.
-func (s *Service) CreateACL(ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token) (*ACL, error) {
+func (s *Service) CreateACL(
+	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,
+) (*ACL, error) {
 	id, err := s.createIdempotent(ctx, "network.CreateACL", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		if _, err := tx.inVPC(vpc); err != nil {
@@ -79,7 +81,8 @@ func (s *Service) DeleteACL(ctx context.Context, account, id string) error {
 // AllowsAll reports whether the first entry of each direction allows every packet. These networks have no IPv6 packets.
 func (a *ACL) AllowsAll() bool {
 	for _, egress := range []bool{false, true} {
-		at := slices.IndexFunc(a.Entries, func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is4() }) // sorted by number
+		// sorted by number
+		at := slices.IndexFunc(a.Entries, func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is4() })
 		if at < 0 || !a.Entries[at].Allow || a.Entries[at].Protocol != Any || a.Entries[at].CIDR != anywhere4() {
 			return false
 		}
@@ -92,14 +95,17 @@ const maxACLNumber = 32766
 
 // editACL changes the entries of an ACL. It calls edit with the index of the entry that has the given direction and
 // number, or with a negative one if there is none.
-func (s *Service) editACL(ctx context.Context, op, account, id string, egress bool, number int, edit func(a *ACL, at int) ([]ACLEntry, error)) error {
+func (s *Service) editACL(
+	ctx context.Context, op, account, id string, egress bool, number int, edit func(a *ACL, at int) ([]ACLEntry, error),
+) error {
 	return s.change(ctx, op, account, func(tx *Tx) error {
 		a, err := tx.ownACL(id)
 		if err != nil {
 			return err
 		}
 		if number < 1 || number > maxACLNumber {
-			return invalid("Value (%d) for parameter ruleNumber is invalid. It must be between 1 and %d.", number, maxACLNumber)
+			return invalid("Value (%d) for parameter ruleNumber is invalid. It must be between 1 and %d.", number,
+				maxACLNumber)
 		}
 		at := slices.IndexFunc(a.Entries, func(e ACLEntry) bool { return e.Egress == egress && e.Number == number })
 		entries, err := edit(a, at)
@@ -124,47 +130,54 @@ func (s *Service) editACL(ctx context.Context, op, account, id string, egress bo
 
 // CreateACLEntry adds an entry to an ACL.
 func (s *Service) CreateACLEntry(ctx context.Context, account, id string, e ACLEntry) error {
-	return s.editACL(ctx, "network.CreateACLEntry", account, id, e.Egress, e.Number, func(a *ACL, at int) ([]ACLEntry, error) {
-		if at >= 0 {
-			return nil, errs.New(errs.Exists, ACLEntryExists, "The network acl entry identified by %d already exists.", e.Number).On(id)
-		}
-		n := 0
-		for i := range a.Entries {
-			if a.Entries[i].Egress == e.Egress {
-				n++
+	return s.editACL(ctx, "network.CreateACLEntry", account, id, e.Egress, e.Number,
+		func(a *ACL, at int) ([]ACLEntry, error) {
+			if at >= 0 {
+				return nil, errs.New(errs.Exists, ACLEntryExists,
+					"The network acl entry identified by %d already exists.",
+					e.Number).On(id)
 			}
-		}
-		if n >= s.limit.EntriesPerACL {
-			return nil, exceeded(LimitACLEntries, "The maximum number of network ACL entries has been reached.").On(id)
-		}
-		return append(slices.Clone(a.Entries), e), nil
-	})
+			n := 0
+			for i := range a.Entries {
+				if a.Entries[i].Egress == e.Egress {
+					n++
+				}
+			}
+			if n >= s.limit.EntriesPerACL {
+				return nil, exceeded(LimitACLEntries,
+					"The maximum number of network ACL entries has been reached.").On(id)
+			}
+			return append(slices.Clone(a.Entries), e), nil
+		})
 }
 
 func noEntry(id string, number int) error {
-	return errs.New(errs.NotFound, ACLEntryNotFound, "The network acl entry identified by %d does not exist.", number).On(id)
+	return errs.New(errs.NotFound, ACLEntryNotFound, "The network acl entry identified by %d does not exist.",
+		number).On(id)
 }
 
 // ReplaceACLEntry replaces an entry of an ACL.
 func (s *Service) ReplaceACLEntry(ctx context.Context, account, id string, e ACLEntry) error {
-	return s.editACL(ctx, "network.ReplaceACLEntry", account, id, e.Egress, e.Number, func(a *ACL, at int) ([]ACLEntry, error) {
-		if at < 0 {
-			return nil, noEntry(id, e.Number)
-		}
-		entries := slices.Clone(a.Entries)
-		entries[at] = e
-		return entries, nil
-	})
+	return s.editACL(ctx, "network.ReplaceACLEntry", account, id, e.Egress, e.Number,
+		func(a *ACL, at int) ([]ACLEntry, error) {
+			if at < 0 {
+				return nil, noEntry(id, e.Number)
+			}
+			entries := slices.Clone(a.Entries)
+			entries[at] = e
+			return entries, nil
+		})
 }
 
 // DeleteACLEntry deletes an entry of an ACL.
 func (s *Service) DeleteACLEntry(ctx context.Context, account, id string, egress bool, number int) error {
-	return s.editACL(ctx, "network.DeleteACLEntry", account, id, egress, number, func(a *ACL, at int) ([]ACLEntry, error) {
-		if at < 0 {
-			return nil, noEntry(id, number)
-		}
-		return slices.Delete(slices.Clone(a.Entries), at, at+1), nil
-	})
+	return s.editACL(ctx, "network.DeleteACLEntry", account, id, egress, number,
+		func(a *ACL, at int) ([]ACLEntry, error) {
+			if at < 0 {
+				return nil, noEntry(id, number)
+			}
+			return slices.Delete(slices.Clone(a.Entries), at, at+1), nil
+		})
 }
 
 // ReplaceACLAssociation associates a subnet with another ACL. It returns the id of the new association.
@@ -210,7 +223,9 @@ type ACLEntrySpec struct {
 
 // Entry validates the spec and returns the entry.
 func (spec *ACLEntrySpec) Entry() (ACLEntry, error) {
-	e := ACLEntry{Number: spec.Number, Egress: spec.Egress, Allow: spec.Allow, From: Any, To: Any, ICMPType: Any, ICMPCode: Any}
+	e := ACLEntry{
+		Number: spec.Number, Egress: spec.Egress, Allow: spec.Allow, From: Any, To: Any, ICMPType: Any, ICMPCode: Any,
+	}
 	var err error
 	if e.Protocol, err = ParseProtocol(spec.Protocol); err != nil {
 		return e, err

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// reservedLow and reservedHigh are the numbers of reserved addresses at the two ends of a subnet: the network, the router,
-// the DNS server and one for future use; and the broadcast address.
+// reservedLow and reservedHigh are the numbers of reserved addresses at the two ends of a subnet: the network, the
+// router, the DNS server and one for future use; and the broadcast address.
 const (
 	reservedLow  = 4
 	reservedHigh = 1
@@ -41,7 +41,9 @@ func newPicker() *picker {
 func (p *picker) pick(r netip.Prefix, low, high int, taken func(netip.Addr) bool) (netip.Addr, bool) {
 	size := uint32(1) << (32 - r.Bits())
 	for try := range 2 * size {
-		n := try - size // concurrent callers may have used the steps that led to free addresses, so the second round tries every address
+		// concurrent callers may have used the steps that led to free addresses, so the second round tries every
+		// address
+		n := try - size
 		if try < size {
 			n = p.last.Add(p.step) % size
 		}

@@ -14,7 +14,9 @@ func crowd(b *testing.B, s *Service, n int) []string {
 	for len(all) < n {
 		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
 			for range 50 {
-				nic, err := tx.CreateInterface(InterfaceSpec{Attach: &Attach{Instance: ids.New(ids.Instance), DeleteOnTermination: true}, AutoPublic: new(false)})
+				nic, err := tx.CreateInterface(InterfaceSpec{
+					Attach: &Attach{Instance: ids.New(ids.Instance), DeleteOnTermination: true}, AutoPublic: new(false),
+				})
 				if err != nil {
 					return err
 				}
@@ -42,7 +44,9 @@ func BenchmarkCreateInterface(b *testing.B) {
 	for b.Loop() {
 		instance := ids.New(ids.Instance)
 		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
-			_, err := tx.CreateInterface(InterfaceSpec{Attach: &Attach{Instance: instance, DeleteOnTermination: true}, AutoPublic: new(false)})
+			_, err := tx.CreateInterface(InterfaceSpec{
+				Attach: &Attach{Instance: instance, DeleteOnTermination: true}, AutoPublic: new(false),
+			})
 			return err
 		}))
 		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))

@@ -11,11 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// A host learns of a change some time after the commit, and it may be unreachable or fail to apply the change. Until then
-// its kernel delivers a released public address to the former owner. So the address must not get a new owner yet.
+// A host learns of a change some time after the commit, and it may be unreachable or fail to apply the change. Until
+// then its kernel delivers a released public address to the former owner. So the address must not get a new owner yet.
 //
-// Invariant: while a host may have a public address in its kernel, the row of the address names that host (a claim), and
-// an address whose row exists is not given out.
+// Invariant: while a host may have a public address in its kernel, the row of the address names that host (a claim),
+// and an address whose row exists is not given out.
 //
 //  1. A host claims an address before it configures the address (DesiredFor).
 //  2. Releasing a claimed address only clears the owner in the row (Tx.releasePublic).
@@ -109,7 +109,8 @@ func (s *Service) DropClaims(ctx context.Context, host string, addrs []netip.Add
 	})
 }
 
-// editClaims calls edit with a copy of the row of each address, and commits the rows whose number of claims has changed.
+// editClaims calls edit with a copy of the row of each address, and commits the rows whose number of claims has
+// changed.
 func (s *Service) editClaims(ctx context.Context, op string, addrs []netip.Addr, edit func(*holderRecord)) error {
 	for chunk := range slices.Chunk(addrs, claimsPerCommit) {
 		err := s.commit(ctx, op, "", nil, func(tx *Tx) error {
@@ -167,8 +168,8 @@ func (tx *Tx) takePublic(holder string, blocks []netip.Prefix) (netip.Addr, erro
 		"There are not enough free public addresses to satisfy the request.")
 }
 
-// changeAwaitingRelease is like change. If the pool is exhausted while released addresses are still claimed, it waits for
-// the hosts, so that a client can release an address and allocate one at once.
+// changeAwaitingRelease is like change. If the pool is exhausted while released addresses are still claimed, it waits
+// for the hosts, so that a client can release an address and allocate one at once.
 func (s *Service) changeAwaitingRelease(ctx context.Context, op, account string, decide func(*Tx) error) error {
 	timeout := time.NewTimer(releaseWait)
 	defer timeout.Stop()

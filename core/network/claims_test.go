@@ -74,7 +74,9 @@ func TestVPCCannotUsePublicAddressInsideItsBlocks(t *testing.T) {
 	_, err = s.AssociateCIDR(ctx, alice, s.DefaultVPC(alice).ID, block)
 	refused(t, err, VPCRange)
 	refused(t, s.inTx(ctx, alice, func(tx *Tx) error {
-		_, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID, AutoPublic: new(true), Attach: &Attach{Instance: ids.New(ids.Instance)}})
+		_, err := tx.CreateInterface(InterfaceSpec{
+			Subnet: sub.ID, AutoPublic: new(true), Attach: &Attach{Instance: ids.New(ids.Instance)},
+		})
 		return err
 	}), NoPublicAddress)
 

@@ -12,7 +12,8 @@ import (
 func TestAccountGetsADefaultVPC(t *testing.T) {
 	s := open(t)
 	vpc := s.DefaultVPC(alice)
-	if vpc == nil || vpc.CIDRs[0].CIDR.String() != "172.31.0.0/16" || !vpc.Default || !vpc.DNSHostnames || !vpc.DNSSupport {
+	if vpc == nil || vpc.CIDRs[0].CIDR.String() != "172.31.0.0/16" || !vpc.Default || !vpc.DNSHostnames ||
+		!vpc.DNSSupport {
 		t.Fatalf("default VPC is %+v", vpc)
 	}
 	subs := s.Subnets(alice)

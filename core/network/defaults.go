@@ -11,8 +11,8 @@ import (
 // defaultCIDR returns the range of every default VPC. Its subnets are /20, one per zone.
 func defaultCIDR() netip.Prefix { return netip.MustParsePrefix("172.31.0.0/16") }
 
-// Ensure creates the default VPC of an account, with its subnets and gateway, unless the account has had one before. In that
-// case it reads only memory, so every request of an account may call it first.
+// Ensure creates the default VPC of an account, with its subnets and gateway, unless the account has had one before. In
+// that case it reads only memory, so every request of an account may call it first.
 func (s *Service) Ensure(ctx context.Context, account string) error {
 	s.mu.RLock()
 	known := s.mu.state.defaults.get(account) != nil
@@ -37,7 +37,8 @@ func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, e
 	err := s.change(ctx, "network.CreateDefaultVPC", account, func(tx *Tx) error {
 		d := read(tx, tx.state().defaults, account)
 		if d.VPC != "" {
-			return errs.New(errs.Exists, DefaultVPCExists, "A Default VPC already exists for this account in this region.").On(d.VPC)
+			return errs.New(errs.Exists, DefaultVPCExists,
+				"A Default VPC already exists for this account in this region.").On(d.VPC)
 		}
 		err := tx.createDefaultVPCRows()
 		id = peek(tx, tx.state().defaults, account).VPC
@@ -49,7 +50,8 @@ func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, e
 	return s.VPC(id), nil
 }
 
-// createDefaultVPCRows creates the default VPC with its subnets, internet gateway and route, and records that it exists.
+// createDefaultVPCRows creates the default VPC with its subnets, internet gateway and route, and records that it
+// exists.
 func (tx *Tx) createDefaultVPCRows() error {
 	st := tx.state()
 	vpc, err := tx.createVPCRows(VPCSpec{CIDR: defaultCIDR()}, true)
@@ -77,8 +79,8 @@ func (tx *Tx) createDefaultVPCRows() error {
 
 func anywhere4() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
 
-// createVPCRows creates a VPC with what every VPC has: a main route table, a default ACL, a default security group and the
-// account's default DHCP options.
+// createVPCRows creates a VPC with what every VPC has: a main route table, a default ACL, a default security group and
+// the account's default DHCP options.
 func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
 	st := tx.state()
 	if isDefault {
@@ -88,7 +90,8 @@ func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
 		return nil, err
 	}
 	vpc := &VPC{
-		ID: st.newVPCID(), Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault, Created: tx.now,
+		ID: st.newVPCID(), Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault,
+		Created:   tx.now,
 		CIDRs:     []CIDRAssociation{{ID: ids.New(ids.VPCCIDRAssociation), CIDR: spec.CIDR}},
 		MainTable: ids.New(ids.RouteTable), MainAssociate: ids.New(ids.RouteTableAssociation),
 		DefaultACL: ids.New(ids.NetworkACL), DefaultGroup: ids.New(ids.SecurityGroup),
@@ -96,13 +99,18 @@ func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
 	}
 	tx.use(vpc.DHCPOptions, 1)
 	create(tx, st.vpcs, vpc.ID, vpc)
-	create(tx, st.tables, vpc.MainTable, &RouteTable{ID: vpc.MainTable, Account: tx.account, VPC: vpc.ID, Created: tx.now})
-	create(tx, st.acls, vpc.DefaultACL, &ACL{ID: vpc.DefaultACL, Account: tx.account, VPC: vpc.ID, Default: true, Created: tx.now,
-		Entries: []ACLEntry{allowAll(false), allowAll(true)}})
+	create(tx, st.tables, vpc.MainTable, &RouteTable{
+		ID: vpc.MainTable, Account: tx.account, VPC: vpc.ID, Created: tx.now,
+	})
+	create(tx, st.acls, vpc.DefaultACL,
+		&ACL{ID: vpc.DefaultACL, Account: tx.account, VPC: vpc.ID, Default: true, Created: tx.now,
+			Entries: []ACLEntry{allowAll(false), allowAll(true)}})
 	tx.createGroupRows(&Group{
-		ID: vpc.DefaultGroup, Account: tx.account, VPC: vpc.ID, Name: defaultGroupName, Description: "default VPC security group",
-		Created: tx.now, Rules: []Rule{
-			{ID: ids.New(ids.SecurityGroupRule), Protocol: Any, From: Any, To: Any, Group: vpc.DefaultGroup}, newEgress(),
+		ID: vpc.DefaultGroup, Account: tx.account, VPC: vpc.ID, Name: defaultGroupName,
+		Description: "default VPC security group",
+		Created:     tx.now, Rules: []Rule{
+			{ID: ids.New(ids.SecurityGroupRule), Protocol: Any, From: Any, To: Any, Group: vpc.DefaultGroup},
+			newEgress(),
 		},
 	})
 	for _, what := range []string{quotaTables, quotaACLs} {
@@ -132,10 +140,11 @@ func (tx *Tx) defaultDHCP() *DHCPOptions {
 			return o
 		}
 	}
-	o := &DHCPOptions{ID: ids.New(ids.DHCPOptions), Account: tx.account, Default: true, Created: tx.now, Options: []DHCPOption{
-		{Key: "domain-name", Values: []string{tx.s.PrivateDomain()}},
-		{Key: "domain-name-servers", Values: []string{"AmazonProvidedDNS"}},
-	}}
+	o := &DHCPOptions{ID: ids.New(ids.DHCPOptions), Account: tx.account, Default: true, Created: tx.now,
+		Options: []DHCPOption{
+			{Key: "domain-name", Values: []string{tx.s.PrivateDomain()}},
+			{Key: "domain-name-servers", Values: []string{"AmazonProvidedDNS"}},
+		}}
 	create(tx, st.dhcps, o.ID, o)
 	return o
 }
@@ -144,7 +153,8 @@ func (tx *Tx) defaultDHCP() *DHCPOptions {
 func (tx *Tx) createSubnetRows(vpc *VPC, zone string, cidr netip.Prefix, isDefault bool) *Subnet {
 	sub := &Subnet{
 		ID: ids.New(ids.Subnet), Account: tx.account, VPC: vpc.ID, Zone: zone, CIDR: cidr, DefaultForZone: isDefault,
-		MapPublicIP: isDefault, ACL: vpc.DefaultACL, ACLAssociation: ids.New(ids.NetworkACLAssociation), Created: tx.now,
+		MapPublicIP: isDefault, ACL: vpc.DefaultACL, ACLAssociation: ids.New(ids.NetworkACLAssociation),
+		Created: tx.now,
 	}
 	tx.use(vpc.ID, 1)
 	tx.use(sub.ACL, 1)

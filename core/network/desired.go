@@ -71,8 +71,11 @@ func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 
 // Same reports whether d and o are equal: they were derived from the same records.
 func (d *DesiredVPC) Same(o *DesiredVPC) bool {
-	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI && slices.Equal(d.Remote, o.Remote) &&
-		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool { return a.Group == b.Group && slices.Equal(a.Members, b.Members) })
+	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI &&
+		slices.Equal(d.Remote, o.Remote) &&
+		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool {
+			return a.Group == b.Group && slices.Equal(a.Members, b.Members)
+		})
 }
 
 // Desired returns the network that a host needs for the given interfaces. It ignores unknown ids.
@@ -93,10 +96,13 @@ func (s *Service) desired(interfaces []string) Desired {
 	d := Desired{Index: s.mu.applied}
 	for _, vpc := range st.vpcs.pick(maps.Keys(byVPC)) {
 		v := DesiredVPC{VPC: vpc, DHCP: st.dhcps.get(vpc.DHCPOptions), Interfaces: byVPC[vpc.ID]}
-		// Earlier versions accepted public addresses that hosts refuse. Such an address stays associated and has no effect.
+		// Earlier versions accepted public addresses that hosts refuse. Such an address stays associated and has no
+		// effect.
 		blocks := vpc.Blocks()
 		for k, nic := range v.Interfaces {
-			v.Interfaces[k] = nic.withoutPublic(func(a netip.Addr) bool { return constraint.PublicAddress(a, blocks) != nil })
+			v.Interfaces[k] = nic.withoutPublic(func(a netip.Addr) bool {
+				return constraint.PublicAddress(a, blocks) != nil
+			})
 		}
 		for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
 			v.Subnets = append(v.Subnets, st.desiredSubnet(vpc, sub))
@@ -130,8 +136,8 @@ func (st *state) resolveRoute(vpc string, r *Route) DesiredRoute {
 	return out
 }
 
-// interfacesFor returns the ids of the interfaces that are on a host because an endpoint is. An endpoint is an instance, or
-// an interface that has no instance. An attached interface is wherever its instance is.
+// interfacesFor returns the ids of the interfaces that are on a host because an endpoint is. An endpoint is an
+// instance, or an interface that has no instance. An attached interface is wherever its instance is.
 func (st *state) interfacesFor(endpoint string) iter.Seq[string] {
 	if nic := st.interfaces.get(endpoint); nic != nil && nic.Attachment == nil {
 		return slices.Values([]string{endpoint})

@@ -32,7 +32,9 @@ func (s *Service) DHCPOptionSets(account string) []*DHCPOptions {
 }
 
 // CreateDHCPOptions creates a set of DHCP options.
-func (s *Service) CreateDHCPOptions(ctx context.Context, account string, options []DHCPOption, tagged tags.Set) (*DHCPOptions, error) {
+func (s *Service) CreateDHCPOptions(
+	ctx context.Context, account string, options []DHCPOption, tagged tags.Set,
+) (*DHCPOptions, error) {
 	if len(options) == 0 {
 		return nil, errs.New(errs.Invalid, MissingParameter, "The request must contain the parameter dhcpConfiguration")
 	}
@@ -157,7 +159,9 @@ func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc str
 				return err
 			}
 			if !o.supported() {
-				return errs.New(errs.NotImplemented, Unsupported, "DHCP options other than domain-name and domain-name-servers=%s cannot be associated.", ProvidedDNS).On(id)
+				return errs.New(errs.NotImplemented, Unsupported,
+					"DHCP options other than domain-name and domain-name-servers=%s cannot be associated.",
+					ProvidedDNS).On(id)
 			}
 			c.DHCPOptions = id
 			tx.use(id, 1)

@@ -23,7 +23,8 @@ func (s *Service) AllocateAddress(ctx context.Context, account string, tagged ta
 	var e *ElasticIP
 	err := s.changeAwaitingRelease(ctx, "network.AllocateAddress", account, func(tx *Tx) error {
 		st := tx.state()
-		if err := tx.quota(account, quotaElasticIPs, st.elasticIPs.byAccount.count(account), s.limit.ElasticIPs, LimitAddresses,
+		if err := tx.quota(account, quotaElasticIPs, st.elasticIPs.byAccount.count(account), s.limit.ElasticIPs,
+			LimitAddresses,
 			"The maximum number of addresses has been reached."); err != nil {
 			return err
 		}
@@ -104,14 +105,16 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		i := 0
 		if spec.Private.IsValid() {
 			if i = slices.IndexFunc(nic.Addresses, func(a Address) bool { return a.Private == spec.Private }); i < 0 {
-				return invalid("The networkInterface '%s' does not have a private IP address '%s'", nic.ID, spec.Private)
+				return invalid("The networkInterface '%s' does not have a private IP address '%s'", nic.ID,
+					spec.Private)
 			}
 		}
 		if st.inVPC.gateways.count(nic.VPC) == 0 {
 			return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", nic.VPC).On(nic.VPC)
 		}
 		if constraint.PublicAddress(e.Public, peek(tx, st.vpcs, nic.VPC).Blocks()) != nil {
-			return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public, nic.VPC)
+			return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public,
+				nic.VPC)
 		}
 		if e.Interface == nic.ID && e.Private == nic.Addresses[i].Private {
 			assoc = e.Association
@@ -119,7 +122,8 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		}
 		if e.Association != "" {
 			if !spec.Reassociate {
-				return fail(AlreadyAssociated, "resource %s is already associated with associate-id %s", spec.Allocation, e.Association).On(spec.Allocation)
+				return fail(AlreadyAssociated, "resource %s is already associated with associate-id %s",
+					spec.Allocation, e.Association).On(spec.Allocation)
 			}
 			tx.disassociate(e)
 			nic = peek(tx, st.interfaces, nic.ID) // disassociate may have changed this interface
@@ -127,7 +131,8 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		c := nic.edit()
 		a := &c.Addresses[i]
 		if a.Allocation != "" && !spec.Reassociate {
-			return fail(AlreadyAssociated, "resource %s is already associated with associate-id %s", nic.ID, a.Association).On(nic.ID)
+			return fail(AlreadyAssociated, "resource %s is already associated with associate-id %s", nic.ID,
+				a.Association).On(nic.ID)
 		}
 		tx.dropPublic(c, a)
 		a.Public, a.Allocation, a.Association = e.Public, e.Allocation, assoc
@@ -151,7 +156,8 @@ func (tx *Tx) associateTo(spec AssociateSpec) (*Interface, error) {
 		return nil, ids.NotFound(ids.Instance, spec.Instance)
 	}
 	if len(nics) > 1 {
-		return nil, errs.New(errs.Invalid, "InvalidInstanceID", "There are multiple interfaces attached to instance '%s'. Please specify an interface ID for the operation instead.", spec.Instance).On(spec.Instance)
+		return nil, errs.New(errs.Invalid, "InvalidInstanceID", "There are multiple interfaces attached to instance "+
+			"'%s'. Please specify an interface ID for the operation instead.", spec.Instance).On(spec.Instance)
 	}
 	return nics[0], nil
 }

@@ -6,22 +6,24 @@ import "github.com/aureole-cloud/aureole/core/errs"
 // checkID.
 const (
 	DependencyViolation errs.Reason = "DependencyViolation" // the resource is in use
-	CannotDelete        errs.Reason = "CannotDelete"        // it is a default group, a main route table or a default ACL
-	OperationDenied     errs.Reason = "OperationNotPermitted"
-	IncorrectState      errs.Reason = "IncorrectState"
-	Unsupported         errs.Reason = "UnsupportedOperation"
+	// it is a default group, a main route table or a default ACL
+	CannotDelete    errs.Reason = "CannotDelete"
+	OperationDenied errs.Reason = "OperationNotPermitted"
+	IncorrectState  errs.Reason = "IncorrectState"
+	Unsupported     errs.Reason = "UnsupportedOperation"
 
 	InvalidValue       errs.Reason = "InvalidParameterValue"
 	InvalidCombination errs.Reason = "InvalidParameterCombination"
 	MissingParameter   errs.Reason = "MissingParameter"
 
-	VPCRange              errs.Reason = "InvalidVpc.Range"
-	SubnetRange           errs.Reason = "InvalidSubnet.Range"
-	SubnetConflict        errs.Reason = "InvalidSubnet.Conflict"
-	DefaultVPCExists      errs.Reason = "DefaultVpcAlreadyExists"
-	DefaultSubnetExists   errs.Reason = "DefaultSubnetAlreadyExistsInAvailabilityZone"
-	NoDefaultVPC          errs.Reason = "VPCIdNotSpecified" // the request names no VPC, and there is no default VPC
-	NoDefaultSubnet       errs.Reason = "MissingInput"      // the request names no subnet, and there is no default subnet
+	VPCRange            errs.Reason = "InvalidVpc.Range"
+	SubnetRange         errs.Reason = "InvalidSubnet.Range"
+	SubnetConflict      errs.Reason = "InvalidSubnet.Conflict"
+	DefaultVPCExists    errs.Reason = "DefaultVpcAlreadyExists"
+	DefaultSubnetExists errs.Reason = "DefaultSubnetAlreadyExistsInAvailabilityZone"
+	NoDefaultVPC        errs.Reason = "VPCIdNotSpecified" // the request names no VPC, and there is no default VPC
+	// the request names no subnet, and there is no default subnet
+	NoDefaultSubnet       errs.Reason = "MissingInput"
 	AlreadyAssociated     errs.Reason = "Resource.AlreadyAssociated"
 	GatewayNotAttached    errs.Reason = "Gateway.NotAttached"
 	RouteExists           errs.Reason = "RouteAlreadyExists"

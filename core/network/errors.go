@@ -5,10 +5,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/ids"
 )
 
-// attachmentNotFound returns the error for an attachment that does not exist. Its message differs from that of other kinds,
-// as in EC2.
+// attachmentNotFound returns the error for an attachment that does not exist. Its message differs from that of other
+// kinds, as in EC2.
 func attachmentNotFound(id string) error {
-	return errs.New(errs.NotFound, ids.InterfaceAttachment.Names().Absent, "Interface attachment '%s' does not exist.", id).On(id)
+	return errs.New(errs.NotFound, ids.InterfaceAttachment.Names().Absent, "Interface attachment '%s' does not exist.",
+		id).On(id)
 }
 
 // checkID returns an error if id is not an id of kind k.
@@ -37,5 +38,6 @@ func exceeded(r errs.Reason, msg string, args ...any) *errs.E {
 }
 
 func dependency(id, noun string) error {
-	return errs.New(errs.Conflict, DependencyViolation, "The %s '%s' has dependencies and cannot be deleted.", noun, id).On(id)
+	return errs.New(errs.Conflict, DependencyViolation, "The %s '%s' has dependencies and cannot be deleted.", noun,
+		id).On(id)
 }

@@ -56,7 +56,8 @@ func TestFailedListKeepsTheNetworks(t *testing.T) {
 	store := &fallsBehind{listed: make(chan struct{})}
 	store.Store = localtest.Open(t, vfs.NewMem())
 	s, err := network.Open(t.Context(), network.Config{
-		Store: store, Region: "us-east-1", Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}}, Limits: network.DefaultLimits(),
+		Store: store, Region: "us-east-1", Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
+		Limits:     network.DefaultLimits(),
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")},
 	})
 	if err != nil {

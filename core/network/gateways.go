@@ -72,10 +72,12 @@ func (s *Service) DetachGateway(ctx context.Context, account, id, vpc string) er
 			return err
 		}
 		if gw.VPC != vpc {
-			return errs.New(errs.Invalid, GatewayNotAttached, "resource %s is not attached to network %s", id, vpc).On(id)
+			return errs.New(errs.Invalid, GatewayNotAttached, "resource %s is not attached to network %s", id,
+				vpc).On(id)
 		}
 		if st.mapped(vpc) {
-			return fail(DependencyViolation, "Network %s has some mapped public address(es). Please unmap those public address(es) before detaching the gateway.", vpc).On(vpc)
+			return fail(DependencyViolation, "Network %s has some mapped public address(es). "+
+				"Please unmap those public address(es) before detaching the gateway.", vpc).On(vpc)
 		}
 		tx.limit(usersOf(mappedIn(vpc)), 0)
 		c := *gw
@@ -106,7 +108,8 @@ func (s *Service) DeleteGateway(ctx context.Context, account, id string) error {
 			return err
 		}
 		if gw.VPC != "" {
-			return fail(DependencyViolation, "The internetGateway '%s' has dependencies and cannot be deleted.", id).On(id)
+			return fail(DependencyViolation, "The internetGateway '%s' has dependencies and cannot be deleted.",
+				id).On(id)
 		}
 		drop(tx, tx.state().gateways, id)
 		tx.count(quotaOf(account, quotaGateways), -1)

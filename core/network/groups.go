@@ -28,13 +28,15 @@ func (s *Service) Groups(account string) []*Group {
 func (spec *GroupSpec) check() error {
 	switch {
 	case spec.Name == "" || !describable(spec.Name) || strings.TrimSpace(spec.Name) == "":
-		return invalid("Invalid security group name '%.255s'. Valid names are non-empty strings less than 256 characters from the following set: a-zA-Z0-9. %s", spec.Name, descriptionRunes[1:])
+		return invalid("Invalid security group name '%.255s'. Valid names are non-empty strings less than 256 "+
+			"characters from the following set: a-zA-Z0-9. %s", spec.Name, descriptionRunes[1:])
 	case strings.HasPrefix(spec.Name, "sg-"):
 		return invalid("Group names may not be in the format sg-*")
 	case strings.EqualFold(spec.Name, defaultGroupName):
 		return errs.New(errs.Invalid, GroupReserved, "The security group name 'default' is reserved").On(spec.Name)
 	case spec.Description == "" || !describable(spec.Description):
-		return invalid("Invalid security group description. Valid descriptions are strings less than 256 characters from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
+		return invalid("Invalid security group description. Valid descriptions are strings less than 256 characters "+
+			"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 	}
 	return nil
 }
@@ -58,14 +60,15 @@ func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpe
 			return err
 		}
 		if st.names.get(groupName(id, spec.Name)) != nil {
-			return errs.New(errs.Exists, GroupDuplicate, "The security group '%s' already exists for VPC '%s'", spec.Name, id).On(spec.Name)
+			return errs.New(errs.Exists, GroupDuplicate, "The security group '%s' already exists for VPC '%s'",
+				spec.Name, id).On(spec.Name)
 		}
 		if err := tx.quota(id, quotaGroups, st.inVPC.groups.count(id)-1, s.limit.GroupsPerVPC, LimitGroups,
 			"The maximum number of security groups has been reached."); err != nil {
 			return err
 		}
-		g = &Group{ID: ids.New(ids.SecurityGroup), Account: account, VPC: vpc.ID, Name: spec.Name, Description: spec.Description,
-			Rules: []Rule{newEgress()}, Created: tx.now}
+		g = &Group{ID: ids.New(ids.SecurityGroup), Account: account, VPC: vpc.ID, Name: spec.Name,
+			Description: spec.Description, Rules: []Rule{newEgress()}, Created: tx.now}
 		tx.use(id, 1)
 		tx.createGroupRows(g)
 		tx.tag(g.ID, spec.Tags)
@@ -94,7 +97,8 @@ func (s *Service) FindGroup(account, id, name string) (string, error) {
 				return h.ID, nil
 			}
 			if d.VPC != "" {
-				return "", errs.New(errs.NotFound, "InvalidGroup.NotFound", "The security group '%s' does not exist in default VPC '%s'", name, d.VPC).On(name)
+				return "", errs.New(errs.NotFound, "InvalidGroup.NotFound",
+					"The security group '%s' does not exist in default VPC '%s'", name, d.VPC).On(name)
 			}
 		}
 		return "", errs.New(errs.Invalid, NoDefaultVPC, "No default VPC for this user")
@@ -111,7 +115,8 @@ func (s *Service) DeleteGroup(ctx context.Context, account, id string) error {
 			return err
 		}
 		if g.Name == defaultGroupName {
-			return errs.New(errs.Invalid, CannotDelete, "the specified group: \"%s\" name: \"default\" cannot be deleted by a user", id).On(id)
+			return errs.New(errs.Invalid, CannotDelete,
+				"the specified group: \"%s\" name: \"default\" cannot be deleted by a user", id).On(id)
 		}
 		if st.members.count(id) > 0 || st.referrers.count(id) > 0 {
 			return errs.New(errs.Conflict, DependencyViolation, "resource %s has a dependent object", id).On(id)
@@ -169,7 +174,9 @@ func (tx *Tx) ownGroup(id string) (*Group, error) {
 }
 
 // Authorize adds rules to a group and returns them. It adds all of them or none.
-func (s *Service) Authorize(ctx context.Context, account, id string, egress bool, specs []RuleSpec, tagged tags.Set) ([]Rule, error) {
+func (s *Service) Authorize(
+	ctx context.Context, account, id string, egress bool, specs []RuleSpec, tagged tags.Set,
+) ([]Rule, error) {
 	var added []Rule
 	err := s.change(ctx, "network.Authorize", account, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
@@ -187,7 +194,8 @@ func (s *Service) Authorize(ctx context.Context, account, id string, egress bool
 				return invalid("The same permission must not appear multiple times")
 			}
 			if slices.ContainsFunc(g.Rules, func(o Rule) bool { return o.same(&r) }) {
-				return errs.New(errs.Exists, PermissionDuplicate, "the specified rule \"%s\" already exists", r.text()).On(id)
+				return errs.New(errs.Exists, PermissionDuplicate, "the specified rule \"%s\" already exists",
+					r.text()).On(id)
 			}
 			added = append(added, r)
 			tx.addRule(g, &r)
@@ -214,7 +222,9 @@ func (tx *Tx) putRules(g *Group, rules []Rule) error {
 }
 
 // Revoke removes rules from a group and returns them. It removes all of them or none.
-func (s *Service) Revoke(ctx context.Context, account, id string, egress bool, specs []RuleSpec, ruleIDs []string) ([]Rule, error) {
+func (s *Service) Revoke(
+	ctx context.Context, account, id string, egress bool, specs []RuleSpec, ruleIDs []string,
+) ([]Rule, error) {
 	var gone []Rule
 	err := s.change(ctx, "network.Revoke", account, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
@@ -239,7 +249,8 @@ func (s *Service) Revoke(ctx context.Context, account, id string, egress bool, s
 				return err
 			}
 			if !remove(func(o *Rule) bool { return o.same(&r) }) {
-				return errs.New(errs.NotFound, PermissionNotFound, "The specified rule does not exist in this security group.").On(id)
+				return errs.New(errs.NotFound, PermissionNotFound,
+					"The specified rule does not exist in this security group.").On(id)
 			}
 		}
 		for _, rule := range ruleIDs {
@@ -287,7 +298,8 @@ func (s *Service) ModifyRules(ctx context.Context, account, id string, changes [
 		for i := range rules {
 			for j := range i {
 				if rules[i].same(&rules[j]) {
-					return errs.New(errs.Exists, PermissionDuplicate, "the specified rule \"%s\" already exists", rules[i].text()).On(id)
+					return errs.New(errs.Exists, PermissionDuplicate, "the specified rule \"%s\" already exists",
+						rules[i].text()).On(id)
 				}
 			}
 		}
@@ -312,8 +324,11 @@ type RuleDescription struct {
 	Description string
 }
 
-// DescribeRules changes the descriptions of rules of one direction. The rules are given by their content or by their ids.
-func (s *Service) DescribeRules(ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription) error {
+// DescribeRules changes the descriptions of rules of one direction. The rules are given by their content or by their
+// ids.
+func (s *Service) DescribeRules(
+	ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription,
+) error {
 	return s.change(ctx, "network.DescribeRules", account, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
@@ -327,7 +342,8 @@ func (s *Service) DescribeRules(ctx context.Context, account, id string, egress 
 			}
 			at := slices.IndexFunc(rules, func(o Rule) bool { return o.same(&r) })
 			if at < 0 {
-				return errs.New(errs.NotFound, PermissionNotFound, "The specified rule does not exist in this security group.").On(id)
+				return errs.New(errs.NotFound, PermissionNotFound,
+					"The specified rule does not exist in this security group.").On(id)
 			}
 			rules[at].Description = r.Description
 		}
@@ -340,7 +356,8 @@ func (s *Service) DescribeRules(ctx context.Context, account, id string, egress 
 				return ids.NotFound(ids.SecurityGroupRule, d.Rule)
 			}
 			if !describable(d.Description) {
-				return invalid("Invalid rule description. Valid descriptions are strings less than 256 characters from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
+				return invalid("Invalid rule description. Valid descriptions are strings less than 256 characters "+
+					"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 			}
 			rules[at].Description = d.Description
 		}

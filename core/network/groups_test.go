@@ -30,19 +30,21 @@ func TestGroupNamesAreValidatedAndUnique(t *testing.T) {
 		spec GroupSpec
 		code errs.Reason
 	}{
-		"duplicate":          {GroupSpec{Name: "web", Description: "d"}, GroupDuplicate},
-		"reserved":           {GroupSpec{Name: "default", Description: "d"}, GroupReserved},
-		"like an id":         {GroupSpec{Name: "sg-web", Description: "d"}, InvalidValue},
-		"empty":              {GroupSpec{Description: "d"}, InvalidValue},
-		"blank":              {GroupSpec{Name: "  ", Description: "d"}, InvalidValue},
-		"long":               {GroupSpec{Name: strings.Repeat("x", 256), Description: "d"}, InvalidValue},
-		"odd characters":     {GroupSpec{Name: "wëb", Description: "d"}, InvalidValue},
-		"no description":     {GroupSpec{Name: "a"}, InvalidValue},
-		"long description":   {GroupSpec{Name: "a", Description: strings.Repeat("x", 256)}, InvalidValue},
-		"odd description":    {GroupSpec{Name: "a", Description: "a\nb"}, InvalidValue},
-		"malformed VPC":      {GroupSpec{VPC: "vpc-1", Name: "a", Description: "d"}, "InvalidVpcID.Malformed"},
-		"absent VPC":         {GroupSpec{VPC: "vpc-00000000000000000", Name: "a", Description: "d"}, "InvalidVpcID.NotFound"},
-		"somebody else's":    {GroupSpec{VPC: s.DefaultVPC(alice).ID, Name: "a", Description: "d"}, "InvalidVpcID.NotFound"},
+		"duplicate":        {GroupSpec{Name: "web", Description: "d"}, GroupDuplicate},
+		"reserved":         {GroupSpec{Name: "default", Description: "d"}, GroupReserved},
+		"like an id":       {GroupSpec{Name: "sg-web", Description: "d"}, InvalidValue},
+		"empty":            {GroupSpec{Description: "d"}, InvalidValue},
+		"blank":            {GroupSpec{Name: "  ", Description: "d"}, InvalidValue},
+		"long":             {GroupSpec{Name: strings.Repeat("x", 256), Description: "d"}, InvalidValue},
+		"odd characters":   {GroupSpec{Name: "wëb", Description: "d"}, InvalidValue},
+		"no description":   {GroupSpec{Name: "a"}, InvalidValue},
+		"long description": {GroupSpec{Name: "a", Description: strings.Repeat("x", 256)}, InvalidValue},
+		"odd description":  {GroupSpec{Name: "a", Description: "a\nb"}, InvalidValue},
+		"malformed VPC":    {GroupSpec{VPC: "vpc-1", Name: "a", Description: "d"}, "InvalidVpcID.Malformed"},
+		"absent VPC": {GroupSpec{VPC: "vpc-00000000000000000", Name: "a", Description: "d"},
+			"InvalidVpcID.NotFound"},
+		"somebody else's": {GroupSpec{VPC: s.DefaultVPC(alice).ID, Name: "a", Description: "d"},
+			"InvalidVpcID.NotFound"},
 		"fine in other VPCs": {GroupSpec{VPC: other.ID, Name: "web", Description: "d"}, ""},
 	} {
 		account := alice
@@ -74,9 +76,10 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 		specs []RuleSpec
 		code  errs.Reason
 	}{
-		"duplicate":             {[]RuleSpec{tcp(22, 22, "10.0.0.0/8")}, PermissionDuplicate},
-		"duplicate, unmasked":   {[]RuleSpec{tcp(22, 22, "10.1.2.3/8")}, PermissionDuplicate},
-		"duplicate by number":   {[]RuleSpec{{Protocol: "6", From: n(22), To: n(22), IPv4: "10.0.0.0/8"}}, PermissionDuplicate},
+		"duplicate":           {[]RuleSpec{tcp(22, 22, "10.0.0.0/8")}, PermissionDuplicate},
+		"duplicate, unmasked": {[]RuleSpec{tcp(22, 22, "10.1.2.3/8")}, PermissionDuplicate},
+		"duplicate by number": {[]RuleSpec{{Protocol: "6", From: n(22), To: n(22), IPv4: "10.0.0.0/8"}},
+			PermissionDuplicate},
 		"twice in one request":  {[]RuleSpec{tcp(80, 80, "0.0.0.0/0"), tcp(80, 80, "0.0.0.0/0")}, InvalidValue},
 		"one good, one bad":     {[]RuleSpec{tcp(80, 80, "0.0.0.0/0"), tcp(22, 22, "10.0.0.0/8")}, PermissionDuplicate},
 		"no protocol":           {[]RuleSpec{{From: n(1), To: n(2), IPv4: "0.0.0.0/0"}}, InvalidValue},
@@ -88,22 +91,33 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 		"ports backwards":       {[]RuleSpec{tcp(80, 22, "0.0.0.0/0")}, InvalidValue},
 		"port 65536":            {[]RuleSpec{tcp(0, 65536, "0.0.0.0/0")}, InvalidValue},
 		"port -1":               {[]RuleSpec{tcp(-1, -1, "0.0.0.0/0")}, InvalidValue},
-		"ICMP type 256":         {[]RuleSpec{{Protocol: "icmp", From: n(256), To: n(0), IPv4: "0.0.0.0/0"}}, InvalidValue},
-		"ICMP code of any type": {[]RuleSpec{{Protocol: "icmp", From: n(-1), To: n(0), IPv4: "0.0.0.0/0"}}, InvalidValue},
-		"ICMP without a type":   {[]RuleSpec{{Protocol: "icmp", IPv4: "0.0.0.0/0"}}, InvalidValue},
-		"no peer":               {[]RuleSpec{{Protocol: "-1"}}, MissingParameter},
-		"no CIDR":               {[]RuleSpec{tcp(1, 1, "10.0.0.1")}, InvalidValue},
-		"IPv6 as IPv4":          {[]RuleSpec{tcp(1, 1, "::/0")}, InvalidValue},
-		"IPv4 as IPv6":          {[]RuleSpec{{Protocol: "-1", IPv6: "0.0.0.0/0"}}, InvalidValue},
-		"mapped IPv6":           {[]RuleSpec{{Protocol: "-1", IPv6: "::ffff:10.0.0.0/104"}}, InvalidValue},
-		"malformed group":       {[]RuleSpec{{Protocol: "-1", Group: "sg-1"}}, "InvalidGroupId.Malformed"},
-		"absent group":          {[]RuleSpec{{Protocol: "-1", Group: "sg-00000000000000000"}}, "InvalidGroup.NotFound"},
-		"absent name":           {[]RuleSpec{{Protocol: "-1", GroupName: "nobody"}}, "InvalidGroup.NotFound"},
-		"group of another VPC":  {[]RuleSpec{{Protocol: "-1", Group: other.DefaultGroup}}, "InvalidGroup.NotFound"},
-		"another's group":       {[]RuleSpec{{Protocol: "-1", Group: s.DefaultVPC(alice).DefaultGroup, Owner: bob}}, "InvalidGroup.NotFound"},
-		"prefix list":           {[]RuleSpec{{Protocol: "-1", PrefixList: "pl-00000000"}}, "InvalidPrefixListID.NotFound"},
-		"odd description":       {[]RuleSpec{{Protocol: "-1", IPv4: "0.0.0.0/0", Description: text("ü")}}, InvalidValue},
-		"long description":      {[]RuleSpec{{Protocol: "-1", IPv4: "0.0.0.0/0", Description: text(strings.Repeat("x", 256))}}, InvalidValue},
+		"ICMP type 256": {[]RuleSpec{
+			{Protocol: "icmp", From: n(256), To: n(0), IPv4: "0.0.0.0/0"},
+		}, InvalidValue},
+		"ICMP code of any type": {[]RuleSpec{
+			{Protocol: "icmp", From: n(-1), To: n(0), IPv4: "0.0.0.0/0"},
+		}, InvalidValue},
+		"ICMP without a type":  {[]RuleSpec{{Protocol: "icmp", IPv4: "0.0.0.0/0"}}, InvalidValue},
+		"no peer":              {[]RuleSpec{{Protocol: "-1"}}, MissingParameter},
+		"no CIDR":              {[]RuleSpec{tcp(1, 1, "10.0.0.1")}, InvalidValue},
+		"IPv6 as IPv4":         {[]RuleSpec{tcp(1, 1, "::/0")}, InvalidValue},
+		"IPv4 as IPv6":         {[]RuleSpec{{Protocol: "-1", IPv6: "0.0.0.0/0"}}, InvalidValue},
+		"mapped IPv6":          {[]RuleSpec{{Protocol: "-1", IPv6: "::ffff:10.0.0.0/104"}}, InvalidValue},
+		"malformed group":      {[]RuleSpec{{Protocol: "-1", Group: "sg-1"}}, "InvalidGroupId.Malformed"},
+		"absent group":         {[]RuleSpec{{Protocol: "-1", Group: "sg-00000000000000000"}}, "InvalidGroup.NotFound"},
+		"absent name":          {[]RuleSpec{{Protocol: "-1", GroupName: "nobody"}}, "InvalidGroup.NotFound"},
+		"group of another VPC": {[]RuleSpec{{Protocol: "-1", Group: other.DefaultGroup}}, "InvalidGroup.NotFound"},
+		"another's group": {[]RuleSpec{
+			{Protocol: "-1", Group: s.DefaultVPC(alice).DefaultGroup, Owner: bob},
+		}, "InvalidGroup.NotFound"},
+		"prefix list": {[]RuleSpec{{Protocol: "-1", PrefixList: "pl-00000000"}},
+			"InvalidPrefixListID.NotFound"},
+		"odd description": {[]RuleSpec{
+			{Protocol: "-1", IPv4: "0.0.0.0/0", Description: text("ü")},
+		}, InvalidValue},
+		"long description": {[]RuleSpec{
+			{Protocol: "-1", IPv4: "0.0.0.0/0", Description: text(strings.Repeat("x", 256))},
+		}, InvalidValue},
 	} {
 		before := fmt.Sprint(s.Group(g.ID).Rules)
 		_, err := s.Authorize(t.Context(), alice, g.ID, false, c.specs, nil)
@@ -135,7 +149,8 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	testutil.Must(t, err)
 	for i, want := range []string{
 		"peer: " + web.ID + ", TCP, from port: 5432, to port: 5432, ALLOW", "peer: 10.1.0.0/16, 50, ALLOW",
-		"peer: 2001:db8::/32, ICMPV6, type: ALL, code: ALL, ALLOW", "peer: " + web.ID + ", ICMP, type: 8, code: ALL, ALLOW",
+		"peer: 2001:db8::/32, ICMPV6, type: ALL, code: ALL, ALLOW",
+		"peer: " + web.ID + ", ICMP, type: 8, code: ALL, ALLOW",
 		"peer: " + db.ID + ", ALL, ALLOW",
 	} {
 		if got := rules[i].text(); got != want {
@@ -150,9 +165,12 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 
 	// ModifyRules keeps ids and directions, and never creates a duplicate rule.
 	testutil.Must(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[0].ID, tcp(5433, 5433, "10.0.0.0/8")}}))
-	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[1].ID, tcp(5433, 5433, "10.0.0.0/8")}}), PermissionDuplicate)
-	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-00000000000000000", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.NotFound")
-	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-x", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.Malformed")
+	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[1].ID, tcp(5433, 5433, "10.0.0.0/8")}}),
+		PermissionDuplicate)
+	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-00000000000000000", tcp(1, 1, "10.0.0.0/8")}}),
+		"InvalidSecurityGroupRuleId.NotFound")
+	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-x", tcp(1, 1, "10.0.0.0/8")}}),
+		"InvalidSecurityGroupRuleId.Malformed")
 	audit(t, s)
 
 	// Descriptions can be set by a rule's content and by its id.
@@ -161,7 +179,8 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
 	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, nil, []RuleDescription{{rules[1].ID, "esp"}}))
 	refused(t, s.DescribeRules(ctx, alice, db.ID, true, []RuleSpec{spec}, nil), PermissionNotFound)
-	refused(t, s.DescribeRules(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}), "InvalidSecurityGroupRuleId.NotFound")
+	refused(t, s.DescribeRules(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}),
+		"InvalidSecurityGroupRuleId.NotFound")
 	for _, r := range s.Group(db.ID).Rules {
 		if want := map[string]string{rules[0].ID: "moved", rules[1].ID: "esp"}[r.ID]; r.Description != want {
 			t.Errorf("%s is described as %q, want %q", r.ID, r.Description, want)
@@ -195,7 +214,9 @@ func TestGroupQuotasAreEnforced(t *testing.T) {
 	s := openWith(t, c)
 	ctx := t.Context()
 	g := newGroup(t, s, "a")
-	specs := []RuleSpec{tcp(1, 1, "10.0.0.0/8"), tcp(2, 2, "10.0.0.0/8"), tcp(3, 3, "10.0.0.0/8"), tcp(4, 4, "10.0.0.0/8")}
+	specs := []RuleSpec{
+		tcp(1, 1, "10.0.0.0/8"), tcp(2, 2, "10.0.0.0/8"), tcp(3, 3, "10.0.0.0/8"), tcp(4, 4, "10.0.0.0/8"),
+	}
 	_, err := s.Authorize(ctx, alice, g.ID, false, specs, nil)
 	refused(t, err, LimitRules)
 	_, err = s.Authorize(ctx, alice, g.ID, false, specs[:3], nil)

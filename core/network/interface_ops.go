@@ -32,7 +32,9 @@ func (s *Service) InterfaceOfAttachment(account, attachment string) (*Interface,
 }
 
 // CreateInterface creates an interface that is not attached.
-func (s *Service) CreateInterface(ctx context.Context, account string, spec InterfaceSpec, tok idempotency.Token) (*Interface, error) {
+func (s *Service) CreateInterface(
+	ctx context.Context, account string, spec InterfaceSpec, tok idempotency.Token,
+) (*Interface, error) {
 	spec.Attach = nil
 	id, err := s.createIdempotent(ctx, "network.CreateInterface", account, tok, func(tx *Tx) (string, error) {
 		nic, err := tx.createInterface(spec)
@@ -117,7 +119,9 @@ func (s *Service) ModifyInterface(ctx context.Context, account, id string, ch In
 
 // AssignAddresses adds secondary private addresses to an interface: those in named, and n free ones. If move is true,
 // named addresses may be taken from other interfaces of the account.
-func (s *Service) AssignAddresses(ctx context.Context, account, id string, named []netip.Addr, n int, move bool) ([]netip.Addr, error) {
+func (s *Service) AssignAddresses(
+	ctx context.Context, account, id string, named []netip.Addr, n int, move bool,
+) ([]netip.Addr, error) {
 	var added []netip.Addr
 	err := s.change(ctx, "network.AssignAddresses", account, func(tx *Tx) error {
 		st := tx.state()
@@ -131,7 +135,8 @@ func (s *Service) AssignAddresses(ctx context.Context, account, id string, named
 			return ids.NotFound(ids.Subnet, nic.Subnet)
 		}
 		if len(nic.Addresses)+len(named)+n > s.limit.AddressesPerNIC {
-			return exceeded(LimitPrivateAddresses, "Number of private addresses will exceed limit of %d.", s.limit.AddressesPerNIC)
+			return exceeded(LimitPrivateAddresses, "Number of private addresses will exceed limit of %d.",
+				s.limit.AddressesPerNIC)
 		}
 		c := nic.edit()
 		for _, a := range slices.Concat(named, make([]netip.Addr, n)) {

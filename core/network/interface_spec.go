@@ -63,7 +63,8 @@ func (s *Service) defaultSubnet(account, zone string) (*Subnet, error) {
 			continue
 		}
 		for id := range st.inVPC.subnets.ids(d.VPC) {
-			if sub := st.subnets.get(id); sub != nil && sub.DefaultForZone && sub.Zone == z.Name { // a zone has at most one
+			if sub := st.subnets.get(id); sub != nil && sub.DefaultForZone && sub.Zone == z.Name {
+				// a zone has at most one
 				return sub, nil
 			}
 		}
@@ -71,7 +72,8 @@ func (s *Service) defaultSubnet(account, zone string) (*Subnet, error) {
 	if zone != "" {
 		return nil, errs.New(errs.Invalid, NoDefaultSubnet, "No default subnet for availability zone: '%s'.", zone)
 	}
-	return nil, errs.New(errs.Invalid, NoDefaultSubnet, "No subnets found for the default VPC '%s'. Please specify a subnet.", d.VPC)
+	return nil, errs.New(errs.Invalid, NoDefaultSubnet,
+		"No subnets found for the default VPC '%s'. Please specify a subnet.", d.VPC)
 }
 
 // subnet returns the subnet of a spec. The commit fails if the subnet is deleted meanwhile.
@@ -110,14 +112,16 @@ func (tx *Tx) groupsFor(sub *Subnet, byID, byName []string) ([]string, error) {
 			return nil, ids.NotFound(ids.SecurityGroup, id)
 		}
 		if g.VPC != sub.VPC {
-			return nil, errs.New(errs.Invalid, "InvalidParameter", "Security group %s and subnet %s belong to different networks.", id, sub.ID).On(id)
+			return nil, errs.New(errs.Invalid, "InvalidParameter",
+				"Security group %s and subnet %s belong to different networks.", id, sub.ID).On(id)
 		}
 		out = append(out, id)
 	}
 	for _, name := range byName {
 		h := peek(tx, st.names, groupName(sub.VPC, name))
 		if h == nil || require(tx, st.groups, h.ID) == nil {
-			return nil, errs.New(errs.NotFound, "InvalidGroup.NotFound", "The security group '%s' does not exist in VPC '%s'", name, sub.VPC).On(name)
+			return nil, errs.New(errs.NotFound, "InvalidGroup.NotFound",
+				"The security group '%s' does not exist in VPC '%s'", name, sub.VPC).On(name)
 		}
 		out = append(out, h.ID)
 	}

@@ -28,13 +28,15 @@ func (tx *Tx) createInterface(spec InterfaceSpec) (*Interface, error) {
 		return nil, err
 	}
 	st := tx.state()
-	if err := tx.quota(tx.account, quotaInterfaces, st.interfaces.byAccount.count(tx.account), tx.s.limit.Interfaces, LimitInterfaces,
+	if err := tx.quota(tx.account, quotaInterfaces, st.interfaces.byAccount.count(tx.account), tx.s.limit.Interfaces,
+		LimitInterfaces,
 		"You have reached the limit on the number of network interfaces that you can create."); err != nil {
 		return nil, err
 	}
 	nic := &Interface{
-		ID: ids.New(ids.NetworkInterface), Account: tx.account, VPC: sub.VPC, Subnet: sub.ID, Zone: sub.Zone, MAC: newMAC(),
-		Description: spec.Description, Groups: groups, SourceDestCheck: !spec.NoSrcCheck, AutoPublic: sub.MapPublicIP, Created: tx.now,
+		ID: ids.New(ids.NetworkInterface), Account: tx.account, VPC: sub.VPC, Subnet: sub.ID, Zone: sub.Zone,
+		MAC: newMAC(), Description: spec.Description, Groups: groups, SourceDestCheck: !spec.NoSrcCheck,
+		AutoPublic: sub.MapPublicIP, Created: tx.now,
 		Requester: spec.Requester,
 	}
 	switch {
@@ -61,7 +63,8 @@ func (tx *Tx) createInterface(spec InterfaceSpec) (*Interface, error) {
 // takeAddresses assigns private addresses to an interface. The first one of the result is the primary address.
 func (tx *Tx) takeAddresses(sub *Subnet, nic string, primary netip.Addr, more []netip.Addr, n int) ([]Address, error) {
 	if total := 1 + len(more) + n; total > tx.s.limit.AddressesPerNIC {
-		return nil, exceeded(LimitPrivateAddresses, "Number of private addresses will exceed limit of %d.", tx.s.limit.AddressesPerNIC)
+		return nil, exceeded(LimitPrivateAddresses, "Number of private addresses will exceed limit of %d.",
+			tx.s.limit.AddressesPerNIC)
 	}
 	var out []Address
 	take := func(a netip.Addr) error {
@@ -107,7 +110,8 @@ func (tx *Tx) takePrivate(sub *Subnet, nic string, a netip.Addr) (netip.Addr, er
 	case !a.IsValid():
 		var ok bool
 		if a, ok = tx.s.private.pick(sub.CIDR, reservedLow, reservedHigh, taken); !ok {
-			return a, exceeded(NoFreeAddress, "The specified subnet does not have enough free addresses to satisfy the request.")
+			return a, exceeded(NoFreeAddress,
+				"The specified subnet does not have enough free addresses to satisfy the request.")
 		}
 	case !sub.CIDR.Contains(a):
 		return a, invalid("Address %s does not fall within the subnet's address range", a)
@@ -164,8 +168,9 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 	}
 	nic = nic.edit()
 	nic.Attachment = &Attachment{
-		ID: ids.New(ids.InterfaceAttachment), Instance: a.Instance, InstanceAccount: tx.account, DeviceIndex: a.DeviceIndex,
-		NetworkCard: a.NetworkCard, DeleteOnTermination: a.DeleteOnTermination, Time: tx.now,
+		ID: ids.New(ids.InterfaceAttachment), Instance: a.Instance, InstanceAccount: tx.account,
+		DeviceIndex: a.DeviceIndex, NetworkCard: a.NetworkCard, DeleteOnTermination: a.DeleteOnTermination,
+		Time: tx.now,
 	}
 	if sub := peek(tx, tx.state().subnets, nic.Subnet); sub != nil && a.DeviceIndex == 0 {
 		nic.Attachment.ResourceName = cmp.Or(a.HostnameType, sub.HostnameType) == ResourceName
@@ -195,8 +200,8 @@ func (tx *Tx) takeAutoPublic(nic *Interface) error {
 	return nil
 }
 
-// dropPublic removes the public address from one address of an interface. An automatic address is released; an Elastic IP
-// still belongs to the account.
+// dropPublic removes the public address from one address of an interface. An automatic address is released; an Elastic
+// IP still belongs to the account.
 func (tx *Tx) dropPublic(nic *Interface, a *Address) {
 	st := tx.state()
 	switch {
@@ -223,7 +228,8 @@ func (tx *Tx) ofInstance(instance string) []*Interface {
 	st := tx.state()
 	var all []*Interface
 	for id := range st.ofInstance.ids(instance) {
-		if nic := read(tx, st.interfaces, id); nic != nil && nic.Attachment != nil && nic.Attachment.Instance == instance {
+		if nic := read(tx, st.interfaces, id); nic != nil && nic.Attachment != nil &&
+			nic.Attachment.Instance == instance {
 			all = append(all, nic)
 		}
 	}
@@ -261,8 +267,8 @@ func (tx *Tx) StartInstance(instance string) error {
 	})
 }
 
-// ReleaseInstance deletes the interfaces of a terminated instance that have DeleteOnTermination, and detaches the others.
-// Automatic public addresses are released. Calling it again has no effect.
+// ReleaseInstance deletes the interfaces of a terminated instance that have DeleteOnTermination, and detaches the
+// others. Automatic public addresses are released. Calling it again has no effect.
 func (tx *Tx) ReleaseInstance(instance string) error {
 	return tx.locked(func() error {
 		for _, nic := range tx.ofInstance(instance) {
@@ -276,7 +282,8 @@ func (tx *Tx) ReleaseInstance(instance string) error {
 	})
 }
 
-// detach detaches an interface. Automatic public addresses are released; Elastic IPs stay associated with the interface.
+// detach detaches an interface. Automatic public addresses are released; Elastic IPs stay associated with the
+// interface.
 func (tx *Tx) detach(nic *Interface) {
 	c := nic.edit()
 	c.Attachment = nil

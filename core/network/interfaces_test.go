@@ -45,10 +45,15 @@ func TestPrivateAddressesAreAssignedFromTheSubnet(t *testing.T) {
 	if n := s.FreeAddresses(sub); n != 0 {
 		t.Errorf("%d addresses are free", n)
 	}
-	err := s.inTx(t.Context(), alice, func(tx *Tx) error { _, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID}); return err })
+	err := s.inTx(t.Context(), alice, func(tx *Tx) error {
+		_, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID})
+		return err
+	})
 	refused(t, err, NoFreeAddress)
-	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(last.Attachment.Instance) }))
-	if got := launch(t, s, InterfaceSpec{Subnet: sub.ID}); got.Addresses[0].Private != last.Addresses[0].Private || got.MAC == last.MAC {
+	testutil.Must(t,
+		s.inTx(t.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(last.Attachment.Instance) }))
+	if got := launch(t, s, InterfaceSpec{Subnet: sub.ID}); got.Addresses[0].Private != last.Addresses[0].Private ||
+		got.MAC == last.MAC {
 		t.Errorf("got %v, want the address of %v", got, last)
 	}
 	refused(t, s.DeleteSubnet(t.Context(), alice, sub.ID), DependencyViolation)
@@ -62,7 +67,9 @@ func TestConcurrentLaunchesGetDifferentAddresses(t *testing.T) {
 	for i := range planned {
 		tx := s.Begin(&planned[i], alice)
 		for range 25 {
-			_, err := tx.CreateInterface(InterfaceSpec{Zone: "us-east-1a", Attach: &Attach{Instance: ids.New(ids.Instance)}})
+			_, err := tx.CreateInterface(InterfaceSpec{
+				Zone: "us-east-1a", Attach: &Attach{Instance: ids.New(ids.Instance)},
+			})
 			testutil.Must(t, err)
 		}
 		tx.Flush()
@@ -86,22 +93,30 @@ func TestInvalidInterfacesAreRefused(t *testing.T) {
 		spec InterfaceSpec
 		code errs.Reason
 	}{
-		"malformed subnet":     {InterfaceSpec{Subnet: "subnet-1"}, "InvalidSubnetID.Malformed"},
-		"absent subnet":        {InterfaceSpec{Subnet: "subnet-00000000000000000"}, "InvalidSubnetID.NotFound"},
-		"wrong zone":           {InterfaceSpec{Subnet: sub.ID, Zone: "us-east-1b"}, InvalidValue},
-		"absent zone":          {InterfaceSpec{Zone: "us-east-1z"}, InvalidValue},
-		"outside":              {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.32")}, InvalidValue},
-		"router's":             {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.17")}, InvalidValue},
-		"broadcast":            {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.31")}, InvalidValue},
-		"in use":               {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.25")}, AddressInUse},
-		"second in use":        {InterfaceSpec{Subnet: sub.ID, Secondary: []netip.Addr{addr("10.0.0.26"), addr("10.0.0.25")}}, AddressInUse},
-		"twice":                {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.26"), Secondary: []netip.Addr{addr("10.0.0.26")}}, AddressInUse},
-		"too many":             {InterfaceSpec{Subnet: sub.ID, SecondaryN: 50}, LimitPrivateAddresses},
-		"more than there are":  {InterfaceSpec{Subnet: sub.ID, SecondaryN: 11}, NoFreeAddress},
-		"malformed group":      {InterfaceSpec{Subnet: sub.ID, Groups: []string{"web"}}, "InvalidGroupId.Malformed"},
-		"absent group":         {InterfaceSpec{Subnet: sub.ID, Groups: []string{"sg-00000000000000000"}}, "InvalidGroup.NotFound"},
-		"absent name":          {InterfaceSpec{Subnet: sub.ID, GroupNames: []string{"nobody"}}, "InvalidGroup.NotFound"},
-		"group of another VPC": {InterfaceSpec{Subnet: sub.ID, Groups: []string{s.VPC(other.VPC).DefaultGroup}}, "InvalidParameter"},
+		"malformed subnet": {InterfaceSpec{Subnet: "subnet-1"}, "InvalidSubnetID.Malformed"},
+		"absent subnet":    {InterfaceSpec{Subnet: "subnet-00000000000000000"}, "InvalidSubnetID.NotFound"},
+		"wrong zone":       {InterfaceSpec{Subnet: sub.ID, Zone: "us-east-1b"}, InvalidValue},
+		"absent zone":      {InterfaceSpec{Zone: "us-east-1z"}, InvalidValue},
+		"outside":          {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.32")}, InvalidValue},
+		"router's":         {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.17")}, InvalidValue},
+		"broadcast":        {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.31")}, InvalidValue},
+		"in use":           {InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.25")}, AddressInUse},
+		"second in use": {InterfaceSpec{
+			Subnet: sub.ID, Secondary: []netip.Addr{addr("10.0.0.26"), addr("10.0.0.25")},
+		}, AddressInUse},
+		"twice": {InterfaceSpec{
+			Subnet: sub.ID, Private: addr("10.0.0.26"), Secondary: []netip.Addr{addr("10.0.0.26")},
+		}, AddressInUse},
+		"too many":            {InterfaceSpec{Subnet: sub.ID, SecondaryN: 50}, LimitPrivateAddresses},
+		"more than there are": {InterfaceSpec{Subnet: sub.ID, SecondaryN: 11}, NoFreeAddress},
+		"malformed group":     {InterfaceSpec{Subnet: sub.ID, Groups: []string{"web"}}, "InvalidGroupId.Malformed"},
+		"absent group": {InterfaceSpec{Subnet: sub.ID, Groups: []string{"sg-00000000000000000"}},
+			"InvalidGroup.NotFound"},
+		"absent name": {InterfaceSpec{Subnet: sub.ID, GroupNames: []string{"nobody"}},
+			"InvalidGroup.NotFound"},
+		"group of another VPC": {InterfaceSpec{
+			Subnet: sub.ID, Groups: []string{s.VPC(other.VPC).DefaultGroup},
+		}, "InvalidParameter"},
 	} {
 		before := len(s.Interfaces(alice))
 		err := s.inTx(t.Context(), alice, func(tx *Tx) error { _, err := tx.CreateInterface(c.spec); return err })
@@ -122,7 +137,9 @@ func TestTransactionSeesItsOwnChanges(t *testing.T) {
 	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) error {
 		seen := map[netip.Addr]bool{}
 		for i := range 11 {
-			nic, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID, Attach: &Attach{Instance: ids.New(ids.Instance)}})
+			nic, err := tx.CreateInterface(InterfaceSpec{
+				Subnet: sub.ID, Attach: &Attach{Instance: ids.New(ids.Instance)},
+			})
 			if err != nil {
 				return fmt.Errorf("interface %d: %w", i, err)
 			}
@@ -150,7 +167,10 @@ func TestConcurrentRequestsNeverShareAnAddress(t *testing.T) {
 		codes = map[errs.Reason]int{}
 		for i := range n {
 			wg.Go(func() {
-				err := []*Service{a, b}[i%2].inTx(t.Context(), alice, func(tx *Tx) error { _, err := tx.CreateInterface(spec); return err })
+				err := []*Service{a, b}[i%2].inTx(t.Context(), alice, func(tx *Tx) error {
+					_, err := tx.CreateInterface(spec)
+					return err
+				})
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil {
@@ -163,7 +183,8 @@ func TestConcurrentRequestsNeverShareAnAddress(t *testing.T) {
 		wg.Wait()
 		return won, codes
 	}
-	if won, codes := race(16, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.20")}); won != 1 || codes[AddressInUse] != 15 {
+	if won, codes := race(16, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.20")}); won != 1 ||
+		codes[AddressInUse] != 15 {
 		t.Errorf("%d got the address, the others %v", won, codes)
 	}
 	if won, codes := race(24, InterfaceSpec{Subnet: sub.ID}); won != 10 || codes[NoFreeAddress] != 14 {
@@ -203,7 +224,9 @@ func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	testutil.Must(t, err)
 	refused(t, start(first), NoPublicAddress)
 	// An Elastic IP replaces the automatic address, which becomes free. The Elastic IP survives a stop.
-	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Instance: second.Attachment.Instance})
+	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{
+		Allocation: e.Allocation, Instance: second.Attachment.Instance,
+	})
 	testutil.Must(t, err)
 	testutil.Must(t, start(first))
 	testutil.Must(t, stop(second))
@@ -213,7 +236,8 @@ func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	audit(t, s)
 	refused(t, s.ReleaseAddress(ctx, alice, e.Allocation), AddressInUse)
 	for range 2 { // twice is once
-		testutil.Must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(second.Attachment.Instance) }))
+		testutil.Must(t,
+			s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(second.Attachment.Instance) }))
 	}
 	testutil.Must(t, s.ReleaseAddress(ctx, alice, e.Allocation))
 	refused(t, s.ReleaseAddress(ctx, alice, e.Allocation), "InvalidAllocationID.NotFound")
@@ -262,11 +286,18 @@ func TestElasticIPsAreAssociatedAndReleased(t *testing.T) {
 		spec AssociateSpec
 		code errs.Reason
 	}{
-		"absent allocation":    {AssociateSpec{Allocation: "eipalloc-00000000000000000", Interface: one.ID}, "InvalidAllocationID.NotFound"},
-		"malformed allocation": {AssociateSpec{Allocation: "eipalloc", Interface: one.ID}, "InvalidAllocationID.Malformed"},
-		"absent interface":     {AssociateSpec{Allocation: e.Allocation, Interface: "eni-00000000000000000"}, "InvalidNetworkInterfaceID.NotFound"},
-		"absent instance":      {AssociateSpec{Allocation: e.Allocation, Instance: "i-00000000000000000"}, "InvalidInstanceID.NotFound"},
-		"no such address":      {AssociateSpec{Allocation: e.Allocation, Interface: one.ID, Private: addr("10.9.9.9")}, InvalidValue},
+		"absent allocation": {AssociateSpec{Allocation: "eipalloc-00000000000000000", Interface: one.ID},
+			"InvalidAllocationID.NotFound"},
+		"malformed allocation": {AssociateSpec{Allocation: "eipalloc", Interface: one.ID},
+			"InvalidAllocationID.Malformed"},
+		"absent interface": {AssociateSpec{
+			Allocation: e.Allocation, Interface: "eni-00000000000000000",
+		}, "InvalidNetworkInterfaceID.NotFound"},
+		"absent instance": {AssociateSpec{Allocation: e.Allocation, Instance: "i-00000000000000000"},
+			"InvalidInstanceID.NotFound"},
+		"no such address": {AssociateSpec{
+			Allocation: e.Allocation, Interface: one.ID, Private: addr("10.9.9.9"),
+		}, InvalidValue},
 	} {
 		if _, err := s.AssociateAddress(ctx, alice, c.spec); err == nil || errs.ReasonOf(err) != c.code {
 			t.Errorf("%s: got %v, want %s", name, err, c.code)
@@ -286,9 +317,13 @@ func TestInterfaceOperations(t *testing.T) {
 	sub := small(t, s)
 	vpc := s.VPC(sub.VPC)
 	tok := idempotency.Token{Account: alice, Action: "CreateNetworkInterface", Token: "once", Hash: [32]byte{1}}
-	nic, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d"}, tok)
+	nic, err := s.CreateInterface(ctx, alice, InterfaceSpec{
+		Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d",
+	}, tok)
 	testutil.Must(t, err)
-	same, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d"}, tok)
+	same, err := s.CreateInterface(ctx, alice, InterfaceSpec{
+		Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d",
+	}, tok)
 	testutil.Must(t, err)
 	if same.ID != nic.ID || nic.Addresses[0].Public.IsValid() || nic.Attachment != nil {
 		t.Errorf("made %+v and %+v", nic, same)
@@ -299,10 +334,14 @@ func TestInterfaceOperations(t *testing.T) {
 
 	g, err := s.CreateGroup(ctx, alice, GroupSpec{VPC: vpc.ID, Name: "web", Description: "d"})
 	testutil.Must(t, err)
-	testutil.Must(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{Groups: []string{g.ID}, Description: new("e"), SourceDestCheck: new(false)}))
+	testutil.Must(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{
+		Groups: []string{g.ID}, Description: new("e"), SourceDestCheck: new(false),
+	}))
 	refused(t, s.DeleteGroup(ctx, alice, g.ID), DependencyViolation)
-	refused(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{Groups: []string{s.DefaultVPC(alice).DefaultGroup}}), "InvalidParameter")
-	refused(t, s.ModifyInterface(ctx, bob, nic.ID, InterfaceChange{Description: new("x")}), "InvalidNetworkInterfaceID.NotFound")
+	refused(t, s.ModifyInterface(ctx, alice, nic.ID,
+		InterfaceChange{Groups: []string{s.DefaultVPC(alice).DefaultGroup}}), "InvalidParameter")
+	refused(t, s.ModifyInterface(ctx, bob, nic.ID, InterfaceChange{Description: new("x")}),
+		"InvalidNetworkInterfaceID.NotFound")
 	audit(t, s)
 
 	added, err := s.AssignAddresses(ctx, alice, nic.ID, []netip.Addr{addr("10.0.0.22")}, 2, false)
@@ -316,13 +355,17 @@ func TestInterfaceOperations(t *testing.T) {
 	_, err = s.AssignAddresses(ctx, alice, other.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}, 0, true)
 	refused(t, err, AddressInUse) // primary addresses do not move
 	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, added[:1]), InvalidValue)
-	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}), InvalidValue)
+	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}),
+		InvalidValue)
 	testutil.Must(t, s.UnassignAddresses(ctx, alice, nic.ID, added[1:]))
 	audit(t, s)
 
 	instance := ids.New(ids.Instance)
 	attach := func(id string) error {
-		return s.inTx(ctx, alice, func(tx *Tx) error { _, err := tx.Attach(id, Attach{Instance: instance}); return err })
+		return s.inTx(ctx, alice, func(tx *Tx) error {
+			_, err := tx.Attach(id, Attach{Instance: instance})
+			return err
+		})
 	}
 	testutil.Must(t, attach(nic.ID))
 	refused(t, attach(nic.ID), InterfaceInUse)

@@ -13,8 +13,8 @@ const (
 	OfInstance                       // by instance
 )
 
-// InterfaceIDs returns the ids of the interfaces that the index x lists for the id of. They may belong to any account and
-// have no order.
+// InterfaceIDs returns the ids of the interfaces that the index x lists for the id of. They may belong to any account
+// and have no order.
 func (s *Service) InterfaceIDs(x InterfaceIndex, of string) []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -33,7 +33,8 @@ func (s *Service) GroupIDs(vpc string) []string {
 	return slices.Collect(s.mu.state.inVPC.groups.ids(vpc))
 }
 
-// Holders returns the ids of the instances that the given interfaces are attached to. It may return an id several times.
+// Holders returns the ids of the instances that the given interfaces are attached to. It may return an id several
+// times.
 func (s *Service) Holders(interfaces ...string) []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -46,8 +47,8 @@ func (s *Service) Holders(interfaces ...string) []string {
 	return all
 }
 
-// InterfacesAfter returns at most n interfaces of an account, sorted by id, whose ids are greater than after. If n is less
-// than 1, it returns all of them.
+// InterfacesAfter returns at most n interfaces of an account, sorted by id, whose ids are greater than after. If n is
+// less than 1, it returns all of them.
 func (s *Service) InterfacesAfter(account, after string, n int) []*Interface {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

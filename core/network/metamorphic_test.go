@@ -39,7 +39,9 @@ func TestRandomOperationsKeepRowsConsistent(t *testing.T) {
 		var mu sync.Mutex
 		for client := range 4 {
 			wg.Go(func() {
-				w := &walker{t: t, s: []*Service{a, b}[client%2], r: rand.New(rand.NewPCG(seed, uint64(round*4+client)))}
+				w := &walker{
+					t: t, s: []*Service{a, b}[client%2], r: rand.New(rand.NewPCG(seed, uint64(round*4+client))),
+				}
 				for range 60 {
 					name, err := w.step()
 					if errs.KindOf(err) == errs.Internal && err != nil {
@@ -119,7 +121,8 @@ func (w *walker) tx(do func(*Tx) error) error {
 
 func (w *walker) steps() []step {
 	s, ctx := w.s, w.t.Context()
-	nic, sub, group, vpc := one(w, s.Interfaces(alice)), one(w, s.Subnets(alice)), one(w, s.Groups(alice)), one(w, s.VPCs(alice))
+	nic, sub, group, vpc := one(w, s.Interfaces(alice)), one(w, s.Subnets(alice)), one(w, s.Groups(alice)),
+		one(w, s.VPCs(alice))
 	gw, e, table := one(w, s.Gateways(alice)), one(w, s.ElasticIPs(alice)), one(w, s.RouteTables(alice))
 	instance := ids.New(ids.Instance)
 	if nic.Attachment != nil {
@@ -134,7 +137,11 @@ func (w *walker) steps() []step {
 	launch := func() error {
 		return w.tx(func(tx *Tx) error {
 			for range 1 + w.r.IntN(3) {
-				if _, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID, Groups: groups, Attach: &Attach{Instance: ids.New(ids.Instance), DeleteOnTermination: w.r.IntN(3) > 0}}); err != nil {
+				if _, err := tx.CreateInterface(InterfaceSpec{
+					Subnet: sub.ID, Groups: groups, Attach: &Attach{
+						Instance: ids.New(ids.Instance), DeleteOnTermination: w.r.IntN(3) > 0,
+					},
+				}); err != nil {
 					return err
 				}
 			}
@@ -151,7 +158,8 @@ func (w *walker) steps() []step {
 			return w.tx(func(tx *Tx) error { _, err := tx.Attach(nic.ID, Attach{Instance: instance}); return err })
 		}},
 		{"create interface", func() error {
-			_, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, SecondaryN: w.r.IntN(2)}, idempotency.Token{})
+			_, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, SecondaryN: w.r.IntN(2)},
+				idempotency.Token{})
 			return err
 		}},
 		{"delete interface", func() error { return s.DeleteInterface(ctx, alice, nic.ID) }},
@@ -166,7 +174,9 @@ func (w *walker) steps() []step {
 			return s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{nic.Addresses[len(nic.Addresses)-1].Private})
 		}},
 		{"create group", func() error {
-			_, err := s.CreateGroup(ctx, alice, GroupSpec{VPC: vpc.ID, Name: fmt.Sprint("g", w.r.IntN(2)), Description: "d"})
+			_, err := s.CreateGroup(ctx, alice, GroupSpec{
+				VPC: vpc.ID, Name: fmt.Sprint("g", w.r.IntN(2)), Description: "d",
+			})
 			return err
 		}},
 		{"delete group", func() error { return s.DeleteGroup(ctx, alice, group.ID) }},
@@ -175,7 +185,10 @@ func (w *walker) steps() []step {
 			_, err := s.Authorize(ctx, alice, group.ID, false, []RuleSpec{w.spec()}, nil)
 			return err
 		}},
-		{"revoke", func() error { _, err := s.Revoke(ctx, alice, group.ID, false, []RuleSpec{w.spec()}, nil); return err }},
+		{"revoke", func() error {
+			_, err := s.Revoke(ctx, alice, group.ID, false, []RuleSpec{w.spec()}, nil)
+			return err
+		}},
 		{"modify rule", func() error {
 			i := slices.IndexFunc(group.Rules, func(r Rule) bool { return !r.Egress })
 			if i < 0 {
@@ -189,7 +202,9 @@ func (w *walker) steps() []step {
 		}},
 		{"delete VPC", func() error { return s.DeleteVPC(ctx, alice, vpc.ID) }},
 		{"create subnet", func() error {
-			_, err := s.CreateSubnet(ctx, alice, SubnetSpec{VPC: vpc.ID, CIDR: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(16 * w.r.IntN(4))}), 28)})
+			_, err := s.CreateSubnet(ctx, alice, SubnetSpec{
+				VPC: vpc.ID, CIDR: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(16 * w.r.IntN(4))}), 28),
+			})
 			return err
 		}},
 		{"delete subnet", func() error { return s.DeleteSubnet(ctx, alice, sub.ID) }},
@@ -202,10 +217,15 @@ func (w *walker) steps() []step {
 		{"allocate", func() error { _, err := s.AllocateAddress(ctx, alice, nil); return err }},
 		{"release", func() error { return s.ReleaseAddress(ctx, alice, e.Allocation) }},
 		{"associate", func() error {
-			_, err := s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Interface: nic.ID, Reassociate: w.r.IntN(2) == 0})
+			_, err := s.AssociateAddress(ctx, alice, AssociateSpec{
+				Allocation: e.Allocation, Interface: nic.ID, Reassociate: w.r.IntN(2) == 0,
+			})
 			return err
 		}},
-		{"create table", func() error { _, err := s.CreateRouteTable(ctx, alice, vpc.ID, nil, idempotency.Token{}); return err }},
+		{"create table", func() error {
+			_, err := s.CreateRouteTable(ctx, alice, vpc.ID, nil, idempotency.Token{})
+			return err
+		}},
 		{"delete table", func() error { return s.DeleteRouteTable(ctx, alice, table.ID) }},
 		{"associate table", func() error {
 			if sub.RouteAssociate != "" {

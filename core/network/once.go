@@ -13,7 +13,9 @@ import (
 // createIdempotent is like change, for requests that create one resource and may have a client token. The commit also
 // records the token. If the token was used before, createIdempotent returns the id of the resource that was created
 // then.
-func (s *Service) createIdempotent(ctx context.Context, op, account string, tok idempotency.Token, decide func(*Tx) (string, error)) (string, error) {
+func (s *Service) createIdempotent(
+	ctx context.Context, op, account string, tok idempotency.Token, decide func(*Tx) (string, error),
+) (string, error) {
 	var id string
 	if !tok.Given() {
 		err := s.change(ctx, op, account, func(tx *Tx) (err error) { id, err = decide(tx); return err })

@@ -33,7 +33,9 @@ func (s *Service) TargetExists(vpc string, r *Route) bool {
 }
 
 // CreateRouteTable creates a route table that has only the local routes.
-func (s *Service) CreateRouteTable(ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token) (*RouteTable, error) {
+func (s *Service) CreateRouteTable(
+	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,
+) (*RouteTable, error) {
 	id, err := s.createIdempotent(ctx, "network.CreateRouteTable", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		if _, err := tx.inVPC(vpc); err != nil {
@@ -100,7 +102,8 @@ func (s *Service) AssociateRouteTable(ctx context.Context, account, id, subnet s
 			return invalid("Route table %s and subnet %s belong to different networks", id, subnet)
 		}
 		if sub.RouteTable != "" {
-			return fail(AlreadyAssociated, "the specified association for route table %s conflicts with an existing association", id).On(subnet)
+			return fail(AlreadyAssociated,
+				"the specified association for route table %s conflicts with an existing association", id).On(subnet)
 		}
 		c := *sub
 		c.RouteTable, c.RouteAssociate = id, assoc
@@ -145,8 +148,8 @@ func (s *Service) DisassociateRouteTable(ctx context.Context, account, assoc str
 	})
 }
 
-// ReplaceTableAssociation associates a subnet with another route table, or makes another table the main one of a VPC. It
-// returns the id of the new association.
+// ReplaceTableAssociation associates a subnet with another route table, or makes another table the main one of a VPC.
+// It returns the id of the new association.
 func (s *Service) ReplaceTableAssociation(ctx context.Context, account, assoc, id string) (string, error) {
 	fresh := ids.New(ids.RouteTableAssociation)
 	err := s.change(ctx, "network.ReplaceTableAssociation", account, func(tx *Tx) error {
@@ -194,21 +197,28 @@ func (tx *Tx) route(t *RouteTable, spec RouteSpec) (Route, error) {
 	r := Route{Destination: spec.Destination, Gateway: spec.Gateway}
 	switch {
 	case spec.NATGateway != "":
-		return r, errs.New(errs.NotFound, "InvalidNatGatewayID.NotFound", "The natGateway ID '%s' does not exist", spec.NATGateway).On(spec.NATGateway)
+		return r, errs.New(errs.NotFound, "InvalidNatGatewayID.NotFound", "The natGateway ID '%s' does not exist",
+			spec.NATGateway).On(spec.NATGateway)
 	case spec.Other != "":
-		return r, errs.New(errs.NotImplemented, Unsupported, "Routes to %s are not supported: targets of routes are internet gateways.", spec.Other)
+		return r, errs.New(errs.NotImplemented, Unsupported,
+			"Routes to %s are not supported: targets of routes are internet gateways.", spec.Other)
 	case spec.Gateway == "":
-		return r, errs.New(errs.Invalid, MissingParameter, "The request must contain exactly one of gatewayId, natGatewayId, networkInterfaceId, vpcPeeringConnectionId, egressOnlyInternetGatewayId, transitGatewayId, localGatewayId, carrierGatewayId, vpcEndpointId, coreNetworkArn")
+		return r, errs.New(errs.Invalid, MissingParameter, "The request must contain exactly one of gatewayId, "+
+			"natGatewayId, networkInterfaceId, vpcPeeringConnectionId, egressOnlyInternetGatewayId, "+
+			"transitGatewayId, localGatewayId, carrierGatewayId, vpcEndpointId, coreNetworkArn")
 	}
 	gw := require(tx, tx.state().gateways, spec.Gateway)
 	if gw == nil || gw.Account != tx.account {
-		return r, errs.New(errs.NotFound, "InvalidGatewayID.NotFound", "The gateway ID '%s' does not exist", spec.Gateway).On(spec.Gateway)
+		return r, errs.New(errs.NotFound, "InvalidGatewayID.NotFound", "The gateway ID '%s' does not exist",
+			spec.Gateway).On(spec.Gateway)
 	}
 	if gw.VPC != t.VPC {
 		return r, invalid("route table %s and network gateway %s belong to different networks", t.ID, gw.ID)
 	}
 	if r.Destination != anywhere4() {
-		return r, errs.New(errs.NotImplemented, Unsupported, "The route %s is not supported: routes to an internet gateway have the destination 0.0.0.0/0.", r.Destination)
+		return r, errs.New(errs.NotImplemented, Unsupported,
+			"The route %s is not supported: routes to an internet gateway have the destination 0.0.0.0/0.",
+			r.Destination)
 	}
 	return r, nil
 }
@@ -218,9 +228,12 @@ func (tx *Tx) localRoute(t *RouteTable, d netip.Prefix) bool {
 	return vpc != nil && slices.ContainsFunc(vpc.CIDRs, func(c CIDRAssociation) bool { return c.CIDR == d })
 }
 
-// editRoutes changes the routes of a table. It calls edit with the index of the route to d, or a negative one if there is
-// none.
-func (s *Service) editRoutes(ctx context.Context, op, account, id string, edit func(tx *Tx, t *RouteTable, at int) ([]Route, error), d netip.Prefix) error {
+// editRoutes changes the routes of a table. It calls edit with the index of the route to d, or a negative one if there
+// is none.
+func (s *Service) editRoutes(
+	ctx context.Context, op, account, id string, edit func(tx *Tx, t *RouteTable, at int) ([]Route, error),
+	d netip.Prefix,
+) error {
 	return s.change(ctx, op, account, func(tx *Tx) error {
 		t, err := tx.ownTable(id)
 		if err != nil {
@@ -249,7 +262,8 @@ func (s *Service) CreateRoute(ctx context.Context, account, id string, spec Rout
 		case err != nil:
 			return nil, err
 		case exists:
-			return nil, errs.New(errs.Exists, RouteExists, "The route identified by %s already exists.", spec.Destination).On(id)
+			return nil, errs.New(errs.Exists, RouteExists, "The route identified by %s already exists.",
+				spec.Destination).On(id)
 		}
 		return append(slices.Clone(t.Routes), r), nil
 	}, spec.Destination)
@@ -263,7 +277,9 @@ func (s *Service) ReplaceRoute(ctx context.Context, account, id string, spec Rou
 			return nil, err
 		}
 		if at < 0 {
-			return nil, errs.New(errs.Invalid, InvalidValue, "There is no route defined for '%s' in the route table. Use CreateRoute instead.", spec.Destination).On(id)
+			return nil, errs.New(errs.Invalid, InvalidValue,
+				"There is no route defined for '%s' in the route table. Use CreateRoute instead.",
+				spec.Destination).On(id)
 		}
 		routes := slices.Clone(t.Routes)
 		routes[at] = r
@@ -278,7 +294,8 @@ func (s *Service) DeleteRoute(ctx context.Context, account, id string, d netip.P
 			return nil, invalid("cannot remove local route %s in route table %s", d, id)
 		}
 		if at < 0 {
-			return nil, errs.New(errs.NotFound, RouteNotFound, "no route with destination-cidr-block %s in route table %s", d, id).On(id)
+			return nil, errs.New(errs.NotFound, RouteNotFound,
+				"no route with destination-cidr-block %s in route table %s", d, id).On(id)
 		}
 		return slices.Delete(slices.Clone(t.Routes), at, at+1), nil
 	}, d)

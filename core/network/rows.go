@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Rows of the control shard. Other packages keep rows there too, hence the common prefix. The tag after it is the kind of
-// the row. The rest of the key is an id or a name that consists of several parts.
+// Rows of the control shard. Other packages keep rows there too, hence the common prefix. The tag after it is the kind
+// of the row. The rest of the key is an id or a name that consists of several parts.
 const rowPrefix = "net."
 
 // The tags of rows.
@@ -43,7 +43,8 @@ func splitRow(key []byte) (tag byte, id string, ok bool) {
 	return key[len(rowPrefix)], string(key[len(rowPrefix)+1:]), true
 }
 
-// Names of several parts. They are unambiguous: ids contain no slash, and the first part is always an id of the same kind.
+// Names of several parts. They are unambiguous: ids contain no slash, and the first part is always an id of the same
+// kind.
 func privateName(subnet string, a netip.Addr) string { return subnet + "/" + a.String() }
 func groupName(vpc, name string) string              { return vpc + "/" + name }
 

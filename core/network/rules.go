@@ -42,7 +42,8 @@ const descriptionRunes = "._-:/()#,@[]+=&;{}!$*"
 
 func describable(s string) bool {
 	return len(s) <= maxDescription && strings.IndexFunc(s, func(r rune) bool {
-		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != ' ' && !strings.ContainsRune(descriptionRunes, r)
+		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && r != ' ' &&
+			!strings.ContainsRune(descriptionRunes, r)
 	}) < 0
 }
 
@@ -119,11 +120,12 @@ func ruleCIDR(text string, v6 bool) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// rule validates a spec and returns the rule, without an id. If the rule refers to a group, the commit fails if that group
-// is deleted meanwhile.
+// rule validates a spec and returns the rule, without an id. If the rule refers to a group, the commit fails if that
+// group is deleted meanwhile.
 func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	if spec.Protocol == "" {
-		return Rule{}, invalid("Invalid value 'null' for protocol. VPC security group rules must specify protocols explicitly.")
+		return Rule{}, invalid(
+			"Invalid value 'null' for protocol. VPC security group rules must specify protocols explicitly.")
 	}
 	protocol, err := ParseProtocol(spec.Protocol)
 	if err != nil {
@@ -135,7 +137,8 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	}
 	if d := spec.Description; d != nil {
 		if !describable(*d) {
-			return r, invalid("Invalid rule description. Valid descriptions are strings less than 256 characters from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
+			return r, invalid("Invalid rule description. Valid descriptions are strings less than 256 characters "+
+				"from the following set:  a-zA-Z0-9. %s", descriptionRunes[1:])
 		}
 		r.Description = *d
 	}
@@ -149,7 +152,8 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	case spec.PrefixList != "":
 		err = ids.NotFound(ids.PrefixList, spec.PrefixList)
 	default:
-		err = errs.New(errs.Invalid, MissingParameter, "The request must contain a source or destination: cidrIp, cidrIpv6, groupId or prefixListId")
+		err = errs.New(errs.Invalid, MissingParameter,
+			"The request must contain a source or destination: cidrIp, cidrIpv6, groupId or prefixListId")
 	}
 	return r, err
 }
@@ -176,7 +180,8 @@ func (tx *Tx) peer(g *Group, spec *RuleSpec) (string, error) {
 	case other == nil || other.Account != tx.account || spec.Owner != "" && spec.Owner != other.Account:
 		return "", ids.NotFound(ids.SecurityGroup, id)
 	case other.VPC != g.VPC:
-		return "", errs.New(errs.NotFound, "InvalidGroup.NotFound", "You have specified two resources that belong to different networks.").On(id)
+		return "", errs.New(errs.NotFound, "InvalidGroup.NotFound",
+			"You have specified two resources that belong to different networks.").On(id)
 	}
 	return id, nil
 }
@@ -191,7 +196,8 @@ func (r *Rule) Peer() string {
 
 // same reports whether two rules allow the same traffic. A group must not contain both.
 func (r *Rule) same(o *Rule) bool {
-	return r.Egress == o.Egress && r.Protocol == o.Protocol && r.From == o.From && r.To == o.To && r.CIDR == o.CIDR && r.Group == o.Group
+	return r.Egress == o.Egress && r.Protocol == o.Protocol && r.From == o.From && r.To == o.To && r.CIDR == o.CIDR &&
+		r.Group == o.Group
 }
 
 // text returns a rule as EC2 writes it in error messages.

@@ -22,8 +22,8 @@ type Config struct {
 	Zones  []Zone
 	// PublicPool lists the ranges of public addresses. The first and the last address of each range are not used.
 	PublicPool []netip.Prefix
-	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, because tools try
-	// to resolve a name that they get.
+	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, because tools
+	// try to resolve a name that they get.
 	PublicDomain string
 	Limits       Limits
 }
@@ -56,9 +56,9 @@ type Limits struct {
 // DefaultLimits returns EC2's default quotas, except for interfaces, of which a private cloud may have more.
 func DefaultLimits() Limits {
 	return Limits{
-		VPCs: 5, CIDRsPerVPC: 5, SubnetsPerVPC: 200, GroupsPerVPC: 2500, RulesPerGroup: 60, GroupsPerNIC: 5, Interfaces: 10_000,
-		AddressesPerNIC: 50, ElasticIPs: 5, Gateways: 5, RouteTablesPerVPC: 200, RoutesPerTable: 500, ACLsPerVPC: 200,
-		EntriesPerACL: 20, DHCPOptions: 100,
+		VPCs: 5, CIDRsPerVPC: 5, SubnetsPerVPC: 200, GroupsPerVPC: 2500, RulesPerGroup: 60, GroupsPerNIC: 5,
+		Interfaces: 10_000, AddressesPerNIC: 50, ElasticIPs: 5, Gateways: 5, RouteTablesPerVPC: 200,
+		RoutesPerTable: 500, ACLsPerVPC: 200, EntriesPerACL: 20, DHCPOptions: 100,
 	}
 }
 
@@ -118,7 +118,9 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
 	s.mu.changed = make(chan struct{})
 	var err error
-	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{Prefix: rowPrefix, What: "networks", Load: s.load, Apply: s.apply})
+	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
+		Prefix: rowPrefix, What: "networks", Load: s.load, Apply: s.apply,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("network: %w", err)
 	}
@@ -164,8 +166,8 @@ func (s *Service) PrivateName(a netip.Addr) string {
 	return "ip-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.PrivateDomain()
 }
 
-// Hostname returns the host name of the guest behind an interface. It contains either the private address or the instance
-// id.
+// Hostname returns the host name of the guest behind an interface. It contains either the private address or the
+// instance id.
 func (s *Service) Hostname(nic *Interface) string {
 	if at := nic.Attachment; at != nil && at.ResourceName {
 		return at.Instance + "." + s.PrivateDomain()

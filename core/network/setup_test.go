@@ -81,7 +81,8 @@ func launch(t testing.TB, s *Service, spec InterfaceSpec) *Interface {
 	}
 	testutil.Must(t, s.Ensure(t.Context(), alice))
 	var nic *Interface
-	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) (err error) { nic, err = tx.CreateInterface(spec); return err }))
+	testutil.Must(t,
+		s.inTx(t.Context(), alice, func(tx *Tx) (err error) { nic, err = tx.CreateInterface(spec); return err }))
 	return nic
 }
 
@@ -136,7 +137,9 @@ func audit(t testing.TB, s *Service) {
 			t.Errorf("counter %s is missing, want %d", name, n)
 		}
 	}
-	for what, rows := range map[string]*table[holderRecord]{"private": st.private, "public": st.public, "name": st.names, "rule": st.rules} {
+	for what, rows := range map[string]*table[holderRecord]{
+		"private": st.private, "public": st.public, "name": st.names, "rule": st.rules,
+	} {
 		have := map[string]string{}
 		for id, r := range rows.rows {
 			if r.v.ID != "" || len(r.v.Hosts) == 0 { // a released address has a row while a host claims it
@@ -168,7 +171,8 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 		if r.v.DHCPOptions != "" {
 			want[usersOf(r.v.DHCPOptions)]++
 		}
-		for what, has := range map[string]bool{"table": st.tables.get(r.v.MainTable) != nil, "ACL": st.acls.get(r.v.DefaultACL) != nil,
+		for what, has := range map[string]bool{"table": st.tables.get(r.v.MainTable) != nil,
+			"ACL":   st.acls.get(r.v.DefaultACL) != nil,
 			"group": st.groups.get(r.v.DefaultGroup) != nil} {
 			if !has {
 				t.Errorf("%s lacks its %s", id, what)
@@ -219,7 +223,8 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 				want[usersOf(mappedIn(r.v.VPC))]++
 				if a.Allocation == "" {
 					claim("public", a.Public.String(), id)
-				} else if e := st.elasticIPs.get(a.Allocation); e == nil || e.Interface != id || e.Private != a.Private || e.Association != a.Association {
+				} else if e := st.elasticIPs.get(a.Allocation); e == nil || e.Interface != id ||
+					e.Private != a.Private || e.Association != a.Association {
 					t.Errorf("%s says %v, its Elastic IP %v", id, a, e)
 				}
 			}

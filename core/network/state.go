@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// state holds all rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with a
-// lock.
+// state holds all rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with
+// a lock.
 type state struct {
 	byTag  map[byte]anyTable     // all of the following
 	byKind map[ids.Kind]anyTable // only tables of resources
@@ -50,25 +50,38 @@ type state struct {
 func newState() *state {
 	st := &state{
 		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
-		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{}, withTable: index{},
-		withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
+		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{},
+		withTable: index{}, withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
 		claims: index{}, released: map[string]bool{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}
 	in := &st.inVPC
-	in.subnets, in.groups, in.interfaces, in.tables, in.gateways, in.acls = index{}, index{}, index{}, index{}, index{}, index{}
+	in.subnets, in.groups, in.interfaces, in.tables, in.gateways, in.acls =
+		index{}, index{}, index{}, index{}, index{}, index{}
 
 	st.vpcs = newTable[VPC](st, ids.VPC, tagVPC, func(v *VPC) string { return v.Account }, st.linkVPC, st.unlinkVPC)
-	st.subnets = newTable[Subnet](st, ids.Subnet, tagSubnet, func(s *Subnet) string { return s.Account }, st.linkSubnet, st.unlinkSubnet)
-	st.groups = newTable[Group](st, ids.SecurityGroup, tagGroup, func(g *Group) string { return g.Account }, st.linkGroup, st.unlinkGroup)
-	st.interfaces = newTable[Interface](st, ids.NetworkInterface, tagInterface, func(i *Interface) string { return i.Account }, st.linkInterface, st.unlinkInterface)
-	st.tables = newTable[RouteTable](st, ids.RouteTable, tagTable, func(t *RouteTable) string { return t.Account }, st.linkTable, st.unlinkTable)
+	st.subnets = newTable[Subnet](st, ids.Subnet, tagSubnet, func(s *Subnet) string { return s.Account }, st.linkSubnet,
+		st.unlinkSubnet)
+	st.groups = newTable[Group](st, ids.SecurityGroup, tagGroup, func(g *Group) string { return g.Account },
+		st.linkGroup, st.unlinkGroup)
+	st.interfaces = newTable[Interface](st, ids.NetworkInterface, tagInterface, func(i *Interface) string {
+		return i.Account
+	}, st.linkInterface, st.unlinkInterface)
+	st.tables = newTable[RouteTable](st, ids.RouteTable, tagTable, func(t *RouteTable) string {
+		return t.Account
+	}, st.linkTable, st.unlinkTable)
 	st.gateways = newTable[Gateway](st, ids.InternetGateway, tagGateway, func(g *Gateway) string { return g.Account },
-		func(g *Gateway, id string) { in.gateways.add(g.VPC, id) }, func(g *Gateway, id string) { in.gateways.del(g.VPC, id) })
+		func(g *Gateway, id string) { in.gateways.add(g.VPC, id) }, func(g *Gateway, id string) {
+			in.gateways.del(g.VPC, id)
+		})
 	st.acls = newTable[ACL](st, ids.NetworkACL, tagACL, func(a *ACL) string { return a.Account },
 		func(a *ACL, id string) { in.acls.add(a.VPC, id) }, func(a *ACL, id string) { in.acls.del(a.VPC, id) })
-	st.dhcps = newTable[DHCPOptions](st, ids.DHCPOptions, tagDHCP, func(o *DHCPOptions) string { return o.Account }, nil, nil)
-	st.elasticIPs = newTable[ElasticIP](st, ids.Allocation, tagElasticIP, func(e *ElasticIP) string { return e.Account },
+	st.dhcps = newTable[DHCPOptions](st, ids.DHCPOptions, tagDHCP, func(o *DHCPOptions) string {
+		return o.Account
+	}, nil, nil)
+	st.elasticIPs = newTable[ElasticIP](st, ids.Allocation, tagElasticIP, func(e *ElasticIP) string {
+		return e.Account
+	},
 		func(e *ElasticIP, id string) { enter(st.associations, e.Association, id) },
 		func(e *ElasticIP, _ string) { delete(st.associations, e.Association) })
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)

@@ -45,7 +45,8 @@ func (s *Service) Zone(name, id string) (Zone, error) {
 	if name == "" {
 		param, value = "availabilityZoneId", id
 	}
-	return Zone{}, invalid("Value (%s) for parameter %s is invalid. Subnets can currently only be created in the following availability zones: %s.",
+	return Zone{}, invalid("Value (%s) for parameter %s is invalid. Subnets can currently only be created in the "+
+		"following availability zones: %s.",
 		value, param, strings.Join(names, ", "))
 }
 
@@ -75,8 +76,8 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 	return sub, err
 }
 
-// checkSubnetQuota returns an error if the VPC has as many subnets as it may have; createSubnetRows counts the new one. It also
-// returns an error if the VPC's default ACL allows some packets and denies others.
+// checkSubnetQuota returns an error if the VPC has as many subnets as it may have; createSubnetRows counts the new one.
+// It also returns an error if the VPC's default ACL allows some packets and denies others.
 func (tx *Tx) checkSubnetQuota(vpc *VPC) error {
 	st := tx.state()
 	if st.inVPC.subnets.count(vpc.ID) >= tx.s.limit.SubnetsPerVPC {
@@ -111,7 +112,8 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 		st := tx.state()
 		d := st.defaults.get(account)
 		if d.VPC == "" {
-			return errs.New(errs.NotFound, "DefaultVpcDoesNotExist", "No default VPC exists for this account in this region.")
+			return errs.New(errs.NotFound, "DefaultVpcDoesNotExist",
+				"No default VPC exists for this account in this region.")
 		}
 		vpc, err := tx.ownVPC(d.VPC)
 		if err != nil {
@@ -122,7 +124,8 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 		}
 		for _, have := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
 			if have.DefaultForZone && have.Zone == zone {
-				return errs.New(errs.Exists, DefaultSubnetExists, "'%s' is already the default subnet in %s.", have.ID, zone).On(have.ID)
+				return errs.New(errs.Exists, DefaultSubnetExists, "'%s' is already the default subnet in %s.", have.ID,
+					zone).On(have.ID)
 			}
 		}
 		for i := range maxZones {

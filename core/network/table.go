@@ -34,11 +34,14 @@ type record[T any] interface {
 	msgp.Unmarshaler
 }
 
-// newTable creates the table of a kind and adds it to the state. The rest of the package needs no other declaration for a
-// new kind.
-func newTable[T any, P record[T]](st *state, kind ids.Kind, tag byte, owner func(*T) string, link, unlink func(*T, string)) *table[T] {
+// newTable creates the table of a kind and adds it to the state. The rest of the package needs no other declaration for
+// a new kind.
+func newTable[T any, P record[T]](
+	st *state, kind ids.Kind, tag byte, owner func(*T) string, link, unlink func(*T, string),
+) *table[T] {
 	t := &table[T]{
-		kind: kind, tag: tag, rows: map[string]versioned[T]{}, byAccount: sorted{}, owner: owner, link: link, unlink: unlink,
+		kind: kind, tag: tag, rows: map[string]versioned[T]{}, byAccount: sorted{}, owner: owner, link: link,
+		unlink: unlink,
 		decode: func(data []byte) (*T, error) {
 			v := new(T)
 			return v, schema.Decode(data, P(v))

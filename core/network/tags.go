@@ -17,7 +17,8 @@ func (s *Service) TagRow(v kv.View, account, id string) ([]byte, bool, error) {
 	s.mu.RLock()
 	st := s.mu.state
 	s.mu.RUnlock()
-	t := st.byKind[k] // safe without the lock, because the set of tables never changes and their records are not used here
+	// safe without the lock, because the set of tables never changes and their records are not used here
+	t := st.byKind[k]
 	if t == nil {
 		return nil, false, nil
 	}

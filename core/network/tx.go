@@ -11,11 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Tx collects the changes of the network for one batch. It sees its own changes. It is not safe for concurrent use. After
-// an error, drop the batch.
+// Tx collects the changes of the network for one batch. It sees its own changes. It is not safe for concurrent use.
+// After an error, drop the batch.
 //
-// A Tx reads the memory of the Service, which may be older than the store. So it adds every row that a decision depends on
-// to the conditions of the batch, and the commit fails if such a row has changed.
+// A Tx reads the memory of the Service, which may be older than the store. So it adds every row that a decision depends
+// on to the conditions of the batch, and the commit fails if such a row has changed.
 type Tx struct {
 	s        *Service
 	b        *kv.Batch
@@ -85,7 +85,8 @@ func (tx *Tx) row(tag byte, id string) *txRow {
 	return r
 }
 
-// peek returns a record without adding a condition. It is for error messages, and for records that other conditions cover.
+// peek returns a record without adding a condition. It is for error messages, and for records that other conditions
+// cover.
 func peek[T any](tx *Tx, t *table[T], id string) *T {
 	if r := tx.rows[string(rowKey(t.tag, id))]; r != nil && r.write != writeNone {
 		v, _ := r.value.(*T)

@@ -11,8 +11,9 @@ import (
 //msgp:shim netip.Addr as:string using:addrText/textAddr mode:convert
 //msgp:shim netip.Prefix as:string using:prefixText/textPrefix mode:convert
 
-// The types below are what reads return and also what rows contain: MessagePack maps with short keys. Older programs skip
-// fields that were added later. A change that they must not skip needs a higher schema byte in front of the record.
+// The types below are what reads return and also what rows contain: MessagePack maps with short keys. Older programs
+// skip fields that were added later. A change that they must not skip needs a higher schema byte in front of the
+// record.
 
 // VPC is a virtual network.
 type VPC struct {

@@ -118,7 +118,8 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 			return err
 		}
 		in := &st.inVPC
-		if in.subnets.count(id) > 0 || in.gateways.count(id) > 0 || in.groups.count(id) > 1 || in.tables.count(id) > 1 || in.acls.count(id) > 1 {
+		if in.subnets.count(id) > 0 || in.gateways.count(id) > 0 || in.groups.count(id) > 1 ||
+			in.tables.count(id) > 1 || in.acls.count(id) > 1 {
 			return dependency(id, "vpc")
 		}
 		tx.unused(id)
@@ -184,15 +185,18 @@ func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr ne
 			return err
 		}
 		if tx.mayCoverPublic(id, cidr) {
-			return errs.New(errs.Invalid, VPCRange, "The CIDR '%s' is restricted: it contains public addresses.", cidr).On(id)
+			return errs.New(errs.Invalid, VPCRange, "The CIDR '%s' is restricted: it contains public addresses.",
+				cidr).On(id)
 		}
 		for _, have := range vpc.CIDRs {
 			if have.CIDR.Overlaps(cidr) {
-				return errs.New(errs.Invalid, InvalidValue, "The CIDR '%s' overlaps with CIDR '%s' of the vpc '%s'.", cidr, have.CIDR, id)
+				return errs.New(errs.Invalid, InvalidValue, "The CIDR '%s' overlaps with CIDR '%s' of the vpc '%s'.",
+					cidr, have.CIDR, id)
 			}
 		}
 		if len(vpc.CIDRs) >= tx.s.limit.CIDRsPerVPC {
-			return exceeded("CidrLimitExceeded", "This network '%s' has met its maximum number of allowed CIDRs: %d", id, tx.s.limit.CIDRsPerVPC)
+			return exceeded("CidrLimitExceeded", "This network '%s' has met its maximum number of allowed CIDRs: %d",
+				id, tx.s.limit.CIDRsPerVPC)
 		}
 		v := *vpc
 		v.CIDRs = append(slices.Clone(vpc.CIDRs), assoc)
@@ -235,11 +239,13 @@ func (s *Service) DisassociateCIDR(ctx context.Context, account, assoc string) (
 			}
 			gone = vpc.CIDRs[i]
 			if i == 0 {
-				return fail("OperationNotPermitted", "The vpc CIDR block with association ID %s may not be disassociated. It is the primary IPv4 CIDR block of the VPC", assoc).On(assoc)
+				return fail("OperationNotPermitted", "The vpc CIDR block with association ID %s may not be "+
+					"disassociated. It is the primary IPv4 CIDR block of the VPC", assoc).On(assoc)
 			}
 			for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
 				if gone.CIDR.Overlaps(sub.CIDR) {
-					return fail("InvalidCidr.InUse", "The vpc CIDR block with association ID %s may not be disassociated. The CIDR block contains subnets", assoc).On(assoc)
+					return fail("InvalidCidr.InUse", "The vpc CIDR block with association ID %s may not be "+
+						"disassociated. The CIDR block contains subnets", assoc).On(assoc)
 				}
 			}
 			v := *vpc

@@ -15,7 +15,8 @@ func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 func TestVPCsAreCreatedModifiedAndDeleted(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	for cidr, code := range map[string]errs.Reason{
-		"10.0.0.0/15": VPCRange, "10.0.0.0/29": VPCRange, "169.254.0.0/16": VPCRange, "224.0.0.0/16": VPCRange, "127.0.0.0/16": VPCRange,
+		"10.0.0.0/15": VPCRange, "10.0.0.0/29": VPCRange, "169.254.0.0/16": VPCRange, "224.0.0.0/16": VPCRange,
+		"127.0.0.0/16": VPCRange,
 	} {
 		_, err := s.CreateVPC(ctx, alice, VPCSpec{CIDR: prefix(cidr)})
 		if errs.ReasonOf(err) != code {
@@ -81,9 +82,12 @@ func TestInvalidSubnetsAreRefused(t *testing.T) {
 		"overlapping":    {SubnetSpec{VPC: sub.VPC, CIDR: prefix("10.0.0.0/24")}, SubnetConflict},
 		"absent zone":    {SubnetSpec{VPC: sub.VPC, CIDR: prefix("10.0.1.0/24"), Zone: "us-east-1z"}, InvalidValue},
 		"absent zone id": {SubnetSpec{VPC: sub.VPC, CIDR: prefix("10.0.1.0/24"), ZoneID: "use1-az9"}, InvalidValue},
-		"zones differ":   {SubnetSpec{VPC: sub.VPC, CIDR: prefix("10.0.1.0/24"), Zone: "us-east-1a", ZoneID: "use1-az2"}, InvalidValue},
-		"malformed VPC":  {SubnetSpec{VPC: "vpc-x", CIDR: prefix("10.0.1.0/24")}, "InvalidVpcID.Malformed"},
-		"absent VPC":     {SubnetSpec{VPC: "vpc-00000000000000000", CIDR: prefix("10.0.1.0/24")}, "InvalidVpcID.NotFound"},
+		"zones differ": {SubnetSpec{
+			VPC: sub.VPC, CIDR: prefix("10.0.1.0/24"), Zone: "us-east-1a", ZoneID: "use1-az2",
+		}, InvalidValue},
+		"malformed VPC": {SubnetSpec{VPC: "vpc-x", CIDR: prefix("10.0.1.0/24")}, "InvalidVpcID.Malformed"},
+		"absent VPC": {SubnetSpec{VPC: "vpc-00000000000000000", CIDR: prefix("10.0.1.0/24")},
+			"InvalidVpcID.NotFound"},
 	} {
 		before := len(s.Subnets(alice))
 		_, err := s.CreateSubnet(t.Context(), alice, c.spec)
@@ -120,11 +124,14 @@ func TestRouteTableOperations(t *testing.T) {
 		spec RouteSpec
 		code errs.Reason
 	}{
-		"local":            {RouteSpec{Destination: vpc.CIDRs[0].CIDR, Gateway: gw.ID}, Unsupported},
-		"part of the way":  {RouteSpec{Destination: prefix("8.8.8.0/24"), Gateway: gw.ID}, Unsupported},
-		"absent gateway":   {RouteSpec{Destination: anywhere4(), Gateway: "igw-00000000000000000"}, "InvalidGatewayID.NotFound"},
-		"another VPC's":    {RouteSpec{Destination: anywhere4(), Gateway: other.ID}, InvalidValue},
-		"absent NAT":       {RouteSpec{Destination: anywhere4(), NATGateway: "nat-00000000000000000"}, "InvalidNatGatewayID.NotFound"},
+		"local":           {RouteSpec{Destination: vpc.CIDRs[0].CIDR, Gateway: gw.ID}, Unsupported},
+		"part of the way": {RouteSpec{Destination: prefix("8.8.8.0/24"), Gateway: gw.ID}, Unsupported},
+		"absent gateway": {RouteSpec{Destination: anywhere4(), Gateway: "igw-00000000000000000"},
+			"InvalidGatewayID.NotFound"},
+		"another VPC's": {RouteSpec{Destination: anywhere4(), Gateway: other.ID}, InvalidValue},
+		"absent NAT": {RouteSpec{
+			Destination: anywhere4(), NATGateway: "nat-00000000000000000",
+		}, "InvalidNatGatewayID.NotFound"},
 		"an instance":      {RouteSpec{Destination: anywhere4(), Other: "i-00000000000000000"}, Unsupported},
 		"no target at all": {RouteSpec{Destination: anywhere4()}, MissingParameter},
 	} {
@@ -185,7 +192,8 @@ func TestACLOperations(t *testing.T) {
 		return e
 	}
 	for _, n := range []int{0, 32767, -1} {
-		refused(t, s.CreateACLEntry(ctx, alice, acl.ID, ACLEntry{Number: n, Protocol: Any, CIDR: anywhere4()}), InvalidValue)
+		refused(t, s.CreateACLEntry(ctx, alice, acl.ID, ACLEntry{Number: n, Protocol: Any, CIDR: anywhere4()}),
+			InvalidValue)
 	}
 	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(200, false, "-1")))
 	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "50")))
@@ -234,7 +242,9 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	}
 	add := func(egress bool, number int, cidr string, v6 bool) {
 		t.Helper()
-		e, err := (&ACLEntrySpec{Number: number, Egress: egress, Allow: true, Protocol: "-1", CIDR: cidr, IPv6: v6}).Entry()
+		e, err := (&ACLEntrySpec{
+			Number: number, Egress: egress, Allow: true, Protocol: "-1", CIDR: cidr, IPv6: v6,
+		}).Entry()
 		testutil.Must(t, err)
 		testutil.Must(t, s.CreateACLEntry(ctx, alice, sub.ACL, e))
 	}
@@ -254,15 +264,19 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 func TestDHCPOptionsAreValidatedAndAssociated(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	for name, options := range map[string][]DHCPOption{
-		"none": nil, "no value": {{Key: "domain-name"}}, "unknown": {{"mtu", []string{"9000"}}}, "no address": {{"ntp-servers", []string{"pool"}}},
-		"bad domain": {{"domain-name", []string{"a/b"}}}, "twice": {{"domain-name", []string{"a"}}, {"domain-name", []string{"b"}}},
-		"too many": {{"domain-name-servers", []string{"1.1.1.1", "1.1.1.2", "1.1.1.3", "1.1.1.4", "1.1.1.5"}}}, "node": {{"netbios-node-type", []string{"3"}}},
+		"none": nil, "no value": {{Key: "domain-name"}}, "unknown": {{"mtu", []string{"9000"}}},
+		"no address": {{"ntp-servers", []string{"pool"}}}, "bad domain": {{"domain-name", []string{"a/b"}}},
+		"twice":    {{"domain-name", []string{"a"}}, {"domain-name", []string{"b"}}},
+		"too many": {{"domain-name-servers", []string{"1.1.1.1", "1.1.1.2", "1.1.1.3", "1.1.1.4", "1.1.1.5"}}},
+		"node":     {{"netbios-node-type", []string{"3"}}},
 	} {
 		if _, err := s.CreateDHCPOptions(ctx, alice, options, nil); err == nil || errs.KindOf(err) != errs.Invalid {
 			t.Errorf("%s: CreateDHCPOptions returned %v, want an error of kind Invalid", name, err)
 		}
 	}
-	own, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"domain-name-servers", []string{ProvidedDNS}}, {"domain-name", []string{"example.com"}}}, nil)
+	own, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{
+		{"domain-name-servers", []string{ProvidedDNS}}, {"domain-name", []string{"example.com"}},
+	}, nil)
 	testutil.Must(t, err)
 	ntp, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"ntp-servers", []string{"10.0.0.1"}}}, nil)
 	testutil.Must(t, err)
@@ -271,7 +285,8 @@ func TestDHCPOptionsAreValidatedAndAssociated(t *testing.T) {
 	refused(t, s.AssociateDHCPOptions(ctx, alice, "dopt-00000000000000000", vpc.ID), "InvalidDhcpOptionID.NotFound")
 	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, own.ID, vpc.ID))
 	nic := launch(t, s, InterfaceSpec{})
-	if got := fmt.Sprint(s.Desired([]string{nic.ID}).VPCs[0].DHCP.Options); got != "[{domain-name [example.com]} {domain-name-servers [AmazonProvidedDNS]}]" {
+	if got := fmt.Sprint(s.Desired([]string{nic.ID}).VPCs[0].DHCP.Options); got !=
+		"[{domain-name [example.com]} {domain-name-servers [AmazonProvidedDNS]}]" {
 		t.Errorf("the host is told %s", got)
 	}
 	refused(t, s.DeleteDHCPOptions(ctx, alice, own.ID), DependencyViolation)

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// An account has a public access block for all its buckets, including future ones. It is combined with the block of each
-// bucket: what either of them blocks is blocked. Source: S3 User Guide, "Blocking public access", "S3 applies the most
-// restrictive combination".
+// An account has a public access block for all its buckets, including future ones. It is combined with the block of
+// each bucket: what either of them blocks is blocked. Source: S3 User Guide, "Blocking public access", "S3 applies the
+// most restrictive combination".
 const (
 	actGetAccountAccess = "s3:GetAccountPublicAccessBlock"
 	actPutAccountAccess = "s3:PutAccountPublicAccessBlock"
@@ -35,7 +35,9 @@ func readAccountAccess(view kv.View, account string) (bucketconfig.PublicAccessB
 }
 
 // AccountPublicAccess returns the public access block of an account.
-func (s *ConfigService) AccountPublicAccess(ctx context.Context, who iam.Principal, account string) (bucketconfig.PublicAccessBlock, error) {
+func (s *ConfigService) AccountPublicAccess(
+	ctx context.Context, who iam.Principal, account string,
+) (bucketconfig.PublicAccessBlock, error) {
 	err := s.ofAccount(ctx, &who, actGetAccountAccess, account)
 	var v kv.Value
 	if err == nil {
@@ -50,13 +52,17 @@ func (s *ConfigService) AccountPublicAccess(ctx context.Context, who iam.Princip
 	return parseJSON[bucketconfig.PublicAccessBlock](v.Data)
 }
 
-// PutAccountPublicAccess replaces the public access block of an account. With a nil p it deletes the block; it is no error
-// if there is none.
-func (s *ConfigService) PutAccountPublicAccess(ctx context.Context, who iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
+// PutAccountPublicAccess replaces the public access block of an account. With a nil p it deletes the block; it is no
+// error if there is none.
+func (s *ConfigService) PutAccountPublicAccess(
+	ctx context.Context, who iam.Principal, account string, p *bucketconfig.PublicAccessBlock,
+) error {
 	return failed("object.PutAccountPublicAccess", account, s.putAccountAccess(ctx, &who, account, p))
 }
 
-func (s *ConfigService) putAccountAccess(ctx context.Context, who *iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
+func (s *ConfigService) putAccountAccess(
+	ctx context.Context, who *iam.Principal, account string, p *bucketconfig.PublicAccessBlock,
+) error {
 	if err := s.ofAccount(ctx, who, actPutAccountAccess, account); err != nil {
 		return err
 	}

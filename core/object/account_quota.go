@@ -13,11 +13,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// accountQuotas enforces the quotas of accounts. The usage of an account is the sum of the counters of all its buckets, and
-// no single commit can be conditioned on all of them. So this node computes the sum and adds every growth that it admits.
-// The result is never less than the real usage, so on a single node a quota is never exceeded. The sum is computed again
-// when it is older than useAge, and before a request is refused. With several nodes, each one sees the writes of the others
-// with that delay.
+// accountQuotas enforces the quotas of accounts. The usage of an account is the sum of the counters of all its buckets,
+// and no single commit can be conditioned on all of them. So this node computes the sum and adds every growth that it
+// admits. The result is never less than the real usage, so on a single node a quota is never exceeded. The sum is
+// computed again when it is older than useAge, and before a request is refused. With several nodes, each one sees the
+// writes of the others with that delay.
 type accountQuotas struct {
 	any atomic.Bool // whether any account has a quota; if not, nothing is looked up
 
@@ -74,8 +74,8 @@ func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota,
 	return l, u, nil
 }
 
-// reserveInAccount counts growth against the quota of an account before it is committed. The caller must call done with the outcome
-// of the commit.
+// reserveInAccount counts growth against the quota of an account before it is committed. The caller must call done with
+// the outcome of the commit.
 func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g growth) (done func(ok bool), err error) {
 	if !s.accounts.any.Load() {
 		return nothingReserved, nil
@@ -92,8 +92,8 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 			(l.Bytes == 0 || grown == 0 || u.used.Bytes+grown <= l.Bytes)
 	}
 	if time.Since(u.at) > maxUsageAge || !fits() {
-		// The lock keeps other growth out until the sum is complete. Growth that is being committed now may be missing in
-		// the sum, so it is added. If the sum has it already, it counts twice until the next sum.
+		// The lock keeps other growth out until the sum is complete. Growth that is being committed now may be missing
+		// in the sum, so it is added. If the sum has it already, it counts twice until the next sum.
 		started := time.Now()
 		used, err := s.sumAccountUsage(ctx, account)
 		if err != nil {

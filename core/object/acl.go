@@ -23,7 +23,10 @@ const (
 	PermFullControl Permission = 5
 )
 
-var permissionNames = [...]string{PermRead: "READ", PermWrite: "WRITE", PermReadACP: "READ_ACP", PermWriteACP: "WRITE_ACP", PermFullControl: "FULL_CONTROL"}
+var permissionNames = [...]string{
+	PermRead: "READ", PermWrite: "WRITE", PermReadACP: "READ_ACP", PermWriteACP: "WRITE_ACP",
+	PermFullControl: "FULL_CONTROL",
+}
 
 // String returns the S3 name of p.
 func (p Permission) String() string {
@@ -102,22 +105,23 @@ type ACLInput struct {
 	Grants []Grant
 	Given  bool   // the request has a list of grants, which may be empty
 	Owner  string // canonical ID of the owner in the document; "" if it names none
-	ByName bool   // the grants came in headers, whose errors name the parts of a grantee differently than those of documents
+	// the grants came in headers, whose errors name the parts of a grantee differently than those of documents
+	ByName bool
 }
 
 // IsZero reports whether the request has no access control list.
 func (in *ACLInput) IsZero() bool { return in.Canned == "" && !in.Given }
 
-// awsExec is the canonical ID of the account that the canned ACL aws-exec-read lets read. EC2 uses it to fetch bundles of
-// images.
+// awsExec is the canonical ID of the account that the canned ACL aws-exec-read lets read. EC2 uses it to fetch bundles
+// of images.
 const awsExec = "6aa5a366c34c1cbe25dc49211496e913e0351eb0e8c37aa3477e40942ec6b97c"
 
-// grantList is the grants of an access control list, in the order they were given. Nil stands for the default list, which
-// gives the owner full control and nobody else anything. Most objects have that list, so it is not stored.
+// grantList is the grants of an access control list, in the order they were given. Nil stands for the default list,
+// which gives the owner full control and nobody else anything. Most objects have that list, so it is not stored.
 type grantList []Grant
 
-// encode returns the stored form of the list: the number of grants, then for each its permission, its group and, if it has
-// no group, its canonical ID.
+// encode returns the stored form of the list: the number of grants, then for each its permission, its group and, if it
+// has no group, its canonical ID.
 func (l grantList) encode() []byte {
 	if l == nil {
 		return nil
@@ -227,8 +231,8 @@ func (l grantList) onlyOwner(owner Owner) bool {
 	return true
 }
 
-// allows reports whether the list gives a principal the permission on something that the account owner owns. A grant to an
-// account is for its root user only. Users of the owning account get their permissions from policies.
+// allows reports whether the list gives a principal the permission on something that the account owner owns. A grant to
+// an account is for its root user only. Users of the owning account get their permissions from policies.
 func (l grantList) allows(who *iam.Principal, want Permission, owner string, ignorePublic bool) bool {
 	for i := range l {
 		g := &l[i]
@@ -310,9 +314,9 @@ func badGrantee(in *ACLInput, id string) error {
 	return e
 }
 
-// canned returns the grants of a canned ACL. A name means the same for objects and buckets, where it has a meaning for both.
-// Groups come before the owner. The order has no effect on access, but readers mostly look for whether a list is public.
-// Lists that are given as grants keep their order.
+// canned returns the grants of a canned ACL. A name means the same for objects and buckets, where it has a meaning for
+// both. Groups come before the owner. The order has no effect on access, but readers mostly look for whether a list is
+// public. Lists that are given as grants keep their order.
 func canned(name string, owner, bucketOwner Owner) (grantList, error) {
 	l := ownerOnly(owner)
 	group := func(g Group, perms ...Permission) grantList {

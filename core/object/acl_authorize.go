@@ -40,9 +40,11 @@ func aclRuleOf(action string) aclRule {
 }
 
 // allowedByACL authorizes a request in a bucket where access control lists are enabled. There, an object belongs to its
-// owner. The bucket's policy can deny other principals access to the object, but cannot allow it. Neither can the bucket's
-// owner.
-func (az *authorizer) allowedByACL(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+// owner. The bucket's policy can deny other principals access to the object, but cannot allow it. Neither can the
+// bucket's owner.
+func (az *authorizer) allowedByACL(
+	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
+) error {
 	rule := aclRuleOf(q.action)
 	list, owner := b.settings.acl, b.Owner
 	if rule.object || q.owner != "" {
@@ -98,8 +100,8 @@ func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (g
 
 // writeGranted reports whether the list of a bucket lets a principal write. WRITE allows new objects only. Replacing or
 // deleting an existing object needs the owner of the bucket or of that object, or a policy. Source: S3 API reference,
-// CreateBucket, x-amz-grant-write: "Allows grantee to create new objects in the bucket. For the bucket and object owners of
-// existing objects, also allows deletions and overwrites of those objects."
+// CreateBucket, x-amz-grant-write: "Allows grantee to create new objects in the bucket. For the bucket and object
+// owners of existing objects, also allows deletions and overwrites of those objects."
 func (az *authorizer) writeGranted(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) (bool, error) {
 	if !b.settings.acl.explicit(b.Owner).allows(who, PermWrite, b.Owner.AccountID, b.settings.access.IgnorePublicACLs) {
 		return false, nil
@@ -140,18 +142,24 @@ func (b *bucket) accountOwning(r *record) string {
 	return r.Owner
 }
 
-// mayReplace checks that a principal may replace, hide or delete the version that the transaction found. The principal was
-// authorized before its body was read, but for the object that was current then. A nil principal is the server itself.
+// mayReplace checks that a principal may replace, hide or delete the version that the transaction found. The principal
+// was authorized before its body was read, but for the object that was current then. A nil principal is the server
+// itself.
 func (tx *keyTx) mayReplace(who *iam.Principal, action string, r *record) error {
-	if who == nil || r == nil || r.Is(rows.FlagMarker) || !tx.b.settings.ownership.aclsEnabled() || tx.b.ownedByRoot(who) {
+	if who == nil || r == nil || r.Is(rows.FlagMarker) || !tx.b.settings.ownership.aclsEnabled() ||
+		tx.b.ownedByRoot(who) {
 		return nil
 	}
-	return tx.writer.access.allowed(tx.ctx, who, tx.b, accessRequest{action: action, key: tx.key, replacedOwner: tx.b.accountOwning(r)})
+	return tx.writer.access.allowed(tx.ctx, who, tx.b, accessRequest{
+		action: action, key: tx.key, replacedOwner: tx.b.accountOwning(r),
+	})
 }
 
-// uploadFor returns an upload if the principal may do action to it. A principal that may write only because of the bucket's
-// access control list finds only the uploads of its own account.
-func (az *authorizer) uploadFor(ctx context.Context, who *iam.Principal, action string, b *bucket, key, id string) (*upload, error) {
+// uploadFor returns an upload if the principal may do action to it. A principal that may write only because of the
+// bucket's access control list finds only the uploads of its own account.
+func (az *authorizer) uploadFor(
+	ctx context.Context, who *iam.Principal, action string, b *bucket, key, id string,
+) (*upload, error) {
 	u, err := az.index.findUpload(ctx, b, key, id)
 	if err != nil || !b.settings.ownership.aclsEnabled() || b.ownedByRoot(who) {
 		return u, err

@@ -32,12 +32,16 @@ func (s *Service) objectACL(ctx context.Context, who *iam.Principal, bucket, key
 }
 
 // PutObjectACL replaces the access control list of a version and returns the version ID.
-func (s *Service) PutObjectACL(ctx context.Context, who iam.Principal, bucket, key, versionID string, in *ACLInput) (string, error) {
+func (s *Service) PutObjectACL(
+	ctx context.Context, who iam.Principal, bucket, key, versionID string, in *ACLInput,
+) (string, error) {
 	version, err := s.putObjectACL(ctx, &who, bucket, key, versionID, in)
 	return version, failed("object.PutObjectACL", key, err)
 }
 
-func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, key, version string, in *ACLInput) (string, error) {
+func (s *Service) putObjectACL(
+	ctx context.Context, who *iam.Principal, bucket, key, version string, in *ACLInput,
+) (string, error) {
 	q := accessRequest{action: byVersion(version, actPutObjectACL, actPutVersionACL), key: key, version: version}
 	b, err := s.access.authorizeBucketFor(ctx, who, bucket, q)
 	if err != nil {
@@ -49,7 +53,8 @@ func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, 
 	if b.settings.ownership.aclsEnabled() {
 		var changedVersion string
 		err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
-			if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the object may have changed since the first check
+			if err := s.access.allowed(ctx, who, tx.b, q); err != nil {
+				// the object may have changed since the first check
 				return err
 			}
 			l, err := s.access.grants(ctx, in, s.access.ownerOf(ctx, b, f.Owner), b.Owner)

@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxCopiedInline is how many bytes of payloads the commit of a copy may contain. Further payloads are written to blobs.
+// maxCopiedInline is how many bytes of payloads the commit of a copy may contain. Further payloads are written to
+// blobs.
 const maxCopiedInline = 8 << 20
 
 // copiedAnnotation is an annotation that the commit of a copy is going to write.
@@ -29,13 +30,16 @@ type annotationCopies struct {
 }
 
 // copyAnnotations stores copies of the payloads of the source's annotations. The commit of rec refers to them.
-func (s *Service) copyAnnotations(ctx context.Context, who *iam.Principal, in *CopyInput, src *copySource, b *bucket, rec *record, env *envelope) (*annotationCopies, error) {
+func (s *Service) copyAnnotations(
+	ctx context.Context, who *iam.Principal, in *CopyInput, src *copySource, b *bucket, rec *record, env *envelope,
+) (*annotationCopies, error) {
 	c := &annotationCopies{bodies: s.bodies}
 	if in.NoAnnotations || src.f.AnnotationSet().Count == 0 {
 		return c, nil
 	}
 	if env.method == EncryptCustomer {
-		return nil, invalidRequest("Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
+		return nil, invalidRequest(
+			"Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
 	}
 	data, err := s.keyring.annotationDataKey(ctx, who, objectName{src.bucket.Name, in.SrcKey}, src.f.record)
 	if err != nil {
@@ -44,44 +48,49 @@ func (s *Service) copyAnnotations(ctx context.Context, who *iam.Principal, in *C
 	set := rows.NewVersionID(time.Now(), rows.VersionID{})
 	all := &rows.AnnotationSet{ID: set[:]}
 	inlined := 0
-	read := accessRequest{action: byVersion(in.SrcVersionID, actGetAnnotation, actGetVersionAnnotation), key: in.SrcKey, version: in.SrcVersionID}
+	read := accessRequest{
+		action: byVersion(in.SrcVersionID, actGetAnnotation, actGetVersionAnnotation), key: in.SrcKey,
+		version: in.SrcVersionID,
+	}
 	write := accessRequest{action: actPutAnnotation, key: in.Key, owner: b.ownerOfNew(who)}
-	err = s.index.eachAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, "", func(_ kv.View, name string, from *annotation) error {
-		read.context, write.context = annotationContext(name), annotationContext(name)
-		if err := s.access.allowed(ctx, who, src.bucket, read); err != nil {
-			return err
-		}
-		if err := s.access.allowed(ctx, who, b, write); err != nil {
-			return err
-		}
-		body, err := s.bodies.openAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, from, data)
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		take := bodySource{body: body, size: from.Size, compute: algorithmsOf(from.Sums)}
-		if in.ChecksumAlgorithm != checksum.None {
-			take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
-		}
-		a := newAnnotation(time.Now())
-		s.Leases.AcquireWrite(a.ID)
-		c.list = append(c.list, copiedAnnotation{name, a})
-		if inlined > maxCopiedInline {
-			take.inline = -1
-		}
-		if err := s.bodies.ingestAnnotation(ctx, b, in.Key, set, a, &take, env.method, env.dataKey()); err != nil {
-			return err
-		}
-		inlined += len(a.inline)
-		all.Count++
-		all.Bytes += a.Size
-		return nil
-	})
+	err = s.index.eachAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, "",
+		func(_ kv.View, name string, from *annotation) error {
+			read.context, write.context = annotationContext(name), annotationContext(name)
+			if err := s.access.allowed(ctx, who, src.bucket, read); err != nil {
+				return err
+			}
+			if err := s.access.allowed(ctx, who, b, write); err != nil {
+				return err
+			}
+			body, err := s.bodies.openAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, from, data)
+			if err != nil {
+				return err
+			}
+			defer body.Close()
+			take := bodySource{body: body, size: from.Size, compute: algorithmsOf(from.Sums)}
+			if in.ChecksumAlgorithm != checksum.None {
+				take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
+			}
+			a := newAnnotation(time.Now())
+			s.Leases.AcquireWrite(a.ID)
+			c.list = append(c.list, copiedAnnotation{name, a})
+			if inlined > maxCopiedInline {
+				take.inline = -1
+			}
+			if err := s.bodies.ingestAnnotation(ctx, b, in.Key, set, a, &take, env.method, env.dataKey()); err != nil {
+				return err
+			}
+			inlined += len(a.inline)
+			all.Count++
+			all.Bytes += a.Size
+			return nil
+		})
 	if err != nil {
 		c.drop(ctx)
 		c.end()
 		if isMoved(err) {
-			err = errs.New(errs.Conflict, OperationAborted, "The annotations of the source changed while they were copied. Please try again.")
+			err = errs.New(errs.Conflict, OperationAborted,
+				"The annotations of the source changed while they were copied. Please try again.")
 		}
 		return nil, err
 	}

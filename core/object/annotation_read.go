@@ -15,7 +15,9 @@ import (
 )
 
 // GetAnnotation opens an annotation. It works for archived objects, too.
-func (s *AnnotationService) GetAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) GetAnnotation(
+	ctx context.Context, who iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	res, err := s.getAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.GetAnnotation", in.Key, err)
@@ -23,7 +25,9 @@ func (s *AnnotationService) GetAnnotation(ctx context.Context, who iam.Principal
 	return res, nil
 }
 
-func (s *AnnotationService) getAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) getAnnotation(
+	ctx context.Context, who *iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	for moves := 0; ; moves++ {
 		b, f, err := s.findAnnotated(ctx, who, in, actGetAnnotation, actGetVersionAnnotation)
 		if err != nil {
@@ -42,7 +46,10 @@ func (s *AnnotationService) getAnnotation(ctx context.Context, who *iam.Principa
 		if err != nil {
 			return nil, err
 		}
-		res := &AnnotationResult{Annotation: a.toAnnotation(in.Name), VersionID: f.versionID(b.Versioning), Encryption: encryptionOf(&f.Detail, nil)}
+		res := &AnnotationResult{
+			Annotation: a.toAnnotation(in.Name), VersionID: f.versionID(b.Versioning),
+			Encryption: encryptionOf(&f.Detail, nil),
+		}
 		res.Body, err = s.bodies.openAnnotation(ctx, b, in.Key, f.record, a, data)
 		switch {
 		case err == nil:
@@ -55,9 +62,11 @@ func (s *AnnotationService) getAnnotation(ctx context.Context, who *iam.Principa
 	}
 }
 
-// openAnnotation opens the payload of an annotation of r. If the annotation was replaced since it was read, isMoved reports
-// true for the error.
-func (bs *bodyStore) openAnnotation(ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey) (Body, error) {
+// openAnnotation opens the payload of an annotation of r. If the annotation was replaced since it was read, isMoved
+// reports true for the error.
+func (bs *bodyStore) openAnnotation(
+	ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey,
+) (Body, error) {
 	a.salt = a.ID
 	if !a.Is(rows.FlagInRecord) {
 		v, err := bs.kv.Get(ctx, b.shards.Of(key), r.PayloadRow(b.ID, key, a.ID))
@@ -90,7 +99,9 @@ type AnnotationsPage struct {
 }
 
 // ListAnnotations lists the annotations of a version.
-func (s *AnnotationService) ListAnnotations(ctx context.Context, who iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
+func (s *AnnotationService) ListAnnotations(
+	ctx context.Context, who iam.Principal, in *ListAnnotationsInput,
+) (*AnnotationsPage, error) {
 	page, err := s.listAnnotations(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListAnnotations", in.Key, err)
@@ -98,9 +109,12 @@ func (s *AnnotationService) ListAnnotations(ctx context.Context, who iam.Princip
 	return page, nil
 }
 
-func (s *AnnotationService) listAnnotations(ctx context.Context, who *iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
+func (s *AnnotationService) listAnnotations(
+	ctx context.Context, who *iam.Principal, in *ListAnnotationsInput,
+) (*AnnotationsPage, error) {
 	b, f, err := s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{
-		action: byVersion(in.VersionID, actListAnnotations, actListVersionAnnotations), key: in.Key, version: in.VersionID,
+		action: byVersion(in.VersionID, actListAnnotations, actListVersionAnnotations), key: in.Key,
+		version: in.VersionID,
 		context: map[string][]string{"s3:annotation-prefix": {in.Prefix}, "s3:max-annotation-results": {itoa(in.Max)}},
 	}, nil)
 	if err != nil {
@@ -123,15 +137,16 @@ func (s *AnnotationService) listAnnotations(ctx context.Context, who *iam.Princi
 	if f.AnnotationSet().Count == 0 {
 		return page, nil
 	}
-	return page, s.index.eachAnnotation(ctx, b, in.Key, f.record, from, func(_ kv.View, name string, a *annotation) error {
-		if !strings.HasPrefix(name, in.Prefix) {
-			return errEnough
-		}
-		if n := len(page.Annotations); n == in.Max {
-			page.Next = base64.RawURLEncoding.EncodeToString([]byte(page.Annotations[n-1].Name))
-			return errEnough
-		}
-		page.Annotations = append(page.Annotations, a.toAnnotation(name))
-		return nil
-	})
+	return page, s.index.eachAnnotation(ctx, b, in.Key, f.record, from,
+		func(_ kv.View, name string, a *annotation) error {
+			if !strings.HasPrefix(name, in.Prefix) {
+				return errEnough
+			}
+			if n := len(page.Annotations); n == in.Max {
+				page.Next = base64.RawURLEncoding.EncodeToString([]byte(page.Annotations[n-1].Name))
+				return errEnough
+			}
+			page.Annotations = append(page.Annotations, a.toAnnotation(name))
+			return nil
+		})
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The annotations of a version are rows below its key and the ID of their set. Each annotation has a row with its name and
-// what a listing shows. A payload that is not tiny has a second row, which holds it or lists its blobs. The row of the
-// version has the number of its annotations and is rewritten with every change to them. So a transaction that changes or
-// deletes the version sees all of its annotations, or fails because the version's row has changed.
+// The annotations of a version are rows below its key and the ID of their set. Each annotation has a row with its name
+// and what a listing shows. A payload that is not tiny has a second row, which holds it or lists its blobs. The row of
+// the version has the number of its annotations and is rewritten with every change to them. So a transaction that
+// changes or deletes the version sees all of its annotations, or fails because the version's row has changed.
 
 // annotation is the record of an annotation. It has the form of a version's record; its version ID is the salt of the
 // encrypted payload.
@@ -30,13 +30,17 @@ func newAnnotation(now time.Time) *annotation {
 }
 
 func (a *annotation) toAnnotation(name string) Annotation {
-	return Annotation{Name: name, Size: a.Size, ETag: a.ETag(), LastModified: a.ModifiedTime(), Checksums: toChecksums(a.Sums, 0),
+	return Annotation{Name: name, Size: a.Size, ETag: a.ETag(), LastModified: a.ModifiedTime(),
+		Checksums:   toChecksums(a.Sums, 0),
 		Replication: ReplicationStatus(a.Detail.Replication)}
 }
 
-// ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the fields of a that
-// follow from it.
-func (bs *bodyStore) ingestAnnotation(ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource, method EncryptionMethod, data *kms.DataKey) error {
+// ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the fields of a
+// that follow from it.
+func (bs *bodyStore) ingestAnnotation(
+	ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource,
+	method EncryptionMethod, data *kms.DataKey,
+) error {
 	if src.inline >= 0 {
 		src.inline = bs.inlineLimit
 	}
@@ -92,8 +96,8 @@ func (tx *keyTx) putAnnotationRows(r *record, name string, a *annotation) {
 	}
 }
 
-// endAnnotation removes the payload of an annotation of r. The caller deletes or replaces its record, and writes the row of
-// r.
+// endAnnotation removes the payload of an annotation of r. The caller deletes or replaces its record, and writes the
+// row of r.
 func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	set := *r.Detail.Annotations
 	set.Count--
@@ -133,16 +137,17 @@ func (tx *keyTx) discardAnnotations(r *record) error {
 		return nil
 	}
 	lower, upper := r.AnnotationSpan(tx.b.ID, tx.key)
-	err := tx.writer.index.eachAnnotation(tx.ctx, tx.b, tx.key, r, "", func(view kv.View, _ string, a *annotation) error {
-		if a.Is(rows.FlagInRecord | rows.FlagInline) {
-			return nil
-		}
-		v, err := view.Get(r.PayloadRow(tx.b.ID, tx.key, a.ID))
-		if err != nil {
-			return err
-		}
-		return tx.enqueuePayloadGC(a.ID, v.Data)
-	})
+	err := tx.writer.index.eachAnnotation(tx.ctx, tx.b, tx.key, r, "",
+		func(view kv.View, _ string, a *annotation) error {
+			if a.Is(rows.FlagInRecord | rows.FlagInline) {
+				return nil
+			}
+			v, err := view.Get(r.PayloadRow(tx.b.ID, tx.key, a.ID))
+			if err != nil {
+				return err
+			}
+			return tx.enqueuePayloadGC(a.ID, v.Data)
+		})
 	tx.batch.DeleteRange(lower, upper)
 	return err
 }

@@ -46,7 +46,8 @@ type AnnotationInput struct {
 	Bucket, Key, VersionID string
 	Name                   string
 	ObjectIfMatch          string // ETag that the object must have, without quotes; "" matches any
-	BypassGovernance       bool   // replace or delete an annotation under governance retention; needs a permission of its own
+	// replace or delete an annotation under governance retention; needs a permission of its own
+	BypassGovernance bool
 
 	Body       io.Reader
 	Size       int64 // -1 when unknown
@@ -64,7 +65,9 @@ type AnnotationResult struct {
 
 // PutAnnotation adds an annotation to a version, or replaces the one with the same name. Nothing else about the version
 // changes.
-func (s *AnnotationService) PutAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) PutAnnotation(
+	ctx context.Context, who iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	res, err := s.putAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.PutAnnotation", in.Key, err)
@@ -72,7 +75,9 @@ func (s *AnnotationService) PutAnnotation(ctx context.Context, who iam.Principal
 	return res, nil
 }
 
-func (s *AnnotationService) putAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) putAnnotation(
+	ctx context.Context, who *iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	b, f, err := s.findAnnotated(ctx, who, in, actPutAnnotation, actPutVersionAnnotation)
 	if err != nil {
 		return nil, err
@@ -86,7 +91,10 @@ func (s *AnnotationService) putAnnotation(ctx context.Context, who *iam.Principa
 	if err := in.checkObject(f.record); err != nil {
 		return nil, err
 	}
-	src := bodySource{body: &textReader{src: in.Body}, size: in.Size, maxSize: MaxAnnotationSize, md5: in.ContentMD5, sums: in.Checksums}
+	src := bodySource{
+		body: &textReader{src: in.Body}, size: in.Size, maxSize: MaxAnnotationSize, md5: in.ContentMD5,
+		sums: in.Checksums,
+	}
 	if len(in.Checksums) == 0 {
 		src.compute = defaultChecksums
 	}
@@ -94,7 +102,10 @@ func (s *AnnotationService) putAnnotation(ctx context.Context, who *iam.Principa
 	if err != nil {
 		return nil, err
 	}
-	return &AnnotationResult{Annotation: a.toAnnotation(in.Name), VersionID: f.versionID(b.Versioning), Encryption: encryptionOf(&f.Detail, nil)}, nil
+	return &AnnotationResult{
+		Annotation: a.toAnnotation(in.Name), VersionID: f.versionID(b.Versioning),
+		Encryption: encryptionOf(&f.Detail, nil),
+	}, nil
 }
 
 // annotationWrite is an annotation that is being written.
@@ -116,14 +127,15 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 	wr.leases.AcquireWrite(a.ID)
 	defer wr.leases.ReleaseWrite(a.ID)
 	set := f.AnnotationSet()
-	if err := wr.bodies.ingestAnnotation(ctx, b, cmp.Or(set.Key, key), set.VersionID(), a, w.src, EncryptionMethod(f.Detail.Enc), data); err != nil {
+	if err := wr.bodies.ingestAnnotation(ctx, b, cmp.Or(set.Key, key), set.VersionID(), a, w.src,
+		EncryptionMethod(f.Detail.Enc), data); err != nil {
 		return nil, err
 	}
 	if a.Size == 0 {
 		return nil, emptyAnnotation()
 	}
-	// The payload is encrypted with the data key of f. So it must be added to this version, even if another one is current
-	// by now.
+	// The payload is encrypted with the data key of f. So it must be added to this version, even if another one is
+	// current by now.
 	err = wr.updateMetadata(ctx, w.who, b, key, f.ID.String(), func(tx *keyTx, g found) error {
 		if err := w.in.checkObject(g.record); err != nil {
 			return err
@@ -144,7 +156,8 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 			}
 		}
 		if n := g.AnnotationSet().Count + 1; n > MaxAnnotations {
-			return errs.New(errs.Invalid, TooManyAnnotations, "The object annotation count (%d) exceeds the limit (%d).", n, MaxAnnotations)
+			return errs.New(errs.Invalid, TooManyAnnotations,
+				"The object annotation count (%d) exceeds the limit (%d).", n, MaxAnnotations)
 		}
 		a.Modified = max(tx.now.UnixMilli(), g.Modified)
 		if w.replica {
@@ -158,7 +171,8 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 	})
 	if err != nil {
 		wr.bodies.dropUnlessCommitted(ctx, err, a.pieces)
-		if errs.KindOf(err) == errs.NotFound && w.in.VersionID == "" { // the version was deleted or replaced while the payload was read
+		if errs.KindOf(err) == errs.NotFound && w.in.VersionID == "" {
+			// the version was deleted or replaced while the payload was read
 			return nil, errs.New(errs.Conflict, OperationAborted,
 				"A conflicting conditional operation is currently in progress against this resource. Please try again.")
 		}
@@ -174,9 +188,12 @@ func annotationContext(name string) map[string][]string {
 
 // findAnnotated authorizes an operation on an annotation, checks the name, and returns the version that the annotation
 // belongs to.
-func (s *AnnotationService) findAnnotated(ctx context.Context, who *iam.Principal, in *AnnotationInput, current, noncurrent string) (*bucket, found, error) {
+func (s *AnnotationService) findAnnotated(
+	ctx context.Context, who *iam.Principal, in *AnnotationInput, current, noncurrent string,
+) (*bucket, found, error) {
 	return s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{
-		action: byVersion(in.VersionID, current, noncurrent), key: in.Key, version: in.VersionID, context: annotationContext(in.Name),
+		action: byVersion(in.VersionID, current, noncurrent), key: in.Key, version: in.VersionID,
+		context: annotationContext(in.Name),
 	}, checkAnnotationName(in.Name))
 }
 
@@ -215,21 +232,26 @@ func emptyAnnotation() error {
 	return errs.New(errs.Invalid, EntityTooSmall, "Your proposed upload is smaller than the minimum allowed size")
 }
 
-// annotationDataKey opens the data key of an object to encrypt or decrypt its annotations. It returns nil if the object is
-// not encrypted.
-func (kr *keyring) annotationDataKey(ctx context.Context, who *iam.Principal, of objectName, r *record) (*kms.DataKey, error) {
+// annotationDataKey opens the data key of an object to encrypt or decrypt its annotations. It returns nil if the object
+// is not encrypted.
+func (kr *keyring) annotationDataKey(
+	ctx context.Context, who *iam.Principal, of objectName, r *record,
+) (*kms.DataKey, error) {
 	switch EncryptionMethod(r.Detail.Enc) {
 	case EncryptNone:
 		return nil, nil
 	case EncryptCustomer:
-		return nil, invalidRequest("Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
+		return nil, invalidRequest(
+			"Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
 	}
 	k, err := kr.dataKey(ctx, who, of, &r.Detail, nil)
 	return &k, err
 }
 
 // DeleteAnnotation deletes an annotation permanently. It succeeds if there is none.
-func (s *AnnotationService) DeleteAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) DeleteAnnotation(
+	ctx context.Context, who iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	res, err := s.deleteAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.DeleteAnnotation", in.Key, err)
@@ -237,7 +259,9 @@ func (s *AnnotationService) DeleteAnnotation(ctx context.Context, who iam.Princi
 	return res, nil
 }
 
-func (s *AnnotationService) deleteAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) deleteAnnotation(
+	ctx context.Context, who *iam.Principal, in *AnnotationInput,
+) (*AnnotationResult, error) {
 	b, _, err := s.findAnnotated(ctx, who, in, actDeleteAnnotation, actDeleteVersionAnnotation)
 	if err != nil {
 		return nil, err
@@ -279,7 +303,8 @@ func (r *textReader) Read(p []byte) (int, error) {
 	n, err := r.src.Read(p)
 	if !r.valid(p[:n]) || err == io.EOF && r.n > 0 {
 		return 0, errs.New(errs.Invalid, UnsupportedMediaType,
-			"The request payload contains an unsupported media type. The annotation payload must be valid UTF-8 encoded text.")
+			"The request payload contains an unsupported media type. The annotation payload must be valid UTF-8 "+
+				"encoded text.")
 	}
 	return n, err
 }

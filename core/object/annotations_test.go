@@ -35,14 +35,18 @@ func (w *world) annotate(bucket, key, version, name, payload string) *object.Ann
 // annotations returns all annotations of a version. It reads them by a listing and by their names.
 func (w *world) annotations(bucket, key, version string) map[string]string {
 	w.t.Helper()
-	page, err := w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: bucket, Key: key, VersionID: version, Max: object.MaxAnnotations})
+	page, err := w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{
+		Bucket: bucket, Key: key, VersionID: version, Max: object.MaxAnnotations,
+	})
 	testutil.Must(w.t, err)
 	got := map[string]string{}
 	for _, a := range page.Annotations {
-		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: a.Name})
+		res, err := w.Annotations.GetAnnotation(ctx, alice,
+			&object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: a.Name})
 		testutil.Must(w.t, err)
 		got[a.Name] = text(res.Body)
-		if res.ETag != a.ETag || res.Size != a.Size || int(a.Size) != len(got[a.Name]) || !res.LastModified.Equal(a.LastModified) {
+		if res.ETag != a.ETag || res.Size != a.Size || int(a.Size) != len(got[a.Name]) ||
+			!res.LastModified.Equal(a.LastModified) {
 			w.t.Errorf("%s: listed as %+v, read as %+v", a.Name, a, res.Annotation)
 		}
 	}
@@ -52,7 +56,8 @@ func (w *world) annotations(bucket, key, version string) map[string]string {
 func (w *world) wantAnnotations(bucket, key, version string, want map[string]string) {
 	w.t.Helper()
 	if got := w.annotations(bucket, key, version); !maps.Equal(got, want) {
-		w.t.Errorf("%s/%s %s has annotations %v, want %v", bucket, key, version, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+		w.t.Errorf("%s/%s %s has annotations %v, want %v", bucket, key, version, slices.Sorted(maps.Keys(got)),
+			slices.Sorted(maps.Keys(want)))
 	}
 }
 
@@ -65,9 +70,13 @@ func words(n int) string {
 func TestAnnotationsRoundTrip(t *testing.T) {
 	w := newWorld(t, oddBlobs)
 	w.bucket("bkt")
-	for name, enc := range map[string]object.Encryption{"none": {}, "SSE-S3": methods["SSE-S3"], "SSE-KMS": methods["SSE-KMS"], "DSSE-KMS": methods["DSSE-KMS"]} {
+	for name, enc := range map[string]object.Encryption{
+		"none": {}, "SSE-S3": methods["SSE-S3"], "SSE-KMS": methods["SSE-KMS"], "DSSE-KMS": methods["DSSE-KMS"],
+	} {
 		t.Run(name, func(t *testing.T) {
-			put, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: strings.NewReader("object"), Size: 6, Encryption: enc})
+			put, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "bkt", Key: "k", Body: strings.NewReader("object"), Size: 6, Encryption: enc,
+			})
 			testutil.Must(t, err)
 			want, total := map[string]string{}, int64(6)
 			for _, n := range []int{1, 112, 128, 129, 16 << 10, 16<<10 + 1, 65504, 200_000, object.MaxAnnotationSize} {
@@ -76,9 +85,11 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 				total += int64(n)
 				w.annotate("bkt", "k", "", name, "before") // replaced
 				res := w.annotate("bkt", "k", "", name, want[name])
-				if (res.ETag == etagOf([]byte(want[name]))) != (enc.Method <= object.EncryptS3) || res.Encryption.Method != enc.Method ||
+				if (res.ETag == etagOf([]byte(want[name]))) != (enc.Method <= object.EncryptS3) ||
+					res.Encryption.Method != enc.Method ||
 					len(res.Checksums) != 1 || res.Checksums[0].Algorithm != checksum.CRC64NVME {
-					t.Errorf("case %d: got annotation %+v, want the object's encryption, a CRC64NVME checksum, and an MD5 ETag only up to SSE-S3", n, res)
+					t.Errorf("case %d: got annotation %+v, want the object's encryption, a CRC64NVME checksum, and "+
+						"an MD5 ETag only up to SSE-S3", n, res)
 				}
 			}
 			w.wantAnnotations("bkt", "k", "", want)
@@ -87,7 +98,8 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 			if u.Bytes != total || u.Objects != 1 {
 				t.Errorf("usage %+v, want %d bytes", u, total)
 			}
-			if got := w.wantBody("bkt", "k", "", []byte("object")); got.ETag != put.ETag || !got.LastModified.Equal(put.LastModified) {
+			if got := w.wantBody("bkt", "k", "", []byte("object")); got.ETag != put.ETag ||
+				!got.LastModified.Equal(put.LastModified) {
 				t.Errorf("the object changed: %+v", got.Info)
 			}
 			if left := w.collect(0); left == 0 {
@@ -107,13 +119,15 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 }
 
-// TestInvalidAnnotationRequestsAreRefused checks the errors in the Amazon S3 User Guide ("Annotating your objects") and in its list of error
-// codes.
+// TestInvalidAnnotationRequestsAreRefused checks the errors in the Amazon S3 User Guide ("Annotating your objects") and
+// in its list of error codes.
 func TestInvalidAnnotationRequestsAreRefused(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	etag := w.put("bkt", "k", []byte("x")).ETag
-	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "c", Body: strings.NewReader("x"), Size: 1, Encryption: methods["SSE-C"]})
+	_, err := w.Put(ctx, alice, &object.PutInput{
+		Bucket: "bkt", Key: "c", Body: strings.NewReader("x"), Size: 1, Encryption: methods["SSE-C"],
+	})
 	testutil.Must(t, err)
 	for _, c := range []struct {
 		in      object.AnnotationInput
@@ -148,7 +162,8 @@ func TestInvalidAnnotationRequestsAreRefused(t *testing.T) {
 	w.wantAnnotations("bkt", "k", "", map[string]string{"n": "x"})
 	_, err = w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "other"})
 	wantErr(t, err, errs.NotFound, object.NoSuchAnnotation)
-	_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", ObjectIfMatch: "other"})
+	_, err = w.Annotations.DeleteAnnotation(ctx, alice,
+		&object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", ObjectIfMatch: "other"})
 	wantErr(t, err, errs.Precondition, object.PreconditionFailed)
 	for range 2 { // the second call finds nothing and succeeds
 		_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
@@ -159,9 +174,11 @@ func TestInvalidAnnotationRequestsAreRefused(t *testing.T) {
 		w.rules.set("s3:"+action+"ObjectAnnotation", "s3:ListBucket")
 		in := &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", Body: strings.NewReader("x"), Size: 1}
 		_, err := map[string]func() (*object.AnnotationResult, error){
-			"Get":    func() (*object.AnnotationResult, error) { return w.Annotations.GetAnnotation(ctx, alice, in) },
-			"Put":    func() (*object.AnnotationResult, error) { return w.Annotations.PutAnnotation(ctx, alice, in) },
-			"Delete": func() (*object.AnnotationResult, error) { return w.Annotations.DeleteAnnotation(ctx, alice, in) },
+			"Get": func() (*object.AnnotationResult, error) { return w.Annotations.GetAnnotation(ctx, alice, in) },
+			"Put": func() (*object.AnnotationResult, error) { return w.Annotations.PutAnnotation(ctx, alice, in) },
+			"Delete": func() (*object.AnnotationResult, error) {
+				return w.Annotations.DeleteAnnotation(ctx, alice, in)
+			},
 		}[action]()
 		if errs.KindOf(err) != errs.Denied {
 			t.Errorf("%s: got %v, want an error of kind Denied", action, err)
@@ -173,7 +190,8 @@ func TestInvalidAnnotationRequestsAreRefused(t *testing.T) {
 	}
 }
 
-// TestAnnotationLimitAndPages checks that a version can have 1,000 annotations but no more, and that listings return pages.
+// TestAnnotationLimitAndPages checks that a version can have 1,000 annotations but no more, and that listings return
+// pages.
 func TestAnnotationLimitAndPages(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
@@ -208,13 +226,15 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 	in.Token = ptr("?")
 	_, err = w.Annotations.ListAnnotations(ctx, alice, in)
 	wantErr(t, err, errs.Invalid, object.InvalidArgument)
-	_, err = w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "a/", Max: 1})
+	_, err = w.Annotations.ListAnnotations(ctx, alice,
+		&object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "a/", Max: 1})
 	wantErr(t, err, errs.Invalid, object.InvalidPrefix)
 	w.put("bkt", "k", []byte("y"))
 	w.wantAnnotations("bkt", "k", "", map[string]string{})
 }
 
-// TestEachVersionHasItsOwnAnnotations checks that each version has its own annotations, which exist as long as the version.
+// TestEachVersionHasItsOwnAnnotations checks that each version has its own annotations, which exist as long as the
+// version.
 func TestEachVersionHasItsOwnAnnotations(t *testing.T) {
 	w := lockWorld(t)
 	first := w.put("lck", "k", []byte("1")).VersionID
@@ -278,9 +298,13 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 		return err
 	}
 	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "k"}))
-	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "sealed", Encryption: methods["SSE-KMS"], ChecksumAlgorithm: checksum.XXHASH3}))
+	testutil.Must(t, copied(object.CopyInput{
+		Bucket: "plain", Key: "sealed", Encryption: methods["SSE-KMS"], ChecksumAlgorithm: checksum.XXHASH3,
+	}))
 	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
-	if err := copied(object.CopyInput{Bucket: "plain", Key: "c", Encryption: methods["SSE-C"]}); errs.ReasonOf(err) != object.InvalidRequest {
+	if err := copied(object.CopyInput{
+		Bucket: "plain", Key: "c", Encryption: methods["SSE-C"],
+	}); errs.ReasonOf(err) != object.InvalidRequest {
 		t.Errorf("copy to SSE-C: got %v, want InvalidRequest", err)
 	}
 	for _, action := range []string{"s3:GetObjectAnnotation", "s3:PutObjectAnnotation"} {
@@ -304,13 +328,17 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	w.collect(0)
 	w.wantAnnotations("bkt", "renamed", "", want)
 	w.wantAnnotations("bkt", "k", "", map[string]string{"a": "of the other"})
-	res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "plain", Key: "sealed", Name: "c"})
+	res, err := w.Annotations.GetAnnotation(ctx, alice,
+		&object.AnnotationInput{Bucket: "plain", Key: "sealed", Name: "c"})
 	testutil.Must(t, err)
 	res.Body.Close()
-	if res.Encryption.Method != object.EncryptKMS || res.Checksums[0].Algorithm != checksum.XXHASH3 || res.ETag == etagOf([]byte(want["c"])) {
+	if res.Encryption.Method != object.EncryptKMS || res.Checksums[0].Algorithm != checksum.XXHASH3 ||
+		res.ETag == etagOf([]byte(want["c"])) {
 		t.Errorf("copied annotation = %+v, want SSE-KMS, an XXHASH3 checksum and an ETag that is not the MD5", res)
 	}
-	for _, at := range [][2]string{{"bkt", "renamed"}, {"bkt", "k"}, {"plain", "k"}, {"plain", "sealed"}, {"plain", "without"}} {
+	for _, at := range [][2]string{
+		{"bkt", "renamed"}, {"bkt", "k"}, {"plain", "k"}, {"plain", "sealed"}, {"plain", "without"},
+	} {
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: at[0], Key: at[1]})
 		testutil.Must(t, err)
 	}
@@ -324,17 +352,19 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	}
 }
 
-// TestAnnotationsAreReplicated checks that new and changed annotations are replicated, but not deletions (Amazon S3 User
-// Guide, "Replicating annotations").
+// TestAnnotationsAreReplicated checks that new and changed annotations are replicated, but not deletions (Amazon S3
+// User Guide, "Replicating annotations").
 func TestAnnotationsAreReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f := replicationWorld(t)
-		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away"})
+		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst"},
+			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away"})
 		version := w.put("src", "k", []byte("x")).VersionID
 		wait := func(name string, want object.ReplicationStatus) {
 			t.Helper()
 			for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-				res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
+				res, err := w.Annotations.GetAnnotation(ctx, alice,
+					&object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
 				testutil.Must(t, err)
 				res.Body.Close()
 				if res.Replication == want {
@@ -350,7 +380,8 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 		w.annotate("src", "k", "", "b", "two")
 		wait("a", object.ReplicationCompleted)
 		wait("b", object.ReplicationCompleted)
-		_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
+		_, err := w.Annotations.DeleteAnnotation(ctx, alice,
+			&object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
 		testutil.Must(t, err)
 		w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
 		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
@@ -371,8 +402,8 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 	})
 }
 
-// TestAnnotationsExpire checks that lifecycle rules delete annotations with their versions, and that changes of annotations
-// cause notifications.
+// TestAnnotationsExpire checks that lifecycle rules delete annotations with their versions, and that changes of
+// annotations cause notifications.
 func TestAnnotationsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &publisher{}
@@ -401,12 +432,16 @@ func TestAnnotationsExpire(t *testing.T) {
 
 		notifying, p := notifyWorld(t)
 		notifying.bucket("bkt")
-		testutil.Must(t, notifying.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
+		testutil.Must(t, notifying.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{
+			Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")},
+		}, false))
 		notifying.put("bkt", "k", []byte("x"))
 		notifying.annotate("bkt", "k", "", "n", "x")
-		_, err := notifying.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
+		_, err := notifying.Annotations.DeleteAnnotation(ctx, alice,
+			&object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
 		testutil.Must(t, err)
-		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
+		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") ||
+			!strings.Contains(got[2], "ObjectAnnotation:Delete") {
 			t.Errorf("events = %q, want ObjectAnnotation:Put second and ObjectAnnotation:Delete third", got)
 		}
 	})
@@ -464,11 +499,14 @@ func TestAnnotationsSurvivePowerCuts(t *testing.T) {
 				case 0:
 					_, err = w.tryPut("bkt", key, []byte(payload), object.WriteConditions{})
 				case 1:
-					_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: key, Name: name})
+					_, err = w.Annotations.DeleteAnnotation(ctx, alice,
+						&object.AnnotationInput{Bucket: "bkt", Key: key, Name: name})
 				case 2:
 					_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key})
 				case 3:
-					_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: key, Bucket: "bkt", Key: key, ReplaceMetadata: true})
+					_, err = w.Copy(ctx, alice, &object.CopyInput{
+						SrcBucket: "bkt", SrcKey: key, Bucket: "bkt", Key: key, ReplaceMetadata: true,
+					})
 				default:
 					_, err = w.tryAnnotate(object.AnnotationInput{Bucket: "bkt", Key: key, Name: name}, payload)
 				}

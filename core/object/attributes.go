@@ -7,9 +7,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/rows"
 )
 
-// Attributes describes an object. If the object was uploaded in parts, the result has a page of at most maxParts parts with
-// numbers above partMarker. customer is the key of an object encrypted with SSE-C.
-func (s *Service) Attributes(ctx context.Context, who iam.Principal, bucket, key, versionID string, maxParts, partMarker int, customer *CustomerKey) (*AttributesResult, error) {
+// Attributes describes an object. If the object was uploaded in parts, the result has a page of at most maxParts parts
+// with numbers above partMarker. customer is the key of an object encrypted with SSE-C.
+func (s *Service) Attributes(
+	ctx context.Context, who iam.Principal, bucket, key, versionID string, maxParts, partMarker int,
+	customer *CustomerKey,
+) (*AttributesResult, error) {
 	res, err := s.attributes(ctx, &who, bucket, key, versionID, maxParts, partMarker, customer)
 	if err != nil {
 		return nil, failed("object.Attributes", key, err)
@@ -17,18 +20,22 @@ func (s *Service) Attributes(ctx context.Context, who iam.Principal, bucket, key
 	return res, nil
 }
 
-func (s *Service) attributes(ctx context.Context, who *iam.Principal, bucketName, key, version string, max, marker int, customer *CustomerKey) (*AttributesResult, error) {
+func (s *Service) attributes(
+	ctx context.Context, who *iam.Principal, bucketName, key, version string, max, marker int, customer *CustomerKey,
+) (*AttributesResult, error) {
 	q := accessRequest{action: byVersion(version, actGetObject, actGetObjectVersion), key: key, version: version}
 	b, err := s.access.authorizeBucketFor(ctx, who, bucketName, q)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.access.allowVersion(ctx, who, byVersion(version, actGetObjectAttributes, actGetVersionAttributes), b, key, version); err != nil {
+	if err := s.access.allowVersion(ctx, who, byVersion(version, actGetObjectAttributes, actGetVersionAttributes), b,
+		key, version); err != nil {
 		return nil, err
 	}
 	var requestErr error
 	if max < 0 || marker < 0 {
-		requestErr = invalidArgument("Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
+		requestErr = invalidArgument(
+			"Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
 	}
 	for moves := 0; ; moves++ {
 		b, f, err := s.access.authorizeObject(ctx, who, bucketName, q, requestErr)
@@ -51,7 +58,9 @@ func (s *Service) attributes(ctx context.Context, who *iam.Principal, bucketName
 }
 
 // partsPage adds a page of the parts of a completed object to res.
-func (s *Service) partsPage(ctx context.Context, b *bucket, key string, id rows.VersionID, max, marker int, res *AttributesResult) error {
+func (s *Service) partsPage(
+	ctx context.Context, b *bucket, key string, id rows.VersionID, max, marker int, res *AttributesResult,
+) error {
 	m, err := s.index.manifestOf(ctx, b, key, id)
 	if err != nil || max == 0 {
 		return err

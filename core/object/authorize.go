@@ -125,8 +125,8 @@ func (az *authorizer) allow(ctx context.Context, who *iam.Principal, action stri
 	return az.allowed(ctx, who, b, accessRequest{action: action, key: key})
 }
 
-// allowed returns nil if the principal may do what q asks. By default access control lists are disabled: then everything in
-// a bucket belongs to its owner, and only policies decide.
+// allowed returns nil if the principal may do what q asks. By default access control lists are disabled: then
+// everything in a bucket belongs to its owner, and only policies decide.
 func (az *authorizer) allowed(ctx context.Context, who *iam.Principal, b *bucket, q accessRequest) error {
 	return az.evaluateAccess(ctx, who, b, &q)
 }
@@ -150,7 +150,9 @@ func (az *authorizer) evaluateAccess(ctx context.Context, who *iam.Principal, b 
 }
 
 // allowVersion is allow for a version of the key. If version is "", it is the current one.
-func (az *authorizer) allowVersion(ctx context.Context, who *iam.Principal, action string, b *bucket, key, version string) error {
+func (az *authorizer) allowVersion(
+	ctx context.Context, who *iam.Principal, action string, b *bucket, key, version string,
+) error {
 	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, version: version})
 }
 
@@ -168,11 +170,14 @@ func (b *bucket) ownerOfNew(who *iam.Principal) string {
 	return ""
 }
 
-// decide asks the Authority. A principal that may list an object but not read it gets a not-found error if the object does
-// not exist.
-func (az *authorizer) decide(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+// decide asks the Authority. A principal that may list an object but not read it gets a not-found error if the object
+// does not exist.
+func (az *authorizer) decide(
+	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
+) error {
 	err := az.iam.Authorize(ctx, *r)
-	if err == nil || q.action != actGetObject && q.action != actGetObjectVersion || az.mayList(ctx, who, b, q.key) != nil {
+	if err == nil || q.action != actGetObject && q.action != actGetObjectVersion ||
+		az.mayList(ctx, who, b, q.key) != nil {
 		return err
 	}
 	if _, ferr := az.index.findObject(ctx, b, q.key, q.version); errs.KindOf(ferr) == errs.NotFound {
@@ -183,11 +188,15 @@ func (az *authorizer) decide(ctx context.Context, who *iam.Principal, b *bucket,
 
 // mayList checks that a principal may list a key, and so may learn whether it exists.
 func (az *authorizer) mayList(ctx context.Context, who *iam.Principal, b *bucket, key string) error {
-	return az.allowed(ctx, who, b, accessRequest{action: actListBucket, context: map[string][]string{"s3:prefix": {key}}})
+	return az.allowed(ctx, who, b, accessRequest{
+		action: actListBucket, context: map[string][]string{"s3:prefix": {key}},
+	})
 }
 
 // completeContext sets the condition keys of r that policies may look at. If no policy applies, it reads nothing.
-func (az *authorizer) completeContext(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+func (az *authorizer) completeContext(
+	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
+) error {
 	user := !who.Root && !who.Anonymous // policies of the user may look at tags, too
 	if r.Policy != nil || user {
 		q.context = b.withBucketTags(q.context)
@@ -216,7 +225,9 @@ func (az *authorizer) completeContext(ctx context.Context, who *iam.Principal, b
 }
 
 // allowList is allow for listings. It adds the parameters of the listing to the condition keys.
-func (az *authorizer) allowList(ctx context.Context, who *iam.Principal, action string, b *bucket, prefix, delimiter string, max int) error {
+func (az *authorizer) allowList(
+	ctx context.Context, who *iam.Principal, action string, b *bucket, prefix, delimiter string, max int,
+) error {
 	c := map[string][]string{"s3:prefix": {prefix}, "s3:max-keys": {strconv.Itoa(max)}}
 	if delimiter != "" {
 		c["s3:delimiter"] = []string{delimiter}
@@ -224,23 +235,29 @@ func (az *authorizer) allowList(ctx context.Context, who *iam.Principal, action 
 	return az.allowed(ctx, who, b, accessRequest{action: action, context: c})
 }
 
-// authorizeBucket returns a bucket after checking that the principal may do action in it. Every operation on a bucket begins
-// with it.
-func (az *authorizer) authorizeBucket(ctx context.Context, who *iam.Principal, action, name, key string) (*bucket, error) {
+// authorizeBucket returns a bucket after checking that the principal may do action in it. Every operation on a bucket
+// begins with it.
+func (az *authorizer) authorizeBucket(
+	ctx context.Context, who *iam.Principal, action, name, key string,
+) (*bucket, error) {
 	return az.authorizeBucketFor(ctx, who, name, accessRequest{action: action, key: key})
 }
 
-// authorizeBucketFor is authorizeBucket with all condition keys in q. A principal that would not be allowed to do the action
-// in a bucket of its own does not learn whether the bucket exists. Anonymous requests do: they can have no bucket, and which
-// names are taken is public.
-func (az *authorizer) authorizeBucketFor(ctx context.Context, who *iam.Principal, name string, q accessRequest) (*bucket, error) {
+// authorizeBucketFor is authorizeBucket with all condition keys in q. A principal that would not be allowed to do the
+// action in a bucket of its own does not learn whether the bucket exists. Anonymous requests do: they can have no
+// bucket, and which names are taken is public.
+func (az *authorizer) authorizeBucketFor(
+	ctx context.Context, who *iam.Principal, name string, q accessRequest,
+) (*bucket, error) {
 	return az.authorizeAccess(ctx, who, name, &q)
 }
 
-// authorizeObject is authorizeBucketFor for operations on an object, which it also returns. It returns the object that was
-// authorized, even if it is replaced at the same time by one that the principal may not use. requestErr is an error that the
-// caller found in the request, or nil. It is returned only if the principal is allowed to make the request.
-func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, name string, q accessRequest, requestErr error) (*bucket, found, error) {
+// authorizeObject is authorizeBucketFor for operations on an object, which it also returns. It returns the object that
+// was authorized, even if it is replaced at the same time by one that the principal may not use. requestErr is an error
+// that the caller found in the request, or nil. It is returned only if the principal is allowed to make the request.
+func (az *authorizer) authorizeObject(
+	ctx context.Context, who *iam.Principal, name string, q accessRequest, requestErr error,
+) (*bucket, found, error) {
 	for range maxMoves {
 		requested := q
 		b, err := az.authorizeAccess(ctx, who, name, &requested)
@@ -262,10 +279,13 @@ func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, n
 		}
 	}
 	return nil, found{}, errs.New(errs.Conflict, OperationAborted,
-		"A conflicting conditional operation is currently in progress against this resource. Please try again.").On(q.key)
+		"A conflicting conditional operation is currently in progress against this resource. Please try again.").
+		On(q.key)
 }
 
-func (az *authorizer) authorizeAccess(ctx context.Context, who *iam.Principal, name string, q *accessRequest) (*bucket, error) {
+func (az *authorizer) authorizeAccess(
+	ctx context.Context, who *iam.Principal, name string, q *accessRequest,
+) (*bucket, error) {
 	b, err := az.catalog.bucket(ctx, name)
 	if err != nil {
 		if errs.KindOf(err) == errs.NotFound && !who.Anonymous {
@@ -287,7 +307,9 @@ func (az *authorizer) authorizeAccess(ctx context.Context, who *iam.Principal, n
 
 // hideNotFound replaces a not-found error by a refusal for principals that may not list the bucket. They must not learn
 // which keys exist.
-func (az *authorizer) hideNotFound(ctx context.Context, who *iam.Principal, b *bucket, key string, absence error) error {
+func (az *authorizer) hideNotFound(
+	ctx context.Context, who *iam.Principal, b *bucket, key string, absence error,
+) error {
 	if errs.KindOf(absence) != errs.NotFound {
 		return absence
 	}
@@ -297,9 +319,11 @@ func (az *authorizer) hideNotFound(ctx context.Context, who *iam.Principal, b *b
 	return absence
 }
 
-// authorizeBucketConfig is authorizeBucket, but reads the settings from the store. The cache may not have the latest change
-// of another node yet, and requests for configurations are rare enough for a read.
-func (az *authorizer) authorizeBucketConfig(ctx context.Context, who *iam.Principal, action, name string) (*bucket, error) {
+// authorizeBucketConfig is authorizeBucket, but reads the settings from the store. The cache may not have the latest
+// change of another node yet, and requests for configurations are rare enough for a read.
+func (az *authorizer) authorizeBucketConfig(
+	ctx context.Context, who *iam.Principal, action, name string,
+) (*bucket, error) {
 	az.catalog.cache.drop(name)
 	b, err := az.authorizeBucket(ctx, who, action, name, "")
 	if err == nil {

@@ -37,22 +37,29 @@ func (m interleavingStore) Get(ctx context.Context, s kv.Shard, key []byte) (kv.
 	return v, err
 }
 
-// TestAuthorizationCoversTheVersionThatIsReturned replaces a public object by a private one after the request has read its row for the
-// authorization. The request must not return the private object.
+// TestAuthorizationCoversTheVersionThatIsReturned replaces a public object by a private one after the request has read
+// its row for the authorization. The request must not return the private object.
 func TestAuthorizationCoversTheVersionThatIsReturned(t *testing.T) {
 	var then func()
-	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, interleavingStore{c.Store, &then} })
+	w := newWorld(t, func(c *object.Config) {
+		c.IAM, c.Store = lists{c.IAM.(*rules)}, interleavingStore{c.Store, &then}
+	})
 	owner := object.ObjectWriter
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", Ownership: &owner})
 	testutil.Must(t, err)
 	put := func(acl string) {
 		data := []byte(acl)
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(len(data)), ACL: object.ACLInput{Canned: acl}})
+		_, err := w.Put(ctx, alice, &object.PutInput{
+			Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(len(data)),
+			ACL: object.ACLInput{Canned: acl},
+		})
 		testutil.Must(t, err)
 	}
 	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bobs"})
 	testutil.Must(t, err)
-	everything := object.ACLInput{Given: true, Grants: []object.Grant{{Permission: object.PermFullControl, Group: object.AllUsers}}}
+	everything := object.ACLInput{
+		Given: true, Grants: []object.Grant{{Permission: object.PermFullControl, Group: object.AllUsers}},
+	}
 	for name, read := range map[string]func() error{
 		"get": func() error {
 			res, err := w.Get(ctx, bob, &object.GetInput{Bucket: "bkt", Key: "k"})

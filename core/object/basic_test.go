@@ -23,8 +23,10 @@ func TestPutAndGetBack(t *testing.T) {
 			t.Errorf("Put of %d bytes = %+v, want its ETag, its size, one checksum and no version ID", n, res)
 		}
 		got := w.wantBody("bkt", key, "", data)
-		if got.ETag != res.ETag || !got.LastModified.Equal(res.LastModified) || got.Partial || got.StorageClass != "STANDARD" || !got.IsLatest {
-			t.Errorf("Get of %d bytes = %+v, want the whole, latest STANDARD object with the ETag and time of the put", n, got.Info)
+		if got.ETag != res.ETag || !got.LastModified.Equal(res.LastModified) || got.Partial ||
+			got.StorageClass != "STANDARD" || !got.IsLatest {
+			t.Errorf("Get of %d bytes = %+v, want the whole, latest STANDARD object with the ETag and time of the put",
+				n, got.Info)
 		}
 		if got.Checksums[0].Value != res.Checksums[0].Value || got.Owner.AccountID != alice.AccountID {
 			t.Errorf("Get of %d bytes = %+v, want the checksum of the put and alice as owner", n, got.Info)
@@ -36,8 +38,10 @@ func TestPutAndGetBack(t *testing.T) {
 			part, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: key,
 				Range: object.Range{Kind: object.RangeFromTo, First: int64(r.off), Last: int64(r.off + r.n - 1)}})
 			testutil.Must(t, err)
-			if !bytes.Equal(part, data[r.off:r.off+r.n]) || !res.Partial || res.Size != int64(n) || (res.Checksums != nil) != (r.n == n) {
-				t.Errorf("size %d range %v: %d bytes, %+v, want the bytes of the range, with checksums only for the whole object", n, r, len(part), res)
+			if !bytes.Equal(part, data[r.off:r.off+r.n]) || !res.Partial || res.Size != int64(n) ||
+				(res.Checksums != nil) != (r.n == n) {
+				t.Errorf("size %d range %v: %d bytes, %+v, want the bytes of the range, with checksums only for the "+
+					"whole object", n, r, len(part), res)
 			}
 		}
 	}

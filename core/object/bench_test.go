@@ -36,7 +36,9 @@ func BenchmarkPut4K(b *testing.B) {
 				r := bytes.NewReader(data)
 				for pb.Next() {
 					r.Reset(data)
-					_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: fmt.Sprintf("dir/%09d", n.Add(1)), Body: r, Size: 4 << 10})
+					_, err := w.Put(ctx, alice, &object.PutInput{
+						Bucket: "bench", Key: fmt.Sprintf("dir/%09d", n.Add(1)), Body: r, Size: 4 << 10,
+					})
 					if err != nil {
 						b.Fatal(err)
 					}
@@ -62,7 +64,9 @@ func BenchmarkPutOne4K(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		r.Reset(data)
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: fmt.Sprintf("dir/%09d", i), Body: r, Size: 4 << 10})
+		_, err := w.Put(ctx, alice, &object.PutInput{
+			Bucket: "bench", Key: fmt.Sprintf("dir/%09d", i), Body: r, Size: 4 << 10,
+		})
 		testutil.Must(b, err)
 	}
 }
@@ -73,7 +77,9 @@ func BenchmarkPut64M(b *testing.B) {
 	b.SetBytes(64 << 20)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: fmt.Sprintf("big/%d", i%4), Body: bytes.NewReader(data), Size: 64 << 20})
+		_, err := w.Put(ctx, alice, &object.PutInput{
+			Bucket: "bench", Key: fmt.Sprintf("big/%d", i%4), Body: bytes.NewReader(data), Size: 64 << 20,
+		})
 		testutil.Must(b, err)
 		if i%4 == 3 {
 			b.StopTimer()
@@ -133,7 +139,8 @@ func BenchmarkList(b *testing.B) {
 	}
 }
 
-// BenchmarkEncrypted measures the cost of encryption. Compare it with BenchmarkPutOne4K, BenchmarkPut64M and BenchmarkGet.
+// BenchmarkEncrypted measures the cost of encryption. Compare it with BenchmarkPutOne4K, BenchmarkPut64M and
+// BenchmarkGet.
 func BenchmarkEncrypted(b *testing.B) {
 	for _, method := range []object.EncryptionMethod{object.EncryptNone, object.EncryptS3} {
 		for _, size := range []int{4 << 10, 64 << 20} {
@@ -141,8 +148,9 @@ func BenchmarkEncrypted(b *testing.B) {
 			w.bucket("bench")
 			data := body(1, size)
 			put := func(key string) {
-				_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: key, Body: bytes.NewReader(data), Size: int64(size),
-					Encryption: object.Encryption{Method: method}})
+				_, err := w.Put(ctx, alice,
+					&object.PutInput{Bucket: "bench", Key: key, Body: bytes.NewReader(data), Size: int64(size),
+						Encryption: object.Encryption{Method: method}})
 				testutil.Must(b, err)
 			}
 			b.Run(fmt.Sprintf("put/method=%d/size=%d", method, size), func(b *testing.B) {

@@ -19,8 +19,8 @@ func (s *ConfigService) Payer(ctx context.Context, who iam.Principal, bucket str
 	return "BucketOwner", nil
 }
 
-// RequesterPays reports whether requests by other accounts than the owner must confirm that the requester pays. It returns
-// the owner's account, too. It does not authorize, and reads nothing from the store if the bucket is cached.
+// RequesterPays reports whether requests by other accounts than the owner must confirm that the requester pays. It
+// returns the owner's account, too. It does not authorize, and reads nothing from the store if the bucket is cached.
 func (s *ConfigService) RequesterPays(ctx context.Context, bucket string) (owner string, pays bool) {
 	b, err := s.catalog.bucket(ctx, bucket)
 	if err != nil || !b.settings.requester {
@@ -38,8 +38,8 @@ func (s *ConfigService) Acceleration(ctx context.Context, who iam.Principal, buc
 	return string(b.settings.docs[ConfigAcceleration]), nil
 }
 
-// PutAcceleration sets the state of transfer acceleration. It does not make requests faster; neither does it at Amazon for
-// clients that use the usual endpoint.
+// PutAcceleration sets the state of transfer acceleration. It does not make requests faster; neither does it at Amazon
+// for clients that use the usual endpoint.
 func (s *ConfigService) PutAcceleration(ctx context.Context, who iam.Principal, bucket, status string) error {
 	if _, err := s.access.authorizeBucket(ctx, &who, ConfigAcceleration.rule().put, bucket, ""); err != nil {
 		return failed("object.PutAcceleration", bucket, err)

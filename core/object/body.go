@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// bodyStore verifies and stores bodies, and opens them again. It chooses between rows and blobs, and encrypts with the data
-// keys that it is given. It knows no principals.
+// bodyStore verifies and stores bodies, and opens them again. It chooses between rows and blobs, and encrypts with the
+// data keys that it is given. It knows no principals.
 type bodyStore struct {
 	kv          kv.Store
 	blobs       *blobpool.Pool
@@ -29,9 +29,11 @@ type bodyStore struct {
 	pools       bodyPools
 }
 
-// openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, the collector keeps them until the
-// body is closed. The body remains readable after ctx has ended, since the response may be sent later.
-func (bs *bodyStore) openBody(ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64) (Body, error) {
+// openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, the collector keeps them until
+// the body is closed. The body remains readable after ctx has ended, since the response may be sent later.
+func (bs *bodyStore) openBody(
+	ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64,
+) (Body, error) {
 	switch {
 	case r.Is(rows.FlagInRecord):
 		return openInline(r, r.Detail.Body, data, offset, length)
@@ -128,8 +130,8 @@ const readAhead = 64 << 10
 
 var readBuffers = sync.Pool{New: func() any { return new([readAhead]byte) }}
 
-// begin reads and verifies the first block. So an error in it is reported before the response begins. Damage in later blocks
-// can only cut the response short.
+// begin reads and verifies the first block. So an error in it is reported before the response begins. Damage in later
+// blocks can only cut the response short.
 func (b *blobBody) begin() error {
 	if err := b.advance(); err != nil {
 		return err
@@ -212,7 +214,8 @@ func (b *blobBody) closeCurrent() error {
 	return err
 }
 
-// Read reads verified bytes. It serves small reads from a buffer, because every read from a blob verifies a whole block.
+// Read reads verified bytes. It serves small reads from a buffer, because every read from a blob verifies a whole
+// block.
 func (b *blobBody) Read(p []byte) (int, error) {
 	switch {
 	case b.closed:
@@ -302,8 +305,8 @@ func (b *blobBody) Close() error {
 	return err
 }
 
-// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which the collector
-// deletes later.
+// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which the
+// collector deletes later.
 func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 	if len(refs) == 0 {
 		return

@@ -33,8 +33,8 @@ func (b *bucket) counter(which byte) []byte {
 }
 
 // bucketCache caches the state of buckets by name. The watch on the control shard invalidates its entries. In addition,
-// every write is conditioned on the revision of the bucket state that is cached here. So a stale entry can make a write run
-// again, but never lets it succeed on outdated state.
+// every write is conditioned on the revision of the bucket state that is cached here. So a stale entry can make a write
+// run again, but never lets it succeed on outdated state.
 type bucketCache struct {
 	gen atomic.Uint64 // incremented by every invalidation: what was loaded before one must not be cached after it
 	m   sync.Map      // name -> *bucket

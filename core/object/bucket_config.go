@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ConfigService reads, validates and writes the configuration of buckets, such as policies, versioning and lifecycle rules,
-// and the public access blocks of accounts.
+// ConfigService reads, validates and writes the configuration of buckets, such as policies, versioning and lifecycle
+// rules, and the public access blocks of accounts.
 type ConfigService struct {
 	kv                kv.Store
 	catalog           *catalog
@@ -75,19 +75,31 @@ const (
 )
 
 var configRules = [...]configRule{
-	ConfigPolicy:       {actGetPolicy, actPutPolicy, actDeletePolicy, NoSuchBucketPolicy, "The bucket policy does not exist", policy.MaxDocument},
-	ConfigCORS:         {actGetCORS, actPutCORS, actPutCORS, NoSuchCORSConfiguration, "The CORS configuration does not exist", maxConfigSize},
-	ConfigPublicAccess: {actGetPublicAccess, actPutPublicAccess, actPutPublicAccess, NoSuchPublicAccessBlock, "The public access block configuration was not found", maxConfigSize},
-	ConfigACL:          {actGetBucketACL, actPutBucketACL, actPutBucketACL, NoSuchOwnership, "", maxConfigSize},
-	ConfigOwnership:    {actGetOwnership, actPutOwnership, actPutOwnership, NoSuchOwnership, "The bucket ownership controls were not found", maxConfigSize},
-	ConfigLifecycle:    {actGetLifecycle, actPutLifecycle, actPutLifecycle, NoSuchLifecycle, "The lifecycle configuration does not exist", maxRules},
-	ConfigPayment:      {"s3:GetBucketRequestPayment", "s3:PutBucketRequestPayment", "s3:PutBucketRequestPayment", NoSuchConfiguration, noConfiguration, maxConfigSize},
-	ConfigAcceleration: {"s3:GetAccelerateConfiguration", "s3:PutAccelerateConfiguration", "s3:PutAccelerateConfiguration", NoSuchConfiguration, noConfiguration, maxConfigSize},
-	ConfigWebsite:      {"s3:GetBucketWebsite", "s3:PutBucketWebsite", "s3:DeleteBucketWebsite", NoSuchWebsite, "The specified bucket does not have a website configuration", maxConfigSize},
-	ConfigLogging:      {"s3:GetBucketLogging", "s3:PutBucketLogging", "s3:PutBucketLogging", NoSuchConfiguration, noConfiguration, maxConfigSize},
-	ConfigNotification: {"s3:GetBucketNotification", "s3:PutBucketNotification", "s3:PutBucketNotification", NoSuchConfiguration, noConfiguration, maxConfigSize},
-	ConfigReplication:  {"s3:GetReplicationConfiguration", "s3:PutReplicationConfiguration", "s3:PutReplicationConfiguration", NoSuchReplication, "The replication configuration was not found", maxRules},
-	ConfigABAC:         {"s3:GetBucketAbac", "s3:PutBucketAbac", "s3:PutBucketAbac", NoSuchConfiguration, noConfiguration, maxConfigSize},
+	ConfigPolicy: {actGetPolicy, actPutPolicy, actDeletePolicy, NoSuchBucketPolicy,
+		"The bucket policy does not exist", policy.MaxDocument},
+	ConfigCORS: {actGetCORS, actPutCORS, actPutCORS, NoSuchCORSConfiguration,
+		"The CORS configuration does not exist", maxConfigSize},
+	ConfigPublicAccess: {actGetPublicAccess, actPutPublicAccess, actPutPublicAccess, NoSuchPublicAccessBlock,
+		"The public access block configuration was not found", maxConfigSize},
+	ConfigACL: {actGetBucketACL, actPutBucketACL, actPutBucketACL, NoSuchOwnership, "", maxConfigSize},
+	ConfigOwnership: {actGetOwnership, actPutOwnership, actPutOwnership, NoSuchOwnership,
+		"The bucket ownership controls were not found", maxConfigSize},
+	ConfigLifecycle: {actGetLifecycle, actPutLifecycle, actPutLifecycle, NoSuchLifecycle,
+		"The lifecycle configuration does not exist", maxRules},
+	ConfigPayment: {"s3:GetBucketRequestPayment", "s3:PutBucketRequestPayment", "s3:PutBucketRequestPayment",
+		NoSuchConfiguration, noConfiguration, maxConfigSize},
+	ConfigAcceleration: {"s3:GetAccelerateConfiguration", "s3:PutAccelerateConfiguration",
+		"s3:PutAccelerateConfiguration", NoSuchConfiguration, noConfiguration, maxConfigSize},
+	ConfigWebsite: {"s3:GetBucketWebsite", "s3:PutBucketWebsite", "s3:DeleteBucketWebsite", NoSuchWebsite,
+		"The specified bucket does not have a website configuration", maxConfigSize},
+	ConfigLogging: {"s3:GetBucketLogging", "s3:PutBucketLogging", "s3:PutBucketLogging", NoSuchConfiguration,
+		noConfiguration, maxConfigSize},
+	ConfigNotification: {"s3:GetBucketNotification", "s3:PutBucketNotification", "s3:PutBucketNotification",
+		NoSuchConfiguration, noConfiguration, maxConfigSize},
+	ConfigReplication: {"s3:GetReplicationConfiguration", "s3:PutReplicationConfiguration",
+		"s3:PutReplicationConfiguration", NoSuchReplication, "The replication configuration was not found", maxRules},
+	ConfigABAC: {"s3:GetBucketAbac", "s3:PutBucketAbac", "s3:PutBucketAbac", NoSuchConfiguration,
+		noConfiguration, maxConfigSize},
 }
 
 // known reports whether the kind exists. If it does not, a newer program has stored it.
@@ -95,8 +107,8 @@ func (k BucketConfig) known() bool { return int(k) < len(configRules) && configR
 
 func (k BucketConfig) rule() configRule { return configRules[k] }
 
-// bucketConfigs holds the parsed configuration of a bucket. It is part of the cached state of the bucket, so requests do not have
-// to read or parse documents.
+// bucketConfigs holds the parsed configuration of a bucket. It is part of the cached state of the bucket, so requests
+// do not have to read or parse documents.
 type bucketConfigs struct {
 	docs      map[BucketConfig][]byte
 	policy    *policy.Document
@@ -168,8 +180,8 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 	return nil
 }
 
-// encodeConfig returns the row of a setting: the schema byte, the ID of the bucket, and the document. With the ID, a bucket
-// never uses a document that an earlier bucket of the same name left behind.
+// encodeConfig returns the row of a setting: the schema byte, the ID of the bucket, and the document. With the ID, a
+// bucket never uses a document that an earlier bucket of the same name left behind.
 func encodeConfig(id rows.BucketID, data []byte) []byte {
 	b := append(make([]byte, 0, 9+len(data)), rows.Schema)
 	return append(binary.BigEndian.AppendUint64(b, uint64(id)), data...)
@@ -221,7 +233,9 @@ func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, e
 var noSettings bucketConfigs
 
 // BucketConfig returns a document of a bucket.
-func (s *ConfigService) BucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) ([]byte, error) {
+func (s *ConfigService) BucketConfig(
+	ctx context.Context, who iam.Principal, bucket string, k BucketConfig,
+) ([]byte, error) {
 	b, err := s.access.authorizeBucketConfig(ctx, &who, k.rule().get, bucket)
 	if err == nil {
 		err = ownPolicy(&who, b, k)
@@ -239,7 +253,10 @@ func (s *ConfigService) BucketConfig(ctx context.Context, who iam.Principal, buc
 }
 
 // readConfig returns a document of a bucket, parsed. The caller may modify it.
-func readConfig[T any](ctx context.Context, s *ConfigService, who iam.Principal, bucket string, k BucketConfig, parse func([]byte) (T, error)) (c T, err error) {
+func readConfig[T any](
+	ctx context.Context, s *ConfigService, who iam.Principal, bucket string, k BucketConfig,
+	parse func([]byte) (T, error),
+) (c T, err error) {
 	data, err := s.BucketConfig(ctx, who, bucket, k)
 	if err == nil {
 		c, err = parse(data)
@@ -262,11 +279,15 @@ func (s *ConfigService) putJSON(ctx context.Context, who iam.Principal, bucket s
 }
 
 // PutBucketConfig adds or replaces a document of a bucket.
-func (s *ConfigService) PutBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig, data []byte) error {
+func (s *ConfigService) PutBucketConfig(
+	ctx context.Context, who iam.Principal, bucket string, k BucketConfig, data []byte,
+) error {
 	return failed("object.PutBucketConfig", bucket, s.putBucketConfig(ctx, &who, bucket, k, data))
 }
 
-func (s *ConfigService) putBucketConfig(ctx context.Context, who *iam.Principal, name string, k BucketConfig, data []byte) error {
+func (s *ConfigService) putBucketConfig(
+	ctx context.Context, who *iam.Principal, name string, k BucketConfig, data []byte,
+) error {
 	b, err := s.access.authorizeBucket(ctx, who, k.rule().put, name, "")
 	if err == nil {
 		err = ownPolicy(who, b, k)
@@ -287,7 +308,9 @@ func (s *ConfigService) putBucketConfig(ctx context.Context, who *iam.Principal,
 }
 
 // DeleteBucketConfig deletes a document of a bucket. It succeeds if there is none.
-func (s *ConfigService) DeleteBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) error {
+func (s *ConfigService) DeleteBucketConfig(
+	ctx context.Context, who iam.Principal, bucket string, k BucketConfig,
+) error {
 	b, err := s.access.authorizeBucket(ctx, &who, k.rule().del, bucket, "")
 	if err == nil {
 		err = ownPolicy(&who, b, k)

@@ -14,11 +14,12 @@ const (
 	actPutEncryption = "s3:PutEncryptionConfiguration"
 )
 
-// BucketEncryption is the default encryption of a bucket: it applies to new objects whose request names no encryption. It is
-// comparable.
+// BucketEncryption is the default encryption of a bucket: it applies to new objects whose request names no encryption.
+// It is comparable.
 type BucketEncryption struct {
-	Method        EncryptionMethod // EncryptNone: the server's default
-	KeyID         string           // of the key service, as given by the client; "" is the default key of the writer's account
+	Method EncryptionMethod // EncryptNone: the server's default
+	// of the key service, as given by the client; "" is the default key of the writer's account
+	KeyID         string
 	BucketKey     bool
 	BlockCustomer bool // SSE-C is refused
 }
@@ -39,8 +40,8 @@ func (e BucketEncryption) admits(m EncryptionMethod) error {
 	return nil
 }
 
-// checkUnchanged returns an error if the default encryption of the bucket was changed while a body was written, and the body
-// depends on it. The body is already encrypted by then.
+// checkUnchanged returns an error if the default encryption of the bucket was changed while a body was written, and the
+// body depends on it. The body is already encrypted by then.
 func (e *envelope) checkUnchanged(then, now BucketEncryption) error {
 	if then == now {
 		return nil
@@ -55,12 +56,15 @@ func (e *envelope) checkUnchanged(then, now BucketEncryption) error {
 	return nil
 }
 
-// BucketEncryption returns the default encryption of a bucket. For a bucket without one, that is the server's default. If
-// the server does not encrypt by default, it returns a not-found error.
-func (s *ConfigService) BucketEncryption(ctx context.Context, who iam.Principal, bucket string) (BucketEncryption, error) {
+// BucketEncryption returns the default encryption of a bucket. For a bucket without one, that is the server's default.
+// If the server does not encrypt by default, it returns a not-found error.
+func (s *ConfigService) BucketEncryption(
+	ctx context.Context, who iam.Principal, bucket string,
+) (BucketEncryption, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actGetEncryption, bucket, "")
 	if err == nil {
-		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		// the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings)
 	}
 	var e BucketEncryption
 	if err == nil {
@@ -74,12 +78,17 @@ func (s *ConfigService) BucketEncryption(ctx context.Context, who iam.Principal,
 	return e, nil
 }
 
-// PutBucketEncryption sets the default encryption of a bucket; the zero value deletes it. Existing objects do not change.
-func (s *ConfigService) PutBucketEncryption(ctx context.Context, who iam.Principal, bucket string, e BucketEncryption) error {
+// PutBucketEncryption sets the default encryption of a bucket; the zero value deletes it. Existing objects do not
+// change.
+func (s *ConfigService) PutBucketEncryption(
+	ctx context.Context, who iam.Principal, bucket string, e BucketEncryption,
+) error {
 	return failed("object.PutBucketEncryption", bucket, s.putBucketEncryption(ctx, &who, bucket, e))
 }
 
-func (s *ConfigService) putBucketEncryption(ctx context.Context, who *iam.Principal, name string, e BucketEncryption) error {
+func (s *ConfigService) putBucketEncryption(
+	ctx context.Context, who *iam.Principal, name string, e BucketEncryption,
+) error {
 	b, err := s.access.authorizeBucket(ctx, who, actPutEncryption, name, "")
 	if err != nil {
 		return err
@@ -88,7 +97,8 @@ func (s *ConfigService) putBucketEncryption(ctx context.Context, who *iam.Princi
 	case e.Method == EncryptCustomer || e.Method > EncryptCustomer:
 		return invalidArgument("A bucket cannot have a customer's key")
 	case e.KeyID != "" && !e.Method.usesKMS():
-		return invalidArgument("a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse")
+		return invalidArgument(
+			"a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse")
 	case e.Method != EncryptNone && s.kms == nil:
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
@@ -107,5 +117,7 @@ func setBucketEncryption(p *rows.BucketState, e BucketEncryption) {
 }
 
 func bucketEncryptionOf(p *rows.BucketState) BucketEncryption {
-	return BucketEncryption{Method: EncryptionMethod(p.Enc), KeyID: p.EncID, BucketKey: p.EncBucketKey, BlockCustomer: p.EncBlocked}
+	return BucketEncryption{
+		Method: EncryptionMethod(p.Enc), KeyID: p.EncID, BucketKey: p.EncBucketKey, BlockCustomer: p.EncBlocked,
+	}
 }

@@ -14,12 +14,16 @@ import (
 )
 
 // PublicAccess returns the public access block of a bucket.
-func (s *ConfigService) PublicAccess(ctx context.Context, who iam.Principal, bucket string) (bucketconfig.PublicAccessBlock, error) {
+func (s *ConfigService) PublicAccess(
+	ctx context.Context, who iam.Principal, bucket string,
+) (bucketconfig.PublicAccessBlock, error) {
 	return readConfig(ctx, s, who, bucket, ConfigPublicAccess, parseJSON[bucketconfig.PublicAccessBlock])
 }
 
 // PutPublicAccess sets the public access block of a bucket.
-func (s *ConfigService) PutPublicAccess(ctx context.Context, who iam.Principal, bucket string, p bucketconfig.PublicAccessBlock) error {
+func (s *ConfigService) PutPublicAccess(
+	ctx context.Context, who iam.Principal, bucket string, p bucketconfig.PublicAccessBlock,
+) error {
 	return s.putJSON(ctx, who, bucket, ConfigPublicAccess, p)
 }
 
@@ -39,17 +43,19 @@ func (s *ConfigService) PolicyIsPublic(ctx context.Context, who iam.Principal, b
 	return b.settings.public, nil
 }
 
-// ownPolicy refuses access to the policy of a bucket to all accounts but the owner's. A policy can allow these actions to
-// other accounts, but without effect. Source: S3 API reference, GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy
+// ownPolicy refuses access to the policy of a bucket to all accounts but the owner's. A policy can allow these actions
+// to other accounts, but without effect. Source: S3 API reference, GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy
 // ("returns a 405 Method Not Allowed error").
 func ownPolicy(who *iam.Principal, b *bucket, k BucketConfig) error {
 	if k != ConfigPolicy || !who.Anonymous && who.AccountID == b.Owner.AccountID {
 		return nil
 	}
-	return errs.New(errs.Invalid, PolicyOfOthers, "The specified method is not allowed against this resource.").On(b.Name)
+	return errs.New(errs.Invalid, PolicyOfOthers,
+		"The specified method is not allowed against this resource.").On(b.Name)
 }
 
-// putPolicy stores a policy. It must be well-formed, must be about b, and must not be public if public policies are blocked.
+// putPolicy stores a policy. It must be well-formed, must be about b, and must not be public if public policies are
+// blocked.
 func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte) error {
 	d := s.dialect
 	doc, err := policy.ParseLeniently(data, policy.Resource,
@@ -83,9 +89,9 @@ func malformedPolicy(msg string) error { return errs.New(errs.Invalid, Malformed
 // existingTag is the prefix of the condition keys for tags of existing objects.
 const existingTag = iam.ExistingObjectTag
 
-// policyFor returns the policy that applies to a principal in b. The root user of the owning account can always correct a
-// policy that denies it access. A restricted public policy grants nothing to other accounts; what it denies is denied to
-// them anyway.
+// policyFor returns the policy that applies to a principal in b. The root user of the owning account can always correct
+// a policy that denies it access. A restricted public policy grants nothing to other accounts; what it denies is denied
+// to them anyway.
 func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	st := b.settings
 	if st.policy == nil {

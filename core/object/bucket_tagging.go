@@ -30,7 +30,9 @@ func (s *BucketService) BucketTagging(ctx context.Context, who iam.Principal, bu
 
 // PutBucketTagging replaces the tags of a bucket. If ABAC is enabled, it fails: only TagResource and UntagResource can
 // change them then.
-func (s *BucketService) PutBucketTagging(ctx context.Context, who iam.Principal, bucket string, tags []tagging.Tag) error {
+func (s *BucketService) PutBucketTagging(
+	ctx context.Context, who iam.Principal, bucket string, tags []tagging.Tag,
+) error {
 	return failed("object.PutBucketTagging", bucket, s.setBucketTags(ctx, &who, bucket, tags, false))
 }
 
@@ -39,7 +41,9 @@ func (s *BucketService) DeleteBucketTagging(ctx context.Context, who iam.Princip
 	return failed("object.DeleteBucketTagging", bucket, s.setBucketTags(ctx, &who, bucket, nil, true))
 }
 
-func (s *BucketService) setBucketTags(ctx context.Context, who *iam.Principal, name string, tags []tagging.Tag, removal bool) error {
+func (s *BucketService) setBucketTags(
+	ctx context.Context, who *iam.Principal, name string, tags []tagging.Tag, removal bool,
+) error {
 	b, err := s.access.authorizeBucket(ctx, who, actPutBucketTagging, name, "")
 	if err != nil {
 		return err
@@ -102,7 +106,10 @@ func (s *BucketService) UntagResource(ctx context.Context, who iam.Principal, bu
 	return failed("object.UntagResource", bucket, err)
 }
 
-func (s *BucketService) updateBucketTags(ctx context.Context, who *iam.Principal, name string, q accessRequest, fn func([]tagging.Tag) ([]tagging.Tag, error)) error {
+func (s *BucketService) updateBucketTags(
+	ctx context.Context, who *iam.Principal, name string, q accessRequest,
+	fn func([]tagging.Tag) ([]tagging.Tag, error),
+) error {
 	b, err := s.access.authorizeBucketFor(ctx, who, name, q)
 	if err != nil {
 		return err

@@ -20,11 +20,12 @@ func TestBucketNamesAreValidated(t *testing.T) {
 		name string
 		good bool
 	}{
-		{"abc", true}, {"aaa.111", true}, {"aaa-111", true}, {"0abc", true}, {strings.Repeat("a", 63), true}, {"a.b.c", true}, {"1.2.3", true},
-		{"192.168.5.123", false}, {"192.168.005.4", false}, {"1.2.3.4", false}, {"1234.5.6.7", true},
-		{"ab", false}, {"", false}, {strings.Repeat("a", 64), false}, {"Abc", false}, {"a_b", false}, {"-abc", false}, {"abc-", false},
-		{".abc", false}, {"abc.", false}, {"a..b", false}, {"a.-b", false}, {"a-.b", false}, {"a b", false}, {"äbc", false},
-		{"xn--abc", false}, {"sthree-x", false}, {"amzn-s3-demo-x", false}, {"abc-s3alias", false}, {"abc--ol-s3", false}, {"abc--x-s3", false},
+		{"abc", true}, {"aaa.111", true}, {"aaa-111", true}, {"0abc", true}, {strings.Repeat("a", 63), true},
+		{"a.b.c", true}, {"1.2.3", true}, {"192.168.5.123", false}, {"192.168.005.4", false}, {"1.2.3.4", false},
+		{"1234.5.6.7", true}, {"ab", false}, {"", false}, {strings.Repeat("a", 64), false}, {"Abc", false},
+		{"a_b", false}, {"-abc", false}, {"abc-", false}, {".abc", false}, {"abc.", false}, {"a..b", false},
+		{"a.-b", false}, {"a-.b", false}, {"a b", false}, {"äbc", false}, {"xn--abc", false}, {"sthree-x", false},
+		{"amzn-s3-demo-x", false}, {"abc-s3alias", false}, {"abc--ol-s3", false}, {"abc--x-s3", false},
 		{"abc.mrap", false}, {"abc--table-s3", false}, {"a/b", false}, {"abc\x00", false},
 	} {
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: c.name})
@@ -36,8 +37,8 @@ func TestBucketNamesAreValidated(t *testing.T) {
 	}
 }
 
-// TestPublicACLsOfNewBucketsAreBlocked checks that no bucket can be created with a public ACL if public access to new buckets is
-// blocked. This also applies to the second creation of a bucket.
+// TestPublicACLsOfNewBucketsAreBlocked checks that no bucket can be created with a public ACL if public access to new
+// buckets is blocked. This also applies to the second creation of a bucket.
 func TestPublicACLsOfNewBucketsAreBlocked(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.BlockPublic = true })
 	writer := object.ObjectWriter
@@ -50,7 +51,9 @@ func TestPublicACLsOfNewBucketsAreBlocked(t *testing.T) {
 	}
 	block, err := w.Configs.PublicAccess(ctx, alice, "blocked")
 	testutil.Must(t, err)
-	if block != (bucketconfig.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true}) {
+	if block != (bucketconfig.PublicAccessBlock{
+		BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true,
+	}) {
 		t.Errorf("public access block = %+v, want all four settings", block)
 	}
 	in.ACL.Canned = "public-read"
@@ -65,7 +68,9 @@ func outside(c *object.Config) { c.Region = "eu-west-1" }
 func TestRecreateBucket(t *testing.T) {
 	w := newWorld(t)
 	writer := object.ObjectWriter
-	first, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}})
+	first, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{
+		Name: "again", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"},
+	})
 	testutil.Must(t, err)
 	w.put("again", "k", []byte("v"))
 	again, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again"})
@@ -87,9 +92,12 @@ func TestRecreateBucket(t *testing.T) {
 
 func TestCreateHeadAndDeleteBucket(t *testing.T) {
 	w := newWorld(t, outside)
-	b, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}}})
+	b, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{
+		Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}},
+	})
 	testutil.Must(t, err)
-	if b.Owner.AccountID != alice.AccountID || b.Owner.CanonicalID != alice.CanonicalID || time.Since(b.Created) > time.Minute || b.ID == 0 {
+	if b.Owner.AccountID != alice.AccountID || b.Owner.CanonicalID != alice.CanonicalID ||
+		time.Since(b.Created) > time.Minute || b.ID == 0 {
 		t.Errorf("new bucket = %+v, want alice as owner, a recent creation time and an ID", b)
 	}
 	_, err = w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one"})
@@ -134,8 +142,9 @@ func TestDeleteBucketAbortsUploads(t *testing.T) {
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: fmt.Sprint(i)})
 		testutil.Must(t, err)
 		for n := range 4 {
-			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: fmt.Sprint(i), UploadID: u.UploadID, PartNumber: n + 1,
-				Body: bytes.NewReader(make([]byte, 2*blobSize)), Size: 2 * blobSize})
+			_, err = w.Uploads.UploadPart(ctx, alice,
+				&object.PartInput{Bucket: "bkt", Key: fmt.Sprint(i), UploadID: u.UploadID, PartNumber: n + 1,
+					Body: bytes.NewReader(make([]byte, 2*blobSize)), Size: 2 * blobSize})
 			testutil.Must(t, err)
 		}
 	}
@@ -246,8 +255,8 @@ func TestBucketTags(t *testing.T) {
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }
 
-// TestSecondNodeSeesBucketChanges checks that a second service on the same store sees changes by the first one, although it has a
-// cache.
+// TestSecondNodeSeesBucketChanges checks that a second service on the same store sees changes by the first one,
+// although it has a cache.
 func TestSecondNodeSeesBucketChanges(t *testing.T) {
 	w := newWorld(t)
 	other, err := object.Open(ctx, w.cfg)
@@ -274,7 +283,8 @@ func TestSecondNodeSeesBucketChanges(t *testing.T) {
 	_, err = third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"})
 	testutil.Must(t, err)
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
-	if del, err := third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"}); err != nil || !del.DeleteMarker {
+	if del, err := third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"}); err != nil ||
+		!del.DeleteMarker {
 		t.Errorf("Delete on the third node = %+v %v, want a delete marker", del, err)
 	}
 	for _, v := range []string{"null", res.VersionID} {

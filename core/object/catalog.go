@@ -97,7 +97,8 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 func (ct *catalog) readBucketState(ctx context.Context, named Bucket, st *bucketConfigs) (*bucket, error) {
 	b := &bucket{
 		Bucket: named, shards: ct.shards.Bucket(named.ID), stateRow: rows.BucketStateKey(named.ID),
-		versions: rows.CounterKey(named.ID, rows.CntVersions), bytes: rows.CounterKey(named.ID, rows.CntBytes), settings: st,
+		versions: rows.CounterKey(named.ID, rows.CntVersions), bytes: rows.CounterKey(named.ID, rows.CntBytes),
+		settings: st,
 	}
 	v, err := ct.kv.Get(ctx, b.shards.Home(), b.stateRow)
 	if errors.Is(err, kv.ErrNotFound) {

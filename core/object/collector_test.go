@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestCollectorWaitsForReaders checks that a body can be read completely if its version is overwritten after it was opened.
+// TestCollectorWaitsForReaders checks that a body can be read completely if its version is overwritten after it was
+// opened.
 func TestCollectorWaitsForReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, smallBlobs)
@@ -55,8 +56,8 @@ func (g *gatedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestCollectorWaitsForWriters checks that the first blobs of a slow upload are not treated as orphans, although no record
-// refers to them yet.
+// TestCollectorWaitsForWriters checks that the first blobs of a slow upload are not treated as orphans, although no
+// record refers to them yet.
 func TestCollectorWaitsForWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, smallBlobs)
@@ -65,15 +66,21 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 		testutil.Must(t, err)
 		data := body(1, 8*blobSize)
 		for _, part := range []bool{false, true} {
-			g := &gatedReader{Reader: bytes.NewReader(data), half: len(data) / 2, reached: make(chan struct{}), goOn: make(chan struct{})}
+			g := &gatedReader{
+				Reader: bytes.NewReader(data), half: len(data) / 2, reached: make(chan struct{}),
+				goOn: make(chan struct{}),
+			}
 			reached := g.reached
 			done := make(chan error)
 			go func() {
 				var err error
 				if part {
-					_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: g, Size: int64(len(data))})
+					_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+						Bucket: "bkt", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: g, Size: int64(len(data)),
+					})
 				} else {
-					_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "key", Body: g, Size: int64(len(data))})
+					_, err = w.Put(ctx, alice,
+						&object.PutInput{Bucket: "bkt", Key: "key", Body: g, Size: int64(len(data))})
 				}
 				done <- err
 			}()
@@ -86,16 +93,17 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 		}
 		w.collect(0)
 		w.wantBody("bkt", "key", "", data)
-		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID,
-			Parts: []object.CompletePart{{Number: 1, ETag: etagOf(data)}}})
+		_, err = w.Uploads.CompleteUpload(ctx, alice,
+			&object.CompleteInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID,
+				Parts: []object.CompletePart{{Number: 1, ETag: etagOf(data)}}})
 		testutil.Must(t, err)
 		w.collect(0)
 		w.wantBody("bkt", "mp", "", data)
 	})
 }
 
-// TestGracePeriodKeepsBlobs checks that the blobs of a replaced version are kept for the grace period, because readers may be about
-// to open them.
+// TestGracePeriodKeepsBlobs checks that the blobs of a replaced version are kept for the grace period, because readers
+// may be about to open them.
 func TestGracePeriodKeepsBlobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, smallBlobs, func(c *object.Config) { c.Grace = time.Hour })

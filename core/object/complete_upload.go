@@ -23,8 +23,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// CompleteUpload creates an object from uploaded parts. It writes only metadata: the blobs of the parts become those of the
-// object. It is idempotent: a client that did not receive the response may repeat the request and gets the same response.
+// CompleteUpload creates an object from uploaded parts. It writes only metadata: the blobs of the parts become those of
+// the object. It is idempotent: a client that did not receive the response may repeat the request and gets the same
+// response.
 func (s *UploadService) CompleteUpload(ctx context.Context, who iam.Principal, in *CompleteInput) (*PutResult, error) {
 	res, err := s.completeUpload(ctx, &who, in)
 	if err != nil {
@@ -64,8 +65,8 @@ func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, 
 		if len(in.Parts) == 0 {
 			return invalidRequest("You must specify at least one part")
 		}
-		// The customer's key is needed only to compute a checksum of the whole object, unless the dialect always requires
-		// it.
+		// The customer's key is needed only to compute a checksum of the whole object, unless the dialect always
+		// requires it.
 		if in.Customer != nil || u.Requested || s.dialect.CompletionNeedsCustomerKey {
 			if err := u.admitCustomer(in.Customer); err != nil {
 				return err
@@ -122,7 +123,8 @@ func (in *CompleteInput) validate() error {
 			return err
 		}
 		if i > 0 && p.Number <= in.Parts[i-1].Number {
-			e := errs.New(errs.Invalid, InvalidPartOrder, "The list of parts was not in ascending order. Parts must be ordered by part number.")
+			e := errs.New(errs.Invalid, InvalidPartOrder,
+				"The list of parts was not in ascending order. Parts must be ordered by part number.")
 			e.Detail = map[string]string{"UploadId": in.UploadID}
 			return e
 		}
@@ -131,7 +133,9 @@ func (in *CompleteInput) validate() error {
 }
 
 // complete adds the changes to the batch that turn an upload into the object rec.
-func (tx *keyTx) complete(in *CompleteInput, u *upload, stored []rows.UploadedPart, rec *record, id rows.VersionID) error {
+func (tx *keyTx) complete(
+	in *CompleteInput, u *upload, stored []rows.UploadedPart, rec *record, id rows.VersionID,
+) error {
 	if err := in.checkMode(u); err != nil {
 		return err
 	}
@@ -173,12 +177,15 @@ func (tx *keyTx) complete(in *CompleteInput, u *upload, stored []rows.UploadedPa
 	tx.writer.endUpload(&tx.batch, tx.b, tx.key, u, bytes)
 	enqueueGC(&tx.batch, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
-	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id), rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest()}))
+	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id),
+		rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest()}))
 	return tx.write(rec)
 }
 
 // choose returns the stored parts that the client lists, and the blobs of all other parts in left.
-func choose(d *compat.Dialect, in *CompleteInput, u *upload, stored []rows.UploadedPart) (chosen []rows.Part, left []blobref.Ref, err error) {
+func choose(
+	d *compat.Dialect, in *CompleteInput, u *upload, stored []rows.UploadedPart,
+) (chosen []rows.Part, left []blobref.Ref, err error) {
 	chosen = make([]rows.Part, 0, len(in.Parts))
 	i := 0
 	for _, requested := range in.Parts {
@@ -186,7 +193,8 @@ func choose(d *compat.Dialect, in *CompleteInput, u *upload, stored []rows.Uploa
 			left = append(left, stored[i].Pieces...)
 			i++
 		}
-		if i == len(stored) || stored[i].Number != requested.Number || !strings.EqualFold(bareETag(requested.ETag), hex.EncodeToString(stored[i].MD5[:])) {
+		if i == len(stored) || stored[i].Number != requested.Number ||
+			!strings.EqualFold(bareETag(requested.ETag), hex.EncodeToString(stored[i].MD5[:])) {
 			return nil, nil, in.invalidPart(requested)
 		}
 		p := &stored[i].Part
@@ -196,7 +204,8 @@ func choose(d *compat.Dialect, in *CompleteInput, u *upload, stored []rows.Uploa
 			}
 		}
 		if len(requested.Checksums) == 0 && u.Requested && u.typ() == checksum.Composite && !d.PartChecksumsOptional {
-			return nil, nil, invalidRequest("The upload was created using a %s checksum. The complete request must include the checksum for each part. "+
+			return nil, nil, invalidRequest("The upload was created using a %s checksum. "+
+				"The complete request must include the checksum for each part. "+
 				"It was missing for part %d in the request.", strings.ToLower(u.algorithm().String()), requested.Number)
 		}
 		chosen = append(chosen, *p)
@@ -225,7 +234,9 @@ func (in *CompleteInput) checkSum(u *upload, p *rows.Part, requested CompletePar
 func (in *CompleteInput) invalidPart(requested CompletePart) error {
 	e := errs.New(errs.Invalid, InvalidPart, "One or more of the specified parts could not be found.  "+
 		"The part may not have been uploaded, or the specified entity tag may not match the part's entity tag.")
-	e.Detail = map[string]string{"PartNumber": itoa(requested.Number), "ETag": bareETag(requested.ETag), "UploadId": in.UploadID}
+	e.Detail = map[string]string{
+		"PartNumber": itoa(requested.Number), "ETag": bareETag(requested.ETag), "UploadId": in.UploadID,
+	}
 	return e
 }
 
@@ -246,13 +257,15 @@ func checkSizes(in *CompleteInput, chosen []rows.Part, least int64) error {
 	case size > MaxObjectSize:
 		return tooLarge(MaxObjectSize)
 	case in.ObjectSize != nil && *in.ObjectSize != size:
-		return invalidRequest("The provided 'x-amz-mp-object-size' header value %d does not match what was computed: %d", *in.ObjectSize, size)
+		return invalidRequest("The provided 'x-amz-mp-object-size' header value %d does not match what was "+
+			"computed: %d", *in.ObjectSize, size)
 	}
 	return nil
 }
 
-// objectSums computes the checksum of the object from those of its parts, and compares it with the client's. It returns none
-// for an upload with SSE-C that did not ask for a checksum: such an upload is completed without the customer's key.
+// objectSums computes the checksum of the object from those of its parts, and compares it with the client's. It returns
+// none for an upload with SSE-C that did not ask for a checksum: such an upload is completed without the customer's
+// key.
 func (in *CompleteInput) objectSums(d *compat.Dialect, u *upload, chosen []rows.Part) ([]checksum.Value, error) {
 	if EncryptionMethod(u.Detail.Enc) == EncryptCustomer && !u.Requested {
 		return nil, nil
@@ -270,13 +283,14 @@ func (in *CompleteInput) objectSums(d *compat.Dialect, u *upload, chosen []rows.
 		return nil, fmt.Errorf("checksum of the parts: %w", err)
 	}
 	if c := in.Checksum; c != nil && c.Value != "" && !u.matchesChecksum(d, c, v) {
-		return nil, errs.New(errs.Invalid, BadDigest, "The %s you specified did not match the calculated checksum.", strings.ToLower(v.Algorithm.String()))
+		return nil, errs.New(errs.Invalid, BadDigest, "The %s you specified did not match the calculated checksum.",
+			strings.ToLower(v.Algorithm.String()))
 	}
 	return []checksum.Value{v}, nil
 }
 
-// checkMode returns an error if the request names another checksum type than the upload has. For an upload that was created
-// without an algorithm Amazon accepts no type.
+// checkMode returns an error if the request names another checksum type than the upload has. For an upload that was
+// created without an algorithm Amazon accepts no type.
 func (in *CompleteInput) checkMode(u *upload) error {
 	if in.Checksum == nil || in.Checksum.Type == checksum.NoType || u.Requested && in.Checksum.Type == u.typ() {
 		return nil
@@ -285,13 +299,14 @@ func (in *CompleteInput) checkMode(u *upload) error {
 	if u.Requested {
 		mode = u.typ().String()
 	}
-	return invalidRequest("The upload was created using the %s checksum mode. The complete request must use the same checksum mode.", mode)
+	return invalidRequest("The upload was created using the %s checksum mode. "+
+		"The complete request must use the same checksum mode.", mode)
 }
 
-// matchesChecksum reports whether a checksum from the client matches v, that of the object. It follows recorded responses of Amazon
-// (LocalStack's test_multipart_parts_checksum_exceptions_full_object and …_checksum_default): a full-object checksum counts
-// only if its type is named, too, and if the upload asked for no algorithm, checksums of other algorithms are ignored. The
-// number of parts may be missing in a composite value.
+// matchesChecksum reports whether a checksum from the client matches v, that of the object. It follows recorded
+// responses of Amazon (LocalStack's test_multipart_parts_checksum_exceptions_full_object and …_checksum_default): a
+// full-object checksum counts only if its type is named, too, and if the upload asked for no algorithm, checksums of
+// other algorithms are ignored. The number of parts may be missing in a composite value.
 func (u *upload) matchesChecksum(d *compat.Dialect, c *Checksum, v checksum.Value) bool {
 	switch {
 	case c.Algorithm != v.Algorithm:
@@ -311,8 +326,8 @@ func (in *CompleteInput) digest() []byte {
 	return h.Sum(nil)
 }
 
-// completedBefore returns the response to an earlier, identical request if the version that it created still exists, else
-// nil.
+// completedBefore returns the response to an earlier, identical request if the version that it created still exists,
+// else nil.
 func (s *UploadService) completedBefore(ctx context.Context, b *bucket, in *CompleteInput) (*PutResult, error) {
 	id, ok := rows.ParseVersionID(in.UploadID)
 	if !ok {

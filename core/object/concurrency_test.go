@@ -64,7 +64,8 @@ func TestIfMatchLosesNoUpdate(t *testing.T) {
 				return
 			}
 			n, _ := strconv.Atoi(string(data))
-			_, err = w.tryPut("bkt", "n", []byte(strconv.Itoa(n+1)), object.WriteConditions{IfMatch: `"` + res.ETag + `"`})
+			_, err = w.tryPut("bkt", "n", []byte(strconv.Itoa(n+1)),
+				object.WriteConditions{IfMatch: `"` + res.ETag + `"`})
 			if err == nil {
 				done.Add(1)
 			} else if errs.ReasonOf(err) != object.PreconditionFailed {
@@ -77,8 +78,8 @@ func TestIfMatchLosesNoUpdate(t *testing.T) {
 	}
 }
 
-// TestConcurrentWritesOfOneKeySucceed checks that concurrent writes without conditions all succeed, and that the data of the overwritten
-// versions is collected.
+// TestConcurrentWritesOfOneKeySucceed checks that concurrent writes without conditions all succeed, and that the data
+// of the overwritten versions is collected.
 func TestConcurrentWritesOfOneKeySucceed(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
@@ -126,7 +127,8 @@ func TestDeleteBucketAndPutNeverBothSucceed(t *testing.T) {
 		together(5, func(i int) {
 			if i == 0 {
 				err := w.Buckets.DeleteBucket(ctx, alice, name)
-				if deleted = err == nil; !deleted && errs.ReasonOf(err) != object.BucketNotEmpty && errs.ReasonOf(err) != object.OperationAborted {
+				if deleted = err == nil; !deleted && errs.ReasonOf(err) != object.BucketNotEmpty &&
+					errs.ReasonOf(err) != object.OperationAborted {
 					t.Error(err)
 				}
 				return
@@ -157,8 +159,8 @@ func TestDeleteBucketAndPutNeverBothSucceed(t *testing.T) {
 	}
 }
 
-// TestCompletionIgnoresConcurrentParts checks that an object has exactly the parts in the list of the completion, even if parts are
-// uploaded concurrently.
+// TestCompletionIgnoresConcurrentParts checks that an object has exactly the parts in the list of the completion, even
+// if parts are uploaded concurrently.
 func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
@@ -168,8 +170,9 @@ func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 		testutil.Must(t, err)
 		upload := func(n, seed int) ([]byte, string, error) {
 			data := body(seed, 100+seed)
-			res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
-				Body: bytes.NewReader(data), Size: int64(len(data))})
+			res, err := w.Uploads.UploadPart(ctx, alice,
+				&object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
+					Body: bytes.NewReader(data), Size: int64(len(data))})
 			if err != nil {
 				return nil, "", err
 			}
@@ -180,8 +183,9 @@ func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 		completed := false
 		together(4, func(i int) {
 			if i == 0 {
-				_, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: u.UploadID,
-					Parts: []object.CompletePart{{Number: 1, ETag: etag}}})
+				_, err := w.Uploads.CompleteUpload(ctx, alice,
+					&object.CompleteInput{Bucket: "bkt", Key: key, UploadID: u.UploadID,
+						Parts: []object.CompletePart{{Number: 1, ETag: etag}}})
 				if completed = err == nil; !completed && errs.ReasonOf(err) != object.InvalidPart {
 					t.Error(err)
 				}
@@ -197,7 +201,8 @@ func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 			continue
 		}
 		w.wantBody("bkt", key, "", one)
-		_, err = w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, Max: 10})
+		_, err = w.Uploads.ListParts(ctx, alice,
+			&object.ListPartsInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, Max: 10})
 		wantErr(t, err, errs.NotFound, object.NoSuchUpload)
 	}
 	use, err := w.Quotas.UsageOf(ctx, alice, "bkt")
@@ -207,8 +212,8 @@ func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 	}
 }
 
-// TestReadersSeeWholeVersions checks that a reader always gets one complete version, even if the object is overwritten and
-// its old data is collected meanwhile.
+// TestReadersSeeWholeVersions checks that a reader always gets one complete version, even if the object is overwritten
+// and its old data is collected meanwhile.
 func TestReadersSeeWholeVersions(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter, func(c *object.Config) { c.Grace = 100 * time.Millisecond })
 	w.bucket("bkt")
@@ -222,7 +227,8 @@ func TestReadersSeeWholeVersions(t *testing.T) {
 				return
 			default:
 			}
-			if _, err := w.tryPut("bkt", "key", bytes.Repeat([]byte{byte(i)}, 1+i*37%9000), object.WriteConditions{}); err != nil {
+			if _, err := w.tryPut("bkt", "key", bytes.Repeat([]byte{byte(i)}, 1+i*37%9000),
+				object.WriteConditions{}); err != nil {
 				t.Error(err)
 				return
 			}

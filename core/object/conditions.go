@@ -26,8 +26,8 @@ func matchETag(requested string, cur *record) bool {
 	return requested == "*" || strings.EqualFold(bareETag(requested), cur.ETag())
 }
 
-// checkWrite checks the conditions of a write against the current version. If that is nil or a delete marker, the object
-// does not exist.
+// checkWrite checks the conditions of a write against the current version. If that is nil or a delete marker, the
+// object does not exist.
 //
 //	If-None-Match: *     412 if the object exists
 //	If-Match: etag or *  404 if the object does not exist, 412 if it has another ETag
@@ -47,26 +47,28 @@ func (c WriteConditions) checkWrite(key string, cur *record) error {
 	return nil
 }
 
-// checkSince returns an error if the condition of a CompleteMultipartUpload holds only because of a change since the upload
-// was created: a write of the ETag that is asked for, or a delete if there must be no object. Amazon wants clients to start
-// a new upload then.
+// checkSince returns an error if the condition of a CompleteMultipartUpload holds only because of a change since the
+// upload was created: a write of the ETag that is asked for, or a delete if there must be no object. Amazon wants
+// clients to start a new upload then.
 func (c WriteConditions) checkSince(key string, cur *record, u *upload) error {
 	var condition string
 	switch {
 	case c.IfMatch != "" && u.id.Before(cur.ID):
 		condition = "If-Match"
-	case c.IfNoneMatch != "" && (cur == nil && u.KeyExisted || cur != nil && cur.Is(rows.FlagMarker) && u.id.Before(cur.ID)):
+	case c.IfNoneMatch != "" &&
+		(cur == nil && u.KeyExisted || cur != nil && cur.Is(rows.FlagMarker) && u.id.Before(cur.ID)):
 		condition = "If-None-Match"
 	default:
 		return nil
 	}
-	e := errs.New(errs.Conflict, ConditionalConflict, "The conditional request cannot succeed due to a conflicting operation against this resource.")
+	e := errs.New(errs.Conflict, ConditionalConflict,
+		"The conditional request cannot succeed due to a conflicting operation against this resource.")
 	e.Detail = map[string]string{"Condition": condition, "Key": key}
 	return e
 }
 
-// checkDelete checks the conditions of a delete against the version to be deleted. If there is none, only If-Match fails. A
-// delete marker matches no ETag, but has a size of zero and a time.
+// checkDelete checks the conditions of a delete against the version to be deleted. If there is none, only If-Match
+// fails. A delete marker matches no ETag, but has a size of zero and a time.
 func (c WriteConditions) checkDelete(key string, cur *record) error {
 	if cur == nil {
 		if c.IfMatch != "" {
@@ -115,9 +117,9 @@ func (c *ReadConditions) checkSource(prefix string, r *record, now time.Time) er
 	return nil
 }
 
-// failed returns the name of the condition that does not hold, or "". As in RFC 9110, section 13.2.2, ETags take precedence
-// over dates. Dates are compared in whole seconds, like those in headers. A date in the future is ignored, because no client
-// can have received it.
+// failed returns the name of the condition that does not hold, or "". As in RFC 9110, section 13.2.2, ETags take
+// precedence over dates. Dates are compared in whole seconds, like those in headers. A date in the future is ignored,
+// because no client can have received it.
 func (c *ReadConditions) failed(r *record, now time.Time) string {
 	if !c.any() {
 		return ""

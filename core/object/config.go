@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Authority authorizes principals and knows the accounts that can own objects and receive grants. *iam.Service implements
-// it.
+// Authority authorizes principals and knows the accounts that can own objects and receive grants. *iam.Service
+// implements it.
 type Authority interface {
 	replication.Authority
 	Account(ctx context.Context, id string) (iam.Account, error)
@@ -38,18 +38,21 @@ type Config struct {
 
 	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
 
-	InlineLimit  int                    // larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
-	BlobSize     int64                  // maximum size of a blob of a larger body; 0 is DefaultBlobSize
-	MaxUploads   int                    // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
-	Grace        time.Duration          // time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
-	MaxBuckets   int                    // buckets per account; 0 is MaxBuckets, the limit of S3
-	MinPartSize  int64                  // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
-	Workers      bool                   // run the background work: lifecycle rules and the outbox
-	Publisher    notify.Publisher       // sends notifications; if nil, there are no targets for them
-	Replicator   replication.Replicator // writes replicas to other stores; if nil, only buckets of this store can be destinations
-	LifecycleDay time.Duration          // length of a day for lifecycle rules; 0 is 24 hours
-	// MinimumTransition is the default for lifecycle configurations that name none: bucketconfig.TransitionAll128K, which is
-	// also used if it is empty, or bucketconfig.TransitionVaries.
+	// larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
+	InlineLimit int
+	BlobSize    int64 // maximum size of a blob of a larger body; 0 is DefaultBlobSize
+	MaxUploads  int   // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
+	// time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
+	Grace       time.Duration
+	MaxBuckets  int              // buckets per account; 0 is MaxBuckets, the limit of S3
+	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
+	Workers     bool             // run the background work: lifecycle rules and the outbox
+	Publisher   notify.Publisher // sends notifications; if nil, there are no targets for them
+	// writes replicas to other stores; if nil, only buckets of this store can be destinations
+	Replicator   replication.Replicator
+	LifecycleDay time.Duration // length of a day for lifecycle rules; 0 is 24 hours
+	// MinimumTransition is the default for lifecycle configurations that name none: bucketconfig.TransitionAll128K,
+	// which is also used if it is empty, or bucketconfig.TransitionVaries.
 	MinimumTransition string
 	RestoreDelay      time.Duration // time that it takes to restore an archived version
 

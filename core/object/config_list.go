@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. They are only stored and returned:
-// the server does not act on them.
+// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. They are only stored and
+// returned: the server does not act on them.
 type ConfigList uint8
 
 // The kinds. Their numbers are stored.
@@ -63,16 +63,20 @@ func checkConfigID(id string) error {
 	ok := id != "" && len(id) <= MaxNamedID
 	for i := range len(id) {
 		c := id[i]
-		ok = ok && ('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.')
+		ok = ok &&
+			('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.')
 	}
 	if !ok {
-		return bucketconfig.Argument("id", id, "The configuration id must be 1 to %d letters, digits, dots, hyphens or underscores", MaxNamedID)
+		return bucketconfig.Argument("id", id,
+			"The configuration id must be 1 to %d letters, digits, dots, hyphens or underscores", MaxNamedID)
 	}
 	return nil
 }
 
 // ConfigEntry returns a configuration.
-func (s *ConfigService) ConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) ([]byte, error) {
+func (s *ConfigService) ConfigEntry(
+	ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string,
+) ([]byte, error) {
 	get, _ := k.actions()
 	b, err := s.access.authorizeBucket(ctx, &who, get, bucket, "")
 	if err != nil {
@@ -100,7 +104,9 @@ func (s *ConfigService) readConfigEntry(ctx context.Context, b *bucket, k Config
 }
 
 // PutConfigEntry adds a configuration to a bucket, or replaces the one with the same ID.
-func (s *ConfigService) PutConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string, data []byte) error {
+func (s *ConfigService) PutConfigEntry(
+	ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string, data []byte,
+) error {
 	_, put := k.actions()
 	b, err := s.access.authorizeBucket(ctx, &who, put, bucket, "")
 	if err == nil {
@@ -116,7 +122,9 @@ func (s *ConfigService) PutConfigEntry(ctx context.Context, who iam.Principal, b
 }
 
 // DeleteConfigEntry deletes a configuration. It returns an error if there is none.
-func (s *ConfigService) DeleteConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) error {
+func (s *ConfigService) DeleteConfigEntry(
+	ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string,
+) error {
 	_, put := k.actions()
 	b, err := s.access.authorizeBucket(ctx, &who, put, bucket, "")
 	if err == nil {
@@ -128,7 +136,8 @@ func (s *ConfigService) DeleteConfigEntry(ctx context.Context, who iam.Principal
 	return failed("object.DeleteConfigEntry", bucket, err)
 }
 
-// writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer exists.
+// writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer
+// exists.
 func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
 	return s.catalog.update(ctx, b, func(batch *kv.Batch) error {
 		_, rev, err := s.catalog.reread(ctx, b)
@@ -148,7 +157,8 @@ func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k Confi
 	})
 }
 
-// checkConfigListLimit returns an error if the bucket already has the maximum number of configurations and this one would be new.
+// checkConfigListLimit returns an error if the bucket already has the maximum number of configurations and this one
+// would be new.
 func (s *ConfigService) checkConfigListLimit(ctx context.Context, b *bucket, k ConfigList, id string) error {
 	page, err := s.scanConfigEntries(ctx, b, k, "", MaxNamed)
 	if err != nil || len(page.IDs) < MaxNamed {
@@ -159,7 +169,9 @@ func (s *ConfigService) checkConfigListLimit(ctx context.Context, b *bucket, k C
 			return nil
 		}
 	}
-	return errs.New(errs.Limit, TooManyConfigurations, "You are attempting to create a new configuration but have already reached the %d-configuration limit.", MaxNamed)
+	return errs.New(errs.Limit, TooManyConfigurations,
+		"You are attempting to create a new configuration but have already reached the %d-configuration limit.",
+		MaxNamed)
 }
 
 // ConfigPage is a page of the configurations of a kind, sorted by ID.
@@ -170,7 +182,9 @@ type ConfigPage struct {
 }
 
 // ListConfigEntries returns a page of the configurations of a kind with IDs greater than after.
-func (s *ConfigService) ListConfigEntries(ctx context.Context, who iam.Principal, bucket string, k ConfigList, after string) (*ConfigPage, error) {
+func (s *ConfigService) ListConfigEntries(
+	ctx context.Context, who iam.Principal, bucket string, k ConfigList, after string,
+) (*ConfigPage, error) {
 	get, _ := k.actions()
 	b, err := s.access.authorizeBucket(ctx, &who, get, bucket, "")
 	if err != nil {
@@ -186,7 +200,9 @@ func (s *ConfigService) ListConfigEntries(ctx context.Context, who iam.Principal
 	return page, nil
 }
 
-func (s *ConfigService) scanConfigEntries(ctx context.Context, b *bucket, k ConfigList, after string, max int) (*ConfigPage, error) {
+func (s *ConfigService) scanConfigEntries(
+	ctx context.Context, b *bucket, k ConfigList, after string, max int,
+) (*ConfigPage, error) {
 	view, err := s.kv.View(ctx, kv.Control)
 	if err != nil {
 		return nil, err

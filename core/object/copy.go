@@ -34,7 +34,8 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	case in.SrcRange.Kind != RangeNone:
 		return nil, invalidRequest("A copy source range is for UploadPartCopy only.")
 	case in.isInvalidSelfCopy() && b.Encryption.Method == EncryptNone:
-		return nil, invalidRequest("This copy request is illegal because it is trying to copy an object to itself without changing " +
+		return nil, invalidRequest("This copy request is illegal because it is trying to copy an object to itself " +
+			"without changing " +
 			"the object's metadata, storage class, website redirect location or encryption attributes.")
 	}
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
@@ -62,11 +63,15 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	if err != nil {
 		return nil, err
 	}
-	rec := &record{Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who}}
+	rec := &record{
+		Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "",
+		requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who},
+	}
 	headers, meta, tags := in.Headers, in.Metadata, in.Tags
 	if !in.ReplaceMetadata {
 		headers, meta = src.f.Detail.Headers, metadataOf(&src.f.Detail)
-		headers.WebsiteRedirect = in.Headers.WebsiteRedirect // is not copied, since it belongs to a key and not to the content
+		// is not copied, since it belongs to a key and not to the content
+		headers.WebsiteRedirect = in.Headers.WebsiteRedirect
 	}
 	if !in.ReplaceTags {
 		tags = tagging.FromPairs(src.f.Detail.Tags)
@@ -78,7 +83,9 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		return nil, err
 	}
 	defer annotations.end()
-	body := bodySource{body: src.body, size: src.length, inline: s.bodies.inlineLimit, compute: src.algorithms(in.ChecksumAlgorithm)}
+	body := bodySource{
+		body: src.body, size: src.length, inline: s.bodies.inlineLimit, compute: src.algorithms(in.ChecksumAlgorithm),
+	}
 	res, err := s.writer.store(ctx, b, in.Key, rec, &body, env, in.Conditions)
 	if err != nil {
 		if outcomeKnown(err) {
@@ -89,13 +96,14 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	return &CopyResult{PutResult: *res, SrcVersionID: src.version, SrcSize: src.f.Size}, nil
 }
 
-// isInvalidSelfCopy reports whether the copy would change nothing. Copying an old version makes it the current one, which is
-// a change. If the bucket has a default encryption of its own, Amazon accepts every copy, since the copy may change the
-// encryption; the server's default does not count. An object encrypted with SSE-C is decrypted by a copy without a new
-// customer key, which is a change, too.
+// isInvalidSelfCopy reports whether the copy would change nothing. Copying an old version makes it the current one,
+// which is a change. If the bucket has a default encryption of its own, Amazon accepts every copy, since the copy may
+// change the encryption; the server's default does not count. An object encrypted with SSE-C is decrypted by a copy
+// without a new customer key, which is a change, too.
 func (in *CopyInput) isInvalidSelfCopy() bool {
 	return in.SrcBucket == in.Bucket && in.SrcKey == in.Key && in.SrcVersionID == "" &&
-		!in.ReplaceMetadata && in.StorageClass == "" && in.Headers.WebsiteRedirect == "" && in.Encryption == (Encryption{}) && in.SrcCustomer == nil
+		!in.ReplaceMetadata && in.StorageClass == "" && in.Headers.WebsiteRedirect == "" &&
+		in.Encryption == (Encryption{}) && in.SrcCustomer == nil
 }
 
 // copySource is the opened source of a copy.
@@ -107,7 +115,8 @@ type copySource struct {
 	version string
 }
 
-// algorithms returns the checksum algorithms for the copy: the requested one, else those of the source, else the default.
+// algorithms returns the checksum algorithms for the copy: the requested one, else those of the source, else the
+// default.
 func (src *copySource) algorithms(requested checksum.Algorithm) []checksum.Algorithm {
 	switch {
 	case requested != checksum.None:
@@ -137,12 +146,14 @@ func (in *CopyInput) checkSourceRange(d *compat.Dialect, size int64) error {
 		n = length
 	}
 	if n > MaxPutSize {
-		return invalidRequest("The specified copy source is larger than the maximum allowable size for a copy source: %d", int64(MaxPutSize))
+		return invalidRequest("The specified copy source is larger than the maximum allowable size for a copy "+
+			"source: %d", int64(MaxPutSize))
 	}
 	return nil
 }
 
-// UploadPartCopy copies an object, or a range of it, to a part of an upload. in.UploadID and in.PartNumber name the part.
+// UploadPartCopy copies an object, or a range of it, to a part of an upload. in.UploadID and in.PartNumber name the
+// part.
 func (s *UploadService) UploadPartCopy(ctx context.Context, who iam.Principal, in *CopyInput) (*CopyResult, error) {
 	res, err := s.uploadPartCopy(ctx, &who, in)
 	if err != nil {

@@ -13,7 +13,9 @@ func (s *ConfigService) CORS(ctx context.Context, who iam.Principal, bucket stri
 }
 
 // PutCORS replaces the CORS rules of a bucket.
-func (s *ConfigService) PutCORS(ctx context.Context, who iam.Principal, bucket string, rules []bucketconfig.CORSRule) error {
+func (s *ConfigService) PutCORS(
+	ctx context.Context, who iam.Principal, bucket string, rules []bucketconfig.CORSRule,
+) error {
 	return s.putJSON(ctx, who, bucket, ConfigCORS, rules)
 }
 

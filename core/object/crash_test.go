@@ -19,11 +19,13 @@ import (
 
 var crashes = flag.Int("crashes", 8, "power cuts of the crash test")
 
-// TestAcknowledgedWritesSurvivePowerCuts repeatedly cuts the power while there are concurrent writers. Afterwards all acknowledged objects must
-// exist with the right bytes. An unacknowledged object must exist completely or not at all. Listings must agree with reads,
-// and counters with both. After the collector has run, no unused blobs may remain.
+// TestAcknowledgedWritesSurvivePowerCuts repeatedly cuts the power while there are concurrent writers. Afterwards all
+// acknowledged objects must exist with the right bytes. An unacknowledged object must exist completely or not at all.
+// Listings must agree with reads, and counters with both. After the collector has run, no unused blobs may remain.
 func TestAcknowledgedWritesSurvivePowerCuts(t *testing.T) {
-	for name, method := range map[string]object.EncryptionMethod{"plain": object.EncryptNone, "encrypted": object.EncryptS3} {
+	for name, method := range map[string]object.EncryptionMethod{
+		"plain": object.EncryptNone, "encrypted": object.EncryptS3,
+	} {
 		t.Run(name, func(t *testing.T) { powerCuts(t, method) })
 	}
 }
@@ -39,7 +41,9 @@ func powerCuts(t *testing.T, method object.EncryptionMethod) {
 	w.bucket("bkt")
 	c.w = w
 	for i := range 6 {
-		c.writers = append(c.writers, &crashWriter{run: c, id: i, r: rand.New(rand.NewPCG(uint64(i), 3)), acked: map[string]*mversion{}})
+		c.writers = append(c.writers, &crashWriter{
+			run: c, id: i, r: rand.New(rand.NewPCG(uint64(i), 3)), acked: map[string]*mversion{},
+		})
 	}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
@@ -164,8 +168,9 @@ func (cw *crashWriter) multipart(key string, data []byte) error {
 	numbers := []int{1, 2}
 	for _, n := range numbers {
 		part := append(bytes.Clone(data), make([]byte, minPart*n)...)
-		res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
-			Body: bytes.NewReader(part), Size: int64(len(part))})
+		res, err := w.Uploads.UploadPart(ctx, alice,
+			&object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
+				Body: bytes.NewReader(part), Size: int64(len(part))})
 		if err != nil {
 			return err
 		}
@@ -232,7 +237,8 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 	testutil.Must(t, err)
 	want.Uploads = int64(len(ups.Uploads))
 	for _, u := range ups.Uploads {
-		parts, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
+		parts, err := w.Uploads.ListParts(ctx, alice,
+			&object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
 		testutil.Must(t, err)
 		for _, p := range parts.Parts {
 			want.UploadBytes += p.Size
@@ -257,8 +263,8 @@ func same(a, b *mversion) bool {
 	return a.etag == b.etag && bytes.Equal(a.data, b.data)
 }
 
-// TestBucketsAreAtomicAcrossPowerCuts creates and deletes buckets while the power is cut. After each cut, a bucket must exist
-// completely or not at all, and it must be possible to create or delete it again.
+// TestBucketsAreAtomicAcrossPowerCuts creates and deletes buckets while the power is cut. After each cut, a bucket must
+// exist completely or not at all, and it must be possible to create or delete it again.
 func TestBucketsAreAtomicAcrossPowerCuts(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	w := openWorld(t, fs, smallBlobs)
@@ -279,8 +285,9 @@ func TestBucketsAreAtomicAcrossPowerCuts(t *testing.T) {
 				}
 				u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: name, Key: "k"})
 				if err == nil {
-					_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: name, Key: "k", UploadID: u.UploadID, PartNumber: 1,
-						Body: bytes.NewReader(make([]byte, 2000)), Size: 2000})
+					_, err = w.Uploads.UploadPart(ctx, alice,
+						&object.PartInput{Bucket: name, Key: "k", UploadID: u.UploadID, PartNumber: 1,
+							Body: bytes.NewReader(make([]byte, 2000)), Size: 2000})
 				}
 				if err != nil {
 					t.Error(err)

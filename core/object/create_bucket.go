@@ -39,9 +39,9 @@ type BucketService struct {
 	nameLocks   stripes   // serialize the creation and deletion of buckets with the same name on this node
 }
 
-// CreateBucket creates a bucket. If another account owns the name, the error is BucketExists. If the caller's account does,
-// the error is BucketOwned, except in the region us-east-1, where the existing bucket is returned. Dialects may differ in
-// this.
+// CreateBucket creates a bucket. If another account owns the name, the error is BucketExists. If the caller's account
+// does, the error is BucketOwned, except in the region us-east-1, where the existing bucket is returned. Dialects may
+// differ in this.
 func (s *BucketService) CreateBucket(ctx context.Context, who iam.Principal, in CreateBucketInput) (Bucket, error) {
 	b, err := s.createBucket(ctx, &who, in)
 	if err != nil {
@@ -59,8 +59,9 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 	}
 	for _, t := range in.Tags {
 		if strings.HasPrefix(strings.ToLower(t.Key), "aws:") {
-			return Bucket{}, errs.New(errs.Invalid, tagging.InvalidTag, `User-defined tag keys can't start with "aws:". `+
-				`This prefix is reserved for system tags. Remove "aws:" from your tag keys and try again.`)
+			return Bucket{}, errs.New(errs.Invalid, tagging.InvalidTag,
+				`User-defined tag keys can't start with "aws:". `+
+					`This prefix is reserved for system tags. Remove "aws:" from your tag keys and try again.`)
 		}
 	}
 	if err := checkTags(s.dialect, in.Tags, tagging.MaxOfBucket); err != nil {
@@ -132,7 +133,9 @@ func (s *BucketService) mayCreate(ctx context.Context, who *iam.Principal, in *C
 }
 
 // initialConfigs returns the settings of a new bucket.
-func (s *BucketService) initialConfigs(ctx context.Context, in *CreateBucketInput, owner Owner) (map[BucketConfig][]byte, error) {
+func (s *BucketService) initialConfigs(
+	ctx context.Context, in *CreateBucketInput, owner Owner,
+) (map[BucketConfig][]byte, error) {
 	docs := map[BucketConfig][]byte{}
 	ownership := s.ownership
 	if in.Ownership != nil {
@@ -153,7 +156,8 @@ func (s *BucketService) initialConfigs(ctx context.Context, in *CreateBucketInpu
 			err = (&bucketConfigs{access: account}).blockPublic(in.Name, l)
 		}
 		if err == nil && s.blockPublic && l.public() {
-			err = errs.New(errs.Invalid, InvalidPublicACL, "Bucket cannot have public ACLs set with BlockPublicAccess enabled")
+			err = errs.New(errs.Invalid, InvalidPublicACL,
+				"Bucket cannot have public ACLs set with BlockPublicAccess enabled")
 		}
 		if err != nil {
 			return nil, err
@@ -167,9 +171,9 @@ func (s *BucketService) initialConfigs(ctx context.Context, in *CreateBucketInpu
 	return docs, err
 }
 
-// firstRegion is the only region where creating one's own bucket again succeeds, if the request has no tags and names no
-// other region. It resets the bucket's access control list. It is also the region that errors about a wrong region do not
-// name.
+// firstRegion is the only region where creating one's own bucket again succeeds, if the request has no tags and names
+// no other region. It resets the bucket's access control list. It is also the region that errors about a wrong region
+// do not name.
 const firstRegion = "us-east-1"
 
 func (s *BucketService) recreate(ctx context.Context, in *CreateBucketInput, owned error) (Bucket, error) {
@@ -245,13 +249,16 @@ func (s *BucketService) nameFree(ctx context.Context, who *iam.Principal, name s
 			"Your previous request to create the named bucket succeeded and you already own it.").On(name)
 	}
 	return errs.New(errs.Exists, BucketExists, "The requested bucket name is not available. "+
-		"The bucket namespace is shared by all users of the system. Please select a different name and try again.").On(name)
+		"The bucket namespace is shared by all users of the system. Please select a different name and try again.").
+		On(name)
 }
 
-// commitNewBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the name. The
-// bucket exists only after the last one. After a failure the earlier commits are undone, here or when the server starts
-// again.
-func (s *BucketService) commitNewBucket(ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte) error {
+// commitNewBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the
+// name. The bucket exists only after the last one. After a failure the earlier commits are undone, here or when the
+// server starts again.
+func (s *BucketService) commitNewBucket(
+	ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte,
+) error {
 	in := rows.Intent{Kind: intentCreate, Bucket: rec, Started: rec.Created}
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
@@ -270,15 +277,16 @@ func (s *BucketService) commitNewBucket(ctx context.Context, name string, rec ro
 	}
 	if err != nil {
 		// Undo it even if ctx has ended. What cannot be undone now is undone by the next attempt or at the next start.
-		if rerr := s.resolveIntent(context.WithoutCancel(ctx), name, kv.Value{Data: data, Revision: res.Index}); rerr != nil {
+		if rerr := s.resolveIntent(context.WithoutCancel(ctx), name,
+			kv.Value{Data: data, Revision: res.Index}); rerr != nil {
 			s.log.Warn("undoing the creation of a bucket", "bucket", name, "err", rerr)
 		}
 	}
 	return err
 }
 
-// intentConflict returns the reason why an intent could not be written: the name was taken, or another node is changing the
-// bucket.
+// intentConflict returns the reason why an intent could not be written: the name was taken, or another node is changing
+// the bucket.
 func (s *BucketService) intentConflict(ctx context.Context, name string) error {
 	if _, err := s.kv.Get(ctx, kv.Control, rows.IntentKey(name)); err == nil {
 		return operationAborted(name)
@@ -301,7 +309,9 @@ func (s *BucketService) makeBucketState(ctx context.Context, name string, id row
 	return err
 }
 
-func (s *BucketService) nameBucket(ctx context.Context, name string, intent kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte) error {
+func (s *BucketService) nameBucket(
+	ctx context.Context, name string, intent kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte,
+) error {
 	data := rows.Encode(rec)
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
@@ -328,5 +338,6 @@ func (s *BucketService) nameBucket(ctx context.Context, name string, intent kv.I
 
 func operationAborted(name string) error {
 	return errs.New(errs.Conflict, OperationAborted,
-		"A conflicting conditional operation is currently in progress against this resource. Please try again.").On(name)
+		"A conflicting conditional operation is currently in progress against this resource. Please try again.").
+		On(name)
 }

@@ -44,7 +44,8 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	if who.Anonymous && !s.dialect.AnonymousUploads {
-		return nil, errs.New(errs.Denied, iam.AccessDenied, "Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
+		return nil, errs.New(errs.Denied, iam.AccessDenied,
+			"Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
 	}
 	if len(in.Tags) > 0 {
 		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
@@ -112,13 +113,15 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 func uploadChecksum(a checksum.Algorithm, t checksum.Type) (checksum.Algorithm, checksum.Type, error) {
 	if a == checksum.None {
 		if t != checksum.NoType {
-			return 0, 0, invalidRequest("The x-amz-checksum-type header can only be used with the x-amz-checksum-algorithm header.")
+			return 0, 0, invalidRequest(
+				"The x-amz-checksum-type header can only be used with the x-amz-checksum-algorithm header.")
 		}
 		return defaultChecksum, checksum.FullObject, nil
 	}
 	typ, err := a.MultipartType(t)
 	if err != nil {
-		return 0, 0, invalidRequest("The %v checksum type cannot be used with the %s checksum algorithm.", t, strings.ToLower(a.String()))
+		return 0, 0, invalidRequest("The %v checksum type cannot be used with the %s checksum algorithm.", t,
+			strings.ToLower(a.String()))
 	}
 	return a, typ, nil
 }

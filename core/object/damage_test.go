@@ -35,8 +35,8 @@ func (f *fullDisk) MaybeError(op errorfs.Op) error {
 
 func (f *fullDisk) String() string { return "(full)" }
 
-// TestFullDeviceRefusesOnlyWrites checks that a write to a full device returns an error and leaves no data, while reads and deletes
-// still work.
+// TestFullDeviceRefusesOnlyWrites checks that a write to a full device returns an error and leaves no data, while reads
+// and deletes still work.
 func TestFullDeviceRefusesOnlyWrites(t *testing.T) {
 	f := &fullDisk{path: "segments"}
 	w := openWorld(t, errorfs.Wrap(vfs.NewMem(), f), smallBlobs)
@@ -61,7 +61,8 @@ func eachBlob(t *testing.T, w *world, f func(blobref.Ref)) {
 	testutil.Must(t, w.dev.Each(ctx, 0, 0, func(in blob.Info) error { f(in.Ref); return nil }))
 }
 
-// TestMissingBlobIsReportedAsDamage checks that an object with a missing blob is reported as damaged and never returned incompletely.
+// TestMissingBlobIsReportedAsDamage checks that an object with a missing blob is reported as damaged and never returned
+// incompletely.
 func TestMissingBlobIsReportedAsDamage(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
@@ -130,29 +131,36 @@ func TestNewerSchemaIsRefused(t *testing.T) {
 	}
 }
 
-// TestFailedUploadsLeaveNothing checks that a failed upload deletes all its blobs immediately, whatever the reason of the
-// failure. It does not leave them for the collector.
+// TestFailedUploadsLeaveNothing checks that a failed upload deletes all its blobs immediately, whatever the reason of
+// the failure. It does not leave them for the collector.
 func TestFailedUploadsLeaveNothing(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	id := w.begin("mp", nil)
 	data := body(1, 3*blobSize+500)
 	for name, in := range map[string]*object.PutInput{
-		"short":          {Body: bytes.NewReader(data), Size: 5 * blobSize},
-		"long":           {Body: bytes.NewReader(data), Size: 3 * blobSize},
-		"broken":         {Body: io.MultiReader(bytes.NewReader(data), iotest.ErrReader(errReader)), Size: 5 * blobSize},
+		"short": {Body: bytes.NewReader(data), Size: 5 * blobSize},
+		"long":  {Body: bytes.NewReader(data), Size: 3 * blobSize},
+		"broken": {
+			Body: io.MultiReader(bytes.NewReader(data), iotest.ErrReader(errReader)), Size: 5 * blobSize,
+		},
 		"wrong MD5":      {Body: bytes.NewReader(data), Size: int64(len(data)), ContentMD5: make([]byte, 16)},
 		"unknown broken": {Body: io.MultiReader(bytes.NewReader(data), iotest.ErrReader(errReader)), Size: -1},
 		"unknown large":  {Body: bytes.NewReader(data), Size: -1, MaxSize: 2 * blobSize},
-		"condition":      {Body: &racer{Reader: bytes.NewReader(data), w: w}, Size: int64(len(data)), Conditions: object.WriteConditions{IfNoneMatch: "*"}},
+		"condition": {
+			Body: &racer{Reader: bytes.NewReader(data), w: w}, Size: int64(len(data)),
+			Conditions: object.WriteConditions{IfNoneMatch: "*"},
+		},
 	} {
 		in.Bucket, in.Key = "bkt", "key/"+name
 		if _, err := w.Put(ctx, alice, in); err == nil {
 			t.Errorf("%s: put succeeded, want an error", name)
 		}
 		if name != "condition" && in.Size > 0 {
-			_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: id, PartNumber: 1,
-				Body: io.MultiReader(bytes.NewReader(data[:2*blobSize+1]), iotest.ErrReader(errReader)), Size: 5 * blobSize})
+			_, err := w.Uploads.UploadPart(ctx, alice,
+				&object.PartInput{Bucket: "bkt", Key: "mp", UploadID: id, PartNumber: 1,
+					Body: io.MultiReader(bytes.NewReader(data[:2*blobSize+1]), iotest.ErrReader(errReader)),
+					Size: 5 * blobSize})
 			if err == nil {
 				t.Errorf("%s: part succeeded, want an error", name)
 			}

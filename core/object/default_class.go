@@ -19,7 +19,8 @@ const (
 func (s *ConfigService) DefaultStorageClass(ctx context.Context, who iam.Principal, bucket string) (string, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actGetDefaultClass, bucket, "")
 	if err == nil {
-		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		// the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings)
 	}
 	if err != nil {
 		return "", failed("object.DefaultStorageClass", bucket, err)

@@ -23,7 +23,8 @@ func TestDefaultStorageClass(t *testing.T) {
 	started := w.begin("before", func(*object.CreateUploadInput) {})
 	testutil.Must(t, w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+	testutil.Must(t,
+		w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
 	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 100}))
 	w.close()
 	w = openWorld(t, fs)
@@ -41,7 +42,9 @@ func TestDefaultStorageClass(t *testing.T) {
 		t.Helper()
 		part, err := w.part(key, id, 1, []byte("x"))
 		testutil.Must(t, err)
-		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{
+			Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}},
+		})
 		testutil.Must(t, err)
 	}
 	complete("before", started)

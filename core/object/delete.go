@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Delete deletes an object or, with a version ID, permanently deletes one version. In a versioned bucket a delete without a
-// version ID creates a delete marker. As in S3, deleting what does not exist succeeds.
+// Delete deletes an object or, with a version ID, permanently deletes one version. In a versioned bucket a delete
+// without a version ID creates a delete marker. As in S3, deleting what does not exist succeeds.
 func (s *Service) Delete(ctx context.Context, who iam.Principal, in *DeleteInput) (*DeleteResult, error) {
 	res, err := s.delete(ctx, &who, in)
 	if err != nil {
@@ -25,7 +25,8 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	if in.VersionID != "" {
 		action = actDeleteObjectVersion
 	}
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID})
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket,
+		accessRequest{action: action, key: in.Key, version: in.VersionID})
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +38,8 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	}
 	if in.Conditions.IfMatch != "" {
 		// The result reveals whether the object has an ETag, so this needs permission to read it.
-		if err := s.access.allowVersion(ctx, who, byVersion(in.VersionID, actGetObject, actGetObjectVersion), b, in.Key, in.VersionID); err != nil {
+		if err := s.access.allowVersion(ctx, who, byVersion(in.VersionID, actGetObject, actGetObjectVersion), b, in.Key,
+			in.VersionID); err != nil {
 			return nil, err
 		}
 	}
@@ -54,7 +56,8 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 		if in.BypassGovernance {
 			tx.bypass = who
 		}
-		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who}, eventCause{bucketconfig.EventMarker, who}
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who},
+			eventCause{bucketconfig.EventMarker, who}
 		if in.VersionID == "" {
 			return tx.deleteCurrent(&res, in.Conditions)
 		}
@@ -119,8 +122,8 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 			return nil
 		}
 	}
-	// The version is really absent only if the current version has not changed. Otherwise it may have become the current one
-	// in between.
+	// The version is really absent only if the current version has not changed. Otherwise it may have become the
+	// current one in between.
 	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err

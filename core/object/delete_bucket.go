@@ -103,9 +103,9 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 	return kv.Value{Data: data, Revision: res.Index}, err
 }
 
-// removeBucketState deletes the bucket state. This commit decides the deletion: after it no write to the bucket can succeed.
-// It is conditioned on the number of versions being zero. Every write changes that counter in its own commit, so the bucket
-// is really empty.
+// removeBucketState deletes the bucket state. This commit decides the deletion: after it no write to the bucket can
+// succeed. It is conditioned on the number of versions being zero. Every write changes that counter in its own commit,
+// so the bucket is really empty.
 func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent kv.Index) error {
 	for {
 		// In this order: resolveIntent rewrites the intent and then the state.
@@ -130,8 +130,8 @@ func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent
 		if err := s.checkEmpty(ctx, b); err != nil {
 			return err
 		}
-		// The bucket was not empty for a moment, so look again. If the counter still differs from the rows, an invariant is
-		// broken.
+		// The bucket was not empty for a moment, so look again. If the counter still differs from the rows, an
+		// invariant is broken.
 		v, err := s.kv.Get(ctx, b.shards.Home(), rows.CounterKey(b.ID, rows.CntVersions))
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return err

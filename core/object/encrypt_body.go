@@ -20,13 +20,14 @@ import (
 //	block   ciphertext of up to EncryptedBlock - layers * TagSize bytes | tag
 //	nonce   1 in the last block, else 0 | 0 0 0 | number of the block, 8 bytes
 //
-// A full block has EncryptedBlock bytes. Blobs have a checksum for each block of that size, so a range reads and verifies only
-// the blocks that it needs. If blocks are reordered or the stream is truncated, the tags do not match. The key of a stream
-// is derived from the object's data key and the salt of the stream. The salt is zero for a body, and the ID of the write for a part,
-// so a nonce is never used twice with one key. With two layers (aws:kms:dsse) each block is encrypted twice, with
-// independent keys.
+// A full block has EncryptedBlock bytes. Blobs have a checksum for each block of that size, so a range reads and
+// verifies only the blocks that it needs. If blocks are reordered or the stream is truncated, the tags do not match.
+// The key of a stream is derived from the object's data key and the salt of the stream. The salt is zero for a body,
+// and the ID of the write for a part, so a nonce is never used twice with one key. With two layers (aws:kms:dsse) each
+// block is encrypted twice, with independent keys.
 
-// errDecrypt means that a block cannot be decrypted, although its checksum is right: it was forged, or the key is wrong.
+// errDecrypt means that a block cannot be decrypted, although its checksum is right: it was forged, or the key is
+// wrong.
 var errDecrypt = errors.New("object: encrypted block does not open")
 
 // bodyCipher encrypts and decrypts one stream.
@@ -64,7 +65,8 @@ func blockNonce(block uint64, last bool) (n [12]byte) {
 	return n
 }
 
-// encryptBlock encrypts plain in place and returns it with its tags. The capacity of plain must be sufficient for the tags.
+// encryptBlock encrypts plain in place and returns it with its tags. The capacity of plain must be sufficient for the
+// tags.
 func (c *bodyCipher) encryptBlock(plain []byte, block uint64, last bool) []byte {
 	nonce := blockNonce(block, last)
 	for _, l := range c.layers {
@@ -86,8 +88,9 @@ func (c *bodyCipher) decryptBlock(dst, sealed []byte, block uint64, last bool) (
 	return sealed, nil
 }
 
-// encryptReader reads a body, hashes it and returns its encrypted stream. It returns the last block only after it has read
-// the end of the body. So if reading the body fails, the stream has no last block and cannot be mistaken for a complete one.
+// encryptReader reads a body, hashes it and returns its encrypted stream. It returns the last block only after it has
+// read the end of the body. So if reading the body fails, the stream has no last block and cannot be mistaken for a
+// complete one.
 type encryptReader struct {
 	src   io.Reader
 	c     *bodyCipher

@@ -17,8 +17,8 @@ const sealedRead = 4
 
 var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
 
-// encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each one
-// only the blocks that it needs. It must not be used by several goroutines at once.
+// encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each
+// one only the blocks that it needs. It must not be used by several goroutines at once.
 type encryptedBody struct {
 	bodies *bodyStore
 	ctx    context.Context
@@ -41,10 +41,15 @@ type encryptedBody struct {
 	buffer  *[sealedRead * rows.EncryptedBlock]byte
 }
 
-// openEncrypted opens length bytes of an encrypted body, beginning at offset. The collector keeps the blobs until the body
-// is closed. The body remains readable after ctx has ended.
-func (bs *bodyStore) openEncrypted(ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64) (Body, error) {
-	b := &encryptedBody{bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail), skip: offset, left: length}
+// openEncrypted opens length bytes of an encrypted body, beginning at offset. The collector keeps the blobs until the
+// body is closed. The body remains readable after ctx has ended.
+func (bs *bodyStore) openEncrypted(
+	ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64,
+) (Body, error) {
+	b := &encryptedBody{
+		bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail),
+		skip: offset, left: length,
+	}
 	b.buffer = encryptedBlockBuffers.Get().(*[sealedRead * rows.EncryptedBlock]byte)
 	bs.leases.AcquireRead(reader)
 	err := b.begin(r, m, offset)

@@ -27,7 +27,8 @@ const (
 	EncryptS3                        // SSE-S3: with a key of the server
 	EncryptKMS                       // SSE-KMS: with a key of the key service
 	EncryptKMSTwice                  // DSSE-KMS: the same, in two layers
-	EncryptCustomer                  // SSE-C: with a key that the client sends with each request, and that is never stored
+	// SSE-C: with a key that the client sends with each request, and that is never stored
+	EncryptCustomer
 )
 
 const (
@@ -126,7 +127,9 @@ func (e *envelope) dataKey() *kms.DataKey {
 
 // info returns the description for the response of a write.
 func (e *envelope) info() EncryptionInfo {
-	return EncryptionInfo{Method: e.method, KeyID: e.keyID, Context: e.context, BucketKey: e.bucketKey, CustomerMD5: e.customer}
+	return EncryptionInfo{
+		Method: e.method, KeyID: e.keyID, Context: e.context, BucketKey: e.bucketKey, CustomerMD5: e.customer,
+	}
 }
 
 // encryptionOf returns the description for the response of a read. key is the customer's key in the request, or nil.
@@ -144,8 +147,8 @@ func encryptionOf(d *rows.Detail, key *CustomerKey) EncryptionInfo {
 // hidesMD5 reports whether the ETag must not be the MD5 of the body.
 func (m EncryptionMethod) hidesMD5() bool { return m >= EncryptKMS }
 
-// maskETag replaces the MD5 of a body by a MAC with the data key if the ETag must not reveal the MD5. Uploading the same
-// part again results in the same ETag.
+// maskETag replaces the MD5 of a body by a MAC with the data key if the ETag must not reveal the MD5. Uploading the
+// same part again results in the same ETag.
 func maskETag(m EncryptionMethod, key *kms.DataKey, sum *[16]byte) {
 	if m.hidesMD5() {
 		mac := hmac.New(sha256.New, key[:])
@@ -164,7 +167,9 @@ type keyring struct {
 }
 
 // newEnvelope determines how a new object in b is encrypted, and generates its data key.
-func (kr *keyring) newEnvelope(ctx context.Context, who *iam.Principal, b *bucket, key string, requested *Encryption) (*envelope, error) {
+func (kr *keyring) newEnvelope(
+	ctx context.Context, who *iam.Principal, b *bucket, key string, requested *Encryption,
+) (*envelope, error) {
 	if requested.Invalid != nil {
 		return nil, requested.Invalid
 	}
@@ -196,7 +201,8 @@ func (kr *keyring) newEnvelope(ctx context.Context, who *iam.Principal, b *bucke
 	id := kms.ManagedKey
 	if e.method.usesKMS() {
 		if use.KeyID == "" && !implied && kr.dialect.KMSKeyMustBeNamed {
-			return nil, invalidArgument("Server Side Encryption with KMS managed key requires HTTP header x-amz-server-side-encryption-aws-kms-key-id")
+			return nil, invalidArgument("Server Side Encryption with KMS managed key requires HTTP header " +
+				"x-amz-server-side-encryption-aws-kms-key-id")
 		}
 		if err := checkContext(use.Context); err != nil {
 			return nil, err
@@ -208,7 +214,8 @@ func (kr *keyring) newEnvelope(ctx context.Context, who *iam.Principal, b *bucke
 		id, e.keyID, e.context = k.ID, k.ARN, use.Context
 		// A bucket key would be shared by the two layers, which must be independent. AWS does not offer this either.
 		e.bucketKey = use.BucketKey != nil && *use.BucketKey && e.method == EncryptKMS
-		if err := kr.allowKey(ctx, who, actGenerateDataKey, k, objectName{b.Name, key}.encryptionContext(e.context, e.bucketKey)); err != nil {
+		if err := kr.allowKey(ctx, who, actGenerateDataKey, k,
+			objectName{b.Name, key}.encryptionContext(e.context, e.bucketKey)); err != nil {
 			return nil, err
 		}
 	}
@@ -249,7 +256,9 @@ func unsignedKMS() error {
 }
 
 // allowKey checks that a principal may use a key through S3, with an encryption context.
-func (kr *keyring) allowKey(ctx context.Context, who *iam.Principal, action string, k kms.Key, pairs map[string]string) error {
+func (kr *keyring) allowKey(
+	ctx context.Context, who *iam.Principal, action string, k kms.Key, pairs map[string]string,
+) error {
 	if who.Anonymous {
 		return unsignedKMS()
 	}
@@ -262,14 +271,17 @@ func (kr *keyring) allowKey(ctx context.Context, who *iam.Principal, action stri
 
 // foreignKeyDenied returns the error for a key of another account. It does not tell whether the key exists.
 func foreignKeyDenied(cause error) error {
-	return &errs.E{Kind: errs.Denied, Reason: AccessDenied, Err: cause, Msg: "The KMS key does not exist, or you are not allowed to use it."}
+	return &errs.E{
+		Kind: errs.Denied, Reason: AccessDenied, Err: cause,
+		Msg: "The KMS key does not exist, or you are not allowed to use it.",
+	}
 }
 
 // objectName names the object that a data key is for.
 type objectName struct{ bucket, key string }
 
-// encryptionContext returns the encryption context that policies and grants see: the client's, and the ARN of the object.
-// With a bucket key it is the ARN of the bucket, as at Amazon.
+// encryptionContext returns the encryption context that policies and grants see: the client's, and the ARN of the
+// object. With a bucket key it is the ARN of the bucket, as at Amazon.
 func (n objectName) encryptionContext(client string, bucketKey bool) map[string]string {
 	const name = "aws:s3:arn"
 	var given map[string]string
@@ -303,11 +315,13 @@ func checkContext(v string) error {
 			return nil
 		}
 	}
-	return invalidArgument("The header 'x-amz-server-side-encryption-context' shall be Base64-encoded UTF-8 string holding JSON which represents a string-string map")
+	return invalidArgument("The header 'x-amz-server-side-encryption-context' shall be Base64-encoded UTF-8 string " +
+		"holding JSON which represents a string-string map")
 }
 
-// admitReader returns an error if the encryption parameters of a read do not match those of the object. With SSE-C it also
-// opens the data key, because only this shows whether the customer's key is the right one. It opens no other data keys.
+// admitReader returns an error if the encryption parameters of a read do not match those of the object. With SSE-C it
+// also opens the data key, because only this shows whether the customer's key is the right one. It opens no other data
+// keys.
 func (kr *keyring) admitReader(d *rows.Detail, key *CustomerKey) error {
 	switch {
 	case EncryptionMethod(d.Enc) != EncryptCustomer:
@@ -316,7 +330,8 @@ func (kr *keyring) admitReader(d *rows.Detail, key *CustomerKey) error {
 		}
 		return nil
 	case key == nil:
-		return invalidRequest("The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object.")
+		return invalidRequest("The object was stored using a form of Server Side Encryption. " +
+			"The correct parameters must be provided to retrieve the object.")
 	}
 	_, err := openCustomer(d, key)
 	if err != nil && kr.dialect.OtherCustomerKeyInvalid {
@@ -330,13 +345,16 @@ func openCustomer(d *rows.Detail, key *CustomerKey) (kms.DataKey, error) {
 	k, err := kms.OpenUnder((*[kms.KeySize]byte)(key), d.EncKey, customerContext)
 	if err != nil {
 		return k, errs.New(errs.Denied, AccessDenied,
-			"Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key.")
+			"Requests specifying Server Side Encryption with Customer provided keys must provide the correct "+
+				"secret key.")
 	}
 	return k, nil
 }
 
 // dataKey decrypts the data key of an object. The caller must have called admitReader.
-func (kr *keyring) dataKey(ctx context.Context, who *iam.Principal, of objectName, d *rows.Detail, key *CustomerKey) (kms.DataKey, error) {
+func (kr *keyring) dataKey(
+	ctx context.Context, who *iam.Principal, of objectName, d *rows.Detail, key *CustomerKey,
+) (kms.DataKey, error) {
 	m := EncryptionMethod(d.Enc)
 	switch {
 	case m == EncryptCustomer:

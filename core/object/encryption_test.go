@@ -30,8 +30,8 @@ var methods = map[string]object.Encryption{
 	"SSE-C":    {Method: object.EncryptCustomer, Customer: customer},
 }
 
-// evenBlobs and oddBlobs set small blob sizes, so that bodies have many blobs. With oddBlobs, the boundaries of blobs are
-// not those of encrypted blocks.
+// evenBlobs and oddBlobs set small blob sizes, so that bodies have many blobs. With oddBlobs, the boundaries of blobs
+// are not those of encrypted blocks.
 func evenBlobs(c *object.Config) { c.BlobSize = 256 << 10 }
 func oddBlobs(c *object.Config)  { c.BlobSize = 100 << 10 }
 
@@ -40,11 +40,15 @@ func TestEncryptedBodiesRoundTrip(t *testing.T) {
 		w := newWorld(t, change)
 		w.bucket("bkt")
 		for method, enc := range methods {
-			for _, size := range []int{0, 1, 5000, 16 << 10, 16<<10 + 1, 65504, 65505, 65520, 65521, 131041, 300_000, 2_000_000} {
+			for _, size := range []int{
+				0, 1, 5000, 16 << 10, 16<<10 + 1, 65504, 65505, 65520, 65521, 131041, 300_000, 2_000_000,
+			} {
 				for _, known := range []bool{true, false} {
 					t.Run(fmt.Sprintf("%s/%s/%d/%t", name, method, size, known), func(t *testing.T) {
 						data := body(size, size)
-						in := &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(size), Encryption: enc}
+						in := &object.PutInput{
+							Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(size), Encryption: enc,
+						}
 						if !known {
 							in.Size = -1
 						}
@@ -71,7 +75,8 @@ func readRanges(t *testing.T, w *world, in *object.GetInput, data []byte) {
 	size := int64(len(data))
 	ranges := []object.Range{{}}
 	if size > 0 {
-		ranges = append(ranges, object.Range{Kind: object.RangeSuffix, Last: 1}, object.Range{Kind: object.RangeFromTo, Last: 0})
+		ranges = append(ranges, object.Range{Kind: object.RangeSuffix, Last: 1},
+			object.Range{Kind: object.RangeFromTo, Last: 0})
 		for _, at := range []int64{65503, 65504, 65519, 65520, 131039, 131040, mrand.Int64N(size), mrand.Int64N(size)} {
 			if at < size {
 				ranges = append(ranges, object.Range{Kind: object.RangeFrom, First: at},
@@ -106,7 +111,8 @@ func TestEncryptedMultipart(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			w := newWorld(t, evenBlobs, func(c *object.Config) { c.MinPartSize = 1 })
 			w.bucket("bkt")
-			up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
+			up, err := w.Uploads.CreateUpload(ctx, alice,
+				&object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
 			testutil.Must(t, err)
 			if up.Encryption.Method != enc.Method {
 				t.Errorf("encryption of the upload = %+v, want method %v", up.Encryption, enc.Method)
@@ -115,8 +121,9 @@ func TestEncryptedMultipart(t *testing.T) {
 			complete := &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID}
 			for i, size := range []int{100, 65520, 65521, 2, 700_000, 0} {
 				data := body(i, size)
-				part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID, PartNumber: 3*i + 1,
-					Body: bytes.NewReader(data), Size: int64(size), Customer: enc.Customer})
+				part, err := w.Uploads.UploadPart(ctx, alice,
+					&object.PartInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID, PartNumber: 3*i + 1,
+						Body: bytes.NewReader(data), Size: int64(size), Customer: enc.Customer})
 				testutil.Must(t, err)
 				whole = append(whole, data...)
 				complete.Parts = append(complete.Parts, object.CompletePart{Number: 3*i + 1, ETag: part.ETag})
@@ -127,7 +134,9 @@ func TestEncryptedMultipart(t *testing.T) {
 				t.Errorf("encryption of the completed object = %+v, want method %v", res.Encryption, enc.Method)
 			}
 			readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "k", Customer: enc.Customer}, whole)
-			part, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k", PartNumber: 7, Customer: enc.Customer})
+			part, err := w.Get(ctx, alice, &object.GetInput{
+				Bucket: "bkt", Key: "k", PartNumber: 7, Customer: enc.Customer,
+			})
 			testutil.Must(t, err)
 			got, err := io.ReadAll(part.Body)
 			testutil.Must(t, err)
@@ -136,7 +145,9 @@ func TestEncryptedMultipart(t *testing.T) {
 				t.Error("the third part differs from what was uploaded")
 			}
 			// The copy is encrypted with a new data key, or not at all.
-			_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "k", SrcCustomer: enc.Customer, Bucket: "bkt", Key: "copy"})
+			_, err = w.Copy(ctx, alice, &object.CopyInput{
+				SrcBucket: "bkt", SrcKey: "k", SrcCustomer: enc.Customer, Bucket: "bkt", Key: "copy",
+			})
 			testutil.Must(t, err)
 			readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "copy"}, whole)
 			if left := w.collect(1 << 62); left == 0 {
@@ -191,8 +202,8 @@ func (d *keyRecorder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestFilesContainNoPlaintextOrKeys checks that the files contain neither the bodies of encrypted objects nor any keys. It writes
-// encrypted objects in all possible ways, and also checks after garbage collection and after a restart.
+// TestFilesContainNoPlaintextOrKeys checks that the files contain neither the bodies of encrypted objects nor any keys.
+// It writes encrypted objects in all possible ways, and also checks after garbage collection and after a restart.
 func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 	random := rand.Reader
 	drawn := &keyRecorder{Reader: random}
@@ -203,7 +214,8 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 	w.bucket("bkt")
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.bucket("default")
-	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
+	testutil.Must(t,
+		w.Configs.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
 	needle := func() []byte {
 		b := make([]byte, 24)
 		rand.Read(b)
@@ -219,18 +231,27 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 	}
 	put := func(bucket, name string, enc object.Encryption, data []byte) {
 		t.Helper()
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: name, Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: enc})
+		_, err := w.Put(ctx, alice, &object.PutInput{
+			Bucket: bucket, Key: name, Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: enc,
+		})
 		testutil.Must(t, err)
 	}
 	parts := func(name string, enc object.Encryption, complete bool) {
 		t.Helper()
-		up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: name, Encryption: enc})
+		up, err := w.Uploads.CreateUpload(ctx, alice,
+			&object.CreateUploadInput{Bucket: "bkt", Key: name, Encryption: enc})
 		testutil.Must(t, err)
 		data := secret(100_000)
-		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, PartNumber: 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
+		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+			Bucket: "bkt", Key: name, UploadID: up.UploadID, PartNumber: 1, Body: bytes.NewReader(data),
+			Size: int64(len(data)), Customer: enc.Customer,
+		})
 		testutil.Must(t, err)
 		if complete {
-			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{
+				Bucket: "bkt", Key: name, UploadID: up.UploadID,
+				Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}},
+			})
 			testutil.Must(t, err)
 		}
 	}
@@ -248,7 +269,10 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 		put("default", name+"-replaced", enc, secret(100))
 		parts(name+"-parts", enc, true)
 		parts(name+"-left", enc, false)
-		_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: name + "-large", SrcCustomer: enc.Customer, Bucket: "default", Key: name + "-copy"})
+		_, err := w.Copy(ctx, alice, &object.CopyInput{
+			SrcBucket: "bkt", SrcKey: name + "-large", SrcCustomer: enc.Customer, Bucket: "default",
+			Key: name + "-copy",
+		})
 		testutil.Must(t, err)
 	}
 	put("default", "silent", object.Encryption{}, secret(100))
@@ -310,7 +334,10 @@ func TestEncryptedObjectsSurviveRotationAndRestart(t *testing.T) {
 			if i == 1 {
 				enc = object.Encryption{Method: object.EncryptKMS, KeyID: "alias/mine"}
 			}
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i, round), Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: enc})
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "bkt", Key: fmt.Sprint(i, round), Body: bytes.NewReader(data), Size: int64(len(data)),
+				Encryption: enc,
+			})
 			testutil.Must(t, err)
 			_, err = w.keys.RotateKey(ctx, alice.AccountID, name)
 			testutil.Must(t, err)
@@ -338,7 +365,9 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 	w.bucket("bkt")
 	wrong := &object.CustomerKey{7}
 	enc := methods["SSE-C"]
-	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(body(1, 10)), Size: 10, Encryption: enc})
+	_, err := w.Put(ctx, alice, &object.PutInput{
+		Bucket: "bkt", Key: "k", Body: bytes.NewReader(body(1, 10)), Size: 10, Encryption: enc,
+	})
 	testutil.Must(t, err)
 	w.put("bkt", "plain", body(1, 10))
 	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u", Encryption: enc})
@@ -346,8 +375,9 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 	plain, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "p"})
 	testutil.Must(t, err)
 	part := func(key, id string, c *object.CustomerKey) error {
-		_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: 1,
-			Body: bytes.NewReader(body(1, 10)), Size: 10, Customer: c})
+		_, err := w.Uploads.UploadPart(ctx, alice,
+			&object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: 1,
+				Body: bytes.NewReader(body(1, 10)), Size: 10, Customer: c})
 		return err
 	}
 	get := func(key string, c *object.CustomerKey) error {
@@ -363,7 +393,9 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 		return err
 	}
 	copied := func(c *object.CustomerKey) error {
-		_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "k", SrcCustomer: c, Bucket: "bkt", Key: "c"})
+		_, err := w.Copy(ctx, alice, &object.CopyInput{
+			SrcBucket: "bkt", SrcKey: "k", SrcCustomer: c, Bucket: "bkt", Key: "c",
+		})
 		return err
 	}
 	for what, tc := range map[string]struct {
@@ -414,7 +446,9 @@ func TestBucketEncryption(t *testing.T) {
 	if head.Encryption != res.Encryption {
 		t.Errorf("encryption in Head = %+v, want %+v as in Put", head.Encryption, res.Encryption)
 	}
-	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "c", Body: bytes.NewReader(nil), Encryption: methods["SSE-C"]})
+	_, err = w.Put(ctx, alice, &object.PutInput{
+		Bucket: "bkt", Key: "c", Body: bytes.NewReader(nil), Encryption: methods["SSE-C"],
+	})
 	reason(t, err, object.AccessDenied)
 	// If a request only has the method of encryption, the default of the bucket also determines whether a bucket key is
 	// used.
@@ -453,17 +487,20 @@ func TestBucketEncryption(t *testing.T) {
 	reason(t, err, object.AccessDenied)
 }
 
-// TestEncryptionTurnedOnDuringWrite checks an upload whose body was received before the default encryption of the bucket
-// was turned on. It must not be stored without encryption.
+// TestEncryptionTurnedOnDuringWrite checks an upload whose body was received before the default encryption of the
+// bucket was turned on. It must not be stored without encryption.
 func TestEncryptionTurnedOnDuringWrite(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	data := body(1, 100)
 	turn := readerFunc(func(p []byte) (int, error) {
-		testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+		testutil.Must(t,
+			w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
 		return 0, io.EOF
 	})
-	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: io.MultiReader(bytes.NewReader(data), turn), Size: 100})
+	_, err := w.Put(ctx, alice, &object.PutInput{
+		Bucket: "bkt", Key: "k", Body: io.MultiReader(bytes.NewReader(data), turn), Size: 100,
+	})
 	reason(t, err, object.OperationAborted)
 	_, err = w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k"})
 	reason(t, err, object.NoSuchKey)

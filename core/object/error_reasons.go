@@ -33,7 +33,8 @@ const (
 	ConditionalConflict errs.Reason = "ConditionalRequestConflict"
 	OperationAborted    errs.Reason = "OperationAborted"
 	MethodNotAllowed    errs.Reason = "MethodNotAllowed" // the request names a delete marker by its version ID
-	PolicyOfOthers      errs.Reason = "PolicyOfOthers"   // only the owner of a bucket may use its policy, whatever that allows
+	// only the owner of a bucket may use its policy, whatever that allows
+	PolicyOfOthers      errs.Reason = "PolicyOfOthers"
 	NotImplemented      errs.Reason = "NotImplemented"
 	IdempotencyMismatch errs.Reason = "IdempotencyParameterMismatch"
 	QuotaExceeded       errs.Reason = "QuotaExceeded"
@@ -54,7 +55,8 @@ const (
 	InvalidBucketState     errs.Reason = "InvalidBucketState"
 	NoSuchObjectLock       errs.Reason = "NoSuchObjectLockConfiguration"
 	LockConfigNotFound     errs.Reason = "ObjectLockConfigurationNotFoundError"
-	MarkerNotFound         errs.Reason = "DeleteMarker" // the current version is a delete marker: 404 with the headers of a delete marker
+	// the current version is a delete marker: 404 with the headers of a delete marker
+	MarkerNotFound errs.Reason = "DeleteMarker"
 
 	NoSuchAnnotation      errs.Reason = "NoSuchAnnotation"
 	AnnotationNameMissing errs.Reason = "UserAnnotationNameMustBeSpecified"
@@ -64,9 +66,10 @@ const (
 	TooManyAnnotations    errs.Reason = "AnnotationLimitExceeded"
 	UnsupportedMediaType  errs.Reason = "UnsupportedMediaType" // the payload of an annotation is not text
 
-	MalformedACL            errs.Reason = "MalformedACLError"
-	InvalidBucketACL        errs.Reason = "InvalidBucketAclWithObjectOwnership"
-	InvalidPublicACL        errs.Reason = "InvalidBucketAclWithBlockPublicAccessError" // a new bucket must not have a public ACL
+	MalformedACL     errs.Reason = "MalformedACLError"
+	InvalidBucketACL errs.Reason = "InvalidBucketAclWithObjectOwnership"
+	// a new bucket must not have a public ACL
+	InvalidPublicACL        errs.Reason = "InvalidBucketAclWithBlockPublicAccessError"
 	ACLNotSupported         errs.Reason = "AccessControlListNotSupported"
 	NoSuchOwnership         errs.Reason = "OwnershipControlsNotFoundError"
 	MalformedPolicy         errs.Reason = "MalformedPolicy"

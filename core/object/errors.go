@@ -29,13 +29,15 @@ func noSuchVersion(key, version string) error {
 
 func noSuchUpload(key, upload string) error {
 	e := errs.New(errs.NotFound, NoSuchUpload,
-		"The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or completed.").On(key)
+		"The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted or "+
+			"completed.").On(key)
 	e.Detail = map[string]string{"UploadId": upload}
 	return e
 }
 
 func preconditionFailed(condition string) error {
-	e := errs.New(errs.Precondition, PreconditionFailed, "At least one of the pre-conditions you specified did not hold")
+	e := errs.New(errs.Precondition, PreconditionFailed,
+		"At least one of the pre-conditions you specified did not hold")
 	e.Detail = map[string]string{"Condition": condition}
 	return e
 }
@@ -81,7 +83,8 @@ func kindOf(err error) errs.Kind {
 	case errors.As(err, &corrupt), errors.Is(err, blobpool.ErrCorrupt), errors.Is(err, blobpool.ErrNotFound),
 		errors.Is(err, rows.ErrMalformed), errors.Is(err, rows.ErrSchema):
 		return errs.Corrupt
-	case errors.Is(err, kv.ErrClosed), errors.Is(err, kv.ErrUnavailable), errors.Is(err, kv.ErrUnknownOutcome), errors.Is(err, blobpool.ErrUnavailable),
+	case errors.Is(err, kv.ErrClosed), errors.Is(err, kv.ErrUnavailable), errors.Is(err, kv.ErrUnknownOutcome),
+		errors.Is(err, blobpool.ErrUnavailable),
 		errors.Is(err, blobpool.ErrClosed):
 		return errs.Unavailable
 	case errors.Is(err, kv.ErrConditionFailed):

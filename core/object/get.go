@@ -19,8 +19,8 @@ var errMoved = errors.New("object: the version changed while it was read")
 // maxMoves is how often a read is tried again after the object was replaced while it was read.
 const maxMoves = 100
 
-// Get opens an object. The caller must always close the Body of the result. The data is kept until then, even if the object
-// is deleted.
+// Get opens an object. The caller must always close the Body of the result. The data is kept until then, even if the
+// object is deleted.
 func (s *Service) Get(ctx context.Context, who iam.Principal, in *GetInput) (*GetResult, error) {
 	res, err := s.get(ctx, &who, in, true)
 	if err != nil {
@@ -44,7 +44,8 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		action = actGetObjectVersion
 	}
 	for moves := 0; ; moves++ {
-		b, f, err := s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID}, nil)
+		b, f, err := s.access.authorizeObject(ctx, who, in.Bucket,
+			accessRequest{action: action, key: in.Key, version: in.VersionID}, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -152,8 +153,8 @@ func (r *record) slicePart(d *compat.Dialect, number int, m *rows.Manifest, res 
 	return nil
 }
 
-// resolve returns the offset and length of the range in a body of size bytes. ok is false if the range is outside of the
-// body.
+// resolve returns the offset and length of the range in a body of size bytes. ok is false if the range is outside of
+// the body.
 func (r Range) resolve(size int64) (off, n int64, ok bool) {
 	switch r.Kind {
 	case RangeFrom:

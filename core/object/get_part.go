@@ -72,7 +72,9 @@ func (s *UploadService) getPart(ctx context.Context, who *iam.Principal, in *Get
 	}
 }
 
-func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput) (*GetPartResult, error) {
+func (s *UploadService) readPart(
+	ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput,
+) (*GetPartResult, error) {
 	u, err := s.index.findUpload(ctx, b, in.Key, in.UploadID)
 	var p *uploadedPart
 	switch {
@@ -89,11 +91,12 @@ func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *buc
 	}
 	d := &p.record.Detail
 	if EncryptionMethod(d.Enc) == EncryptCustomer {
-		return nil, invalidRequest("Server-side encryption with customer-provided keys (SSE-C) is not supported for GetPart.")
+		return nil, invalidRequest(
+			"Server-side encryption with customer-provided keys (SSE-C) is not supported for GetPart.")
 	}
 	out := rows.UploadedPart{Part: p.Part, Modified: p.record.Modified}
-	res := &GetPartResult{Part: toPart(&out), Completed: p.done, VersionID: p.version, StorageClass: storageclass.Name(p.class),
-		Encryption: encryptionOf(d, nil), Length: p.Size}
+	res := &GetPartResult{Part: toPart(&out), Completed: p.done, VersionID: p.version,
+		StorageClass: storageclass.Name(p.class), Encryption: encryptionOf(d, nil), Length: p.Size}
 	if in.Range.Kind != RangeNone {
 		off, n, ok := in.Range.resolve(p.Size)
 		if !ok {
@@ -121,9 +124,11 @@ func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *buc
 	return res, err
 }
 
-// partOfObject returns a part of the object that an upload became. If there is no such object any more, it returns the error
-// absence.
-func (s *UploadService) partOfObject(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error) (*uploadedPart, error) {
+// partOfObject returns a part of the object that an upload became. If there is no such object any more, it returns the
+// error absence.
+func (s *UploadService) partOfObject(
+	ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error,
+) (*uploadedPart, error) {
 	id, ok := rows.ParseVersionID(in.UploadID)
 	if !ok {
 		return nil, absence

@@ -111,7 +111,8 @@ func (ix *index) findObject(ctx context.Context, b *bucket, key, version string)
 	if version == "" {
 		e = errs.New(errs.NotFound, MarkerNotFound, "The specified key does not exist.").On(key)
 	} else {
-		e = errs.New(errs.Invalid, MethodNotAllowed, "The specified method is not allowed against this resource.").On(key)
+		e = errs.New(errs.Invalid, MethodNotAllowed,
+			"The specified method is not allowed against this resource.").On(key)
 		e.Detail = map[string]string{"Allow": "DELETE", "LastModified": f.ModifiedTime().Format(httpTime)}
 	}
 	if e.Detail == nil {
@@ -264,7 +265,11 @@ func (ix *index) pendingPart(ctx context.Context, b *bucket, in *GetPartInput, u
 	if err := r.Decode(v.Data); err != nil {
 		return nil, err
 	}
-	return &uploadedPart{Part: r.Part, class: u.Class, record: record{Version: rows.Version{ID: r.WriteID, Modified: r.Modified, Detail: u.Detail}}}, nil
+	return &uploadedPart{
+		Part: r.Part, class: u.Class, record: record{
+			Version: rows.Version{ID: r.WriteID, Modified: r.Modified, Detail: u.Detail},
+		},
+	}, nil
 }
 
 // errEnough is returned by callbacks of eachAnnotation to stop early.

@@ -54,8 +54,8 @@ type blobPlacer struct {
 	n      uint32
 }
 
-// ingest reads a body and verifies it. It keeps small bodies in memory and writes larger ones to blobs. After an error it
-// deletes the blobs it has written.
+// ingest reads a body and verifies it. It keeps small bodies in memory and writes larger ones to blobs. After an error
+// it deletes the blobs it has written.
 func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
 	in := &storedBody{}
 	algs, err := src.algorithms(in.algs[:0])
@@ -92,7 +92,9 @@ func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer
 }
 
 // ingestEncrypted is ingest for a body that is stored encrypted. Checksums and size are those of the plaintext.
-func (bs *bodyStore) ingestEncrypted(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+func (bs *bodyStore) ingestEncrypted(
+	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
+) error {
 	if src.size >= 0 && src.size <= int64(src.inline) {
 		if err := ingestInline(src, in, h); err != nil || src.size == 0 {
 			return err
@@ -130,7 +132,8 @@ func (src *bodySource) algorithms(algs []checksum.Algorithm) ([]checksum.Algorit
 	for i := range src.sums {
 		spec := &src.sums[i]
 		if !spec.Algorithm.Valid() {
-			return nil, invalidRequest("Checksum algorithm provided is unsupported. Please try again with any of the valid types: %s",
+			return nil, invalidRequest("Checksum algorithm provided is unsupported. "+
+				"Please try again with any of the valid types: %s",
 				strings.ReplaceAll(fmt.Sprint(checksum.Algorithms()), " ", ", "))
 		}
 		if spec.Value != "" {
@@ -179,7 +182,9 @@ func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) erro
 }
 
 // ingestBlobs writes a body of known size to blobs. While one blob is being committed, it already fills the next one.
-func (bs *bodyStore) ingestBlobs(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+func (bs *bodyStore) ingestBlobs(
+	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
+) error {
 	buf := bs.pools.buffer(src.size)
 	defer bs.pools.put(buf)
 	defer h.Wait()
@@ -237,7 +242,9 @@ func (in *storedBody) add(w *blobpool.Writer) {
 }
 
 // writeBlob copies the next size bytes of a body into a new blob.
-func (bs *bodyStore) writeBlob(ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte) (*blobpool.Writer, error) {
+func (bs *bodyStore) writeBlob(
+	ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte,
+) (*blobpool.Writer, error) {
 	w, err := bs.blobs.Create(ctx, bs.partition(pl), size, pl.owner)
 	if err != nil {
 		return nil, err
@@ -251,8 +258,8 @@ func (bs *bodyStore) writeBlob(ctx context.Context, body io.Reader, size int64, 
 
 // copyHashed copies size bytes of a body to w, and to h unless it is nil. buf is in use until h.Wait has returned.
 //
-// MD5 takes as long as all the rest. So one half of buf is hashed while this goroutine writes it and fills the other half:
-// by a spare core if there is one, and else together with the data of other uploads.
+// MD5 takes as long as all the rest. So one half of buf is hashed while this goroutine writes it and fills the other
+// half: by a spare core if there is one, and else together with the data of other uploads.
 func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
 	h.Wait()
 	spareCore, next := false, buf
@@ -283,7 +290,9 @@ func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *chec
 }
 
 // ingestUnknownSize reads a body of unknown size, one buffer at a time.
-func (bs *bodyStore) ingestUnknownSize(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+func (bs *bodyStore) ingestUnknownSize(
+	ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher,
+) error {
 	buf := bs.pools.buffer(copyLen)
 	defer func() { bs.pools.put(buf) }()
 	maxSize := src.sizeLimit()
@@ -343,8 +352,8 @@ func (bs *bodyStore) partition(pl *blobPlacer) blobref.Partition {
 	return bs.blobs.PartitionOf(row)
 }
 
-// expectEnd checks that the body ends here. Readers of chunked bodies verify signatures and trailers when they reach the
-// end.
+// expectEnd checks that the body ends here. Readers of chunked bodies verify signatures and trailers when they reach
+// the end.
 func (in *storedBody) expectEnd(body io.Reader) error {
 	if body == nil {
 		return nil
@@ -378,8 +387,8 @@ func tooLarge(limit int64) error {
 	return e
 }
 
-// verify compares the computed checksums with those of the client. It returns an error if they differ, before anything is
-// committed.
+// verify compares the computed checksums with those of the client. It returns an error if they differ, before anything
+// is committed.
 func (src *bodySource) verify(in *storedBody, h *checksum.MultiHasher, algs []checksum.Algorithm) error {
 	h.AppendMD5(in.md5[:0])
 	if src.md5 != nil && !bytes.Equal(src.md5, in.md5[:]) {
@@ -388,7 +397,9 @@ func (src *bodySource) verify(in *storedBody, h *checksum.MultiHasher, algs []ch
 		if src.inline < 0 { // Amazon returns the checksum of a part as the client sent it
 			expected = base64.StdEncoding.EncodeToString(src.md5)
 		}
-		e.Detail = map[string]string{"ExpectedDigest": expected, "CalculatedDigest": base64.StdEncoding.EncodeToString(in.md5[:])}
+		e.Detail = map[string]string{
+			"ExpectedDigest": expected, "CalculatedDigest": base64.StdEncoding.EncodeToString(in.md5[:]),
+		}
 		return e
 	}
 	in.sums = make([]checksum.Value, 0, len(algs))
@@ -414,7 +425,8 @@ func (src *bodySource) verify(in *storedBody, h *checksum.MultiHasher, algs []ch
 		}
 		for _, got := range in.sums {
 			if got.Algorithm == spec.Algorithm && !bytes.Equal(got.Sum, want) {
-				return errs.New(errs.Invalid, BadDigest, "The %v you specified did not match the calculated checksum.", spec.Algorithm)
+				return errs.New(errs.Invalid, BadDigest, "The %v you specified did not match the calculated checksum.",
+					spec.Algorithm)
 			}
 		}
 	}

@@ -24,9 +24,9 @@ func (h *blockingReader) Read(p []byte) (int, error) {
 	return h.Reader.Read(p)
 }
 
-// TestSlowUploadsRunConcurrentlyUpToALimit checks that many slow uploads can run at the same time, with and without a known size, and that each
-// is stored correctly. If there are too many uploads, the next one gets the error SlowDown. It succeeds after others have
-// ended.
+// TestSlowUploadsRunConcurrentlyUpToALimit checks that many slow uploads can run at the same time, with and without a
+// known size, and that each is stored correctly. If there are too many uploads, the next one gets the error SlowDown.
+// It succeeds after others have ended.
 func TestSlowUploadsRunConcurrentlyUpToALimit(t *testing.T) {
 	const most, size = 150, 300_000
 	w := newWorld(t, func(c *object.Config) { c.MaxUploads = most })
@@ -38,7 +38,9 @@ func TestSlowUploadsRunConcurrentlyUpToALimit(t *testing.T) {
 		work.Go(func() {
 			data := body(k, size)
 			in := &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(k), Size: size,
-				Body: io.MultiReader(bytes.NewReader(data[:size/2]), &blockingReader{Reader: bytes.NewReader(data[size/2:]), reached: &reached, goOn: goOn})}
+				Body: io.MultiReader(bytes.NewReader(data[:size/2]), &blockingReader{
+					Reader: bytes.NewReader(data[size/2:]), reached: &reached, goOn: goOn,
+				})}
 			if k%2 == 0 {
 				in.Size = -1
 			}
@@ -68,11 +70,14 @@ func TestETagsOfConcurrentUploads(t *testing.T) {
 	for i := range 24 {
 		wg.Go(func() {
 			data := body(i, []int{20_000, 100_000, 300_000, 1300_000}[i%4]+i)
-			short := &object.PutInput{Bucket: "bucket", Key: "short", Body: bytes.NewReader(data), Size: int64(len(data)) + 1}
+			short := &object.PutInput{
+				Bucket: "bucket", Key: "short", Body: bytes.NewReader(data), Size: int64(len(data)) + 1,
+			}
 			if _, err := w.Put(ctx, alice, short); errs.ReasonOf(err) != object.IncompleteBody {
 				t.Errorf("a short body: %v, want IncompleteBody", err)
 			}
-			if res, err := w.tryPut("bucket", fmt.Sprint(i), data, object.WriteConditions{}); err != nil || res.ETag != etagOf(data) {
+			if res, err := w.tryPut("bucket", fmt.Sprint(i), data, object.WriteConditions{}); err != nil ||
+				res.ETag != etagOf(data) {
 				t.Errorf("%d bytes: %+v, %v; want the ETag %s", len(data), res, err, etagOf(data))
 			}
 		})

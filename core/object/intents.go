@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The kinds of intents. After a crash the creation of a bucket is always undone. A deletion is completed if the bucket state
-// is already deleted, else it is dropped.
+// The kinds of intents. After a crash the creation of a bucket is always undone. A deletion is completed if the bucket
+// state is already deleted, else it is dropped.
 const (
 	intentCreate = 1
 	intentDelete = 2
@@ -46,8 +46,9 @@ func (s *BucketService) resumeIntents(ctx context.Context) error {
 	return nil
 }
 
-// resumeIntent completes or undoes the interrupted creation or deletion of a bucket, if there is one. The caller must hold
-// the lock of the name, unless the service is not open yet. Another node may still be at work, and gets a moment to finish.
+// resumeIntent completes or undoes the interrupted creation or deletion of a bucket, if there is one. The caller must
+// hold the lock of the name, unless the service is not open yet. Another node may still be at work, and gets a moment
+// to finish.
 func (s *BucketService) resumeIntent(ctx context.Context, name string) error {
 	const pause, tries = 20 * time.Millisecond, 100
 	for try := 0; ; try++ {
@@ -159,8 +160,8 @@ func (s *BucketService) finishDelete(ctx context.Context, name string, data []by
 	return err
 }
 
-// purge deletes the remaining rows of a deleted bucket from its shards: uploads and counters. No rows can be added at the
-// same time, because every write is conditioned on the bucket state.
+// purge deletes the remaining rows of a deleted bucket from its shards: uploads and counters. No rows can be added at
+// the same time, because every write is conditioned on the bucket state.
 func (s *BucketService) purge(ctx context.Context, id rows.BucketID) error {
 	for _, shard := range s.shards.Bucket(id).All() {
 		if err := s.purgeShard(ctx, shard, id); err != nil {

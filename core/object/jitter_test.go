@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// jitterStore adds random delays to reads and commits, like a network or a busy disk. This makes races between a read and
-// the commit that depends on it more likely.
+// jitterStore adds random delays to reads and commits, like a network or a busy disk. This makes races between a read
+// and the commit that depends on it more likely.
 type jitterStore struct{ kv.Store }
 
 func jitter(c *object.Config) { c.Store = jitterStore{c.Store} }
@@ -55,9 +55,9 @@ func (u unsureStore) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Re
 	return u.Store.Commit(ctx, s, b)
 }
 
-// TestUnknownCommitOutcomeLosesNoData checks puts whose commits have an unknown outcome. A put may only return success if the object was
-// written. Otherwise it must return that the outcome is unknown. In no case may a blob be removed while a record refers to
-// it.
+// TestUnknownCommitOutcomeLosesNoData checks puts whose commits have an unknown outcome. A put may only return success
+// if the object was written. Otherwise it must return that the outcome is unknown. In no case may a blob be removed
+// while a record refers to it.
 func TestUnknownCommitOutcomeLosesNoData(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")

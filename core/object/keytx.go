@@ -14,14 +14,16 @@ const (
 	// queueAfter is the number of conflicts after which a writer takes the lock of its key. Without the lock writes are
 	// faster, but only the lock guarantees that each of them succeeds in the end.
 	queueAfter = 2
-	// maxConflicts is the number of conflicts after which a write fails. Only writers on other nodes can cause that many.
+	// maxConflicts is the number of conflicts after which a write fails. Only writers on other nodes can cause that
+	// many.
 	maxConflicts = 200
 )
 
 // errNoChange is returned by the function of a transaction to end it successfully without a commit.
 var errNoChange = errors.New("object: nothing to change")
 
-// errAgain is returned by the function of a transaction to run it again, because the key changed between two of its reads.
+// errAgain is returned by the function of a transaction to run it again, because the key changed between two of its
+// reads.
 var errAgain = errors.New("object: changed while it was read")
 
 // keyTx is one attempt to change the versions of a key. It holds what was read, and a batch of changes. The batch is
@@ -81,8 +83,8 @@ func (tx *keyTx) committed() bool {
 	return !tx.newVersion.IsZero() && tx.readCurrent() == nil && tx.cur != nil && tx.cur.ID == tx.newVersion
 }
 
-// commit adds the conditions that all changes of a key need, and commits the batch: neither the bucket state nor the current
-// version may have changed.
+// commit adds the conditions that all changes of a key need, and commits the batch: neither the bucket state nor the
+// current version may have changed.
 func (tx *keyTx) commit() error {
 	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	tx.batch.IfRevision(tx.row, tx.curRev)

@@ -75,7 +75,8 @@ func TestWriterOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 				r, client := io.Pipe()
 				done := make(chan error, 1)
 				go func() {
-					_, err := other.Put(ctx, alice, &object.PutInput{Bucket: "bucket", Key: "k", Body: r, Size: int64(len(want))})
+					_, err := other.Put(ctx, alice,
+						&object.PutInput{Bucket: "bucket", Key: "k", Body: r, Size: int64(len(want))})
 					done <- errors.Join(err, r.Close())
 				}()
 				_, _ = client.Write(want[:3<<20])

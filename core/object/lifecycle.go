@@ -10,13 +10,17 @@ import (
 )
 
 // Lifecycle returns the lifecycle configuration of a bucket.
-func (s *ConfigService) Lifecycle(ctx context.Context, who iam.Principal, bucket string) (*bucketconfig.Lifecycle, error) {
+func (s *ConfigService) Lifecycle(
+	ctx context.Context, who iam.Principal, bucket string,
+) (*bucketconfig.Lifecycle, error) {
 	return readConfig(ctx, s, who, bucket, ConfigLifecycle, bucketconfig.ParseLifecycle)
 }
 
-// PutLifecycle replaces the lifecycle configuration of a bucket. Rules without an ID get one. The worker begins to apply the
-// rules shortly after.
-func (s *ConfigService) PutLifecycle(ctx context.Context, who iam.Principal, bucket string, c *bucketconfig.Lifecycle) error {
+// PutLifecycle replaces the lifecycle configuration of a bucket. Rules without an ID get one. The worker begins to
+// apply the rules shortly after.
+func (s *ConfigService) PutLifecycle(
+	ctx context.Context, who iam.Principal, bucket string, c *bucketconfig.Lifecycle,
+) error {
 	_, err := s.access.authorizeBucket(ctx, &who, actPutLifecycle, bucket, "")
 	if err == nil {
 		err = c.Validate(s.minimumTransition)
@@ -27,8 +31,8 @@ func (s *ConfigService) PutLifecycle(ctx context.Context, who iam.Principal, buc
 	return s.putJSON(ctx, who, bucket, ConfigLifecycle, c)
 }
 
-// resetLifecyclePass adds the row to a batch that makes the worker apply the rules of a bucket from the beginning. If there are
-// no rules any more, it deletes the row.
+// resetLifecyclePass adds the row to a batch that makes the worker apply the rules of a bucket from the beginning. If
+// there are no rules any more, it deletes the row.
 func resetLifecyclePass(batch *kv.Batch, b *bucket, rules bool) {
 	if rules {
 		batch.Put(rows.LifecycleKey(b.Name), rows.Encode(&rows.Lifecycle{Bucket: uint64(b.ID)}))

@@ -9,11 +9,12 @@ import (
 
 // LifecycleAction is an action of a lifecycle rule in a bucket with logging.
 type LifecycleAction struct {
-	What      LifecycleKind
-	At        time.Time
-	Bucket    string
-	Key       string
-	VersionID string // version that was deleted or moved, or the new delete marker; "" in buckets that were never versioned
+	What   LifecycleKind
+	At     time.Time
+	Bucket string
+	Key    string
+	// version that was deleted or moved, or the new delete marker; "" in buckets that were never versioned
+	VersionID string
 	Size      int64
 	Class     string // new storage class of a version that was moved
 }
@@ -29,13 +30,15 @@ const (
 	LifecycleAborted                      // an upload was aborted
 )
 
-// OnLifecycle sets a function that is called for every action of lifecycle rules in buckets with logging, after its commit.
-// f must not block. If the server crashes between the commit and the call, the call is lost.
+// OnLifecycle sets a function that is called for every action of lifecycle rules in buckets with logging, after its
+// commit. f must not block. If the server crashes between the commit and the call, the call is lost.
 func (s *Service) OnLifecycle(f func(LifecycleAction)) { s.lifecycleStore.observer.Store(&f) }
 
 // recordLifecycle records the change of r in the transaction, if its cause is a lifecycle rule.
 func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {
-	a := LifecycleAction{At: tx.now, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size}
+	a := LifecycleAction{
+		At: tx.now, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size,
+	}
 	switch e {
 	case bucketconfig.EventExpired:
 	case bucketconfig.EventExpiredMarker:

@@ -96,7 +96,9 @@ func (s *lifecycleStore) applyTogether(
 	enqueued := 0
 	all.IfRevision(b.stateRow, b.revision)
 	for _, item := range items {
-		tx := keyTx{writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: time.Now()}
+		tx := keyTx{
+			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: time.Now(),
+		}
 		if err := tx.readCurrent(); err != nil {
 			return lifecycle.Result{}, err
 		}
@@ -165,7 +167,8 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 		tx.emit(eventCause{bucketconfig.EventExpired, nil}, r)
 		return lifecycle.Result{Noncurrent: 1}, tx.releaseVersion(r)
 	case action.Expire:
-		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventExpired, nil}, eventCause{bucketconfig.EventExpiredMarker, nil}
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventExpired, nil},
+			eventCause{bucketconfig.EventExpiredMarker, nil}
 		if err := tx.expire(); err != nil {
 			return lifecycle.Result{}, err
 		}

@@ -81,7 +81,9 @@ func TestLifecycleExpiresOnlyMatchingObjects(t *testing.T) {
 		w.bucket("bkt")
 		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 		put := func(key string, size int, tags ...tagging.Tag) {
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(make([]byte, size)), Size: int64(size), Tags: tags})
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "bkt", Key: key, Body: bytes.NewReader(make([]byte, size)), Size: int64(size), Tags: tags,
+			})
 			testutil.Must(t, err)
 		}
 		put("a/old", 1)
@@ -95,10 +97,22 @@ func TestLifecycleExpiresOnlyMatchingObjects(t *testing.T) {
 		put("keep", 1)
 		expire := &bucketconfig.Expiration{Date: &past}
 		w.putRules("bkt",
-			bucketconfig.LifecycleRule{Prefix: nil, Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Expiration: expire},
-			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), GreaterThan: ptr(int64(20))}, Expiration: expire},
-			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), LessThan: ptr(int64(20))}, Expiration: expire},
-			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("c/"), Tags: []tagging.Tag{{Key: "k", Value: "v"}}}, Expiration: expire},
+			bucketconfig.LifecycleRule{
+				Prefix: nil, Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Expiration: expire,
+			},
+			bucketconfig.LifecycleRule{
+				Filter:     &bucketconfig.Filter{And: true, Prefix: ptr("b/"), GreaterThan: ptr(int64(20))},
+				Expiration: expire,
+			},
+			bucketconfig.LifecycleRule{
+				Filter:     &bucketconfig.Filter{And: true, Prefix: ptr("b/"), LessThan: ptr(int64(20))},
+				Expiration: expire,
+			},
+			bucketconfig.LifecycleRule{
+				Filter: &bucketconfig.Filter{
+					And: true, Prefix: ptr("c/"), Tags: []tagging.Tag{{Key: "k", Value: "v"}},
+				}, Expiration: expire,
+			},
 		)
 		if r := w.pass(); r.Expired != 5 || r.Versions != 9 {
 			t.Errorf("lifecycle pass = %+v, want 5 of 9 versions expired", r)
@@ -168,7 +182,9 @@ func TestLifecycleKeepsLockedVersions(t *testing.T) {
 			{Retention: object.Retention{Mode: object.LockCompliance, Until: time.Now().Add(time.Hour)}},
 			{},
 		} {
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i), Body: bytes.NewReader(nil), Lock: l})
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "bkt", Key: fmt.Sprint(i), Body: bytes.NewReader(nil), Lock: l,
+			})
 			testutil.Must(t, err)
 			w.put("bkt", fmt.Sprint(i), nil)
 		}
@@ -187,11 +203,14 @@ func TestLifecycleAbortsIncompleteUploads(t *testing.T) {
 		for _, key := range []string{"a/1", "a/2", "b/1"} {
 			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
 			testutil.Must(t, err)
-			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
-				Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
+			_, err = w.Uploads.UploadPart(ctx, alice,
+				&object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
+					Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
 			testutil.Must(t, err)
 		}
-		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
+		w.putRules("bkt", bucketconfig.LifecycleRule{
+			Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1),
+		})
 		if r := w.pass(); r.Aborted != 2 {
 			t.Errorf("lifecycle pass = %+v, want 2 aborted uploads", r)
 		}
@@ -231,7 +250,9 @@ func TestLifecycleTransitions(t *testing.T) {
 		}
 		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small STANDARD")
 		// If a rule filters by size, the default minimum size does not apply. Objects never move to a warmer class.
-		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
+		w.putRules("bkt", bucketconfig.LifecycleRule{
+			Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING"),
+		})
 		if r := w.pass(); r.Transitioned != 1 {
 			t.Errorf("lifecycle pass = %+v, want 1 transition", r)
 		}
@@ -243,19 +264,22 @@ func TestLifecycleTransitions(t *testing.T) {
 	})
 }
 
-// TestLifecycleKeepsObjectsChangedDuringAPass checks that a pass does not delete an object that was overwritten or changed after the pass had read
-// it.
+// TestLifecycleKeepsObjectsChangedDuringAPass checks that a pass does not delete an object that was overwritten or
+// changed after the pass had read it.
 func TestLifecycleKeepsObjectsChangedDuringAPass(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.bucket("bkt")
-	w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Tags: []tagging.Tag{{Key: "old", Value: "y"}}},
-		Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
+	w.putRules("bkt",
+		bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Tags: []tagging.Tag{{Key: "old", Value: "y"}}},
+			Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 	var writers sync.WaitGroup
 	for g := range 4 {
 		writers.Go(func() {
 			for i := range 50 {
 				key := fmt.Sprint(g, "-", i%5)
-				_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(nil), Tags: []tagging.Tag{{Key: "old", Value: "y"}}})
+				_, err := w.Put(ctx, alice, &object.PutInput{
+					Bucket: "bkt", Key: key, Body: bytes.NewReader(nil), Tags: []tagging.Tag{{Key: "old", Value: "y"}},
+				})
 				check(t, err)
 				time.Sleep(testDay)
 				w.put("bkt", key, []byte{1}) // without the tag
@@ -300,7 +324,10 @@ func TestLifecyclePassSurvivesRestart(t *testing.T) {
 	for range 300 {
 		w.put("bkt", "many", nil)
 	}
-	w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
+	w.putRules("bkt", bucketconfig.LifecycleRule{
+		Expiration: &bucketconfig.Expiration{Days: ptr(1)},
+		Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)},
+	})
 	w.cfg.Workers = true
 	for range 20 {
 		time.Sleep(2 * testDay)
@@ -310,14 +337,19 @@ func TestLifecyclePassSurvivesRestart(t *testing.T) {
 		testutil.Must(t, err)
 	}
 	w.pass()
-	w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
+	w.putRules("bkt", bucketconfig.LifecycleRule{
+		Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
+		Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)},
+	})
 	w.pass()
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "many", MaxKeys: 1000})
 	testutil.Must(t, err)
 	if len(page.Entries) != 8 {
 		t.Errorf("%d versions of the key with many", len(page.Entries))
 	}
-	if page, err = w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "k00001", MaxKeys: 1000}); err != nil || len(page.Entries) != 2 {
+	if page, err = w.ListVersions(ctx, alice,
+		&object.ListVersionsInput{Bucket: "bkt", Prefix: "k00001", MaxKeys: 1000}); err != nil ||
+		len(page.Entries) != 2 {
 		t.Errorf("ListVersions = %+v %v, want 2 entries", page, err)
 	}
 	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
@@ -329,7 +361,8 @@ func TestLifecyclePassSurvivesRestart(t *testing.T) {
 func TestInvalidLifecycleRequestsAreRefused(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	wantErr(t, w.Configs.PutLifecycle(ctx, alice, "bkt", &bucketconfig.Lifecycle{}), errs.Invalid, bucketconfig.MalformedDocument)
+	wantErr(t, w.Configs.PutLifecycle(ctx, alice, "bkt", &bucketconfig.Lifecycle{}), errs.Invalid,
+		bucketconfig.MalformedDocument)
 	wantErr(t, w.Configs.PutLifecycle(ctx, bob, "bkt", &bucketconfig.Lifecycle{}), errs.Denied, "AccessDenied")
 	_, err := w.Configs.Lifecycle(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchLifecycle)
@@ -337,10 +370,13 @@ func TestInvalidLifecycleRequestsAreRefused(t *testing.T) {
 
 func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, func(c *object.Config) { c.RestoreDelay = 2 * time.Second }) // long enough for all requests that must come before the end of the restore
+		// long enough for all requests that must come before the end of the restore
+		w := newWorld(t, func(c *object.Config) { c.RestoreDelay = 2 * time.Second })
 		w.bucket("bkt")
 		for _, class := range []string{"", "DEEP_ARCHIVE"} {
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k" + class, Body: bytes.NewReader([]byte("x")), Size: 1, StorageClass: class})
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "bkt", Key: "k" + class, Body: bytes.NewReader([]byte("x")), Size: 1, StorageClass: class,
+			})
 			testutil.Must(t, err)
 		}
 		in := &object.RestoreInput{Bucket: "bkt", Key: "kDEEP_ARCHIVE", Days: 2}
@@ -358,14 +394,16 @@ func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 		}
 		_, err = w.RestoreObject(ctx, alice, in)
 		wantErr(t, err, errs.Conflict, object.RestoreInProgress)
-		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: in.Key}); err != nil || h.Restore == nil || !h.Restore.Ongoing {
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: in.Key}); err != nil || h.Restore == nil ||
+			!h.Restore.Ongoing {
 			t.Errorf("Head = %+v %v, want an ongoing restore", h, err)
 		}
 		_, _, err = w.get("bkt", in.Key, "")
 		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
 		time.Sleep(2100 * time.Millisecond)
 		h := w.wantBody("bkt", in.Key, "", []byte("x"))
-		if h.Restore == nil || h.Restore.Until.Before(time.Now().Add(48*time.Hour)) || h.Restore.Until != h.Restore.Until.Truncate(24*time.Hour) {
+		if h.Restore == nil || h.Restore.Until.Before(time.Now().Add(48*time.Hour)) ||
+			h.Restore.Until != h.Restore.Until.Truncate(24*time.Hour) {
 			t.Errorf("restore state = %+v, want expiry at a midnight at least 48 hours from now", h.Restore)
 		}
 		if res, err := w.RestoreObject(ctx, alice, in); err != nil || !res.Already {
@@ -392,13 +430,15 @@ func TestLifecycleDefaultMinimum(t *testing.T) {
 			"of its own":             {"", "", "GLACIER", "STANDARD"},
 			"varies":                 {bucketconfig.TransitionVaries, "", "GLACIER", "GLACIER"},
 			"varies, not an archive": {bucketconfig.TransitionVaries, "", "GLACIER_IR", "STANDARD"},
-			"chosen over it":         {bucketconfig.TransitionVaries, bucketconfig.TransitionAll128K, "GLACIER", "STANDARD"},
+			"chosen over it": {bucketconfig.TransitionVaries, bucketconfig.TransitionAll128K, "GLACIER",
+				"STANDARD"},
 		} {
 			w := newWorld(t, func(cfg *object.Config) { cfg.LifecycleDay, cfg.MinimumTransition = testDay, c.server })
 			w.bucket("bkt")
 			w.put("bkt", "small", []byte("x"))
-			conf := &bucketconfig.Lifecycle{MinimumSize: c.config, Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
-				Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
+			conf := &bucketconfig.Lifecycle{MinimumSize: c.config,
+				Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
+					Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
 			testutil.Must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
 			w.pass()
 			res, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"})

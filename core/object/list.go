@@ -16,10 +16,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// To skip the keys with a common prefix, an iterator can step over them or seek. Steps are faster for a few keys, a seek for
-// many. Common prefixes are often of similar size, so the method that worked for one is used for the next, and steps are
-// tried again from time to time. Consecutive seeks are much cheaper than single ones, because each continues from the
-// position of the last one.
+// To skip the keys with a common prefix, an iterator can step over them or seek. Steps are faster for a few keys, a
+// seek for many. Common prefixes are often of similar size, so the method that worked for one is used for the next, and
+// steps are tried again from time to time. Consecutive seeks are much cheaper than single ones, because each continues
+// from the position of the last one.
 const (
 	skipSteps = 6
 	skipProbe = 16
@@ -98,8 +98,8 @@ type lister struct {
 	skip     skipper
 }
 
-// pageBuffer is memory to collect a page in. It is reused, because a full page needs 300 KiB, and the size of a page is not
-// known before.
+// pageBuffer is memory to collect a page in. It is reused, because a full page needs 300 KiB, and the size of a page is
+// not known before.
 type pageBuffer struct {
 	pool     *sync.Pool
 	listed   []ListEntry
@@ -209,7 +209,8 @@ type skipper struct {
 	buf   []byte
 }
 
-// past moves the iterator to the first row after those that begin with prefix. prefix may be part of the current row's key.
+// past moves the iterator to the first row after those that begin with prefix. prefix may be part of the current row's
+// key.
 func (s *skipper) past(it kv.Iterator, prefix []byte) bool {
 	s.buf = append(s.buf[:0], prefix...)
 	if s.seeks%skipProbe == 0 {
@@ -249,7 +250,10 @@ func (l *lister) add(key []byte, r *record) {
 	l.text = r.AppendETag(l.text)
 	sp.etag = len(l.text)
 	l.entries = append(l.entries, sp)
-	e := ListEntry{Size: r.Size, LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class), Owner: l.owners.of(r.Owner)}
+	e := ListEntry{
+		Size: r.Size, LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class),
+		Owner: l.owners.of(r.Owner),
+	}
 	if len(r.Sums) > 0 {
 		e.Checksums = algorithmsOf(r.Sums)
 		e.ChecksumType = r.Sums[0].Type

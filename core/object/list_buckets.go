@@ -12,7 +12,9 @@ import (
 )
 
 // ListBuckets returns a page of the buckets that the caller's account owns, sorted by name.
-func (s *BucketService) ListBuckets(ctx context.Context, who iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
+func (s *BucketService) ListBuckets(
+	ctx context.Context, who iam.Principal, in ListBucketsInput,
+) (*ListBucketsPage, error) {
 	page, err := s.listBuckets(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListBuckets", "", err)
@@ -20,8 +22,12 @@ func (s *BucketService) ListBuckets(ctx context.Context, who iam.Principal, in L
 	return page, nil
 }
 
-func (s *BucketService) listBuckets(ctx context.Context, who *iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
-	if err := s.iam.Authorize(ctx, iam.Request{Principal: *who, Action: actListAllMyBuckets, Resource: arnPrefix + "*"}); err != nil {
+func (s *BucketService) listBuckets(
+	ctx context.Context, who *iam.Principal, in ListBucketsInput,
+) (*ListBucketsPage, error) {
+	if err := s.iam.Authorize(ctx, iam.Request{
+		Principal: *who, Action: actListAllMyBuckets, Resource: arnPrefix + "*",
+	}); err != nil {
 		return nil, err
 	}
 	if in.Max < 0 || in.Max > MaxListBuckets {
@@ -77,7 +83,8 @@ func (s *BucketService) HeadBucket(ctx context.Context, who iam.Principal, name 
 	return b.Bucket, nil
 }
 
-// Owner returns the owner of a bucket. Front ends use it to check the account that a client expects. It does not authorize.
+// Owner returns the owner of a bucket. Front ends use it to check the account that a client expects. It does not
+// authorize.
 func (s *BucketService) Owner(ctx context.Context, name string) (Owner, error) {
 	b, err := s.catalog.bucket(ctx, name)
 	if err != nil {

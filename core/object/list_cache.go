@@ -46,7 +46,10 @@ func (c *prefixPages) add(q pageQuery, page *ListPage) {
 	if len(page.Entries) > 0 || len(page.CommonPrefixes) < minCachedPrefixes {
 		return
 	}
-	q.prefix, q.delimiter, q.after = strings.Clone(q.prefix), strings.Clone(q.delimiter), strings.Clone(q.after) // of a request's buffer
-	kept := ListPage{CommonPrefixes: page.CommonPrefixes, Truncated: page.Truncated, Next: page.Next, Region: page.Region}
+	// of a request's buffer
+	q.prefix, q.delimiter, q.after = strings.Clone(q.prefix), strings.Clone(q.delimiter), strings.Clone(q.after)
+	kept := ListPage{
+		CommonPrefixes: page.CommonPrefixes, Truncated: page.Truncated, Next: page.Next, Region: page.Region,
+	}
 	c.slots[c.next.Add(1)%uint32(len(c.slots))].Store(&prefixPage{q, kept})
 }

@@ -29,8 +29,10 @@ func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 		for range 2 {
 			page, err := w.List(ctx, alice, &in)
 			testutil.Must(t, err)
-			if got := page.CommonPrefixes; len(got) != count || got[0] != first || page.Truncated != (count == in.MaxKeys) || page.Next != got[count-1] {
-				t.Fatalf("List(%+v) = %+v, want %d prefixes starting with %q, with matching Truncated and Next", in, page, count, first)
+			if got := page.CommonPrefixes; len(got) != count || got[0] != first ||
+				page.Truncated != (count == in.MaxKeys) || page.Next != got[count-1] {
+				t.Fatalf("List(%+v) = %+v, want %d prefixes starting with %q, with matching Truncated and Next", in,
+					page, count, first)
 			}
 			page.Release()
 		}

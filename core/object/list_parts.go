@@ -24,7 +24,8 @@ func (s *UploadService) listParts(ctx context.Context, who *iam.Principal, in *L
 		return nil, err
 	}
 	if in.Max < 0 || in.After < 0 {
-		return nil, invalidArgument("Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
+		return nil, invalidArgument(
+			"Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
 	}
 	u, err := s.access.uploadFor(ctx, who, actListParts, b, in.Key, in.UploadID)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
-// TestListPagesShareNoMemory checks that pages that are released and pages that are kept do not share memory, if they are made
-// at the same time. Every page must have its own entries, and a kept page must still have them at the end.
+// TestListPagesShareNoMemory checks that pages that are released and pages that are kept do not share memory, if they
+// are made at the same time. Every page must have its own entries, and a kept page must still have them at the end.
 func TestListPagesShareNoMemory(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
@@ -23,7 +23,8 @@ func TestListPagesShareNoMemory(t *testing.T) {
 		}
 		for i, e := range p.Entries {
 			n := i*3 + prefix
-			if e.Key != fmt.Sprintf("p%d/%04d", prefix, n) || e.Size != int64(n%5) || e.ETag != etagOf(body(n, n%5)) || e.Owner.CanonicalID != alice.CanonicalID {
+			if e.Key != fmt.Sprintf("p%d/%04d", prefix, n) || e.Size != int64(n%5) || e.ETag != etagOf(body(n, n%5)) ||
+				e.Owner.CanonicalID != alice.CanonicalID {
 				t.Fatalf("entry %d of prefix %d: %+v, want the key, size, ETag and owner that were put", i, prefix, e)
 			}
 		}
@@ -34,7 +35,9 @@ func TestListPagesShareNoMemory(t *testing.T) {
 			kept := map[int]*object.ListPage{}
 			for i := range 60 {
 				prefix, max := (g+i)%3, 1+(g*31+i*7)%90
-				p, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", Prefix: fmt.Sprintf("p%d/", prefix), MaxKeys: max})
+				p, err := w.List(ctx, alice, &object.ListInput{
+					Bucket: "bkt", Prefix: fmt.Sprintf("p%d/", prefix), MaxKeys: max,
+				})
 				if err != nil {
 					t.Error(err)
 					return
@@ -54,8 +57,9 @@ func TestListPagesShareNoMemory(t *testing.T) {
 	all.Wait()
 }
 
-// TestAllocationsAreBounded limits the number of allocations in requests. It must not depend on the number of entries of a page. A
-// page normally needs 40 allocations, and several hundred with the race detector, which makes sync.Pool drop items.
+// TestAllocationsAreBounded limits the number of allocations in requests. It must not depend on the number of entries
+// of a page. A page normally needs 40 allocations, and several hundred with the race detector, which makes sync.Pool
+// drop items.
 func TestAllocationsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
@@ -72,7 +76,10 @@ func TestAllocationsAreBounded(t *testing.T) {
 		most float64
 		f    func() error
 	}{
-		{"head", head, func() error { _, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "x"}); return err }},
+		{"head", head, func() error {
+			_, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "x"})
+			return err
+		}},
 		{"get", get, func() error {
 			res, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "x"})
 			if err == nil {

@@ -10,8 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ListUploads returns a page of the uploads of a bucket that are not completed, sorted by key and then by time of creation.
-func (s *UploadService) ListUploads(ctx context.Context, who iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
+// ListUploads returns a page of the uploads of a bucket that are not completed, sorted by key and then by time of
+// creation.
+func (s *UploadService) ListUploads(
+	ctx context.Context, who iam.Principal, in *ListUploadsInput,
+) (*ListUploadsPage, error) {
 	page, err := s.listUploads(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListUploads", in.Bucket, err)
@@ -19,7 +22,9 @@ func (s *UploadService) ListUploads(ctx context.Context, who iam.Principal, in *
 	return page, nil
 }
 
-func (s *UploadService) listUploads(ctx context.Context, who *iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
+func (s *UploadService) listUploads(
+	ctx context.Context, who *iam.Principal, in *ListUploadsInput,
+) (*ListUploadsPage, error) {
 	b, err := s.access.authorizeBucket(ctx, who, actListUploads, in.Bucket, "")
 	if err != nil {
 		return nil, err
@@ -56,8 +61,8 @@ func (s *UploadService) listUploads(ctx context.Context, who *iam.Principal, in 
 	return page, nil
 }
 
-// uploadsFrom returns the row where a page begins: after the upload of the markers, or after all uploads of the marker's key
-// or common prefix. It returns nil if no uploads can follow.
+// uploadsFrom returns the row where a page begins: after the upload of the markers, or after all uploads of the
+// marker's key or common prefix. It returns nil if no uploads can follow.
 func uploadsFrom(b rows.BucketID, in *ListUploadsInput) []byte {
 	if in.KeyMarker == "" {
 		return rows.BucketPrefix(rows.FamUpload, b)
@@ -73,7 +78,9 @@ func uploadsFrom(b rows.BucketID, in *ListUploadsInput) []byte {
 	return rows.KeyEnd(rows.FamUpload, b, in.KeyMarker)
 }
 
-func (s *UploadService) scanUploads(ctx context.Context, it kv.Iterator, b *bucket, in *ListUploadsInput, max int, page *ListUploadsPage) error {
+func (s *UploadService) scanUploads(
+	ctx context.Context, it kv.Iterator, b *bucket, in *ListUploadsInput, max int, page *ListUploadsPage,
+) error {
 	prefix, delimiter := []byte(in.Prefix), []byte(in.Delimiter)
 	var skip skipper
 	for ok := it.First(); ok; {

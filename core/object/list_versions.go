@@ -53,9 +53,11 @@ type ListVersionsPage struct {
 	NextVersionID  string
 }
 
-// ListVersions returns a page of the versions and delete markers of a bucket, sorted by key in byte order, and the newest
-// version of each key first. It reads one snapshot and keeps only the page in memory.
-func (s *Service) ListVersions(ctx context.Context, who iam.Principal, in *ListVersionsInput) (*ListVersionsPage, error) {
+// ListVersions returns a page of the versions and delete markers of a bucket, sorted by key in byte order, and the
+// newest version of each key first. It reads one snapshot and keeps only the page in memory.
+func (s *Service) ListVersions(
+	ctx context.Context, who iam.Principal, in *ListVersionsInput,
+) (*ListVersionsPage, error) {
 	page, err := s.listVersions(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListVersions", in.Bucket, err)
@@ -63,7 +65,9 @@ func (s *Service) ListVersions(ctx context.Context, who iam.Principal, in *ListV
 	return page, nil
 }
 
-func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *ListVersionsInput) (*ListVersionsPage, error) {
+func (s *Service) listVersions(
+	ctx context.Context, who *iam.Principal, in *ListVersionsInput,
+) (*ListVersionsPage, error) {
 	b, err := s.catalog.bucket(ctx, in.Bucket)
 	if err != nil {
 		_, denied := s.access.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
@@ -91,7 +95,8 @@ func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *List
 	if l.max == 0 {
 		return l.page, nil
 	}
-	l.current, l.older = view.Scan(rows.Span(rows.FamObject, b.ID, nil)), view.Scan(rows.Span(rows.FamVersion, b.ID, nil))
+	l.current, l.older = view.Scan(rows.Span(rows.FamObject, b.ID, nil)),
+		view.Scan(rows.Span(rows.FamVersion, b.ID, nil))
 	err = l.scan(ctx)
 	for _, it := range [...]kv.Iterator{l.current, l.older} {
 		if cerr := it.Close(); err == nil {
@@ -104,8 +109,8 @@ func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *List
 	return l.page, nil
 }
 
-// versionLister merges the rows of current and noncurrent versions into one page. Every key with noncurrent versions also
-// has a current one. So it iterates over the current versions and looks up the noncurrent ones of each key.
+// versionLister merges the rows of current and noncurrent versions into one page. Every key with noncurrent versions
+// also has a current one. So it iterates over the current versions and looks up the noncurrent ones of each key.
 type versionLister struct {
 	in   *ListVersionsInput
 	b    *bucket
@@ -144,7 +149,8 @@ func (l *versionLister) readMarker() error {
 // list. Else it is the first key after KeyMarker, or after the common prefix that KeyMarker belongs to.
 func (l *versionLister) start() (key []byte, ok bool) {
 	at := lister{prefix: []byte(l.in.Prefix), delimiter: []byte(l.in.Delimiter), after: []byte(l.in.KeyMarker)}
-	if l.in.VersionIDMarker != "" && bytes.HasPrefix(at.after, at.prefix) && rollUp(at.after, at.prefix, at.delimiter) == nil {
+	if l.in.VersionIDMarker != "" && bytes.HasPrefix(at.after, at.prefix) &&
+		rollUp(at.after, at.prefix, at.delimiter) == nil {
 		return at.after, true
 	}
 	return at.start()
@@ -211,7 +217,8 @@ func (l *versionLister) full() bool {
 	return true
 }
 
-// versionsOf adds the versions of a key that come after the markers. It returns true if the page is full before the end.
+// versionsOf adds the versions of a key that come after the markers. It returns true if the page is full before the
+// end.
 func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record) (full bool, err error) {
 	afterMarker := func(r *record) bool { return true }
 	if l.in.VersionIDMarker != "" && key == l.in.KeyMarker {
@@ -281,7 +288,8 @@ func (l *versionLister) next() { l.done = !l.older.Next() }
 func (l *versionLister) add(key string, r *record, latest bool) {
 	e := VersionEntry{
 		Key: key, VersionID: r.versionID(VersioningEnabled), IsLatest: latest, DeleteMarker: r.Is(rows.FlagMarker),
-		Size: r.Size, ETag: r.ETag(), LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class), Owner: l.owners.of(r.Owner),
+		Size: r.Size, ETag: r.ETag(), LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class),
+		Owner: l.owners.of(r.Owner),
 	}
 	if len(r.Sums) > 0 {
 		e.Checksums = algorithmsOf(r.Sums)

@@ -32,8 +32,8 @@ const (
 // LockMode is the mode of a retention.
 type LockMode uint8
 
-// The modes. Principals with the permission s3:BypassGovernanceRetention can ignore governance retention. Nobody can ignore
-// compliance retention.
+// The modes. Principals with the permission s3:BypassGovernanceRetention can ignore governance retention. Nobody can
+// ignore compliance retention.
 const (
 	LockNone LockMode = iota
 	LockGovernance
@@ -65,8 +65,8 @@ type ObjectLock struct {
 	Hold      LegalHold
 }
 
-// LockConfig is the Object Lock configuration of a bucket: whether versions can be locked, and the default retention of new
-// versions. At most one of Days and Years is set.
+// LockConfig is the Object Lock configuration of a bucket: whether versions can be locked, and the default retention of
+// new versions. At most one of Days and Years is set.
 type LockConfig struct {
 	Enabled bool
 	Mode    LockMode // LockNone: there is no default retention
@@ -82,12 +82,13 @@ func (c LockConfig) retention(now time.Time) Retention {
 	return Retention{c.Mode, now.UTC().AddDate(c.Years, 0, c.Days).Truncate(time.Millisecond)}
 }
 
-// checkNewLock checks the lock that a request asks for on a new version. It does not check whether the bucket has Object
-// Lock.
+// checkNewLock checks the lock that a request asks for on a new version. It does not check whether the bucket has
+// Object Lock.
 func (wr *writer) checkNewLock(ctx context.Context, who *iam.Principal, b *bucket, key string, l ObjectLock) error {
 	if r := l.Retention; r != (Retention{}) {
 		if r.Mode == LockNone || r.Until.IsZero() {
-			return invalidArgument("x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied")
+			return invalidArgument(
+				"x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied")
 		}
 		if err := wr.checkRetention(r); err != nil {
 			return err
@@ -118,15 +119,16 @@ func (wr *writer) checkRetention(r Retention) error {
 	case r.Mode != LockGovernance && r.Mode != LockCompliance:
 		return invalidArgument("Unknown wormMode directive.")
 	case !r.active(time.Now()):
-		return bucketconfig.Argument("RetainUntilDate", r.Until.UTC().Format("Mon Jan 02 15:04:05 MST 2006"), "The retain until date must be in the future!")
+		return bucketconfig.Argument("RetainUntilDate", r.Until.UTC().Format("Mon Jan 02 15:04:05 MST 2006"),
+			"The retain until date must be in the future!")
 	}
 	return nil
 }
 
 func lockMissing() error { return invalidRequest("Bucket is missing Object Lock Configuration") }
 
-// lock sets the lock of the version that the transaction writes: what the request asks for, or the default of the bucket. It
-// uses the state of the bucket that the commit is conditioned on.
+// lock sets the lock of the version that the transaction writes: what the request asks for, or the default of the
+// bucket. It uses the state of the bucket that the commit is conditioned on.
 func (tx *keyTx) lock(r *record) error {
 	requested := r.requestedLock
 	if !tx.b.Lock.Enabled {
@@ -158,7 +160,8 @@ func (tx *keyTx) unlocked(r *record) error {
 	return tx.checkBypassRetention(l.Retention)
 }
 
-// checkBypassRetention returns an error unless the principal of the transaction may and wants to bypass an active retention.
+// checkBypassRetention returns an error unless the principal of the transaction may and wants to bypass an active
+// retention.
 func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
 		return protected()

@@ -14,7 +14,8 @@ import (
 func (s *ConfigService) LockConfig(ctx context.Context, who iam.Principal, bucket string) (LockConfig, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actGetLockConfig, bucket, "")
 	if err == nil {
-		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		// the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings)
 	}
 	if err == nil && !b.Lock.Enabled {
 		err = errs.New(errs.NotFound, LockConfigNotFound, "Object Lock configuration does not exist for this bucket")
@@ -25,8 +26,8 @@ func (s *ConfigService) LockConfig(ctx context.Context, who iam.Principal, bucke
 	return b.Lock, nil
 }
 
-// PutLockConfig enables Object Lock for a versioned bucket and sets its default retention. Object Lock cannot be disabled
-// again. Existing versions do not change.
+// PutLockConfig enables Object Lock for a versioned bucket and sets its default retention. Object Lock cannot be
+// disabled again. Existing versions do not change.
 func (s *ConfigService) PutLockConfig(ctx context.Context, who iam.Principal, bucket string, c LockConfig) error {
 	return failed("object.PutLockConfig", bucket, s.putLockConfig(ctx, &who, bucket, c))
 }

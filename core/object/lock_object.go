@@ -17,14 +17,16 @@ type RetentionInput struct {
 	BypassGovernance       bool // shorten or remove a governance retention; needs a permission of its own
 }
 
-// PutRetention changes the retention of a version. It can always be extended. Only a governance retention can be shortened,
-// removed or changed in its mode, and only if the caller may bypass it.
+// PutRetention changes the retention of a version. It can always be extended. Only a governance retention can be
+// shortened, removed or changed in its mode, and only if the caller may bypass it.
 func (s *Service) PutRetention(ctx context.Context, who iam.Principal, in *RetentionInput) error {
 	return failed("object.PutRetention", in.Key, s.putRetention(ctx, &who, in))
 }
 
 func (s *Service) putRetention(ctx context.Context, who *iam.Principal, in *RetentionInput) error {
-	b, err := s.authorizeLockBucket(ctx, who, accessRequest{action: actPutRetention, key: in.Key, version: in.VersionID, context: s.retentionContext(in.Retention)}, in.Bucket)
+	b, err := s.authorizeLockBucket(ctx, who, accessRequest{
+		action: actPutRetention, key: in.Key, version: in.VersionID, context: s.retentionContext(in.Retention),
+	}, in.Bucket)
 	if err != nil {
 		return err
 	}
@@ -63,14 +65,20 @@ func (s *Service) Retention(ctx context.Context, who iam.Principal, bucket, key,
 }
 
 // PutLegalHold sets or removes the legal hold of a version.
-func (s *Service) PutLegalHold(ctx context.Context, who iam.Principal, bucket, key, versionID string, hold LegalHold) error {
+func (s *Service) PutLegalHold(
+	ctx context.Context, who iam.Principal, bucket, key, versionID string, hold LegalHold,
+) error {
 	return failed("object.PutLegalHold", key, s.putLegalHold(ctx, &who, bucket, key, versionID, hold))
 }
 
-func (s *Service) putLegalHold(ctx context.Context, who *iam.Principal, bucket, key, version string, hold LegalHold) error {
+func (s *Service) putLegalHold(
+	ctx context.Context, who *iam.Principal, bucket, key, version string, hold LegalHold,
+) error {
 	q := accessRequest{action: actPutLegalHold, key: key, version: version}
 	if hold == HoldOn || hold == HoldOff {
-		q.context = map[string][]string{"s3:object-lock-legal-hold": {map[LegalHold]string{HoldOn: "ON", HoldOff: "OFF"}[hold]}}
+		q.context = map[string][]string{
+			"s3:object-lock-legal-hold": {map[LegalHold]string{HoldOn: "ON", HoldOff: "OFF"}[hold]},
+		}
 	}
 	b, err := s.authorizeLockBucket(ctx, who, q, bucket)
 	if err != nil {
@@ -99,7 +107,9 @@ func noLock() error {
 }
 
 // authorizeLockBucket is authorizeBucketFor for operations that need a bucket with Object Lock. It also checks the key.
-func (s *Service) authorizeLockBucket(ctx context.Context, who *iam.Principal, q accessRequest, name string) (*bucket, error) {
+func (s *Service) authorizeLockBucket(
+	ctx context.Context, who *iam.Principal, q accessRequest, name string,
+) (*bucket, error) {
 	b, err := s.access.authorizeBucketFor(ctx, who, name, q)
 	if err != nil {
 		return nil, err
@@ -133,7 +143,9 @@ func (s *Service) retentionContext(r Retention) map[string][]string {
 	return c
 }
 
-func (s *Service) lockOf(ctx context.Context, who *iam.Principal, action, bucket, key, version string) (ObjectLock, error) {
+func (s *Service) lockOf(
+	ctx context.Context, who *iam.Principal, action, bucket, key, version string,
+) (ObjectLock, error) {
 	b, err := s.authorizeLockBucket(ctx, who, accessRequest{action: action, key: key, version: version}, bucket)
 	if err != nil {
 		return ObjectLock{}, err

@@ -23,7 +23,9 @@ func lockWorld(t *testing.T) *world {
 
 func (w *world) putLocked(key string, l object.ObjectLock) string {
 	w.t.Helper()
-	res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: key, Body: bytes.NewReader([]byte("data")), Size: 4, Lock: l})
+	res, err := w.Put(ctx, alice, &object.PutInput{
+		Bucket: "lck", Key: key, Body: bytes.NewReader([]byte("data")), Size: 4, Lock: l,
+	})
 	testutil.Must(w.t, err)
 	return res.VersionID
 }
@@ -34,7 +36,9 @@ func (w *world) retain(key, version string, mode object.LockMode, until time.Tim
 }
 
 func (w *world) deleteVersion(key, version string, bypass bool) error {
-	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "lck", Key: key, VersionID: version, BypassGovernance: bypass})
+	_, err := w.Delete(ctx, alice, &object.DeleteInput{
+		Bucket: "lck", Key: key, VersionID: version, BypassGovernance: bypass,
+	})
 	return err
 }
 
@@ -42,8 +46,8 @@ func lockedBy(mode object.LockMode, d time.Duration) object.ObjectLock {
 	return object.ObjectLock{Retention: object.Retention{Mode: mode, Until: time.Now().Add(d)}}
 }
 
-// TestLockCannotBeCircumvented tries all ways to delete or unlock a locked version. Afterwards it must still exist and be
-// locked.
+// TestLockCannotBeCircumvented tries all ways to delete or unlock a locked version. Afterwards it must still exist and
+// be locked.
 func TestLockCannotBeCircumvented(t *testing.T) {
 	locks := map[string]object.ObjectLock{
 		"governance": lockedBy(object.LockGovernance, time.Hour),
@@ -82,30 +86,40 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			w.put("lck", "key", []byte("newer"))
 		},
 		"copy onto": func(t *testing.T, w *world, v string, _ object.ObjectLock) {
-			_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "lck", SrcKey: "key", SrcVersionID: v, Bucket: "lck", Key: "key", ReplaceMetadata: true})
+			_, err := w.Copy(ctx, alice, &object.CopyInput{
+				SrcBucket: "lck", SrcKey: "key", SrcVersionID: v, Bucket: "lck", Key: "key", ReplaceMetadata: true,
+			})
 			testutil.Must(t, err)
 		},
 		"complete an upload onto": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
 			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "key"})
 			testutil.Must(t, err)
-			p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "key", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
+			p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+				Bucket: "lck", Key: "key", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")),
+				Size: 1,
+			})
 			testutil.Must(t, err)
-			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "key", UploadID: u.UploadID,
-				Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
+			_, err = w.Uploads.CompleteUpload(ctx, alice,
+				&object.CompleteInput{Bucket: "lck", Key: "key", UploadID: u.UploadID,
+					Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
 			testutil.Must(t, err)
 		},
 		"rename away": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "key", Key: "elsewhere"}), errs.NotImplemented, object.NotImplemented)
+			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "key", Key: "elsewhere"}),
+				errs.NotImplemented, object.NotImplemented)
 		},
 		"rename onto": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
 			w.put("lck", "newer", []byte("newer"))
-			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "newer", Key: "key"}), errs.NotImplemented, object.NotImplemented)
+			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "newer", Key: "key"}),
+				errs.NotImplemented, object.NotImplemented)
 		},
 		"suspend versioning": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
+			wantErr(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended), errs.Conflict,
+				object.InvalidBucketState)
 		},
 		"switch the lock of the bucket off": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{}), errs.Invalid, object.InvalidArgument)
+			wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{}), errs.Invalid,
+				object.InvalidArgument)
 		},
 		"delete the bucket": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
 			wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "lck"), errs.Conflict, object.BucketNotEmpty)
@@ -119,11 +133,14 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			if l.Retention.Mode == object.LockCompliance {
 				denied(t, w.retain("key", v, object.LockCompliance, time.Now().Add(time.Minute), true))
 				denied(t, w.retain("key", v, object.LockGovernance, time.Now().Add(2*time.Hour), true))
-				denied(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true}))
+				denied(t, w.PutRetention(ctx, alice, &object.RetentionInput{
+					Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true,
+				}))
 			}
 		},
 		"retain into the past": func(t *testing.T, w *world, v string, l object.ObjectLock) {
-			wantErr(t, w.retain("key", v, object.LockCompliance, time.Now().Add(-time.Minute), true), errs.Invalid, object.InvalidArgument)
+			wantErr(t, w.retain("key", v, object.LockCompliance, time.Now().Add(-time.Minute), true), errs.Invalid,
+				object.InvalidArgument)
 		},
 		"change the tags": func(t *testing.T, w *world, v string, _ object.ObjectLock) {
 			_, err := w.PutTagging(ctx, alice, "lck", "key", v, tags(1))
@@ -136,7 +153,9 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 				v := w.putLocked("key", l)
 				try(t, w, v, l)
 				got := w.wantBody("lck", "key", v, []byte("data"))
-				if got.Lock.Hold != l.Hold || !got.Lock.Retention.Until.Equal(l.Retention.Until.Truncate(time.Millisecond)) || got.Lock.Retention.Mode != l.Retention.Mode {
+				if got.Lock.Hold != l.Hold ||
+					!got.Lock.Retention.Until.Equal(l.Retention.Until.Truncate(time.Millisecond)) ||
+					got.Lock.Retention.Mode != l.Retention.Mode {
 					t.Errorf("%+v, want %+v", got.Lock, l)
 				}
 				denied(t, w.deleteVersion("key", v, false))
@@ -151,7 +170,8 @@ func TestLockOfNullVersion(t *testing.T) {
 	w.bucket("lck")
 	w.put("lck", "key", []byte("data"))
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended))
-	wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}), errs.Conflict, object.InvalidBucketState)
+	wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}), errs.Conflict,
+		object.InvalidBucketState)
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningEnabled))
 	testutil.Must(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}))
 	testutil.Must(t, w.PutLegalHold(ctx, alice, "lck", "key", "null", object.HoldOn))
@@ -163,13 +183,17 @@ func TestLockOfNullVersion(t *testing.T) {
 func TestGovernanceBypass(t *testing.T) {
 	w := lockWorld(t)
 	v := w.putLocked("key", lockedBy(object.LockGovernance, time.Hour))
-	testutil.Must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(2*time.Hour), false)) // a longer retention is always allowed
-	wantErr(t, w.retain("key", v, object.LockCompliance, time.Now().Add(3*time.Hour), false), errs.Denied, object.AccessDenied)
+	// a longer retention is always allowed
+	testutil.Must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(2*time.Hour), false))
+	wantErr(t, w.retain("key", v, object.LockCompliance, time.Now().Add(3*time.Hour), false), errs.Denied,
+		object.AccessDenied)
 	testutil.Must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(time.Minute), true))
 	testutil.Must(t, w.deleteVersion("key", v, true))
 
 	v = w.putLocked("key", lockedBy(object.LockGovernance, time.Hour))
-	testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true}))
+	testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{
+		Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true,
+	}))
 	_, err := w.Retention(ctx, alice, "lck", "key", v)
 	wantErr(t, err, errs.NotFound, object.NoSuchObjectLock)
 	testutil.Must(t, w.deleteVersion("key", v, false))
@@ -200,7 +224,10 @@ func TestDefaultRetention(t *testing.T) {
 	} {
 		wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
 	}
-	for _, c := range []object.LockConfig{{Enabled: true, Mode: object.LockGovernance, Days: 1, Years: 1}, {Enabled: true, Mode: 9, Days: 1}, {Enabled: true, Days: 1}} {
+	for _, c := range []object.LockConfig{
+		{Enabled: true, Mode: object.LockGovernance, Days: 1, Years: 1}, {Enabled: true, Mode: 9, Days: 1},
+		{Enabled: true, Days: 1},
+	} {
 		wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
 	}
 	days := object.LockConfig{Enabled: true, Mode: object.LockCompliance, Days: 2}
@@ -211,7 +238,8 @@ func TestDefaultRetention(t *testing.T) {
 	near := func(key string, want time.Duration) {
 		t.Helper()
 		r, err := w.Retention(ctx, alice, "lck", key, "")
-		if d := time.Until(r.Until) - want; err != nil || r.Mode != object.LockCompliance || d > time.Minute || d < -time.Minute {
+		if d := time.Until(r.Until) - want; err != nil || r.Mode != object.LockCompliance || d > time.Minute ||
+			d < -time.Minute {
 			t.Errorf("%s: %+v %v, want in %v", key, r, err, want)
 		}
 	}
@@ -222,9 +250,13 @@ func TestDefaultRetention(t *testing.T) {
 	near("copy", 48*time.Hour)
 	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "mp"})
 	testutil.Must(t, err)
-	p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
+	p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+		Bucket: "lck", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1,
+	})
 	testutil.Must(t, err)
-	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
+	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{
+		Bucket: "lck", Key: "mp", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}},
+	})
 	testutil.Must(t, err)
 	near("mp", 48*time.Hour)
 	w.putLocked("own", lockedBy(object.LockCompliance, 5*time.Hour))
@@ -270,20 +302,31 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 		action string
 		do     func() error
 	}{
-		{"s3:PutObjectRetention", func() error { return w.retain("key", v, object.LockCompliance, time.Now().Add(9*time.Hour), false) }},
 		{"s3:PutObjectRetention", func() error {
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: "k", Lock: lockedBy(object.LockCompliance, time.Hour)})
+			return w.retain("key", v, object.LockCompliance, time.Now().Add(9*time.Hour), false)
+		}},
+		{"s3:PutObjectRetention", func() error {
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "lck", Key: "k", Lock: lockedBy(object.LockCompliance, time.Hour),
+			})
 			return err
 		}},
 		{"s3:PutObjectLegalHold", func() error { return w.PutLegalHold(ctx, alice, "lck", "key", v, object.HoldOff) }},
 		{"s3:PutObjectLegalHold", func() error {
-			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: "k", Lock: object.ObjectLock{Hold: object.HoldOn}})
+			_, err := w.Put(ctx, alice, &object.PutInput{
+				Bucket: "lck", Key: "k", Lock: object.ObjectLock{Hold: object.HoldOn},
+			})
 			return err
 		}},
 		{"s3:GetObjectRetention", func() error { _, err := w.Retention(ctx, alice, "lck", "key", v); return err }},
 		{"s3:GetObjectLegalHold", func() error { _, err := w.LegalHold(ctx, alice, "lck", "key", v); return err }},
-		{"s3:GetBucketObjectLockConfiguration", func() error { _, err := w.Configs.LockConfig(ctx, alice, "lck"); return err }},
-		{"s3:PutBucketObjectLockConfiguration", func() error { return w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}) }},
+		{"s3:GetBucketObjectLockConfiguration", func() error {
+			_, err := w.Configs.LockConfig(ctx, alice, "lck")
+			return err
+		}},
+		{"s3:PutBucketObjectLockConfiguration", func() error {
+			return w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true})
+		}},
 		{"s3:PutBucketObjectLockConfiguration", func() error {
 			_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck2", ObjectLock: true})
 			return err

@@ -49,8 +49,8 @@ func (s *ConfigService) LoggingConfig(ctx context.Context, who iam.Principal, bu
 	return b.settings.logging, nil
 }
 
-// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As at Amazon, permission to write to
-// the target is checked only when logs are delivered.
+// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As at Amazon, permission to write
+// to the target is checked only when logs are delivered.
 func (s *ConfigService) PutLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
 	return failed("object.PutLoggingConfig", bucket, s.putLoggingConfig(ctx, who, bucket, l))
 }
@@ -99,7 +99,8 @@ func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal,
 		return errs.New(errs.Invalid, InvalidArgument, "The bucket cannot be the target of logging").On(l.Target)
 	}
 	if len(l.Grants) > 0 && !target.settings.ownership.aclsEnabled() {
-		return errs.New(errs.Invalid, InvalidArgument, "Bucket cannot have target grants set with ObjectOwnership's BucketOwnerEnforced setting")
+		return errs.New(errs.Invalid, InvalidArgument,
+			"Bucket cannot have target grants set with ObjectOwnership's BucketOwnerEnforced setting")
 	}
 	return s.putJSON(ctx, who, bucket, ConfigLogging, l)
 }
@@ -111,8 +112,8 @@ func badLogTarget(target, message string) error {
 }
 
 // LoggingOf returns the logging configuration of a bucket; nil if logging is disabled. It does not authorize. It reads
-// nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must not
-// modify the result.
+// nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must
+// not modify the result.
 func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 	b, err := s.catalog.bucket(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
@@ -123,8 +124,8 @@ func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 	return &l
 }
 
-// DeliverLog writes a log object to the target bucket of l. The target must still allow this, either to the logging service
-// by its policy, or to the group LogDelivery by its access control list.
+// DeliverLog writes a log object to the target bucket of l. The target must still allow this, either to the logging
+// service by its policy, or to the group LogDelivery by its access control list.
 func (s *Service) DeliverLog(ctx context.Context, l *Logging, key string, records []byte) error {
 	return failed("object.DeliverLog", key, s.deliverLog(ctx, l, key, records))
 }
@@ -139,11 +140,16 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 		takes = b.policyAcceptsLogs(l)
 	}
 	if !takes {
-		return errs.New(errs.Denied, AccessDenied, "Neither policy nor access control list of the target lets logs be delivered").On(l.Target)
+		return errs.New(errs.Denied, AccessDenied,
+			"Neither policy nor access control list of the target lets logs be delivered").On(l.Target)
 	}
-	owner := iam.Principal{AccountID: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID, DisplayName: b.Owner.DisplayName,
-		ARN: "arn:aws:iam::" + b.Owner.AccountID + ":root", UserID: b.Owner.AccountID, Root: true}
-	in := &PutInput{Bucket: l.Target, Key: key, Body: bytes.NewReader(records), Size: int64(len(records)), Headers: Headers{ContentType: "text/plain"}}
+	owner := iam.Principal{AccountID: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID,
+		DisplayName: b.Owner.DisplayName, ARN: "arn:aws:iam::" + b.Owner.AccountID + ":root", UserID: b.Owner.AccountID,
+		Root: true}
+	in := &PutInput{
+		Bucket: l.Target, Key: key, Body: bytes.NewReader(records), Size: int64(len(records)),
+		Headers: Headers{ContentType: "text/plain"},
+	}
 	if len(l.Grants) > 0 && b.settings.ownership.aclsEnabled() {
 		in.ACL = ACLInput{Given: true, Grants: l.Grants}
 	}
@@ -151,8 +157,8 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 	return err
 }
 
-// plain reports whether a bucket can be the target of logs from source in the dialect that restricts targets: it must be
-// another bucket without encryption, logging and requester pays.
+// plain reports whether a bucket can be the target of logs from source in the dialect that restricts targets: it must
+// be another bucket without encryption, logging and requester pays.
 func (b *bucket) plain(source string) bool {
 	return b.Name != source && b.Encryption.Method == EncryptNone && b.settings.logging == nil && !b.settings.requester
 }
@@ -163,7 +169,8 @@ func (b *bucket) acceptsLogs(source *LogSource, key string) bool {
 	granted := false
 	if st.ownership.aclsEnabled() {
 		for _, g := range st.acl {
-			granted = granted || g.Group == LogDelivery && (g.Permission == PermWrite || g.Permission == PermFullControl)
+			granted = granted ||
+				g.Group == LogDelivery && (g.Permission == PermWrite || g.Permission == PermFullControl)
 		}
 	}
 	return b.decideLogs(source.Bucket, source.Owner.AccountID, key, granted, false)
@@ -176,7 +183,8 @@ func (b *bucket) policyAcceptsLogs(l *Logging) bool {
 
 func (b *bucket) decideLogs(source, account, key string, granted, byName bool) bool {
 	q := policy.Request{
-		Principal: policy.Principal{Service: loggingService, ByName: byName}, Action: actPutObject, Resource: arnPrefix + b.Name + "/" + key,
+		Principal: policy.Principal{Service: loggingService, ByName: byName}, Action: actPutObject,
+		Resource:        arnPrefix + b.Name + "/" + key,
 		ResourceAccount: b.Owner.AccountID,
 		Context: b.withBucketTags(map[string][]string{
 			"aws:sourcearn": {arnPrefix + source}, "aws:sourceaccount": {account}, "aws:securetransport": {"true"},

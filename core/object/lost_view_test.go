@@ -16,7 +16,10 @@ func TestListingFailsAsUnavailableWhenItsViewIsLost(t *testing.T) {
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
 	testutil.Must(t, err)
 	for name, list := range map[string]func() error{
-		"objects": func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 9}); return err },
+		"objects": func() error {
+			_, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 9})
+			return err
+		},
 		"versions": func() error {
 			_, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 9})
 			return err

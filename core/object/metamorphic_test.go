@@ -31,7 +31,8 @@ const (
 	minPart     = 10
 )
 
-// TestResponsesEqualThoseOfTheModel runs random operations on the service and on the model. Their results must be equal.
+// TestResponsesEqualThoseOfTheModel runs random operations on the service and on the model. Their results must be
+// equal.
 func TestResponsesEqualThoseOfTheModel(t *testing.T) {
 	first := testutil.Seed(t, *seed1)
 	for i := range *seeds {
@@ -41,7 +42,8 @@ func TestResponsesEqualThoseOfTheModel(t *testing.T) {
 			p.open()
 			defer func() { p.w.close() }()
 			p.m.locked = i%4 == 3
-			_, err := p.w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: p.m.locked})
+			_, err := p.w.Buckets.CreateBucket(ctx, alice,
+				object.CreateBucketInput{Name: "bkt", ObjectLock: p.m.locked})
 			testutil.Must(t, err)
 			if p.m.locked {
 				p.m.versioning = object.VersioningEnabled
@@ -191,8 +193,9 @@ func (p *program) op() {
 
 func (p *program) put() {
 	key, data := p.key(), p.data()
-	in := &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(data), Size: int64(len(data)), Conditions: p.conditions(key),
-		Metadata: []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}}, Tags: []tagging.Tag{{Key: "t", Value: fmt.Sprint(p.step)}}}
+	in := &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(data), Size: int64(len(data)),
+		Conditions: p.conditions(key), Metadata: []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}},
+		Tags: []tagging.Tag{{Key: "t", Value: fmt.Sprint(p.step)}}}
 	if p.r.IntN(6) == 0 {
 		in.Size, in.MaxSize = -1, 1<<20
 	}
@@ -206,7 +209,10 @@ func (p *program) put() {
 	if !p.agree(err, k, r) {
 		return
 	}
-	v := &mversion{id: res.VersionID, data: data, etag: etagOf(data), meta: fmt.Sprint(p.step), tags: fmt.Sprint(p.step), blobs: blobsOf(len(data), p.sealed()), held: held}
+	v := &mversion{
+		id: res.VersionID, data: data, etag: etagOf(data), meta: fmt.Sprint(p.step), tags: fmt.Sprint(p.step),
+		blobs: blobsOf(len(data), p.sealed()), held: held,
+	}
 	p.m.write(key, v)
 	p.checkResult(res, v)
 }
@@ -268,7 +274,8 @@ func (p *program) getRange(key, version string, v *mversion) {
 	r := object.Range{Kind: object.RangeFromTo, First: int64(a), Last: int64(b)}
 	got, res, err := p.w.getIn(&object.GetInput{Bucket: "bkt", Key: key, VersionID: version, Range: r})
 	if err != nil || !bytes.Equal(got, v.data[a:b+1]) || res.Offset != int64(a) || res.ETag != v.etag {
-		p.t.Errorf("%s range %d to %d: %d bytes, %v, want the model's bytes, offset and ETag", p.last, a, b, len(got), err)
+		p.t.Errorf("%s range %d to %d: %d bytes, %v, want the model's bytes, offset and ETag", p.last, a, b, len(got),
+			err)
 	}
 	for n, want := range v.parts {
 		got, res, err := p.w.getIn(&object.GetInput{Bucket: "bkt", Key: key, VersionID: version, PartNumber: n})
@@ -284,7 +291,8 @@ func (p *program) checkObject(key string, v *mversion, got []byte, res *object.G
 	if p.m.versioning == object.VersioningOff {
 		want = ""
 	}
-	if !bytes.Equal(got, v.data) || res.ETag != v.etag || res.VersionID != want || res.IsLatest != (p.m.current(key) == v) {
+	if !bytes.Equal(got, v.data) || res.ETag != v.etag || res.VersionID != want ||
+		res.IsLatest != (p.m.current(key) == v) {
 		p.t.Errorf("%s: %q: %d bytes %+v, want %d bytes %+v", p.last, key, len(got), res.Info, len(v.data), v)
 	}
 	meta, tags := "", ""
@@ -304,7 +312,9 @@ func (p *program) delete() {
 	version := p.version(key)
 	p.say("delete %q version %q", key, version)
 	bypass := p.r.IntN(2) == 0
-	res, err := p.w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key, VersionID: version, BypassGovernance: bypass})
+	res, err := p.w.Delete(ctx, alice, &object.DeleteInput{
+		Bucket: "bkt", Key: key, VersionID: version, BypassGovernance: bypass,
+	})
 	v := p.m.find(key, version)
 	if version != "" && v != nil && (v.held || v.governed && !bypass) {
 		wantErr(p.t, err, errs.Denied, object.AccessDenied)
@@ -339,7 +349,10 @@ func (p *program) delete() {
 
 func (p *program) copy() {
 	src, dst := p.key(), p.key()
-	in := &object.CopyInput{SrcBucket: "bkt", SrcKey: src, SrcVersionID: p.version(src), Bucket: "bkt", Key: dst, Conditions: p.conditions(dst)}
+	in := &object.CopyInput{
+		SrcBucket: "bkt", SrcKey: src, SrcVersionID: p.version(src), Bucket: "bkt", Key: dst,
+		Conditions: p.conditions(dst),
+	}
 	if p.r.IntN(2) == 0 {
 		in.ReplaceMetadata, in.Metadata = true, []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}}
 	}
@@ -363,7 +376,10 @@ func (p *program) copy() {
 	if !p.agree(err, k, r) {
 		return
 	}
-	c := &mversion{id: res.VersionID, data: v.data, etag: etagOf(v.data), meta: v.meta, tags: v.tags, blobs: blobsOf(len(v.data), p.sealed())}
+	c := &mversion{
+		id: res.VersionID, data: v.data, etag: etagOf(v.data), meta: v.meta, tags: v.tags,
+		blobs: blobsOf(len(v.data), p.sealed()),
+	}
 	if in.ReplaceMetadata {
 		c.meta = fmt.Sprint(p.step)
 	}
@@ -395,8 +411,10 @@ func (p *program) list() {
 				p.t.Errorf("%s: entry %+v, want %+v", p.last, e, v)
 			}
 		}
-		if !slices.Equal(got, want.keys) || !slices.Equal(page.CommonPrefixes, want.prefixes) || page.Truncated != want.truncated || page.Next != want.next {
-			p.t.Errorf("%s: got %q %q %v %q, want %+v", p.last, got, page.CommonPrefixes, page.Truncated, page.Next, want)
+		if !slices.Equal(got, want.keys) || !slices.Equal(page.CommonPrefixes, want.prefixes) ||
+			page.Truncated != want.truncated || page.Next != want.next {
+			p.t.Errorf("%s: got %q %q %v %q, want %+v", p.last, got, page.CommonPrefixes, page.Truncated, page.Next,
+				want)
 		}
 		if !page.Truncated {
 			return
@@ -434,9 +452,11 @@ func (p *program) listVersions() {
 				p.t.Errorf("%s: entry %+v, want %+v", p.last, e, v)
 			}
 		}
-		if !slices.Equal(got, want.items) || !slices.Equal(page.CommonPrefixes, want.prefixes) || page.Truncated != want.truncated ||
+		if !slices.Equal(got, want.items) || !slices.Equal(page.CommonPrefixes, want.prefixes) ||
+			page.Truncated != want.truncated ||
 			page.NextKey != want.nextKey || page.NextVersionID != want.nextVer {
-			p.t.Errorf("%s: got %q %q %v %q %q, want %+v", p.last, got, page.CommonPrefixes, page.Truncated, page.NextKey, page.NextVersionID, want)
+			p.t.Errorf("%s: got %q %q %v %q %q, want %+v", p.last, got, page.CommonPrefixes, page.Truncated,
+				page.NextKey, page.NextVersionID, want)
 		}
 		if !page.Truncated {
 			return
@@ -462,7 +482,9 @@ func (p *program) lock() {
 	} else {
 		in := &object.RetentionInput{Bucket: "bkt", Key: key, VersionID: version, BypassGovernance: bypass}
 		if on { // each retention is longer than the previous ones
-			in.Retention = object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour + time.Duration(p.step)*time.Minute)}
+			in.Retention = object.Retention{
+				Mode: object.LockGovernance, Until: time.Now().Add(time.Hour + time.Duration(p.step)*time.Minute),
+			}
 		}
 		err = p.w.PutRetention(ctx, alice, in)
 	}
@@ -522,120 +544,6 @@ func (p *program) versioning() {
 	}
 }
 
-func (p *program) multipart() {
-	if len(p.m.uploads) < 3 && p.r.IntN(3) == 0 || len(p.m.uploads) == 0 {
-		key := p.key()
-		p.say("create upload %q", key)
-		hold := object.HoldUnset
-		if p.m.locked && p.r.IntN(3) == 0 {
-			hold = object.HoldOn
-		}
-		u, err := p.w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key, Metadata: []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}},
-			Lock: object.ObjectLock{Hold: hold}})
-		if p.agree(err, 0, "") {
-			p.m.uploads[u.UploadID] = &mupload{key: key, held: hold == object.HoldOn, began: p.m.writes, over: p.m.object(key) != nil, parts: map[int]*mversion{}, meta: fmt.Sprint(p.step)}
-		}
-		return
-	}
-	ids := slices.Sorted(maps.Keys(p.m.uploads))
-	id := ids[p.r.IntN(len(ids))]
-	u := p.m.uploads[id]
-	switch p.r.IntN(8) {
-	case 0:
-		p.say("abort %s", id)
-		if p.agree(p.w.Uploads.AbortUpload(ctx, alice, "bkt", u.key, id), 0, "") {
-			delete(p.m.uploads, id)
-		}
-	case 1, 2:
-		p.complete(id, u)
-	case 3:
-		p.partCopy(id, u)
-	default:
-		n, data := 1+p.r.IntN(5), p.data()
-		p.say("part %d of %s: %d bytes", n, id, len(data))
-		res, err := p.w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: u.key, UploadID: id, PartNumber: n,
-			Body: bytes.NewReader(data), Size: int64(len(data))})
-		if p.agree(err, 0, "") {
-			p.setPart(u, n, data, res)
-		}
-	}
-}
-
-func (p *program) setPart(u *mupload, n int, data []byte, res *object.PutResult) {
-	u.parts[n] = &mversion{data: data, etag: etagOf(data), blobs: piecesOf(len(data), p.sealed())}
-	if res.ETag != etagOf(data) || res.Size != int64(len(data)) {
-		p.t.Errorf("%s: got %+v, want the ETag and size of the uploaded part", p.last, res)
-	}
-}
-
-func (p *program) partCopy(id string, u *mupload) {
-	src := p.key()
-	v := p.m.object(src)
-	n := 1 + p.r.IntN(5)
-	in := &object.CopyInput{SrcBucket: "bkt", SrcKey: src, Bucket: "bkt", Key: u.key, UploadID: id, PartNumber: n}
-	var data []byte
-	if v != nil {
-		data = v.data
-		if len(data) > 2 && p.r.IntN(2) == 0 {
-			a := p.r.IntN(len(data))
-			b := a + p.r.IntN(len(data)-a)
-			in.SrcRange = object.Range{Kind: object.RangeFromTo, First: int64(a), Last: int64(b)}
-			data = data[a : b+1]
-		}
-	}
-	p.say("part %d of %s from %q %+v", n, id, src, in.SrcRange)
-	res, err := p.w.Uploads.UploadPartCopy(ctx, alice, in)
-	if v == nil {
-		reason := object.NoSuchKey
-		if p.m.find(src, "") != nil {
-			reason = object.MarkerNotFound
-		}
-		wantErr(p.t, err, errs.NotFound, reason)
-		return
-	}
-	if p.agree(err, 0, "") {
-		p.setPart(u, n, data, &res.PutResult)
-	}
-}
-
-func (p *program) complete(id string, u *mupload) {
-	numbers := slices.Sorted(maps.Keys(u.parts))
-	if len(numbers) > 1 && p.r.IntN(3) == 0 {
-		i := p.r.IntN(len(numbers))
-		numbers = slices.Delete(numbers, i, i+1)
-	}
-	in := &object.CompleteInput{Bucket: "bkt", Key: u.key, UploadID: id, Conditions: p.conditions(u.key)}
-	small := false
-	for i, n := range numbers {
-		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: u.parts[n].etag})
-		small = small || i < len(numbers)-1 && len(u.parts[n].data) < minPart
-	}
-	p.say("complete %s of %q with %v %+v", id, u.key, numbers, in.Conditions)
-	k, r := p.m.check(u.key, in.Conditions)
-	switch {
-	case len(numbers) == 0:
-		k, r = errs.Invalid, object.InvalidRequest
-	case r == "" && small:
-		k, r = errs.Invalid, object.EntityTooSmall
-	case r == "" && (in.Conditions.IfMatch != "" && p.m.object(u.key).at > u.began ||
-		in.Conditions.IfNoneMatch != "" && p.m.goneSince(u)):
-		k, r = errs.Conflict, object.ConditionalConflict
-	}
-	res, err := p.w.Uploads.CompleteUpload(ctx, alice, in)
-	if !p.agree(err, k, r) {
-		return
-	}
-	v := u.complete(numbers)
-	v.id = res.VersionID
-	p.m.write(u.key, v)
-	delete(p.m.uploads, id)
-	p.checkResult(res, v)
-	again, err := p.w.Uploads.CompleteUpload(ctx, alice, in)
-	if p.agree(err, 0, "") {
-		p.checkResult(again, v)
-	}
-}
-
 // verify compares everything: all versions, listings and counters, and the number of blobs.
 func (p *program) verify() {
 	p.say("verify")
@@ -658,11 +566,13 @@ func (p *program) verify() {
 	}
 	ups, err := p.w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
 	testutil.Must(p.t, err)
-	if len(ups.Uploads) != len(p.m.uploads) || !sort.SliceIsSorted(ups.Uploads, func(i, j int) bool { return ups.Uploads[i].Key < ups.Uploads[j].Key }) {
+	if len(ups.Uploads) != len(p.m.uploads) ||
+		!sort.SliceIsSorted(ups.Uploads, func(i, j int) bool { return ups.Uploads[i].Key < ups.Uploads[j].Key }) {
 		p.t.Errorf("verify: uploads %+v, want %d", ups.Uploads, len(p.m.uploads))
 	}
 	for _, u := range ups.Uploads {
-		parts, err := p.w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
+		parts, err := p.w.Uploads.ListParts(ctx, alice,
+			&object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
 		testutil.Must(p.t, err)
 		if len(parts.Parts) != len(p.m.uploads[u.UploadID].parts) {
 			p.t.Errorf("listed parts = %+v, want as many as the model has", parts.Parts)

@@ -68,9 +68,11 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 		change func(*object.CompleteInput)
 		reason errs.Reason
 	}{
-		"no parts":     {func(in *object.CompleteInput) { in.Parts = nil }, object.InvalidRequest},
-		"10,001 parts": {func(in *object.CompleteInput) { in.Parts = make([]object.CompletePart, 10001) }, object.InvalidArgument},
-		"order":        {func(in *object.CompleteInput) { in.Parts[0], in.Parts[1] = in.Parts[1], in.Parts[0] }, object.InvalidPartOrder},
+		"no parts": {func(in *object.CompleteInput) { in.Parts = nil }, object.InvalidRequest},
+		"10,001 parts": {func(in *object.CompleteInput) { in.Parts = make([]object.CompletePart, 10001) },
+			object.InvalidArgument},
+		"order": {func(in *object.CompleteInput) { in.Parts[0], in.Parts[1] = in.Parts[1], in.Parts[0] },
+			object.InvalidPartOrder},
 		"twice":        {func(in *object.CompleteInput) { in.Parts[1] = in.Parts[0] }, object.InvalidPartOrder},
 		"no such part": {func(in *object.CompleteInput) { in.Parts[0].Number = 1 }, object.InvalidPart},
 		"part 0":       {func(in *object.CompleteInput) { in.Parts[0].Number = 0 }, object.InvalidArgument},
@@ -106,12 +108,15 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 		in.Conditions.IfNoneMatch = "*"
 	})
 	testutil.Must(t, err)
-	if want := fmt.Sprintf("%x-3", h.Sum(nil)); res.ETag != want || res.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(whole)) {
+	if want := fmt.Sprintf("%x-3", h.Sum(nil)); res.ETag != want ||
+		res.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(whole)) {
 		t.Errorf("%+v, want %s", res, want)
 	}
 	got := w.wantBody("bkt", "key", "", whole)
-	if got.PartsCount != 3 || !got.Multipart || got.Headers.ContentType != "text/x" || len(got.Metadata) != 1 || len(got.Tags) != 2 || got.StorageClass != "STANDARD_IA" {
-		t.Errorf("completed object = %+v, want 3 parts and the headers, metadata, tags and storage class of the upload", got.Info)
+	if got.PartsCount != 3 || !got.Multipart || got.Headers.ContentType != "text/x" || len(got.Metadata) != 1 ||
+		len(got.Tags) != 2 || got.StorageClass != "STANDARD_IA" {
+		t.Errorf("completed object = %+v, want 3 parts and the headers, metadata, tags and storage class of the upload",
+			got.Info)
 	}
 	again, err := complete(func(*object.CompleteInput) {})
 	if err != nil || again.ETag != res.ETag || !again.LastModified.Equal(res.LastModified) {
@@ -124,19 +129,23 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 		data, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: n})
 		testutil.Must(t, err)
 		if etagOf(data) != bare(list, n) || !res.Partial || res.PartsCount != 3 || len(res.Checksums) != 0 {
-			t.Errorf("part %d: %d bytes %+v, want the part's bytes, a count of 3 parts and no checksums", n, len(data), res)
+			t.Errorf("part %d: %d bytes %+v, want the part's bytes, a count of 3 parts and no checksums", n, len(data),
+				res)
 		}
 	}
 	_, _, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 7})
 	wantErr(t, err, errs.RangeUnsatisfied, object.InvalidPartNumber)
 	off := int64(object.MinPartSize - 3)
-	data, _, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", Range: object.Range{Kind: object.RangeFromTo, First: off, Last: off + 9}})
+	data, _, err := w.getIn(&object.GetInput{
+		Bucket: "bkt", Key: "key", Range: object.Range{Kind: object.RangeFromTo, First: off, Last: off + 9},
+	})
 	if err != nil || !bytes.Equal(data, whole[off:off+10]) {
 		t.Errorf("Get of a range across parts = %v, %v, want %v", data, err, whole[off:off+10])
 	}
 
 	at, err := w.Attributes(ctx, alice, "bkt", "key", "", 2, 0, nil)
-	if err != nil || len(at.Parts) != 2 || !at.Truncated || at.NextPart != 5 || at.PartsCount != 3 || at.Parts[1].Size != object.MinPartSize+1 {
+	if err != nil || len(at.Parts) != 2 || !at.Truncated || at.NextPart != 5 || at.PartsCount != 3 ||
+		at.Parts[1].Size != object.MinPartSize+1 {
 		t.Errorf("first page of Attributes = %+v %v, want 2 of 3 parts, truncated at part 5", at, err)
 	}
 	at, err = w.Attributes(ctx, alice, "bkt", "key", "", 2, at.NextPart, nil)
@@ -148,7 +157,8 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 	if err != nil || cp.ETag != etagOf(whole) {
 		t.Errorf("Copy = %+v %v, want the MD5 of the whole object as ETag", cp, err)
 	}
-	if c, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "copy"}); err != nil || c.StorageClass != "STANDARD" || c.Multipart || len(c.Tags) != 2 {
+	if c, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "copy"}); err != nil ||
+		c.StorageClass != "STANDARD" || c.Multipart || len(c.Tags) != 2 {
 		t.Errorf("Head of the copy = %+v %v, want a single-part STANDARD object with 2 tags", c, err)
 	}
 }
@@ -190,7 +200,8 @@ func TestUploadChecksums(t *testing.T) {
 				}
 				raw, _ := checksum.Decode(a, sum)
 				parts = append(parts, checksum.Part{Sum: raw, Size: int64(len(data))})
-				complete.Parts = append(complete.Parts, object.CompletePart{Number: i + 1, ETag: res.ETag, Checksums: res.Checksums})
+				complete.Parts = append(complete.Parts,
+					object.CompletePart{Number: i + 1, ETag: res.ETag, Checksums: res.Checksums})
 			}
 			other := checksum.CRC32
 			if a == other {
@@ -198,7 +209,8 @@ func TestUploadChecksums(t *testing.T) {
 			}
 			_, err = w.part("k", u.UploadID, 3, one, object.ChecksumSpec{Algorithm: other})
 			wantErr(t, err, errs.Invalid, object.InvalidRequest)
-			page, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "k", UploadID: u.UploadID, Max: 10})
+			page, err := w.Uploads.ListParts(ctx, alice,
+				&object.ListPartsInput{Bucket: "bkt", Key: "k", UploadID: u.UploadID, Max: 10})
 			if err != nil || len(page.Parts) != 2 || len(page.Parts[0].Checksums) != 1 || page.ChecksumAlgorithm != a {
 				t.Errorf("ListParts = %+v %v, want 2 parts with checksums of algorithm %v", page, err, a)
 			}
@@ -212,12 +224,14 @@ func TestUploadChecksums(t *testing.T) {
 			if want == checksum.FullObject && v.String() != sumOf(a, string(one)+string(two)) {
 				t.Errorf("%v: the combined checksum differs from the checksum of the whole body", a)
 			}
-			if list := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1}); list.Entries[0].Checksums[0] != a || list.Entries[0].ChecksumType != want {
+			if list := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1}); list.Entries[0].Checksums[0] != a ||
+				list.Entries[0].ChecksumType != want {
 				t.Errorf("listed as %+v, want algorithm %v and type %v", list.Entries[0], a, want)
 			}
 		}
 	}
-	_, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", ChecksumType: checksum.FullObject})
+	_, err := w.Uploads.CreateUpload(ctx, alice,
+		&object.CreateUploadInput{Bucket: "bkt", Key: "k", ChecksumType: checksum.FullObject})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 }
 
@@ -242,7 +256,8 @@ func TestUploadParts(t *testing.T) {
 	testutil.Must(t, err)
 	in := &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: id, Max: 3}
 	page, err := w.Uploads.ListParts(ctx, alice, in)
-	if err != nil || len(page.Parts) != 3 || !page.Truncated || page.Next != 5 || page.Parts[1].Size != 10 || page.Parts[0].Checksums != nil {
+	if err != nil || len(page.Parts) != 3 || !page.Truncated || page.Next != 5 || page.Parts[1].Size != 10 ||
+		page.Parts[0].Checksums != nil {
 		t.Errorf("first page of ListParts = %+v %v, want 3 parts without checksums, truncated at part 5", page, err)
 	}
 	in.After = page.Next
@@ -250,7 +265,8 @@ func TestUploadParts(t *testing.T) {
 	if err != nil || len(page.Parts) != 1 || page.Truncated || page.Parts[0].Number != 7 {
 		t.Errorf("second page of ListParts = %+v %v, want only part 7", page, err)
 	}
-	if page.Initiator.AccountID != alice.AccountID || page.Owner.CanonicalID != alice.CanonicalID || page.StorageClass != "STANDARD" {
+	if page.Initiator.AccountID != alice.AccountID || page.Owner.CanonicalID != alice.CanonicalID ||
+		page.StorageClass != "STANDARD" {
 		t.Errorf("listed upload = %+v, want alice as initiator and owner, and class STANDARD", page.Upload)
 	}
 	in.After, in.Max = 0, 0
@@ -274,15 +290,18 @@ func TestUploadPartCopy(t *testing.T) {
 	w.put("bkt", "src", src)
 	id := w.begin("key", nil)
 	in := func() *object.CopyInput {
-		return &object.CopyInput{SrcBucket: "bkt", SrcKey: "src", Bucket: "bkt", Key: "key", UploadID: id, PartNumber: 1}
+		return &object.CopyInput{
+			SrcBucket: "bkt", SrcKey: "src", Bucket: "bkt", Key: "key", UploadID: id, PartNumber: 1,
+		}
 	}
 	for name, c := range map[string]struct {
 		change func(*object.CopyInput)
 		reason errs.Reason
 	}{
-		"source":    {func(c *object.CopyInput) { c.SrcKey = "no" }, object.NoSuchKey},
-		"bucket":    {func(c *object.CopyInput) { c.SrcBucket = "nobucket" }, object.NoSuchBucket},
-		"version":   {func(c *object.CopyInput) { c.SrcVersionID = "00112233445566778899aabbccddeeff" }, object.NoSuchVersion},
+		"source": {func(c *object.CopyInput) { c.SrcKey = "no" }, object.NoSuchKey},
+		"bucket": {func(c *object.CopyInput) { c.SrcBucket = "nobucket" }, object.NoSuchBucket},
+		"version": {func(c *object.CopyInput) { c.SrcVersionID = "00112233445566778899aabbccddeeff" },
+			object.NoSuchVersion},
 		"upload":    {func(c *object.CopyInput) { c.UploadID = "no" }, object.NoSuchUpload},
 		"part":      {func(c *object.CopyInput) { c.PartNumber = 0 }, object.InvalidArgument},
 		"condition": {func(c *object.CopyInput) { c.SrcConditions.IfMatch = []string{"x"} }, object.PreconditionFailed},
@@ -292,7 +311,8 @@ func TestUploadPartCopy(t *testing.T) {
 		"range behind": {func(c *object.CopyInput) {
 			c.SrcRange = object.Range{Kind: object.RangeFromTo, First: 5000, Last: 6000}
 		}, object.InvalidRequest},
-		"open range": {func(c *object.CopyInput) { c.SrcRange = object.Range{Kind: object.RangeFrom, First: 5} }, object.InvalidRange},
+		"open range": {func(c *object.CopyInput) { c.SrcRange = object.Range{Kind: object.RangeFrom, First: 5} },
+			object.InvalidRange},
 	} {
 		ci := in()
 		c.change(ci)
@@ -313,7 +333,8 @@ func TestUploadPartCopy(t *testing.T) {
 	w.wantBody("bkt", "key", "", src[1000:])
 	// An object with a single part: the part has the checksum of the whole object.
 	_, got, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1})
-	if err != nil || len(got.Checksums) != 1 || got.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(src[1000:])) {
+	if err != nil || len(got.Checksums) != 1 ||
+		got.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(src[1000:])) {
 		t.Errorf("Get of part 1 = %+v %v, want the CRC64NVME of the source range", got, err)
 	}
 }
@@ -336,7 +357,9 @@ func TestListUploads(t *testing.T) {
 		want      []string
 		truncated bool
 	}{
-		{object.ListUploadsInput{Max: 1000}, []string{"a/1#0", "a/1#1", "a/2#2", "b#3", "b\x00#4", "c/x#5", "c/y#6"}, false},
+		{object.ListUploadsInput{Max: 1000}, []string{
+			"a/1#0", "a/1#1", "a/2#2", "b#3", "b\x00#4", "c/x#5", "c/y#6",
+		}, false},
 		{object.ListUploadsInput{Max: 1}, []string{"a/1#0"}, true},
 		{object.ListUploadsInput{Max: 2, KeyMarker: "a/1", UploadIDMarker: ids[0]}, []string{"a/1#1", "a/2#2"}, true},
 		{object.ListUploadsInput{Max: 2, KeyMarker: "a/1"}, []string{"a/2#2", "b#3"}, true},

@@ -27,7 +27,8 @@ func checkBucketName(name string) error {
 		case 'a' <= c && c <= 'z', '0' <= c && c <= '9':
 		case (c == '-' || c == '.') && !edge:
 		default:
-			return bad("it may hold lower case letters, digits, dots and hyphens, and begins and ends with a letter or digit")
+			return bad(
+				"it may hold lower case letters, digits, dots and hyphens, and begins and ends with a letter or digit")
 		}
 	}
 	if strings.Contains(name, "..") || strings.Contains(name, ".-") || strings.Contains(name, "-.") {

@@ -10,7 +10,9 @@ import (
 )
 
 // Notifications returns the notification configuration of a bucket.
-func (s *ConfigService) Notifications(ctx context.Context, who iam.Principal, bucket string) (*bucketconfig.Notifications, error) {
+func (s *ConfigService) Notifications(
+	ctx context.Context, who iam.Principal, bucket string,
+) (*bucketconfig.Notifications, error) {
 	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigNotification.rule().get, bucket)
 	if err != nil {
 		return nil, failed("object.Notifications", bucket, err)
@@ -21,13 +23,17 @@ func (s *ConfigService) Notifications(ctx context.Context, who iam.Principal, bu
 	return b.settings.notify, nil
 }
 
-// PutNotifications replaces the notification configuration of a bucket. Targets without an ID get one. Each target is sent a
-// test message, unless unchecked is set.
-func (s *ConfigService) PutNotifications(ctx context.Context, who iam.Principal, bucket string, n *bucketconfig.Notifications, unchecked bool) error {
+// PutNotifications replaces the notification configuration of a bucket. Targets without an ID get one. Each target is
+// sent a test message, unless unchecked is set.
+func (s *ConfigService) PutNotifications(
+	ctx context.Context, who iam.Principal, bucket string, n *bucketconfig.Notifications, unchecked bool,
+) error {
 	return failed("object.PutNotifications", bucket, s.putNotifications(ctx, who, bucket, n, unchecked))
 }
 
-func (s *ConfigService) putNotifications(ctx context.Context, who iam.Principal, bucket string, n *bucketconfig.Notifications, unchecked bool) error {
+func (s *ConfigService) putNotifications(
+	ctx context.Context, who iam.Principal, bucket string, n *bucketconfig.Notifications, unchecked bool,
+) error {
 	b, err := s.access.authorizeBucket(ctx, &who, ConfigNotification.rule().put, bucket, "")
 	if err != nil {
 		return err
@@ -64,7 +70,9 @@ func (s *notifyStore) BucketByID(ctx context.Context, id rows.BucketID) (*notify
 
 // toNotify returns the bucket in the form that package notify uses.
 func (ct *catalog) toNotify(b *bucket) *notify.Bucket {
-	out := &notify.Bucket{Name: b.Name, Region: ct.regionOf(b), Account: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID}
+	out := &notify.Bucket{
+		Name: b.Name, Region: ct.regionOf(b), Account: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID,
+	}
 	if n := b.settings.notify; n != nil {
 		out.Targets = n.Targets
 	}

@@ -115,11 +115,13 @@ func TestEventsAreSentToMatchingTargets(t *testing.T) {
 		w, p := notifyWorld(t)
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
 		testutil.Must(t, err)
-		all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*", "s3:ObjectRetention:Put")
+		all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*",
+			"s3:ObjectRetention:Put")
 		all.Suffix = ptr("k")
 		logs := target("logs", "s3:ObjectCreated:Put")
 		logs.ARN, logs.Prefix, logs.Suffix = hookARN+"2", ptr("logs/"), ptr(".txt")
-		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
+		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt",
+			&bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
 		wantList(t, p.wait(t, 2), "s3:TestEvent", "2s3:TestEvent")
 
 		w.put("bkt", "a b&k", []byte("12345"))
@@ -129,20 +131,32 @@ func TestEventsAreSentToMatchingTargets(t *testing.T) {
 		testutil.Must(t, err)
 		_, err = w.DeleteTagging(ctx, alice, "bkt", "a b&k", "")
 		testutil.Must(t, err)
-		testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
+		testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{
+			Bucket: "bkt", Key: "a b&k", Retention: object.Retention{
+				Mode: object.LockGovernance, Until: time.Now().Add(time.Hour),
+			},
+		}))
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a b&k", Bucket: "bkt", Key: "copy.k"})
 		testutil.Must(t, err)
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
 		testutil.Must(t, err)
-		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
+		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+			Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")),
+			Size: 3,
+		})
 		testutil.Must(t, err)
-		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{
+			Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID,
+			Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}},
+		})
 		testutil.Must(t, err)
 		del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k"})
 		testutil.Must(t, err)
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k", VersionID: del.VersionID})
 		testutil.Must(t, err)
-		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "cold.k", Body: bytes.NewReader(nil), StorageClass: "GLACIER"})
+		_, err = w.Put(ctx, alice, &object.PutInput{
+			Bucket: "bkt", Key: "cold.k", Body: bytes.NewReader(nil), StorageClass: "GLACIER",
+		})
 		testutil.Must(t, err)
 		_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "cold.k", Days: 1})
 		testutil.Must(t, err)
@@ -155,10 +169,12 @@ func TestEventsAreSentToMatchingTargets(t *testing.T) {
 			queue = append(queue, m)
 		}
 		wantList(t, queue,
-			"all ObjectCreated:Put a+b%26k 5 version", "all ObjectTagging:Put a+b%26k version", "all ObjectTagging:Delete a+b%26k version", "all ObjectRetention:Put a+b%26k version",
+			"all ObjectCreated:Put a+b%26k 5 version", "all ObjectTagging:Put a+b%26k version",
+			"all ObjectTagging:Delete a+b%26k version", "all ObjectRetention:Put a+b%26k version",
 			"all ObjectCreated:Copy copy.k 5 version", "all ObjectCreated:CompleteMultipartUpload mp.k 3 version",
 			"all ObjectRemoved:DeleteMarkerCreated mp.k version", "all ObjectRemoved:Delete mp.k version",
-			"all ObjectCreated:Put cold.k 0 version", "all ObjectRestore:Post cold.k 0 version", "all ObjectRestore:Completed cold.k 0 version")
+			"all ObjectCreated:Put cold.k 0 version", "all ObjectRestore:Post cold.k 0 version",
+			"all ObjectRestore:Completed cold.k 0 version")
 
 		// The sequencers of a key's events define their order, even if the events are received in another order.
 		last, ordered := "", 0
@@ -188,13 +204,15 @@ func TestEventsAreSentToMatchingTargets(t *testing.T) {
 	})
 }
 
-// TestNotificationsSurviveOutagesAndRestarts checks that no messages are lost if a receiver is down or the server restarts, and that a queue
-// does not wait for another one.
+// TestNotificationsSurviveOutagesAndRestarts checks that no messages are lost if a receiver is down or the server
+// restarts, and that a queue does not wait for another one.
 func TestNotificationsSurviveOutagesAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := notifyWorld(t)
 		w.bucket("bkt")
-		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
+		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{
+			Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")},
+		}, true))
 		p.setDown(true)
 		for i := range 100 {
 			w.put("bkt", fmt.Sprintf("k%03d", i), nil)
@@ -244,10 +262,12 @@ func TestInvalidNotificationConfigurationsAreRefused(t *testing.T) {
 	none.ARN = "arn:aws:sqs:us-east-1:1:none"
 	wantErr(t, put(none), errs.Invalid, object.InvalidArgument)
 	wantErr(t, put(target("a")), errs.Invalid, bucketconfig.MalformedDocument)
-	wantErr(t, w.Configs.PutNotifications(ctx, bob, "bkt", &bucketconfig.Notifications{}, false), errs.Denied, "AccessDenied")
+	wantErr(t, w.Configs.PutNotifications(ctx, bob, "bkt", &bucketconfig.Notifications{}, false), errs.Denied,
+		"AccessDenied")
 	p.setDown(true)
 	wantErr(t, put(a), errs.Invalid, object.InvalidArgument)
-	testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
+	testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt",
+		&bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
 	n, err := w.Configs.Notifications(ctx, alice, "bkt")
 	if err != nil || len(n.Targets) != 1 || n.Targets[0].ID != "a" {
 		t.Errorf("Notifications = %+v %v, want only target a", n, err)

@@ -20,7 +20,9 @@ const (
 	OwnershipUnset Ownership = 3 // the setting was deleted; it works like ObjectWriter
 )
 
-var ownershipNames = [...]string{OwnerEnforced: "BucketOwnerEnforced", OwnerPreferred: "BucketOwnerPreferred", ObjectWriter: "ObjectWriter"}
+var ownershipNames = [...]string{
+	OwnerEnforced: "BucketOwnerEnforced", OwnerPreferred: "BucketOwnerPreferred", ObjectWriter: "ObjectWriter",
+}
 
 // String returns the S3 name of o; "" if it is not set.
 func (o Ownership) String() string {
@@ -73,7 +75,8 @@ func (s *ConfigService) PutOwnership(ctx context.Context, who iam.Principal, buc
 }
 
 func aclWithOwnership() error {
-	return errs.New(errs.Invalid, InvalidBucketACL, "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting")
+	return errs.New(errs.Invalid, InvalidBucketACL,
+		"Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting")
 }
 
 func aclsOff() error {
@@ -147,7 +150,9 @@ type newObject struct {
 }
 
 // resolveOwnerAndACL returns the owner and the access control list of an object that a principal writes.
-func (az *authorizer) resolveOwnerAndACL(ctx context.Context, who *iam.Principal, b *bucket, key string, in *ACLInput) (newObject, error) {
+func (az *authorizer) resolveOwnerAndACL(
+	ctx context.Context, who *iam.Principal, b *bucket, key string, in *ACLInput,
+) (newObject, error) {
 	if !b.settings.ownership.aclsEnabled() {
 		return newObject{}, az.checkACLsDisabled(ctx, b, in)
 	}
@@ -186,8 +191,8 @@ func (az *authorizer) checkACLsDisabled(ctx context.Context, b *bucket, in *ACLI
 	return nil
 }
 
-// isNoopACL reports whether the list in a request has no effect, because access control lists are disabled and it grants
-// what is granted anyway. All other lists must be refused.
+// isNoopACL reports whether the list in a request has no effect, because access control lists are disabled and it
+// grants what is granted anyway. All other lists must be refused.
 func (b *bucket) isNoopACL(in *ACLInput) bool {
 	switch {
 	case in.Given:
@@ -200,11 +205,12 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 	return in.Canned == "" || in.Canned == cannedBucketOwnerFull
 }
 
-// sameAsOwner reports whether a document grants full control to the owner and nothing else. Clients that read a list and
-// write it back send that.
+// sameAsOwner reports whether a document grants full control to the owner and nothing else. Clients that read a list
+// and write it back send that.
 func sameAsOwner(in *ACLInput, owner Owner) bool {
 	return in.Given && !in.ByName && (in.Owner == "" || in.Owner == owner.CanonicalID) && len(in.Grants) == 1 &&
-		in.Grants[0].Group == NoGroup && in.Grants[0].CanonicalID == owner.CanonicalID && in.Grants[0].Permission == PermFullControl
+		in.Grants[0].Group == NoGroup && in.Grants[0].CanonicalID == owner.CanonicalID &&
+		in.Grants[0].Permission == PermFullControl
 }
 
 // blockPublic returns an error if a list is public and the bucket blocks public lists.

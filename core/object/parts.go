@@ -32,7 +32,8 @@ func (u *upload) algorithm() checksum.Algorithm { return checksum.Algorithm(u.Al
 
 func (u *upload) typ() checksum.Type { return checksum.Type(u.Type) }
 
-// toUpload returns the upload in the form that callers see. It has a checksum algorithm only if the client asked for one.
+// toUpload returns the upload in the form that callers see. It has a checksum algorithm only if the client asked for
+// one.
 func (s *UploadService) toUpload(ctx context.Context, b *bucket, key string, u *upload) Upload {
 	out := Upload{
 		Bucket:       b.Name,

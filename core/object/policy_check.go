@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// The names that the policy of a bucket may use, in lower case: actions on objects, actions on buckets, and condition keys.
-// Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3".
+// The names that the policy of a bucket may use, in lower case: actions on objects, actions on buckets, and condition
+// keys. Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3".
 const (
 	objectActions = ` abortmultipartupload bypassgovernanceretention deleteobject deleteobjectannotation deleteobjecttagging
 deleteobjectversion deleteobjectversionannotation deleteobjectversiontagging getobject getobjectacl getobjectannotation
@@ -52,8 +52,9 @@ var (
 	validService   = regexp.MustCompile(`^[a-z0-9.-]+\.(amazonaws|amazon)\.com(\.cn)?$`)
 )
 
-// checkStatement returns an error if a statement cannot be part of the policy of the bucket with a name. If unfit is set, it
-// accepts unknown condition keys and services, invalid IDs, and actions and conditions that do not apply to any resource.
+// checkStatement returns an error if a statement cannot be part of the policy of the bucket with a name. If unfit is
+// set, it accepts unknown condition keys and services, invalid IDs, and actions and conditions that do not apply to any
+// resource.
 func checkStatement(name string, st *policy.Statement, unfit bool) error {
 	if st.NotPrincipal && st.Effect == policy.Allow {
 		return malformedPolicy("Allow with NotPrincipal is not allowed.")

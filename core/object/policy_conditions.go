@@ -6,11 +6,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// conditionActions returns the actions that support a condition key of S3, in lower case. limited is false for keys that all
-// actions support. With any other action the condition would never be true, so a statement that denies something by it would
-// have no effect. Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3" (August
-// 2026). According to the User Guide ("Bucket policy examples using condition keys"), all actions on annotations also
-// support s3:annotation-prefix.
+// conditionActions returns the actions that support a condition key of S3, in lower case. limited is false for keys
+// that all actions support. With any other action the condition would never be true, so a statement that denies
+// something by it would have no effect. Source: Service Authorization Reference, "Actions, resources, and condition
+// keys for Amazon S3" (August 2026). According to the User Guide ("Bucket policy examples using condition keys"), all
+// actions on annotations also support s3:annotation-prefix.
 func conditionActions(key string) (actions string, limited bool) {
 	const (
 		listings = ` listbucket listbucketversions `
@@ -32,7 +32,8 @@ func conditionActions(key string) (actions string, limited bool) {
 		return ` deleteobjectversion deleteobjectversionannotation deleteobjectversiontagging getobjectversion getobjectversionacl
 			getobjectversionannotation getobjectversionattributes getobjectversiontagging getobjectversiontorrent
 			listobjectversionannotations putobjectversionacl putobjectversionannotation putobjectversiontagging `, true
-	case "x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp":
+	case "x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write",
+		"x-amz-grant-write-acp":
 		return lists, true
 	case "x-amz-copy-source", "x-amz-metadata-directive", "x-amz-website-redirect-location":
 		return writes, true
@@ -69,7 +70,8 @@ func conditionActions(key string) (actions string, limited bool) {
 	case strings.HasPrefix(key, "requestobjecttag/"):
 		return writes + `putobjecttagging putobjectversiontagging `, true
 	case strings.HasPrefix(key, "existingobjecttag/"):
-		return annotationLists + annotationWrites + `deleteobjecttagging deleteobjectversiontagging getobject getobjectacl getobjectannotation
+		return annotationLists + annotationWrites +
+			`deleteobjecttagging deleteobjectversiontagging getobject getobjectacl getobjectannotation
 			getobjectattributes getobjecttagging getobjectversion getobjectversionacl getobjectversionannotation getobjectversionattributes
 			getobjectversiontagging putobjectacl putobjecttagging putobjectversionacl putobjectversiontagging updateobjectencryption `, true
 	}

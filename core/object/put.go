@@ -20,9 +20,9 @@ const inRecordLimit = 128
 // defaultChecksum is the algorithm that is used if the client names none, as in S3.
 const defaultChecksum = checksum.CRC64NVME
 
-// Put stores an object. After it returns nil, the object is durable and visible to all later reads and listings. After an
-// error nothing is visible, except if the error is of kind Canceled or Unavailable: then the object may have been stored or
-// not.
+// Put stores an object. After it returns nil, the object is durable and visible to all later reads and listings. After
+// an error nothing is visible, except if the error is of kind Canceled or Unavailable: then the object may have been
+// stored or not.
 func (s *Service) Put(ctx context.Context, who iam.Principal, in *PutInput) (*PutResult, error) {
 	res, err := s.put(ctx, &who, in)
 	if err != nil {
@@ -31,8 +31,8 @@ func (s *Service) Put(ctx context.Context, who iam.Principal, in *PutInput) (*Pu
 	return res, nil
 }
 
-// MayPut returns the error that Put would return for a principal without permission. Front ends call it before they have a
-// body.
+// MayPut returns the error that Put would return for a principal without permission. Front ends call it before they
+// have a body.
 func (s *Service) MayPut(ctx context.Context, who iam.Principal, bucket, key string) error {
 	_, err := s.access.authorizeBucket(ctx, &who, actPutObject, bucket, key)
 	return failed("object.Put", key, err)
@@ -71,13 +71,19 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	if err != nil {
 		return nil, err
 	}
-	rec := &record{Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventPut, who}}
+	rec := &record{
+		Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "",
+		requestedLock: in.Lock, cause: eventCause{bucketconfig.EventPut, who},
+	}
 	if in.Form {
 		rec.cause.event = bucketconfig.EventPost
 	}
 	setMetadata(&rec.Detail, in.Headers, in.Metadata, in.Tags)
 	rec.Detail.ACL = ownership.acl
-	src := bodySource{body: in.Body, size: in.Size, maxSize: in.MaxSize, md5: in.ContentMD5, sums: in.Checksums, inline: s.bodies.inlineLimit}
+	src := bodySource{
+		body: in.Body, size: in.Size, maxSize: in.MaxSize, md5: in.ContentMD5, sums: in.Checksums,
+		inline: s.bodies.inlineLimit,
+	}
 	if len(in.Checksums) == 0 {
 		src.compute = defaultChecksums
 	}
@@ -98,7 +104,9 @@ func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
 		r.Flags |= rows.FlagInline
 	case len(in.pieces) > piecesInRecord:
 		r.Flags |= rows.FlagManifest
-		return rows.EncodeManifest([]rows.Part{{Number: 1, Size: in.size, MD5: in.md5, Pieces: in.pieces, Layers: encryptionLayers(&r.Detail)}})
+		return rows.EncodeManifest([]rows.Part{
+			{Number: 1, Size: in.size, MD5: in.md5, Pieces: in.pieces, Layers: encryptionLayers(&r.Detail)},
+		})
 	case len(in.pieces) > 0:
 		r.Detail.Blobs = rows.EncodeRefs(in.pieces)
 	}
@@ -117,7 +125,8 @@ func (tx *keyTx) putBody(r *record, inline []byte, chunks [][]byte) {
 
 // result returns the result of a write.
 func (r *record) result(state Versioning) *PutResult {
-	res := &PutResult{ETag: r.ETag(), Size: r.Size, LastModified: r.ModifiedTime(), Checksums: toChecksums(r.Sums, r.Parts),
+	res := &PutResult{ETag: r.ETag(), Size: r.Size, LastModified: r.ModifiedTime(),
+		Checksums:  toChecksums(r.Sums, r.Parts),
 		Encryption: encryptionOf(&r.Detail, nil)}
 	if state != VersioningOff {
 		res.VersionID = r.versionID(state)

@@ -18,9 +18,9 @@ type QuotaService struct {
 	accounts accountQuotas
 }
 
-// Quota limits what a bucket, or all buckets of an account, may hold. A field that is zero sets no limit. Objects counts all
-// versions, and Bytes includes all versions and the parts of uploads that are not completed. A new quota deletes nothing,
-// and deletes are never refused: only growth beyond the quota is.
+// Quota limits what a bucket, or all buckets of an account, may hold. A field that is zero sets no limit. Objects
+// counts all versions, and Bytes includes all versions and the parts of uploads that are not completed. A new quota
+// deletes nothing, and deletes are never refused: only growth beyond the quota is.
 type Quota struct {
 	Objects int64
 	Bytes   int64
@@ -43,10 +43,12 @@ type growth struct {
 
 func (g growth) grows() bool { return g.objects > 0 || g.bytes+g.parts > 0 }
 
-// reserve returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the bucket
-// to the conditions of the batch, so that concurrent writers cannot exceed it together. The buckets of an account are in
-// several shards; see accountQuotas. The caller must call done with the outcome of the commit.
-func (s *QuotaService) reserve(ctx context.Context, b *bucket, batch *kv.Batch, g growth) (done func(ok bool), err error) {
+// reserve returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the
+// bucket to the conditions of the batch, so that concurrent writers cannot exceed it together. The buckets of an
+// account are in several shards; see accountQuotas. The caller must call done with the outcome of the commit.
+func (s *QuotaService) reserve(
+	ctx context.Context, b *bucket, batch *kv.Batch, g growth,
+) (done func(ok bool), err error) {
 	if !g.grows() {
 		return nothingReserved, nil
 	}

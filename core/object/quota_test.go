@@ -42,8 +42,9 @@ func TestBucketQuota(t *testing.T) {
 	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u"})
 	testutil.Must(t, err)
 	part := func(n, size int) (*object.PutResult, error) {
-		return w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "u", UploadID: up.UploadID, PartNumber: n,
-			Body: bytes.NewReader(body(1, size)), Size: int64(size)})
+		return w.Uploads.UploadPart(ctx, alice,
+			&object.PartInput{Bucket: "bkt", Key: "u", UploadID: up.UploadID, PartNumber: n,
+				Body: bytes.NewReader(body(1, size)), Size: int64(size)})
 	}
 	_, err = part(1, 101)
 	reason(t, err, object.QuotaExceeded)
@@ -91,7 +92,8 @@ func TestConcurrentWritesCannotExceedQuotas(t *testing.T) {
 			for i := range 16 {
 				wg.Go(func() {
 					for n := range 10 {
-						_, err := w.tryPut([]string{"bkt-a", "bkt-b"}[n%2], fmt.Sprint(i, n), body(1, 100), object.WriteConditions{})
+						_, err := w.tryPut([]string{"bkt-a", "bkt-b"}[n%2], fmt.Sprint(i, n), body(1, 100),
+							object.WriteConditions{})
 						switch {
 						case err == nil:
 							stored.Add(1)
@@ -148,18 +150,21 @@ func TestAccountQuota(t *testing.T) {
 	}
 }
 
-// TestNamedConfigurationIsNotReadAsQuota checks that configurations of buckets are not read as quotas of accounts. Both are in the
-// same shard.
+// TestNamedConfigurationIsNotReadAsQuota checks that configurations of buckets are not read as quotas of accounts. Both
+// are in the same shard.
 func TestNamedConfigurationIsNotReadAsQuota(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.bucket("111122223333") // name with the form of an account ID
 	for _, b := range []string{"bkt", "111122223333"} {
-		for _, k := range []object.ConfigList{object.NamedAnalytics, object.NamedInventory, object.NamedMetrics, object.NamedTiering} {
+		for _, k := range []object.ConfigList{
+			object.NamedAnalytics, object.NamedInventory, object.NamedMetrics, object.NamedTiering,
+		} {
 			testutil.Must(t, w.Configs.PutConfigEntry(ctx, alice, b, k, "a", []byte("document")))
 		}
 	}
-	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7})) // makes the service read all quotas again
+	// makes the service read all quotas again
+	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7}))
 	w.put("bkt", "k", []byte("x"))
 	all, err := w.Quotas.List(ctx)
 	testutil.Must(t, err)

@@ -95,12 +95,15 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 	if in.ChecksumAlgorithm != checksum.None && !in.ChecksumAlgorithm.Valid() {
 		return nil, invalidRequest("Checksum algorithm provided is unsupported.")
 	}
-	get := &GetInput{Bucket: in.SrcBucket, Key: in.SrcKey, VersionID: in.SrcVersionID, Range: in.SrcRange, Customer: in.SrcCustomer}
+	get := &GetInput{
+		Bucket: in.SrcBucket, Key: in.SrcKey, VersionID: in.SrcVersionID, Range: in.SrcRange, Customer: in.SrcCustomer,
+	}
 	src := &copySource{}
 	for moves := 0; ; moves++ {
 		b, f, err := rd.authorizeCopySource(ctx, who, in)
 		if errs.ReasonOf(err) == MethodNotAllowed {
-			err = invalidRequest("The source of a copy request may not specifically refer to a delete marker by version id.")
+			err = invalidRequest(
+				"The source of a copy request may not specifically refer to a delete marker by version id.")
 		}
 		if err != nil {
 			return nil, err
@@ -126,13 +129,16 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 			src.body, src.length = res.Body, res.Length
 			break
 		}
-		if kind := kindOf(err); kind != errs.Corrupt && !isMoved(err) || moves == maxMoves || !rd.index.moved(ctx, b, in.SrcKey, src.f) {
+		if kind := kindOf(err); kind != errs.Corrupt && !isMoved(err) || moves == maxMoves ||
+			!rd.index.moved(ctx, b, in.SrcKey, src.f) {
 			return nil, err
 		}
 	}
 	b := src.bucket
 	if len(src.f.Detail.Tags) > 0 && !in.ReplaceTags && in.UploadID == "" && !in.forReplica {
-		if err := rd.access.allowVersion(ctx, who, byVersion(in.SrcVersionID, actGetObjectTagging, actGetVersionTagging), b, in.SrcKey, in.SrcVersionID); err != nil {
+		if err := rd.access.allowVersion(ctx, who,
+			byVersion(in.SrcVersionID, actGetObjectTagging, actGetVersionTagging), b, in.SrcKey,
+			in.SrcVersionID); err != nil {
 			src.body.Close()
 			return nil, err
 		}
@@ -145,7 +151,8 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 func (rd *reader) authorizeCopySource(ctx context.Context, who *iam.Principal, in *CopyInput) (*bucket, found, error) {
 	if !in.forReplica {
 		return rd.access.authorizeObject(ctx, who, in.SrcBucket, accessRequest{
-			action: byVersion(in.SrcVersionID, actGetObject, actGetObjectVersion), key: in.SrcKey, version: in.SrcVersionID,
+			action: byVersion(in.SrcVersionID, actGetObject, actGetObjectVersion), key: in.SrcKey,
+			version: in.SrcVersionID,
 		}, nil)
 	}
 	b, err := rd.catalog.bucket(ctx, in.SrcBucket)

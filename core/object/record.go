@@ -25,8 +25,8 @@ type record struct {
 // toVersion returns what the rules of bucket configurations look at. key is the key of the object.
 func (r *record) toVersion(key string) bucketconfig.Version {
 	m := EncryptionMethod(r.Detail.Enc)
-	return bucketconfig.Version{Key: key, Marker: r.Is(rows.FlagMarker), Size: r.Size, Modified: r.ModifiedTime(), Class: r.Class, Tags: r.Detail.Tags,
-		KMS: m.usesKMS(), CustomerKey: m == EncryptCustomer}
+	return bucketconfig.Version{Key: key, Marker: r.Is(rows.FlagMarker), Size: r.Size, Modified: r.ModifiedTime(),
+		Class: r.Class, Tags: r.Detail.Tags, KMS: m.usesKMS(), CustomerKey: m == EncryptCustomer}
 }
 
 // VersionID returns the version ID that clients see in a bucket with versioning state v.

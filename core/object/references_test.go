@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// TestReferencesNameEveryBlobInUse checks that after garbage collection the device has exactly the blobs that the records of objects refer
-// to.
+// TestReferencesNameEveryBlobInUse checks that after garbage collection the device has exactly the blobs that the
+// records of objects refer to.
 func TestReferencesNameEveryBlobInUse(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.versioned("bkt")

@@ -18,15 +18,16 @@ type RenameInput struct {
 	Source        string
 	Key           string
 	SrcConditions ReadConditions
-	Conditions    ReadConditions // on an existing object with the new key; If-None-Match "*" requires that there is none
-	Token         string         // identifies the request, so that clients can repeat it; may be ""
+	// on an existing object with the new key; If-None-Match "*" requires that there is none
+	Conditions ReadConditions
+	Token      string // identifies the request, so that clients can repeat it; may be ""
 }
 
 // MaxToken is the maximum length of a token.
 const MaxToken = 64
 
-// Rename gives an object another key, and replaces an existing object with that key. It needs one commit and writes only
-// rows: metadata, tags, lock, encryption and times are kept, and the blobs of the body are not copied.
+// Rename gives an object another key, and replaces an existing object with that key. It needs one commit and writes
+// only rows: metadata, tags, lock, encryption and times are kept, and the blobs of the body are not copied.
 func (s *Service) Rename(ctx context.Context, who iam.Principal, in *RenameInput) error {
 	return failed("object.Rename", in.Key, s.rename(ctx, &who, in))
 }
@@ -60,7 +61,8 @@ func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInpu
 // rename adds the changes to the batch of a transaction on the new key.
 func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if tx.b.Versioning != VersioningOff {
-		return errs.New(errs.NotImplemented, NotImplemented, "Renaming is not implemented in buckets that have or had versioning")
+		return errs.New(errs.NotImplemented, NotImplemented,
+			"Renaming is not implemented in buckets that have or had versioning")
 	}
 	src := keyTx{writer: tx.writer, ctx: tx.ctx, b: tx.b, key: in.Source, row: rows.ObjectKey(tx.b.ID, in.Source)}
 	if err := src.readCurrent(); err != nil {
@@ -113,8 +115,8 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	return nil
 }
 
-// renamedBefore reports whether the object with the new key is the result of an earlier, identical request. If the token was
-// used with another source, it returns an error.
+// renamedBefore reports whether the object with the new key is the result of an earlier, identical request. If the
+// token was used with another source, it returns an error.
 func (tx *keyTx) renamedBefore(token, full string) (bool, error) {
 	if tx.cur == nil || tx.cur.Detail.Renamed == "" {
 		return false, nil
@@ -143,8 +145,8 @@ func (in *RenameInput) checkDestination(cur *record, now time.Time) error {
 	return nil
 }
 
-// moveBody moves the rows of the body of src to the key of tx. It stores the key that the blobs were written for, because
-// their back references keep it.
+// moveBody moves the rows of the body of src to the key of tx. It stores the key that the blobs were written for,
+// because their back references keep it.
 func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	move := func(from, to []byte) error {
 		v, err := tx.writer.kv.Get(tx.ctx, src.shard(), from)
@@ -172,7 +174,8 @@ func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 			return err
 		}
 		for i := range uint32(len(m.Starts) + 1) {
-			if err := move(rows.ChunkKey(tx.b.ID, src.key, rec.ID, i), rows.ChunkKey(tx.b.ID, tx.key, rec.ID, i)); err != nil {
+			if err := move(rows.ChunkKey(tx.b.ID, src.key, rec.ID, i),
+				rows.ChunkKey(tx.b.ID, tx.key, rec.ID, i)); err != nil {
 				return err
 			}
 		}

@@ -25,8 +25,10 @@ func TestRename(t *testing.T) {
 				w := newWorld(t, evenBlobs)
 				w.bucket("bkt")
 				data := body(1, size)
-				put, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "a", Body: bytes.NewReader(data), Size: int64(size), Encryption: enc,
-					Tags: []tagging.Tag{{Key: "t", Value: "v"}}, Metadata: []object.Meta{{Name: "m", Value: "n"}}})
+				put, err := w.Put(ctx, alice,
+					&object.PutInput{Bucket: "bkt", Key: "a", Body: bytes.NewReader(data), Size: int64(size),
+						Encryption: enc, Tags: []tagging.Tag{{Key: "t", Value: "v"}},
+						Metadata: []object.Meta{{Name: "m", Value: "n"}}})
 				testutil.Must(t, err)
 				w.put("bkt", "b", body(2, 150_000)) // will be replaced
 				blobs := w.collect(1 << 62)
@@ -34,13 +36,14 @@ func TestRename(t *testing.T) {
 				_, _, err = w.get("bkt", "a", "")
 				reason(t, err, object.NoSuchKey)
 				res := w.wantBody("bkt", "b", "", data)
-				if res.ETag != put.ETag || !res.LastModified.Equal(put.LastModified) || len(res.Tags) != 1 || len(res.Metadata) != 1 {
+				if res.ETag != put.ETag || !res.LastModified.Equal(put.LastModified) || len(res.Tags) != 1 ||
+					len(res.Metadata) != 1 {
 					t.Errorf("renamed object = %+v, want the original ETag, time, tags and metadata", res.Info)
 				}
 				testutil.Must(t, w.rename("b", "c"))
 				w.put("bkt", "a", body(3, 10))
-				// Blobs have a back reference to the key that they were written for. They must not be removed when another
-				// key uses them after a rename.
+				// Blobs have a back reference to the key that they were written for. They must not be removed when
+				// another key uses them after a rename.
 				want := blobs - 1
 				if left := w.collect(time.Nanosecond); left != want {
 					t.Errorf("%d blobs are left, want %d", left, want)
@@ -77,7 +80,10 @@ func TestRenameOfUpload(t *testing.T) {
 	var whole []byte
 	for n := 1; n <= 3; n++ {
 		data := body(n, 300_000)
-		p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID, PartNumber: n, Body: bytes.NewReader(data), Size: int64(len(data))})
+		p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+			Bucket: "bkt", Key: "a", UploadID: up.UploadID, PartNumber: n, Body: bytes.NewReader(data),
+			Size: int64(len(data)),
+		})
 		testutil.Must(t, err)
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: p.ETag})
 		whole = append(whole, data...)
@@ -127,8 +133,9 @@ func TestRenameConditions(t *testing.T) {
 	}
 	reason(t, try(object.RenameInput{Source: "none", Key: "c"}), object.NoSuchKey)
 	reason(t, try(object.RenameInput{Source: "a", Key: "a"}), object.InvalidRequest)
-	testutil.Must(t, try(object.RenameInput{Source: "a", Key: "b", SrcConditions: object.ReadConditions{IfMatch: []string{a.ETag}},
-		Conditions: object.ReadConditions{IfMatch: []string{b.ETag}}, Token: "t"}))
+	testutil.Must(t,
+		try(object.RenameInput{Source: "a", Key: "b", SrcConditions: object.ReadConditions{IfMatch: []string{a.ETag}},
+			Conditions: object.ReadConditions{IfMatch: []string{b.ETag}}, Token: "t"}))
 	// The same request can be repeated with its token, but another request with the same token fails.
 	testutil.Must(t, try(object.RenameInput{Source: "a", Key: "b", Token: "t"}))
 	reason(t, try(object.RenameInput{Source: "x", Key: "b", Token: "t"}), object.IdempotencyMismatch)
@@ -140,8 +147,8 @@ func TestRenameConditions(t *testing.T) {
 	}
 }
 
-// TestRenameLosesNoConcurrentWrite renames objects during concurrent writes. No acknowledged write may be lost, and no object may
-// exist twice.
+// TestRenameLosesNoConcurrentWrite renames objects during concurrent writes. No acknowledged write may be lost, and no
+// object may exist twice.
 func TestRenameLosesNoConcurrentWrite(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")

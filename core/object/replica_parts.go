@@ -14,10 +14,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// storeParts is like store, for the replica of an object that was uploaded in parts. The replica has the same parts, and so
-// the same ETag and checksum. Clients that compare the two need that.
-func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *record, body io.Reader, original found, m *rows.Manifest, env *envelope) error {
-	w := partsWriter{bodies: wr.bodies, b: b, key: key, env: env, upload: rows.NewVersionID(time.Now(), rows.VersionID{})}
+// storeParts is like store, for the replica of an object that was uploaded in parts. The replica has the same parts,
+// and so the same ETag and checksum. Clients that compare the two need that.
+func (wr *writer) storeParts(
+	ctx context.Context, b *bucket, key string, rec *record, body io.Reader, original found, m *rows.Manifest,
+	env *envelope,
+) error {
+	w := partsWriter{
+		bodies: wr.bodies, b: b, key: key, env: env, upload: rows.NewVersionID(time.Now(), rows.VersionID{}),
+	}
 	defer w.end()
 	var failed error
 	if err := m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
@@ -87,7 +92,8 @@ func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Par
 		if !slices.ContainsFunc(in.sums, func(have checksum.Value) bool {
 			return have.Algorithm == want.Algorithm && bytes.Equal(have.Sum, want.Sum)
 		}) {
-			return errs.New(errs.Corrupt, "", "part %d of the original is not what its checksum says", p.Number).On(w.key)
+			return errs.New(errs.Corrupt, "", "part %d of the original is not what its checksum says",
+				p.Number).On(w.key)
 		}
 	}
 	part := rows.Part{Number: p.Number, Size: in.size, MD5: in.md5, Sums: in.sums, Pieces: in.pieces}

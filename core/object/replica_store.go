@@ -136,7 +136,9 @@ func (s *replicaStore) WriteReplica(
 			rec.requestedLock.Retention = Retention{}
 		}
 	}
-	src, err := s.reader.openSource(ctx, &dst.Reader, &CopyInput{SrcBucket: b.Name, SrcKey: key, SrcVersionID: f.ID.String(), forReplica: true})
+	src, err := s.reader.openSource(ctx, &dst.Reader, &CopyInput{
+		SrcBucket: b.Name, SrcKey: key, SrcVersionID: f.ID.String(), forReplica: true,
+	})
 	if err != nil {
 		return err
 	}
@@ -176,7 +178,9 @@ func replicaEncryption(original *record, kmsKey string) Encryption {
 func (s *replicaStore) Open(
 	ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version,
 ) (*replication.Replica, error) {
-	src, err := s.reader.openSource(ctx, who, &CopyInput{SrcBucket: in.Name, SrcKey: v.Key, SrcVersionID: v.ID.String(), forReplica: true})
+	src, err := s.reader.openSource(ctx, who, &CopyInput{
+		SrcBucket: in.Name, SrcKey: v.Key, SrcVersionID: v.ID.String(), forReplica: true,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,9 @@ func (r ReplicationStatus) String() string {
 }
 
 // Replication returns the replication configuration of a bucket.
-func (s *ConfigService) Replication(ctx context.Context, who iam.Principal, bucket string) (*bucketconfig.Replication, error) {
+func (s *ConfigService) Replication(
+	ctx context.Context, who iam.Principal, bucket string,
+) (*bucketconfig.Replication, error) {
 	c, err := readConfig(ctx, s, who, bucket, ConfigReplication, parseJSON[*replication.StoredConfig])
 	if err != nil {
 		return nil, err
@@ -38,11 +40,15 @@ func (s *ConfigService) Replication(ctx context.Context, who iam.Principal, buck
 }
 
 // PutReplication replaces the replication configuration of a bucket. It applies to versions that are written after it.
-func (s *ConfigService) PutReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
+func (s *ConfigService) PutReplication(
+	ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication,
+) error {
 	return failed("object.PutReplication", bucket, s.putReplication(ctx, who, bucket, r))
 }
 
-func (s *ConfigService) putReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
+func (s *ConfigService) putReplication(
+	ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication,
+) error {
 	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigReplication.rule().put, bucket)
 	if err != nil {
 		return err
@@ -58,7 +64,8 @@ func (s *ConfigService) putReplication(ctx context.Context, who iam.Principal, b
 // replicated again, and neither are delete markers created by lifecycle rules.
 func (tx *keyTx) replicate(r *record) {
 	conf := tx.b.settings.replicate
-	if conf == nil || tx.b.Versioning != VersioningEnabled || r.cause.event == bucketconfig.EventExpiredMarker || ReplicationStatus(r.Detail.Replication) == ReplicationReplica {
+	if conf == nil || tx.b.Versioning != VersioningEnabled || r.cause.event == bucketconfig.EventExpiredMarker ||
+		ReplicationStatus(r.Detail.Replication) == ReplicationReplica {
 		return
 	}
 	to := conf.Destinations(r.toVersion(tx.key))
@@ -82,7 +89,10 @@ func (tx *keyTx) replicateAgain(r *record) {
 	}
 	if conf := tx.b.settings.replicate; conf != nil {
 		if to := conf.Destinations(r.toVersion(tx.key)); len(to) > 0 {
-			row := &rows.Outbox{Event: uint8(bucketconfig.EventTagged), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli()}
+			row := &rows.Outbox{
+				Event: uint8(bucketconfig.EventTagged), Key: tx.key, ID: slices.Clone(r.ID[:]),
+				Time: tx.now.UnixMilli(),
+			}
 			for _, name := range to {
 				tx.enqueue(outbox.Replicate, name, row)
 			}
@@ -110,7 +120,10 @@ func (tx *keyTx) replicateAnnotation(r *record, name string, a *annotation) {
 		return
 	}
 	a.Detail.Replication, a.Detail.ReplicationLeft = uint8(ReplicationPending), uint32(len(to))
-	row := &rows.Outbox{Event: uint8(bucketconfig.EventAnnotated), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli(), Annotation: name}
+	row := &rows.Outbox{
+		Event: uint8(bucketconfig.EventAnnotated), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli(),
+		Annotation: name,
+	}
 	for _, destination := range to {
 		tx.enqueue(outbox.Replicate, destination, row)
 	}

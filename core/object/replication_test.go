@@ -67,7 +67,9 @@ func (f *remoteStore) TagReplica(_ context.Context, to replication.RemoteBucket,
 	return f.note(fmt.Sprintf("tag %s/%s %v", to.Name, key, tags))
 }
 
-func (f *remoteStore) AnnotateReplica(_ context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
+func (f *remoteStore) AnnotateReplica(
+	_ context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64,
+) error {
 	data, err := io.ReadAll(payload)
 	if err != nil {
 		return err
@@ -107,7 +109,8 @@ func (w *world) replicate(rules ...bucketconfig.ReplicationRule) {
 			rules[i].Markers = ptr(false)
 		}
 	}
-	testutil.Must(w.t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
+	testutil.Must(w.t, w.Configs.PutReplication(ctx, alice, "src",
+		&bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
 }
 
 // status waits until the replication of a version has ended and returns the version.
@@ -130,18 +133,23 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 		w, _ := replicationWorld(t)
 		w.put("src", "before", []byte("x"))
 		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Class: "STANDARD_IA", Markers: ptr(true)})
-		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "before"}); err != nil || h.Replication != object.ReplicationNone {
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "before"}); err != nil ||
+			h.Replication != object.ReplicationNone {
 			t.Errorf("Head of an object older than the rule = %+v %v, want no replication status", h, err)
 		}
 		large := body(7, 300<<10)
-		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
-			Metadata: []object.Meta{{Name: "a", Value: "b"}}, Tags: []tagging.Tag{{Key: "t", Value: "u"}}, Headers: object.Headers{ContentType: "text/x"}})
+		res, err := w.Put(ctx, alice,
+			&object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
+				Metadata: []object.Meta{{Name: "a", Value: "b"}}, Tags: []tagging.Tag{{Key: "t", Value: "u"}},
+				Headers: object.Headers{ContentType: "text/x"}})
 		testutil.Must(t, err)
 		h := w.status("k", object.ReplicationCompleted)
 		got := w.wantBody("dst", "k", res.VersionID, large)
-		if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID || !got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
+		if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID ||
+			!got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
 			got.ETag != h.ETag || len(got.Metadata) != 1 || len(got.Tags) != 1 || got.Headers.ContentType != "text/x" {
-			t.Errorf("replica = %+v, want status REPLICA, class STANDARD_IA, and the source's version, time, ETag, metadata and tags", got.Info)
+			t.Errorf("replica = %+v, want status REPLICA, class STANDARD_IA, and the source's version, time, ETag, "+
+				"metadata and tags", got.Info)
 		}
 		// Changed tags are replicated without a new version.
 		_, err = w.PutTagging(ctx, alice, "src", "k", "", []tagging.Tag{{Key: "new", Value: "tag"}})
@@ -151,7 +159,9 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 			t.Errorf("tags of the replica = %v %v, want only the tag new", tags, err)
 		}
 		// Archived objects are replicated without a restore.
-		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER"})
+		_, err = w.Put(ctx, alice, &object.PutInput{
+			Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER",
+		})
 		testutil.Must(t, err)
 		w.status("cold", object.ReplicationCompleted)
 		w.wantBody("dst", "cold", "", []byte("cold")) // readable, because the replica has the storage class of the rule
@@ -192,13 +202,21 @@ func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 		w, f := replicationWorld(t)
 		f.set(errDown)
 		w.replicate(
-			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Markers: ptr(true)},
-			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/b/")}, Class: "GLACIER_IR"},
-			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Class: "ONEZONE_IA", Priority: ptr(0)})
+			bucketconfig.ReplicationRule{
+				Bucket: "arn:aws:s3:::away", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Markers: ptr(true),
+			},
+			bucketconfig.ReplicationRule{
+				Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/b/")}, Class: "GLACIER_IR",
+			},
+			bucketconfig.ReplicationRule{
+				Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Class: "ONEZONE_IA",
+				Priority: ptr(0),
+			})
 		w.put("src", "other", nil)
 		w.put("src", "a/b/1", []byte("123"))
 		time.Sleep(50 * time.Millisecond)
-		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "a/b/1"}); err != nil || h.Replication != object.ReplicationPending {
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "a/b/1"}); err != nil ||
+			h.Replication != object.ReplicationPending {
 			t.Errorf("Head during the outage = %+v %v, want status PENDING", h, err)
 		}
 		// The other destination already has the object, with the storage class of the rule with the higher priority.
@@ -249,21 +267,28 @@ func TestInvalidReplicationConfigurationsAreRefused(t *testing.T) {
 	w, _ := replicationWorld(t)
 	w.bucket("plain")
 	put := func(bucket string, r bucketconfig.ReplicationRule) error {
-		return w.Configs.PutReplication(ctx, alice, bucket, &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: []bucketconfig.ReplicationRule{r}})
+		return w.Configs.PutReplication(ctx, alice, bucket, &bucketconfig.Replication{
+			Role: "arn:aws:iam::123456789012:role/r", Rules: []bucketconfig.ReplicationRule{r},
+		})
 	}
 	dst := "arn:aws:s3:::dst"
 	all := &bucketconfig.Filter{}
-	fine := bucketconfig.ReplicationRule{ID: "1", Enabled: true, Bucket: dst, Filter: all, Priority: ptr(1), Markers: ptr(false)}
+	fine := bucketconfig.ReplicationRule{
+		ID: "1", Enabled: true, Bucket: dst, Filter: all, Priority: ptr(1), Markers: ptr(false),
+	}
 	with := func(change func(r *bucketconfig.ReplicationRule)) bucketconfig.ReplicationRule {
 		r := fine
 		change(&r)
 		return r
 	}
 	for name, err := range map[string]error{
-		"unversioned":           put("plain", fine),
-		"into unversioned":      put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::plain" })),
-		"into nothing":          put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::nothing" })),
-		"into itself":           put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::src" })),
+		"unversioned": put("plain", fine),
+		"into unversioned": put("src",
+			with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::plain" })),
+		"into nothing": put("src",
+			with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::nothing" })),
+		"into itself": put("src",
+			with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "arn:aws:s3:::src" })),
 		"no priority":           put("src", with(func(r *bucketconfig.ReplicationRule) { r.Priority = nil })),
 		"nothing about markers": put("src", with(func(r *bucketconfig.ReplicationRule) { r.Markers = nil })),
 		"markers by tag": put("src", with(func(r *bucketconfig.ReplicationRule) {
@@ -274,16 +299,21 @@ func TestInvalidReplicationConfigurationsAreRefused(t *testing.T) {
 			t.Errorf("%s: got %v, want InvalidRequest", name, err)
 		}
 	}
-	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "dst" })), errs.Invalid, object.InvalidArgument)
-	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Class = "COLD" })), errs.Invalid, storageclass.Invalid)
-	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Account = "999999999999" })), errs.Invalid, object.InvalidArgument)
-	wantErr(t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{}), errs.Invalid, bucketconfig.MalformedDocument)
+	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "dst" })), errs.Invalid,
+		object.InvalidArgument)
+	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Class = "COLD" })), errs.Invalid,
+		storageclass.Invalid)
+	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Account = "999999999999" })), errs.Invalid,
+		object.InvalidArgument)
+	wantErr(t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{}), errs.Invalid,
+		bucketconfig.MalformedDocument)
 	wantErr(t, w.Configs.PutReplication(ctx, bob, "src", &bucketconfig.Replication{}), errs.Denied, "AccessDenied")
 	_, err := w.Configs.Replication(ctx, alice, "src")
 	wantErr(t, err, errs.NotFound, object.NoSuchReplication)
 	testutil.Must(t, put("src", fine))
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningEnabled))
-	wantErr(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
+	wantErr(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended), errs.Conflict,
+		object.InvalidBucketState)
 	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 )
 
-// The bytes of archived versions are stored like all others, but they can be read only while the version is restored, as at
-// Amazon. Every read compares the current time with the end of the restore, so nothing has to run when a restore ends.
+// The bytes of archived versions are stored like all others, but they can be read only while the version is restored,
+// as at Amazon. Every read compares the current time with the end of the restore, so nothing has to run when a restore
+// ends.
 
 // Restore is the state of the restore of an archived version.
 type Restore struct {
@@ -63,7 +64,9 @@ func (s *Service) RestoreObject(ctx context.Context, who iam.Principal, in *Rest
 }
 
 func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *RestoreInput) (*RestoreResult, error) {
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actRestoreObject, key: in.Key, version: in.VersionID})
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{
+		action: actRestoreObject, key: in.Key, version: in.VersionID,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -42,8 +42,9 @@ func (n *RowNames) Name(s kv.Shard, row []byte) string {
 		return fmt.Sprintf("the row %q of shard %d", row, s)
 	}
 	what := map[byte]string{
-		rows.FamObject: "the object", rows.FamVersion: "an older version of", rows.FamBody: "the body of", rows.FamPart: "a part of the upload of",
-		rows.FamUpload: "the upload of", rows.FamAnnotation: "an annotation of",
+		rows.FamObject: "the object", rows.FamVersion: "an older version of", rows.FamBody: "the body of",
+		rows.FamPart: "a part of the upload of", rows.FamUpload: "the upload of",
+		rows.FamAnnotation: "an annotation of",
 	}[row[0]]
 	d := keys.Decode(row[1:])
 	bucket := rows.BucketID(d.Uint64())

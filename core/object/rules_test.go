@@ -34,57 +34,97 @@ func TestPutValidatesItsInput(t *testing.T) {
 		kind   errs.Kind
 		reason errs.Reason
 	}{
-		"plain":              {func(*object.PutInput) {}, 0, ""},
-		"key of 1024":        {func(in *object.PutInput) { in.Key = strings.Repeat("é", 512) }, 0, ""},
-		"key of 1025":        {func(in *object.PutInput) { in.Key = strings.Repeat("x", 1025) }, errs.Invalid, object.KeyTooLong},
-		"no key":             {func(in *object.PutInput) { in.Key = "" }, errs.Invalid, object.InvalidArgument},
-		"key not UTF-8":      {func(in *object.PutInput) { in.Key = "a\xff" }, errs.Invalid, object.InvalidArgument},
-		"odd keys":           {func(in *object.PutInput) { in.Key = "//.//../a\\b%2F\x00/" }, 0, ""},
-		"no bucket":          {func(in *object.PutInput) { in.Bucket = "nobucket" }, errs.NotFound, object.NoSuchBucket},
-		"not even a name":    {func(in *object.PutInput) { in.Bucket = "X" }, errs.NotFound, object.NoSuchBucket},
-		"metadata of 2048":   {func(in *object.PutInput) { in.Metadata = []object.Meta{{Name: "ab", Value: strings.Repeat("v", 2046)}} }, 0, ""},
-		"metadata of 2049":   {func(in *object.PutInput) { in.Metadata = []object.Meta{{Name: "ab", Value: strings.Repeat("v", 2047)}} }, errs.Invalid, object.MetadataTooLarge},
-		"10 tags":            {func(in *object.PutInput) { in.Tags = tags(10) }, 0, ""},
-		"11 tags":            {func(in *object.PutInput) { in.Tags = tags(11) }, errs.Invalid, tagging.TooMany},
-		"tag key of 128":     {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: long[:128], Value: long + long[:127]}} }, 0, ""},
-		"tag key of 129":     {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: long}} }, errs.Invalid, tagging.InvalidTag},
-		"tag value of 257":   {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "k", Value: long + long[:128]}} }, errs.Invalid, tagging.InvalidTag},
-		"empty tag key":      {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Value: "v"}} }, errs.Invalid, tagging.InvalidTag},
-		"tag twice":          {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "k"}, {Key: "k"}} }, errs.Invalid, tagging.InvalidTag},
-		"tag characters":     {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "aZ9 äß日_.:/=+-@", Value: "x y"}} }, 0, ""},
-		"bad tag characters": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "a{b"}} }, errs.Invalid, tagging.InvalidTag},
-		"tag of AWS":         {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "aws:x"}} }, errs.Invalid, tagging.InvalidTag},
-		"storage class":      {func(in *object.PutInput) { in.StorageClass = "STANDARD_IA" }, 0, ""},
-		"no storage class":   {func(in *object.PutInput) { in.StorageClass = "MINE" }, errs.Invalid, storageclass.Invalid},
-		"other's class":      {func(in *object.PutInput) { in.StorageClass = "EXPRESS_ONEZONE" }, errs.Invalid, storageclass.Invalid},
-		"too large":          {func(in *object.PutInput) { in.Size = object.MaxPutSize + 1 }, errs.Invalid, object.EntityTooLarge},
-		"both conditions":    {func(in *object.PutInput) { in.Conditions = object.WriteConditions{IfMatch: "*", IfNoneMatch: "*"} }, errs.Invalid, object.InvalidRequest},
-		"a list of ETags":    {func(in *object.PutInput) { in.Conditions = object.WriteConditions{IfMatch: `"a","b"`} }, errs.Invalid, object.InvalidRequest},
-		"short body":         {func(in *object.PutInput) { in.Size++ }, errs.Invalid, object.IncompleteBody},
-		"long body":          {func(in *object.PutInput) { in.Size-- }, errs.Invalid, object.IncompleteBody},
-		"short large body":   {func(in *object.PutInput) { in.Size = 1 << 20 }, errs.Invalid, object.IncompleteBody},
-		"long large body":    {func(in *object.PutInput) { in.Body = bytes.NewReader(body(1, 100_000)); in.Size = 99_999 }, errs.Invalid, object.IncompleteBody},
-		"broken body":        {func(in *object.PutInput) { in.Body = iotest.ErrReader(errReader) }, errs.Invalid, object.IncompleteBody},
+		"plain":       {func(*object.PutInput) {}, 0, ""},
+		"key of 1024": {func(in *object.PutInput) { in.Key = strings.Repeat("é", 512) }, 0, ""},
+		"key of 1025": {func(in *object.PutInput) { in.Key = strings.Repeat("x", 1025) }, errs.Invalid,
+			object.KeyTooLong},
+		"no key":        {func(in *object.PutInput) { in.Key = "" }, errs.Invalid, object.InvalidArgument},
+		"key not UTF-8": {func(in *object.PutInput) { in.Key = "a\xff" }, errs.Invalid, object.InvalidArgument},
+		"odd keys":      {func(in *object.PutInput) { in.Key = "//.//../a\\b%2F\x00/" }, 0, ""},
+		"no bucket": {func(in *object.PutInput) { in.Bucket = "nobucket" }, errs.NotFound,
+			object.NoSuchBucket},
+		"not even a name": {func(in *object.PutInput) { in.Bucket = "X" }, errs.NotFound, object.NoSuchBucket},
+		"metadata of 2048": {func(in *object.PutInput) {
+			in.Metadata = []object.Meta{{Name: "ab", Value: strings.Repeat("v", 2046)}}
+		}, 0, ""},
+		"metadata of 2049": {func(in *object.PutInput) {
+			in.Metadata = []object.Meta{{Name: "ab", Value: strings.Repeat("v", 2047)}}
+		}, errs.Invalid, object.MetadataTooLarge},
+		"10 tags": {func(in *object.PutInput) { in.Tags = tags(10) }, 0, ""},
+		"11 tags": {func(in *object.PutInput) { in.Tags = tags(11) }, errs.Invalid, tagging.TooMany},
+		"tag key of 128": {func(in *object.PutInput) {
+			in.Tags = []tagging.Tag{{Key: long[:128], Value: long + long[:127]}}
+		}, 0, ""},
+		"tag key of 129": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: long}} }, errs.Invalid,
+			tagging.InvalidTag},
+		"tag value of 257": {func(in *object.PutInput) {
+			in.Tags = []tagging.Tag{{Key: "k", Value: long + long[:128]}}
+		}, errs.Invalid, tagging.InvalidTag},
+		"empty tag key": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Value: "v"}} }, errs.Invalid,
+			tagging.InvalidTag},
+		"tag twice": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "k"}, {Key: "k"}} },
+			errs.Invalid, tagging.InvalidTag},
+		"tag characters": {func(in *object.PutInput) {
+			in.Tags = []tagging.Tag{{Key: "aZ9 äß日_.:/=+-@", Value: "x y"}}
+		}, 0, ""},
+		"bad tag characters": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "a{b"}} }, errs.Invalid,
+			tagging.InvalidTag},
+		"tag of AWS": {func(in *object.PutInput) { in.Tags = []tagging.Tag{{Key: "aws:x"}} }, errs.Invalid,
+			tagging.InvalidTag},
+		"storage class": {func(in *object.PutInput) { in.StorageClass = "STANDARD_IA" }, 0, ""},
+		"no storage class": {func(in *object.PutInput) { in.StorageClass = "MINE" }, errs.Invalid,
+			storageclass.Invalid},
+		"other's class": {func(in *object.PutInput) { in.StorageClass = "EXPRESS_ONEZONE" }, errs.Invalid,
+			storageclass.Invalid},
+		"too large": {func(in *object.PutInput) { in.Size = object.MaxPutSize + 1 }, errs.Invalid,
+			object.EntityTooLarge},
+		"both conditions": {func(in *object.PutInput) {
+			in.Conditions = object.WriteConditions{IfMatch: "*", IfNoneMatch: "*"}
+		}, errs.Invalid, object.InvalidRequest},
+		"a list of ETags": {func(in *object.PutInput) {
+			in.Conditions = object.WriteConditions{IfMatch: `"a","b"`}
+		}, errs.Invalid, object.InvalidRequest},
+		"short body":       {func(in *object.PutInput) { in.Size++ }, errs.Invalid, object.IncompleteBody},
+		"long body":        {func(in *object.PutInput) { in.Size-- }, errs.Invalid, object.IncompleteBody},
+		"short large body": {func(in *object.PutInput) { in.Size = 1 << 20 }, errs.Invalid, object.IncompleteBody},
+		"long large body": {func(in *object.PutInput) {
+			in.Body = bytes.NewReader(body(1, 100_000))
+			in.Size = 99_999
+		}, errs.Invalid, object.IncompleteBody},
+		"broken body": {func(in *object.PutInput) { in.Body = iotest.ErrReader(errReader) }, errs.Invalid,
+			object.IncompleteBody},
 		"body with a reason": {func(in *object.PutInput) {
 			in.Body = iotest.ErrReader(errs.New(errs.Denied, "SignatureDoesNotMatch", ""))
 		}, errs.Denied, "SignatureDoesNotMatch"},
-		"unknown size":       {func(in *object.PutInput) { in.Size, in.MaxSize = -1, 4 }, 0, ""},
-		"beyond its bound":   {func(in *object.PutInput) { in.Size, in.MaxSize = -1, 3 }, errs.Invalid, object.EntityTooLarge},
-		"MD5":                {func(in *object.PutInput) { in.ContentMD5 = mustHex(etagOf([]byte("data"))) }, 0, ""},
-		"wrong MD5":          {func(in *object.PutInput) { in.ContentMD5 = make([]byte, 16) }, errs.Invalid, object.BadDigest},
-		"not an MD5":         {func(in *object.PutInput) { in.ContentMD5 = make([]byte, 15) }, errs.Invalid, "InvalidDigest"},
-		"checksum":           {func(in *object.PutInput) { in.Checksums = sums(checksum.CRC32, sumOf(checksum.CRC32, "data")) }, 0, ""},
-		"wrong checksum":     {func(in *object.PutInput) { in.Checksums = sums(checksum.CRC32, sumOf(checksum.CRC32, "DATA")) }, errs.Invalid, object.BadDigest},
-		"malformed checksum": {func(in *object.PutInput) { in.Checksums = sums(checksum.CRC32, "abc") }, errs.Invalid, object.InvalidRequest},
-		"no such checksum":   {func(in *object.PutInput) { in.Checksums = sums(99, "abc") }, errs.Invalid, object.InvalidRequest},
+		"unknown size": {func(in *object.PutInput) { in.Size, in.MaxSize = -1, 4 }, 0, ""},
+		"beyond its bound": {func(in *object.PutInput) { in.Size, in.MaxSize = -1, 3 }, errs.Invalid,
+			object.EntityTooLarge},
+		"MD5": {func(in *object.PutInput) { in.ContentMD5 = mustHex(etagOf([]byte("data"))) }, 0, ""},
+		"wrong MD5": {func(in *object.PutInput) { in.ContentMD5 = make([]byte, 16) }, errs.Invalid,
+			object.BadDigest},
+		"not an MD5": {func(in *object.PutInput) { in.ContentMD5 = make([]byte, 15) }, errs.Invalid,
+			"InvalidDigest"},
+		"checksum": {func(in *object.PutInput) {
+			in.Checksums = sums(checksum.CRC32, sumOf(checksum.CRC32, "data"))
+		}, 0, ""},
+		"wrong checksum": {func(in *object.PutInput) {
+			in.Checksums = sums(checksum.CRC32, sumOf(checksum.CRC32, "DATA"))
+		}, errs.Invalid, object.BadDigest},
+		"malformed checksum": {func(in *object.PutInput) { in.Checksums = sums(checksum.CRC32, "abc") }, errs.Invalid,
+			object.InvalidRequest},
+		"no such checksum": {func(in *object.PutInput) { in.Checksums = sums(99, "abc") }, errs.Invalid,
+			object.InvalidRequest},
 		"trailer": {func(in *object.PutInput) {
 			in.Checksums = trailer(checksum.SHA256, sumOf(checksum.SHA256, "data"), nil)
 		}, 0, ""},
 		"wrong trailer": {func(in *object.PutInput) {
 			in.Checksums = trailer(checksum.SHA256, sumOf(checksum.SHA256, "DATA"), nil)
 		}, errs.Invalid, object.BadDigest},
-		"broken trailer":        {func(in *object.PutInput) { in.Checksums = trailer(checksum.SHA256, "", errReader) }, errs.Invalid, object.IncompleteBody},
-		"delete-only condition": {func(in *object.PutInput) { n := int64(1); in.Conditions.IfMatchSize = &n }, errs.Invalid, object.InvalidRequest},
+		"broken trailer": {func(in *object.PutInput) {
+			in.Checksums = trailer(checksum.SHA256, "", errReader)
+		}, errs.Invalid, object.IncompleteBody},
+		"delete-only condition": {func(in *object.PutInput) { n := int64(1); in.Conditions.IfMatchSize = &n },
+			errs.Invalid, object.InvalidRequest},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := &object.PutInput{Bucket: "bkt", Key: "key/" + name, Body: strings.NewReader("data"), Size: 4}
@@ -135,7 +175,10 @@ func TestChecksumsAreKept(t *testing.T) {
 	for _, a := range checksum.Algorithms() {
 		for _, n := range []int{5, 50_000} {
 			data := body(n, n)
-			in := &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(n), Checksums: []object.ChecksumSpec{{Algorithm: a}}}
+			in := &object.PutInput{
+				Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(n),
+				Checksums: []object.ChecksumSpec{{Algorithm: a}},
+			}
 			res, err := w.Put(ctx, alice, in)
 			testutil.Must(t, err)
 			got := w.wantBody("bkt", "k", "", data)
@@ -177,8 +220,11 @@ func TestReadConditions(t *testing.T) {
 		{"modified after all", object.ReadConditions{IfUnmodifiedSince: past}, errs.Precondition},
 		{"match beats unmodified", object.ReadConditions{IfMatch: []string{res.ETag}, IfUnmodifiedSince: past}, 0},
 		{"none match beats modified", object.ReadConditions{IfNoneMatch: []string{"x"}, IfModifiedSince: future}, 0},
-		{"none match hit beats modified", object.ReadConditions{IfNoneMatch: []string{res.ETag}, IfModifiedSince: past}, errs.NotModified},
-		{"both directions", object.ReadConditions{IfMatch: []string{res.ETag}, IfNoneMatch: []string{res.ETag}}, errs.NotModified},
+		{"none match hit beats modified", object.ReadConditions{IfNoneMatch: []string{res.ETag}, IfModifiedSince: past},
+			errs.NotModified},
+		{"both directions", object.ReadConditions{
+			IfMatch: []string{res.ETag}, IfNoneMatch: []string{res.ETag},
+		}, errs.NotModified},
 	} {
 		_, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "key", Conditions: c.cond})
 		if got := errs.KindOf(err); err == nil && c.kind != 0 || err != nil && got != c.kind {
@@ -188,7 +234,9 @@ func TestReadConditions(t *testing.T) {
 		if c.kind == errs.NotModified && (!errors.As(err, &e) || e.Detail["ETag"] != res.ETag) {
 			t.Errorf("%s: detail %+v, want the object's ETag", c.name, e)
 		}
-		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcConditions: c.cond, Bucket: "bkt", Key: "copy"})
+		_, err = w.Copy(ctx, alice, &object.CopyInput{
+			SrcBucket: "bkt", SrcKey: "key", SrcConditions: c.cond, Bucket: "bkt", Key: "copy",
+		})
 		if c.kind == 0 {
 			testutil.Must(t, err)
 		} else {
@@ -229,7 +277,8 @@ func TestRangeReads(t *testing.T) {
 		}
 		testutil.Must(t, err)
 		if string(data) != c.want || !res.Partial || (res.Checksums != nil) != (len(data) == 10) {
-			t.Errorf("Get of range %+v = %q, %+v, want the partial body %q, with checksums only for the whole object", c.r, data, res, c.want)
+			t.Errorf("Get of range %+v = %q, %+v, want the partial body %q, with checksums only for the whole object",
+				c.r, data, res, c.want)
 		}
 	}
 
@@ -239,9 +288,13 @@ func TestRangeReads(t *testing.T) {
 	if err != nil || string(data) != "0123456789" || !res.Partial {
 		t.Errorf("part 1: %q %+v %v, want the whole body as a partial result", data, res, err)
 	}
-	_, _, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1, Range: object.Range{Kind: object.RangeFrom}})
+	_, _, err = w.getIn(&object.GetInput{
+		Bucket: "bkt", Key: "key", PartNumber: 1, Range: object.Range{Kind: object.RangeFrom},
+	})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
-	data, res, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "empty", Range: object.Range{Kind: object.RangeSuffix, Last: 1}})
+	data, res, err = w.getIn(&object.GetInput{
+		Bucket: "bkt", Key: "empty", Range: object.Range{Kind: object.RangeSuffix, Last: 1},
+	})
 	if err != nil || len(data) != 0 || res.Partial {
 		t.Errorf("suffix range of an empty object: %d bytes, %+v, %v", len(data), res, err)
 	}
@@ -305,7 +358,10 @@ func TestOperationsRequirePermission(t *testing.T) {
 	calls := map[string]func() error{
 		"s3:GetObject":        func() error { _, _, err := w.get("bkt", "key", ""); return err },
 		"s3:GetObjectVersion": func() error { _, _, err := w.get("bkt", "key", "null"); return err },
-		"s3:PutObject":        func() error { _, err := w.tryPut("bkt", "key", nil, object.WriteConditions{}); return err },
+		"s3:PutObject": func() error {
+			_, err := w.tryPut("bkt", "key", nil, object.WriteConditions{})
+			return err
+		},
 		"s3:DeleteObject": func() error {
 			_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"})
 			return err
@@ -319,14 +375,23 @@ func TestOperationsRequirePermission(t *testing.T) {
 			_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "new"})
 			return err
 		},
-		"s3:DeleteBucket":         func() error { return w.Buckets.DeleteBucket(ctx, alice, "bkt") },
-		"s3:ListAllMyBuckets":     func() error { _, err := w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{}); return err },
-		"s3:GetBucketTagging":     func() error { _, err := w.Buckets.BucketTagging(ctx, alice, "bkt"); return err },
-		"s3:PutBucketTagging":     func() error { return w.Buckets.PutBucketTagging(ctx, alice, "bkt", nil) },
-		"s3:GetObjectTagging":     func() error { _, _, err := w.Tagging(ctx, alice, "bkt", "key", ""); return err },
-		"s3:PutObjectTagging":     func() error { _, err := w.PutTagging(ctx, alice, "bkt", "key", "", nil); return err },
-		"s3:DeleteObjectTagging":  func() error { _, err := w.DeleteTagging(ctx, alice, "bkt", "key", ""); return err },
-		"s3:GetObjectAttributes":  func() error { _, err := w.Attributes(ctx, alice, "bkt", "key", "", 10, 0, nil); return err },
+		"s3:DeleteBucket": func() error { return w.Buckets.DeleteBucket(ctx, alice, "bkt") },
+		"s3:ListAllMyBuckets": func() error {
+			_, err := w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{})
+			return err
+		},
+		"s3:GetBucketTagging": func() error { _, err := w.Buckets.BucketTagging(ctx, alice, "bkt"); return err },
+		"s3:PutBucketTagging": func() error { return w.Buckets.PutBucketTagging(ctx, alice, "bkt", nil) },
+		"s3:GetObjectTagging": func() error { _, _, err := w.Tagging(ctx, alice, "bkt", "key", ""); return err },
+		"s3:PutObjectTagging": func() error {
+			_, err := w.PutTagging(ctx, alice, "bkt", "key", "", nil)
+			return err
+		},
+		"s3:DeleteObjectTagging": func() error { _, err := w.DeleteTagging(ctx, alice, "bkt", "key", ""); return err },
+		"s3:GetObjectAttributes": func() error {
+			_, err := w.Attributes(ctx, alice, "bkt", "key", "", 10, 0, nil)
+			return err
+		},
 		"s3:AbortMultipartUpload": func() error { return w.Uploads.AbortUpload(ctx, alice, "bkt", "key", "x") },
 		"s3:ListMultipartUploadParts": func() error {
 			_, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: "x"})
@@ -337,7 +402,9 @@ func TestOperationsRequirePermission(t *testing.T) {
 			return err
 		},
 		"s3:GetBucketVersioning": func() error { _, err := w.Configs.BucketVersioning(ctx, alice, "bkt"); return err },
-		"s3:PutBucketVersioning": func() error { return w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled) },
+		"s3:PutBucketVersioning": func() error {
+			return w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled)
+		},
 	}
 	for action, call := range calls {
 		w.rules.set(action)
@@ -346,7 +413,9 @@ func TestOperationsRequirePermission(t *testing.T) {
 	w.rules.set("s3:GetObject")
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", Bucket: "bkt", Key: "copy"})
 	wantErr(t, err, errs.Denied, "AccessDenied")
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", Conditions: object.WriteConditions{IfMatch: "x"}})
+	_, err = w.Delete(ctx, alice, &object.DeleteInput{
+		Bucket: "bkt", Key: "key", Conditions: object.WriteConditions{IfMatch: "x"},
+	})
 	wantErr(t, err, errs.Denied, "AccessDenied")
 	// Without the permission to list the bucket, a request must not reveal which keys exist.
 	w.rules.set("s3:ListBucket")

@@ -41,8 +41,8 @@ var (
 )
 
 func principal(account string) iam.Principal {
-	return iam.Principal{AccountID: account, CanonicalID: strings.Repeat(account[:1], 64), DisplayName: "acct-" + account[:3],
-		ARN: "arn:aws:iam::" + account + ":root", Root: true}
+	return iam.Principal{AccountID: account, CanonicalID: strings.Repeat(account[:1], 64),
+		DisplayName: "acct-" + account[:3], ARN: "arn:aws:iam::" + account + ":root", Root: true}
 }
 
 // rules allows everything to the owner of a resource, except for the actions that a test forbids.
@@ -61,7 +61,8 @@ func (r *rules) Authorize(_ context.Context, q iam.Request) error {
 		r.asked = map[string]int{}
 	}
 	r.asked[q.Action+" "+q.Resource]++
-	if r.forbid[q.Action] || q.Principal.AccountID == "" || q.ResourceAccount != "" && q.ResourceAccount != q.Principal.AccountID {
+	if r.forbid[q.Action] || q.Principal.AccountID == "" ||
+		q.ResourceAccount != "" && q.ResourceAccount != q.Principal.AccountID {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}
 	return nil
@@ -134,7 +135,9 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 	st, err := local.Open(kc)
 	testutil.Must(t, err)
 	w.store = st
-	w.dev, err = blob.Open(ctx, blob.Options{FS: fs, Dir: "dev", Device: 1, Reserve: -1, SegmentSize: 96 << 20, Preallocate: 1 << 20})
+	w.dev, err = blob.Open(ctx, blob.Options{
+		FS: fs, Dir: "dev", Device: 1, Reserve: -1, SegmentSize: 96 << 20, Preallocate: 1 << 20,
+	})
 	testutil.Must(t, err)
 	b, err := ring.New(ring.Config{Power: 6, Replicas: 1, Window: time.Hour})
 	testutil.Must(t, err)
@@ -142,7 +145,8 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 	testutil.Must(t, err)
 	r, _, err := b.Build(time.Unix(1, 0), 1)
 	testutil.Must(t, err)
-	w.pool, err = blobpool.New(blobpool.DefaultConfig(), r, map[blobref.DeviceID]blobpool.Device{1: blobpool.Local{Device: w.dev}})
+	w.pool, err = blobpool.New(blobpool.DefaultConfig(), r,
+		map[blobref.DeviceID]blobpool.Device{1: blobpool.Local{Device: w.dev}})
 	testutil.Must(t, err)
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{7}, iam.KeySize))
 	testutil.Must(t, err)
@@ -173,7 +177,8 @@ func (w *world) close() {
 	}
 }
 
-// collect runs the collector for everything that is due and then removes orphans. It returns the number of remaining blobs.
+// collect runs the collector for everything that is due and then removes orphans. It returns the number of remaining
+// blobs.
 func (w *world) collect(grace time.Duration) (left int) {
 	w.t.Helper()
 	cfg := repair.DefaultConfig()
@@ -214,7 +219,9 @@ func (w *world) put(bucket, key string, data []byte) *object.PutResult {
 }
 
 func (w *world) tryPut(bucket, key string, data []byte, c object.WriteConditions) (*object.PutResult, error) {
-	return w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: key, Body: bytes.NewReader(data), Size: int64(len(data)), Conditions: c})
+	return w.Put(ctx, alice, &object.PutInput{
+		Bucket: bucket, Key: key, Body: bytes.NewReader(data), Size: int64(len(data)), Conditions: c,
+	})
 }
 
 func (w *world) get(bucket, key, version string) ([]byte, *object.GetResult, error) {

@@ -9,12 +9,16 @@ import (
 )
 
 // Tagging returns the tags of an object and the version they belong to.
-func (s *Service) Tagging(ctx context.Context, who iam.Principal, bucket, key, versionID string) ([]tagging.Tag, string, error) {
+func (s *Service) Tagging(
+	ctx context.Context, who iam.Principal, bucket, key, versionID string,
+) ([]tagging.Tag, string, error) {
 	tags, version, err := s.tagging(ctx, &who, bucket, key, versionID)
 	return tags, version, failed("object.Tagging", key, err)
 }
 
-func (s *Service) tagging(ctx context.Context, who *iam.Principal, bucket, key, version string) ([]tagging.Tag, string, error) {
+func (s *Service) tagging(
+	ctx context.Context, who *iam.Principal, bucket, key, version string,
+) ([]tagging.Tag, string, error) {
 	b, f, err := s.access.authorizeObject(ctx, who, bucket, accessRequest{
 		action: byVersion(version, actGetObjectTagging, actGetVersionTagging), key: key, version: version,
 	}, nil)
@@ -25,7 +29,9 @@ func (s *Service) tagging(ctx context.Context, who *iam.Principal, bucket, key, 
 }
 
 // PutTagging replaces the tags of an object and returns the version they belong to.
-func (s *Service) PutTagging(ctx context.Context, who iam.Principal, bucket, key, versionID string, tags []tagging.Tag) (string, error) {
+func (s *Service) PutTagging(
+	ctx context.Context, who iam.Principal, bucket, key, versionID string, tags []tagging.Tag,
+) (string, error) {
 	action := byVersion(versionID, actPutObjectTagging, actPutVersionTagging)
 	version, err := s.setTags(ctx, &who, action, bucket, key, versionID, tags)
 	return version, failed("object.PutTagging", key, err)
@@ -46,8 +52,12 @@ func byVersion(version, current, noncurrent string) string {
 }
 
 // setTags replaces the tags of a version. The version ID and the modification time do not change.
-func (s *Service) setTags(ctx context.Context, who *iam.Principal, action, bucket, key, version string, tags []tagging.Tag) (string, error) {
-	b, err := s.access.authorizeBucketFor(ctx, who, bucket, accessRequest{action: action, key: key, version: version, context: requestTags(tags)})
+func (s *Service) setTags(
+	ctx context.Context, who *iam.Principal, action, bucket, key, version string, tags []tagging.Tag,
+) (string, error) {
+	b, err := s.access.authorizeBucketFor(ctx, who, bucket, accessRequest{
+		action: action, key: key, version: version, context: requestTags(tags),
+	})
 	if err != nil {
 		return "", err
 	}

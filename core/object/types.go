@@ -61,8 +61,8 @@ type Bucket struct {
 // Headers has the content headers of an object. They are returned exactly as the client sent them.
 type Headers = rows.Headers
 
-// Checksum is a stored or computed checksum. Value is in base64; if the checksum is composite, "-" and the number of parts
-// follow.
+// Checksum is a stored or computed checksum. Value is in base64; if the checksum is composite, "-" and the number of
+// parts follow.
 type Checksum struct {
 	Algorithm checksum.Algorithm
 	Type      checksum.Type // full object or composite
@@ -72,8 +72,9 @@ type Checksum struct {
 // ChecksumSpec says which checksum of a body to compute, and what it must be if that is known.
 type ChecksumSpec struct {
 	Algorithm checksum.Algorithm
-	Value     string                 // base64; "" if it follows in a trailer, or if the checksum is only to be computed
-	Trailer   func() (string, error) // returns the value in the trailer, after the end of the body; nil if there is none
+	Value     string // base64; "" if it follows in a trailer, or if the checksum is only to be computed
+	// returns the value in the trailer, after the end of the body; nil if there is none
+	Trailer func() (string, error)
 }
 
 // WriteConditions are the conditions of a write or a delete. The zero value has none. ETags are without quotes.
@@ -108,13 +109,14 @@ type Info struct {
 	Metadata     []Meta
 	Tags         []tagging.Tag
 	Checksums    []Checksum
-	PartsCount   int                  // number of parts it was uploaded in; 0 if it was not uploaded in parts
-	Multipart    bool                 // created by CompleteMultipartUpload
-	Lock         ObjectLock           // without the fields that the caller may not see
-	Expires      *bucketconfig.Expiry // expiration by lifecycle rules; only for a read of the current version without a version ID
-	Replication  ReplicationStatus
-	Restore      *Restore // state of the restore of an archived version
-	Encryption   EncryptionInfo
+	PartsCount   int        // number of parts it was uploaded in; 0 if it was not uploaded in parts
+	Multipart    bool       // created by CompleteMultipartUpload
+	Lock         ObjectLock // without the fields that the caller may not see
+	// expiration by lifecycle rules; only for a read of the current version without a version ID
+	Expires     *bucketconfig.Expiry
+	Replication ReplicationStatus
+	Restore     *Restore // state of the restore of an archived version
+	Encryption  EncryptionInfo
 }
 
 // PutInput is the input of Put.
@@ -206,10 +208,11 @@ type DeleteResult struct {
 // CopyInput is the input of Copy and UploadPartCopy.
 type CopyInput struct {
 	SrcBucket, SrcKey, SrcVersionID string
-	forReplica                      bool // the copy is a replica: the source is authorized, may be archived, and may have any size
-	SrcConditions                   ReadConditions
-	SrcRange                        Range // UploadPartCopy only
-	SrcCustomer                     *CustomerKey
+	// the copy is a replica: the source is authorized, may be archived, and may have any size
+	forReplica    bool
+	SrcConditions ReadConditions
+	SrcRange      Range // UploadPartCopy only
+	SrcCustomer   *CustomerKey
 
 	Bucket, Key       string
 	UploadID          string // UploadPartCopy only
@@ -225,7 +228,8 @@ type CopyInput struct {
 	ACL               ACLInput           // never copied from the source
 	ChecksumAlgorithm checksum.Algorithm // checksum.None: use the algorithm of the source
 	Conditions        WriteConditions
-	Encryption        Encryption // the source's encryption is never used; for UploadPartCopy, only the customer's key counts
+	// the source's encryption is never used; for UploadPartCopy, only the customer's key counts
+	Encryption Encryption
 }
 
 // CopyResult is the result of a copy.

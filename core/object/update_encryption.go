@@ -30,8 +30,12 @@ func (s *Service) UpdateEncryption(ctx context.Context, who iam.Principal, in *U
 }
 
 func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *UpdateEncryptionInput) error {
-	keys := map[string][]string{"s3:x-amz-server-side-encryption": {"aws:kms"}, "s3:x-amz-server-side-encryption-aws-kms-key-id": {in.KeyARN}}
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys})
+	keys := map[string][]string{
+		"s3:x-amz-server-side-encryption": {"aws:kms"}, "s3:x-amz-server-side-encryption-aws-kms-key-id": {in.KeyARN},
+	}
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{
+		action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys,
+	})
 	if err != nil {
 		return err
 	}
@@ -45,13 +49,15 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
 	k, err := s.kms.Resolve(ctx, b.Owner.AccountID, in.KeyARN)
-	foreignKeyMissing := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN) // refused like a key that exists
+	// refused like a key that exists
+	foreignKeyMissing := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN)
 	if err != nil && !foreignKeyMissing {
 		return err
 	}
 	if foreignKeyMissing || k.Account != b.Owner.AccountID && !k.Shared {
-		return errs.New(errs.Denied, AccessDenied, "The AWS KMS key in the request must be owned by the same account as the bucket. "+
-			"Modify the request to specify a KMS key from the same account, and then try again.")
+		return errs.New(errs.Denied, AccessDenied,
+			"The AWS KMS key in the request must be owned by the same account as the bucket. "+
+				"Modify the request to specify a KMS key from the same account, and then try again.")
 	}
 	of := objectName{b.Name, in.Key}
 	for _, action := range [...]string{actEncrypt, actGenerateDataKey, actReEncryptTo} {
@@ -69,7 +75,8 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 			if err != nil {
 				return err
 			}
-			if err := s.keyring.allowKey(ctx, who, actReEncryptFrom, old, of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
+			if err := s.keyring.allowKey(ctx, who, actReEncryptFrom, old,
+				of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
 				return err
 			}
 		}
@@ -83,20 +90,22 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 	})
 }
 
-// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are those of the API
-// reference.
+// mayUpdateEncryption returns an error if the encryption of an object cannot be changed. The messages are those of the
+// API reference.
 func (tx *keyTx) mayUpdateEncryption(d *rows.Detail) error {
 	switch EncryptionMethod(d.Enc) {
 	case EncryptNone:
 		return invalidRequest("The UpdateObjectEncryption operation doesn't supported unencrypted source objects. " +
 			"Only source objects encrypted with SSE-S3 or SSE-KMS are supported.")
 	case EncryptKMSTwice, EncryptCustomer:
-		return invalidRequest("The UpdateObjectEncryption operation doesn't support source objects with the encryption type DSSE-KMS or SSE-C. " +
+		return invalidRequest("The UpdateObjectEncryption operation doesn't support source objects with the " +
+			"encryption type DSSE-KMS or SSE-C. " +
 			"Only source objects encrypted with SSE-S3 or SSE-KMS are supported.")
 	}
 	if l := lockOf(d); l.Hold == HoldOn || l.Retention.active(tx.now) {
 		return errs.New(errs.Denied, AccessDenied,
-			"The encryption type for the specified object can\u2019t be updated because that object is protected by S3 Object Lock.")
+			"The encryption type for the specified object can\u2019t be updated because that object is protected by "+
+				"S3 Object Lock.")
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 )
 
 // TestUpdateEncryption checks that UpdateObjectEncryption only encrypts the data key of an object with another key. The
-// data, the ETag and the times must not change, however the object is stored. The errors are those in the API reference of
-// UpdateObjectEncryption, including AccessDenied.
+// data, the ETag and the times must not change, however the object is stored. The errors are those in the API reference
+// of UpdateObjectEncryption, including AccessDenied.
 func TestUpdateEncryption(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs, smallBlobs)
@@ -31,10 +31,13 @@ func TestUpdateEncryption(t *testing.T) {
 	foreign, err := w.keys.CreateKey(ctx, kms.NewKey{Account: bob.AccountID})
 	testutil.Must(t, err)
 	update := func(name, version, arn string) error {
-		return w.UpdateEncryption(ctx, alice, &object.UpdateEncryptionInput{Bucket: "lck", Key: name, VersionID: version, KeyARN: arn})
+		return w.UpdateEncryption(ctx, alice,
+			&object.UpdateEncryptionInput{Bucket: "lck", Key: name, VersionID: version, KeyARN: arn})
 	}
 	put := func(name string, n int, enc object.Encryption) *object.PutResult {
-		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: name, Body: bytes.NewReader(body(n, n)), Size: int64(n), Encryption: enc})
+		res, err := w.Put(ctx, alice, &object.PutInput{
+			Bucket: "lck", Key: name, Body: bytes.NewReader(body(n, n)), Size: int64(n), Encryption: enc,
+		})
 		testutil.Must(t, err)
 		return res
 	}
@@ -45,11 +48,17 @@ func TestUpdateEncryption(t *testing.T) {
 	}
 	older := put("older", 3000, methods["SSE-KMS"])
 	put("older", 10, methods["SSE-S3"])
-	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "parts", Encryption: methods["SSE-S3"]})
+	u, err := w.Uploads.CreateUpload(ctx, alice,
+		&object.CreateUploadInput{Bucket: "lck", Key: "parts", Encryption: methods["SSE-S3"]})
 	testutil.Must(t, err)
-	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)), Size: 4000})
+	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{
+		Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)),
+		Size: 4000,
+	})
 	testutil.Must(t, err)
-	created["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+	created["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{
+		Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}},
+	})
 	testutil.Must(t, err)
 	data := map[string][]byte{"parts": body(7, 4000)}
 	for name, n := range sizes {
@@ -66,12 +75,15 @@ func TestUpdateEncryption(t *testing.T) {
 	defer w.close()
 	for name, want := range data {
 		got := w.wantBody("lck", name, "", want)
-		if got.ETag != created[name].ETag || got.VersionID != created[name].VersionID || !got.LastModified.Equal(created[name].LastModified) ||
+		if got.ETag != created[name].ETag || got.VersionID != created[name].VersionID ||
+			!got.LastModified.Equal(created[name].LastModified) ||
 			got.Encryption.Method != object.EncryptKMS || got.Encryption.KeyID != other.ARN {
-			t.Errorf("%s after the update = %+v, want the new KMS key with the ETag, version and time of %+v", name, got.Info, created[name])
+			t.Errorf("%s after the update = %+v, want the new KMS key with the ETag, version and time of %+v", name,
+				got.Info, created[name])
 		}
 	}
-	if got := w.wantBody("lck", "older", older.VersionID, body(3000, 3000)); got.Encryption.KeyID != key.ARN || got.ETag != older.ETag {
+	if got := w.wantBody("lck", "older", older.VersionID, body(3000, 3000)); got.Encryption.KeyID != key.ARN ||
+		got.ETag != older.ETag {
 		t.Errorf("older version = %+v, want the new KMS key and an unchanged ETag", got.Info)
 	}
 	_, err = w.keys.SetEnabled(ctx, alice.AccountID, other.ID, false)
@@ -80,7 +92,9 @@ func TestUpdateEncryption(t *testing.T) {
 		t.Error("the object was read although its KMS key is disabled")
 	}
 
-	for name, enc := range map[string]object.Encryption{"none": {}, "twice": methods["DSSE-KMS"], "customer": methods["SSE-C"]} {
+	for name, enc := range map[string]object.Encryption{
+		"none": {}, "twice": methods["DSSE-KMS"], "customer": methods["SSE-C"],
+	} {
 		put(name, 10, enc)
 		if err := update(name, "", key.ARN); errs.ReasonOf(err) != object.InvalidRequest {
 			t.Errorf("updating the encryption of %s: got %v, want InvalidRequest", name, err)
@@ -88,7 +102,8 @@ func TestUpdateEncryption(t *testing.T) {
 	}
 	put("k", 10, methods["SSE-S3"])
 	wantErr(t, update("k", "", foreign.ARN), errs.Denied, object.AccessDenied)
-	wantErr(t, update("k", "", foreign.ARN[:len(foreign.ARN)-12]+"000000000000"), errs.Denied, object.AccessDenied) // does not exist
+	// does not exist
+	wantErr(t, update("k", "", foreign.ARN[:len(foreign.ARN)-12]+"000000000000"), errs.Denied, object.AccessDenied)
 	for _, action := range []string{"s3:UpdateObjectEncryption", "kms:Encrypt", "kms:GenerateDataKey"} {
 		w.rules.set(action)
 		wantErr(t, update("k", "", key.ARN), errs.Denied, "AccessDenied")
@@ -101,14 +116,16 @@ func TestUpdateEncryption(t *testing.T) {
 	}
 }
 
-// onlyKey refuses UpdateObjectEncryption unless the condition keys name one KMS key, as a policy with StringNotEquals does.
+// onlyKey refuses UpdateObjectEncryption unless the condition keys name one KMS key, as a policy with StringNotEquals
+// does.
 type onlyKey struct {
 	*rules
 	arn *string
 }
 
 func (o onlyKey) Authorize(ctx context.Context, r iam.Request) error {
-	if r.Action == "s3:UpdateObjectEncryption" && !slices.Contains(r.Context["s3:x-amz-server-side-encryption-aws-kms-key-id"], *o.arn) {
+	if r.Action == "s3:UpdateObjectEncryption" &&
+		!slices.Contains(r.Context["s3:x-amz-server-side-encryption-aws-kms-key-id"], *o.arn) {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}
 	return o.rules.Authorize(ctx, r)
@@ -119,7 +136,9 @@ func TestPoliciesSeeTheNewKey(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.IAM = onlyKey{c.IAM.(*rules), &allowed} })
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
 	testutil.Must(t, err)
-	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(nil), Encryption: methods["SSE-S3"]})
+	_, err = w.Put(ctx, alice, &object.PutInput{
+		Bucket: "bkt", Key: "k", Body: bytes.NewReader(nil), Encryption: methods["SSE-S3"],
+	})
 	testutil.Must(t, err)
 	key, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
 	testutil.Must(t, err)

@@ -44,7 +44,8 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	if u.Requested {
 		for _, spec := range in.Checksums {
 			if spec.Algorithm != u.algorithm() {
-				return nil, invalidRequest("Checksum Type mismatch occurred, expected checksum Type: %s, actual checksum Type: %s",
+				return nil, invalidRequest("Checksum Type mismatch occurred, expected checksum Type: "+
+					"%s, actual checksum Type: %s",
 					strings.ToLower(u.algorithm().String()), strings.ToLower(spec.Algorithm.String()))
 			}
 		}
@@ -63,14 +64,18 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	}
 	if !u.Requested { // the default checksum is stored, but the response has it only if the client asked for one
 		res.Checksums = slices.DeleteFunc(res.Checksums, func(c Checksum) bool {
-			return !slices.ContainsFunc(in.Checksums, func(spec ChecksumSpec) bool { return spec.Algorithm == c.Algorithm })
+			return !slices.ContainsFunc(in.Checksums, func(spec ChecksumSpec) bool {
+				return spec.Algorithm == c.Algorithm
+			})
 		})
 	}
 	return res, nil
 }
 
 // UploadKey decrypts the data key of an upload; nil if the upload is not encrypted.
-func (kr *keyring) uploadKey(ctx context.Context, who *iam.Principal, of objectName, u *upload, customer *CustomerKey) (*kms.DataKey, error) {
+func (kr *keyring) uploadKey(
+	ctx context.Context, who *iam.Principal, of objectName, u *upload, customer *CustomerKey,
+) (*kms.DataKey, error) {
 	if err := u.admitCustomer(customer); err != nil {
 		return nil, err
 	}
@@ -89,11 +94,14 @@ func (u *upload) admitCustomer(customer *CustomerKey) error {
 		case customer == nil:
 			return nil
 		case u.Detail.Enc == uint8(EncryptNone):
-			return invalidRequest("The multipart upload initiate did not request encryption. Please resend the request without sending encryption parameters.")
+			return invalidRequest("The multipart upload initiate did not request encryption. " +
+				"Please resend the request without sending encryption parameters.")
 		}
-		return invalidRequest("The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
+		return invalidRequest("The multipart upload initiate requested encryption. " +
+			"Subsequent part requests must include the appropriate encryption parameters.")
 	case customer == nil:
-		return invalidRequest("The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
+		return invalidRequest("The multipart upload initiate requested encryption. " +
+			"Subsequent part requests must include the appropriate encryption parameters.")
 	default:
 		if _, err := openCustomer(&u.Detail, customer); err != nil {
 			return invalidRequest("The provided encryption parameters did not match the ones used originally.")
@@ -109,9 +117,11 @@ func checkPartNumber(n int) error {
 	return nil
 }
 
-// storePart stores a body as a part, and encrypts it if sealKey is not nil. Its commit is conditioned on the upload, and
-// changes the upload's epoch. A concurrent CompleteUpload is conditioned on the epoch, and so notices the new part.
-func (s *UploadService) storePart(ctx context.Context, b *bucket, key string, u *upload, number int, src *bodySource, sealKey *kms.DataKey) (*PutResult, error) {
+// storePart stores a body as a part, and encrypts it if sealKey is not nil. Its commit is conditioned on the upload,
+// and changes the upload's epoch. A concurrent CompleteUpload is conditioned on the epoch, and so notices the new part.
+func (s *UploadService) storePart(
+	ctx context.Context, b *bucket, key string, u *upload, number int, src *bodySource, sealKey *kms.DataKey,
+) (*PutResult, error) {
 	p := rows.UploadedPart{WriteID: rows.NewVersionID(time.Now(), rows.VersionID{})}
 	if sealKey != nil {
 		src.cipher = newBodyCipher(sealKey, p.WriteID, encryptionLayers(&u.Detail))
@@ -180,11 +190,15 @@ func (s *UploadService) AbortUpload(ctx context.Context, who iam.Principal, buck
 }
 
 // AbortUploadOf is like AbortUpload. But unless initiated is zero, the upload must have been created in that second.
-func (s *UploadService) AbortUploadOf(ctx context.Context, who iam.Principal, bucket, key, uploadID string, initiated time.Time) error {
+func (s *UploadService) AbortUploadOf(
+	ctx context.Context, who iam.Principal, bucket, key, uploadID string, initiated time.Time,
+) error {
 	return failed("object.AbortUpload", key, s.abortUpload(ctx, &who, bucket, key, uploadID, initiated))
 }
 
-func (s *UploadService) abortUpload(ctx context.Context, who *iam.Principal, bucketName, key, uploadID string, initiated time.Time) error {
+func (s *UploadService) abortUpload(
+	ctx context.Context, who *iam.Principal, bucketName, key, uploadID string, initiated time.Time,
+) error {
 	b, err := s.access.authorizeBucket(ctx, who, actAbortUpload, bucketName, key)
 	if err != nil {
 		return err

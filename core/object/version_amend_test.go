@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestVersionUpdateRacesSafelyWithDelete changes a version while it is deleted. A deleted version must not exist again, and a delete must
-// fail if a lock was acknowledged before it.
+// TestVersionUpdateRacesSafelyWithDelete changes a version while it is deleted. A deleted version must not exist again,
+// and a delete must fail if a lock was acknowledged before it.
 func TestVersionUpdateRacesSafelyWithDelete(t *testing.T) {
 	w := lockWorld(t)
 	for i := range 60 {
@@ -37,8 +37,8 @@ func TestVersionUpdateRacesSafelyWithDelete(t *testing.T) {
 	}
 }
 
-// TestVersionsOfOneKeyCanBeDeletedConcurrently checks that all versions of a key can be deleted at the same time, although a delete can make
-// another version the current one while requests look for it.
+// TestVersionsOfOneKeyCanBeDeletedConcurrently checks that all versions of a key can be deleted at the same time,
+// although a delete can make another version the current one while requests look for it.
 func TestVersionsOfOneKeyCanBeDeletedConcurrently(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
@@ -50,7 +50,8 @@ func TestVersionsOfOneKeyCanBeDeletedConcurrently(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, id := range append(ids, res.VersionID) {
 			wg.Go(func() {
-				if _, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: id}); err != nil {
+				if _, err := w.Delete(ctx, alice,
+					&object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: id}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -64,7 +65,8 @@ func TestVersionsOfOneKeyCanBeDeletedConcurrently(t *testing.T) {
 	}
 }
 
-// TestListVersionsContinuesAfterDeletedMarker checks that a page is complete if its marker is a version that has been deleted since.
+// TestListVersionsContinuesAfterDeletedMarker checks that a page is complete if its marker is a version that has been
+// deleted since.
 func TestListVersionsContinuesAfterDeletedMarker(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
@@ -94,7 +96,9 @@ func TestListVersionsContinuesAfterDeletedMarker(t *testing.T) {
 		t.Errorf("listed %d versions, then UsageOf = %+v, %v, want 5 versions and zero usage", seen, u, err)
 	}
 	for _, in := range []*object.ListVersionsInput{
-		{Bucket: "bkt", VersionIDMarker: "null", MaxKeys: 1}, {Bucket: "bkt", KeyMarker: "a", VersionIDMarker: "x", MaxKeys: 1}, {Bucket: "bkt", MaxKeys: -1},
+		{Bucket: "bkt", VersionIDMarker: "null", MaxKeys: 1}, {
+			Bucket: "bkt", KeyMarker: "a", VersionIDMarker: "x", MaxKeys: 1,
+		}, {Bucket: "bkt", MaxKeys: -1},
 	} {
 		_, err := w.ListVersions(ctx, alice, in)
 		wantErr(t, err, errs.Invalid, object.InvalidArgument)

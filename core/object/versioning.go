@@ -13,7 +13,8 @@ import (
 func (s *ConfigService) BucketVersioning(ctx context.Context, who iam.Principal, bucket string) (Versioning, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actGetVersioning, bucket, "")
 	if err == nil {
-		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		// the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings)
 	}
 	if err != nil {
 		return VersioningOff, failed("object.BucketVersioning", bucket, err)
@@ -21,8 +22,8 @@ func (s *ConfigService) BucketVersioning(ctx context.Context, who iam.Principal,
 	return b.Versioning, nil
 }
 
-// SetVersioning enables or suspends versioning. The state is in the row that all writes are conditioned on, so it applies to
-// every write that commits after this.
+// SetVersioning enables or suspends versioning. The state is in the row that all writes are conditioned on, so it
+// applies to every write that commits after this.
 func (s *ConfigService) SetVersioning(ctx context.Context, who iam.Principal, bucket string, v Versioning) error {
 	return failed("object.SetVersioning", bucket, s.setVersioning(ctx, &who, bucket, v))
 }
@@ -37,13 +38,16 @@ func (s *ConfigService) setVersioning(ctx context.Context, who *iam.Principal, n
 	}
 	// Replication needs versioning, and would stop without notice.
 	if v == VersioningSuspended && b.settings.replicate != nil {
-		return errs.New(errs.Conflict, InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change "+
-			"the versioning state. To change the versioning state, first delete the replication configuration.").On(name)
+		return errs.New(errs.Conflict, InvalidBucketState,
+			"A replication configuration is present on this bucket, so you cannot change "+
+				"the versioning state. To change the versioning state, first delete the replication configuration.").
+			On(name)
 	}
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Lock.Enabled && v != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
-				"An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.").On(name)
+				"An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.").
+				On(name)
 		}
 		p := b.stateRecord()
 		p.Versioning = uint8(v)

@@ -21,8 +21,8 @@ import (
 // A key has at most one null version. The record of the current version has the version ID of a noncurrent null version
 // (NullBelow). So no scan is needed to replace it.
 
-// assignVersionID sets the version ID and the time of the version that the transaction writes. The ID is newer than those of
-// all other versions of the key.
+// assignVersionID sets the version ID and the time of the version that the transaction writes. The ID is newer than
+// those of all other versions of the key.
 func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 	after := rows.VersionID{}
 	if tx.cur != nil {
@@ -38,7 +38,8 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 	}
 }
 
-// write makes r the current version, according to the versioning state of the bucket. The caller adds the rows of its body.
+// write makes r the current version, according to the versioning state of the bucket. The caller adds the rows of its
+// body.
 func (tx *keyTx) write(r *record) error {
 	if err := tx.lock(r); err != nil {
 		return err
@@ -93,8 +94,8 @@ func (tx *keyTx) archive() {
 	tx.batch.Put(rows.VersionKey(tx.b.ID, tx.key, tx.cur.ID), tx.raw)
 }
 
-// deleteOldNullVersion deletes the noncurrent null version if there is one. It returns an error if the principal may not
-// replace it.
+// deleteOldNullVersion deletes the noncurrent null version if there is one. It returns an error if the principal may
+// not replace it.
 func (tx *keyTx) deleteOldNullVersion(id rows.VersionID, who *iam.Principal, action string) error {
 	if id.IsZero() {
 		return nil
@@ -153,8 +154,8 @@ func (tx *keyTx) removeNoncurrent(id rows.VersionID, check func(r *record) error
 	return r, true, tx.releaseVersion(r)
 }
 
-// latestNoncurrent returns the newest noncurrent version; nil if there is none. The result stays valid until the commit: if
-// another version became noncurrent, the current version has changed, too, and the commit fails.
+// latestNoncurrent returns the newest noncurrent version; nil if there is none. The result stays valid until the
+// commit: if another version became noncurrent, the current version has changed, too, and the commit fails.
 func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	if tx.b.Versioning == VersioningOff {
 		return nil, nil, 0, nil
@@ -182,8 +183,9 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	return r, row, rev, nil
 }
 
-// releaseVersion deletes all rows of a version except its record, and updates the counters. The collector deletes the blobs
-// later, because requests may still be reading them. Every deletion of a version calls it, so it also checks Object Lock.
+// releaseVersion deletes all rows of a version except its record, and updates the counters. The collector deletes the
+// blobs later, because requests may still be reading them. Every deletion of a version calls it, so it also checks
+// Object Lock.
 func (tx *keyTx) releaseVersion(r *record) error {
 	if err := tx.unlocked(r); err != nil {
 		return err
@@ -215,8 +217,8 @@ func (tx *keyTx) releaseVersion(r *record) error {
 	return nil
 }
 
-// enqueueGC enqueues blobs that no record refers to any more for the collector. owner is the version or part that they were
-// written for.
+// enqueueGC enqueues blobs that no record refers to any more for the collector. owner is the version or part that they
+// were written for.
 func (tx *keyTx) enqueueGC(owner rows.VersionID, g rows.Garbage) {
 	tx.batch.Put(rows.GarbageKey(tx.now.Add(tx.writer.grace), owner), g.Encode())
 }

@@ -26,7 +26,8 @@ func TestVersioningKeepsAndRestoresVersions(t *testing.T) {
 	one := w.put("bkt", "key", []byte("one"))
 	two := w.put("bkt", "key", []byte("two"))
 	if one.VersionID == two.VersionID || len(one.VersionID) < 16 {
-		t.Errorf("version IDs of two puts = %q %q, want distinct IDs of at least 16 characters", one.VersionID, two.VersionID)
+		t.Errorf("version IDs of two puts = %q %q, want distinct IDs of at least 16 characters", one.VersionID,
+			two.VersionID)
 	}
 	w.wantBody("bkt", "key", "null", []byte("old"))
 	w.wantBody("bkt", "key", one.VersionID, []byte("one"))
@@ -59,11 +60,15 @@ func TestVersioningKeepsAndRestoresVersions(t *testing.T) {
 	}
 	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", Bucket: "bkt", Key: "copy"})
 	wantErr(t, err, errs.NotFound, object.MarkerNotFound)
-	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcVersionID: del.VersionID, Bucket: "bkt", Key: "copy"})
+	_, err = w.Copy(ctx, alice, &object.CopyInput{
+		SrcBucket: "bkt", SrcKey: "key", SrcVersionID: del.VersionID, Bucket: "bkt", Key: "copy",
+	})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 
 	// A copy of an old version to the same key becomes the current version.
-	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcVersionID: one.VersionID, Bucket: "bkt", Key: "key"})
+	cp, err := w.Copy(ctx, alice, &object.CopyInput{
+		SrcBucket: "bkt", SrcKey: "key", SrcVersionID: one.VersionID, Bucket: "bkt", Key: "key",
+	})
 	testutil.Must(t, err)
 	if cp.SrcVersionID != one.VersionID || cp.VersionID == one.VersionID {
 		t.Errorf("Copy = %+v, want the first version as source and a new version ID", cp)
@@ -93,13 +98,15 @@ func TestVersioningKeepsAndRestoresVersions(t *testing.T) {
 		t.Errorf("Put while versioning is suspended = %+v, want version null", res)
 	}
 	w.wantBody("bkt", "key", "null", []byte("null2"))
-	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"}); err != nil || del.VersionID != "null" || !del.DeleteMarker {
+	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"}); err != nil ||
+		del.VersionID != "null" || !del.DeleteMarker {
 		t.Errorf("Delete while versioning is suspended = %+v %v, want a delete marker of version null", del, err)
 	}
 	_, _, err = w.get("bkt", "key", "null")
 	wantErr(t, err, errs.Invalid, object.MethodNotAllowed)
 	// After the delete marker is removed, the newest version is current again.
-	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: "null"}); err != nil || !del.DeleteMarker {
+	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: "null"}); err != nil ||
+		!del.DeleteMarker {
 		t.Errorf("Delete of version null = %+v %v, want a removed delete marker", del, err)
 	}
 	w.wantBody("bkt", "key", "", []byte("one"))
@@ -115,23 +122,39 @@ func TestDeleteConditions(t *testing.T) {
 		cond   func(r *object.PutResult) object.WriteConditions
 		reason errs.Reason
 	}{
-		{"match", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatch: r.ETag} }, ""},
+		{"match", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatch: r.ETag}
+		}, ""},
 		{"quoted", false, func(r *object.PutResult) object.WriteConditions {
 			return object.WriteConditions{IfMatch: `"` + r.ETag + `"`}
 		}, ""},
-		{"any", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatch: "*"} }, ""},
-		{"other", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatch: "x"} }, object.PreconditionFailed},
-		{"absent", true, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatch: "*"} }, object.NoSuchKey},
-		{"size", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatchSize: &size} }, ""},
-		{"other size", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatchSize: &other} }, object.PreconditionFailed},
-		{"size of nothing", true, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfMatchSize: &other} }, ""},
+		{"any", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatch: "*"}
+		}, ""},
+		{"other", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatch: "x"}
+		}, object.PreconditionFailed},
+		{"absent", true, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatch: "*"}
+		}, object.NoSuchKey},
+		{"size", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatchSize: &size}
+		}, ""},
+		{"other size", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatchSize: &other}
+		}, object.PreconditionFailed},
+		{"size of nothing", true, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfMatchSize: &other}
+		}, ""},
 		{"time", false, func(r *object.PutResult) object.WriteConditions {
 			return object.WriteConditions{IfMatchLastModified: r.LastModified.Truncate(time.Second)}
 		}, ""},
 		{"other time", false, func(r *object.PutResult) object.WriteConditions {
 			return object.WriteConditions{IfMatchLastModified: r.LastModified.Add(-time.Hour)}
 		}, object.PreconditionFailed},
-		{"none match", false, func(r *object.PutResult) object.WriteConditions { return object.WriteConditions{IfNoneMatch: "*"} }, object.InvalidRequest},
+		{"none match", false, func(r *object.PutResult) object.WriteConditions {
+			return object.WriteConditions{IfNoneMatch: "*"}
+		}, object.InvalidRequest},
 	} {
 		res := w.put("bkt", "key", []byte("data"))
 		key := "key"
@@ -153,9 +176,13 @@ func TestCopy(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.bucket("other")
-	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "src", Size: 0, StorageClass: "STANDARD_IA", Tags: tags(2),
-		Headers:  object.Headers{ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de", ContentDisposition: "d", ContentEncoding: "gzip"},
-		Metadata: []object.Meta{{Name: "n", Value: "v"}}})
+	_, err := w.Put(ctx, alice,
+		&object.PutInput{Bucket: "bkt", Key: "src", Size: 0, StorageClass: "STANDARD_IA", Tags: tags(2),
+			Headers: object.Headers{
+				ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de",
+				ContentDisposition: "d", ContentEncoding: "gzip",
+			},
+			Metadata: []object.Meta{{Name: "n", Value: "v"}}})
 	testutil.Must(t, err)
 	head := func(bucket, key string) *object.GetResult {
 		t.Helper()
@@ -163,7 +190,10 @@ func TestCopy(t *testing.T) {
 		testutil.Must(t, err)
 		return r
 	}
-	if h := head("bkt", "src").Headers; h != (object.Headers{ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de", ContentDisposition: "d", ContentEncoding: "gzip"}) {
+	if h := head("bkt", "src").Headers; h != (object.Headers{
+		ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de",
+		ContentDisposition: "d", ContentEncoding: "gzip",
+	}) {
 		t.Errorf("headers of the source = %+v, want the headers that were put", h)
 	}
 	copyTo := func(change func(*object.CopyInput)) error {
@@ -173,15 +203,19 @@ func TestCopy(t *testing.T) {
 		return err
 	}
 	testutil.Must(t, copyTo(func(*object.CopyInput) {}))
-	if h := head("other", "dst"); h.Headers.ContentType != "a/b" || h.Headers.WebsiteRedirect != "" || len(h.Metadata) != 1 || len(h.Tags) != 2 || h.StorageClass != "STANDARD" {
-		t.Errorf("copy = %+v, want the source's content type, metadata and tags, no redirect, and class STANDARD", h.Info)
+	if h := head("other", "dst"); h.Headers.ContentType != "a/b" || h.Headers.WebsiteRedirect != "" ||
+		len(h.Metadata) != 1 || len(h.Tags) != 2 || h.StorageClass != "STANDARD" {
+		t.Errorf("copy = %+v, want the source's content type, metadata and tags, no redirect, and class STANDARD",
+			h.Info)
 	}
 	testutil.Must(t, copyTo(func(in *object.CopyInput) {
 		in.ReplaceMetadata, in.Headers.ContentType, in.StorageClass = true, "x/y", "GLACIER_IR"
 		in.ReplaceTags = true
 	}))
-	if h := head("other", "dst"); h.Headers.ContentType != "x/y" || h.Headers.CacheControl != "" || h.Metadata != nil || h.Tags != nil || h.StorageClass != "GLACIER_IR" {
-		t.Errorf("copy with replaced attributes = %+v, want type x/y, class GLACIER_IR and nothing of the source", h.Info)
+	if h := head("other", "dst"); h.Headers.ContentType != "x/y" || h.Headers.CacheControl != "" || h.Metadata != nil ||
+		h.Tags != nil || h.StorageClass != "GLACIER_IR" {
+		t.Errorf("copy with replaced attributes = %+v, want type x/y, class GLACIER_IR and nothing of the source",
+			h.Info)
 	}
 	itself := func(in *object.CopyInput) { in.Bucket, in.Key = "bkt", "src" }
 	wantErr(t, copyTo(itself), errs.Invalid, object.InvalidRequest)

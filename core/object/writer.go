@@ -77,7 +77,8 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 		case errors.Is(err, kv.ErrConditionFailed), errors.Is(err, errAgain):
 			if conflicts >= maxConflicts {
 				return errs.New(errs.Conflict, ConditionalConflict,
-					"The conditional request cannot succeed due to a conflicting operation against this resource.").On(key)
+					"The conditional request cannot succeed due to a conflicting operation against this resource.").
+					On(key)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()

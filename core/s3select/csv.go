@@ -71,7 +71,10 @@ type csvReader struct {
 }
 
 func newCSVReader(src io.Reader, c *CSVInput) (*csvReader, error) {
-	r := &csvReader{r: bufio.NewReaderSize(src, 64<<10), record: "\n", field: ",", quote: '"', escape: '"', comment: -1, quotedRS: c.QuotedDelimiters}
+	r := &csvReader{
+		r: bufio.NewReaderSize(src, 64<<10), record: "\n", field: ",", quote: '"', escape: '"', comment: -1,
+		quotedRS: c.QuotedDelimiters,
+	}
 	if c.RecordDelimiter != "" {
 		r.record = c.RecordDelimiter
 	}

@@ -22,7 +22,8 @@ func (l *literal) eval(*env) (value, error) { return l.v, nil }
 func (p *path) eval(e *env) (value, error) {
 	steps := p.steps
 	first := steps[0]
-	if !first.quoted && (e.alias != "" && strings.EqualFold(first.name, e.alias) || e.alias == "" && strings.EqualFold(first.name, "S3Object")) {
+	if !first.quoted && (e.alias != "" && strings.EqualFold(first.name, e.alias) ||
+		e.alias == "" && strings.EqualFold(first.name, "S3Object")) {
 		// The name refers to the record itself, even if a field has the same name.
 		if steps = steps[1:]; len(steps) == 0 {
 			return e.record, nil

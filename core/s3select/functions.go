@@ -239,8 +239,9 @@ func extract(_ *env, part string, args []value) (value, error) {
 	}
 	t := ts[0]
 	_, offset := t.Zone()
-	return map[string]value{"YEAR": int64(t.Year()), "MONTH": int64(t.Month()), "DAY": int64(t.Day()), "HOUR": int64(t.Hour()),
-		"MINUTE": int64(t.Minute()), "SECOND": int64(t.Second()), "TIMEZONE_HOUR": int64(offset / 3600),
+	return map[string]value{"YEAR": int64(t.Year()), "MONTH": int64(t.Month()), "DAY": int64(t.Day()),
+		"HOUR": int64(t.Hour()), "MINUTE": int64(t.Minute()), "SECOND": int64(t.Second()),
+		"TIMEZONE_HOUR":   int64(offset / 3600),
 		"TIMEZONE_MINUTE": int64(offset % 3600 / 60)}[part], nil
 }
 

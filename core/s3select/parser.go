@@ -120,7 +120,8 @@ func (p *parser) selectList() error {
 	}
 	for {
 		// alias.* also selects everything.
-		if t := p.peek(); t.kind == tokWord && p.pos+2 < len(p.tokens) && p.tokens[p.pos+1].is(".") && p.tokens[p.pos+2].is("*") {
+		if t := p.peek(); t.kind == tokWord && p.pos+2 < len(p.tokens) && p.tokens[p.pos+1].is(".") &&
+			p.tokens[p.pos+2].is("*") {
 			p.pos += 3
 			p.st.star = true
 			return nil
@@ -282,8 +283,10 @@ func hasPathOutside(x expr) bool {
 // reserved reports whether a word cannot be a name unless it is quoted.
 func reserved(word string) bool {
 	switch strings.ToUpper(word) {
-	case "SELECT", "FROM", "WHERE", "LIMIT", "AS", "AND", "OR", "NOT", "IN", "IS", "LIKE", "ESCAPE", "BETWEEN", "NULL", "MISSING",
-		"TRUE", "FALSE", "CASE", "WHEN", "THEN", "ELSE", "END", "CAST", "GROUP", "ORDER", "HAVING", "JOIN", "UNION", "FOR", "DISTINCT":
+	case "SELECT", "FROM", "WHERE", "LIMIT", "AS", "AND", "OR", "NOT", "IN", "IS", "LIKE", "ESCAPE", "BETWEEN", "NULL",
+		"MISSING",
+		"TRUE", "FALSE", "CASE", "WHEN", "THEN", "ELSE", "END", "CAST", "GROUP", "ORDER", "HAVING", "JOIN", "UNION",
+		"FOR", "DISTINCT":
 		return true
 	}
 	return false

@@ -59,30 +59,44 @@ func TestStatements(t *testing.T) {
 		sql  string
 		want string // records, joined by spaces
 	}{
-		{header, people, "SELECT * FROM S3Object", `{"name":"ann","age":"31","city":"Bonn"} {"name":"bob","age":"5","city":"Köln, am Rhein"} {"name":"car\"l","age":"x","city":""}`},
+		{header, people, "SELECT * FROM S3Object",
+			`{"name":"ann","age":"31","city":"Bonn"} {"name":"bob","age":"5","city":"Köln, am Rhein"} {"name":"car\"l","age":"x","city":""}`},
 		{header, people, "select s.NAME from s3object s where s.age > 20", `{"NAME":"ann"}`},
-		{header, people, "select name as n, cast(age as int) + 1 from S3Object where name <> 'car\"l'", `{"n":"ann","_2":32} {"n":"bob","_2":6}`},
+		{header, people, "select name as n, cast(age as int) + 1 from S3Object where name <> 'car\"l'",
+			`{"n":"ann","_2":32} {"n":"bob","_2":6}`},
 		{header, people, "select s._1 from S3Object as s where s._3 is null", `{"_1":"car\"l"}`},
 		{header, people, `select s."name" from S3Object s limit 1`, `{"name":"ann"}`},
 		{header, people, "select s.name from S3Object s limit 0", ``},
 		{header, people, "select count(*) as n, count(age), max(length) from S3Object", ""},
 		{header, people, "select count(*) as n, count(age) from S3Object", `{"n":3,"_2":3}`},
-		{header, people, "select avg(cast(age as int)), sum(cast(age as float)), min(age), max(age) from S3Object where age like '_%' and name in ('ann','bob')", `{"_1":18,"_2":36,"_3":5,"_4":31}`},
+		{header, people, "select avg(cast(age as int)), sum(cast(age as float)), min(age), max(age) from S3Object " +
+			"where age like '_%' and name in ('ann','bob')", `{"_1":18,"_2":36,"_3":5,"_4":31}`},
 		{header, people, "select sum(age) from S3Object where name = 'nobody'", `{"_1":null}`},
 		{header, people, "select name from S3Object where city like 'K%Rhein'", `{"name":"bob"}`},
 		{header, people, "select name from S3Object where city not like '%n%' and age between 0 and 10", ``},
-		{header, people, "select name from S3Object where age between 0 and 10 or city = ''", `{"name":"bob"} {"name":"car\"l"}`},
-		{header, people, "select case when age > 18 then 'old' else 'young' end as a from S3Object limit 2", `{"a":"old"} {"a":"young"}`},
+		{header, people, "select name from S3Object where age between 0 and 10 or city = ''",
+			`{"name":"bob"} {"name":"car\"l"}`},
+		{header, people, "select case when age > 18 then 'old' else 'young' end as a from S3Object limit 2",
+			`{"a":"old"} {"a":"young"}`},
 		{header, people, "select case name when 'ann' then 1 end as a from S3Object limit 2", `{"a":1} {"a":null}`},
-		{header, people, "select upper(name) || '-' || lower('X') as a, char_length(city) as l from S3Object limit 2", `{"a":"ANN-x","l":4} {"a":"BOB-x","l":14}`},
-		{header, people, "select substring(name from 2 for 1) as a, substring(name, 2) as b, substring('abc', 0, 2) as c, trim('  x ') as d, trim(leading 'a' from 'aab') as e from S3Object limit 1", `{"a":"n","b":"nn","c":"a","d":"x","e":"b"}`},
+		{header, people, "select upper(name) || '-' || lower('X') as a, char_length(city) as l from S3Object limit 2",
+			`{"a":"ANN-x","l":4} {"a":"BOB-x","l":14}`},
+		{header, people, "select substring(name from 2 for 1) as a, substring(name, 2) as b, substring('abc', 0, 2) " +
+			"as c, trim('  x ') as d, trim(leading 'a' from 'aab') as e from S3Object limit 1",
+			`{"a":"n","b":"nn","c":"a","d":"x","e":"b"}`},
 		{header, people, "select coalesce(null, nullif(name, 'ann'), 'z') as a from S3Object limit 1", `{"a":"z"}`},
-		{header, people, "select 7 / 2 as a, 7 % 4 as b, 7.0 / 2 as c, -(-3) as d, 2 + 3 * 4 as e, (2 + 3) * 4 as f, 1e3 as g from S3Object limit 1", `{"a":3,"b":3,"c":3.5,"d":3,"e":14,"f":20,"g":1000}`},
+		{header, people, "select 7 / 2 as a, 7 % 4 as b, 7.0 / 2 as c, -(-3) as d, 2 + 3 * 4 as e, (2 + 3) * 4 as f, " +
+			"1e3 as g from S3Object limit 1", `{"a":3,"b":3,"c":3.5,"d":3,"e":14,"f":20,"g":1000}`},
 		{places, people, "select _1, s._2 from S3Object s limit 1", `{"_1":"name","_2":"age"}`},
-		{Input{CSV: &CSVInput{Header: "IGNORE"}}, people, "select * from S3Object limit 1", `{"_1":"ann","_2":"31","_3":"Bonn"}`},
-		{Input{CSV: &CSVInput{FieldDelimiter: ";", RecordDelimiter: "|", Comment: "#", Quote: "'", Escape: "\\"}}, `a;'b|c'|#x;y|'d\'e';f||g`, "select * from S3Object", `{"_1":"a","_2":"b"} {"_1":"c'"} {"_1":"d'e","_2":"f"} {"_1":"g"}`},
-		{Input{CSV: &CSVInput{QuotedDelimiters: true}}, "a,\"b\nc\"\r\nd,\"\"\r\n", "select * from S3Object", `{"_1":"a","_2":"b\nc"} {"_1":"d","_2":""}`},
-		{Input{CSV: &CSVInput{RecordDelimiter: "\r\n", FieldDelimiter: "::"}}, "a::b\r\nc:d::e", "select * from S3Object", `{"_1":"a","_2":"b"} {"_1":"c:d","_2":"e"}`},
+		{Input{CSV: &CSVInput{Header: "IGNORE"}}, people, "select * from S3Object limit 1",
+			`{"_1":"ann","_2":"31","_3":"Bonn"}`},
+		{Input{CSV: &CSVInput{FieldDelimiter: ";", RecordDelimiter: "|", Comment: "#", Quote: "'", Escape: "\\"}},
+			`a;'b|c'|#x;y|'d\'e';f||g`, "select * from S3Object",
+			`{"_1":"a","_2":"b"} {"_1":"c'"} {"_1":"d'e","_2":"f"} {"_1":"g"}`},
+		{Input{CSV: &CSVInput{QuotedDelimiters: true}}, "a,\"b\nc\"\r\nd,\"\"\r\n", "select * from S3Object",
+			`{"_1":"a","_2":"b\nc"} {"_1":"d","_2":""}`},
+		{Input{CSV: &CSVInput{RecordDelimiter: "\r\n", FieldDelimiter: "::"}}, "a::b\r\nc:d::e",
+			"select * from S3Object", `{"_1":"a","_2":"b"} {"_1":"c:d","_2":"e"}`},
 		{lines, shop, "select s.id from S3Object s where s.user.name = 'bob'", `{"id":2}`},
 		{lines, shop, "select s.user.tags[0] as t, s['id'] as i from S3Object s", `{"t":"a","i":1} {"i":2} {"i":3}`},
 		{lines, shop, "select s.note from S3Object s where s.note is null and s.note is not missing", `{"note":null}`},
@@ -92,13 +106,21 @@ func TestStatements(t *testing.T) {
 		{lines, shop, "select s.id from S3Object s where s.ok is missing", `{"id":3}`},
 		{lines, shop, "select * from S3Object[*].user.tags[*]", `{"_1":"a"} {"_1":"b"}`},
 		{lines, shop, "select u.name from S3Object[*].user u", `{"name":"ann"} {"name":"bob"} {"name":"eve"}`},
-		{lines, shop, "select size(s.user.tags) as n from S3Object s where s.user.tags is not missing", `{"n":2} {"n":0}`},
+		{lines, shop, "select size(s.user.tags) as n from S3Object s where s.user.tags is not missing",
+			`{"n":2} {"n":0}`},
 		{lines, shop, "select s.id from S3Object s where 'b' in (s.user.tags)", `{"id":1}`},
-		{lines, shop, "select s.* from S3Object s limit 1", `{"id":1,"user":{"name":"ann","tags":["a","b"]},"price":1.5,"ok":true}`},
-		{doc, `{"a":[{"x":1},{"x":2}]} {"a":[{"x":3}]}`, "select r.x from S3Object[*].a[*] r where r.x >= 2", `{"x":2} {"x":3}`},
+		{lines, shop, "select s.* from S3Object s limit 1",
+			`{"id":1,"user":{"name":"ann","tags":["a","b"]},"price":1.5,"ok":true}`},
+		{doc, `{"a":[{"x":1},{"x":2}]} {"a":[{"x":3}]}`, "select r.x from S3Object[*].a[*] r where r.x >= 2",
+			`{"x":2} {"x":3}`},
 		{doc, "[1, 2,\n{\"y\":3}]", "select * from S3Object[*][*]", `{"_1":1} {"_1":2} {"y":3}`},
-		{doc, `{"t":"2024-02-29T13:45:10.5Z"}`, "select extract(year from to_timestamp(t)) as y, date_add(year, 1, to_timestamp(t)) as n, date_diff(day, to_timestamp('2024-01-01'), to_timestamp(t)) as d, to_string(to_timestamp(t), 'yyyy-MM-dd''T''HH:mm:ss.SSS') as s, to_timestamp('3/1/2020', 'M/d/yyyy') as p from S3Object", `{"y":2024,"n":"2025-03-01T13:45:10.5Z","d":59,"s":"2024-02-29T13:45:10.500","p":"2020-03-01T00:00:00Z"}`},
-		{doc, `{"a":"x\u00e4\"\\","b":18446744073709551616}`, "select * from S3Object", `{"a":"xä\"\\","b":18446744073709552000}`},
+		{doc, `{"t":"2024-02-29T13:45:10.5Z"}`, "select extract(year from to_timestamp(t)) as y, date_add(year, 1, " +
+			"to_timestamp(t)) as n, date_diff(day, to_timestamp('2024-01-01'), to_timestamp(t)) as d, " +
+			"to_string(to_timestamp(t), 'yyyy-MM-dd''T''HH:mm:ss.SSS') as s, to_timestamp('3/1/2020', 'M/d/yyyy') as " +
+			"p from S3Object",
+			`{"y":2024,"n":"2025-03-01T13:45:10.5Z","d":59,"s":"2024-02-29T13:45:10.500","p":"2020-03-01T00:00:00Z"}`},
+		{doc, `{"a":"x\u00e4\"\\","b":18446744073709551616}`, "select * from S3Object",
+			`{"a":"xä\"\\","b":18446744073709552000}`},
 		{doc, "", "select count(*) from S3Object", `{"_1":0}`},
 	} {
 		got, err := run(tc.sql, tc.in, tc.data)
@@ -119,7 +141,9 @@ func TestOutputFormats(t *testing.T) {
 		want string
 	}{
 		{Output{CSV: &CSVOutput{}}, "\"x,y\",\"q\"\"r\",\"[1,{\"\"z\"\":null}]\",1,p q\n"},
-		{Output{CSV: &CSVOutput{QuoteAlways: true, FieldDelimiter: "|", RecordDelimiter: "!", Quote: "'", Escape: "\\"}}, `'x,y'|'q"r'|'[1,{"z":null}]'|'1'|'p q'!`},
+		{Output{
+			CSV: &CSVOutput{QuoteAlways: true, FieldDelimiter: "|", RecordDelimiter: "!", Quote: "'", Escape: "\\"},
+		}, `'x,y'|'q"r'|'[1,{"z":null}]'|'1'|'p q'!`},
 		{Output{JSON: &semicolon}, `{"a":"x,y","b":"q\"r","c":[1,{"z":null}],"d":1,"e":"p q"};`},
 	} {
 		if got, err := runTo("select * from S3Object", doc, tc.out, data); got != tc.want || err != nil {
@@ -175,7 +199,8 @@ func TestInvalidQueriesReturnErrorCodes(t *testing.T) {
 		{header, "a\n1", "select * from S3Object[*].x", codeUnsupported},
 		{places, "a,\"b", "select * from S3Object", codeCSV},
 		{places, strings.Repeat(",", maxColumns+1), "select * from S3Object", codeColumns},
-		{Input{CSV: &CSVInput{}, Compression: "GZIP"}, "plain text, not gzip", "select * from S3Object", codeCompression},
+		{Input{CSV: &CSVInput{}, Compression: "GZIP"}, "plain text, not gzip", "select * from S3Object",
+			codeCompression},
 		{Input{CSV: &CSVInput{}, Compression: "BZIP2"}, "plain", "select * from S3Object", codeCompression},
 		{Input{CSV: &CSVInput{}, Compression: "ZIP"}, "", "select * from S3Object", codeCompression},
 	} {
@@ -196,12 +221,14 @@ func TestCompression(t *testing.T) {
 	if got, err := run("select count(*) as n from S3Object", in, b.String()); got != "{\"n\":3}\n" || err != nil {
 		t.Errorf("counting the records of a gzip object = %s, %v, want 3", got, err)
 	}
-	if _, err := run("select count(*) as n from S3Object", in, b.String()[:b.Len()-20]); err == nil || err.(*Error).Code != codeTruncated {
+	if _, err := run("select count(*) as n from S3Object", in, b.String()[:b.Len()-20]); err == nil ||
+		err.(*Error).Code != codeTruncated {
 		t.Errorf("querying a truncated gzip object: %v, want the code for truncated input", err)
 	}
 	bz, _ := base64.StdEncoding.DecodeString("QlpoOTFBWSZTWcEGo8kAAADZgAAQQAAAEAAQIAAhAIKQLuSKcKEhgg1Hkg==")
 	if len(bz) > 0 {
-		_, _ = run("select * from S3Object", Input{CSV: &CSVInput{}, Compression: "BZIP2"}, string(bz)) // any result is fine, but not a panic
+		// any result is fine, but not a panic
+		_, _ = run("select * from S3Object", Input{CSV: &CSVInput{}, Compression: "BZIP2"}, string(bz))
 	}
 }
 
@@ -271,8 +298,10 @@ func runFrom(sql string, in Input, data string, last int64) (string, error) {
 }
 
 func FuzzQuery(f *testing.F) {
-	f.Add("select s.a, count(*) from S3Object[*].x[0] s where cast(s.a as int) between 1 and 2 or s.b like '%x_' escape 'e'", people)
-	f.Add("select case a when 1 then substring(b from 1 for 2) else trim(both 'x' from c) end from S3Object limit 5", shop)
+	f.Add("select s.a, count(*) from S3Object[*].x[0] s where cast(s.a as int) between 1 and 2 or s.b like '%x_' "+
+		"escape 'e'", people)
+	f.Add("select case a when 1 then substring(b from 1 for 2) else trim(both 'x' from c) end from S3Object limit 5",
+		shop)
 	f.Fuzz(func(t *testing.T, sql, data string) {
 		for _, in := range []Input{header, places, lines, doc} {
 			got, err := run(sql, in, data)

@@ -429,7 +429,8 @@ func archiveError(err error) error {
 		return err
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fail(codeTruncated, "The compressed object ends early")
-	case errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, &structural), errors.As(err, &corrupt):
+	case errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, &structural),
+		errors.As(err, &corrupt):
 		return fail(codeCompression, "The object is not compressed as the request says")
 	}
 	return err

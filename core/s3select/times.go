@@ -6,8 +6,8 @@ import (
 )
 
 // layouts lists the ISO 8601 formats of a timestamp. A date without a time means midnight.
-var layouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
-	"2006-01-02T", "2006-01-02", "2006-01T", "2006T", "2006-01-02 15:04:05"}
+var layouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04Z07:00",
+	"2006-01-02T15:04", "2006-01-02T", "2006-01-02", "2006-01T", "2006T", "2006-01-02 15:04:05"}
 
 func asTime(v value) (time.Time, bool) {
 	switch v := v.(type) {
@@ -30,10 +30,10 @@ func formatTime(t time.Time) string { return t.Format(time.RFC3339Nano) }
 
 // patternParts lists the letters of date patterns with their Go layouts, longest first.
 var patternParts = [...]struct{ pattern, layout string }{
-	{"yyyy", "2006"}, {"MMMM", "January"}, {"MMM", "Jan"}, {"XXXXX", "Z07:00"}, {"XXXX", "Z0700"}, {"XXX", "Z07:00"}, {"xxxxx", "-07:00"},
-	{"xxxx", "-0700"}, {"xxx", "-07:00"}, {"yy", "06"}, {"MM", "01"}, {"dd", "02"}, {"hh", "03"}, {"HH", "15"}, {"mm", "04"}, {"ss", "05"},
-	{"XX", "Z0700"}, {"xx", "-0700"}, {"y", "2006"}, {"M", "1"}, {"d", "2"}, {"h", "3"}, {"H", "15"}, {"m", "4"}, {"s", "5"}, {"a", "PM"},
-	{"X", "Z07"}, {"x", "-07"},
+	{"yyyy", "2006"}, {"MMMM", "January"}, {"MMM", "Jan"}, {"XXXXX", "Z07:00"}, {"XXXX", "Z0700"}, {"XXX", "Z07:00"},
+	{"xxxxx", "-07:00"}, {"xxxx", "-0700"}, {"xxx", "-07:00"}, {"yy", "06"}, {"MM", "01"}, {"dd", "02"}, {"hh", "03"},
+	{"HH", "15"}, {"mm", "04"}, {"ss", "05"}, {"XX", "Z0700"}, {"xx", "-0700"}, {"y", "2006"}, {"M", "1"}, {"d", "2"},
+	{"h", "3"}, {"H", "15"}, {"m", "4"}, {"s", "5"}, {"a", "PM"}, {"X", "Z07"}, {"x", "-07"},
 }
 
 // layoutOf returns the Go layout for a pattern such as yyyy-MM-dd'T'HH:mm:ss.
@@ -45,7 +45,8 @@ func layoutOf(pattern string) (string, error) {
 		case c == '\'':
 			s, n, ok := quoted(pattern[i:], c)
 			if !ok || digitsOrNames(s) {
-				return "", fail(codeInvalidTime, "The quote in the pattern is not closed, or holds what cannot be quoted")
+				return "", fail(codeInvalidTime,
+					"The quote in the pattern is not closed, or holds what cannot be quoted")
 			}
 			b.WriteString(s)
 			i += n

@@ -25,10 +25,12 @@ func TestLike(t *testing.T) {
 		pattern, s string
 		want       bool
 	}{
-		{"", "", true}, {"", "a", false}, {"%", "", true}, {"%%", "ab", true}, {"_", "", false}, {"_", "ä", true}, {"__", "ä", false},
-		{"a%c_", "abcd", true}, {"a%c_", "abc", false}, {"a!%", "a%", true}, {"a!%", "ab", false}, {"!_%", "_b", true}, {"!_%", "ab", false},
-		{"%ä%", "xäy", true}, {"a", "A", false}, {"ab%ba", "aba", false}, {"ab%ba", "abba", true}, {"%a%a%", "ba", false}, {"%a_c%", "xaacabc", true},
-		{"%_b_%b", "aabb", false}, {"%_b_%b", "aabbb", true}, {"a%b%c", "abbbc", true}, {"a%b%c", "acccc", false}, {"a_%", "a", false}, {"%_a", "a", false},
+		{"", "", true}, {"", "a", false}, {"%", "", true}, {"%%", "ab", true}, {"_", "", false}, {"_", "ä", true},
+		{"__", "ä", false}, {"a%c_", "abcd", true}, {"a%c_", "abc", false}, {"a!%", "a%", true}, {"a!%", "ab", false},
+		{"!_%", "_b", true}, {"!_%", "ab", false}, {"%ä%", "xäy", true}, {"a", "A", false}, {"ab%ba", "aba", false},
+		{"ab%ba", "abba", true}, {"%a%a%", "ba", false}, {"%a_c%", "xaacabc", true}, {"%_b_%b", "aabb", false},
+		{"%_b_%b", "aabbb", true}, {"a%b%c", "abbbc", true}, {"a%b%c", "acccc", false}, {"a_%", "a", false},
+		{"%_a", "a", false},
 	} {
 		if got, _ := tryLike(t, tc.pattern, tc.s); got != tc.want {
 			t.Errorf("%q LIKE %q = %t, want %t", tc.s, tc.pattern, got, tc.want)
@@ -39,7 +41,9 @@ func TestLike(t *testing.T) {
 // The time to match long patterns with many wildcards is linear in the text. A naive matcher needs the product of both
 // lengths.
 func TestLikeIsLinear(t *testing.T) {
-	for _, pattern := range []string{strings.Repeat("%a", 2000) + "%b", "%" + strings.Repeat("a", 2000) + "b%", strings.Repeat("%ab", 1000)} {
+	for _, pattern := range []string{
+		strings.Repeat("%a", 2000) + "%b", "%" + strings.Repeat("a", 2000) + "b%", strings.Repeat("%ab", 1000),
+	} {
 		_, short := tryLike(t, pattern, strings.Repeat("a", 100_000))
 		_, long := tryLike(t, pattern, strings.Repeat("a", 1_000_000))
 		if long > 12*short || long > 1_000_000 {
@@ -50,7 +54,9 @@ func TestLikeIsLinear(t *testing.T) {
 
 // runAll executes a statement to its end and returns the outcome. Tests can change the costs so that they finish
 // sooner.
-func runAll(t *testing.T, sql string, in Input, src io.Reader, pause func() error, change ...func(*costs)) (records int, err error) {
+func runAll(
+	t *testing.T, sql string, in Input, src io.Reader, pause func() error, change ...func(*costs),
+) (records int, err error) {
 	t.Helper()
 	st, err := Parse(sql)
 	if err != nil {
@@ -84,20 +90,26 @@ func TestQueriesHaveABudget(t *testing.T) {
 	long := strings.Repeat("a", 100_000)
 	csv := Input{CSV: &CSVInput{}, LastStart: -1}
 	record := func(c *costs) { c.record = 1 << 20 }
-	_, err := runAll(t, "select 1 from S3Object where _1 like '%"+strings.Repeat("a", 1000)+"_b%'", csv, strings.NewReader(long), nil, record)
+	_, err := runAll(t, "select 1 from S3Object where _1 like '%"+strings.Repeat("a", 1000)+"_b%'", csv,
+		strings.NewReader(long), nil, record)
 	wantCode(t, "LIKE", err, codeCost)
-	_, err = runAll(t, "select coalesce("+strings.Repeat("nullif(upper(_1),upper(_1)),", 1000)+"1) from S3Object", csv, strings.NewReader(long), nil, record)
+	_, err = runAll(t, "select coalesce("+strings.Repeat("nullif(upper(_1),upper(_1)),", 1000)+"1) from S3Object", csv,
+		strings.NewReader(long), nil, record)
 	wantCode(t, "UPPER", err, codeCost)
 	for _, side := range []string{"leading", "trailing", "both"} {
 		sql := "select trim(" + side + " 'éa' from _1) from S3Object"
-		_, err = runAll(t, sql, csv, strings.NewReader(strings.Repeat(long, 10)), nil, func(c *costs) { c.record = 500_000 })
+		_, err = runAll(t, sql, csv, strings.NewReader(strings.Repeat(long, 10)), nil, func(c *costs) {
+			c.record = 500_000
+		})
 		wantCode(t, sql, err, codeCost)
 	}
 	many := strings.Repeat("aab,1\n", 100_000)
-	if n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil, record); n != 100_000 || err != io.EOF {
+	if n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil,
+		record); n != 100_000 || err != io.EOF {
 		t.Errorf("the query returned %d records and %v, want 100000 and io.EOF", n, err)
 	}
-	n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil, func(c *costs) { c.free, c.perByte = 1000, 0 })
+	n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil,
+		func(c *costs) { c.free, c.perByte = 1000, 0 })
 	wantCode(t, "a long query", err, codeCost)
 	if n == 0 || n > 1000 {
 		t.Errorf("it ended after %d records", n)
@@ -116,7 +128,8 @@ func TestQueryMemoryIsBounded(t *testing.T) {
 		_, err := runAll(t, sql, csv, strings.NewReader(long), nil)
 		wantCode(t, sql[:20], err, codeRecordSize)
 	}
-	_, err := runAll(t, "select 1 from S3Object", Input{JSON: "DOCUMENT", LastStart: -1}, strings.NewReader("["+strings.Repeat("[],", 5<<19)+"1]"), nil)
+	_, err := runAll(t, "select 1 from S3Object", Input{JSON: "DOCUMENT", LastStart: -1},
+		strings.NewReader("["+strings.Repeat("[],", 5<<19)+"1]"), nil)
 	wantCode(t, "JSON", err, codeRecordSize)
 }
 
@@ -125,10 +138,11 @@ func TestQueriesCanBeStopped(t *testing.T) {
 	stopped := errors.New("stopped")
 	csv := Input{CSV: &CSVInput{Comment: "#"}, LastStart: -1}
 	for name, tc := range map[string]struct{ sql, data string }{
-		"many records":  {"select 1 from S3Object", "a,b\n"},
-		"empty lines":   {"select 1 from S3Object", "\n"},
-		"comments":      {"select 1 from S3Object", "#abc\n"},
-		"a long record": {"select 1 from S3Object where _1 like '%" + strings.Repeat("a", 1000) + "_b%'", strings.Repeat("a", MaxRecord-10) + "\n"},
+		"many records": {"select 1 from S3Object", "a,b\n"},
+		"empty lines":  {"select 1 from S3Object", "\n"},
+		"comments":     {"select 1 from S3Object", "#abc\n"},
+		"a long record": {"select 1 from S3Object where _1 like '%" + strings.Repeat("a", 1000) + "_b%'",
+			strings.Repeat("a", MaxRecord-10) + "\n"},
 	} {
 		calls := 0
 		_, err := runAll(t, tc.sql, csv, &endless{data: []byte(tc.data)}, func() error {

@@ -18,8 +18,9 @@ type botocoreCase struct {
 }
 
 func (c *botocoreCase) request(t *testing.T) sigv4.Request {
-	r := sigv4.Request{Method: c.Method, RawPath: c.Path, Query: params(c.Query), Host: c.Host, Form: c.Form, BodySHA256: c.Body,
-		Now: mustTime(t, "2026-03-01T12:05:00Z")}
+	r := sigv4.Request{Method: c.Method, RawPath: c.Path, Query: params(c.Query), Host: c.Host, Form: c.Form,
+		BodySHA256: c.Body,
+		Now:        mustTime(t, "2026-03-01T12:05:00Z")}
 	for _, h := range c.Headers {
 		r.Headers = append(r.Headers, sigv4.Field{Name: h[0], Value: h[1]})
 	}
@@ -39,8 +40,9 @@ func TestBotocore(t *testing.T) {
 	if err := json.Unmarshal(raw, &cases); err != nil {
 		t.Fatal(err)
 	}
-	schemes := map[string]sigv4.Scheme{"v4": sigv4.V4Header, "v4query": sigv4.V4Presigned, "v2": sigv4.V2Header, "v2query": sigv4.V2Presigned,
-		"ec2v2": sigv4.V2Query, "ec2v4": sigv4.V4Header, "post4": sigv4.V4Post, "post2": sigv4.V2Post}
+	schemes := map[string]sigv4.Scheme{"v4": sigv4.V4Header, "v4query": sigv4.V4Presigned, "v2": sigv4.V2Header,
+		"v2query": sigv4.V2Presigned, "ec2v2": sigv4.V2Query, "ec2v4": sigv4.V4Header, "post4": sigv4.V4Post,
+		"post2": sigv4.V2Post}
 	for _, c := range cases {
 		t.Run(c.Kind+"/"+c.Name, func(t *testing.T) {
 			cfg := sigv4.Config{}

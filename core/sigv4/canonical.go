@@ -123,7 +123,8 @@ func appendPathTwice(dst []byte, path string) []byte {
 			dst = append(dst, '/')
 		}
 	}
-	if n := len(dst); n > start+1 && !strings.HasSuffix(path, "/") && !strings.HasSuffix(path, "/.") && !strings.HasSuffix(path, "/..") {
+	if n := len(dst); n > start+1 && !strings.HasSuffix(path, "/") && !strings.HasSuffix(path, "/.") &&
+		!strings.HasSuffix(path, "/..") {
 		dst = dst[:n-1]
 	}
 	return dst

@@ -36,14 +36,16 @@ func BenchmarkSignatureAndDecision(b *testing.B) {
 	}
 	var roots, users []sigv4.Request
 	for i := range 10_002 { // in two accounts, because of the quota of users per account
-		u, key, err := s.CreateUser(ctx, fmt.Sprint("user", i), iam.CreateUserOptions{AccountID: fmt.Sprint(100000000000 + i%2)})
+		u, key, err := s.CreateUser(ctx, fmt.Sprint("user", i),
+			iam.CreateUserOptions{AccountID: fmt.Sprint(100000000000 + i%2)})
 		check(err)
 		if u.Owner {
 			roots = append(roots, request(key.ID, key.Secret))
 			continue
 		}
 		for n := range 10 {
-			check(s.PutPolicy(ctx, u.Holder(), fmt.Sprint("p", n), fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":{"Effect":"Allow",
+			check(s.PutPolicy(ctx, u.Holder(), fmt.Sprint("p", n),
+				fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":{"Effect":"Allow",
 "Action":["s3:Get*","s3:PutObject"],"Resource":"arn:aws:s3:::bucket%d/*","Condition":{"StringEquals":{"aws:username":%q}}}}`, n, u.Name)))
 		}
 		users = append(users, request(key.ID, key.Secret))
@@ -69,7 +71,10 @@ func BenchmarkSignatureAndDecision(b *testing.B) {
 				_, err = v.Verify(r, &auth, c.Secret.Reveal())
 				check(err)
 				c.Principal.MarkUsed("s3", r.Now)
-				check(s.Authorize(ctx, iam.Request{Principal: c.Principal, Action: "s3:PutObject", Resource: "arn:aws:s3:::bucket9/backups/2026/data file.bin"}))
+				check(s.Authorize(ctx, iam.Request{
+					Principal: c.Principal, Action: "s3:PutObject",
+					Resource: "arn:aws:s3:::bucket9/backups/2026/data file.bin",
+				}))
 			}
 		})
 	}

@@ -124,8 +124,9 @@ func severalMechanisms() *Error {
 // mismatch returns the error for a wrong signature. The error contains what the server signed, so that the author of a
 // client can compare it. All of that text came from the request.
 func mismatch(a *Auth, canonical, toSign string) *Error {
-	e := refuse(SignatureDoesNotMatch, "The request signature we calculated does not match the signature you provided. "+
-		"Check your key and signing method.").
+	e := refuse(SignatureDoesNotMatch,
+		"The request signature we calculated does not match the signature you provided. "+
+			"Check your key and signing method.").
 		with("AWSAccessKeyId", a.AccessKeyID).
 		with("StringToSign", toSign).
 		with("SignatureProvided", a.signature).

@@ -20,11 +20,19 @@ func FuzzParse(f *testing.F) {
 	f.Add("GET", "/b//../%2F", query(), "h", "", "", "", "", "", byte(1))
 	f.Add("PUT", "/b", "acl&AWSAccessKeyId=A&Signature=b&Expires=1999999999", "h", "", "", "", "", "", byte(0))
 	f.Add("GET", "", "delete=", "h", "AWS AKID:sig", "Sun, 01 Mar 2026 12:00:00 GMT", "date", "x", "", byte(0))
-	f.Add("POST", "/services/Cloud", "", "h:1", "", "", "", "", "SignatureVersion=2&SignatureMethod=HmacSHA1&AWSAccessKeyId=A&Signature=x&Timestamp=2026-03-01T12:00:00Z", byte(1))
+	f.Add("POST", "/services/Cloud", "", "h:1", "", "", "", "",
+		"SignatureVersion=2&SignatureMethod=HmacSHA1&AWSAccessKeyId=A&Signature=x&Timestamp=2026-03-01T12:00:00Z",
+		byte(1))
 	f.Fuzz(func(t *testing.T, method, path, query, host, auth, date, name, value, form string, mode byte) {
 		v := mustVerifier(t, sigv4.Config{Protocol: sigv4.Protocol(mode & 1)})
-		r := sigv4.Request{Method: method, RawPath: path, Query: params(query), Host: host, Form: form, Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), HostBucket: "b"}
-		for _, h := range []sigv4.Field{{"Authorization", auth}, {"X-Amz-Date", date}, {name, value}, {"X-Amz-Content-Sha256", sigv4.UnsignedPayload}} {
+		r := sigv4.Request{
+			Method: method, RawPath: path, Query: params(query), Host: host, Form: form,
+			Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), HostBucket: "b",
+		}
+		for _, h := range []sigv4.Field{
+			{"Authorization", auth}, {"X-Amz-Date", date}, {name, value},
+			{"X-Amz-Content-Sha256", sigv4.UnsignedPayload},
+		} {
 			if h.Value != "" {
 				r.Headers = append(r.Headers, h)
 			}
@@ -43,7 +51,10 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("not a refusal: %v", err)
 		}
 		p, err := v.ParsePost(func(field string) string {
-			return map[string]string{"policy": path, "x-amz-credential": query, "x-amz-signature": value, "x-amz-date": date, "x-amz-algorithm": auth, "awsaccesskeyid": name, "signature": form}[field]
+			return map[string]string{
+				"policy": path, "x-amz-credential": query, "x-amz-signature": value, "x-amz-date": date,
+				"x-amz-algorithm": auth, "awsaccesskeyid": name, "signature": form,
+			}[field]
 		}, r.Now)
 		if err == nil && p.Signed() {
 			if _, err = v.Verify(nil, &p, "a secret nobody knows"); err == nil {
@@ -71,7 +82,8 @@ func referenceCanonical(r *sigv4.Request, query string, signed []string, payload
 		for i := 0; i < len(s); i++ {
 			var c byte
 			if s[i] == '%' && i+2 < len(s) {
-				if n, err := fmt.Sscanf(s[i+1:i+3], "%02x", &c); n == 1 && err == nil && strings.Trim(s[i+1:i+3], "0123456789abcdefABCDEF") == "" {
+				if n, err := fmt.Sscanf(s[i+1:i+3], "%02x", &c); n == 1 && err == nil &&
+					strings.Trim(s[i+1:i+3], "0123456789abcdefABCDEF") == "" {
 					out = append(out, c)
 					i += 2
 					continue
@@ -103,7 +115,8 @@ func referenceCanonical(r *sigv4.Request, query string, signed []string, payload
 	}
 	sort.Strings(list)
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s\n%s\n%s\n", r.Method, strings.Join(segments, "/"), strings.ReplaceAll(strings.Join(list, "&"), "\x00", "="))
+	fmt.Fprintf(&b, "%s\n%s\n%s\n", r.Method, strings.Join(segments, "/"),
+		strings.ReplaceAll(strings.Join(list, "&"), "\x00", "="))
 	for _, name := range signed {
 		var values []string
 		if name == "host" {
@@ -129,17 +142,27 @@ func FuzzCanonical(f *testing.F) {
 	f.Add("/b//%2f/./../+%zz%", "+=%20&&=x&a=%&a=1&b", " a  b ", "\t")
 	f.Add("", "x=é&%41=1&A=0", "é", "")
 	f.Fuzz(func(t *testing.T, path, query, v1, v2 string) {
-		if strings.Contains(query, "X-Amz-") || strings.Contains(query, "%") && strings.Contains(strings.ToLower(query), "mz") ||
-			strings.Contains(query, "Signature") || strings.Contains(query, "AWSAccessKeyId") || strings.Contains(query, "%") && len(query) > 40 {
+		if strings.Contains(query, "X-Amz-") ||
+			strings.Contains(query, "%") && strings.Contains(strings.ToLower(query), "mz") ||
+			strings.Contains(query, "Signature") || strings.Contains(query, "AWSAccessKeyId") ||
+			strings.Contains(query, "%") && len(query) > 40 {
 			return // would be another kind of signature
 		}
-		r := sigv4.Request{Method: "GET", RawPath: path, Query: params(query), Host: "h:9000", Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
-			Headers: []sigv4.Field{{"X-Amz-Meta-A", v1}, {"x-amz-meta-a", v2}, {"X-Amz-Date", "20260301T120000Z"}, {"x-amz-content-sha256", sigv4.UnsignedPayload}}}
+		r := sigv4.Request{Method: "GET", RawPath: path, Query: params(query), Host: "h:9000",
+			Now: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
+			Headers: []sigv4.Field{
+				{"X-Amz-Meta-A", v1}, {"x-amz-meta-a", v2}, {"X-Amz-Date", "20260301T120000Z"},
+				{"x-amz-content-sha256", sigv4.UnsignedPayload},
+			}}
 		signed := []string{"host", "x-amz-content-sha256", "x-amz-date", "x-amz-meta-a"}
 		want := referenceCanonical(&r, query, signed, sigv4.UnsignedPayload)
 		key := sigv4.DeriveKey("secret", "20260301", "us-east-1", "s3")
-		mac := sigv4.HMAC(&key, fmt.Appendf(nil, "AWS4-HMAC-SHA256\n20260301T120000Z\n20260301/us-east-1/s3/aws4_request\n%x", sha256.Sum256([]byte(want))))
-		r.Headers = append(r.Headers, sigv4.Field{Name: "Authorization", Value: "AWS4-HMAC-SHA256 Credential=" + v4Scope + ", SignedHeaders=" + strings.Join(signed, ";") + fmt.Sprintf(", Signature=%x", mac)})
+		mac := sigv4.HMAC(&key, fmt.Appendf(nil,
+			"AWS4-HMAC-SHA256\n20260301T120000Z\n20260301/us-east-1/s3/aws4_request\n%x", sha256.Sum256([]byte(want))))
+		r.Headers = append(r.Headers, sigv4.Field{
+			Name: "Authorization", Value: "AWS4-HMAC-SHA256 Credential=" + v4Scope + ", SignedHeaders=" +
+				strings.Join(signed, ";") + fmt.Sprintf(", Signature=%x", mac),
+		})
 		if _, err := verify(mustVerifier(t, sigv4.Config{}), &r, "secret"); err != nil {
 			t.Fatalf("%v\ngot\n%s\nwant\n%s", err, detail(err, "CanonicalRequest"), want)
 		}

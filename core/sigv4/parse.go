@@ -85,7 +85,8 @@ func (v *Verifier) refuseV2() *Error {
 	if !v.cfg.DisableV2 {
 		return nil
 	}
-	return refuse(InvalidRequest, "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
+	return refuse(InvalidRequest,
+		"The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 }
 
 // dateLayouts are the forms of a Date or x-amz-date header.

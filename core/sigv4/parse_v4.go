@@ -8,7 +8,8 @@ import (
 
 const (
 	wantCredential = `expecting "<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".`
-	missingParams  = "Query-string authentication version 4 requires the X-Amz-Algorithm, X-Amz-Credential, X-Amz-Signature, " +
+	missingParams  = "Query-string authentication version 4 requires the X-Amz-Algorithm, X-Amz-Credential, " +
+		"X-Amz-Signature, " +
 		"X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters."
 )
 
@@ -89,7 +90,8 @@ func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
 	if v.cfg.Protocol == Query && r.BodySHA256 != "" {
 		// The body has already been read, so a hash that the client claims must match the body.
 		if found && hash != UnsignedPayload && hash != r.BodySHA256 {
-			return refuse(SignatureDoesNotMatch, "The provided 'x-amz-content-sha256' header does not match what was computed.")
+			return refuse(SignatureDoesNotMatch,
+				"The provided 'x-amz-content-sha256' header does not match what was computed.")
 		}
 		a.bodyHash = r.BodySHA256
 	}
@@ -151,7 +153,8 @@ func (v *Verifier) parsePresignedV4(r *Request, a *Auth) *Error {
 	case seconds < 0:
 		return badQuery("X-Amz-Expires must be non-negative")
 	case seconds > int64(MaxExpires/time.Second):
-		return badQuery("X-Amz-Expires must be less than a week (in seconds); that is, the given X-Amz-Expires must be less than 604800 seconds")
+		return badQuery("X-Amz-Expires must be less than a week (in seconds); " +
+			"that is, the given X-Amz-Expires must be less than 604800 seconds")
 	}
 	a.expires = t.Add(time.Duration(seconds) * time.Second)
 	switch {
@@ -209,11 +212,13 @@ func (v *Verifier) parseCredential(a *Auth, s string) *Error {
 	case part[0] != terminal:
 		return bad("incorrect terminal %q. This endpoint uses \"aws4_request\".", clip(part[0]))
 	case !isDate(a.date):
-		return bad("incorrect date format %q. This date in the credential must be in the format \"yyyyMMdd\".", clip(a.date))
+		return bad("incorrect date format %q. This date in the credential must be in the format \"yyyyMMdd\".",
+			clip(a.date))
 	case v.cfg.Protocol == S3 && a.Service != "s3":
 		return bad("incorrect service %q. This endpoint belongs to \"s3\".", clip(a.Service))
 	case v.cfg.StrictRegion && a.Region != v.cfg.Region:
-		return bad("the region '%s' is wrong; expecting '%s'", clip(a.Region), v.cfg.Region).with("Region", v.cfg.Region)
+		return bad("the region '%s' is wrong; expecting '%s'", clip(a.Region), v.cfg.Region).with("Region",
+			v.cfg.Region)
 	}
 	return nil
 }
@@ -241,9 +246,11 @@ func checkPayloadHash(s string) *Error {
 	if isHex64(s) {
 		return nil
 	}
-	return refuse(InvalidArgument, "x-amz-content-sha256 must be UNSIGNED-PAYLOAD, STREAMING-UNSIGNED-PAYLOAD-TRAILER, "+
-		"STREAMING-AWS4-HMAC-SHA256-PAYLOAD, STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER, STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD, "+
-		"STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD-TRAILER or a valid sha256 value.").
+	return refuse(InvalidArgument,
+		"x-amz-content-sha256 must be UNSIGNED-PAYLOAD, STREAMING-UNSIGNED-PAYLOAD-TRAILER, "+
+			"STREAMING-AWS4-HMAC-SHA256-PAYLOAD, STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER, "+
+			"STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD, "+
+			"STREAMING-AWS4-ECDSA-P256-SHA256-PAYLOAD-TRAILER or a valid sha256 value.").
 		with("ArgumentName", "x-amz-content-sha256").with("ArgumentValue", clip(s))
 }
 

@@ -37,7 +37,9 @@ func (v *Verifier) ParsePost(form PostForm, now time.Time) (Auth, error) {
 }
 
 func missingField(name string) *Error {
-	return refuse(InvalidArgument, "Bucket POST must contain a field named '%s'.  If it is specified, please check the order of the fields.", name).
+	return refuse(InvalidArgument,
+		"Bucket POST must contain a field named '%s'.  If it is specified, please check the order of the fields.",
+		name).
 		with("ArgumentName", name).with("ArgumentValue", "")
 }
 
@@ -107,8 +109,8 @@ func (v *Verifier) verifyPostV4(a *Auth, secret string) (Verified, error) {
 		v.keys.put(key)
 	}
 	return Verified{
-		AccessKeyID: key.accessKeyID, Scheme: V4Post, Version: 4, Region: key.region, Service: key.service, Date: key.date,
-		Timestamp: strings.Clone(a.timestamp), Time: a.time, SigningKey: key.key,
+		AccessKeyID: key.accessKeyID, Scheme: V4Post, Version: 4, Region: key.region, Service: key.service,
+		Date: key.date, Timestamp: strings.Clone(a.timestamp), Time: a.time, SigningKey: key.key,
 		SeedSignature: strings.Clone(a.signature), PayloadHash: UnsignedPayload,
 	}, nil
 }

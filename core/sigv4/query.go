@@ -34,8 +34,8 @@ func ParseQuery(dst []Param, raw string, most int) ([]Param, bool) {
 	return dst, true
 }
 
-// Unescape undoes percent-encoding exactly once. A percent sign that starts no escape is kept; a plus becomes a space only
-// where plus is set (queries, not paths).
+// Unescape undoes percent-encoding exactly once. A percent sign that starts no escape is kept; a plus becomes a space
+// only where plus is set (queries, not paths).
 func Unescape(s string, plus bool) string {
 	i := 0
 	for i < len(s) && s[i] != '%' && (!plus || s[i] != '+') {

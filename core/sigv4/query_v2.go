@@ -21,7 +21,8 @@ func (v *Verifier) parseQueryV2(r *Request, a *Auth) *Error {
 		return value
 	}
 	if version := get("SignatureVersion"); version != "2" {
-		return refuse(InvalidArgument, "SignatureVersion %q is not supported; use 2, or sign with AWS4-HMAC-SHA256", clip(version))
+		return refuse(InvalidArgument, "SignatureVersion %q is not supported; use 2, or sign with AWS4-HMAC-SHA256",
+			clip(version))
 	}
 	switch method := get("SignatureMethod"); method {
 	case "HmacSHA256":
@@ -40,7 +41,8 @@ func (v *Verifier) parseQueryV2(r *Request, a *Auth) *Error {
 	timestamp, expires := get("Timestamp"), get("Expires")
 	switch {
 	case (timestamp == "") == (expires == ""):
-		return refuse(MissingSecurityHeader, "The request must contain either the parameter Timestamp or Expires, not both")
+		return refuse(MissingSecurityHeader,
+			"The request must contain either the parameter Timestamp or Expires, not both")
 	case timestamp != "":
 		t, ok := parseTimestamp(timestamp)
 		if !ok {

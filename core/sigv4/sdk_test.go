@@ -21,7 +21,10 @@ var sdkTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // fromHTTP returns the request that a server would see if net/http sent req.
 func fromHTTP(req *http.Request) sigv4.Request {
-	r := sigv4.Request{Method: req.Method, RawPath: req.URL.EscapedPath(), Query: params(req.URL.RawQuery), Host: req.Host, Now: sdkTime}
+	r := sigv4.Request{
+		Method: req.Method, RawPath: req.URL.EscapedPath(), Query: params(req.URL.RawQuery), Host: req.Host,
+		Now: sdkTime,
+	}
 	if r.Host == "" {
 		r.Host = req.URL.Host
 	}
@@ -38,8 +41,9 @@ func fromHTTP(req *http.Request) sigv4.Request {
 
 // oddText returns a random string of characters that often cause mistakes in canonical forms.
 func oddText(rng *rand.Rand, n int) string {
-	pieces := []string{"a", "Z", "0", " ", "  ", "+", "%", "%2F", "%zz", "/", "//", ".", "..", "~", "-", "_", "!", "*", "'", "(", ")", "&", "=", "?", "#",
-		";", ":", "@", "$", ",", "[", "]", "é", "€", "日本", "\\", "\"", "<", ">", "|", "^", "`", "{", "}", "\u00a0"}
+	pieces := []string{"a", "Z", "0", " ", "  ", "+", "%", "%2F", "%zz", "/", "//", ".", "..", "~", "-", "_", "!", "*",
+		"'", "(", ")", "&", "=", "?", "#", ";", ":", "@", "$", ",", "[", "]", "é", "€", "日本", "\\", "\"", "<", ">", "|",
+		"^", "`", "{", "}", "\u00a0"}
 	var b strings.Builder
 	for range rng.IntN(n) {
 		b.WriteString(pieces[rng.IntN(len(pieces))])
@@ -61,7 +65,8 @@ func TestGoSDK(t *testing.T) {
 		} else {
 			creds.SessionToken = ""
 		}
-		req := &http.Request{Method: []string{"GET", "PUT", "POST", "DELETE", "HEAD"}[rng.IntN(5)], Header: http.Header{}, Host: "localhost:9000",
+		req := &http.Request{Method: []string{"GET", "PUT", "POST", "DELETE", "HEAD"}[rng.IntN(5)],
+			Header: http.Header{}, Host: "localhost:9000",
 			URL: &url.URL{Scheme: "http", Host: "localhost:9000"}}
 		key := "/bucket/" + oddText(rng, 12)
 		req.URL.Path, req.URL.RawPath = key, escapeLikeSDK(key)
@@ -114,10 +119,13 @@ func TestGoSDK(t *testing.T) {
 			"method": func(r *sigv4.Request) { r.Method = "PATCH" },
 			"path":   func(r *sigv4.Request) { r.RawPath += "x" },
 			"slash":  func(r *sigv4.Request) { r.RawPath = "/" + r.RawPath },
-			"query":  func(r *sigv4.Request) { r.Query = append(slices.Clone(r.Query), sigv4.Param{Name: "acl", Bare: true}) },
-			"host":   func(r *sigv4.Request) { r.Host = "localhost" },
+			"query": func(r *sigv4.Request) {
+				r.Query = append(slices.Clone(r.Query), sigv4.Param{Name: "acl", Bare: true})
+			},
+			"host": func(r *sigv4.Request) { r.Host = "localhost" },
 			"header": func(r *sigv4.Request) {
-				r.Headers = append(append([]sigv4.Field(nil), r.Headers...), sigv4.Field{Name: "x-AMZ-acl", Value: "public-read"})
+				r.Headers = append(append([]sigv4.Field(nil), r.Headers...),
+					sigv4.Field{Name: "x-AMZ-acl", Value: "public-read"})
 			},
 		} {
 			changed := r
@@ -140,7 +148,8 @@ func joinQuery(q, more string) string {
 func escapeLikeSDK(path string) string {
 	var b strings.Builder
 	for _, c := range []byte(path) {
-		if c == '/' || c == '-' || c == '_' || c == '.' || c == '~' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' {
+		if c == '/' || c == '-' || c == '_' || c == '.' || c == '~' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' ||
+			c >= 'A' && c <= 'Z' {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, "%%%02X", c)

@@ -119,7 +119,9 @@ const (
 	V2Query // the Query API's SignatureVersion=2
 )
 
-var schemeNames = [...]string{"anonymous", "v4-header", "v4-presigned", "v4-post", "v2-header", "v2-presigned", "v2-post", "v2-query"}
+var schemeNames = [...]string{
+	"anonymous", "v4-header", "v4-presigned", "v4-post", "v2-header", "v2-presigned", "v2-post", "v2-query",
+}
 
 // String names the scheme, for logs and metrics.
 func (s Scheme) String() string {

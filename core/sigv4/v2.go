@@ -44,7 +44,8 @@ func (v *Verifier) parsePresignedV2(r *Request, a *Auth) *Error {
 	a.signature, _ = r.param("Signature")
 	expires, _ = r.param("Expires")
 	if a.AccessKeyID == "" || a.signature == "" || expires == "" || len(a.AccessKeyID) > 256 {
-		return refuse(AccessDenied, "Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
+		return refuse(AccessDenied,
+			"Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
 	}
 	a.timestamp = expires
 	seconds, err := strconv.ParseInt(expires, 10, 64)

@@ -75,7 +75,8 @@ func system() iam.Principal {
 // Open opens the bucket, which it creates on the first start.
 func Open(ctx context.Context, c Config) (*Bucket, error) {
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
-	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // in a cluster, the first node has created the bucket
+	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone {
+		// in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
 	s := &Bucket{objects: c.Objects, uploads: c.Uploads}

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Cursor reads the tags of many resources in the order of their ids, for listings in that order. It reads hardly more rows
-// than those of the resources that are asked for. Close it before the view.
+// Cursor reads the tags of many resources in the order of their ids, for listings in that order. It reads hardly more
+// rows than those of the resources that are asked for. Close it before the view.
 type Cursor struct {
 	it    kv.Iterator
 	row   []byte // row key of the resource that is looked for
@@ -47,7 +47,8 @@ func (c *Cursor) Of(id string) (Set, error) {
 	return nil, nil
 }
 
-// Each calls f with the tags of every tagged resource, in the order of ids and beginning with from, until f returns false.
+// Each calls f with the tags of every tagged resource, in the order of ids and beginning with from, until f returns
+// false.
 func (c *Cursor) Each(from string, f func(id string, s Set) bool) error {
 	c.begun = true
 	for ok := c.it.SeekGE(append(c.row[:c.skip], from...)); ok; ok = c.it.Next() {

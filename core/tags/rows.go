@@ -47,8 +47,8 @@ func read(v kv.View, account, id string) (Set, kv.Index, error) {
 	return s, val.Revision, err
 }
 
-// All returns the tags of every tagged resource of an account whose id begins with prefix, such as "vpc-". The map's keys
-// are the ids.
+// All returns the tags of every tagged resource of an account whose id begins with prefix, such as "vpc-". The map's
+// keys are the ids.
 func All(v kv.View, account, prefix string) (_ map[string]Set, err error) {
 	lower := row(account, prefix)
 	it := v.Scan(kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)})

@@ -12,9 +12,9 @@ import (
 
 // Owner is a package that keeps resources of some kinds.
 type Owner interface {
-	// TagRow returns a row that exists as long as the resource does. mine is false if the id is of a kind that this owner
-	// does not keep. If the kind is the owner's, but the account has no such resource, the error is an *errs.E with EC2's
-	// code for that kind.
+	// TagRow returns a row that exists as long as the resource does. mine is false if the id is of a kind that this
+	// owner does not keep. If the kind is the owner's, but the account has no such resource, the error is an *errs.E
+	// with EC2's code for that kind.
 	TagRow(v kv.View, account, id string) (row []byte, mine bool, err error)
 }
 

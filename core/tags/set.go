@@ -54,11 +54,14 @@ func check(t Tag) error {
 	case t.Key == "":
 		return errs.New(errs.Invalid, InvalidParameterValue, "Tag key cannot be empty.")
 	case utf8.RuneCountInString(t.Key) > MaxKeyLen:
-		return errs.New(errs.Invalid, InvalidParameterValue, "Tag key exceeds the maximum length of %d characters", MaxKeyLen)
+		return errs.New(errs.Invalid, InvalidParameterValue, "Tag key exceeds the maximum length of %d characters",
+			MaxKeyLen)
 	case utf8.RuneCountInString(t.Value) > MaxValueLen:
-		return errs.New(errs.Invalid, InvalidParameterValue, "Tag value exceeds the maximum length of %d characters", MaxValueLen)
+		return errs.New(errs.Invalid, InvalidParameterValue, "Tag value exceeds the maximum length of %d characters",
+			MaxValueLen)
 	case t.isReserved():
-		return errs.New(errs.Invalid, InvalidParameterValue, "Tag keys starting with 'aws:' are reserved for internal use")
+		return errs.New(errs.Invalid, InvalidParameterValue,
+			"Tag keys starting with 'aws:' are reserved for internal use")
 	case !utf8.ValidString(t.Key), !utf8.ValidString(t.Value):
 		return errs.New(errs.Invalid, InvalidParameterValue, "Tags must be valid UTF-8.")
 	}
@@ -67,8 +70,8 @@ func check(t Tag) error {
 
 func (t Tag) isReserved() bool { return len(t.Key) >= 4 && strings.EqualFold(t.Key[:4], "aws:") }
 
-// WithReserved returns s with tags that the server gives, whose keys begin with aws:. They do not count against MaxTags and
-// cannot be removed. It may change s.
+// WithReserved returns s with tags that the server gives, whose keys begin with aws:. They do not count against MaxTags
+// and cannot be removed. It may change s.
 func (s Set) WithReserved(list []Tag) Set {
 	for _, t := range list {
 		s = s.with(t)
@@ -103,8 +106,8 @@ func (s Set) with(t Tag) Set {
 	return slices.Insert(s, i, t)
 }
 
-// without returns s without the tag of that key. If value is not nil, the tag is removed only if it has that value. It may
-// change s.
+// without returns s without the tag of that key. If value is not nil, the tag is removed only if it has that value. It
+// may change s.
 func (s Set) without(key string, value *string) Set {
 	i, ok := s.find(key)
 	if !ok || value != nil && *value != s[i].Value {

@@ -79,12 +79,14 @@ func TestChange(t *testing.T) {
 		}
 	}
 	expect("t-1:Name=t-1 t-2:Name=t-2")
-	if err := svc.Create(ctx, account, []string{"t-1", "t-2", "t-1"}, []tags.Tag{{Key: "b", Value: "2"}, {Key: "Name", Value: ""}}); err != nil {
+	if err := svc.Create(ctx, account, []string{"t-1", "t-2", "t-1"},
+		[]tags.Tag{{Key: "b", Value: "2"}, {Key: "Name", Value: ""}}); err != nil {
 		t.Fatal(err)
 	}
 	expect("t-1:Name= t-1:b=2 t-2:Name= t-2:b=2")
 	other := "3"
-	if err := svc.Remove(ctx, account, []string{"t-1"}, []tags.Removal{{Key: "b", Value: &other}, {Key: "absent"}}); err != nil {
+	if err := svc.Remove(ctx, account, []string{"t-1"},
+		[]tags.Removal{{Key: "b", Value: &other}, {Key: "absent"}}); err != nil {
 		t.Fatal(err)
 	}
 	expect("t-1:Name= t-1:b=2 t-2:Name= t-2:b=2")
@@ -118,7 +120,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{"reserved in capitals", []string{"t-1"}, []tags.Tag{{Key: "AWS:x"}}, tags.InvalidParameterValue},
 		{"no key", []string{"t-1"}, []tags.Tag{{Value: "x"}}, tags.InvalidParameterValue},
 		{"long key", []string{"t-1"}, []tags.Tag{{Key: strings.Repeat("é", 129)}}, tags.InvalidParameterValue},
-		{"long value", []string{"t-1"}, []tags.Tag{{Key: "k", Value: strings.Repeat("é", 257)}}, tags.InvalidParameterValue},
+		{"long value", []string{"t-1"}, []tags.Tag{{Key: "k", Value: strings.Repeat("é", 257)}},
+			tags.InvalidParameterValue},
 		{"double", []string{"t-1"}, []tags.Tag{{Key: "k"}, {Key: "k", Value: "x"}}, tags.InvalidParameterValue},
 	} {
 		err := svc.Create(t.Context(), account, tc.ids, tc.tags)
@@ -129,7 +132,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 	if got := all(t, svc); got != before {
 		t.Errorf("refused calls changed the tags to %s, want %s", got, before)
 	}
-	if err := svc.Create(t.Context(), "999999999999", []string{"t-1"}, []tags.Tag{{Key: "a"}}); errs.ReasonOf(err) != "InvalidThing.NotFound" {
+	if err := svc.Create(t.Context(), "999999999999", []string{"t-1"},
+		[]tags.Tag{{Key: "a"}}); errs.ReasonOf(err) != "InvalidThing.NotFound" {
 		t.Errorf("another account: %v", err)
 	}
 }

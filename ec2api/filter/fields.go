@@ -9,9 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 )
 
-// Fields returns functions for filters that are named after fields of T: attachment.vpc-id is Attachments.VpcId. paths maps
-// the other filters, or parts of their names between dots, to the names of fields. Fields panics if there is no field for a
-// name, because this is a bug.
+// Fields returns functions for filters that are named after fields of T: attachment.vpc-id is Attachments.VpcId. paths
+// maps the other filters, or parts of their names between dots, to the names of fields. Fields panics if there is no
+// field for a name, because this is a bug.
 func Fields[T any](names []string, paths map[string]string) map[string]func(*T) []string {
 	fields := make(map[string]func(*T) []string, len(names))
 	for _, name := range names {
@@ -37,8 +37,8 @@ func pathOf(name string, paths map[string]string) string {
 	return strings.ReplaceAll(name, "-", "")
 }
 
-// resolve returns the indexes of the fields on a path. The path must end at a value. The name of a filter has the singular
-// where the name of the field has the plural.
+// resolve returns the indexes of the fields on a path. The path must end at a value. The name of a filter has the
+// singular where the name of the field has the plural.
 func resolve(t reflect.Type, path string) (steps []int, ok bool) {
 	for part := range strings.SplitSeq(path, ".") {
 		if t = item(t); t.Kind() != reflect.Struct {
@@ -68,8 +68,8 @@ func item(t reflect.Type) reflect.Type {
 	return t
 }
 
-// collect appends the values at the end of a path to all. Missing and empty strings have no value. A missing bool has the
-// value "false".
+// collect appends the values at the end of a path to all. Missing and empty strings have no value. A missing bool has
+// the value "false".
 func collect(all []string, v reflect.Value, steps []int) []string {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -22,9 +22,12 @@ type machine struct {
 	Placement *struct{ Zone *string }
 }
 
-// TestFiltersFindFieldsByNameOrPath checks that a filter finds the field with its name or its path, in every item of a list.
+// TestFiltersFindFieldsByNameOrPath checks that a filter finds the field with its name or its path, in every item of a
+// list.
 func TestFiltersFindFieldsByNameOrPath(t *testing.T) {
-	names := []string{"state", "locked", "created", "kind", "disk.volume-id", "disk.gib", "placement.zone", "tag:<key>", "tag-key"}
+	names := []string{
+		"state", "locked", "created", "kind", "disk.volume-id", "disk.gib", "placement.zone", "tag:<key>", "tag-key",
+	}
 	fields := filter.Fields[machine](names, map[string]string{"gib": "Size"})
 	created := time.Date(2026, 1, 2, 3, 4, 5, 0, time.FixedZone("", 3600))
 	full := machine{
@@ -32,8 +35,9 @@ func TestFiltersFindFieldsByNameOrPath(t *testing.T) {
 		Disks: []disk{{new("vol-1"), new(8)}, {new("vol-2"), nil}}, Placement: &struct{ Zone *string }{new("z")},
 	}
 	for name, want := range map[string][2][]string{ // values for an item with all fields, and for an empty item
-		"state": {{"on"}, nil}, "locked": {{"true"}, {"false"}}, "created": {{"2026-01-02T02:04:05.000Z"}, nil}, "kind": {{"a", "b"}, nil},
-		"disk.volume-id": {{"vol-1", "vol-2"}, nil}, "disk.gib": {{"8"}, nil}, "placement.zone": {{"z"}, nil},
+		"state": {{"on"}, nil}, "locked": {{"true"}, {"false"}}, "created": {{"2026-01-02T02:04:05.000Z"}, nil},
+		"kind": {{"a", "b"}, nil}, "disk.volume-id": {{"vol-1", "vol-2"}, nil}, "disk.gib": {{"8"}, nil},
+		"placement.zone": {{"z"}, nil},
 	} {
 		if got := fields[name](&full); !slices.Equal(got, want[0]) {
 			t.Errorf("%s: got %q, want %q", name, got, want[0])

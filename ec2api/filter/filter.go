@@ -1,9 +1,9 @@
 // Package filter selects the items of a list that match the filters of a request.
 //
-// An item must match all filters. It matches a filter if it matches any of its values, so a filter without values matches
-// nothing. In values, * matches any number of characters and ? exactly one, unless a backslash precedes them. Matching is
-// case-sensitive. tag:KEY matches the value of a tag, tag-key the keys, and tag-value the values of all tags. The package
-// knows nothing about resources: a [Set] returns the values of their attributes.
+// An item must match all filters. It matches a filter if it matches any of its values, so a filter without values
+// matches nothing. In values, * matches any number of characters and ? exactly one, unless a backslash precedes them.
+// Matching is case-sensitive. tag:KEY matches the value of a tag, tag-key the keys, and tag-value the values of all
+// tags. The package knows nothing about resources: a [Set] returns the values of their attributes.
 package filter
 
 import (
@@ -52,7 +52,8 @@ func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
 		case !ok:
 			return m, Invalid(name)
 		case len(f.Values) > MaxValues:
-			return m, queryerr.New("FilterLimitExceeded", "The filter '%s' has more than %d values.", errs.Clip(name), MaxValues)
+			return m, queryerr.New("FilterLimitExceeded", "The filter '%s' has more than %d values.", errs.Clip(name),
+				MaxValues)
 		}
 		c := condition[T]{values: values, any: make([]pattern, len(f.Values))}
 		for i, v := range f.Values {

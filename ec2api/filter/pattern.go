@@ -43,8 +43,8 @@ func compile(s string) pattern {
 	return p
 }
 
-// match reports whether s matches the pattern. After a mismatch it only retries from the last star, so the time is at most
-// the length of s times the length of the pattern.
+// match reports whether s matches the pattern. After a mismatch it only retries from the last star, so the time is at
+// most the length of s times the length of the pattern.
 func (p *pattern) match(s string) bool {
 	if p.wild == nil {
 		return p.plain == s

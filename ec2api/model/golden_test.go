@@ -18,17 +18,26 @@ func TestResultsMatchAWSWireFormat(t *testing.T) {
 	}{
 		"nothing but success": {&model.Done{}, `<return>true</return>`},
 		"no items at the top": {&model.DescribeVpcsResult{}, `<vpcSet/>`},
-		"items, and a token": {&model.DescribeTagsResult{NextToken: new("x"), Tags: []model.TagDescription{{Key: new("a<b"), Value: new(""), ResourceId: new("i-1"), ResourceType: new("instance")}}},
+		"items, and a token": {&model.DescribeTagsResult{
+			NextToken: new("x"), Tags: []model.TagDescription{
+				{Key: new("a<b"), Value: new(""), ResourceId: new("i-1"), ResourceType: new("instance")},
+			},
+		},
 			`<nextToken>x</nextToken><tagSet><item><key>a&lt;b</key><resourceId>i-1</resourceId><resourceType>instance</resourceType><value/></item></tagSet>`},
 		"absent, empty and filled lists": {&model.DescribeSecurityGroupsResult{SecurityGroups: []model.SecurityGroup{{
-			GroupId: new("sg-1"), IpPermissions: []model.IpPermission{{IpProtocol: new("-1"), IpRanges: []model.IpRange{{CidrIp: new("0.0.0.0/0")}}, Ipv6Ranges: []model.Ipv6Range{}, UserIdGroupPairs: []model.UserIdGroupPair{{GroupId: new("sg-2")}}}},
+			GroupId: new("sg-1"), IpPermissions: []model.IpPermission{
+				{IpProtocol: new("-1"), IpRanges: []model.IpRange{{CidrIp: new("0.0.0.0/0")}},
+					Ipv6Ranges: []model.Ipv6Range{}, UserIdGroupPairs: []model.UserIdGroupPair{{GroupId: new("sg-2")}}},
+			},
 		}}}, `<securityGroupInfo><item><groupId>sg-1</groupId><ipPermissions><item><ipProtocol>-1</ipProtocol><groups><item><groupId>sg-2</groupId></item></groups>` +
 			`<ipRanges><item><cidrIp>0.0.0.0/0</cidrIp></item></ipRanges><ipv6Ranges/></item></ipPermissions></item></securityGroupInfo>`},
-		"an instance": {&model.Reservation{ReservationId: new("r-1"), OwnerId: new("123456789012"), Instances: []model.Instance{{
-			InstanceId: new("i-1"), LaunchTime: &at, AmiLaunchIndex: new(0), EbsOptimized: new(false), State: &model.InstanceState{Code: new(16), Name: new("running")},
-			SecurityGroups: []model.GroupIdentifier{{GroupId: new("sg-1"), GroupName: new("default")}},
-			Tags:           []model.Tag{{Key: new("Name"), Value: new("é\x01")}},
-		}}}, `<instancesSet><item><amiLaunchIndex>0</amiLaunchIndex><ebsOptimized>false</ebsOptimized><groupSet><item><groupId>sg-1</groupId><groupName>default</groupName></item></groupSet>` +
+		"an instance": {&model.Reservation{ReservationId: new("r-1"), OwnerId: new("123456789012"),
+			Instances: []model.Instance{{
+				InstanceId: new("i-1"), LaunchTime: &at, AmiLaunchIndex: new(0), EbsOptimized: new(false),
+				State:          &model.InstanceState{Code: new(16), Name: new("running")},
+				SecurityGroups: []model.GroupIdentifier{{GroupId: new("sg-1"), GroupName: new("default")}},
+				Tags:           []model.Tag{{Key: new("Name"), Value: new("é\x01")}},
+			}}}, `<instancesSet><item><amiLaunchIndex>0</amiLaunchIndex><ebsOptimized>false</ebsOptimized><groupSet><item><groupId>sg-1</groupId><groupName>default</groupName></item></groupSet>` +
 			`<instanceId>i-1</instanceId><instanceState><code>16</code><name>running</name></instanceState><launchTime>2026-01-02T03:04:05.006Z</launchTime>` +
 			`<tagSet><item><key>Name</key><value>é�</value></item></tagSet></item></instancesSet><ownerId>123456789012</ownerId><reservationId>r-1</reservationId>`},
 	} {

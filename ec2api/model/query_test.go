@@ -35,8 +35,8 @@ func code(err error) string {
 }
 
 func TestDecodeRunInstances(t *testing.T) {
-	// The parameters are unsorted, their numbers have gaps and do not begin at 1, and they are both in the query and in the
-	// body.
+	// The parameters are unsorted, their numbers have gaps and do not begin at 1, and they are both in the query and in
+	// the body.
 	in, err := decode[model.RunInstancesRequest](
 		"Action=RunInstances&Version=2016-11-15&MinCount=1&SecurityGroupId.10=sg-b&SecurityGroupId.9=sg-a&X-Amz-Date=x&AWSAccessKeyId=x",
 		"NetworkInterface.3.PrivateIpAddresses.2.Primary=true&NetworkInterface.3.PrivateIpAddresses.2.PrivateIpAddress=10.0.0.5&"+
@@ -47,8 +47,10 @@ func TestDecodeRunInstances(t *testing.T) {
 		t.Fatal(err)
 	}
 	nic := in.NetworkInterfaces[0]
-	got := fmt.Sprintln(*in.MinCount, *in.MaxCount, in.SecurityGroupIds, *nic.DeviceIndex, nic.Groups, *nic.PrivateIpAddresses[0].Primary,
-		*in.BlockDeviceMappings[0].Ebs.VolumeSize, *in.BlockDeviceMappings[0].Ebs.DeleteOnTermination, *in.BlockDeviceMappings[0].DeviceName,
+	got := fmt.Sprintln(*in.MinCount, *in.MaxCount, in.SecurityGroupIds, *nic.DeviceIndex, nic.Groups,
+		*nic.PrivateIpAddresses[0].Primary,
+		*in.BlockDeviceMappings[0].Ebs.VolumeSize, *in.BlockDeviceMappings[0].Ebs.DeleteOnTermination,
+		*in.BlockDeviceMappings[0].DeviceName,
 		*in.TagSpecifications[0].Tags[0].Value, in.SecurityGroups, *in.UserData)
 	if want := "1 2 [sg-a sg-b] 0 [sg-c] true 8 false /dev/sda1 a b c [] aGk=\n"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -60,31 +62,36 @@ func TestDecodeForms(t *testing.T) {
 	if err != nil || string(key.PublicKeyMaterial) != "ssh-rsa AAAA" {
 		t.Errorf("decoded the blob %q (error %v), want ssh-rsa AAAA", key.PublicKeyMaterial, err)
 	}
-	for _, at := range []string{"2026-01-02T03:04:05Z", "2026-01-02T03:04:05.000Z", "2026-01-02T04:04:05%2B01:00", "2026-01-02T03:04:05"} {
+	for _, at := range []string{
+		"2026-01-02T03:04:05Z", "2026-01-02T03:04:05.000Z", "2026-01-02T04:04:05%2B01:00", "2026-01-02T03:04:05",
+	} {
 		f, err := query.EC2.Parse("", "At="+at)
 		if err != nil {
 			t.Fatal(err)
 		}
 		d := query.NewDecoder(f)
-		if v := d.Time(d.Root(), "At"); v == nil || v.Format("2006-01-02 15:04:05") != "2026-01-02 03:04:05" || d.Err() != nil {
+		if v := d.Time(d.Root(), "At"); v == nil || v.Format("2006-01-02 15:04:05") != "2026-01-02 03:04:05" ||
+			d.Err() != nil {
 			t.Errorf("decoding the time %s = %v, %v, want 2026-01-02 03:04:05", at, v, d.Err())
 		}
 	}
 }
 
-// TestEmptyParameterIsTreatedAsMissing checks that a parameter with an empty value is treated like a missing one. Packer's amazon-ebs
-// depends on this: it sends SubnetId= and IamInstanceProfile.Name= if its template has no values for them
-// (hashicorp/packer-plugin-amazon, step_run_source_instance.go). The values of tags, filters and attributes can be empty,
-// and that of NoDevice must be: "To omit the device from the block device mapping, specify an empty string" (AWS's
-// reference of BlockDeviceMapping).
+// TestEmptyParameterIsTreatedAsMissing checks that a parameter with an empty value is treated like a missing one.
+// Packer's amazon-ebs depends on this: it sends SubnetId= and IamInstanceProfile.Name= if its template has no values
+// for them (hashicorp/packer-plugin-amazon, step_run_source_instance.go). The values of tags, filters and attributes
+// can be empty, and that of NoDevice must be: "To omit the device from the block device mapping, specify an empty
+// string" (AWS's reference of BlockDeviceMapping).
 func TestEmptyParameterIsTreatedAsMissing(t *testing.T) {
-	in, err := decode[model.RunInstancesRequest]("", "MinCount=1&MaxCount=1&SubnetId=&IamInstanceProfile.Name=&EbsOptimized=&Placement.PartitionNumber=&KeyName=&InstanceInitiatedShutdownBehavior="+
-		"&CreditSpecification.CpuCredits=&BlockDeviceMapping.1.DeviceName=/dev/sdb&BlockDeviceMapping.1.NoDevice=&BlockDeviceMapping.1.Ebs.SnapshotId="+
-		"&TagSpecification.1.ResourceType=instance&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.1.Value=")
+	in, err := decode[model.RunInstancesRequest]("",
+		"MinCount=1&MaxCount=1&SubnetId=&IamInstanceProfile.Name=&EbsOptimized=&Placement.PartitionNumber=&KeyName=&InstanceInitiatedShutdownBehavior="+
+			"&CreditSpecification.CpuCredits=&BlockDeviceMapping.1.DeviceName=/dev/sdb&BlockDeviceMapping.1.NoDevice=&BlockDeviceMapping.1.Ebs.SnapshotId="+
+			"&TagSpecification.1.ResourceType=instance&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.1.Value=")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if in.SubnetId != nil || in.IamInstanceProfile != nil || in.EbsOptimized != nil || in.Placement != nil || in.KeyName != nil || in.CreditSpecification != nil ||
+	if in.SubnetId != nil || in.IamInstanceProfile != nil || in.EbsOptimized != nil || in.Placement != nil ||
+		in.KeyName != nil || in.CreditSpecification != nil ||
 		in.InstanceInitiatedShutdownBehavior != nil || in.BlockDeviceMappings[0].Ebs != nil {
 		t.Errorf("an empty parameter is given: %+v", in)
 	}
@@ -99,15 +106,19 @@ func TestEmptyParameterIsTreatedAsMissing(t *testing.T) {
 	}
 }
 
-// TestUnsupportedParametersAreRefused checks parameters that no handler uses. Values that change nothing are accepted. For all others, the
-// error contains the name of the parameter.
+// TestUnsupportedParametersAreRefused checks parameters that no handler uses. Values that change nothing are accepted.
+// For all others, the error contains the name of the parameter.
 func TestUnsupportedParametersAreRefused(t *testing.T) {
 	for form, want := range map[string]string{
-		"CpuOptions.NestedVirtualization=disabled": "<nil>", "CpuOptions.NestedVirtualization=enabled": "UnsupportedOperation",
-		"NetworkPerformanceOptions.BandwidthWeighting=default": "<nil>", "NetworkPerformanceOptions.BandwidthWeighting=vpc-1": "UnsupportedOperation",
-		"SecondaryInterface.1.DeviceIndex=1": "UnsupportedOperation", "SecondaryInterface.1.Colour=": "<nil>",
+		"CpuOptions.NestedVirtualization=disabled":             "<nil>",
+		"CpuOptions.NestedVirtualization=enabled":              "UnsupportedOperation",
+		"NetworkPerformanceOptions.BandwidthWeighting=default": "<nil>",
+		"NetworkPerformanceOptions.BandwidthWeighting=vpc-1":   "UnsupportedOperation",
+		"SecondaryInterface.1.DeviceIndex=1":                   "UnsupportedOperation",
+		"SecondaryInterface.1.Colour=":                         "<nil>",
 	} {
-		if _, err := decode[model.RunInstancesRequest]("", "MinCount=1&MaxCount=1&"+form); code(err) != want || want != "<nil>" && !strings.Contains(err.Error(), form[:strings.IndexByte(form, '=')]) {
+		if _, err := decode[model.RunInstancesRequest]("", "MinCount=1&MaxCount=1&"+form); code(err) != want ||
+			want != "<nil>" && !strings.Contains(err.Error(), form[:strings.IndexByte(form, '=')]) {
 			t.Errorf("%s: %v, want %s", form, err, want)
 		}
 	}
@@ -121,17 +132,20 @@ func TestInvalidParametersAreRefused(t *testing.T) {
 	}
 	for _, tc := range []struct{ name, form, code, message string }{
 		{"missing", "MaxCount=1", "MissingParameter", "The request must contain the parameter MinCount"},
-		{"missing because empty", "MinCount=1&MaxCount=1&BlockDeviceMapping.1.Ebs.VolumeSize=x", "InvalidParameterValue", "blockDeviceMapping.1.Ebs.VolumeSize"},
+		{"missing because empty", "MinCount=1&MaxCount=1&BlockDeviceMapping.1.Ebs.VolumeSize=x",
+			"InvalidParameterValue", "blockDeviceMapping.1.Ebs.VolumeSize"},
 		{"unknown", "MinCount=1&MaxCount=1&Colour=red", "UnknownParameter", "The parameter Colour is not recognized"},
 		{"unknown below", "MinCount=1&MaxCount=1&Placement.Colour=red", "UnknownParameter", "Placement.Colour"},
 		{"scalar with members", "MinCount=1&MaxCount=1&ImageId.1=x", "UnknownParameter", "ImageId.1"},
 		{"list without number", "MinCount=1&MaxCount=1&SecurityGroupId=sg-1", "UnknownParameter", "SecurityGroupId"},
 		{"list with a name", "MinCount=1&MaxCount=1&SecurityGroupId.a=sg-1", "UnknownParameter", "SecurityGroupId.a"},
 		{"other spelling", "mincount=1&MaxCount=1", "UnknownParameter", "mincount"},
-		{"no integer", "MinCount=one&MaxCount=1", "InvalidParameterValue", "Value (one) for parameter minCount is invalid"},
+		{"no integer", "MinCount=one&MaxCount=1", "InvalidParameterValue",
+			"Value (one) for parameter minCount is invalid"},
 		{"integer too large", "MinCount=4294967297&MaxCount=1", "InvalidParameterValue", "minCount"},
 		{"no boolean", "MinCount=1&MaxCount=1&EbsOptimized=yes", "InvalidParameterValue", "ebsOptimized"},
-		{"no value of the enumeration", "MinCount=1&MaxCount=1&InstanceInitiatedShutdownBehavior=explode", "InvalidParameterValue", "Value (explode) for parameter instanceInitiatedShutdownBehavior is invalid"},
+		{"no value of the enumeration", "MinCount=1&MaxCount=1&InstanceInitiatedShutdownBehavior=explode",
+			"InvalidParameterValue", "Value (explode) for parameter instanceInitiatedShutdownBehavior is invalid"},
 		{"not UTF-8", "MinCount=1&MaxCount=1&KeyName=%ff", "InvalidParameterValue", "KeyName"},
 		{"bad escape", "MinCount=1&MaxCount=1&KeyName=%f", "MalformedQueryString", "KeyName"},
 		{"bad escape in a name", "M%inCount=1", "MalformedQueryString", ""},
@@ -152,11 +166,13 @@ func TestInvalidParametersAreRefused(t *testing.T) {
 		{"MaxResults=4", "Value ( 4 ) for parameter maxResults is invalid. Expecting a value greater than 5."},
 		{"MaxResults=1001", "Expecting a value less than 1000."},
 	} {
-		if _, err := decode[model.DescribeVpcsRequest]("", tc.form); code(err) != "InvalidParameterValue" || !strings.Contains(err.Error(), tc.message) {
+		if _, err := decode[model.DescribeVpcsRequest]("", tc.form); code(err) != "InvalidParameterValue" ||
+			!strings.Contains(err.Error(), tc.message) {
 			t.Errorf("decoding %s: %v, want InvalidParameterValue with %q", tc.form, err, tc.message)
 		}
 	}
-	if _, err := decode[model.ImportKeyPairRequest]("", "KeyName=k&PublicKeyMaterial=*"); code(err) != "InvalidParameterValue" {
+	if _, err := decode[model.ImportKeyPairRequest]("",
+		"KeyName=k&PublicKeyMaterial=*"); code(err) != "InvalidParameterValue" {
 		t.Errorf("decoding invalid base64: %v, want InvalidParameterValue", err)
 	}
 }
@@ -187,7 +203,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add("A.B.C.D.E.F.G=1&A.B=2&%00=1&=&&&=")
 	f.Fuzz(func(t *testing.T, s string) {
 		for _, err := range []error{
-			second(decode[model.RunInstancesRequest](s, "")), second(decode[model.AuthorizeSecurityGroupIngressRequest]("", s)),
+			second(decode[model.RunInstancesRequest](s, "")),
+			second(decode[model.AuthorizeSecurityGroupIngressRequest]("", s)),
 			second(decode[model.DescribeInstancesRequest](s, s)), second(decode[model.ImportImageRequest](s, "")),
 		} {
 			var e *queryerr.Error

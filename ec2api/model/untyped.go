@@ -26,8 +26,8 @@ type field struct {
 	item             *field   // of a list
 }
 
-// LookupUntyped returns the description of an action. It returns false if the action is not in the model, or if it has Go
-// types.
+// LookupUntyped returns the description of an action. It returns false if the action is not in the model, or if it has
+// Go types.
 func LookupUntyped(action string) (*UntypedAction, bool) {
 	text := queryText(action)
 	if text == "" {

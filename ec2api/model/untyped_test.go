@@ -14,7 +14,9 @@ import (
 func TestUntypedActionsAreValidated(t *testing.T) {
 	for _, tc := range []struct{ action, form, code string }{
 		{"DescribeNatGateways", "", ""},
-		{"DescribeNatGateways", "NatGatewayId.1=nat-1&Filter.1.Name=state&Filter.1.Value.1=available&MaxResults=5&DryRun=false&NextToken=", ""},
+		{"DescribeNatGateways",
+			"NatGatewayId.1=nat-1&Filter.1.Name=state&Filter.1.Value.1=available&MaxResults=5&DryRun=false&NextToken=",
+			""},
 		{"DescribeNatGateways", "MaxResults=4", "InvalidParameterValue"},
 		{"DescribeNatGateways", "MaxResults=x", "InvalidParameterValue"},
 		{"DescribeNatGateways", "DryRun=maybe", "InvalidParameterValue"},
@@ -22,11 +24,16 @@ func TestUntypedActionsAreValidated(t *testing.T) {
 		{"DescribeFpgaImageAttribute", "FpgaImageId=afi-1&Attribute=productCodes", ""},
 		{"DescribeFpgaImageAttribute", "FpgaImageId=afi-1&Attribute=colour", "InvalidParameterValue"},
 		{"DescribeFpgaImageAttribute", "Attribute=productCodes", "MissingParameter"},
-		{"DescribeScheduledInstanceAvailability", "FirstSlotStartTimeRange.EarliestTime=2026-01-02T03:04:05Z&FirstSlotStartTimeRange.LatestTime=2026-01-03&Recurrence.Frequency=Daily", ""},
-		{"DescribeScheduledInstanceAvailability", "FirstSlotStartTimeRange.EarliestTime=now&FirstSlotStartTimeRange.LatestTime=2026-01-03&Recurrence.Frequency=Daily", "InvalidParameterValue"},
-		{"DescribeScheduledInstanceAvailability", "FirstSlotStartTimeRange.EarliestTime=2026-01-02T03:04:05Z&Recurrence.Frequency=Daily", "MissingParameter"},
-		{"GetReservedInstancesExchangeQuote", "ReservedInstanceId.1=a&TargetConfiguration.1.OfferingId=b&TargetConfiguration.1.InstanceCount=2", ""},
-		{"GetReservedInstancesExchangeQuote", "ReservedInstanceId.1=a&TargetConfiguration.1.InstanceCount=2", "MissingParameter"},
+		{"DescribeScheduledInstanceAvailability",
+			"FirstSlotStartTimeRange.EarliestTime=2026-01-02T03:04:05Z&FirstSlotStartTimeRange.LatestTime=2026-01-03&Recurrence.Frequency=Daily", ""},
+		{"DescribeScheduledInstanceAvailability",
+			"FirstSlotStartTimeRange.EarliestTime=now&FirstSlotStartTimeRange.LatestTime=2026-01-03&Recurrence.Frequency=Daily", "InvalidParameterValue"},
+		{"DescribeScheduledInstanceAvailability",
+			"FirstSlotStartTimeRange.EarliestTime=2026-01-02T03:04:05Z&Recurrence.Frequency=Daily", "MissingParameter"},
+		{"GetReservedInstancesExchangeQuote",
+			"ReservedInstanceId.1=a&TargetConfiguration.1.OfferingId=b&TargetConfiguration.1.InstanceCount=2", ""},
+		{"GetReservedInstancesExchangeQuote", "ReservedInstanceId.1=a&TargetConfiguration.1.InstanceCount=2",
+			"MissingParameter"},
 		{"DescribeVpcs", "", "not an untyped action"},
 	} {
 		got := ""

@@ -102,7 +102,9 @@ func read(path string) ([]entry, error) {
 			return nil, err
 		}
 		mode := Perm(info.Mode().Perm())
-		return []entry{{tagOwner, mode >> 6, noID}, {tagOwningGroup, mode >> 3 & 7, noID}, {tagOther, mode & 7, noID}}, nil
+		return []entry{
+			{tagOwner, mode >> 6, noID}, {tagOwningGroup, mode >> 3 & 7, noID}, {tagOther, mode & 7, noID},
+		}, nil
 	}
 	if err != nil {
 		return nil, os.NewSyscallError("getxattr", err)

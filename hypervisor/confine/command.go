@@ -114,7 +114,8 @@ func (c *Command) Run(ctx context.Context, program string, args ...string) (err 
 		return err
 	}
 	var stderr headBuffer
-	cmd := exec.CommandContext(ctx, "/proc/self/exe", append([]string{launcherFlag, string(encoded), program}, args...)...)
+	cmd := exec.CommandContext(ctx, "/proc/self/exe",
+		append([]string{launcherFlag, string(encoded), program}, args...)...)
 	cmd.Env, cmd.Dir, cmd.ExtraFiles, cmd.WaitDelay = []string{}, "/", files, 5*time.Second
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, c.Stdout, &stderr
 	runtime.LockOSThread() // the kernel kills the program when the thread that started it ends

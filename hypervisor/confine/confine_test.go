@@ -133,7 +133,8 @@ func wantPrivate(t *testing.T, path string) {
 	info, err := os.Stat(path)
 	check(t, err)
 	if _, err := unix.Getxattr(path, "system.posix_acl_access", nil); err == nil || info.Mode() != 0o600 {
-		t.Errorf("after the run, %s has mode %v, and reading its ACL gives %v; want 0600 and no ACL", path, info.Mode(), err)
+		t.Errorf("after the run, %s has mode %v, and reading its ACL gives %v; want 0600 and no ACL", path, info.Mode(),
+			err)
 	}
 }
 

@@ -36,7 +36,8 @@ func restrictFiles(p policy) error {
 		uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr.Handled_access_fs), 0)
 	if errno != 0 {
 		return fmt.Errorf("the kernel refuses Landlock (%w); use Linux 5.13 or later with landlock in "+
-			"/sys/kernel/security/lsm (boot parameter lsm=), and in a container allow the landlock_* system calls", errno)
+			"/sys/kernel/security/lsm (boot parameter lsm=), and in a container allow the landlock_* system calls",
+			errno)
 	}
 	defer unix.Close(int(ruleset))
 	allow := func(fd int, rights uint64) error {

@@ -94,7 +94,8 @@ func launch(p policy, args []string) error {
 	}
 	_, _, errno := unix.RawSyscall(unix.SYS_EXECVE,
 		uintptr(unsafe.Pointer(path)), uintptr(unsafe.Pointer(&argv[0])), uintptr(unsafe.Pointer(&envp[0])))
-	return fmt.Errorf("execute %s as user %d: %w; install it where every user can run it", p.Program, os.Getuid(), errno)
+	return fmt.Errorf("execute %s as user %d: %w; install it where every user can run it", p.Program, os.Getuid(),
+		errno)
 }
 
 // dropPrivileges makes root the user nobody, and removes all capabilities, which other users can also have.

@@ -1,12 +1,14 @@
-// Package fence makes the kernel stop processes when a lease ends, whatever has become of the program that held the lease.
+// Package fence makes the kernel stop processes when a lease ends, whatever has become of the program that held the
+// lease.
 //
-// A small process, the keeper, has a pipe for each guarded process. The pipe is set up so that the kernel sends SIGSTOP to
-// that process when it is closed (O_ASYNC and F_SETSIG in fcntl(2)). The keeper also has a timer of the kernel, which kills it
-// at the end of the lease (timer_create(2)). So no code has to run for the processes to stop.
+// A small process, the keeper, has a pipe for each guarded process. The pipe is set up so that the kernel sends SIGSTOP
+// to that process when it is closed (O_ASYNC and F_SETSIG in fcntl(2)). The keeper also has a timer of the kernel,
+// which kills it at the end of the lease (timer_create(2)). So no code has to run for the processes to stop.
 //
 // # Guarantees
 //
-//   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or starved.
+//   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or
+//     starved.
 //   - Only a keeper resumes a stopped process, so no process is resumed after the deadline.
 //   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
 //   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the host sleeps.
@@ -56,7 +58,8 @@ type Fence struct {
 	child    *exec.Cmd // the last keeper that this process has started
 }
 
-// New returns a Fence whose deadline has passed. The keeper's socket is in directory; command is a program that calls Keep.
+// New returns a Fence whose deadline has passed. The keeper's socket is in directory; command is a program that calls
+// Keep.
 func New(directory string, command ...string) *Fence {
 	return &Fence{directory: directory, command: command}
 }
@@ -76,8 +79,8 @@ func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
 	return c.Close()
 }
 
-// Guard guards a process for the rest of its life. Then it calls check, and continues the process unless check fails or the
-// lease has ended at any time since before check was called.
+// Guard guards a process for the rest of its life. Then it calls check, and continues the process unless check fails or
+// the lease has ended at any time since before check was called.
 func (f *Fence) Guard(ctx context.Context, pid int, check func() error) error {
 	f.mu.Lock()
 	c, err := f.dial(ctx, true)
@@ -160,7 +163,8 @@ func (f *Fence) start(socket string) error {
 
 func call(c net.Conn, r request) error {
 	var problem string
-	if err := errors.Join(c.SetDeadline(time.Now().Add(callLimit)), json.NewEncoder(c).Encode(r), json.NewDecoder(c).Decode(&problem)); err != nil {
+	if err := errors.Join(c.SetDeadline(time.Now().Add(callLimit)), json.NewEncoder(c).Encode(r),
+		json.NewDecoder(c).Decode(&problem)); err != nil {
 		return fmt.Errorf("fence: the keeper does not respond: %w", err)
 	}
 	if problem != "" {

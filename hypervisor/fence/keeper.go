@@ -28,8 +28,8 @@ type keeper struct {
 	pipes map[int][2]int // by process
 }
 
-// Keep makes this process a keeper. socket is the standard input that a Fence has given it. Keep returns only after an error,
-// and the process must then exit.
+// Keep makes this process a keeper. socket is the standard input that a Fence has given it. Keep returns only after an
+// error, and the process must then exit.
 func Keep(socket *os.File) error {
 	l, err := net.FileListener(socket)
 	if err != nil {
@@ -42,7 +42,8 @@ func Keep(socket *os.File) error {
 		signal int32
 		_      [60]byte // begins with SIGEV_SIGNAL, which is 0
 	}{signal: int32(unix.SIGKILL)}
-	if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&k.timer))); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&event)),
+		uintptr(unsafe.Pointer(&k.timer))); errno != 0 {
 		return fmt.Errorf("fence: timer: %w", errno)
 	}
 	if err := k.dieAt(Now() + callLimit); err != nil { // every connection begins with the real deadline
@@ -90,7 +91,8 @@ func (k *keeper) do(r request) error {
 
 func (k *keeper) dieAt(deadline time.Duration) error {
 	at := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(deadline))}
-	if _, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(k.timer), unix.TIMER_ABSTIME, uintptr(unsafe.Pointer(&at)), 0, 0, 0); errno != 0 {
+	if _, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(k.timer), unix.TIMER_ABSTIME,
+		uintptr(unsafe.Pointer(&at)), 0, 0, 0); errno != 0 {
 		return fmt.Errorf("set the timer: %w", errno)
 	}
 	return nil
@@ -120,7 +122,9 @@ func (k *keeper) guard(pid int) error {
 		k.pipes[pid] = pipe
 	}
 	for _, end := range pipe {
-		for _, set := range [][2]int{{unix.F_SETSIG, int(unix.SIGSTOP)}, {unix.F_SETOWN, pid}, {unix.F_SETFL, unix.O_ASYNC}} {
+		for _, set := range [][2]int{
+			{unix.F_SETSIG, int(unix.SIGSTOP)}, {unix.F_SETOWN, pid}, {unix.F_SETFL, unix.O_ASYNC},
+		} {
 			if _, err := unix.FcntlInt(uintptr(end), set[0], set[1]); err != nil {
 				return fmt.Errorf("guard process %d: %w", pid, err)
 			}

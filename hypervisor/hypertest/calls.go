@@ -87,7 +87,8 @@ func (s *Suite) testCalls(t *testing.T) {
 	for what, err := range map[string]error{
 		"start": m.d.Start(m.ctx(), name), "resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name),
 		"reboot":      m.d.Reboot(m.ctx(), name, time.Second),
-		"resize disk": m.d.ResizeDisk(m.ctx(), name, "none", 1<<30), "limit disk": m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}),
+		"resize disk": m.d.ResizeDisk(m.ctx(), name, "none", 1<<30),
+		"limit disk":  m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}),
 	} {
 		m.refuse(what+" of none", err, hypervisor.ErrNotFound)
 	}
@@ -99,7 +100,8 @@ func (s *Suite) testCalls(t *testing.T) {
 	m.check("define", m.d.Define(m.ctx(), m.spec))
 	_, stats := m.d.Stats(m.ctx(), name)
 	for what, err := range map[string]error{
-		"resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name), "reboot": m.d.Reboot(m.ctx(), name, time.Second), "stats": stats,
+		"resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name),
+		"reboot": m.d.Reboot(m.ctx(), name, time.Second), "stats": stats,
 	} {
 		m.refuse(what+" of a VM that is off", err, hypervisor.ErrState)
 	}
@@ -114,7 +116,8 @@ func (s *Suite) testCalls(t *testing.T) {
 
 	c, err := m.d.Capacity(m.ctx())
 	m.check("capacity", err)
-	if c.VCPUs < 1 || c.Memory < 1<<20 || c.MemoryFree < 1 || c.MemoryFree > c.Memory || c.Arch == "" || c.Version == "" {
+	if c.VCPUs < 1 || c.Memory < 1<<20 || c.MemoryFree < 1 || c.MemoryFree > c.Memory || c.Arch == "" ||
+		c.Version == "" {
 		t.Fatalf("Capacity returned implausible values: %+v", c)
 	}
 	if (c.Accel != hypervisor.AccelNone) != s.Guests {
@@ -238,7 +241,8 @@ func (s *Suite) testDevicesOff(t *testing.T) {
 	m.refuse("resize disk of a VM that is off", m.d.ResizeDisk(m.ctx(), name, serial, 64<<20), hypervisor.ErrState)
 	m.check("detach disk", m.d.DetachDisk(m.ctx(), name, serial))
 	m.check("detach disk again", m.d.DetachDisk(m.ctx(), name, serial))
-	m.refuse("limit the disk that is gone", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}), hypervisor.ErrNotFound)
+	m.refuse("limit the disk that is gone", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}),
+		hypervisor.ErrNotFound)
 	nic := &hypervisor.NIC{Tap: "hypertest-none", MAC: "02:00:00:00:00:01", MTU: 1450}
 	m.check("attach interface", m.d.AttachNIC(m.ctx(), name, nic))
 	m.check("attach interface again", m.d.AttachNIC(m.ctx(), name, nic))

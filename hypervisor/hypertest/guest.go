@@ -30,7 +30,8 @@ func (s *Suite) testGuest(t *testing.T) {
 	c.wait(s.Ready, s.Timeout)
 	stats, err := m.d.Stats(m.ctx(), name)
 	m.check("stats", err)
-	t.Logf("start %v, up %v, %v of CPU, RSS %d MiB", started.Round(time.Millisecond), time.Since(begin).Round(time.Millisecond),
+	t.Logf("start %v, up %v, %v of CPU, RSS %d MiB", started.Round(time.Millisecond),
+		time.Since(begin).Round(time.Millisecond),
 		stats.CPUTime.Round(time.Millisecond), stats.MemoryRSS>>20)
 	if stats.CPUTime == 0 || stats.MemoryRSS == 0 {
 		t.Errorf("Stats returned implausible values: %+v", stats)
@@ -74,8 +75,9 @@ func (s *Suite) testGuest(t *testing.T) {
 
 func (s *Suite) identity(m *testVM, c *consoleReader) {
 	for file, want := range map[string]string{
-		"product_uuid": m.spec.UUID, "sys_vendor": m.spec.Identity.Manufacturer, "product_name": m.spec.Identity.Product,
-		"product_serial": m.spec.UUID, "chassis_asset_tag": m.spec.Identity.Asset,
+		"product_uuid": m.spec.UUID, "sys_vendor": m.spec.Identity.Manufacturer,
+		"product_name": m.spec.Identity.Product, "product_serial": m.spec.UUID,
+		"chassis_asset_tag": m.spec.Identity.Asset,
 	} {
 		c.typeLine("echo ''" + file + "=$(cat /sys/class/dmi/id/" + file + ")")
 		c.wait(file+"="+want, s.Timeout)
@@ -92,11 +94,13 @@ func (s *Suite) devices(m *testVM, c *consoleReader) {
 		m.check("attach disk again", m.d.AttachDisk(m.ctx(), name, disk))
 		// The guest must find the disk by its serial, see the right size, and be able to write and read it.
 		find := `d=$(for b in /sys/block/vd*; do [ "$(cat $b/serial)" = ` + serial + ` ] && echo ${b##*/}; done); `
-		c.typeLine("d=; while [ -z \"$d\" ]; do " + find + "sleep 0.1; done; echo size=$(cat /sys/block/$d/size)") // it takes a moment
+		// it takes a moment
+		c.typeLine("d=; while [ -z \"$d\" ]; do " + find + "sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
 		c.wait("size=32768", s.Timeout)
 		m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 1000, Bytes: 100 << 20}))
 		m.check("resize disk", m.d.ResizeDisk(m.ctx(), name, serial, 32<<20))
-		c.typeLine("until [ $(cat /sys/block/$d/size) = 65536 ]; do sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
+		c.typeLine(
+			"until [ $(cat /sys/block/$d/size) = 65536 ]; do sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
 		c.wait("size=65536", s.Timeout)
 		m.check("detach disk", m.d.DetachDisk(m.ctx(), name, serial))
 		m.awaitKind(hypervisor.EventDiskDetached, serial)
@@ -116,8 +120,8 @@ func (s *Suite) devices(m *testVM, c *consoleReader) {
 	}
 }
 
-// testUnwilling tests a guest that ignores requests: the driver must turn it off after the grace period. Then the emulator
-// is killed.
+// testUnwilling tests a guest that ignores requests: the driver must turn it off after the grace period. Then the
+// emulator is killed.
 func (s *Suite) testUnwilling(t *testing.T) {
 	t.Parallel()
 	m := s.start(t)

@@ -1,5 +1,5 @@
-// Package hypertest contains the tests that every driver of package hypervisor must pass. It uses only the interface and
-// VMs that the driver's own test describes.
+// Package hypertest contains the tests that every driver of package hypervisor must pass. It uses only the interface
+// and VMs that the driver's own test describes.
 package hypertest
 
 import (
@@ -35,7 +35,8 @@ type Suite struct {
 	Kill func(t *testing.T, name string)
 	// Disk makes a disk with the given serial and size. It is nil if the driver cannot attach disks.
 	Disk func(t *testing.T, dir, serial string, size int64) *hypervisor.Disk
-	// NIC makes a network interface, which exists until the test ends. It is nil if the driver cannot attach interfaces.
+	// NIC makes a network interface, which exists until the test ends. It is nil if the driver cannot attach
+	// interfaces.
 	NIC func(t *testing.T) *hypervisor.NIC
 }
 
@@ -148,7 +149,10 @@ func (m *testVM) want(state hypervisor.State, reasons ...hypervisor.Reason) {
 	}
 }
 
-func (m *testVM) compare(what string, gotState hypervisor.State, gotReason hypervisor.Reason, state hypervisor.State, reasons []hypervisor.Reason) {
+func (m *testVM) compare(
+	what string, gotState hypervisor.State, gotReason hypervisor.Reason, state hypervisor.State,
+	reasons []hypervisor.Reason,
+) {
 	m.t.Helper()
 	ok := len(reasons) == 0
 	for _, r := range reasons {

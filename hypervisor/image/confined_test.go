@@ -53,7 +53,8 @@ func referringImages(t *testing.T) []referringImage {
 		out := filepath.Join(t.TempDir(), "out")
 		err := exec.Command("qemu-img", "convert", "-f", string(img.format), "-O", "raw", img.path, out).Run()
 		if err != nil || !hasCanary(out) {
-			t.Fatalf("%s: an unconfined qemu-img did not read the canary (%v), so the image tests nothing", img.name, err)
+			t.Fatalf("%s: an unconfined qemu-img did not read the canary (%v), so the image tests nothing", img.name,
+				err)
 		}
 	}
 	return images
@@ -78,7 +79,9 @@ func TestImagesCannotReadOtherFilesWithoutTheHeaderCheck(t *testing.T) {
 			if err := Pack(ctx, img.path, img.format, dir+"/packed", Raw); hasCanary(dir + "/packed") {
 				t.Errorf("Pack (error %v) copied the canary", err)
 			}
-			dev, err := Open(ctx, &hypervisor.Disk{Path: img.path, Format: hypervisor.Format(img.format), ReadOnly: true})
+			dev, err := Open(ctx, &hypervisor.Disk{
+				Path: img.path, Format: hypervisor.Format(img.format), ReadOnly: true,
+			})
 			if err == nil {
 				sector := make([]byte, 512)
 				_, err := dev.ReadAt(sector, 0)
@@ -101,7 +104,8 @@ func TestToolCannotFollowReferences(t *testing.T) {
 		from, to := tool.command.Input(img.path), tool.command.Output(out)
 		err := tool.qemuImg(t.Context(), "convert", "-f", string(img.format), "-O", "raw", from, to)
 		if err == nil || !strings.Contains(err.Error(), "Permission denied") || hasCanary(out) {
-			t.Errorf("%s: convert returned %v, canary copied: %t; want permission denied", img.name, err, hasCanary(out))
+			t.Errorf("%s: convert returned %v, canary copied: %t; want permission denied", img.name, err,
+				hasCanary(out))
 		}
 	}
 }

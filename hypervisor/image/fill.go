@@ -19,7 +19,10 @@ const (
 // of the backing file's blocks that have data, and read returns one block; blockSize is a multiple of 64 KiB. Fill
 // writes only the clusters that the layer does not cover. So the disk has the same content at every moment, and a
 // second call continues where the first ended.
-func Fill(ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error], read func(block int64) ([]byte, error)) (err error) {
+func Fill(
+	ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error],
+	read func(block int64) ([]byte, error),
+) (err error) {
 	clusters, err := Blocks(ctx, d, clusterSize, 1)
 	if err != nil {
 		return err

@@ -54,7 +54,9 @@ func serve(t *testing.T, export nbd.Export) string {
 	var server sync.WaitGroup
 	server.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			if err := nbd.Serve(t.Context(), conn, func(context.Context, string) (nbd.Export, error) { return export, nil }); err != nil {
+			if err := nbd.Serve(t.Context(), conn, func(context.Context, string) (nbd.Export, error) {
+				return export, nil
+			}); err != nil {
 				t.Log(err)
 			}
 		}
@@ -111,9 +113,12 @@ func TestFillResumesAndKeepsEarlierWrites(t *testing.T) {
 
 // A snapshot is restored onto zeros, so a new encrypted raw disk must read as zeros.
 func TestEncryptedRawDiskStartsAsZeros(t *testing.T) {
-	d := &hypervisor.Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.Raw, Key: "secret", Shareable: true}
+	d := &hypervisor.Disk{
+		Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.Raw, Key: "secret", Shareable: true,
+	}
 	err := image.CreateLayer(t.Context(), d, block)
-	for try := 0; err != nil && try < 10; try++ { // as the agent does: qemu-img gives up if it cannot time the derivation of the key
+	// as the agent does: qemu-img gives up if it cannot time the derivation of the key
+	for try := 0; err != nil && try < 10; try++ {
 		err = image.CreateLayer(t.Context(), d, block)
 	}
 	noErrors(t, err, image.GrowLayer(t.Context(), d, 2*block))

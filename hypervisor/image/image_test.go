@@ -87,8 +87,8 @@ func TestEveryFormatIsInspectedAndConverted(t *testing.T) {
 	}
 }
 
-// TestVirtualBoxVHDKeepsItsFullSize converts a VHD as VirtualBox creates it: the footer has the exact size, and a geometry that is
-// rounded down.
+// TestVirtualBoxVHDKeepsItsFullSize converts a VHD as VirtualBox creates it: the footer has the exact size, and a
+// geometry that is rounded down.
 func TestVirtualBoxVHDKeepsItsFullSize(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"dynamic", "fixed"} {
@@ -106,7 +106,10 @@ func TestVirtualBoxVHDKeepsItsFullSize(t *testing.T) {
 			if at%512 == 0 && bytes.HasPrefix(disk[at:], []byte("conectix")) {
 				foot := disk[at : at+512]
 				copy(foot[28:], "vbox")
-				copy(foot[56:], []byte{0, 240, 4, 17, 0, 0, 0, byte(map[string]int{"fixed": 2, "dynamic": 3}[kind]), 0, 0, 0, 0}) // 240 * 4 * 17 sectors of 16,384
+				// 240 * 4 * 17 sectors of 16,384
+				copy(foot[56:], []byte{
+					0, 240, 4, 17, 0, 0, 0, byte(map[string]int{"fixed": 2, "dynamic": 3}[kind]), 0, 0, 0, 0,
+				})
 				sum := uint32(0)
 				for _, b := range foot {
 					sum += uint32(b)
@@ -179,11 +182,13 @@ func TestHostileImagesAreRefused(t *testing.T) {
 	for name, want := range map[string]error{
 		"backing.qcow2": image.ErrReference, "external.qcow2": image.ErrReference, "child.vmdk": image.ErrReference,
 		"flat.vmdk": image.ErrReference, "descriptor.vmdk": image.ErrReference, "diff.vhd": image.ErrReference,
-		"corrupt.qcow2": image.ErrFormat, "features.qcow2": image.ErrFormat, "encrypted.qcow2": image.ErrFormat, "version.qcow2": image.ErrFormat,
-		"cut.qcow2": image.ErrFormat, "clusters.qcow2": image.ErrFormat, "lost.qcow2": image.ErrFormat, "odd.raw": image.ErrFormat,
-		"empty.raw": image.ErrFormat, "disk.raw.gz": image.ErrFormat, "page.html": image.ErrFormat, "directory": image.ErrFormat,
-		"huge.qcow2": image.ErrTooLarge, "60TiB.qcow2": image.ErrTooLarge, "60TiB.vhd": image.ErrTooLarge, "tables.qcow2": image.ErrTooLarge,
-		"small clusters.qcow2": image.ErrTooLarge, "refcounts.qcow2": image.ErrTooLarge, "snapshots.qcow2": image.ErrTooLarge, "none": fs.ErrNotExist,
+		"corrupt.qcow2": image.ErrFormat, "features.qcow2": image.ErrFormat, "encrypted.qcow2": image.ErrFormat,
+		"version.qcow2": image.ErrFormat, "cut.qcow2": image.ErrFormat, "clusters.qcow2": image.ErrFormat,
+		"lost.qcow2": image.ErrFormat, "odd.raw": image.ErrFormat, "empty.raw": image.ErrFormat,
+		"disk.raw.gz": image.ErrFormat, "page.html": image.ErrFormat, "directory": image.ErrFormat,
+		"huge.qcow2": image.ErrTooLarge, "60TiB.qcow2": image.ErrTooLarge, "60TiB.vhd": image.ErrTooLarge,
+		"tables.qcow2": image.ErrTooLarge, "small clusters.qcow2": image.ErrTooLarge,
+		"refcounts.qcow2": image.ErrTooLarge, "snapshots.qcow2": image.ErrTooLarge, "none": fs.ErrNotExist,
 	} {
 		if info, err := image.Inspect(path(name)); !errors.Is(err, want) {
 			t.Errorf("inspect %s: %+v, error %v, want %v", name, info, err, want)

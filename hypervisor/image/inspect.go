@@ -64,8 +64,8 @@ func Inspect(path string) (Info, error) {
 	return info, nil
 }
 
-// Fault returns what is wrong with an image, without the name of the file. It returns an empty string if the error is not
-// the image's fault.
+// Fault returns what is wrong with an image, without the name of the file. It returns an empty string if the error is
+// not the image's fault.
 func Fault(err error) string {
 	classes := []error{ErrReference, ErrFormat, ErrTooLarge}
 	for ; err != nil; err = errors.Unwrap(err) {
@@ -105,7 +105,8 @@ func Read(r io.ReaderAt, size int64) (Info, error) {
 	case bytes.HasPrefix(head, []byte("KDMV")):
 		info, err = readVMDK(r, head, size)
 	case bytes.HasPrefix(head, []byte("COWD")), bytes.HasPrefix(bytes.TrimSpace(head), []byte("# Disk DescriptorFile")):
-		err = fmt.Errorf("%w: a VMDK in several files; export it as one (monolithicSparse or streamOptimized)", ErrReference)
+		err = fmt.Errorf("%w: a VMDK in several files; export it as one (monolithicSparse or streamOptimized)",
+			ErrReference)
 	case bytes.HasPrefix(head, []byte("vhdxfile")):
 		info, err = readVHDX(r, size)
 	case bytes.HasPrefix(head, []byte("conectix")):
@@ -119,7 +120,8 @@ func Read(r io.ReaderAt, size int64) (Info, error) {
 	case info.VirtualSize <= 0:
 		return Info{}, fmt.Errorf("%w: an empty disk", ErrFormat)
 	case info.VirtualSize > MaxVirtualSize:
-		return Info{}, fmt.Errorf("%w: a disk of %d bytes, at most %d", ErrTooLarge, info.VirtualSize, int64(MaxVirtualSize))
+		return Info{}, fmt.Errorf("%w: a disk of %d bytes, at most %d", ErrTooLarge, info.VirtualSize,
+			int64(MaxVirtualSize))
 	}
 	return info, nil
 }
@@ -167,7 +169,8 @@ func readRaw(r io.ReaderAt, head []byte, size int64) (Info, error) {
 		return readVHD(r, foot, size)
 	}
 	if size%512 != 0 {
-		return Info{}, fmt.Errorf("%w: no image known, and no raw disk, for its size %d is no multiple of 512", ErrFormat, size)
+		return Info{}, fmt.Errorf("%w: no image known, and no raw disk, for its size %d is no multiple of 512",
+			ErrFormat, size)
 	}
 	return Info{Format: Raw, VirtualSize: size}, nil
 }
@@ -193,7 +196,8 @@ func readQCOW2(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	// The emulator keeps these tables in memory and refuses images whose headers claim more.
 	const maxEntries, maxRefcounts, maxSnapshots = 32 << 20 / 8, 8 << 20, 1 << 16
 	perEntry := uint64(1) << (2*clusterBits - 3) // bytes of the disk per entry
-	if uint64(be.Uint32(head[36:])) > maxEntries || virtual/perEntry >= maxEntries || uint64(be.Uint32(head[56:]))<<clusterBits > maxRefcounts ||
+	if uint64(be.Uint32(head[36:])) > maxEntries || virtual/perEntry >= maxEntries ||
+		uint64(be.Uint32(head[56:]))<<clusterBits > maxRefcounts ||
 		be.Uint32(head[60:]) > maxSnapshots {
 		return Info{}, fmt.Errorf("%w: the tables of the qcow2 image", ErrTooLarge)
 	}
@@ -264,7 +268,8 @@ func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 		}
 		if kind, ok := strings.CutPrefix(strings.ReplaceAll(strings.TrimSpace(line), " ", ""), "createtype="); ok {
 			if kind = strings.Trim(kind, `"`); kind != "monolithicsparse" && kind != "streamoptimized" {
-				return Info{}, fmt.Errorf("%w: a VMDK of type %s; export it as monolithicSparse or streamOptimized", ErrReference, strconv.Quote(kind))
+				return Info{}, fmt.Errorf("%w: a VMDK of type %s; export it as monolithicSparse or streamOptimized",
+					ErrReference, strconv.Quote(kind))
 			}
 		}
 	}
@@ -274,8 +279,8 @@ func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	return Info{Format: VMDK, VirtualSize: int64(capacity) * 512}, nil
 }
 
-// readVHD reads the footer of a VHD. A dynamic image has it in its first and its last 512 bytes, a fixed one only in the
-// last.
+// readVHD reads the footer of a VHD. A dynamic image has it in its first and its last 512 bytes, a fixed one only in
+// the last.
 func readVHD(r io.ReaderAt, foot []byte, size int64) (Info, error) {
 	if len(foot) < 512 {
 		return Info{}, fmt.Errorf("%w: a VHD image cut off in its footer", ErrFormat)

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// Whether qemu-img fails to time its key derivation depends on the processor. A script in front of it fails in the same way.
+// Whether qemu-img fails to time its key derivation depends on the processor. A script in front of it fails in the same
+// way.
 func TestEncryptedLayerIsMadeAfterAFailedTiming(t *testing.T) {
 	// The script is confined like the tool. It finds its shell and the tool in the library directory of its prefix, and
 	// remembers its failure in the disk, which is the last argument but one.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Convert converts an image of any supported format to a qcow2 image without a backing file, and returns its description.
-// It replaces an existing file.
+// Convert converts an image of any supported format to a qcow2 image without a backing file, and returns its
+// description. It replaces an existing file.
 func Convert(ctx context.Context, from, to string) (Info, error) {
 	info, err := Inspect(from)
 	if err != nil {
@@ -56,7 +56,8 @@ func Pack(ctx context.Context, from string, have Format, to string, want Format)
 	return t.qemuImg(ctx, append(args, t.standalone(from, have), t.command.Output(to))...)
 }
 
-// atomically calls make with a temporary name in the same directory, syncs the file, renames it to path and syncs the directory.
+// atomically calls make with a temporary name in the same directory, syncs the file, renames it to path and syncs the
+// directory.
 func atomically(path string, make func(tmp string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*-"+filepath.Base(path))
 	if err != nil {

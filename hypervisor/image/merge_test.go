@@ -63,7 +63,9 @@ func TestMergedLayersReadAsBefore(t *testing.T) {
 			ctx, dir, want := t.Context(), t.TempDir(), make([]byte, 4*block)
 			base := write(t, dir+"/base", bytes.Repeat([]byte("b"), len(want)))
 			copy(want, bytes.Repeat([]byte("b"), len(want)))
-			d := &hypervisor.Disk{Format: hypervisor.QCOW2, Backing: &hypervisor.Backing{Path: base, Format: hypervisor.Raw}}
+			d := &hypervisor.Disk{
+				Format: hypervisor.QCOW2, Backing: &hypervisor.Backing{Path: base, Format: hypervisor.Raw},
+			}
 			for n, layer := range []string{"0", "1", "2"} {
 				if n > 0 {
 					d.Layers = append([]string{d.Path}, d.Layers...)

@@ -15,8 +15,8 @@ import (
 
 var errCutOff = fmt.Errorf("%w: the image is damaged or cut off", ErrFormat)
 
-// Verify is like Inspect, and also refuses an image that is cut off. qemu 7.2 reads what lies after the end of a file as
-// zeros, and converts such an image without an error.
+// Verify is like Inspect, and also refuses an image that is cut off. qemu 7.2 reads what lies after the end of a file
+// as zeros, and converts such an image without an error.
 func Verify(ctx context.Context, path string) (Info, error) {
 	info, err := Inspect(path)
 	if err != nil {
@@ -127,7 +127,8 @@ func verifyComplete(ctx context.Context, path string, info Info) error {
 		return errCutOff
 	case compressed && info.Format == VMDK: // reading compares its checksums
 		t, discard := newTool(""), fmt.Sprint("driver=null-co,size=", info.VirtualSize)
-		return t.qemuImg(ctx, "convert", "-n", "--target-is-zero", "--target-image-opts", t.standalone(path, VMDK), discard)
+		return t.qemuImg(ctx, "convert", "-n", "--target-is-zero", "--target-image-opts", t.standalone(path, VMDK),
+			discard)
 	}
 	return nil
 }
@@ -141,8 +142,9 @@ func verifyFooter(r io.ReaderAt, size int64) error {
 	return err
 }
 
-// verifyTables checks that a qcow2 file has its L1 and L2 tables, and reaches into the last sector of each compressed cluster.
-// qemu-img map shows neither, and qemu-img check allows a cluster to be missing in part. The header must be valid.
+// verifyTables checks that a qcow2 file has its L1 and L2 tables, and reaches into the last sector of each compressed
+// cluster. qemu-img map shows neither, and qemu-img check allows a cluster to be missing in part. The header must be
+// valid.
 func verifyTables(r io.ReaderAt, size uint64) error {
 	const offsetBits, compressed, extendedL2 = 1<<56 - 512, 1 << 62, 16
 	be, left := binary.BigEndian, size // tables do not overlap

@@ -20,8 +20,9 @@ func TestTruncatedImagesAreRefused(t *testing.T) {
 		body[i] = 'a' + body[i]%16 // so that it is compressed
 	}
 	raw, path := write(t, filepath.Join(dir, "raw"), body), filepath.Join(dir, "image")
-	for _, format := range []string{"qcow2", "qcow2 -c", "qcow2 -c -o extended_l2=on", "qcow2 -o cluster_size=4k", "qcow2 -o preallocation=metadata", "vmdk",
-		"vmdk -o subformat=streamOptimized", "vpc", "vhdx -o block_size=1M"} {
+	for _, format := range []string{"qcow2", "qcow2 -c", "qcow2 -c -o extended_l2=on", "qcow2 -o cluster_size=4k",
+		"qcow2 -o preallocation=metadata", "vmdk", "vmdk -o subformat=streamOptimized", "vpc",
+		"vhdx -o block_size=1M"} {
 		qemuImg(t, append(strings.Fields("convert -O "+format), raw, path)...)
 		if _, err := image.Verify(t.Context(), path); err != nil {
 			t.Errorf("a whole %s: %v", format, err)

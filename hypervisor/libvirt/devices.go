@@ -146,12 +146,13 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 
 // DetachDisk detaches a disk, and returns once the guest has released it.
 func (d *Driver) DetachDisk(ctx context.Context, name, serial string) error {
-	err := d.onDisk(ctx, "detach disk from", name, serial, func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
-		if findDisk(v.now, serial) == nil {
-			return nil
-		}
-		return abortJob(l, dom, target)
-	})
+	err := d.onDisk(ctx, "detach disk from", name, serial,
+		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
+			if findDisk(v.now, serial) == nil {
+				return nil
+			}
+			return abortJob(l, dom, target)
+		})
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
@@ -183,8 +184,8 @@ func (d *Driver) DetachNIC(ctx context.Context, name, mac string) error {
 	})
 }
 
-// detach removes a device from both descriptions. find returns its XML in each of them, or an empty string if the device
-// is not there.
+// detach removes a device from both descriptions. find returns its XML in each of them, or an empty string if the
+// device is not there.
 func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (next, now string, err error)) error {
 	asked := time.Time{}
 	for {
@@ -203,8 +204,8 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 					return err
 				}
 			}
-			// A guest that is still booting ignores the request, so repeat it. The emulator refuses a second request while
-			// the first is pending, which does no harm.
+			// A guest that is still booting ignores the request, so repeat it. The emulator refuses a second request
+			// while the first is pending, which does no harm.
 			if now != "" && time.Since(asked) > askAgain {
 				asked = time.Now()
 				err := l.DomainDetachDeviceFlags(dom, now, uint32(lv.DomainDeviceModifyLive))
@@ -233,39 +234,43 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 
 // ResizeDisk grows a disk of a running VM; see hypervisor.Driver.
 func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64) error {
-	return d.onDisk(ctx, "resize disk of", name, serial, func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
-		if v.now == nil {
-			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
-		}
-		_, have, _, err := l.DomainGetBlockInfo(dom, target, 0)
-		if err != nil || have == uint64(size) {
-			return err
-		}
-		if have > uint64(size) { // libvirt would cut the disk off
-			return fmt.Errorf("%w: the disk has %d bytes, more than %d", hypervisor.ErrInvalid, have, size)
-		}
-		if err := abortJob(l, dom, target); err != nil {
-			return err
-		}
-		return l.DomainBlockResize(dom, target, uint64(size), lv.DomainBlockResizeBytes)
-	})
+	return d.onDisk(ctx, "resize disk of", name, serial,
+		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
+			if v.now == nil {
+				return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
+			}
+			_, have, _, err := l.DomainGetBlockInfo(dom, target, 0)
+			if err != nil || have == uint64(size) {
+				return err
+			}
+			if have > uint64(size) { // libvirt would cut the disk off
+				return fmt.Errorf("%w: the disk has %d bytes, more than %d", hypervisor.ErrInvalid, have, size)
+			}
+			if err := abortJob(l, dom, target); err != nil {
+				return err
+			}
+			return l.DomainBlockResize(dom, target, uint64(size), lv.DomainBlockResizeBytes)
+		})
 }
 
 // LimitDisk sets the throughput limits of a disk.
 func (d *Driver) LimitDisk(ctx context.Context, name, serial string, limits hypervisor.Limits) error {
-	return d.onDisk(ctx, "limit disk of", name, serial, func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
-		flags := lv.DomainAffectConfig
-		if v.now != nil {
-			flags |= lv.DomainAffectLive
-		}
-		return l.DomainSetBlockIOTune(dom, target, []lv.TypedParam{
-			{Field: "total_iops_sec", Value: *lv.NewTypedParamValueUllong(limits.IOPS)},
-			{Field: "total_bytes_sec", Value: *lv.NewTypedParamValueUllong(limits.Bytes)},
-		}, uint32(flags))
-	})
+	return d.onDisk(ctx, "limit disk of", name, serial,
+		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
+			flags := lv.DomainAffectConfig
+			if v.now != nil {
+				flags |= lv.DomainAffectLive
+			}
+			return l.DomainSetBlockIOTune(dom, target, []lv.TypedParam{
+				{Field: "total_iops_sec", Value: *lv.NewTypedParamValueUllong(limits.IOPS)},
+				{Field: "total_bytes_sec", Value: *lv.NewTypedParamValueUllong(limits.Bytes)},
+			}, uint32(flags))
+		})
 }
 
-func (d *Driver) onDisk(ctx context.Context, op, name, serial string, fn func(*lv.Libvirt, lv.Domain, views, string) error) error {
+func (d *Driver) onDisk(
+	ctx context.Context, op, name, serial string, fn func(*lv.Libvirt, lv.Domain, views, string) error,
+) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {

@@ -1,8 +1,8 @@
 // Package libvirt implements hypervisor.Driver with libvirt, through the local socket of its daemon. It runs QEMU
 // VMs (qemu:///system), with KVM or without.
 //
-// The process needs access to libvirtd's socket. To give the emulator's user access to directories, it must run as root. The
-// package never starts, stops or configures the daemon.
+// The process needs access to libvirtd's socket. To give the emulator's user access to directories, it must run as
+// root. The package never starts, stops or configures the daemon.
 //
 // # Design
 //

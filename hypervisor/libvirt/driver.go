@@ -35,15 +35,16 @@ type Config struct {
 	CallLimit time.Duration
 	// SparePorts is how many devices can be attached to a running VM.
 	SparePorts int
-	// TranslationCache is the size of TCG's code cache in MiB. For a small guest, it is the largest part of the emulator's
-	// memory.
+	// TranslationCache is the size of TCG's code cache in MiB. For a small guest, it is the largest part of the
+	// emulator's memory.
 	TranslationCache int
 	// Log receives what is not returned to a caller, such as lost connections.
 	Log *slog.Logger
 }
 
 func (c Config) withDefaults() (Config, error) {
-	if c.Owner == "" || len(c.Owner) > 128 || strings.ContainsFunc(c.Owner, func(r rune) bool { return r < '!' || r > '~' }) {
+	if c.Owner == "" || len(c.Owner) > 128 ||
+		strings.ContainsFunc(c.Owner, func(r rune) bool { return r < '!' || r > '~' }) {
 		return c, fmt.Errorf("libvirt: owner %q: 1 to 128 visible ASCII characters", c.Owner)
 	}
 	switch c.Accel {
@@ -89,8 +90,8 @@ type Driver struct {
 
 var _ hypervisor.Driver = (*Driver)(nil)
 
-// Open connects to the daemon and reads the properties of the host. It returns ErrUnavailable if there is no daemon, or if
-// the daemon cannot run VMs; the message says which.
+// Open connects to the daemon and reads the properties of the host. It returns ErrUnavailable if there is no daemon, or
+// if the daemon cannot run VMs; the message says which.
 func Open(ctx context.Context, cfg Config) (*Driver, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -183,7 +184,8 @@ func (d *Driver) owner(l *lv.Libvirt, dom lv.Domain) (string, error) {
 	if ok {
 		return owner, nil
 	}
-	xml, err := l.DomainGetMetadata(dom, int32(lv.DomainMetadataElement), lv.OptString{markNamespace}, lv.DomainAffectCurrent)
+	xml, err := l.DomainGetMetadata(dom, int32(lv.DomainMetadataElement), lv.OptString{markNamespace},
+		lv.DomainAffectCurrent)
 	if err != nil && !isCode(err, lv.ErrNoDomainMetadata) {
 		return "", err
 	}
@@ -267,8 +269,8 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call removes
-	// it, and it does no harm if this fails.
+	// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call
+	// removes it, and it does no harm if this fails.
 	_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
 	return nil
 }

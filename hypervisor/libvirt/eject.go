@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Neither libvirt nor qemu has a call that takes a PCI device from a guest. So the driver does what the guest would do: it
-// writes to the registers of ACPI hotplug (docs/specs/acpi_pci_hotplug.rst and hw/acpi/pcihp.c of qemu).
+// Neither libvirt nor qemu has a call that takes a PCI device from a guest. So the driver does what the guest would do:
+// it writes to the registers of ACPI hotplug (docs/specs/acpi_pci_hotplug.rst and hw/acpi/pcihp.c of qemu).
 const (
 	ejectRegister  = 0x08 // a bit for each slot of the selected bus; a port of PCI Express has only the first
 	selectRegister = 0x10

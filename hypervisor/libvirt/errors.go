@@ -16,8 +16,9 @@ import (
 
 // classify wraps one of the errors of package hypervisor around an error of libvirt.
 func classify(err error) error {
-	for _, known := range []error{hypervisor.ErrNotFound, hypervisor.ErrForeign, hypervisor.ErrInvalid, hypervisor.ErrState,
-		hypervisor.ErrUnavailable, hypervisor.ErrNoCapacity, hypervisor.ErrUnsupported, context.Canceled, context.DeadlineExceeded} {
+	for _, known := range []error{hypervisor.ErrNotFound, hypervisor.ErrForeign, hypervisor.ErrInvalid,
+		hypervisor.ErrState, hypervisor.ErrUnavailable, hypervisor.ErrNoCapacity, hypervisor.ErrUnsupported,
+		context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(err, known) {
 			return err
 		}
@@ -34,7 +35,8 @@ func classify(err error) error {
 		return fmt.Errorf("%w: %w", hypervisor.ErrNotFound, err)
 	case lv.ErrOperationInvalid:
 		return fmt.Errorf("%w: %w", hypervisor.ErrState, err)
-	case lv.ErrXMLError, lv.ErrXMLDetail, lv.ErrXMLInvalidSchema, lv.ErrInvalidArg, lv.ErrConfigUnsupported, lv.ErrDomExist:
+	case lv.ErrXMLError, lv.ErrXMLDetail, lv.ErrXMLInvalidSchema, lv.ErrInvalidArg, lv.ErrConfigUnsupported,
+		lv.ErrDomExist:
 		return fmt.Errorf("%w: %w", hypervisor.ErrInvalid, err)
 	case lv.ErrNoSupport, lv.ErrOperationUnsupported, lv.ErrArgumentUnsupported:
 		return fmt.Errorf("%w: %w", hypervisor.ErrUnsupported, err)
@@ -44,7 +46,8 @@ func classify(err error) error {
 		return fmt.Errorf("%w: %w", hypervisor.ErrUnavailable, err)
 	case lv.ErrInternalError, lv.ErrSystemError:
 		// If the host lacks memory or disk space, the emulator's message is the only sign of it.
-		if strings.Contains(e.Message, "Cannot allocate memory") || strings.Contains(e.Message, "cannot set up guest memory") ||
+		if strings.Contains(e.Message, "Cannot allocate memory") ||
+			strings.Contains(e.Message, "cannot set up guest memory") ||
 			strings.Contains(e.Message, "No space left on device") {
 			return fmt.Errorf("%w: %w", hypervisor.ErrNoCapacity, err)
 		}

@@ -98,7 +98,8 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 			case slices.Contains(filesOf(have), disk.Path):
 				continue
 			case len(disk.Layers) == 0 || slices.Index(filesOf(have), disk.Layers[0]) != 0:
-				return fmt.Errorf("%w: %s is no layer on the top of disk %s", hypervisor.ErrInvalid, disk.Path, disk.Serial)
+				return fmt.Errorf("%w: %s is no layer on the top of disk %s", hypervisor.ErrInvalid, disk.Path,
+					disk.Serial)
 			}
 			if err := errors.Join(abortJob(l, dom, have.Target.Dev), defineKey(l, disk)); err != nil {
 				return err
@@ -112,7 +113,8 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 		for _, have := range v.now.Devices.Disks { // libvirt would freeze a disk that is not named
 			disk := lx.DomainSnapshotDisk{Name: have.Target.Dev, Snapshot: "no"}
 			if source := layers[have.Serial]; source != nil {
-				disk.Snapshot, disk.Source, disk.Driver = "external", source, &lx.DomainDiskDriver{Type: string(hypervisor.QCOW2)}
+				disk.Snapshot, disk.Source, disk.Driver =
+					"external", source, &lx.DomainDiskDriver{Type: string(hypervisor.QCOW2)}
 			}
 			x.Disks.Disks = append(x.Disks.Disks, disk)
 		}
@@ -120,7 +122,8 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 		if err != nil {
 			return err
 		}
-		const flags = lv.DomainSnapshotCreateDiskOnly | lv.DomainSnapshotCreateNoMetadata | lv.DomainSnapshotCreateReuseExt | lv.DomainSnapshotCreateAtomic
+		const flags = lv.DomainSnapshotCreateDiskOnly | lv.DomainSnapshotCreateNoMetadata |
+			lv.DomainSnapshotCreateReuseExt | lv.DomainSnapshotCreateAtomic
 		_, err = l.DomainSnapshotCreateXML(dom, text, uint32(flags))
 		return err
 	})
@@ -203,13 +206,14 @@ func hasJob(l *lv.Libvirt, dom lv.Domain, target string) (bool, error) {
 	return found != 0, err
 }
 
-// abortJob ends a merge or a pull that is under way, because it blocks other changes of the disk. The disk reads the same
-// afterwards: the layer still covers all that was copied from it.
+// abortJob ends a merge or a pull that is under way, because it blocks other changes of the disk. The disk reads the
+// same afterwards: the layer still covers all that was copied from it.
 func abortJob(l *lv.Libvirt, dom lv.Domain, target string) error {
 	if running, err := hasJob(l, dom, target); !running || err != nil {
 		return err
 	}
-	if err := l.DomainBlockJobAbort(dom, target, 0); !isCode(err, lv.ErrInvalidArg) { // ErrInvalidArg: the job has ended meanwhile
+	if err := l.DomainBlockJobAbort(dom, target, 0); !isCode(err, lv.ErrInvalidArg) {
+		// ErrInvalidArg: the job has ended meanwhile
 		return err
 	}
 	return nil
@@ -222,7 +226,9 @@ func layerXML(d *hypervisor.Disk, path string) *lx.DomainDiskSource {
 		source = exportXML(d.Through, path)
 	}
 	if d.Key != "" {
-		source.Encryption = &lx.DomainDiskEncryption{Format: "luks", Secrets: []lx.DomainDiskSecret{{Type: "passphrase", UUID: keyUUID(d.Serial)}}}
+		source.Encryption = &lx.DomainDiskEncryption{
+			Format: "luks", Secrets: []lx.DomainDiskSecret{{Type: "passphrase", UUID: keyUUID(d.Serial)}},
+		}
 	}
 	return source
 }
@@ -234,7 +240,9 @@ func defineKey(l *lv.Libvirt, d *hypervisor.Disk) error {
 	if d.Key == "" {
 		return nil
 	}
-	text, err := (&lx.Secret{Ephemeral: "yes", Private: "yes", UUID: keyUUID(d.Serial), Description: d.Serial}).Marshal()
+	text, err := (&lx.Secret{
+		Ephemeral: "yes", Private: "yes", UUID: keyUUID(d.Serial), Description: d.Serial,
+	}).Marshal()
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,8 @@ func TestDriverQEMU(t *testing.T) {
 		},
 		NIC: func(t *testing.T) *hypervisor.NIC {
 			tap := fmt.Sprintf("ht%08x", rand.Uint32())
-			if out, err := exec.Command("ip", "tuntap", "add", tap, "mode", "tap", "vnet_hdr").CombinedOutput(); err != nil {
+			if out, err := exec.Command("ip", "tuntap", "add", tap, "mode", "tap",
+				"vnet_hdr").CombinedOutput(); err != nil {
 				t.Fatalf("ip tuntap add: %v: %s", err, bytes.TrimSpace(out))
 			}
 			t.Cleanup(func() { exec.Command("ip", "link", "del", tap).Run() })

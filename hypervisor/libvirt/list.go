@@ -44,8 +44,8 @@ func (d *Driver) List(ctx context.Context) ([]hypervisor.VM, error) {
 	return all, nil
 }
 
-// owned reports which of the domains belong to the owner. A new driver has an empty cache, so it reads the owners on all
-// connections at the same time.
+// owned reports which of the domains belong to the owner. A new driver has an empty cache, so it reads the owners on
+// all connections at the same time.
 func (d *Driver) owned(ctx context.Context, found []lv.DomainStatsRecord) ([]bool, error) {
 	mine := make([]bool, len(found))
 	askers := d.cfg.Connections

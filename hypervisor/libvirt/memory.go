@@ -63,7 +63,8 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 		}
 	}
 	copied := d.migrateTo(ctx, name, w)
-	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // otherwise the migration might pause the VM later
+	// otherwise the migration might pause the VM later
+	status, err := d.awaitMigration(context.WithoutCancel(ctx), name)
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
 	}
@@ -133,15 +134,20 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		return err
 	}
 	memory := memoryArguments(s, "off")
-	if had := saved.QEMUCommandline; memory == nil && had != nil && slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
+	if had := saved.QEMUCommandline; memory == nil && had != nil &&
+		slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
 		// The VM began with a memory file. The state has all of its memory, under that name.
-		memory = []string{"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory}
+		memory = []string{
+			"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory,
+		}
 	}
 	x.QEMUCommandline = commandLine(append(memory, "-incoming", "defer")...) // for this run only
 	if s.MemoryFile != "" {
-		// libvirt 9.0 asks the emulator for each feature of the processor singly, which takes a fifth of a warm launch. Without this
-		// capability it asks for all at once.
-		x.QEMUCapabilities = &lx.DomainQEMUCapabilities{Del: []lx.DomainQEMUCapabilitiesEntry{{Name: "cpu-unavailable-features"}}}
+		// libvirt 9.0 asks the emulator for each feature of the processor singly, which takes a fifth of a warm launch.
+		// Without this capability it asks for all at once.
+		x.QEMUCapabilities = &lx.DomainQEMUCapabilities{
+			Del: []lx.DomainQEMUCapabilitiesEntry{{Name: "cpu-unavailable-features"}},
+		}
 	}
 	text, err := x.Marshal()
 	if err != nil {
@@ -175,7 +181,8 @@ func (d *Driver) migrateFrom(ctx context.Context, name string, lateDisks bool, r
 	if err = d.transfer(ctx, conn, conn, r); err == nil {
 		_, err = d.awaitStatus(ctx, name, "query-status", "inmigrate")
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, hypervisor.ErrUnavailable) { // the emulator ends if it cannot load the state
+	if err != nil && ctx.Err() == nil && !errors.Is(err, hypervisor.ErrUnavailable) {
+		// the emulator ends if it cannot load the state
 		return fmt.Errorf("restore %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
 	return err
@@ -220,12 +227,14 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	return nil
 }
 
-// memoryArguments returns the emulator's arguments for a memory file, if there is one. They win over those of the daemon.
+// memoryArguments returns the emulator's arguments for a memory file, if there is one. They win over those of the
+// daemon.
 func memoryArguments(s *hypervisor.Spec, share string) []string {
 	if s.MemoryFile == "" {
 		return nil
 	}
-	backend := fmt.Sprintf("memory-backend-file,id=saved,size=%d,share=%s,mem-path=%s", s.Memory, share, strings.ReplaceAll(s.MemoryFile, ",", ",,"))
+	backend := fmt.Sprintf("memory-backend-file,id=saved,size=%d,share=%s,mem-path=%s", s.Memory, share,
+		strings.ReplaceAll(s.MemoryFile, ",", ",,"))
 	return []string{"-object", backend, "-machine", savedMemory}
 }
 

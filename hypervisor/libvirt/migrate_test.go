@@ -58,7 +58,9 @@ func TestMigrationLosesNoWrite(t *testing.T) {
 	defer d.Close()
 	must(d.Prepare(ctx, dir))
 	s := spec(fmt.Sprintf("move-%08x", rand.Uint32()), dir)
-	s.Disks = []hypervisor.Disk{{Serial: "vol0123456789abcdef1", Path: filepath.Join(dir, "disk"), Format: hypervisor.Raw}}
+	s.Disks = []hypervisor.Disk{
+		{Serial: "vol0123456789abcdef1", Path: filepath.Join(dir, "disk"), Format: hypervisor.Raw},
+	}
 	must(d.Define(ctx, s))
 	defer func() {
 		clean := context.WithoutCancel(ctx)

@@ -80,7 +80,8 @@ func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bo
 		}}, nil)
 }
 
-// emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the emulator.
+// emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the
+// emulator.
 func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	var devices []struct{ Label, Filename string }
 	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {

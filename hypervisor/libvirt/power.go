@@ -38,15 +38,21 @@ func startError(l *lv.Libvirt, dom lv.Domain, err error) error {
 
 // Resume resumes a paused VM.
 func (d *Driver) Resume(ctx context.Context, name string) error {
-	return d.switchTo(ctx, "resume", name, hypervisor.StateRunning, func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainResume(dom) })
+	return d.switchTo(ctx, "resume", name, hypervisor.StateRunning, func(l *lv.Libvirt, dom lv.Domain) error {
+		return l.DomainResume(dom)
+	})
 }
 
 // Pause suspends a running VM.
 func (d *Driver) Pause(ctx context.Context, name string) error {
-	return d.switchTo(ctx, "pause", name, hypervisor.StatePaused, func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainSuspend(dom) })
+	return d.switchTo(ctx, "pause", name, hypervisor.StatePaused, func(l *lv.Libvirt, dom lv.Domain) error {
+		return l.DomainSuspend(dom)
+	})
 }
 
-func (d *Driver) switchTo(ctx context.Context, op, name string, want hypervisor.State, fn func(*lv.Libvirt, lv.Domain) error) error {
+func (d *Driver) switchTo(
+	ctx context.Context, op, name string, want hypervisor.State, fn func(*lv.Libvirt, lv.Domain) error,
+) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
 		switch {
@@ -115,7 +121,8 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 				if !ok {
 					return ctx.Err()
 				}
-				off = e.VM == name && e.Kind == hypervisor.EventState && !e.State.On() || e.Kind == hypervisor.EventResync
+				off = e.VM == name && e.Kind == hypervisor.EventState && !e.State.On() ||
+					e.Kind == hypervisor.EventResync
 			case <-deadline.C:
 				return d.Destroy(ctx, name)
 			case <-ask.C:

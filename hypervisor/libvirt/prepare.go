@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// Prepare lets the emulator's user traverse dir and the directories above it. It does the same as "setfacl -m u:USER:x", and
-// changes only directories that the user cannot traverse yet.
+// Prepare lets the emulator's user traverse dir and the directories above it. It does the same as "setfacl -m
+// u:USER:x", and changes only directories that the user cannot traverse yet.
 func (d *Driver) Prepare(ctx context.Context, dir string) error {
 	if d.host.user == "" {
 		return ctx.Err()
@@ -52,8 +52,8 @@ func (d *Driver) Prepare(ctx context.Context, dir string) error {
 	}
 }
 
-// Share lets the emulator's user read a file that only the owner can read otherwise, like "setfacl -m u:USER:r,g::-,o::-".
-// On a file system without access control lists, it changes the group of the file instead.
+// Share lets the emulator's user read a file that only the owner can read otherwise, like "setfacl -m
+// u:USER:r,g::-,o::-". On a file system without access control lists, it changes the group of the file instead.
 func (d *Driver) Share(ctx context.Context, file string) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -75,7 +75,8 @@ func (d *Driver) Share(ctx context.Context, file string) error {
 	err := acl.Replace(file, uid, may)
 	if errors.Is(err, errors.ErrUnsupported) {
 		// Remove permissions first, so that no other user can read the file in between.
-		return errors.Join(os.Chmod(file, 0o600), os.Chown(file, -1, int(gid)), os.Chmod(file, 0o600|os.FileMode(may)<<3))
+		return errors.Join(os.Chmod(file, 0o600), os.Chown(file, -1, int(gid)),
+			os.Chmod(file, 0o600|os.FileMode(may)<<3))
 	}
 	if err != nil {
 		return fmt.Errorf("share %s: %w", file, err)

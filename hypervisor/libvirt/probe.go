@@ -100,18 +100,20 @@ func (h *host) chooseAccel(asked hypervisor.Accel, kvm, tcg bool) error {
 	case tcg:
 		h.accel, h.virtType = hypervisor.AccelTCG, "qemu"
 	default:
-		return fmt.Errorf("%w: libvirt found no emulator for %s; is qemu-system-x86 installed?", hypervisor.ErrUnavailable, h.arch)
+		return fmt.Errorf("%w: libvirt found no emulator for %s; is qemu-system-x86 installed?",
+			hypervisor.ErrUnavailable, h.arch)
 	}
 	return nil
 }
 
-// tracksWrites reports whether a migration notices every write of a running guest. Without KVM, QEMU before 9.0 misses those to
-// pages that the guest has used a moment ago, and the guest goes on with damaged memory (qemu-devel, March 2024: "physmem: Fix
-// migration dirty bitmap coherency with TCG memory access").
+// tracksWrites reports whether a migration notices every write of a running guest. Without KVM, QEMU before 9.0 misses
+// those to pages that the guest has used a moment ago, and the guest goes on with damaged memory (qemu-devel, March
+// 2024: "physmem: Fix migration dirty bitmap coherency with TCG memory access").
 func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.qemu >= 9_000_000 }
 
-// kvmWorks reports whether the processor supports virtualisation. It is not enough that /dev/kvm can be opened and libvirt
-// offers KVM: in some nested environments both is the case, and guests still hang before their first instruction.
+// kvmWorks reports whether the processor supports virtualisation. It is not enough that /dev/kvm can be opened and
+// libvirt offers KVM: in some nested environments both is the case, and guests still hang before their first
+// instruction.
 func kvmWorks(cpuinfo string) bool {
 	if runtime.GOARCH != "amd64" {
 		return true

@@ -114,8 +114,8 @@ func (p *proxy) hear(yes bool) {
 	p.mu.Unlock()
 }
 
-// TestDriverReconnectsToTheDaemon makes the daemon unreachable, and checks that calls report it. When the daemon is back, calls work
-// again, the VMs still run, and watchers get an EventResync.
+// TestDriverReconnectsToTheDaemon makes the daemon unreachable, and checks that calls report it. When the daemon is
+// back, calls work again, the VMs still run, and watchers get an EventResync.
 func TestDriverReconnectsToTheDaemon(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // for the whole test, on a busy host
@@ -130,7 +130,8 @@ func TestDriverReconnectsToTheDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := errors.Join(keeper.Destroy(context.Background(), name), keeper.Undefine(context.Background(), name)); err != nil {
+		if err := errors.Join(keeper.Destroy(context.Background(), name),
+			keeper.Undefine(context.Background(), name)); err != nil {
 			t.Error(err)
 		}
 	}()

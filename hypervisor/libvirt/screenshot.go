@@ -59,8 +59,8 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 	return out.Bytes(), err
 }
 
-// dumpScreen has the emulator write its display to a file. The daemon would send it as a stream, whose end go-libvirt does not
-// handle reliably.
+// dumpScreen has the emulator write its display to a file. The daemon would send it as a stream, whose end go-libvirt
+// does not handle reliably.
 func (d *Driver) dumpScreen(ctx context.Context, name string) (image.Image, error) {
 	dir, err := d.emulatorDir(ctx, name)
 	if err != nil {

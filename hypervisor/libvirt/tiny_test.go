@@ -20,8 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// TestTinyImageBootsFromItsDisk boots the tiny image from its own disk, as an instance does: an overlay that is larger than the image,
-// on a shared base. Data written to the disk survives a restart.
+// TestTinyImageBootsFromItsDisk boots the tiny image from its own disk, as an instance does: an overlay that is larger
+// than the image, on a shared base. Data written to the disk survives a restart.
 func TestTinyImageBootsFromItsDisk(t *testing.T) {
 	t.Parallel()
 	img, err := tiny()
@@ -92,7 +92,8 @@ func TestTinyImageBootsFromItsDisk(t *testing.T) {
 		return c
 	}
 	c := boot()
-	c.send("ls -l /dev/disk/by-id/; while [ $(df -m / | awk 'NR==2 {print $2}') -lt 800 ]; do sleep 1; done; echo gr''own\n")
+	c.send("ls -l /dev/disk/by-id/; while [ $(df -m / | awk 'NR==2 {print $2}') -lt 800 ]; do sleep 1; done; " +
+		"echo gr''own\n")
 	c.wait("virtio-vol0123456789abcdef0")
 	c.wait("grown")
 	// The kernel started with only one of its processors.
@@ -102,7 +103,8 @@ func TestTinyImageBootsFromItsDisk(t *testing.T) {
 	const total = "$(awk '/MemTotal/ {print int($2/1024)}' /proc/meminfo)"
 	balloon := func(kib string) {
 		t.Helper()
-		if out, err := exec.Command("virsh", "-c", "qemu:///system", "setmem", s.Name, kib, "--live").CombinedOutput(); err != nil {
+		if out, err := exec.Command("virsh", "-c", "qemu:///system", "setmem", s.Name, kib,
+			"--live").CombinedOutput(); err != nil {
 			t.Fatalf("virsh setmem: %v: %s", err, out)
 		}
 	}
@@ -119,7 +121,8 @@ func TestTinyImageBootsFromItsDisk(t *testing.T) {
 	if err := d.Stop(ctx, s.Name, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := d.Get(ctx, s.Name); err != nil || m.State != hypervisor.StateOff || m.Reason != hypervisor.ReasonGuest {
+	if m, err := d.Get(ctx, s.Name); err != nil || m.State != hypervisor.StateOff ||
+		m.Reason != hypervisor.ReasonGuest {
 		t.Fatalf("%+v, %v, want off by the guest", m, err)
 	}
 	c = boot()

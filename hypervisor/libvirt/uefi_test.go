@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// TestUnsignedUEFILoaderBoots boots an unsigned program from a UEFI disk. Secure Boot is off, as on EC2 for images without keys
-// (EC2 User Guide, "UEFI Secure Boot": "by default, UEFI Secure Boot is deactivated").
+// TestUnsignedUEFILoaderBoots boots an unsigned program from a UEFI disk. Secure Boot is off, as on EC2 for images
+// without keys (EC2 User Guide, "UEFI Secure Boot": "by default, UEFI Secure Boot is deactivated").
 func TestUnsignedUEFILoaderBoots(t *testing.T) {
 	t.Parallel()
 	img, err := tiny()
@@ -41,7 +41,8 @@ func TestUnsignedUEFILoaderBoots(t *testing.T) {
 	if err := os.WriteFile(loader, kernel, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("qemu-img", "convert", "-O", "raw", "fat:"+filepath.Join(dir, "files"), disk).CombinedOutput(); err != nil {
+	if out, err := exec.Command("qemu-img", "convert", "-O", "raw", "fat:"+filepath.Join(dir, "files"),
+		disk).CombinedOutput(); err != nil {
 		t.Fatalf("qemu-img: %v: %s", err, out)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Limits of the event connection: the wait between two tries to connect, and the number of events that a watcher's queue
-// can hold.
+// Limits of the event connection: the wait between two tries to connect, and the number of events that a watcher's
+// queue can hold.
 const (
 	reconnectMin = 100 * time.Millisecond
 	reconnectMax = 500 * time.Millisecond
@@ -108,7 +108,9 @@ func (h *hub) relay() (subscribed bool, err error) {
 		h.conn.cut() // also ends the subscriptions in the daemon
 		pumps.Wait()
 	}()
-	for _, id := range []lv.DomainEventID{lv.DomainEventIDLifecycle, lv.DomainEventIDReboot, lv.DomainEventIDIoErrorReason, lv.DomainEventIDDeviceRemoved} {
+	for _, id := range []lv.DomainEventID{
+		lv.DomainEventIDLifecycle, lv.DomainEventIDReboot, lv.DomainEventIDIoErrorReason, lv.DomainEventIDDeviceRemoved,
+	} {
 		source, err := l.SubscribeEvents(ctx, id, nil)
 		if err != nil {
 			return false, err
@@ -184,7 +186,9 @@ func (h *hub) handle(e any) error {
 }
 
 // lifecycle sets the kind, state and reason of out. It reports whether the event is to be sent.
-func (h *hub) lifecycle(dom lv.Domain, what lv.DomainEventType, detail int32, out *hypervisor.Event) (tell bool, err error) {
+func (h *hub) lifecycle(
+	dom lv.Domain, what lv.DomainEventType, detail int32, out *hypervisor.Event,
+) (tell bool, err error) {
 	out.Kind = hypervisor.EventState
 	switch what {
 	case lv.DomainEventStopped:
@@ -259,8 +263,8 @@ func (h *hub) send(e hypervisor.Event) {
 }
 
 // watch adds a watcher, for one VM if only is not empty. So when thousands of VMs are stopped at once, each call
-// receives only its own events. The first event is always an EventResync, even without a connection. When the connection
-// is made, another one follows, which makes up for the events that were missed.
+// receives only its own events. The first event is always an EventResync, even without a connection. When the
+// connection is made, another one follows, which makes up for the events that were missed.
 func (h *hub) watch(ctx context.Context, only string) <-chan hypervisor.Event {
 	out := make(chan hypervisor.Event)
 	w := &watcher{only: only, wake: make(chan struct{}, 1)}

@@ -73,10 +73,14 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 	case hypervisor.AccelKVM:
 		x.CPU = &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 		// After a delay of the host, the real-time clock catches up on missed ticks, and the PIT does not.
-		x.Clock.Timer = []lx.DomainTimer{{Name: "rtc", TickPolicy: "catchup"}, {Name: "pit", TickPolicy: "delay"}, {Name: "hpet", Present: "no"}}
+		x.Clock.Timer = []lx.DomainTimer{
+			{Name: "rtc", TickPolicy: "catchup"}, {Name: "pit", TickPolicy: "delay"}, {Name: "hpet", Present: "no"},
+		}
 	case hypervisor.AccelTCG:
 		x.CPU = &lx.DomainCPU{Mode: "maximum", Check: "none"}
-		x.Features.TCG = &lx.DomainFeatureTCG{TBCache: &lx.DomainFeatureTCGTBCache{Unit: "MiB", Size: uint(d.cfg.TranslationCache)}}
+		x.Features.TCG = &lx.DomainFeatureTCG{
+			TBCache: &lx.DomainFeatureTCGTBCache{Unit: "MiB", Size: uint(d.cfg.TranslationCache)},
+		}
 	}
 	return &x, nil
 }
@@ -100,8 +104,8 @@ func (d *Driver) osXML(s *hypervisor.Spec) *lx.DomainOS {
 	return os
 }
 
-// smbios returns the SMBIOS information. cloud-init recognizes an EC2 instance by a UUID that begins with ec2, both here
-// and as the domain's UUID.
+// smbios returns the SMBIOS information. cloud-init recognizes an EC2 instance by a UUID that begins with ec2, both
+// here and as the domain's UUID.
 func smbios(s *hypervisor.Spec) *lx.DomainSysInfoSMBIOS {
 	serial := s.Identity.Serial
 	if serial == "" {
@@ -162,7 +166,8 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 	}
 	for i := range used + spare {
 		index := uint(i + 1)
-		dev.Controllers = append(dev.Controllers, lx.DomainController{Type: "pci", Index: &index, Model: "pcie-root-port"})
+		dev.Controllers = append(dev.Controllers,
+			lx.DomainController{Type: "pci", Index: &index, Model: "pcie-root-port"})
 	}
 	if s.Display {
 		dev.Videos = []lx.DomainVideo{{Model: lx.DomainVideoModel{Type: "vga", VRam: 16384, Heads: 1, Primary: "yes"}}}
@@ -240,7 +245,8 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	}
 	for _, layer := range slices.Backward(d.Layers) {
 		x.BackingStore = &lx.DomainDiskBackingStore{
-			Format: &lx.DomainDiskFormat{Type: string(hypervisor.QCOW2)}, Source: layerXML(d, layer), BackingStore: x.BackingStore,
+			Format: &lx.DomainDiskFormat{Type: string(hypervisor.QCOW2)}, Source: layerXML(d, layer),
+			BackingStore: x.BackingStore,
 		}
 	}
 	return x

@@ -174,7 +174,9 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 func (d *Driver) DetachNIC(ctx context.Context, name, mac string) error {
 	return ignoreNotFound(d.update(ctx, "detach interface from", name, func(v *vm) error {
 		if v.Live != nil && nicIndex(v.Live, mac) >= 0 {
-			v.events = append(v.events, hypervisor.Event{Kind: hypervisor.EventNICDetached, Device: strings.ToLower(mac)})
+			v.events = append(v.events, hypervisor.Event{
+				Kind: hypervisor.EventNICDetached, Device: strings.ToLower(mac),
+			})
 		}
 		for _, s := range v.specs() {
 			if i := nicIndex(s, mac); i >= 0 {

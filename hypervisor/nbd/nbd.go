@@ -22,11 +22,13 @@ type Export interface {
 	Size() int64
 	// Read fills p with the bytes at an offset.
 	Read(ctx context.Context, p []byte, offset int64) error
-	// Extent returns how many bytes from an offset on, from 1 to limit, are all data or all a hole. Holes read as zeros.
+	// Extent returns how many bytes from an offset on, from 1 to limit, are all data or all a hole. Holes read as
+	// zeros.
 	Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error)
 }
 
-// Writable is an export that can be changed. Its methods are called concurrently. Their context is done when the client is gone.
+// Writable is an export that can be changed. Its methods are called concurrently. Their context is done when the client
+// is gone.
 type Writable interface {
 	Export
 	Write(ctx context.Context, p []byte, offset int64) error
@@ -88,7 +90,8 @@ func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, na
 		flags, parallel = readWrite, maxRequests
 	}
 	info := binary.BigEndian.AppendUint64([]byte{0, 0}, uint64(export.Size()))
-	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil), conn.SetDeadline(time.Time{}))
+	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil),
+		conn.SetDeadline(time.Time{}))
 	if err == nil {
 		err = transmit(ctx, conn, export, parallel)
 	}
@@ -122,7 +125,8 @@ func negotiate(conn io.ReadWriter) (string, error) {
 		case head.Option == optStructuredReply:
 			structured, err = true, reply(conn, head.Option, repAck, nil)
 		case head.Option == optSetMetaContext && bytes.HasSuffix(body, []byte(allocation)):
-			err = errors.Join(reply(conn, head.Option, repMetaContext, append(be.AppendUint32(nil, contextID), allocation...)), reply(conn, head.Option, repAck, nil))
+			err = errors.Join(reply(conn, head.Option, repMetaContext,
+				append(be.AppendUint32(nil, contextID), allocation...)), reply(conn, head.Option, repAck, nil))
 		case head.Option == optGo && structured && head.Length >= 4 && be.Uint32(body) <= head.Length-4:
 			return string(body[4:][:be.Uint32(body)]), nil
 		default:
@@ -134,6 +138,7 @@ func negotiate(conn io.ReadWriter) (string, error) {
 
 func reply(w io.Writer, option, kind uint32, body []byte) error {
 	be := binary.BigEndian
-	_, err := w.Write(slices.Concat(be.AppendUint64(nil, optionReplyMagic), be.AppendUint32(nil, option), be.AppendUint32(nil, kind), be.AppendUint32(nil, uint32(len(body))), body))
+	_, err := w.Write(slices.Concat(be.AppendUint64(nil, optionReplyMagic), be.AppendUint32(nil, option),
+		be.AppendUint32(nil, kind), be.AppendUint32(nil, uint32(len(body))), body))
 	return err
 }

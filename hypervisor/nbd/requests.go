@@ -54,12 +54,17 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return r, err
 	}
-	r = request{command: be.Uint16(head[6:]), cookie: be.Uint64(head[8:]), offset: int64(be.Uint64(head[16:])), length: int64(be.Uint32(head[24:]))}
+	r = request{
+		command: be.Uint16(head[6:]), cookie: be.Uint64(head[8:]), offset: int64(be.Uint64(head[16:])),
+		length: int64(be.Uint32(head[24:])),
+	}
 	switch _, writable := export.(Writable); {
 	case r.command == cmdDisconnect:
-	case be.Uint32(head[:]) != requestMagic || (r.length == 0) != (r.command == cmdFlush) || r.offset < 0 || r.offset > export.Size()-r.length:
+	case be.Uint32(head[:]) != requestMagic || (r.length == 0) != (r.command == cmdFlush) || r.offset < 0 ||
+		r.offset > export.Size()-r.length:
 		err = errors.New("nbd: malformed request")
-	case r.command == cmdRead && r.length <= maxData, r.command == cmdBlockStatus, writable && (r.command == cmdFlush || r.command == cmdTrim):
+	case r.command == cmdRead && r.length <= maxData, r.command == cmdBlockStatus,
+		writable && (r.command == cmdFlush || r.command == cmdTrim):
 	case writable && r.command == cmdWrite && r.length <= maxData:
 		r.data = make([]byte, r.length)
 		_, err = io.ReadFull(in, r.data)
@@ -86,7 +91,8 @@ func (r request) respond(ctx context.Context, export Export) net.Buffers {
 		if r.length, data, err = export.Extent(ctx, r.offset, r.length); data {
 			state = 0
 		}
-		kind, body = chunkBlockStatus, be.AppendUint32(be.AppendUint32(be.AppendUint32(nil, contextID), uint32(r.length)), state)
+		kind, body = chunkBlockStatus,
+			be.AppendUint32(be.AppendUint32(be.AppendUint32(nil, contextID), uint32(r.length)), state)
 	case cmdWrite:
 		err = w.Write(ctx, r.data, r.offset)
 	case cmdTrim:

@@ -111,14 +111,15 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 	text("etc/hostname", 0o644, "tiny\n")
 	text("etc/hosts", 0o644, "127.0.0.1 localhost\n::1 localhost\n")
 	// Name every service: a static program cannot load the library of another one.
-	text("etc/nsswitch.conf", 0o644, "passwd: files\ngroup: files\nshadow: files\nhosts: files dns\nservices: files\nprotocols: files\nnetworks: files\nethers: files\n")
+	text("etc/nsswitch.conf", 0o644, "passwd: files\ngroup: files\nshadow: files\nhosts: files dns\nservices: "+
+		"files\nprotocols: files\nnetworks: files\nethers: files\n")
 	text("etc/services", 0o644, "ssh 22/tcp\ndomain 53/udp\nhttp 80/tcp\nhttps 443/tcp\n")
 	text("etc/profile", 0o644, "export PATH=/bin\n")
 	text("etc/os-release", 0o644, "ID=aureole-tiny\nNAME=\"Aureole tiny image\"\nPRETTY_NAME=\"Aureole tiny image\"\n")
 	text("etc/acpi/PWRF/00000080", 0o755, "#!/bin/sh\nexec /bin/poweroff\n")
 	for name, from := range map[string]string{
-		"bin/dropbear": "usr/sbin/dropbear", "bin/dropbearkey": "usr/bin/dropbearkey", "bin/dbclient": "usr/bin/dbclient",
-		"bin/resize2fs": "sbin/resize2fs", "bin/mkfs.ext4": "sbin/mke2fs",
+		"bin/dropbear": "usr/sbin/dropbear", "bin/dropbearkey": "usr/bin/dropbearkey",
+		"bin/dbclient": "usr/bin/dbclient", "bin/resize2fs": "sbin/resize2fs", "bin/mkfs.ext4": "sbin/mke2fs",
 	} {
 		if err := b.program(t, name, from); err != nil {
 			return nil, err

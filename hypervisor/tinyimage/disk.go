@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// The layout of the disk: a boot sector, a small FAT partition with the boot loader, the kernel and the initial RAM file
-// system, and the root partition, which is last so that it can grow.
+// The layout of the disk: a boot sector, a small FAT partition with the boot loader, the kernel and the initial RAM
+// file system, and the root partition, which is last so that it can grow.
 const (
 	sector    = 512
 	bootStart = 1 << 20
@@ -24,7 +24,8 @@ const (
 )
 
 // loader is the configuration of the boot loader. It shows no menu and does not wait.
-const loader = "SERIAL 0 115200\nDEFAULT tiny\nPROMPT 0\nTIMEOUT 0\nLABEL tiny\n LINUX /vmlinuz\n INITRD /initrd\n APPEND root=/dev/vda2 " + Cmdline + "\n"
+const loader = "SERIAL 0 115200\nDEFAULT tiny\nPROMPT 0\nTIMEOUT 0\nLABEL tiny\n LINUX /vmlinuz\n INITRD /initrd\n " +
+	"APPEND root=/dev/vda2 " + Cmdline + "\n"
 
 // disk writes the disk image.
 func (b *build) disk(ctx context.Context, path string, root *tree, kernel, initrd string) error {
@@ -52,7 +53,8 @@ func (b *build) disk(ctx context.Context, path string, root *tree, kernel, initr
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// bootSector returns the boot sector: the program of syslinux, which starts the active partition, and the partition table.
+// bootSector returns the boot sector: the program of syslinux, which starts the active partition, and the partition
+// table.
 func (b *build) bootSector() ([]byte, error) {
 	p, err := b.find("usr/lib/syslinux/mbr/mbr.bin")
 	if err != nil {
@@ -106,7 +108,8 @@ func (b *build) bootPartition(ctx context.Context, path, kernel, initrd string) 
 	}
 	tools := filepath.Join(b.unpacked, "usr/bin")
 	env := []string{"PATH=" + tools + ":/usr/sbin:/usr/bin:/sbin:/bin", "MTOOLS_SKIP_CHECK=1"}
-	if _, err := runWith(ctx, b.work, env, mkfs, "-F", "16", "-n", "BOOT", "-h", strconv.Itoa(bootStart/sector), fat); err != nil {
+	if _, err := runWith(ctx, b.work, env, mkfs, "-F", "16", "-n", "BOOT", "-h", strconv.Itoa(bootStart/sector),
+		fat); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
@@ -134,8 +137,10 @@ func (b *build) rootPartition(ctx context.Context, path string, root *tree) erro
 	ext := filepath.Join(b.work, "root.ext4")
 	// Initialize the inode tables now, or the guest would do it in the background after its first boot. The journal is
 	// small, and there are enough reserved descriptors to grow the mounted file system to a terabyte.
-	if _, err := run(ctx, b.work, "/sbin/mke2fs", "-q", "-t", "ext4", "-L", "root", "-b", "4096", "-J", "size=4", "-N", "4096", "-m", "0",
-		"-E", "root_owner=0:0,lazy_itable_init=0,resize=268435456", "-d", files, ext, strconv.Itoa(rootSize/4096)); err != nil {
+	if _, err := run(ctx, b.work, "/sbin/mke2fs", "-q", "-t", "ext4", "-L", "root", "-b", "4096", "-J", "size=4", "-N",
+		"4096", "-m", "0",
+		"-E", "root_owner=0:0,lazy_itable_init=0,resize=268435456", "-d", files, ext,
+		strconv.Itoa(rootSize/4096)); err != nil {
 		return err
 	}
 	script := filepath.Join(b.work, "owners")

@@ -13,7 +13,10 @@ import (
 )
 
 // wanted lists the packages whose files are part of the image, and those whose tools are needed to make it.
-var wanted = []string{"linux-image-cloud-amd64", "busybox-static", "dropbear-bin", "e2fsprogs", "syslinux", "syslinux-common", "mtools", "dosfstools"}
+var wanted = []string{
+	"linux-image-cloud-amd64", "busybox-static", "dropbear-bin", "e2fsprogs", "syslinux", "syslinux-common", "mtools",
+	"dosfstools",
+}
 
 // fetch downloads and unpacks the packages and the libraries that they need.
 func (b *build) fetch(ctx context.Context) error {
@@ -44,8 +47,9 @@ func (b *build) fetch(ctx context.Context) error {
 
 // closure returns the wanted packages with the kernel package that the meta package depends on, and with the libraries.
 func (b *build) closure(ctx context.Context) ([]string, error) {
-	out, err := run(ctx, b.work, "apt-cache", append([]string{"depends", "--recurse", "--no-recommends", "--no-suggests", "--no-conflicts",
-		"--no-breaks", "--no-replaces", "--no-enhances"}, wanted...)...)
+	out, err := run(ctx, b.work, "apt-cache",
+		append([]string{"depends", "--recurse", "--no-recommends", "--no-suggests", "--no-conflicts",
+			"--no-breaks", "--no-replaces", "--no-enhances"}, wanted...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%w; run apt-get update", err)
 	}
@@ -56,7 +60,8 @@ func (b *build) closure(ctx context.Context) ([]string, error) {
 		if strings.ContainsAny(name, " <:|") || slices.Contains(names, name) {
 			continue
 		}
-		if image := strings.HasPrefix(name, "linux-image-"); image || strings.HasPrefix(name, "lib") || strings.HasPrefix(name, "zlib") {
+		if image := strings.HasPrefix(name, "linux-image-"); image || strings.HasPrefix(name, "lib") ||
+			strings.HasPrefix(name, "zlib") {
 			kernel = kernel || image
 			names = append(names, name)
 		}

@@ -6,9 +6,10 @@
 //
 // # Guarantees
 //
-//   - Nothing is installed or mounted: packages are unpacked to a directory, and the disk is written as a file. So neither
-//     root permissions nor a loop device are needed.
-//   - Build is atomic: the image that it returns is complete. It makes no new image if there is one from the same sources.
+//   - Nothing is installed or mounted: packages are unpacked to a directory, and the disk is written as a file. So
+//     neither root permissions nor a loop device are needed.
+//   - Build is atomic: the image that it returns is complete. It makes no new image if there is one from the same
+//     sources.
 //
 // # Needs
 //
@@ -54,9 +55,9 @@ type Image struct {
 	Version string
 }
 
-// Cmdline is the kernel command line. It selects a serial console, turns off the timer check, which fails under emulation
-// on a busy host, and starts with one processor until the devices are set up: before version 8.2, QEMU's TCG can crash
-// with several (QEMU issue 1864).
+// Cmdline is the kernel command line. It selects a serial console, turns off the timer check, which fails under
+// emulation on a busy host, and starts with one processor until the devices are set up: before version 8.2, QEMU's TCG
+// can crash with several (QEMU issue 1864).
 const Cmdline = "console=ttyS0 quiet no_timer_check maxcpus=1 panic=10 net.ifnames=0"
 
 // Build makes the image, unless an earlier run has made it.
@@ -167,5 +168,6 @@ func (b *build) run(ctx context.Context) error {
 		return err
 	}
 	b.log.Info("writing the tiny image")
-	return b.disk(ctx, filepath.Join(out, "disk.raw"), root, filepath.Join(out, "vmlinuz"), filepath.Join(out, "initrd"))
+	return b.disk(ctx, filepath.Join(out, "disk.raw"), root, filepath.Join(out, "vmlinuz"),
+		filepath.Join(out, "initrd"))
 }

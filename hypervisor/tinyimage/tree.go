@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// tree is the content of a file system, which can be written as an archive or to a disk. Root owns all files, unless uid
-// is set.
+// tree is the content of a file system, which can be written as an archive or to a disk. Root owns all files, unless
+// uid is set.
 type tree struct {
 	files map[string]file
 }

@@ -39,9 +39,12 @@ func (l *load) start(t *testing.T, c *s3.Client) {
 				size := []int{500, 20_000, 300_000}[i%3]
 				key := fmt.Sprintf("stays/%d/%d", w, i)
 				if i%2 == 1 {
-					key = fmt.Sprintf("goes/%d/%d", w, i%10) // replaced and deleted repeatedly, to give the collector work
+					// replaced and deleted repeatedly, to give the collector work
+					key = fmt.Sprintf("goes/%d/%d", w, i%10)
 				}
-				if _, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("load"), Key: &key, Body: bytes.NewReader(content(key, size))}); err != nil {
+				if _, err := c.PutObject(t.Context(), &s3.PutObjectInput{
+					Bucket: aws.String("load"), Key: &key, Body: bytes.NewReader(content(key, size)),
+				}); err != nil {
 					t.Errorf("put %s: %v", key, err)
 					return
 				}
@@ -50,7 +53,8 @@ func (l *load) start(t *testing.T, c *s3.Client) {
 					l.written[key] = size
 					l.mu.Unlock()
 				} else if i%4 == 3 {
-					if _, err := c.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("load"), Key: &key}); err != nil {
+					if _, err := c.DeleteObject(t.Context(),
+						&s3.DeleteObjectInput{Bucket: aws.String("load"), Key: &key}); err != nil {
 						t.Errorf("delete %s: %v", key, err)
 						return
 					}
@@ -123,18 +127,21 @@ func list(t *testing.T, env []string, place string) (all []listed) {
 	return all
 }
 
-// TestBackupToABucketIsRestored stores the backups of a stopped server in a bucket of another server, without the encryption keys.
+// TestBackupToABucketIsRestored stores the backups of a stopped server in a bucket of another server, without the
+// encryption keys.
 func TestBackupToABucketIsRestored(t *testing.T) {
 	s, vault := harness.Start(t, harness.Options{Alone: true}), harness.Start(t, harness.Options{TLS: true})
 	fill(t, s)
 	before := describe(t, client(t, s))
-	_, err := aureole(t, vault.AWSEnv(), "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none", "--endpoint-url", s.Endpoint)
+	_, err := aureole(t, vault.AWSEnv(), "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none",
+		"--endpoint-url", s.Endpoint)
 	if err == nil || !strings.Contains(err.Error(), "server that is backed up") {
 		t.Errorf("a server was backed up into itself: %v", err)
 	}
 	testutil.Must(t, s.Stop(t.Context()))
 	env := vault.AWSEnv()
-	if _, err := aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none"); err == nil || !strings.Contains(err.Error(), "NoSuchBucket") && !strings.Contains(err.Error(), "bucket does not exist") {
+	if _, err := aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none"); err == nil ||
+		!strings.Contains(err.Error(), "NoSuchBucket") && !strings.Contains(err.Error(), "bucket does not exist") {
 		t.Errorf("no bucket: %v", err)
 	}
 	_, err = aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0])
@@ -155,20 +162,24 @@ func TestBackupToABucketIsRestored(t *testing.T) {
 	testutil.Must(t, err)
 
 	to := directories(t, 1)
-	if _, err := aureole(t, env, "restore", "s3://backups/a", "--data", to[0]); err == nil || !strings.Contains(err.Error(), "--node-key") {
+	if _, err := aureole(t, env, "restore", "s3://backups/a", "--data", to[0]); err == nil ||
+		!strings.Contains(err.Error(), "--node-key") {
 		t.Errorf("without keys: %v", err)
 	}
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--keys", "none")
 	testutil.Must(t, err)
-	if out, err := aureole(t, nil, "serve", "--data", to[0], "--listen", "127.0.0.1:0", "--admin-listen", "off"); err == nil || !strings.Contains(out, "node.key is missing") {
+	if out, err := aureole(t, nil, "serve", "--data", to[0], "--listen", "127.0.0.1:0", "--admin-listen",
+		"off"); err == nil || !strings.Contains(out, "node.key is missing") {
 		t.Errorf("a server started without its key: %v", err)
 	}
 	testutil.Must(t, os.RemoveAll(to[0]))
-	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key", filepath.Join(vault.Data[0], "node.key"))
+	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key",
+		filepath.Join(vault.Data[0], "node.key"))
 	if err == nil || !strings.Contains(err.Error(), "not the one of the server") {
 		t.Errorf("another server's key: %v", err)
 	}
-	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key", filepath.Join(s.Data[0], "node.key"))
+	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key",
+		filepath.Join(s.Data[0], "node.key"))
 	testutil.Must(t, err)
 	restart(t, s, to...)
 	same(t, before, describe(t, client(t, s)))

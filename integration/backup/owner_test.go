@@ -33,7 +33,8 @@ func TestStoppedServerOfAnotherUserIsRefused(t *testing.T) {
 	}
 	before := names()
 	for _, args := range [][]string{{"backup", place, "--data", s.Data[0], "--keys", "none"}, {"repair", s.Data[0]}} {
-		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") || !strings.Contains(out, "run it as the user that owns the directory") {
+		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") ||
+			!strings.Contains(out, "run it as the user that owns the directory") {
 			t.Errorf("aureole %s: error %v, output %q; want a refusal that names the owner", args[0], err, out)
 		}
 	}

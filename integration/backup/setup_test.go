@@ -78,7 +78,8 @@ func client(t *testing.T, s *harness.Server, keys ...string) *s3.Client {
 func customerKey() (algorithm, key, sum *string) {
 	k := []byte("0123456789abcdef0123456789abcdef")
 	h := md5.Sum(k)
-	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(k)), aws.String(base64.StdEncoding.EncodeToString(h[:]))
+	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(k)), aws.String(
+		base64.StdEncoding.EncodeToString(h[:]))
 }
 
 // fill creates buckets with every kind of data that S3 stores, and returns the access keys of a user.
@@ -105,41 +106,60 @@ func fill(t *testing.T, s *harness.Server) (user []string) {
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::plain","arn:aws:s3:::plain/*"]}]}`,
 		made.Account))})
 	testutil.Must(t, err)
-	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: plain, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}}})
+	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{
+		Bucket: plain, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}},
+	})
 	testutil.Must(t, err)
-	_, err = c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: plain, LifecycleConfiguration: &types.BucketLifecycleConfiguration{
-		Rules: []types.LifecycleRule{{ID: aws.String("old"), Status: types.ExpirationStatusEnabled, Filter: &types.LifecycleRuleFilter{Prefix: aws.String("tmp/")},
-			Expiration: &types.LifecycleExpiration{Days: aws.Int32(7)}}}}})
+	_, err = c.PutBucketLifecycleConfiguration(ctx,
+		&s3.PutBucketLifecycleConfigurationInput{Bucket: plain,
+			LifecycleConfiguration: &types.BucketLifecycleConfiguration{
+				Rules: []types.LifecycleRule{{ID: aws.String("old"), Status: types.ExpirationStatusEnabled,
+					Filter:     &types.LifecycleRuleFilter{Prefix: aws.String("tmp/")},
+					Expiration: &types.LifecycleExpiration{Days: aws.Int32(7)}}}}})
 	testutil.Must(t, err)
 
 	algorithm, key, sum := customerKey()
 	for i, size := range []int{0, 100, 9_000, 60_000, 700_000, 9 << 20} {
 		for _, in := range []*s3.PutObjectInput{
 			{Bucket: locked, Key: aws.String(fmt.Sprint("versions/", size))},
-			{Bucket: locked, Key: aws.String(fmt.Sprint("versions/", size)), ObjectLockMode: types.ObjectLockModeGovernance, ObjectLockRetainUntilDate: aws.Time(time.Now().Add(48 * time.Hour))},
-			{Bucket: locked, Key: aws.String(fmt.Sprint("held/", size)), ObjectLockLegalHoldStatus: types.ObjectLockLegalHoldStatusOn},
-			{Bucket: plain, Key: aws.String(fmt.Sprint("tagged/", size)), Tagging: aws.String("a=b&c=d"), Metadata: map[string]string{"colour": "grün"}, ContentType: aws.String("text/x")},
-			{Bucket: plain, Key: aws.String(fmt.Sprint("sse/s3/", size)), ServerSideEncryption: types.ServerSideEncryptionAes256},
-			{Bucket: plain, Key: aws.String(fmt.Sprint("sse/kms/", size)), ServerSideEncryption: types.ServerSideEncryptionAwsKms, SSEKMSKeyId: aws.String("alias/vault")},
-			{Bucket: plain, Key: aws.String(fmt.Sprint("customer/", size)), SSECustomerAlgorithm: algorithm, SSECustomerKey: key, SSECustomerKeyMD5: sum},
+			{Bucket: locked, Key: aws.String(fmt.Sprint("versions/", size)),
+				ObjectLockMode:            types.ObjectLockModeGovernance,
+				ObjectLockRetainUntilDate: aws.Time(time.Now().Add(48 * time.Hour))},
+			{Bucket: locked, Key: aws.String(fmt.Sprint("held/", size)),
+				ObjectLockLegalHoldStatus: types.ObjectLockLegalHoldStatusOn},
+			{Bucket: plain, Key: aws.String(fmt.Sprint("tagged/", size)), Tagging: aws.String("a=b&c=d"),
+				Metadata: map[string]string{"colour": "grün"}, ContentType: aws.String("text/x")},
+			{Bucket: plain, Key: aws.String(fmt.Sprint("sse/s3/", size)),
+				ServerSideEncryption: types.ServerSideEncryptionAes256},
+			{Bucket: plain, Key: aws.String(fmt.Sprint("sse/kms/", size)),
+				ServerSideEncryption: types.ServerSideEncryptionAwsKms, SSEKMSKeyId: aws.String("alias/vault")},
+			{Bucket: plain, Key: aws.String(fmt.Sprint("customer/", size)), SSECustomerAlgorithm: algorithm,
+				SSECustomerKey: key, SSECustomerKeyMD5: sum},
 		} {
 			in.Body = bytes.NewReader(harness.Bytes(uint64(i*100+len(*in.Key)), size))
 			_, err := c.PutObject(ctx, in)
 			testutil.Must(t, err)
 		}
 	}
-	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: locked, Key: aws.String("versions/100")}) // a delete marker
+	// a delete marker
+	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: locked, Key: aws.String("versions/100")})
 	testutil.Must(t, err)
 
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: plain, Key: aws.String("parts")})
 	testutil.Must(t, err)
 	var parts []types.CompletedPart
 	for n := int32(1); n <= 3; n++ {
-		p, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: plain, Key: up.Key, UploadId: up.UploadId, PartNumber: &n, Body: bytes.NewReader(harness.Bytes(uint64(n), 5<<20))})
+		p, err := c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: plain, Key: up.Key, UploadId: up.UploadId, PartNumber: &n,
+			Body: bytes.NewReader(harness.Bytes(uint64(n), 5<<20)),
+		})
 		testutil.Must(t, err)
 		parts = append(parts, types.CompletedPart{ETag: p.ETag, PartNumber: &n})
 	}
-	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: plain, Key: up.Key, UploadId: up.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}})
+	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+		Bucket: plain, Key: up.Key, UploadId: up.UploadId,
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+	})
 	testutil.Must(t, err)
 	return []string{made.AccessKey, made.SecretKey}
 }
@@ -174,7 +194,9 @@ func describe(t *testing.T, c *s3.Client) string {
 		}
 		for _, v := range list.Versions {
 			note(t, &b, *bucket, v, nil)
-			in := &s3.GetObjectInput{Bucket: bucket, Key: v.Key, VersionId: v.VersionId, ChecksumMode: types.ChecksumModeEnabled}
+			in := &s3.GetObjectInput{
+				Bucket: bucket, Key: v.Key, VersionId: v.VersionId, ChecksumMode: types.ChecksumModeEnabled,
+			}
 			if strings.HasPrefix(*v.Key, "customer/") {
 				in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = customerKey()
 			}
@@ -190,7 +212,8 @@ func describe(t *testing.T, c *s3.Client) string {
 			out.Body = nil
 			note(t, &b, *bucket, out, nil)
 			fmt.Fprintf(&b, "%s %d bytes %x\n", *v.Key, n, h.Sum(nil))
-			tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: bucket, Key: v.Key, VersionId: v.VersionId})
+			tags, err := c.GetObjectTagging(ctx,
+				&s3.GetObjectTaggingInput{Bucket: bucket, Key: v.Key, VersionId: v.VersionId})
 			note(t, &b, *v.Key, tags, err)
 		}
 	}

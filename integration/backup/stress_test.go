@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestKilledBackupsAndRestoresResume kills backups and restores at random moments. The last good backup stays valid, no server starts on an
-// incomplete restore, and running the same command again finishes the work.
+// TestKilledBackupsAndRestoresResume kills backups and restores at random moments. The last good backup stays valid, no
+// server starts on an incomplete restore, and running the same command again finishes the work.
 func TestKilledBackupsAndRestoresResume(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2})
 	fill(t, s)
@@ -42,7 +42,9 @@ func TestKilledBackupsAndRestoresResume(t *testing.T) {
 	c := client(t, s)
 	for i := range 6 {
 		key := fmt.Sprint("more/", i)
-		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("plain"), Key: &key, Body: bytes.NewReader(harness.Bytes(uint64(i), 10<<20))})
+		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{
+			Bucket: aws.String("plain"), Key: &key, Body: bytes.NewReader(harness.Bytes(uint64(i), 10<<20)),
+		})
 		testutil.Must(t, err)
 		kill(time.Duration(rand.IntN(600))*time.Millisecond, backup...)
 	}
@@ -76,7 +78,8 @@ func TestKilledBackupsAndRestoresResume(t *testing.T) {
 	}
 }
 
-// TestBackupUnderLoadHasAcknowledgedWrites backs up three devices during writes, deletions and compactions, and restores onto two devices.
+// TestBackupUnderLoadHasAcknowledgedWrites backs up three devices during writes, deletions and compactions, and
+// restores onto two devices.
 func TestBackupUnderLoadHasAcknowledgedWrites(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 3, Args: []string{"--delete-grace", "1ms"}})
 	c := client(t, s)
@@ -114,7 +117,8 @@ func TestBackupUnderLoadHasAcknowledgedWrites(t *testing.T) {
 	// Restore the first backup, first with a wrong passphrase and then with the right one.
 	to := directories(t, 2)
 	args := []string{"restore", place, "--id", all[0].ID, "--data", to[0], "--data", to[1]}
-	if _, err := aureole(t, []string{"AUREOLE_BACKUP_PASSPHRASE=wrong"}, args...); err == nil || !strings.Contains(err.Error(), "passphrase") {
+	if _, err := aureole(t, []string{"AUREOLE_BACKUP_PASSPHRASE=wrong"}, args...); err == nil ||
+		!strings.Contains(err.Error(), "passphrase") {
 		t.Errorf("wrong passphrase: %v", err)
 	}
 	if _, err := os.Stat(to[0]); !errors.Is(err, fs.ErrNotExist) {
@@ -129,13 +133,15 @@ func TestBackupUnderLoadHasAcknowledgedWrites(t *testing.T) {
 	c = client(t, s)
 	same(t, before, describe(t, c))
 	check(t, c, acknowledged)
-	if _, err := client(t, s, user...).ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: aws.String("plain")}); err != nil {
+	if _, err := client(t, s, user...).ListObjectsV2(t.Context(),
+		&s3.ListObjectsV2Input{Bucket: aws.String("plain")}); err != nil {
 		t.Errorf("the user's key: %v", err)
 	}
 	if r, err := s.Scrub(); err != nil || r.Corrupt+r.Unreadable > 0 || r.Copies == 0 {
 		t.Errorf("scrub: %+v %v", r, err)
 	}
-	if r, err := s.Ring(); err != nil || len(r.Devices) != 2 || r.Devices[0].Blobs == 0 || r.Devices[0].Blobs != r.Devices[1].Blobs {
+	if r, err := s.Ring(); err != nil || len(r.Devices) != 2 || r.Devices[0].Blobs == 0 ||
+		r.Devices[0].Blobs != r.Devices[1].Blobs {
 		t.Errorf("ring: %+v %v", r, err)
 	}
 }

@@ -30,7 +30,8 @@ func (u *suite) brokenHeads() {
 	with := func(field string) string { return strings.Replace(head, "Content-Length: 5", field, 1) }
 	bad := refused(400, "BadRequest", "An error occurred when parsing the HTTP request.")
 	coding := refused(501, "NotImplemented", "<Header>Transfer-Encoding</Header>")
-	framed := u.signedPut("framing", []byte("5\r\nhello\r\n0\r\n\r\n"), wire.Field{Name: "x-amz-decoded-content-length", Value: "5"})
+	framed := u.signedPut("framing", []byte("5\r\nhello\r\n0\r\n\r\n"),
+		wire.Field{Name: "x-amz-decoded-content-length", Value: "5"})
 	framed.SHA256 = wire.UnsignedTrailer
 	u.Signer().SignV4(framed, time.Now())
 	framed.NoLength = true
@@ -47,10 +48,11 @@ func (u *suite) brokenHeads() {
 		"length beyond 64 bit": {with("Content-Length: 99999999999999999999999") + "hello", bad},
 		// RFC 9112, 6.1: Transfer-Encoding takes precedence, and the connection must be closed. Amazon does not accept
 		// plain chunked bodies.
-		"length and chunked":  {with("Content-Length: 5\r\nTransfer-Encoding: chunked") + "0\r\n\r\n", coding},
-		"chunked in HTTP/1.0": {strings.Replace(with("Transfer-Encoding: chunked"), "HTTP/1.1", "HTTP/1.0", 1) + "0\r\n\r\n", coding},
-		"unknown coding":      {with("Transfer-Encoding: gzip") + "hello", coding}, // RFC 9112, 6.1: 501
-		"chunked twice":       {with("Transfer-Encoding: chunked, chunked") + "0\r\n\r\n", coding},
+		"length and chunked": {with("Content-Length: 5\r\nTransfer-Encoding: chunked") + "0\r\n\r\n", coding},
+		"chunked in HTTP/1.0": {strings.Replace(with("Transfer-Encoding: chunked"), "HTTP/1.1", "HTTP/1.0", 1) +
+			"0\r\n\r\n", coding},
+		"unknown coding": {with("Transfer-Encoding: gzip") + "hello", coding}, // RFC 9112, 6.1: 501
+		"chunked twice":  {with("Transfer-Encoding: chunked, chunked") + "0\r\n\r\n", coding},
 
 		"chunk size":    {chunks + "zz\r\nhello\r\n0\r\n\r\n", refused(400, "IncompleteBody")},
 		"chunk too big": {chunks + "fffffffffffffffff\r\nhello", refused(400, "IncompleteBody")},
@@ -73,7 +75,8 @@ func (u *suite) brokenHeads() {
 		"end in a name":       {"GET / HTTP/1.1\r\nHost: a\r\nX-A", bad},
 		"end before the end":  {head[:len(head)-2], bad},
 		"endless line":        {"GET /" + strings.Repeat("a", 1<<20), refused(400, "RequestHeaderSectionTooLarge")},
-		"endless header":      {"GET / HTTP/1.1\r\nHost: a\r\nX-A: " + strings.Repeat("a", 1<<20), refused(400, "RequestHeaderSectionTooLarge")},
+		"endless header": {"GET / HTTP/1.1\r\nHost: a\r\nX-A: " + strings.Repeat("a", 1<<20),
+			refused(400, "RequestHeaderSectionTooLarge")},
 	} {
 		for _, piece := range []int{1 << 20, 700, 7} {
 			if len(c.text)/piece > 1000 {

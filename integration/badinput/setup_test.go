@@ -23,7 +23,11 @@ type suite struct {
 func start(t *testing.T) *suite {
 	t.Helper()
 	s := harness.Start(t, harness.Options{})
-	u := &suite{T: t, server: s, Target: wire.Target{Endpoint: s.Endpoint, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}}
+	u := &suite{
+		T: t, server: s, Target: wire.Target{
+			Endpoint: s.Endpoint, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+		},
+	}
 	u.ok(&wire.Request{Method: "PUT", Path: "/" + bucket})
 	u.ok(&wire.Request{Method: "GET", Path: "/" + bucket})
 	if err := s.AwaitLeaders(); err != nil { // a leader has more goroutines

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestSlowClientsDoNotBlockOthers holds connections open in every state that a client can leave them in. The server must keep serving
-// other clients, close stalled connections, and finish requests that make slow progress.
+// TestSlowClientsDoNotBlockOthers holds connections open in every state that a client can leave them in. The server
+// must keep serving other clients, close stalled connections, and finish requests that make slow progress.
 func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	u := start(t)
 	big := harness.Bytes(9, 32<<20)
@@ -78,7 +78,10 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 		wg.Go(func() {
 			for k := range 10 {
 				key := fmt.Sprintf("/%s/live-%d-%d", bucket, i, k)
-				for _, r := range []*wire.Request{{Method: "PUT", Path: key, Body: []byte("x")}, {Method: "GET", Path: key}, {Method: "DELETE", Path: key}} {
+				for _, r := range []*wire.Request{
+					{Method: "PUT", Path: key, Body: []byte("x")}, {Method: "GET", Path: key},
+					{Method: "DELETE", Path: key},
+				} {
 					reply, err := u.Do(r)
 					if err != nil || reply.Status/100 != 2 {
 						t.Errorf("%s while others are slow: %v %v", r.Method, reply, err)

@@ -18,9 +18,12 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 
 	operations := []struct{ name, method, path, query, root, item string }{
 		{"DeleteObjects", "POST", "/" + bucket, "delete=", "Delete", "<Object><Key>k</Key></Object>"},
-		{"CompleteMultipartUpload", "POST", "/" + bucket + "/mp", "uploadId=" + wire.Escape(string(id), false), "CompleteMultipartUpload", "<Part><PartNumber>1</PartNumber><ETag>x</ETag></Part>"},
-		{"PutBucketTagging", "PUT", "/" + bucket, "tagging=", "Tagging", "<TagSet><Tag><Key>k</Key><Value>v</Value></Tag></TagSet>"},
-		{"CreateBucket", "PUT", "/xml-never-made", "", "CreateBucketConfiguration", "<LocationConstraint>us-west-2</LocationConstraint>"},
+		{"CompleteMultipartUpload", "POST", "/" + bucket + "/mp", "uploadId=" + wire.Escape(string(id), false),
+			"CompleteMultipartUpload", "<Part><PartNumber>1</PartNumber><ETag>x</ETag></Part>"},
+		{"PutBucketTagging", "PUT", "/" + bucket, "tagging=", "Tagging",
+			"<TagSet><Tag><Key>k</Key><Value>v</Value></Tag></TagSet>"},
+		{"CreateBucket", "PUT", "/xml-never-made", "", "CreateBucketConfiguration",
+			"<LocationConstraint>us-west-2</LocationConstraint>"},
 	}
 	bomb := `<?xml version="1.0"?><!DOCTYPE b [<!ENTITY a "aaaaaaaaaaaaaaaaaaaa">`
 	for i := range 20 {
@@ -36,7 +39,9 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 		{"other root", func(_, item string) string { return "<Something>" + item + "</Something>" }},
 		{"crossed tags", func(root, item string) string { return "<" + root + "><Quiet></" + root + "></Quiet>" }},
 		{"unknown entity", func(root, item string) string { return "<" + root + ">&bomb;" + item + "</" + root + ">" }},
-		{"entity bomb", func(root, item string) string { return bomb + "]><" + root + ">&a19;" + item + "</" + root + ">" }},
+		{"entity bomb", func(root, item string) string {
+			return bomb + "]><" + root + ">&a19;" + item + "</" + root + ">"
+		}},
 		{"external entity", func(root, item string) string {
 			return `<!DOCTYPE x [<!ENTITY e SYSTEM "file:///etc/passwd">]><` + root + ">&e;" + item + "</" + root + ">"
 		}},
@@ -47,7 +52,9 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 		{"too large", func(root, item string) string {
 			return "<" + root + ">" + strings.Repeat("<!-- "+strings.Repeat("x", 1000)+" -->", 8000) + item
 		}},
-		{"control characters", func(root, item string) string { return "<" + root + ">\x00\x01" + item + "</" + root + ">" }},
+		{"control characters", func(root, item string) string {
+			return "<" + root + ">\x00\x01" + item + "</" + root + ">"
+		}},
 		{"not UTF-8", func(root, item string) string { return "<" + root + ">\xff\xfe" + item + "</" + root + ">" }},
 	}
 	for _, op := range operations {
@@ -68,7 +75,9 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 					code = "InvalidRequest"
 				case d.name == "empty":
 					code = "MissingRequestBodyError"
-				case len(body) > map[string]int{"DeleteObjects": 8 << 20, "CompleteMultipartUpload": 4 << 20}[op.name] && len(body) > 1<<20:
+				case len(body) > map[string]int{
+					"DeleteObjects": 8 << 20, "CompleteMultipartUpload": 4 << 20,
+				}[op.name] && len(body) > 1<<20:
 					code = "MaxMessageLengthExceeded"
 				}
 				refused(400, code).check(t, reply)
@@ -80,10 +89,13 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 		var b strings.Builder
 		b.WriteString("<CompleteMultipartUpload>")
 		for i := range 10_001 {
-			fmt.Fprintf(&b, `<Part><PartNumber>%d</PartNumber><ETag>"d41d8cd98f00b204e9800998ecf8427e"</ETag></Part>`, i+1)
+			fmt.Fprintf(&b, `<Part><PartNumber>%d</PartNumber><ETag>"d41d8cd98f00b204e9800998ecf8427e"</ETag></Part>`,
+				i+1)
 		}
 		b.WriteString("</CompleteMultipartUpload>")
-		reply, err := u.Do(&wire.Request{Method: "POST", Path: operations[1].path, Query: operations[1].query, Body: []byte(b.String())})
+		reply, err := u.Do(&wire.Request{
+			Method: "POST", Path: operations[1].path, Query: operations[1].query, Body: []byte(b.String()),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,14 +103,20 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 	})
 	t.Run("1,001 keys", func(t *testing.T) {
 		body := []byte("<Delete>" + strings.Repeat("<Object><Key>k</Key></Object>", 1001) + "</Delete>")
-		reply, err := u.Do(&wire.Request{Method: "POST", Path: "/" + bucket, Query: "delete=", Body: body, Headers: []wire.Field{{Name: "Content-MD5", Value: md5Of(body)}}})
+		reply, err := u.Do(&wire.Request{
+			Method: "POST", Path: "/" + bucket, Query: "delete=", Body: body,
+			Headers: []wire.Field{{Name: "Content-MD5", Value: md5Of(body)}},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		refused(400, "MalformedXML").check(t, reply)
 	})
 	t.Run("DeleteObjects without a digest", func(t *testing.T) {
-		reply, err := u.Do(&wire.Request{Method: "POST", Path: "/" + bucket, Query: "delete=", Body: []byte("<Delete><Object><Key>k</Key></Object></Delete>")})
+		reply, err := u.Do(&wire.Request{
+			Method: "POST", Path: "/" + bucket, Query: "delete=",
+			Body: []byte("<Delete><Object><Key>k</Key></Object></Delete>"),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,8 +135,8 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 	u.unharmed()
 }
 
-// TestSubresourcesAreNotTakenForPlainOperations requests subresources that are not implemented. The server must not treat such a request as the
-// plain operation with the same method.
+// TestSubresourcesAreNotTakenForPlainOperations requests subresources that are not implemented. The server must not
+// treat such a request as the plain operation with the same method.
 func TestSubresourcesAreNotTakenForPlainOperations(t *testing.T) {
 	u := start(t)
 	other := "/subresources"
@@ -126,10 +144,15 @@ func TestSubresourcesAreNotTakenForPlainOperations(t *testing.T) {
 	u.ok(&wire.Request{Method: "PUT", Path: other + "/kept", Body: []byte("kept")})
 
 	const junk = "<Junk>not a configuration</Junk>"
-	forBuckets := []string{"accelerate", "acl", "analytics&id=x", "cors", "encryption", "intelligent-tiering&id=x", "inventory&id=x", "lifecycle", "logging",
-		"metadataAnnotationTable", "metadataConfiguration", "metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics&id=x", "notification", "object-lock", "ownershipControls", "policy", "policyStatus", "publicAccessBlock",
-		"replication", "requestPayment", "session", "tagging", "versioning", "versions", "website", "abac"}
-	forObjects := []string{"acl", "attributes", "encryption", "legal-hold", "retention", "restore", "select&select-type=2", "tagging", "torrent", "renameObject", "annotation"}
+	forBuckets := []string{"accelerate", "acl", "analytics&id=x", "cors", "encryption", "intelligent-tiering&id=x",
+		"inventory&id=x", "lifecycle", "logging", "metadataAnnotationTable", "metadataConfiguration",
+		"metadataInventoryTable", "metadataJournalTable", "metadataTable", "metrics&id=x", "notification",
+		"object-lock", "ownershipControls", "policy", "policyStatus", "publicAccessBlock", "replication",
+		"requestPayment", "session", "tagging", "versioning", "versions", "website", "abac"}
+	forObjects := []string{
+		"acl", "attributes", "encryption", "legal-hold", "retention", "restore", "select&select-type=2", "tagging",
+		"torrent", "renameObject", "annotation",
+	}
 	canon := func(q string) string {
 		parts := strings.Split(q, "&")
 		for i, p := range parts {
@@ -153,7 +176,8 @@ func TestSubresourcesAreNotTakenForPlainOperations(t *testing.T) {
 						t.Fatal(err)
 					}
 					if reply.Status >= 500 && reply.Status != 501 || reply.Status >= 400 && reply.Code() == "" {
-						t.Errorf("subresource request: got %d %s, want success, or a 4xx or 501 with an error code", reply.Status, reply.Body)
+						t.Errorf("subresource request: got %d %s, want success, or a 4xx or 501 with an error code",
+							reply.Status, reply.Body)
 					}
 					if method == "PUT" && reply.Status < 300 {
 						t.Errorf("junk was accepted as a configuration: %d", reply.Status)
@@ -161,7 +185,8 @@ func TestSubresourcesAreNotTakenForPlainOperations(t *testing.T) {
 					// Some subresources exist only for PUT. Like Amazon, the server ignores a parameter that the API
 					// does not define.
 					onlyPut := strings.HasPrefix(q, "metadata") && strings.HasSuffix(q, "Table") && q != "metadataTable"
-					if method == "GET" && !onlyPut && (bytes.Contains(reply.Body, []byte("<ListBucketResult")) || string(reply.Body) == "kept") {
+					if method == "GET" && !onlyPut &&
+						(bytes.Contains(reply.Body, []byte("<ListBucketResult")) || string(reply.Body) == "kept") {
 						t.Errorf("served as the plain operation: %.200s", reply.Body)
 					}
 				})

@@ -12,8 +12,8 @@ import (
 // backupBodies is the number of 1 MiB objects to back up. A backup cannot read all of them during two measurements.
 const backupBodies = 1024
 
-// runBackup measures how much a backup slows down requests. Measurements with and without a backup alternate, because the
-// speed of the machine varies over time.
+// runBackup measures how much a backup slows down requests. Measurements with and without a backup alternate, because
+// the speed of the machine varies over time.
 func runBackup(ctx context.Context, c config, server *harness.Server) error {
 	t := ourTarget(server)
 	if err := t.prepare(); err != nil {
@@ -42,19 +42,23 @@ func runBackup(ctx context.Context, c config, server *harness.Server) error {
 				return err
 			}
 		}
-		fmt.Printf("round %d: GET %.0f/s, beside a backup %.0f; PUT %.0f/s, beside %.0f\n", round+1, get[0].rate(), get[1].rate(), put[0].rate(), put[1].rate())
+		fmt.Printf("round %d: GET %.0f/s, beside a backup %.0f; PUT %.0f/s, beside %.0f\n", round+1, get[0].rate(),
+			get[1].rate(), put[0].rate(), put[1].rate())
 		gets, puts = append(gets, get[1].rate()/get[0].rate()), append(puts, put[1].rate()/put[0].rate())
-		getTails, putTails = append(getTails, ms(get[1].P99)/ms(get[0].P99)), append(putTails, ms(put[1].P99)/ms(put[0].P99))
+		getTails, putTails = append(getTails, ms(get[1].P99)/ms(get[0].P99)),
+			append(putTails, ms(put[1].P99)/ms(put[0].P99))
 	}
 	g, p := figureOf(gets), figureOf(puts)
-	fmt.Printf("requests a second beside a backup against without: GET %.2f (±%.2f), PUT %.2f (±%.2f); p99: GET %.2f, PUT %.2f\n",
+	fmt.Printf("requests a second beside a backup against without: GET %.2f (±%.2f), PUT %.2f (±%.2f); p99: "+
+		"GET %.2f, PUT %.2f\n",
 		g.median, g.spread, p.median, p.spread, figureOf(getTails).median, figureOf(putTails).median)
 	return nil
 }
 
 // besideBackup measures requests during the first backup into a new directory. Then it kills the backup.
 func besideBackup(ctx context.Context, e *env, round int) (get, put sample, err error) {
-	cmd := e.server.Command("backup", filepath.Join(e.server.Data[0], "..", fmt.Sprint("backup", round)), "--keys", "none")
+	cmd := e.server.Command("backup", filepath.Join(e.server.Data[0], "..", fmt.Sprint("backup", round)), "--keys",
+		"none")
 	if err := cmd.Start(); err != nil {
 		return get, put, err
 	}

@@ -131,7 +131,8 @@ func multipart(clients []*client, bucket, key string, part payload, parts int) e
 	for w, c := range clients {
 		go func() {
 			for n := w; n < parts; n += len(clients) {
-				r := c.reset("PUT", "/"+bucket+"/"+key, fmt.Sprintf("partNumber=%d&uploadId=%s", n+1, wire.Escape(id, false)))
+				r := c.reset("PUT", "/"+bucket+"/"+key,
+					fmt.Sprintf("partNumber=%d&uploadId=%s", n+1, wire.Escape(id, false)))
 				r.Body, r.SHA256 = part.data, part.hash
 				a, err := c.do(nil)
 				if err == nil && a.status != 200 {

@@ -50,7 +50,9 @@ func startCeiling(dir string) (t *target, stop func(), err error) {
 		stop()
 		return nil, nil, fmt.Errorf("reading its address: %w", err)
 	}
-	to := wire.Target{Endpoint: "http://" + strings.TrimSpace(address), Access: "none", Secret: "none", Region: "us-east-1"}
+	to := wire.Target{
+		Endpoint: "http://" + strings.TrimSpace(address), Access: "none", Secret: "none", Region: "us-east-1",
+	}
 	return &target{name: "ceiling", wire: to, peer: cmd.Process.Pid, bucket: "bench"}, stop, nil
 }
 
@@ -69,7 +71,8 @@ func serveCeiling(dir string) error {
 		if len(c.PostBody()) == 0 { // the request that creates the bucket
 			return
 		}
-		if sum := sha256.Sum256(c.PostBody()); hex.EncodeToString(sum[:]) != string(c.Request.Header.Peek("X-Amz-Content-Sha256")) {
+		if sum := sha256.Sum256(c.PostBody()); hex.EncodeToString(sum[:]) !=
+			string(c.Request.Header.Peek("X-Amz-Content-Sha256")) {
 			c.Error("wrong hash", fasthttp.StatusBadRequest)
 		} else if err := log.append(c.PostBody()); err != nil {
 			c.Error(err.Error(), fasthttp.StatusInternalServerError)
@@ -106,7 +109,8 @@ func newRingLog(dir string) (*ringLog, error) {
 	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_DIRECT); err != nil {
 		return nil, fmt.Errorf("direct writes: %w", err)
 	}
-	memory, err := unix.Mmap(-1, 0, 2*batchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned
+	// aligned
+	memory, err := unix.Mmap(-1, 0, 2*batchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	for at := 0; err == nil && at < logSize; at += len(memory) {
 		_, err = f.Write(memory)
 	}

@@ -29,8 +29,8 @@ type client struct {
 	discard bool // drop response bodies in the kernel, see discard
 }
 
-// maxIdle is how long an idle connection is used again. Servers close idle connections, and a request that fails because of
-// this would not be an error of the server.
+// maxIdle is how long an idle connection is used again. Servers close idle connections, and a request that fails
+// because of this would not be an error of the server.
 const maxIdle = 2 * time.Second
 
 func newClient(t wire.Target) *client {

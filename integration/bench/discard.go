@@ -8,9 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// discard removes n bytes from the connection without copying them (MSG_TRUNC, see tcp(7)). So the client uses as little of
-// this machine as if it ran on another one. A normal read would load every byte through the CPU caches that the client
-// shares with the server. Nothing is written to window; its length is the maximum number of bytes for one call.
+// discard removes n bytes from the connection without copying them (MSG_TRUNC, see tcp(7)). So the client uses as
+// little of this machine as if it ran on another one. A normal read would load every byte through the CPU caches that
+// the client shares with the server. Nothing is written to window; its length is the maximum number of bytes for one
+// call.
 func discard(conn net.Conn, n int64, window []byte) error {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// runLifecycle measures operations on a whole bucket: a listing of all versions, and lifecycle passes that delete them all
-// or cover them with delete markers. It also measures requests to another bucket during a pass. The bucket has c.million
-// versions, two for each key. If -dir keeps the data, a second run uses the same versions.
+// runLifecycle measures operations on a whole bucket: a listing of all versions, and lifecycle passes that delete them
+// all or cover them with delete markers. It also measures requests to another bucket during a pass. The bucket has
+// c.million versions, two for each key. If -dir keeps the data, a second run uses the same versions.
 func runLifecycle(ctx context.Context, c config, server *harness.Server) error {
 	t := ourTarget(server)
 	if err := t.prepare(); err != nil {
@@ -50,7 +50,8 @@ func fillVersions(ctx context.Context, e *env, bucket string) error {
 	if err := c.want(200, nil); err != nil {
 		return err
 	}
-	c.reset("PUT", "/"+bucket, "versioning=").Body = []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+	c.reset("PUT", "/"+bucket,
+		"versioning=").Body = []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 	if err := c.want(200, nil); err != nil {
 		return err
 	}
@@ -82,13 +83,15 @@ func listVersions(ctx context.Context, e *env, bucket string) error {
 		if key == "" {
 			return 0, errExhausted
 		}
-		query = "key-marker=" + wire.Escape(key, false) + "&version-id-marker=" + between(b, "<NextVersionIdMarker>", "</NextVersionIdMarker>") + "&versions="
+		query = "key-marker=" + wire.Escape(key, false) + "&version-id-marker=" +
+			between(b, "<NextVersionIdMarker>", "</NextVersionIdMarker>") + "&versions="
 		return 0, nil
 	}}, time.Hour, 0)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("LIST of %d versions: %d pages in %v, %.2f ms per page at p50, %.2f at p99; peak RSS %.0f MiB\n", versions, s.Ops+1,
+	fmt.Printf("LIST of %d versions: %d pages in %v, %.2f ms per page at p50, %.2f at p99; peak RSS %.0f MiB\n",
+		versions, s.Ops+1,
 		s.Elapsed.Round(time.Millisecond), float64(s.P50)/1e6, float64(s.P99)/1e6, mibs(s.PeakRSS))
 	if versions < e.million {
 		return fmt.Errorf("the listing gave %d versions, want %d", versions, e.million)
@@ -117,10 +120,13 @@ func lifecyclePass(ctx context.Context, e *env, bucket string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("beside nothing:     GET p50 %.2f p99 %.2f ms, %.0f/s; PUT p50 %.2f p99 %.2f ms, %.0f/s; RSS %.0f MiB\n", ms(get0.P50), ms(get0.P99), get0.rate(),
+	fmt.Printf("beside nothing:     GET p50 %.2f p99 %.2f ms, %.0f/s; PUT p50 %.2f p99 %.2f ms, %.0f/s; RSS %.0f MiB\n",
+		ms(get0.P50), ms(get0.P99), get0.rate(),
 		ms(put0.P50), ms(put0.P99), put0.rate(), mibs(e.usage().RSS))
 	c := e.clients[31]
-	c.reset("PUT", "/"+bucket, "lifecycle=").Body = []byte(`<LifecycleConfiguration><Rule><ID>all</ID><Status>Enabled</Status><Filter></Filter>` +
+	c.reset("PUT", "/"+bucket,
+		"lifecycle=").
+		Body = []byte(`<LifecycleConfiguration><Rule><ID>all</ID><Status>Enabled</Status><Filter></Filter>` +
 		`<Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration></Rule></LifecycleConfiguration>`)
 	if err := c.want(200, nil); err != nil {
 		return err
@@ -172,8 +178,10 @@ func report(e *env, get, put []sample, get0, put0 sample) {
 	}
 	g50, g99, gr := worst(get)
 	p50, p99, pr := worst(put)
-	fmt.Printf("beside the pass:    GET p50 %.2f p99 %.2f ms, %.0f/s; PUT p50 %.2f p99 %.2f ms, %.0f/s (medians of %d windows)\n", g50, g99, gr, p50, p99, pr, len(get))
-	fmt.Printf("p99 beside the pass against before: GET %.2f, PUT %.2f; peak RSS %.0f MiB\n", g99/ms(get0.P99), p99/ms(put0.P99), mibs(e.usage().PeakRSS))
+	fmt.Printf("beside the pass:    GET p50 %.2f p99 %.2f ms, %.0f/s; PUT p50 %.2f p99 %.2f ms, %.0f/s (medians of "+
+		"%d windows)\n", g50, g99, gr, p50, p99, pr, len(get))
+	fmt.Printf("p99 beside the pass against before: GET %.2f, PUT %.2f; peak RSS %.0f MiB\n", g99/ms(get0.P99),
+		p99/ms(put0.P99), mibs(e.usage().PeakRSS))
 }
 
 var errLeft = errors.New("the pass left objects")

@@ -44,12 +44,14 @@ func (c *client) page(bucket, query string) (keys, prefixes int, next string, er
 	}
 	b := body.Bytes()
 	// Count start and end tags: a search for text that begins with "<" would stop at every tag.
-	return bytes.Count(b, []byte("Key>")) / 2, bytes.Count(b, []byte("CommonPrefixes>")) / 2, between(b, "<NextContinuationToken>", "</NextContinuationToken>"), nil
+	return bytes.Count(b, []byte("Key>")) / 2, bytes.Count(b, []byte("CommonPrefixes>")) / 2, between(b,
+		"<NextContinuationToken>", "</NextContinuationToken>"), nil
 }
 
 func listScenarios() []scenario {
 	const clients = 4
-	flat := scenario{name: "list-flat", title: "LIST 1,000 keys of a flat listing, 4 clients, pages", prepare: fillListing,
+	flat := scenario{name: "list-flat", title: "LIST 1,000 keys of a flat listing, 4 clients, pages",
+		prepare: fillListing,
 		run: func(ctx context.Context, e *env) (sample, error) {
 			list := make([]worker, clients)
 			for w := range list {
@@ -77,17 +79,20 @@ func listScenarios() []scenario {
 			}
 			return drive(ctx, e.target, list, e.duration, 0)
 		}}
-	byPrefix := scenario{name: "list-prefix", title: "LIST by prefix (100 keys), 4 clients, pages", prepare: fillListing,
+	byPrefix := scenario{name: "list-prefix", title: "LIST by prefix (100 keys), 4 clients, pages",
+		prepare: fillListing,
 		run: func(ctx context.Context, e *env) (sample, error) {
 			return drive(ctx, e.target, e.workers(clients, func(c *client, seq int) (int64, error) {
-				n, _, _, err := c.page(e.listBucket(), fmt.Sprintf("list-type=2&prefix=p%04d%%2F", seq*7919%(e.objects/perPrefix)))
+				n, _, _, err := c.page(e.listBucket(),
+					fmt.Sprintf("list-type=2&prefix=p%04d%%2F", seq*7919%(e.objects/perPrefix)))
 				if err == nil && n != perPrefix {
 					err = fmt.Errorf("a prefix holds %d keys, want %d", n, perPrefix)
 				}
 				return 0, err
 			}), e.duration, 0)
 		}}
-	delimited := scenario{name: "list-delimiter", title: "LIST with delimiter over 1,000 prefixes, 4 clients, pages", prepare: fillListing,
+	delimited := scenario{name: "list-delimiter", title: "LIST with delimiter over 1,000 prefixes, 4 clients, pages",
+		prepare: fillListing,
 		run: func(ctx context.Context, e *env) (sample, error) {
 			return drive(ctx, e.target, e.workers(clients, func(c *client, _ int) (int64, error) {
 				_, n, _, err := c.page(e.listBucket(), "delimiter=%2F&list-type=2")

@@ -45,8 +45,8 @@ func (s sample) cpuPer1000() float64 {
 // worker performs one operation and returns the number of transferred bytes. seq counts the operations of all workers.
 type worker func(seq int) (int64, error)
 
-// drive runs the workers concurrently and returns the measurement. It stops after the duration d or after limit operations;
-// 0 means no limit.
+// drive runs the workers concurrently and returns the measurement. It stops after the duration d or after limit
+// operations; 0 means no limit.
 func drive(ctx context.Context, t *target, workers []worker, d time.Duration, limit int) (sample, error) {
 	t.resetPeak()
 	before := t.usage()
@@ -94,7 +94,9 @@ func drive(ctx context.Context, t *target, workers []worker, d time.Duration, li
 	}
 	all := slices.Concat(latencies...)
 	slices.Sort(all)
-	s := sample{Ops: len(all), Bytes: bytes.Load(), Elapsed: elapsed, CPU: after.CPU - before.CPU, PeakRSS: after.PeakRSS}
+	s := sample{
+		Ops: len(all), Bytes: bytes.Load(), Elapsed: elapsed, CPU: after.CPU - before.CPU, PeakRSS: after.PeakRSS,
+	}
 	if len(all) > 0 {
 		s.P50, s.P99 = all[len(all)/2], all[len(all)*99/100]
 	}

@@ -1,12 +1,12 @@
 // Command bench measures the performance of an S3 server. It builds and starts Aureole, and can compare it with another
 // server, the peer.
 //
-// For every scenario it prints the number of operations or megabytes per second, the latency at p50 and p99, the server's
-// CPU seconds per 1,000 requests, and its maximum memory. The values are the median of all rounds, with their spread. To
-// compare with a peer, set BENCH_PEER=http://host:port, BENCH_PEER_ACCESS_KEY and BENCH_PEER_SECRET_KEY. Each round
-// measures both servers one after the other, so their ratio is valid even if the speed of the machine varies over time.
-// Absolute values from shared machines are only rough. The process of the peer is the one that listens on its port, or
-// BENCH_PEER_PID. BENCH_PEER_NAME names it. BENCH_PEER2 and BENCH_PEER3 add more peers in the same way.
+// For every scenario it prints the number of operations or megabytes per second, the latency at p50 and p99, the
+// server's CPU seconds per 1,000 requests, and its maximum memory. The values are the median of all rounds, with their
+// spread. To compare with a peer, set BENCH_PEER=http://host:port, BENCH_PEER_ACCESS_KEY and BENCH_PEER_SECRET_KEY.
+// Each round measures both servers one after the other, so their ratio is valid even if the speed of the machine varies
+// over time. Absolute values from shared machines are only rough. The process of the peer is the one that listens on
+// its port, or BENCH_PEER_PID. BENCH_PEER_NAME names it. BENCH_PEER2 and BENCH_PEER3 add more peers in the same way.
 //
 // The load generator shares the CPU cores with the server. To use little CPU time, it writes its requests itself, over
 // persistent connections and with precomputed payload hashes. It verifies every body that it reads.
@@ -67,10 +67,13 @@ func main() {
 	flag.BoolVar(&c.quick, "quick", false, "one round of one second and small data sets")
 	flag.BoolVar(&c.scale, "scale", false, "measure growth, start-up and memory up to -million objects instead")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
-	flag.BoolVar(&c.life, "lifecycle", false, "measure a listing of -million versions and a lifecycle pass over them instead")
+	flag.BoolVar(&c.life, "lifecycle", false,
+		"measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
-	flag.BoolVar(&c.session, "session", false, "compare a session of a role with the root's key, instead of our server with a peer")
-	flag.BoolVar(&c.ceiling, "ceiling", false, "measure small uploads only, with one more peer that does nothing but hash and sync them")
+	flag.BoolVar(&c.session, "session", false,
+		"compare a session of a role with the root's key, instead of our server with a peer")
+	flag.BoolVar(&c.ceiling, "ceiling", false,
+		"measure small uploads only, with one more peer that does nothing but hash and sync them")
 	ceilingLog := flag.String(ceilingFlag, "", "be that peer, with a log in this directory (-ceiling starts it)")
 	flag.BoolVar(&c.fill, "fill", false, "with -lifecycle and -dir: only make the versions, for a later run")
 	flag.IntVar(&c.million, "million", 1_000_000, "objects of the scale run")

@@ -107,8 +107,8 @@ func profile(s *harness.Server, file string, d time.Duration) func() error {
 	return func() error { return <-done }
 }
 
-// disk measures the disk usage of small objects. It restarts the server first, so that all data is in files. The server is
-// stopped for this, so disk must run last.
+// disk measures the disk usage of small objects. It restarts the server first, so that all data is in files. The server
+// is stopped for this, so disk must run last.
 func disk(ctx context.Context, e *env, t *table) error {
 	if e.server == nil || e.config.quick {
 		return nil

@@ -31,7 +31,8 @@ func rawDisk(dir string) error {
 	unix.Sync()
 	small, large := rate(4*kib), rate(16*mib)
 	if err == nil {
-		fmt.Printf("the disk alone, synced appends: %.0f/s of 4 KiB, %.0f MB/s in pieces of 16 MiB\n", small, large*16*mib/1e6)
+		fmt.Printf("the disk alone, synced appends: %.0f/s of 4 KiB, %.0f MB/s in pieces of 16 MiB\n", small,
+			large*16*mib/1e6)
 	}
 	return err
 }

@@ -87,13 +87,17 @@ func (r *row) print(w io.Writer, targets []*target) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for i, t := range targets {
 		f := r.figure(i, r.speed)
-		fmt.Fprintf(tw, "  %s\t%.*f%s\t±%.0f%%\tp50 %v\tp99 %v\tCPU %.3f s/1000\tRSS %.0f MiB\n", t.name, decimals(f.median), f.median, unit, f.spread*100,
-			r.latency(i, func(s sample) time.Duration { return s.P50 }), r.latency(i, func(s sample) time.Duration { return s.P99 }),
-			r.figure(i, sample.cpuPer1000).median, r.figure(i, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
+		fmt.Fprintf(tw, "  %s\t%.*f%s\t±%.0f%%\tp50 %v\tp99 %v\tCPU %.3f s/1000\tRSS %.0f MiB\n", t.name,
+			decimals(f.median), f.median, unit, f.spread*100,
+			r.latency(i, func(s sample) time.Duration { return s.P50 }),
+			r.latency(i, func(s sample) time.Duration { return s.P99 }),
+			r.figure(i, sample.cpuPer1000).median,
+			r.figure(i, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
 	}
 	for i := 1; i < len(targets); i++ {
 		f := r.ratio(i, r.speed)
-		fmt.Fprintf(tw, "  ratio to %s\t%.2f\t±%.0f%%\t\t\tCPU %.2f\n", targets[i].name, f.median, f.spread*100, r.ratio(i, sample.cpuPer1000).median)
+		fmt.Fprintf(tw, "  ratio to %s\t%.2f\t±%.0f%%\t\t\tCPU %.2f\n", targets[i].name, f.median, f.spread*100,
+			r.ratio(i, sample.cpuPer1000).median)
 	}
 	tw.Flush()
 }
@@ -128,12 +132,16 @@ func (t *table) markdown() string {
 		if r.MB {
 			unit = " MB/s"
 		}
-		fmt.Fprintf(&b, "| %s | %.*f%s | ±%.0f %% | %v | %v | %.3f | %.0f |", r.Title, decimals(f.median), f.median, unit, f.spread*100,
-			r.latency(0, func(s sample) time.Duration { return s.P50 }), r.latency(0, func(s sample) time.Duration { return s.P99 }),
-			r.figure(0, sample.cpuPer1000).median, r.figure(0, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
+		fmt.Fprintf(&b, "| %s | %.*f%s | ±%.0f %% | %v | %v | %.3f | %.0f |", r.Title, decimals(f.median), f.median,
+			unit, f.spread*100,
+			r.latency(0, func(s sample) time.Duration { return s.P50 }),
+			r.latency(0, func(s sample) time.Duration { return s.P99 }),
+			r.figure(0, sample.cpuPer1000).median,
+			r.figure(0, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
 		for i := 1; i < len(t.Targets); i++ {
 			speed := r.ratio(i, r.speed)
-			fmt.Fprintf(&b, " %.2f ±%.0f %% | %.2f |", speed.median, speed.spread*100, r.ratio(i, sample.cpuPer1000).median)
+			fmt.Fprintf(&b, " %.2f ±%.0f %% | %.2f |", speed.median, speed.spread*100,
+				r.ratio(i, sample.cpuPer1000).median)
 		}
 		b.WriteString("\n")
 	}

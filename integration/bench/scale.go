@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// runScale fills a bucket with c.million objects. It measures requests at each power of ten. With all objects, it measures
-// the start-up time, and the memory during uploads and during a listing of the whole bucket.
+// runScale fills a bucket with c.million objects. It measures requests at each power of ten. With all objects, it
+// measures the start-up time, and the memory during uploads and during a listing of the whole bucket.
 func runScale(ctx context.Context, c config, server *harness.Server) error {
 	t := ourTarget(server)
 	idle, err := server.Usage()
@@ -39,7 +39,8 @@ func mibs(n int64) float64 { return float64(n) / mib }
 func grow(ctx context.Context, e *env) error {
 	body := e.payloads(1, 64)
 	var first map[string]float64
-	fmt.Printf("\n%10s %12s %12s %12s %12s %12s %10s\n", "objects", "PUT/s", "GET/s", "HEAD/s", "LIST page ms", "fill/s", "RSS MiB")
+	fmt.Printf("\n%10s %12s %12s %12s %12s %12s %10s\n", "objects", "PUT/s", "GET/s", "HEAD/s", "LIST page ms",
+		"fill/s", "RSS MiB")
 	for have, next := 0, min(10_000, e.million); have < e.million; next = min(next*10, e.million) {
 		start, base := time.Now(), have
 		if _, err := drive(ctx, e.target, e.workers(32, func(c *client, seq int) (int64, error) {
@@ -62,7 +63,9 @@ func grow(ctx context.Context, e *env) error {
 				n := shuffled(rand.IntN(have))
 				return c.get(e.bucket, listKey(n), body.at(n))
 			}},
-			{"head", func(c *client, seq int) error { return c.headObject(e.bucket, listKey(shuffled(rand.IntN(have)))) }},
+			{"head", func(c *client, seq int) error {
+				return c.headObject(e.bucket, listKey(shuffled(rand.IntN(have))))
+			}},
 			{"list", func(c *client, seq int) error {
 				after := listKey(rand.IntN(have * 9 / 10)) // at least a full page follows
 				_, _, _, err := c.page(e.bucket, "list-type=2&max-keys=1000&start-after="+after[:5]+"%2F"+after[6:])
@@ -71,7 +74,8 @@ func grow(ctx context.Context, e *env) error {
 		} {
 			var rates, cpu []float64
 			for range e.rounds {
-				s, err := drive(ctx, e.target, e.workers(8, func(c *client, seq int) (int64, error) { return 1, op.f(c, seq) }), e.duration/2, 0)
+				s, err := drive(ctx, e.target,
+					e.workers(8, func(c *client, seq int) (int64, error) { return 1, op.f(c, seq) }), e.duration/2, 0)
 				if err != nil {
 					return err
 				}
@@ -85,16 +89,21 @@ func grow(ctx context.Context, e *env) error {
 			figures[op.name+" cpu"] = figureOf(cpu).median
 		}
 		u := e.usage()
-		fmt.Printf("%10d %12.0f %12.0f %12.0f %12.2f %12.0f %10.0f\n", have, figures["put"], figures["get"], figures["head"], figures["list"], filled, mibs(u.RSS))
-		fmt.Printf("%10s %12.3f %12.3f %12.3f %12.3f   (server CPU seconds per 1,000 requests)\n", "", figures["put cpu"], figures["get cpu"],
+		fmt.Printf("%10d %12.0f %12.0f %12.0f %12.2f %12.0f %10.0f\n", have, figures["put"], figures["get"],
+			figures["head"], figures["list"], filled, mibs(u.RSS))
+		fmt.Printf("%10s %12.3f %12.3f %12.3f %12.3f   (server CPU seconds per 1,000 requests)\n", "",
+			figures["put cpu"], figures["get cpu"],
 			figures["head cpu"], figures["list cpu"])
 		if first == nil {
 			first = figures
 		} else {
-			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (cost relative to the first line)\n", "", first["put"]/figures["put"],
+			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (cost relative to the first line)\n", "",
+				first["put"]/figures["put"],
 				first["get"]/figures["get"], first["head"]/figures["head"], figures["list"]/first["list"])
-			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (CPU relative to the first line)\n", "", figures["put cpu"]/first["put cpu"],
-				figures["get cpu"]/first["get cpu"], figures["head cpu"]/first["head cpu"], figures["list cpu"]/first["list cpu"])
+			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (CPU relative to the first line)\n", "",
+				figures["put cpu"]/first["put cpu"],
+				figures["get cpu"]/first["get cpu"], figures["head cpu"]/first["head cpu"],
+				figures["list cpu"]/first["list cpu"])
 		}
 		if have >= e.million {
 			return nil
@@ -139,7 +148,8 @@ func restart(ctx context.Context, e *env) error {
 		return err
 	}
 	u := e.usage()
-	fmt.Printf("\nstart with %d objects: %.3f s, after kill -9 %.3f s; RSS then %.0f MiB\n", e.million, figureOf(clean).median, figureOf(killed).median, mibs(u.RSS))
+	fmt.Printf("\nstart with %d objects: %.3f s, after kill -9 %.3f s; RSS then %.0f MiB\n", e.million,
+		figureOf(clean).median, figureOf(killed).median, mibs(u.RSS))
 	disk, err := harness.DiskUsage(e.data...)
 	if err != nil {
 		return err
@@ -176,7 +186,8 @@ func memory(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("32 concurrent uploads of 64 MiB with %d objects: %.0f MB/s, peak RSS %.0f MiB\n", e.million, s.megabytes(), mibs(s.PeakRSS))
+	fmt.Printf("32 concurrent uploads of 64 MiB with %d objects: %.0f MB/s, peak RSS %.0f MiB\n", e.million,
+		s.megabytes(), mibs(s.PeakRSS))
 
 	token, keys, c := "", 0, e.clients[0]
 	s, err = drive(ctx, e.target, []worker{func(int) (int64, error) {
@@ -196,7 +207,8 @@ func memory(ctx context.Context, e *env) error {
 		return err
 	}
 	u := e.usage()
-	fmt.Printf("LIST of %d keys: %d pages in %v, %.2f ms per page at p50, peak RSS %.0f MiB, RSS %.0f MiB\n", keys, s.Ops+1, s.Elapsed.Round(time.Millisecond),
+	fmt.Printf("LIST of %d keys: %d pages in %v, %.2f ms per page at p50, peak RSS %.0f MiB, RSS %.0f MiB\n", keys,
+		s.Ops+1, s.Elapsed.Round(time.Millisecond),
 		float64(s.P50)/1e6, mibs(s.PeakRSS), mibs(u.RSS))
 	if want := e.million + 64; keys != want {
 		return fmt.Errorf("the listing gave %d keys, want %d", keys, want)
@@ -204,6 +216,7 @@ func memory(ctx context.Context, e *env) error {
 	if s, err = both(ctx, e, p); err != nil { // last, because the caches are full then
 		return err
 	}
-	fmt.Printf("32 uploads and 32 downloads of 64 MiB at once: %.0f MB/s, peak RSS %.0f MiB\n", s.megabytes(), mibs(s.PeakRSS))
+	fmt.Printf("32 uploads and 32 downloads of 64 MiB at once: %.0f MB/s, peak RSS %.0f MiB\n", s.megabytes(),
+		mibs(s.PeakRSS))
 	return nil
 }

@@ -136,7 +136,8 @@ func largeReadScenario(name, title string, get func(e *env, c *client, bucket, k
 	return scenario{name: name, title: title, mb: true,
 		prepare: func(_ context.Context, e *env) error {
 			for i := range 8 {
-				if err := e.clients[0].put(e.bucket, fmt.Sprintf("large/%d", i), e.payloads(64*mib, 1).at(0), true); err != nil {
+				if err := e.clients[0].put(e.bucket, fmt.Sprintf("large/%d", i), e.payloads(64*mib, 1).at(0),
+					true); err != nil {
 					return err
 				}
 				// Some servers leave an upload in the page cache and some do not. After one read all have it there.
@@ -166,12 +167,14 @@ func scenarios() []scenario {
 		mixedScenario(),
 		largeScenario("put-64m-signed", "PUT 64 MiB, 4 clients, signed body", false),
 		largeScenario("put-64m-unsigned", "PUT 64 MiB, 4 clients, unsigned body", true),
-		largeReadScenario("get-64m", "GET 64 MiB, 4 clients that discard it", func(_ *env, c *client, bucket, key string) error {
-			return c.drain(bucket, key)
-		}),
-		largeReadScenario("get-64m-compared", "GET 64 MiB, 4 clients that compare it", func(e *env, c *client, bucket, key string) error {
-			return c.get(bucket, key, e.payloads(64*mib, 1).at(0))
-		}),
+		largeReadScenario("get-64m", "GET 64 MiB, 4 clients that discard it",
+			func(_ *env, c *client, bucket, key string) error {
+				return c.drain(bucket, key)
+			}),
+		largeReadScenario("get-64m-compared", "GET 64 MiB, 4 clients that compare it",
+			func(e *env, c *client, bucket, key string) error {
+				return c.get(bucket, key, e.payloads(64*mib, 1).at(0))
+			}),
 		{name: "multipart-256m", title: "multipart 256 MiB in 16 MiB parts, 4 at once", mb: true,
 			run: func(ctx context.Context, e *env) (sample, error) {
 				p := e.payloads(16*mib, 1).at(0)
@@ -185,23 +188,24 @@ func scenarios() []scenario {
 
 // deleteScenario returns a scenario that deletes objects. Writing them is not measured.
 func deleteScenario() scenario {
-	return scenario{name: "delete-c32", title: "DELETE, 32 clients", run: func(ctx context.Context, e *env) (sample, error) {
-		prefix, count := fmt.Sprintf("delete-%d", e.round), 20_000
-		if e.quick {
-			count = 2000
-		}
-		if err := e.fill(ctx, prefix, 4*kib, count); err != nil {
-			return sample{}, err
-		}
-		return drive(ctx, e.target, e.workers(32, func(c *client, seq int) (int64, error) {
-			return 0, c.remove(e.bucket, keyOf(prefix, seq))
-		}), 0, count)
-	}}
+	return scenario{name: "delete-c32", title: "DELETE, 32 clients",
+		run: func(ctx context.Context, e *env) (sample, error) {
+			prefix, count := fmt.Sprintf("delete-%d", e.round), 20_000
+			if e.quick {
+				count = 2000
+			}
+			if err := e.fill(ctx, prefix, 4*kib, count); err != nil {
+				return sample{}, err
+			}
+			return drive(ctx, e.target, e.workers(32, func(c *client, seq int) (int64, error) {
+				return 0, c.remove(e.bucket, keyOf(prefix, seq))
+			}), 0, count)
+		}}
 }
 
-// mixedScenario returns a scenario with 45 % GET, 15 % PUT, 10 % DELETE and 30 % HEAD requests for objects of 100 KiB. Each
-// worker has its own objects, and the next PUT after a DELETE writes the deleted object again. So every read finds its
-// object.
+// mixedScenario returns a scenario with 45 % GET, 15 % PUT, 10 % DELETE and 30 % HEAD requests for objects of 100 KiB.
+// Each worker has its own objects, and the next PUT after a DELETE writes the deleted object again. So every read finds
+// its object.
 func mixedScenario() scenario {
 	const clients, own, size = 20, 50, 100 * kib
 	return scenario{name: "mixed-100k-c20", title: "mixed 45/15/10/30 GET/PUT/DELETE/HEAD, 100 KiB, 20 clients",

@@ -37,17 +37,20 @@ func sessionTarget(t target) (_ *target, err error) {
 		account = cmp.Or(account, out.Result.Account)
 	}
 	allow := func(format string, args ...any) string {
-		return url.QueryEscape(`{"Version":"2012-10-17","Statement":{"Effect":"Allow",` + fmt.Sprintf(format, args...) + "}}")
+		return url.QueryEscape(`{"Version":"2012-10-17","Statement":{"Effect":"Allow",` + fmt.Sprintf(format, args...) +
+			"}}")
 	}
 	call("sts", "Action=GetCallerIdentity")
 	call("iam", "Action=CreateUser&UserName=bench")
-	call("iam", "Action=CreateRole&RoleName=bench&AssumeRolePolicyDocument="+allow(`"Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::%s:user/bench"}`, account))
+	call("iam", "Action=CreateRole&RoleName=bench&AssumeRolePolicyDocument="+
+		allow(`"Action":"sts:AssumeRole","Principal":{"AWS":"arn:aws:iam::%s:user/bench"}`, account))
 	for i := range 10 {
 		bucket := fmt.Sprint("other", i)
 		if i == 9 {
 			bucket = t.bucket
 		}
-		call("iam", fmt.Sprintf("Action=PutRolePolicy&RoleName=bench&PolicyName=p%d&PolicyDocument=%s", i, allow(`"Action":"s3:*","Resource":"arn:aws:s3:::%s*"`, bucket)))
+		call("iam", fmt.Sprintf("Action=PutRolePolicy&RoleName=bench&PolicyName=p%d&PolicyDocument=%s", i,
+			allow(`"Action":"s3:*","Resource":"arn:aws:s3:::%s*"`, bucket)))
 	}
 	call("iam", "Action=CreateAccessKey&UserName=bench")
 	call("sts", "Action=AssumeRole&RoleSessionName=bench&RoleArn=arn:aws:iam::"+account+":role/bench")

@@ -26,8 +26,10 @@ type target struct {
 
 func ourTarget(s *harness.Server) *target {
 	return &target{
-		name:   "aureole",
-		wire:   wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region},
+		name: "aureole",
+		wire: wire.Target{
+			Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+		},
 		server: s,
 		data:   s.Data,
 		bucket: "bench",

@@ -27,14 +27,21 @@ func TestAWSCLIControl(t *testing.T) {
 		b := newBucket(t, goClient(t, s))
 		arn := "arn:aws:s3:::" + b
 		hosts := filepath.Join(t.TempDir(), "hosts")
-		if err := os.WriteFile(hosts, []byte("127.0.0.1 localhost s3.localhost "+root+".s3.localhost "+account+".s3.localhost\n"), 0o644); err != nil {
+		if err := os.WriteFile(hosts,
+			[]byte("127.0.0.1 localhost s3.localhost "+root+".s3.localhost "+account+".s3.localhost\n"),
+			0o644); err != nil {
 			t.Fatal(err)
 		}
 		named := strings.Replace(s.Endpoint, "127.0.0.1", "s3.localhost", 1)
 		run := func(wantErr string, args ...string) string {
 			t.Helper()
-			args = append([]string{"--mount", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts, harness.Tool(t, "aws1"), "s3control"}, args...)
-			cmd := harness.Command{Path: harness.Tool(t, "unshare"), Args: append(args, "--endpoint-url", named), Env: s.AWSEnv()}
+			args = append([]string{
+				"--mount", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts, harness.Tool(t, "aws1"),
+				"s3control",
+			}, args...)
+			cmd := harness.Command{
+				Path: harness.Tool(t, "unshare"), Args: append(args, "--endpoint-url", named), Env: s.AWSEnv(),
+			}
 			if wantErr == "" {
 				return harness.Run(t, cmd)
 			}
@@ -47,7 +54,9 @@ func TestAWSCLIControl(t *testing.T) {
 		list := func() (tags []string) {
 			t.Helper()
 			var doc struct{ Tags []struct{ Key, Value string } }
-			if err := json.Unmarshal([]byte(run("", "list-tags-for-resource", "--account-id", root, "--resource-arn", arn)), &doc); err != nil {
+			if err := json.Unmarshal(
+				[]byte(run("", "list-tags-for-resource", "--account-id", root, "--resource-arn", arn)),
+				&doc); err != nil {
 				t.Fatal(err)
 			}
 			for _, tag := range doc.Tags {
@@ -56,7 +65,8 @@ func TestAWSCLIControl(t *testing.T) {
 			slices.Sort(tags)
 			return tags
 		}
-		run("", "tag-resource", "--account-id", root, "--resource-arn", arn, "--tags", "Key=a,Value=1", "Key=ü b,Value=2 +/")
+		run("", "tag-resource", "--account-id", root, "--resource-arn", arn, "--tags", "Key=a,Value=1",
+			"Key=ü b,Value=2 +/")
 		if got := list(); !slices.Equal(got, []string{"a=1", "ü b=2 +/"}) {
 			t.Errorf("unexpected tags %q", got)
 		}

@@ -40,7 +40,9 @@ func awsCLI(t *testing.T, s *harness.Server, path string, v1 bool) {
 	aws := func(args ...string) string {
 		t.Helper()
 		base := []string{"--endpoint-url", s.Endpoint}
-		return harness.Run(t, harness.Command{Path: path, Args: append(base, args...), Env: s.AWSEnv(), Timeout: 10 * time.Minute})
+		return harness.Run(t, harness.Command{
+			Path: path, Args: append(base, args...), Env: s.AWSEnv(), Timeout: 10 * time.Minute,
+		})
 	}
 	b := bucketName(t)
 	dir := t.TempDir()
@@ -63,7 +65,11 @@ func awsCLI(t *testing.T, s *harness.Server, path string, v1 bool) {
 	aws("s3", "cp", "--no-progress", "s3://"+b+"/dir/in put.bin", filepath.Join(dir, "back"))
 	wantBytes(t, "cp there and back", readBack(filepath.Join(dir, "back")), body)
 	aws("s3", "cp", "--no-progress", "s3://"+b+"/dir/in put.bin", "s3://"+b+"/copied") // UploadPartCopy
-	harness.Run(t, harness.Command{Path: path, Args: []string{"--endpoint-url", s.Endpoint, "s3", "cp", "-", "s3://" + b + "/stdin"}, Env: s.AWSEnv(), Stdin: "from a pipe"})
+	harness.Run(t, harness.Command{
+		Path: path, Args: []string{
+			"--endpoint-url", s.Endpoint, "s3", "cp", "-", "s3://" + b + "/stdin",
+		}, Env: s.AWSEnv(), Stdin: "from a pipe",
+	})
 	if out := aws("s3", "cp", "s3://"+b+"/stdin", "-"); out != "from a pipe" {
 		t.Errorf("cp from a pipe: %q", out)
 	}
@@ -84,7 +90,9 @@ func awsCLI(t *testing.T, s *harness.Server, path string, v1 bool) {
 	aws("s3", "rb", "s3://"+b)
 }
 
-func awsCLIDetails(t *testing.T, s *harness.Server, aws func(args ...string) string, b, file string, body []byte, v1 bool) {
+func awsCLIDetails(
+	t *testing.T, s *harness.Server, aws func(args ...string) string, b, file string, body []byte, v1 bool,
+) {
 	t.Helper()
 	aws("s3", "mv", "--no-progress", "s3://"+b+"/copied", "s3://"+b+"/moved")
 	if out := aws("s3", "cp", "s3://"+b+"/moved", "-"); out != string(body) {
@@ -112,14 +120,16 @@ func awsCLIDetails(t *testing.T, s *harness.Server, aws func(args ...string) str
 		Metadata      map[string]string
 	}
 	aws("s3api", "put-object", "--bucket", b, "--key", "api", "--body", file, "--metadata", "a=b,c=d")
-	if err := json.Unmarshal([]byte(aws("s3api", "head-object", "--bucket", b, "--key", "api", "--output", "json")), &head); err != nil {
+	if err := json.Unmarshal([]byte(aws("s3api", "head-object", "--bucket", b, "--key", "api", "--output", "json")),
+		&head); err != nil {
 		t.Fatal(err)
 	}
 	if head.ContentLength != len(body) || head.Metadata["a"] != "b" {
 		t.Errorf("head-object = %+v", head)
 	}
 	aws("s3api", "put-object-tagging", "--bucket", b, "--key", "api", "--tagging", "TagSet=[{Key=k,Value=v}]")
-	if out := aws("s3api", "get-object-tagging", "--bucket", b, "--key", "api", "--output", "text"); !strings.Contains(out, "k") {
+	if out := aws("s3api", "get-object-tagging", "--bucket", b, "--key", "api", "--output",
+		"text"); !strings.Contains(out, "k") {
 		t.Errorf("get-object-tagging = %q", out)
 	}
 	part := filepath.Join(t.TempDir(), "part")

@@ -51,9 +51,12 @@ func TestBrowser(t *testing.T) {
 		page := openChromium(t, s)
 		c := goClient(t, s)
 		b := newBucket(t, c)
-		testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
-			CORSRules: []types.CORSRule{{AllowedOrigins: []string{page.origin}, AllowedMethods: []string{"GET", "PUT", "POST"},
-				AllowedHeaders: []string{"content-type", "x-amz-meta-*"}, ExposeHeaders: []string{"ETag", "Content-Range"}}}}}))(t)
+		testutil.MustGet(c.PutBucketCors(t.Context(),
+			&s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
+				CORSRules: []types.CORSRule{{AllowedOrigins: []string{page.origin},
+					AllowedMethods: []string{"GET", "PUT", "POST"},
+					AllowedHeaders: []string{"content-type", "x-amz-meta-*"},
+					ExposeHeaders:  []string{"ETag", "Content-Range"}}}}}))(t)
 		t.Run("presigned", func(t *testing.T) { browserPresigned(t, s, page.in(t), c, b) })
 		t.Run("parts", func(t *testing.T) { browserParts(t, page.in(t), c, b) })
 		t.Run("form", func(t *testing.T) { browserForm(t, s, page.in(t), c, b) })
@@ -71,8 +74,9 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	for style, c := range map[string]*s3.Client{"path": c, "virtual host": hosted} {
 		p := s3.NewPresignClient(c)
 		key := style + "/é+ü &.txt"
-		put := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x"),
-			Metadata: map[string]string{"from": "browser"}}))(t)
+		put := testutil.MustGet(p.PresignPutObject(t.Context(),
+			&s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x"),
+				Metadata: map[string]string{"from": "browser"}}))(t)
 		headers := map[string]string{"Content-Type": "text/x", "x-amz-meta-from": "browser"}
 		var got seen
 		page.run(fetchIt, fetchArgs{put.URL, "PUT", headers, &size}, &got)
@@ -93,13 +97,15 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	key := "refused"
 	p := s3.NewPresignClient(c)
 	put := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t)
-	if output := page.try(fetchIt, fetchArgs{put.URL, "PUT", map[string]string{"x-other": "1"}, &size}, nil); !strings.Contains(output, "Failed to fetch") {
+	if output := page.try(fetchIt, fetchArgs{put.URL, "PUT", map[string]string{"x-other": "1"}, &size},
+		nil); !strings.Contains(output, "Failed to fetch") {
 		t.Errorf("with a header that is not allowed: %q", output)
 	}
 	absent(t, c, b, key)
 	key = "path/é+ü &.txt"
 	del := testutil.MustGet(p.PresignDeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
-	if output := page.try(fetchIt, fetchArgs{del.URL, "DELETE", nil, nil}, nil); !strings.Contains(output, "Failed to fetch") {
+	if output := page.try(fetchIt, fetchArgs{del.URL, "DELETE", nil, nil}, nil); !strings.Contains(output,
+		"Failed to fetch") {
 		t.Errorf("with a method that is not allowed: %q", output)
 	}
 	wantBytes(t, key, get(t, c, b, key), data)
@@ -119,7 +125,10 @@ func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t)
 	var links []string
 	for n := range int32(3) {
-		links = append(links, testutil.MustGet(p.PresignUploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(n + 1)}))(t).URL)
+		links = append(links,
+			testutil.MustGet(p.PresignUploadPart(ctx, &s3.UploadPartInput{
+				Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(n + 1),
+			}))(t).URL)
 	}
 	var etags []string
 	page.run(`return Promise.all(args.map(async (url, i) =>
@@ -128,8 +137,9 @@ func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	for i, e := range etags {
 		parts = append(parts, types.CompletedPart{PartNumber: aws.Int32(int32(i) + 1), ETag: &e})
 	}
-	testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
+	testutil.MustGet(c.CompleteMultipartUpload(ctx,
+		&s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
 	wantBytes(t, key, get(t, c, b, key), slicesOf([]byte("a"), 5*mib, []byte("b"), 5*mib, []byte("c"), 10))
 }
 
@@ -148,16 +158,22 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	form := func(extra map[string]string) map[string]any {
 		t.Helper()
 		now := time.Now().UTC()
-		fields := map[string]string{"key": "form/${filename}", "Content-Type": "text/plain", "x-amz-algorithm": "AWS4-HMAC-SHA256",
-			"x-amz-credential": signer.Credential(now), "x-amz-date": now.Format("20060102T150405Z")}
+		fields := map[string]string{"key": "form/${filename}", "Content-Type": "text/plain",
+			"x-amz-algorithm": "AWS4-HMAC-SHA256", "x-amz-credential": signer.Credential(now),
+			"x-amz-date": now.Format("20060102T150405Z")}
 		maps.Copy(fields, extra)
-		conditions := []any{map[string]string{"bucket": b}, []any{"starts-with", "$key", "form/"}, []any{"content-length-range", 0, 1000}}
+		conditions := []any{
+			map[string]string{"bucket": b}, []any{"starts-with", "$key", "form/"},
+			[]any{"content-length-range", 0, 1000},
+		}
 		for name, value := range fields {
 			if name != "key" {
 				conditions = append(conditions, map[string]string{name: value})
 			}
 		}
-		policy := testutil.MustGet(json.Marshal(map[string]any{"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions}))(t)
+		policy := testutil.MustGet(json.Marshal(map[string]any{
+			"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions,
+		}))(t)
 		fields["policy"] = base64.StdEncoding.EncodeToString(policy)
 		fields["x-amz-signature"] = signer.String(fields["policy"], now)
 		return map[string]any{"url": s.Endpoint + "/" + b, "fields": fields}
@@ -187,7 +203,8 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 		t.Fatal(err)
 	}
 	q, key := link.Query(), ""
-	if key = q.Get("key"); link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b || q.Get("etag") != `"`+hexMD5([]byte("what was chosen"))+`"` {
+	if key = q.Get("key"); link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b ||
+		q.Get("etag") != `"`+hexMD5([]byte("what was chosen"))+`"` {
 		t.Errorf("the form redirected to the unexpected address %s", at)
 	}
 	// HTML requires browsers to encode a quote in a file name as %22, and no server decodes it.
@@ -210,7 +227,10 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	}
 	etag := `"` + hexMD5([]byte("xxxxx")) + `"`
 	got := send(5, "made.txt", map[string]string{"success_action_status": "201"})
-	for _, part := range []string{"<Bucket>" + b + "</Bucket>", "<Key>form/made.txt</Key>", "<Location>", "form%2Fmade.txt</Location>", strings.Trim(etag, `"`)} {
+	for _, part := range []string{
+		"<Bucket>" + b + "</Bucket>", "<Key>form/made.txt</Key>", "<Location>", "form%2Fmade.txt</Location>",
+		strings.Trim(etag, `"`),
+	} {
 		if got.Status != 201 || got.ETag != etag || !strings.Contains(got.Body, part) {
 			t.Errorf("form with status 201: the response %+v lacks %s", got, part)
 		}
@@ -218,7 +238,8 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	if got := send(5, "quiet.txt", nil); got.Status != 204 || got.Body != "" || got.ETag != etag {
 		t.Errorf("form upload: got %+v, want status 204, no body and the ETag", got)
 	}
-	if got := send(1001, "large.txt", nil); got.Status != 400 || !strings.Contains(got.Body, "<Code>EntityTooLarge</Code>") {
+	if got := send(1001, "large.txt", nil); got.Status != 400 ||
+		!strings.Contains(got.Body, "<Code>EntityTooLarge</Code>") {
 		t.Errorf("oversized form upload: unexpected response %+v", got)
 	}
 	absent(t, c, b, "form/large.txt")
@@ -230,18 +251,21 @@ func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	p := s3.NewPresignClient(c)
 	size, key := 10, "elsewhere"
 	link := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t).URL
-	if output := page.try(fetchIt, fetchArgs{link, "PUT", nil, &size}, nil); !strings.Contains(output, "Failed to fetch") {
+	if output := page.try(fetchIt, fetchArgs{link, "PUT", nil, &size}, nil); !strings.Contains(output,
+		"Failed to fetch") {
 		t.Errorf("PUT from an origin that is not allowed: %q", output)
 	}
 	absent(t, c, b, key)
 	put(t, c, b, key, []byte("secret"))
 	link = testutil.MustGet(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL
-	if output := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(output, "Failed to fetch") {
+	if output := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(output,
+		"Failed to fetch") {
 		t.Errorf("GET from an origin that is not allowed: %q", output)
 	}
 	// The origin gets access once a rule allows every origin.
-	testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
-		CORSRules: []types.CORSRule{{AllowedOrigins: []string{"*"}, AllowedMethods: []string{"GET"}}}}}))(t)
+	testutil.MustGet(c.PutBucketCors(t.Context(),
+		&s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
+			CORSRules: []types.CORSRule{{AllowedOrigins: []string{"*"}, AllowedMethods: []string{"GET"}}}}}))(t)
 	var got seen
 	page.run(fetchIt, fetchArgs{link, "GET", nil, nil}, &got)
 	if got.Status != 200 || got.Body != "secret" || got.ETag != "" {
@@ -257,13 +281,16 @@ func TestBrowserWebsite(t *testing.T) {
 	c := goClient(t, s)
 	ctx, b := t.Context(), "pages"
 	testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
-	testutil.MustGet(c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: &b, WebsiteConfiguration: &types.WebsiteConfiguration{
-		IndexDocument: &types.IndexDocument{Suffix: aws.String("index.html")}, ErrorDocument: &types.ErrorDocument{Key: aws.String("lost.html")}}}))(t)
+	testutil.MustGet(c.PutBucketWebsite(ctx,
+		&s3.PutBucketWebsiteInput{Bucket: &b, WebsiteConfiguration: &types.WebsiteConfiguration{
+			IndexDocument: &types.IndexDocument{Suffix: aws.String("index.html")},
+			ErrorDocument: &types.ErrorDocument{Key: aws.String("lost.html")}}}))(t)
 	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &b, Policy: aws.String(
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::pages/*"},
 		{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::pages"}]}`)}))(t)
 	for _, o := range []struct{ key, kind, redirect, text string }{
-		{"index.html", "text/html; charset=utf-8", "", `<!doctype html><title>Wölkchen</title><link rel="stylesheet" href="/style/main.css"><p id="p">hello</p><img id="i" src="dot.svg"><script type="module" src="app.js"></script>`},
+		{"index.html", "text/html; charset=utf-8", "",
+			`<!doctype html><title>Wölkchen</title><link rel="stylesheet" href="/style/main.css"><p id="p">hello</p><img id="i" src="dot.svg"><script type="module" src="app.js"></script>`},
 		{"style/main.css", "text/css", "", `p { color: rgb(1, 2, 3) }`},
 		{"dot.svg", "image/svg+xml", "", `<svg xmlns="http://www.w3.org/2000/svg" width="7" height="9"></svg>`},
 		{"lost.html", "text/html", "", `lost`},
@@ -290,7 +317,8 @@ func TestBrowserWebsite(t *testing.T) {
 		const output = new Promise((done, fail) => { addEventListener("message", (e) => done(e.data)); setTimeout(() => fail("the website's script says nothing"), 30000); });
 		frame.src = args; document.body.append(frame);
 		return output`, "http://pages.web.localhost:"+port+"/", &got)
-	if got.Title != "Wölkchen" || got.Color != "rgb(1, 2, 3)" || got.Width != 7 || got.Lost != "404 /nothing lost" || got.Moved != "200 /docs/ docs" || got.Directory != "200 /docs/ docs" {
+	if got.Title != "Wölkchen" || got.Color != "rgb(1, 2, 3)" || got.Width != 7 || got.Lost != "404 /nothing lost" ||
+		got.Moved != "200 /docs/ docs" || got.Directory != "200 /docs/ docs" {
 		t.Errorf("the website shows %+v", got)
 	}
 }

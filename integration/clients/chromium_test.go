@@ -92,7 +92,8 @@ func openChromium(t testing.TB, s *harness.Server) *chromium {
 
 	dir := t.TempDir()
 	args := []string{"--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--no-proxy-server",
-		"--disable-background-networking", "--disable-component-update", "--user-data-dir=" + dir, "--remote-debugging-port=0",
+		"--disable-background-networking", "--disable-component-update", "--user-data-dir=" + dir,
+		"--remote-debugging-port=0",
 		"--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE localhost , EXCLUDE *.localhost"}
 	if s.CAFile != "" {
 		args = append(args, "--ignore-certificate-errors-spki-list="+publicKeyHash(t, s))

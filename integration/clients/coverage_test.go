@@ -19,8 +19,9 @@ import (
 // step of features.json or refusals.json, or for denials the matrix of TestOperationsRefused. "never: …" explains why
 // an error cannot occur in Aureole.
 type covered struct {
-	Success  string            `json:"success"`
-	Response string            `json:"response"` // for an operation that cannot succeed: the error that every authorized caller gets
+	Success string `json:"success"`
+	// for an operation that cannot succeed: the error that every authorized caller gets
+	Response string            `json:"response"`
 	Denied   string            `json:"denied"`
 	Denial   string            `json:"denial"` // the error of denials, if it is not AccessDenied
 	Errors   map[string]string `json:"errors"`

@@ -11,5 +11,7 @@ import (
 // TestDataEngines runs the C++ and Rust clients that data engines are built on.
 func TestDataEngines(t *testing.T) {
 	s := harness.ForClients(t, false)
-	runCases(t, harness.Command{Path: harness.Tool(t, "python-long"), Args: []string{"python/engines.py"}, Env: s.AWSEnv()})
+	runCases(t, harness.Command{
+		Path: harness.Tool(t, "python-long"), Args: []string{"python/engines.py"}, Env: s.AWSEnv(),
+	})
 }

@@ -25,7 +25,8 @@ import (
 func TestFeatures(t *testing.T) {
 	s := harness.Start(t, harness.Options{TLS: true}) // SSE-C requires TLS
 	var key struct{ ARN string }
-	if err := json.Unmarshal([]byte(testutil.MustGet(s.CLI("admin", "kms", "create-key", "--alias", "features"))(t)), &key); err != nil {
+	if err := json.Unmarshal([]byte(testutil.MustGet(s.CLI("admin", "kms", "create-key", "--alias", "features"))(t)),
+		&key); err != nil {
 		t.Fatal(err)
 	}
 	const access, secret = "AKIASTRANGER00000001", "stranger/secret+key0123456789abcdefABCDE"
@@ -37,7 +38,9 @@ func TestFeatures(t *testing.T) {
 	env := append(s.AWSEnv(), "KMSKEY="+key.ARN, "STRANGER_KEY="+access, "STRANGER_SECRET="+secret)
 	for _, file := range []string{"features.json", "refusals.json"} {
 		t.Run("boto3 "+file, func(t *testing.T) {
-			runCases(t, harness.Command{Path: harness.Tool(t, "python"), Args: []string{"python/features.py", file}, Env: env})
+			runCases(t, harness.Command{
+				Path: harness.Tool(t, "python"), Args: []string{"python/features.py", file}, Env: env,
+			})
 		})
 		t.Run("js "+file, func(t *testing.T) {
 			runCases(t, harness.Command{Path: harness.Tool(t, "node"), Args: []string{"js/features.mjs", file},

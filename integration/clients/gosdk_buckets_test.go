@@ -43,7 +43,8 @@ func TestGoSDKBuckets(t *testing.T) {
 		wantCode(t, err, "BucketNotEmpty", 409)
 		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("x")}))(t)
 		testutil.MustGet(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))(t)
-		if err := s3.NewBucketNotExistsWaiter(c).Wait(ctx, &s3.HeadBucketInput{Bucket: &b}, 10*time.Second); err != nil {
+		if err := s3.NewBucketNotExistsWaiter(c).Wait(ctx, &s3.HeadBucketInput{Bucket: &b},
+			10*time.Second); err != nil {
 			t.Errorf("BucketNotExists waiter: %v", err)
 		}
 		_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b})
@@ -96,8 +97,10 @@ func TestGoSDKBuckets(t *testing.T) {
 			}
 			for _, b := range page.Buckets {
 				got = append(got, aws.ToString(b.Name))
-				if aws.ToString(b.BucketRegion) != "us-east-1" || b.CreationDate == nil || time.Since(*b.CreationDate) > time.Hour {
-					t.Errorf("bucket %s: region %q, created %v", aws.ToString(b.Name), aws.ToString(b.BucketRegion), b.CreationDate)
+				if aws.ToString(b.BucketRegion) != "us-east-1" || b.CreationDate == nil ||
+					time.Since(*b.CreationDate) > time.Hour {
+					t.Errorf("bucket %s: region %q, created %v", aws.ToString(b.Name), aws.ToString(b.BucketRegion),
+						b.CreationDate)
 				}
 			}
 		}
@@ -110,8 +113,12 @@ func TestGoSDKBuckets(t *testing.T) {
 		b := newBucket(t, c)
 		_, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b})
 		wantCode(t, err, "NoSuchTagSet", 404)
-		set := []types.Tag{{Key: aws.String("team"), Value: aws.String("storage é")}, {Key: aws.String("empty"), Value: aws.String("")}}
-		testutil.MustGet(c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: &b, Tagging: &types.Tagging{TagSet: set}}))(t)
+		set := []types.Tag{
+			{Key: aws.String("team"), Value: aws.String("storage é")},
+			{Key: aws.String("empty"), Value: aws.String("")},
+		}
+		testutil.MustGet(
+			c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: &b, Tagging: &types.Tagging{TagSet: set}}))(t)
 		tags := testutil.MustGet(c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b}))(t)
 		if !sameTags(tags.TagSet, set) {
 			t.Errorf("tags = %v", tagStrings(tags.TagSet))

@@ -18,19 +18,22 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestLockedCheckpointsOutliveDeletion keeps immutable backups as backup programs for VMs, such as Veeam, do. The program first checks the
-// bucket. It then writes blocks, and a checkpoint that lists them, under an object lock. Each later run extends the
-// locks of the blocks that it still needs. A block that no checkpoint needs is deleted by version, which succeeds only
-// after its lock has expired.
+// TestLockedCheckpointsOutliveDeletion keeps immutable backups as backup programs for VMs, such as Veeam, do. The
+// program first checks the bucket. It then writes blocks, and a checkpoint that lists them, under an object lock. Each
+// later run extends the locks of the blocks that it still needs. A block that no checkpoint needs is deleted by
+// version, which succeeds only after its lock has expired.
 func TestLockedCheckpointsOutliveDeletion(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		c, ctx := goClient(t, s), t.Context()
 		b := bucketName(t)
-		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
-		if v := testutil.MustGet(c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}))(t); v.Status != "Enabled" {
+		testutil.MustGet(
+			c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
+		if v := testutil.MustGet(c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}))(t); v.Status !=
+			"Enabled" {
 			t.Fatalf("versioning is %q", v.Status)
 		}
-		if l := testutil.MustGet(c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b}))(t).ObjectLockConfiguration; l.ObjectLockEnabled != "Enabled" || l.Rule != nil {
+		if l := testutil.MustGet(c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b}))(t).
+			ObjectLockConfiguration; l.ObjectLockEnabled != "Enabled" || l.Rule != nil {
 			t.Fatalf("the lock is %+v", l)
 		}
 		// until returns the time d from now in whole seconds, the precision of retention dates.
@@ -40,14 +43,17 @@ func TestLockedCheckpointsOutliveDeletion(t *testing.T) {
 		write := func(key string, data []byte, end *time.Time) types.ObjectIdentifier {
 			t.Helper()
 			sum := md5.Sum(data)
-			out := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
-				ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: end}))(t)
+			out := testutil.MustGet(c.PutObject(ctx,
+				&s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
+					ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])), ObjectLockMode: "COMPLIANCE",
+					ObjectLockRetainUntilDate: end}))(t)
 			return types.ObjectIdentifier{Key: &key, VersionId: out.VersionId}
 		}
 		// drop deletes versions and returns how many were deleted. All others must be refused because they are locked.
 		drop := func(versions ...types.ObjectIdentifier) int {
 			t.Helper()
-			out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: versions}}))(t)
+			out := testutil.MustGet(
+				c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: versions}}))(t)
 			for _, e := range out.Errors {
 				if aws.ToString(e.Code) != "AccessDenied" || aws.ToString(e.VersionId) == "" {
 					t.Errorf("delete of %s: %s", aws.ToString(e.Key), aws.ToString(e.Code))
@@ -67,10 +73,15 @@ func TestLockedCheckpointsOutliveDeletion(t *testing.T) {
 		first := write("checkpoints/1", []byte("0 1 2 3 4 5"), short)
 		// The second run still needs half of the blocks.
 		for _, block := range blocks[3:] {
-			testutil.MustGet(c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
-				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Hour)}}))(t)
-			_, err := c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId, BypassGovernanceRetention: aws.Bool(true),
-				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Minute)}})
+			testutil.MustGet(c.PutObjectRetention(ctx,
+				&s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
+					Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Hour)}}))(t)
+			_, err := c.PutObjectRetention(ctx,
+				&s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
+					BypassGovernanceRetention: aws.Bool(true),
+					Retention: &types.ObjectLockRetention{
+						Mode: "COMPLIANCE", RetainUntilDate: until(time.Minute),
+					}})
 			wantCode(t, err, "AccessDenied", 403)
 		}
 		write("checkpoints/2", []byte("3 4 5"), until(time.Hour))

@@ -27,7 +27,8 @@ import (
 func customerKey(seed uint64) (alg, key, sum *string) {
 	k := harness.Bytes(seed, 32)
 	digest := md5.Sum(k)
-	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(k)), aws.String(base64.StdEncoding.EncodeToString(digest[:]))
+	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(k)), aws.String(
+		base64.StdEncoding.EncodeToString(digest[:]))
 }
 
 func TestGoSDKEncryption(t *testing.T) {
@@ -50,26 +51,33 @@ func TestGoSDKEncryption(t *testing.T) {
 	t.Run("SSE-S3", func(t *testing.T) {
 		key := "s3"
 		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
-			ServerSideEncryption: types.ServerSideEncryptionAes256, ChecksumAlgorithm: types.ChecksumAlgorithmSha256}))(t)
+			ServerSideEncryption: types.ServerSideEncryptionAes256,
+			ChecksumAlgorithm:    types.ChecksumAlgorithmSha256}))(t)
 		got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 		if put.ServerSideEncryption != "AES256" || got.ServerSideEncryption != "AES256" || put.SSEKMSKeyId != nil {
-			t.Errorf("unexpected encryption: PutObject reports %q, GetObject %q", put.ServerSideEncryption, got.ServerSideEncryption)
+			t.Errorf("unexpected encryption: PutObject reports %q, GetObject %q", put.ServerSideEncryption,
+				got.ServerSideEncryption)
 		}
 		if strings.Trim(*put.ETag, `"`) != hexMD5(data) {
 			t.Errorf("ETag %s is not the MD5", *put.ETag)
 		}
-		part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=65519-131050")}))(t)
+		part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, Range: aws.String("bytes=65519-131050"),
+		}))(t)
 		defer part.Body.Close()
 		if got := testutil.MustGet(io.ReadAll(part.Body))(t); !bytes.Equal(got, data[65519:131051]) {
 			t.Error("a range request returned different content")
 		}
-		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))(t)
+		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{
+			Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key),
+		}))(t)
 		if cp.ServerSideEncryption != "" {
 			t.Errorf("CopyObject reports the unexpected encryption %q", cp.ServerSideEncryption)
 		}
 		// Copying an object onto itself is allowed here, because the encryption changes.
-		cp = testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
-			ServerSideEncryption: types.ServerSideEncryptionAwsKms}))(t)
+		cp = testutil.MustGet(c.CopyObject(ctx,
+			&s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
+				ServerSideEncryption: types.ServerSideEncryptionAwsKms}))(t)
 		if cp.ServerSideEncryption != "aws:kms" {
 			t.Errorf("CopyObject reports the unexpected encryption %q", cp.ServerSideEncryption)
 		}
@@ -84,18 +92,25 @@ func TestGoSDKEncryption(t *testing.T) {
 		}
 		context := base64.StdEncoding.EncodeToString([]byte(`{"department":"x"}`))
 		for _, name := range []string{made.ID, made.ARN, "alias/sdk"} {
-			for _, method := range []types.ServerSideEncryption{types.ServerSideEncryptionAwsKms, types.ServerSideEncryptionAwsKmsDsse} {
+			for _, method := range []types.ServerSideEncryption{
+				types.ServerSideEncryptionAwsKms, types.ServerSideEncryptionAwsKmsDsse,
+			} {
 				key := "kms/" + name
-				put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
-					ServerSideEncryption: method, SSEKMSKeyId: &name, SSEKMSEncryptionContext: &context, BucketKeyEnabled: aws.Bool(method == "aws:kms")}))(t)
+				put := testutil.MustGet(c.PutObject(ctx,
+					&s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
+						ServerSideEncryption: method, SSEKMSKeyId: &name, SSEKMSEncryptionContext: &context,
+						BucketKeyEnabled: aws.Bool(method == "aws:kms")}))(t)
 				got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 				for what, o := range map[string]struct {
 					method types.ServerSideEncryption
 					id     *string
 					bucket *bool
-				}{"put": {put.ServerSideEncryption, put.SSEKMSKeyId, put.BucketKeyEnabled}, "get": {got.ServerSideEncryption, got.SSEKMSKeyId, got.BucketKeyEnabled}} {
-					if o.method != method || aws.ToString(o.id) != made.ARN || aws.ToBool(o.bucket) != (method == "aws:kms") {
-						t.Errorf("%s reports unexpected encryption: method %s, key %s, bucket key %t", what, o.method, aws.ToString(o.id), aws.ToBool(o.bucket))
+				}{"put": {put.ServerSideEncryption, put.SSEKMSKeyId, put.BucketKeyEnabled},
+					"get": {got.ServerSideEncryption, got.SSEKMSKeyId, got.BucketKeyEnabled}} {
+					if o.method != method || aws.ToString(o.id) != made.ARN ||
+						aws.ToBool(o.bucket) != (method == "aws:kms") {
+						t.Errorf("%s reports unexpected encryption: method %s, key %s, bucket key %t", what, o.method,
+							aws.ToString(o.id), aws.ToBool(o.bucket))
 					}
 				}
 				if strings.Trim(*put.ETag, `"`) == hexMD5(data) {
@@ -108,7 +123,9 @@ func TestGoSDKEncryption(t *testing.T) {
 		testutil.MustGet(s.CLI("admin", "kms", "disable-key", made.ID))(t)
 		_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: aws.String("kms/alias/sdk")})
 		wantCode(t, err, "KMS.DisabledException", 400)
-		_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("no"), ServerSideEncryption: "aws:kms", SSEKMSKeyId: aws.String("alias/none")})
+		_, err = c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: &b, Key: aws.String("no"), ServerSideEncryption: "aws:kms", SSEKMSKeyId: aws.String("alias/none"),
+		})
 		wantCode(t, err, "KMS.NotFoundException", 400)
 	})
 
@@ -118,35 +135,48 @@ func TestGoSDKEncryption(t *testing.T) {
 		_, k2, sum2 := customerKey(8)
 		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
 			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
-		if aws.ToString(put.SSECustomerAlgorithm) != "AES256" || aws.ToString(put.SSECustomerKeyMD5) != *sum || put.ServerSideEncryption != "" {
+		if aws.ToString(put.SSECustomerAlgorithm) != "AES256" || aws.ToString(put.SSECustomerKeyMD5) != *sum ||
+			put.ServerSideEncryption != "" {
 			t.Errorf("unexpected result of PutObject: %+v", put)
 		}
-		got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}, data)
+		got := read(t, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum,
+		}, data)
 		if aws.ToString(got.SSECustomerKeyMD5) != *sum {
 			t.Errorf("GetObject reports the unexpected key MD5 %s", aws.ToString(got.SSECustomerKeyMD5))
 		}
 		_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key})
 		wantCode(t, err, "InvalidRequest", 400)
-		_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2})
+		_, err = c.GetObject(ctx, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2,
+		})
 		wantCode(t, err, "AccessDenied", 403)
 		_, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key})
 		wantCode(t, err, "BadRequest", 400)
-		_, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2})
+		_, err = c.HeadObject(ctx, &s3.HeadObjectInput{
+			Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2,
+		})
 		wantCode(t, err, "Forbidden", 403)
-		attributes := &s3.GetObjectAttributesInput{Bucket: &b, Key: &key, ObjectAttributes: []types.ObjectAttributes{types.ObjectAttributesObjectSize}}
+		attributes := &s3.GetObjectAttributesInput{
+			Bucket: &b, Key: &key, ObjectAttributes: []types.ObjectAttributes{types.ObjectAttributesObjectSize},
+		}
 		_, err = c.GetObjectAttributes(ctx, attributes)
 		wantCode(t, err, "InvalidRequest", 400)
 		attributes.SSECustomerAlgorithm, attributes.SSECustomerKey, attributes.SSECustomerKeyMD5 = alg, k, sum
 		if out := testutil.MustGet(c.GetObjectAttributes(ctx, attributes))(t); *out.ObjectSize != int64(len(data)) {
 			t.Errorf("unexpected object size %d", *out.ObjectSize)
 		}
-		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("customer2"), CopySource: aws.String(b + "/" + key),
-			CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
-			SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}))(t)
+		cp := testutil.MustGet(c.CopyObject(ctx,
+			&s3.CopyObjectInput{Bucket: &b, Key: aws.String("customer2"), CopySource: aws.String(b + "/" + key),
+				CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
+				SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}))(t)
 		if aws.ToString(cp.SSECustomerKeyMD5) != *sum2 {
 			t.Errorf("CopyObject reports the unexpected key MD5 %s", aws.ToString(cp.SSECustomerKeyMD5))
 		}
-		read(t, &s3.GetObjectInput{Bucket: &b, Key: aws.String("customer2"), SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}, data)
+		read(t, &s3.GetObjectInput{
+			Bucket: &b, Key: aws.String("customer2"), SSECustomerAlgorithm: alg, SSECustomerKey: k2,
+			SSECustomerKeyMD5: sum2,
+		}, data)
 	})
 
 	t.Run("multipart", func(t *testing.T) {
@@ -158,21 +188,29 @@ func TestGoSDKEncryption(t *testing.T) {
 		var parts []types.CompletedPart
 		for i, p := range [][]byte{p1, p2} {
 			n := int32(i + 1)
-			out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
-				Body: bytes.NewReader(p), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
+			out := testutil.MustGet(c.UploadPart(ctx,
+				&s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
+					Body: bytes.NewReader(p), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
 			parts = append(parts, types.CompletedPart{PartNumber: &n, ETag: out.ETag})
 		}
 		n := int32(3)
-		_, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n, Body: bytes.NewReader(p2)})
+		_, err := c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n, Body: bytes.NewReader(p2),
+		})
 		wantCode(t, err, "InvalidRequest", 400)
-		copied := testutil.MustGet(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
-			CopySource: aws.String(b + "/customer"), CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
-			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum, CopySourceRange: aws.String("bytes=1-70000")}))(t)
+		copied := testutil.MustGet(c.UploadPartCopy(ctx,
+			&s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
+				CopySource: aws.String(b + "/customer"), CopySourceSSECustomerAlgorithm: alg,
+				CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum, SSECustomerAlgorithm: alg,
+				SSECustomerKey: k, SSECustomerKeyMD5: sum, CopySourceRange: aws.String("bytes=1-70000")}))(t)
 		// The second part is the last part, so it may be small.
 		parts = append(parts[:1], types.CompletedPart{PartNumber: &n, ETag: copied.CopyPartResult.ETag})
-		testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
-		read(t, &s3.GetObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum},
+		testutil.MustGet(c.CompleteMultipartUpload(ctx,
+			&s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+				MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
+		read(t, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum,
+		},
 			append(bytes.Clone(p1), data[1:70001]...))
 	})
 
@@ -181,14 +219,19 @@ func TestGoSDKEncryption(t *testing.T) {
 		_, err := c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b})
 		wantCode(t, err, "ServerSideEncryptionConfigurationNotFoundError", 404)
 		testutil.MustGet(c.PutBucketEncryption(ctx, &s3.PutBucketEncryptionInput{Bucket: &b,
-			ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{Rules: []types.ServerSideEncryptionRule{{
-				ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "aws:kms"}, BucketKeyEnabled: aws.Bool(true)}}}}))(t)
+			ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{
+				Rules: []types.ServerSideEncryptionRule{{
+					ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "aws:kms"},
+					BucketKeyEnabled:                   aws.Bool(true)}},
+			}}))(t)
 		got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
 		rule := got.ServerSideEncryptionConfiguration.Rules[0]
 		if rule.ApplyServerSideEncryptionByDefault.SSEAlgorithm != "aws:kms" || !*rule.BucketKeyEnabled {
 			t.Errorf("unexpected encryption rule %+v", rule)
 		}
-		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data)}))(t)
+		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{
+			Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data),
+		}))(t)
 		if put.ServerSideEncryption != "aws:kms" || !aws.ToBool(put.BucketKeyEnabled) {
 			t.Errorf("PutObject reports the unexpected encryption %s", put.ServerSideEncryption)
 		}
@@ -196,7 +239,8 @@ func TestGoSDKEncryption(t *testing.T) {
 		testutil.MustGet(c.DeleteBucketEncryption(ctx, &s3.DeleteBucketEncryptionInput{Bucket: &b}))(t)
 		put = testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k")}))(t)
 		if put.ServerSideEncryption != "" {
-			t.Errorf("PutObject without default encryption reports the unexpected encryption %s", put.ServerSideEncryption)
+			t.Errorf("PutObject without default encryption reports the unexpected encryption %s",
+				put.ServerSideEncryption)
 		}
 	})
 }
@@ -208,13 +252,19 @@ func TestEncryptionByDefault(t *testing.T) {
 	c := goClient(t, s)
 	b := newBucket(t, c)
 	ctx := t.Context()
-	put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x")}))(t)
+	put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x"),
+	}))(t)
 	got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
-	if rule := got.ServerSideEncryptionConfiguration.Rules[0].ApplyServerSideEncryptionByDefault; put.ServerSideEncryption != "AES256" || rule.SSEAlgorithm != "AES256" {
-		t.Errorf("unexpected encryption: PutObject reports %s, the bucket %s", put.ServerSideEncryption, rule.SSEAlgorithm)
+	rule := got.ServerSideEncryptionConfiguration.Rules[0].ApplyServerSideEncryptionByDefault
+	if put.ServerSideEncryption != "AES256" || rule.SSEAlgorithm != "AES256" {
+		t.Errorf("unexpected encryption: PutObject reports %s, the bucket %s", put.ServerSideEncryption,
+			rule.SSEAlgorithm)
 	}
 	alg, k, sum := customerKey(7)
-	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("c"), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum},
+	_, err := c.PutObject(ctx, &s3.PutObjectInput{
+		Bucket: &b, Key: aws.String("c"), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum,
+	},
 		func(o *s3.Options) {})
 	wantCode(t, err, "InvalidRequest", 400)
 }
@@ -226,7 +276,8 @@ func filesBelow(t *testing.T, s *harness.Server) []byte {
 	all := testutil.MustGet(os.ReadFile(s.LogFile))(t)
 	for _, dir := range s.Data {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" { // the root user's keys, for "aureole env"
+			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" {
+				// the root user's keys, for "aureole env"
 				return err
 			}
 			data, err := os.ReadFile(path)
@@ -252,8 +303,10 @@ func TestEncryptedAtRest(t *testing.T) {
 	alg, k, sum := customerKey(11)
 	rawKey := harness.Bytes(11, 32)
 	const userSecret = "user/secret+key0123456789abcdefABCDEF000"
-	testutil.MustGet(s.CLI("admin", "user", "create", "resting", "--access-key", "AKIARESTING000000001", "--secret-key", userSecret))(t)
-	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", "http://127.0.0.1:1/", "--secret", "token-of-the-webhook"))(t)
+	testutil.MustGet(s.CLI("admin", "user", "create", "resting", "--access-key", "AKIARESTING000000001", "--secret-key",
+		userSecret))(t)
+	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", "http://127.0.0.1:1/",
+		"--secret", "token-of-the-webhook"))(t)
 	type stored struct {
 		key    string
 		secret []byte // random, so that the store's compression cannot hide it
@@ -262,7 +315,8 @@ func TestEncryptedAtRest(t *testing.T) {
 	}
 	var all, parts []stored
 	for i, size := range []int{0, 8_000, 300_000} { // stored in the object's record, in a separate row, and in blobs
-		for j, how := range []s3.PutObjectInput{{}, {ServerSideEncryption: "AES256"}, {ServerSideEncryption: "aws:kms"}, {ServerSideEncryption: "aws:kms:dsse"},
+		for j, how := range []s3.PutObjectInput{{}, {ServerSideEncryption: "AES256"}, {ServerSideEncryption: "aws:kms"},
+			{ServerSideEncryption: "aws:kms:dsse"},
 			{SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}} {
 			o := stored{fmt.Sprint(i, "-", j), harness.Bytes(uint64(1000+10*i+j), 64), j == 0, j == 4}
 			data := append(bytes.Clone(o.secret), harness.Bytes(uint64(j), size)...)
@@ -273,10 +327,13 @@ func TestEncryptedAtRest(t *testing.T) {
 			// A part of an upload that is never completed.
 			o = stored{o.key + "-part", harness.Bytes(uint64(2000+10*i+j), 64), j == 0, j == 4}
 			up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &o.key,
-				ServerSideEncryption: how.ServerSideEncryption, SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
+				ServerSideEncryption: how.ServerSideEncryption, SSECustomerAlgorithm: how.SSECustomerAlgorithm,
+				SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
 			data = append(bytes.Clone(o.secret), harness.Bytes(uint64(j), size)...)
-			testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &o.key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data),
-				SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
+			testutil.MustGet(c.UploadPart(ctx,
+				&s3.UploadPartInput{Bucket: &b, Key: &o.key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
+					Body: bytes.NewReader(data), SSECustomerAlgorithm: how.SSECustomerAlgorithm,
+					SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
 			parts = append(parts, o)
 		}
 	}
@@ -291,8 +348,9 @@ func TestEncryptedAtRest(t *testing.T) {
 				t.Errorf("%s: %s can be read in the files: %t, want %t", when, o.key, found, o.plain)
 			}
 		}
-		for what, v := range map[string]string{"the key of SSE-C": string(rawKey), "that key in base64": *k, "that key in hex": hex.EncodeToString(rawKey), "its MD5": *sum,
-			"the root's secret": s.SecretKey, "a user's secret": userSecret, "a webhook's token": "token-of-the-webhook"} {
+		for what, v := range map[string]string{"the key of SSE-C": string(rawKey), "that key in base64": *k,
+			"that key in hex": hex.EncodeToString(rawKey), "its MD5": *sum, "the root's secret": s.SecretKey,
+			"a user's secret": userSecret, "a webhook's token": "token-of-the-webhook"} {
 			if bytes.Contains(files, []byte(v)) {
 				t.Errorf("%s: %s is in the files", when, what)
 			}
@@ -322,7 +380,8 @@ func TestEncryptedAtRest(t *testing.T) {
 		put(t, c, b, fmt.Sprint("filler-", i), harness.Bytes(uint64(5000+i), 400_000))
 	}
 	for i := range 60 {
-		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String(fmt.Sprint("filler-", i))}))(t)
+		testutil.MustGet(
+			c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String(fmt.Sprint("filler-", i))}))(t)
 	}
 	testutil.MustGet(s.CLI("admin", "gc"))(t)
 	testutil.MustGet(s.CLI("admin", "compact"))(t)

@@ -43,8 +43,9 @@ func TestGoSDKListings(t *testing.T) {
 	ctx := t.Context()
 	b := newBucket(t, c)
 
-	all := []string{"a", "a b", "a+b", "a/", "a/1", "a/2", "a/b/1", "a/b/2", "a/c/1", "a0", "b", "b//", "b//x", "b/x", "c\u00e9/1", "c\u00e9/2",
-		"d%2F1", "d/1", "e\n1", "photos/2024/01/x.jpg", "photos/2024/02/y.jpg", "photos/2025/z.jpg", "z\U0001F600", "\uFFFD", "\U00010000"}
+	all := []string{"a", "a b", "a+b", "a/", "a/1", "a/2", "a/b/1", "a/b/2", "a/c/1", "a0", "b", "b//", "b//x", "b/x",
+		"c\u00e9/1", "c\u00e9/2", "d%2F1", "d/1", "e\n1", "photos/2024/01/x.jpg", "photos/2024/02/y.jpg",
+		"photos/2025/z.jpg", "z\U0001F600", "\uFFFD", "\U00010000"}
 	for i := range 60 {
 		all = append(all, fmt.Sprintf("many/%03d/leaf", i/3)+fmt.Sprint(i))
 	}
@@ -55,7 +56,8 @@ func TestGoSDKListings(t *testing.T) {
 		wg.Go(func() {
 			limit <- struct{}{}
 			defer func() { <-limit }()
-			if _, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: strings.NewReader("x")}); err != nil {
+			if _, err := c.PutObject(ctx,
+				&s3.PutObjectInput{Bucket: &b, Key: &key, Body: strings.NewReader("x")}); err != nil {
 				t.Errorf("put %q: %v", key, err)
 			}
 		})
@@ -63,8 +65,9 @@ func TestGoSDKListings(t *testing.T) {
 	wg.Wait()
 
 	queries := []struct{ prefix, delimiter string }{
-		{"", ""}, {"a", ""}, {"a/", "/"}, {"", "/"}, {"many/", "/"}, {"many/0", "/"}, {"b", "/"}, {"b/", "/"}, {"b//", "/"},
-		{"photos/", "/"}, {"photos/2024", "/"}, {"", "leaf"}, {"c\u00e9", "/"}, {"none", "/"}, {"a/b/1", "/"}, {"", "%"}, {"many/", "00"},
+		{"", ""}, {"a", ""}, {"a/", "/"}, {"", "/"}, {"many/", "/"}, {"many/0", "/"}, {"b", "/"}, {"b/", "/"},
+		{"b//", "/"}, {"photos/", "/"}, {"photos/2024", "/"}, {"", "leaf"}, {"c\u00e9", "/"}, {"none", "/"},
+		{"a/b/1", "/"}, {"", "%"}, {"many/", "00"},
 	}
 	for _, q := range queries {
 		for _, size := range []int32{1, 2, 7, 1000} {
@@ -78,7 +81,8 @@ func TestGoSDKListings(t *testing.T) {
 				pages := s3.NewListObjectsV2Paginator(c, in)
 				for n := 0; pages.HasMorePages(); n++ {
 					page := testutil.MustGet(pages.NextPage(ctx))(t)
-					if k := int32(len(page.Contents) + len(page.CommonPrefixes)); k > size || k != aws.ToInt32(page.KeyCount) {
+					if k := int32(len(page.Contents) + len(page.CommonPrefixes)); k > size ||
+						k != aws.ToInt32(page.KeyCount) {
 						t.Fatalf("page of %d entries, KeyCount %d, asked for %d", k, aws.ToInt32(page.KeyCount), size)
 					}
 					if n > len(all) {
@@ -136,9 +140,12 @@ func TestGoSDKListings(t *testing.T) {
 	})
 
 	t.Run("details", func(t *testing.T) {
-		out := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, MaxKeys: aws.Int32(1), FetchOwner: aws.Bool(true)}))(t)
+		out := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{
+			Bucket: &b, MaxKeys: aws.Int32(1), FetchOwner: aws.Bool(true),
+		}))(t)
 		o := out.Contents[0]
-		if aws.ToInt64(o.Size) != 1 || aws.ToString(o.ETag) != `"9dd4e461268c8034f5c8564e155c67a6"` || o.LastModified == nil ||
+		if aws.ToInt64(o.Size) != 1 || aws.ToString(o.ETag) != `"9dd4e461268c8034f5c8564e155c67a6"` ||
+			o.LastModified == nil ||
 			o.StorageClass != "STANDARD" || o.Owner == nil || aws.ToString(o.Owner.ID) == "" {
 			t.Errorf("entry = %+v owner %+v", o, o.Owner)
 		}
@@ -152,7 +159,9 @@ func TestGoSDKListings(t *testing.T) {
 		if err != nil { // an empty token is refused by Amazon
 			wantCode(t, err, "InvalidArgument", 400)
 		}
-		enc := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, Prefix: aws.String("e\n"), EncodingType: types.EncodingTypeUrl}))(t)
+		enc := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{
+			Bucket: &b, Prefix: aws.String("e\n"), EncodingType: types.EncodingTypeUrl,
+		}))(t)
 		if len(enc.Contents) != 1 || aws.ToString(enc.Contents[0].Key) != "e%0A1" {
 			t.Errorf("encoded listing = %q", pageEntries(enc.Contents, nil))
 		}

@@ -31,11 +31,14 @@ func TestGoSDKMultipart(t *testing.T) {
 	create := func(t *testing.T, key string) *string {
 		t.Helper()
 		return testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
-			Bucket: &b, Key: &key, ContentType: aws.String("video/odd"), Metadata: map[string]string{"m": "1"}, Tagging: aws.String("up=load")}))(t).UploadId
+			Bucket: &b, Key: &key, ContentType: aws.String("video/odd"), Metadata: map[string]string{"m": "1"},
+			Tagging: aws.String("up=load")}))(t).UploadId
 	}
 	upload := func(t *testing.T, key string, id *string, n int32, body []byte) types.CompletedPart {
 		t.Helper()
-		out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: bytes.NewReader(body)}))(t)
+		out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: bytes.NewReader(body),
+		}))(t)
 		// Without an algorithm at creation, ETags alone name the parts; TestGoSDKChecksums has the other cases.
 		return types.CompletedPart{PartNumber: &n, ETag: out.ETag}
 	}
@@ -64,7 +67,8 @@ func TestGoSDKMultipart(t *testing.T) {
 			t.Errorf("parts = %v, want %v", got, want)
 		}
 		var paged []int32
-		pages := s3.NewListPartsPaginator(c, &s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id, MaxParts: aws.Int32(2)})
+		pages := s3.NewListPartsPaginator(c,
+			&s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id, MaxParts: aws.Int32(2)})
 		for pages.HasMorePages() {
 			for _, p := range testutil.MustGet(pages.NextPage(ctx))(t).Parts {
 				paged = append(paged, *p.PartNumber)
@@ -87,7 +91,8 @@ func TestGoSDKMultipart(t *testing.T) {
 		whole := slices.Concat(p1, p2, p3)
 		wantBytes(t, "object", get(t, c, b, key), whole)
 		head := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
-		if aws.ToString(head.ContentType) != "video/odd" || head.Metadata["m"] != "1" || aws.ToString(head.ETag) != etag {
+		if aws.ToString(head.ContentType) != "video/odd" || head.Metadata["m"] != "1" ||
+			aws.ToString(head.ETag) != etag {
 			t.Errorf("HeadObject: %q %v %s", aws.ToString(head.ContentType), head.Metadata, aws.ToString(head.ETag))
 		}
 		tags := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
@@ -96,9 +101,12 @@ func TestGoSDKMultipart(t *testing.T) {
 		}
 
 		// Read ranges across part boundaries, and single parts.
-		r := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=5242875-11534340")}))(t)
+		r := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, Range: aws.String("bytes=5242875-11534340"),
+		}))(t)
 		wantBytes(t, "range over parts", readAll(t, r.Body), whole[5242875:11534341])
-		one := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, PartNumber: aws.Int32(2)}))(t)
+		one := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, PartNumber: aws.Int32(2)}))(
+			t)
 		wantBytes(t, "part 2", readAll(t, one.Body), p2)
 		if aws.ToInt32(one.PartsCount) != 3 {
 			t.Errorf("PartsCount = %d, want 3", aws.ToInt32(one.PartsCount))
@@ -109,10 +117,13 @@ func TestGoSDKMultipart(t *testing.T) {
 		wantCode(t, err, "NoSuchUpload", 404)
 
 		attrs := testutil.MustGet(c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &b, Key: &key,
-			ObjectAttributes: []types.ObjectAttributes{"ETag", "ObjectSize", "ObjectParts", "StorageClass", "Checksum"}}))(t)
+			ObjectAttributes: []types.ObjectAttributes{
+				"ETag", "ObjectSize", "ObjectParts", "StorageClass", "Checksum",
+			}}))(t)
 		if aws.ToInt64(attrs.ObjectSize) != int64(len(whole)) || aws.ToString(attrs.ETag) != strings.Trim(etag, `"`) ||
 			attrs.ObjectParts == nil || aws.ToInt32(attrs.ObjectParts.TotalPartsCount) != 3 {
-			t.Errorf("GetObjectAttributes = %d %s %+v", aws.ToInt64(attrs.ObjectSize), aws.ToString(attrs.ETag), attrs.ObjectParts)
+			t.Errorf("GetObjectAttributes = %d %s %+v", aws.ToInt64(attrs.ObjectSize), aws.ToString(attrs.ETag),
+				attrs.ObjectParts)
 		}
 	})
 
@@ -121,12 +132,17 @@ func TestGoSDKMultipart(t *testing.T) {
 		put(t, c, b, key, []byte("old"))
 		id := create(t, key)
 		part := upload(t, key, id, 1, []byte("new"))
-		testutil.MustGet(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: &key, UploadId: id}))(t)
+		testutil.MustGet(
+			c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: &key, UploadId: id}))(t)
 		_, err := complete(key, id, part)
 		wantCode(t, err, "NoSuchUpload", 404)
-		_, err = c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
+		_, err = c.UploadPart(ctx, &s3.UploadPartInput{
+			Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(1), Body: strings.NewReader("x"),
+		})
 		wantCode(t, err, "NoSuchUpload", 404)
-		_, err = c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: &key, UploadId: aws.String("no-such-upload-id")})
+		_, err = c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{
+			Bucket: &b, Key: &key, UploadId: aws.String("no-such-upload-id"),
+		})
 		wantCode(t, err, "NoSuchUpload", 404)
 		wantBytes(t, "object under an aborted upload", get(t, c, b, key), []byte("old"))
 	})
@@ -139,14 +155,18 @@ func TestGoSDKMultipart(t *testing.T) {
 		wantCode(t, err, "EntityTooSmall", 400)
 		_, err = complete(key, id, last, small)
 		wantCode(t, err, "InvalidPartOrder", 400)
-		_, err = complete(key, id, types.CompletedPart{PartNumber: aws.Int32(1), ETag: aws.String(`"00000000000000000000000000000000"`)})
+		_, err = complete(key, id, types.CompletedPart{
+			PartNumber: aws.Int32(1), ETag: aws.String(`"00000000000000000000000000000000"`),
+		})
 		wantCode(t, err, "InvalidPart", 400)
 		_, err = complete(key, id, types.CompletedPart{PartNumber: aws.Int32(5), ETag: small.ETag})
 		wantCode(t, err, "InvalidPart", 400)
 		_, err = complete(key, id)
 		wantCode(t, err, "MalformedXML", 400)
 		for _, n := range []int32{0, 10001, -1} {
-			_, err = c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: strings.NewReader("x")})
+			_, err = c.UploadPart(ctx, &s3.UploadPartInput{
+				Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: strings.NewReader("x"),
+			})
 			wantCode(t, err, "InvalidArgument", 400)
 		}
 		upload(t, key, id, 10000, []byte("highest"))
@@ -166,13 +186,17 @@ func TestGoSDKMultipart(t *testing.T) {
 		for i, r := range []string{"bytes=0-5242879", "bytes=5242880-12582911"} {
 			out := testutil.MustGet(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id,
 				PartNumber: aws.Int32(int32(i + 1)), CopySource: &from, CopySourceRange: &r}))(t)
-			parts = append(parts, types.CompletedPart{PartNumber: aws.Int32(int32(i + 1)), ETag: out.CopyPartResult.ETag})
+			parts = append(parts, types.CompletedPart{
+				PartNumber: aws.Int32(int32(i + 1)), ETag: out.CopyPartResult.ETag,
+			})
 		}
-		_, err := c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(3),
-			CopySource: &from, CopySourceRange: aws.String("bytes=12582900-12582912")})
+		_, err := c.UploadPartCopy(ctx,
+			&s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(3),
+				CopySource: &from, CopySourceRange: aws.String("bytes=12582900-12582912")})
 		if err == nil {
 			t.Error("UploadPartCopy with a range past the end succeeded")
-		} else if code := fmt.Sprint(err); !strings.Contains(code, "InvalidArgument") && !strings.Contains(code, "InvalidRange") {
+		} else if code := fmt.Sprint(err); !strings.Contains(code, "InvalidArgument") &&
+			!strings.Contains(code, "InvalidRange") {
 			t.Errorf("UploadPartCopy past the end: %v", err)
 		}
 		testutil.MustGet(complete(key, id, parts...))(t)
@@ -186,15 +210,19 @@ func TestGoSDKMultipart(t *testing.T) {
 		var want []string
 		for i := range 7 {
 			key := fmt.Sprintf("dir%d/key%d", i%2, i)
-			id := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t).UploadId
+			id := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(
+				t).UploadId
 			want = append(want, key+" "+*id)
 		}
-		twice := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("dir0/key0")}))(t).UploadId
+		twice := testutil.MustGet(
+			c.CreateMultipartUpload(ctx,
+				&s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("dir0/key0")}))(t).UploadId
 		want = append(want, "dir0/key0 "+*twice)
 		slices.Sort(want)
 		for _, size := range []int32{1, 2, 3, 1000} {
 			var got []string
-			pages := s3.NewListMultipartUploadsPaginator(c, &s3.ListMultipartUploadsInput{Bucket: &b, MaxUploads: &size})
+			pages := s3.NewListMultipartUploadsPaginator(c,
+				&s3.ListMultipartUploadsInput{Bucket: &b, MaxUploads: &size})
 			for n := 0; pages.HasMorePages() && n < 20; n++ {
 				for _, u := range testutil.MustGet(pages.NextPage(ctx))(t).Uploads {
 					got = append(got, *u.Key+" "+*u.UploadId)
@@ -205,17 +233,21 @@ func TestGoSDKMultipart(t *testing.T) {
 				t.Errorf("pages of %d: uploads\n%q, want\n%q", size, got, want)
 			}
 		}
-		byPrefix := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Prefix: aws.String("dir1/k")}))(t)
+		byPrefix := testutil.MustGet(
+			c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Prefix: aws.String("dir1/k")}))(t)
 		if len(byPrefix.Uploads) != 3 {
 			t.Errorf("by prefix: %d uploads, want 3", len(byPrefix.Uploads))
 		}
-		dirs := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Delimiter: aws.String("/")}))(t)
+		dirs := testutil.MustGet(
+			c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Delimiter: aws.String("/")}))(t)
 		if len(dirs.Uploads) != 0 || len(dirs.CommonPrefixes) != 2 {
 			t.Errorf("with delimiter: %d uploads, %d prefixes", len(dirs.Uploads), len(dirs.CommonPrefixes))
 		}
 		// As in S3, a bucket with unfinished uploads can be deleted. The uploads must not reappear.
-		for _, u := range testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))(t).Uploads {
-			testutil.MustGet(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: u.Key, UploadId: u.UploadId}))(t)
+		for _, u := range testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))(t).
+			Uploads {
+			testutil.MustGet(c.AbortMultipartUpload(ctx,
+				&s3.AbortMultipartUploadInput{Bucket: &b, Key: u.Key, UploadId: u.UploadId}))(t)
 		}
 		testutil.MustGet(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))(t)
 	})
@@ -234,18 +266,26 @@ func TestGoSDKManagers(t *testing.T) {
 				key := fmt.Sprint("manager/", n)
 				// A plain reader: the manager cannot seek, as when a program streams.
 				//lint:ignore SA1019 most programs still upload by the older manager
-				testutil.MustGet(manager.NewUploader(c).Upload(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))(t)
+				testutil.MustGet(manager.NewUploader(c).Upload(ctx, &s3.PutObjectInput{
+					Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body)),
+				}))(t)
 				buf := manager.NewWriteAtBuffer(make([]byte, 0, n))
 				//lint:ignore SA1019 and download by it
-				if _, err := manager.NewDownloader(c).Download(ctx, buf, &s3.GetObjectInput{Bucket: &b, Key: &key}); err != nil && n > 0 {
+				if _, err := manager.NewDownloader(c).Download(ctx, buf,
+					&s3.GetObjectInput{Bucket: &b, Key: &key}); err != nil && n > 0 {
 					t.Fatal(err)
 				}
 				wantBytes(t, key, buf.Bytes(), body)
 			})
 			t.Run(fmt.Sprint("transfermanager ", n), func(t *testing.T) {
 				key := fmt.Sprint("transfermanager/", n)
-				tm := transfermanager.New(c, func(o *transfermanager.Options) { o.PartSizeBytes = 5 * mib; o.MultipartUploadThreshold = 5 * mib })
-				testutil.MustGet(tm.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))(t)
+				tm := transfermanager.New(c, func(o *transfermanager.Options) {
+					o.PartSizeBytes = 5 * mib
+					o.MultipartUploadThreshold = 5 * mib
+				})
+				testutil.MustGet(tm.UploadObject(ctx, &transfermanager.UploadObjectInput{
+					Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body)),
+				}))(t)
 				wantBytes(t, key, get(t, c, b, key), body)
 				out := testutil.MustGet(tm.GetObject(ctx, &transfermanager.GetObjectInput{Bucket: &b, Key: &key}))(t)
 				got, err := io.ReadAll(out.Body)

@@ -21,17 +21,19 @@ import (
 
 // sizes lie on both sides of the boundaries that servers treat specially: empty, one byte, inline limits, checksum
 // blocks and buffers.
-var sizes = []int{0, 1, 100, 4 << 10, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 - 1, 64 << 10, 64<<10 + 1, 1<<20 + 7, 9<<20 + 3}
+var sizes = []int{
+	0, 1, 100, 4 << 10, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 - 1, 64 << 10, 64<<10 + 1, 1<<20 + 7, 9<<20 + 3,
+}
 
 // oddKeys are keys that some server, proxy or client has lost or changed.
 var oddKeys = []string{
 	"plain", "a/b", "a", "a/b/", "trailing/", "/leading", "//two", "a//b", "a///b//", ".", "..", "./x", "../x", "a/./b",
-	"a/../b", "a/..", "~tilde", "sp ace", " leading space", "trailing space ", "plus+plus", "per%cent", "%2F", "%00x", "a%2Fb",
-	"quest?ion", "ha#sh", "amp&er=eq", "semi;colon", "at@", "colon:", "comma,", "dollar$", "quote'\"", "back\\slash", "caret^",
-	"pipe|", "brace{}", "bracket[]", "lt<gt>", "exclam!", "star*", "paren()", "back`tick", "tab\tinside", "newline\ninside",
-	"ünïcödé", "日本語/キー", "emoji-😀", "combining-e\u0301", "nbsp\u00a0", "\u200bzero-width", "\U0010FFFFlast",
-	"x-amz-meta", "index.html", "robots.txt", "favicon.ico", "healthz", "metrics", "services/compute", "con", "a.b.c",
-	strings.Repeat("k", 1024), strings.Repeat("é", 512), strings.Repeat("d/", 512),
+	"a/../b", "a/..", "~tilde", "sp ace", " leading space", "trailing space ", "plus+plus", "per%cent", "%2F", "%00x",
+	"a%2Fb", "quest?ion", "ha#sh", "amp&er=eq", "semi;colon", "at@", "colon:", "comma,", "dollar$", "quote'\"",
+	"back\\slash", "caret^", "pipe|", "brace{}", "bracket[]", "lt<gt>", "exclam!", "star*", "paren()", "back`tick",
+	"tab\tinside", "newline\ninside", "ünïcödé", "日本語/キー", "emoji-😀", "combining-e\u0301", "nbsp\u00a0",
+	"\u200bzero-width", "\U0010FFFFlast", "x-amz-meta", "index.html", "robots.txt", "favicon.ico", "healthz", "metrics",
+	"services/compute", "con", "a.b.c", strings.Repeat("k", 1024), strings.Repeat("é", 512), strings.Repeat("d/", 512),
 }
 
 func TestGoSDKObjects(t *testing.T) {
@@ -52,7 +54,8 @@ func TestGoSDKObjects(t *testing.T) {
 				wantBytes(t, key, get(t, c, b, key), body)
 				head := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 				if aws.ToInt64(head.ContentLength) != int64(n) || aws.ToString(head.ETag) != etag {
-					t.Errorf("HeadObject %s: length %d, ETag %s", key, aws.ToInt64(head.ContentLength), aws.ToString(head.ETag))
+					t.Errorf("HeadObject %s: length %d, ETag %s", key, aws.ToInt64(head.ContentLength),
+						aws.ToString(head.ETag))
 				}
 				if head.LastModified == nil || time.Since(*head.LastModified).Abs() > time.Hour {
 					t.Errorf("HeadObject %s: LastModified %v", key, head.LastModified)
@@ -131,14 +134,17 @@ func TestGoSDKObjects(t *testing.T) {
 			if aws.ToString(over.ContentType) != "a/b" || aws.ToString(over.CacheControl) != "no-store" ||
 				aws.ToString(over.ContentDisposition) != "inline" || aws.ToString(over.ContentLanguage) != "fr" ||
 				aws.ToString(over.ContentEncoding) != "br" {
-				t.Errorf("response overrides not honoured: %q %q %q %q %q", aws.ToString(over.ContentType), aws.ToString(over.CacheControl),
-					aws.ToString(over.ContentDisposition), aws.ToString(over.ContentLanguage), aws.ToString(over.ContentEncoding))
+				t.Errorf("response overrides not honoured: %q %q %q %q %q", aws.ToString(over.ContentType),
+					aws.ToString(over.CacheControl),
+					aws.ToString(over.ContentDisposition), aws.ToString(over.ContentLanguage),
+					aws.ToString(over.ContentEncoding))
 			}
 			big := map[string]string{"big": strings.Repeat("m", 2100)}
 			_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("bigmeta"), Metadata: big})
 			wantCode(t, err, "MetadataTooLarge", 400)
 			absent(t, c, b, "bigmeta")
-			if plain := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("size/1")}))(t); !strings.Contains(aws.ToString(plain.ContentType), "octet-stream") {
+			if plain := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("size/1")}))(
+				t); !strings.Contains(aws.ToString(plain.ContentType), "octet-stream") {
 				t.Errorf("default Content-Type = %q", aws.ToString(plain.ContentType))
 			}
 		})
@@ -152,18 +158,22 @@ func TestGoSDKObjects(t *testing.T) {
 					first, last int
 				}{
 					{"bytes=0-0", 0, 0}, {"bytes=0-", 0, n - 1}, {"bytes=3-6", 3, 6}, {"bytes=-4", n - 4, n - 1},
-					{"bytes=5-99999999", 5, n - 1}, {"bytes=-99999999", 0, n - 1}, {fmt.Sprintf("bytes=%d-", n-1), n - 1, n - 1},
+					{"bytes=5-99999999", 5, n - 1}, {"bytes=-99999999", 0, n - 1},
+					{fmt.Sprintf("bytes=%d-", n-1), n - 1, n - 1},
 				} {
 					out, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: &r.header})
 					if err != nil {
 						t.Fatalf("Range %s of %d: %v", r.header, n, err)
 					}
 					wantBytes(t, r.header, readAll(t, out.Body), body[r.first:r.last+1])
-					if want := fmt.Sprintf("bytes %d-%d/%d", r.first, r.last, n); aws.ToString(out.ContentRange) != want {
+					if want := fmt.Sprintf("bytes %d-%d/%d", r.first, r.last,
+						n); aws.ToString(out.ContentRange) != want {
 						t.Errorf("Content-Range = %q, want %q", aws.ToString(out.ContentRange), want)
 					}
 				}
-				_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String(fmt.Sprintf("bytes=%d-", n))})
+				_, err := c.GetObject(ctx, &s3.GetObjectInput{
+					Bucket: &b, Key: &key, Range: aws.String(fmt.Sprintf("bytes=%d-", n)),
+				})
 				wantCode(t, err, "InvalidRange", 416)
 				for _, ignored := range []string{"bytes=0-1,3-4", "lines=1-2", "bytes=5-2", "garbage"} {
 					out, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: &ignored})
@@ -181,7 +191,8 @@ func TestGoSDKObjects(t *testing.T) {
 			for range 2 { // deleting a missing key succeeds
 				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("gone")}))(t)
 			}
-			if err := s3.NewObjectNotExistsWaiter(c).Wait(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("gone")}, 10*time.Second); err != nil {
+			if err := s3.NewObjectNotExistsWaiter(c).Wait(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("gone")},
+				10*time.Second); err != nil {
 				t.Error(err)
 			}
 			_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: aws.String("gone")})
@@ -195,7 +206,8 @@ func TestGoSDKObjects(t *testing.T) {
 				}
 				ids = append(ids, types.ObjectIdentifier{Key: &key})
 			}
-			out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: ids}}))(t)
+			out := testutil.MustGet(
+				c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: ids}}))(t)
 			if len(out.Deleted) != 1000 || len(out.Errors) != 0 {
 				t.Errorf("DeleteObjects: %d deleted, %d errors", len(out.Deleted), len(out.Errors))
 			}
@@ -204,12 +216,18 @@ func TestGoSDKObjects(t *testing.T) {
 			}
 			put(t, c, b, "quiet", []byte("x"))
 			out = testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b,
-				Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("quiet")}}, Quiet: aws.Bool(true)}}))(t)
+				Delete: &types.Delete{
+					Objects: []types.ObjectIdentifier{{Key: aws.String("quiet")}}, Quiet: aws.Bool(true),
+				}}))(t)
 			if len(out.Deleted) != 0 {
 				t.Errorf("quiet DeleteObjects named %d keys", len(out.Deleted))
 			}
 			absent(t, c, b, "quiet")
-			_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: append(ids, types.ObjectIdentifier{Key: aws.String("one too many")})}})
+			_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+				Bucket: &b, Delete: &types.Delete{
+					Objects: append(ids, types.ObjectIdentifier{Key: aws.String("one too many")}),
+				},
+			})
 			wantCode(t, err, "MalformedXML", 400)
 		})
 
@@ -219,10 +237,12 @@ func TestGoSDKObjects(t *testing.T) {
 				src := fmt.Sprintf("copy src/%d+é", n)
 				body := harness.Bytes(5, n)
 				testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &src, Body: bytes.NewReader(body),
-					ContentType: aws.String("text/plain"), Metadata: map[string]string{"k": "v"}, Tagging: aws.String("t=1")}))(t)
+					ContentType: aws.String("text/plain"), Metadata: map[string]string{"k": "v"},
+					Tagging: aws.String("t=1")}))(t)
 				from := b + "/" + copyEscape(src)
 				dst := "copied"
-				out := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &other, Key: &dst, CopySource: &from}))(t)
+				out := testutil.MustGet(
+					c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &other, Key: &dst, CopySource: &from}))(t)
 				if aws.ToString(out.CopyObjectResult.ETag) == "" || out.CopyObjectResult.LastModified == nil {
 					t.Errorf("CopyObjectResult = %+v", out.CopyObjectResult)
 				}
@@ -231,7 +251,8 @@ func TestGoSDKObjects(t *testing.T) {
 				if aws.ToString(head.ContentType) != "text/plain" || head.Metadata["k"] != "v" {
 					t.Errorf("copy lost its headers: %q %v", aws.ToString(head.ContentType), head.Metadata)
 				}
-				tags := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &other, Key: &dst}))(t)
+				tags := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &other, Key: &dst}))(
+					t)
 				if len(tags.TagSet) != 1 {
 					t.Errorf("copy has tags %v", tagStrings(tags.TagSet))
 				}
@@ -239,14 +260,18 @@ func TestGoSDKObjects(t *testing.T) {
 				_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from})
 				wantCode(t, err, "InvalidRequest", 400)
 				testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from,
-					MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"new": "1"}, ContentType: aws.String("a/c")}))(t)
+					MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"new": "1"},
+					ContentType: aws.String("a/c")}))(t)
 				head = testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &src}))(t)
-				if aws.ToString(head.ContentType) != "a/c" || !maps.Equal(head.Metadata, map[string]string{"new": "1"}) {
+				if aws.ToString(head.ContentType) != "a/c" ||
+					!maps.Equal(head.Metadata, map[string]string{"new": "1"}) {
 					t.Errorf("REPLACE: %q %v", aws.ToString(head.ContentType), head.Metadata)
 				}
 				wantBytes(t, "after REPLACE", get(t, c, b, src), body)
 			}
-			_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("d"), CopySource: aws.String(b + "/not-there")})
+			_, err := c.CopyObject(ctx, &s3.CopyObjectInput{
+				Bucket: &b, Key: aws.String("d"), CopySource: aws.String(b + "/not-there"),
+			})
 			wantCode(t, err, "NoSuchKey", 404)
 		})
 
@@ -257,8 +282,11 @@ func TestGoSDKObjects(t *testing.T) {
 			if len(none.TagSet) != 0 {
 				t.Errorf("tags = %v, want none", tagStrings(none.TagSet))
 			}
-			set := []types.Tag{{Key: aws.String("a+b"), Value: aws.String("c d/é")}, {Key: aws.String("k2"), Value: aws.String("")}}
-			testutil.MustGet(c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: set}}))(t)
+			set := []types.Tag{
+				{Key: aws.String("a+b"), Value: aws.String("c d/é")}, {Key: aws.String("k2"), Value: aws.String("")},
+			}
+			testutil.MustGet(c.PutObjectTagging(ctx,
+				&s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: set}}))(t)
 			got := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
 			if !sameTags(got.TagSet, set) {
 				t.Errorf("tags = %v", tagStrings(got.TagSet))
@@ -273,9 +301,13 @@ func TestGoSDKObjects(t *testing.T) {
 			for i := range 11 {
 				many = append(many, types.Tag{Key: aws.String(fmt.Sprint("k", i)), Value: aws.String("v")})
 			}
-			_, err := c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: many}})
+			_, err := c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{
+				Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: many},
+			})
 			wantCode(t, err, "BadRequest", 400)
-			_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: []types.Tag{set[0], set[0]}}})
+			_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{
+				Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: []types.Tag{set[0], set[0]}},
+			})
 			wantCode(t, err, "InvalidTag", 400)
 			_, err = c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: aws.String("none")})
 			wantCode(t, err, "NoSuchKey", 404)

@@ -17,7 +17,9 @@ import (
 )
 
 // fetch sends a presigned request and returns status, body and headers.
-func fetch(t testing.TB, hc *http.Client, method, link string, header http.Header, body []byte) (int, []byte, http.Header) {
+func fetch(
+	t testing.TB, hc *http.Client, method, link string, header http.Header, body []byte,
+) (int, []byte, http.Header) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, link, bytes.NewReader(body))
 	if err != nil {
@@ -57,13 +59,16 @@ func TestGoSDKPresign(t *testing.T) {
 		key := "pre signed/é+key&x=1"
 		body := harness.Bytes(3, 100_000)
 
-		req := testutil.MustGet(p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x")}))(t)
+		req := testutil.MustGet(
+			p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x")}))(t)
 		if status, out, _ := fetch(t, hc, req.Method, req.URL, req.SignedHeader, body); status != 200 {
 			t.Fatalf("presigned PUT: %d %s", status, out)
 		}
 		wantBytes(t, "after presigned PUT", get(t, c, b, key), body)
 
-		req = testutil.MustGet(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ResponseContentType: aws.String("x/y")}, s3.WithPresignExpires(time.Minute)))(t)
+		req = testutil.MustGet(p.PresignGetObject(ctx, &s3.GetObjectInput{
+			Bucket: &b, Key: &key, ResponseContentType: aws.String("x/y"),
+		}, s3.WithPresignExpires(time.Minute)))(t)
 		status, out, header := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil)
 		if status != 200 || header.Get("Content-Type") != "x/y" {
 			t.Fatalf("presigned GET: %d %q %.300s", status, header.Get("Content-Type"), out)
@@ -72,7 +77,8 @@ func TestGoSDKPresign(t *testing.T) {
 		getURL := req.URL
 
 		req = testutil.MustGet(p.PresignHeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
-		if status, _, header := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil); status != 200 || header.Get("Content-Length") != "100000" {
+		if status, _, header := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil); status != 200 ||
+			header.Get("Content-Length") != "100000" {
 			t.Errorf("presigned HEAD: %d length %s", status, header.Get("Content-Length"))
 		}
 
@@ -101,7 +107,8 @@ func TestGoSDKPresign(t *testing.T) {
 		status, out, _ = fetch(t, hc, "GET", s.Endpoint+"/"+b+"/x", nil, nil)
 		wantErrorBody(t, status, out, 403, "AccessDenied")
 
-		req = testutil.MustGet(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}, s3.WithPresignExpires(time.Second)))(t)
+		req = testutil.MustGet(
+			p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}, s3.WithPresignExpires(time.Second)))(t)
 		time.Sleep(2100 * time.Millisecond)
 		status, out, _ = fetch(t, hc, "GET", req.URL, nil, nil)
 		wantErrorBody(t, status, out, 403, "AccessDenied")

@@ -139,7 +139,8 @@ func wantBytes(t testing.TB, what string, got, want []byte) {
 	for i < len(got) && i < len(want) && got[i] == want[i] {
 		i++
 	}
-	t.Fatalf("%s: got %d bytes, want %d; first difference at %d (got %.40q)", what, len(got), len(want), i, got[i:min(len(got), i+40)])
+	t.Fatalf("%s: got %d bytes, want %d; first difference at %d (got %.40q)", what, len(got), len(want), i,
+		got[i:min(len(got), i+40)])
 }
 
 // wantCode checks the S3 error code and the HTTP status of a failure.

@@ -26,10 +26,13 @@ var sumSizes = map[types.ChecksumAlgorithm]int{"CRC32": 4, "CRC32C": 4, "CRC64NV
 func changing(t *testing.T, s *harness.Server, name, value string) *s3.Client {
 	return goClient(t, s, func(o *s3.Options) {
 		o.APIOptions = append(o.APIOptions, func(stack *middleware.Stack) error {
-			return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("changing", func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler) (middleware.FinalizeOutput, middleware.Metadata, error) {
-				in.Request.(*smithyhttp.Request).Header.Set(name, value)
-				return next.HandleFinalize(ctx, in)
-			}), "Signing", middleware.Before)
+			return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("changing",
+				func(
+					ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler,
+				) (middleware.FinalizeOutput, middleware.Metadata, error) {
+					in.Request.(*smithyhttp.Request).Header.Set(name, value)
+					return next.HandleFinalize(ctx, in)
+				}), "Signing", middleware.Before)
 		})
 	})
 }
@@ -43,12 +46,18 @@ func TestDocumentsAreVerified(t *testing.T) {
 	asked := 0
 	for algorithm, size := range sumSizes {
 		b := bucketName(t)
-		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
+		testutil.MustGet(
+			c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 		put(t, c, b, "k", []byte("as it was"))
-		up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k"), ChecksumAlgorithm: algorithm}))(t)
-		wrongSum := changing(t, s, "x-amz-checksum-"+strings.ToLower(string(algorithm)), base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0xA5}, size)))
+		up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+			Bucket: &b, Key: aws.String("k"), ChecksumAlgorithm: algorithm,
+		}))(t)
+		wrongSum := changing(t, s, "x-amz-checksum-"+strings.ToLower(string(algorithm)),
+			base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0xA5}, size)))
 		wrongMD5 := changing(t, s, "Content-MD5", base64.StdEncoding.EncodeToString(make([]byte, 16)))
-		ops := append(operations(b+"/k", *up.UploadId), &s3.DeleteObjectsInput{Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("k")}}}})
+		ops := append(operations(b+"/k", *up.UploadId), &s3.DeleteObjectsInput{
+			Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("k")}}},
+		})
 		for _, in := range ops {
 			name := nameOf(in)
 			if name == "CopyObject" || name == "CreateMultipartUpload" || name == "PutBucketNotificationConfiguration" {
@@ -69,7 +78,10 @@ func TestDocumentsAreVerified(t *testing.T) {
 				t.Errorf("%s with a wrong MD5 beside %s: %d %s", name, algorithm, status, code)
 			}
 			// Some calls fail for unrelated reasons: no access, no destination, nothing to restore.
-			if code, status := call(ctx, c, in); status >= 500 || slices.Contains([]string{"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "SignatureDoesNotMatch", "MalformedXML"}, code) {
+			if code, status := call(ctx, c, in); status >= 500 ||
+				slices.Contains([]string{
+					"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "SignatureDoesNotMatch", "MalformedXML",
+				}, code) {
 				t.Errorf("%s with the right %s: %d %s", name, algorithm, status, code)
 			}
 		}

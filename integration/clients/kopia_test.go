@@ -27,15 +27,20 @@ func TestKopiaLocks(t *testing.T) {
 		path := harness.Tool(t, "kopia")
 		c, ctx := goClient(t, s), t.Context()
 		b := bucketName(t)
-		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
+		testutil.MustGet(
+			c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 		dir := t.TempDir()
-		env := []string{"KOPIA_PASSWORD=correct horse", "KOPIA_CONFIG_PATH=" + filepath.Join(dir, "config"), "KOPIA_CACHE_DIRECTORY=" + filepath.Join(dir, "cache"),
-			"KOPIA_LOG_DIR=" + filepath.Join(dir, "logs"), "KOPIA_CHECK_FOR_UPDATES=false"}
+		env := []string{"KOPIA_PASSWORD=correct horse", "KOPIA_CONFIG_PATH=" + filepath.Join(dir, "config"),
+			"KOPIA_CACHE_DIRECTORY=" + filepath.Join(dir, "cache"), "KOPIA_LOG_DIR=" + filepath.Join(dir, "logs"),
+			"KOPIA_CHECK_FOR_UPDATES=false"}
 		kopia := func(args ...string) string {
 			t.Helper()
 			return harness.Run(t, harness.Command{Path: path, Args: append(args, "--no-progress"), Env: env})
 		}
-		bucket := []string{"--bucket=" + b, "--prefix=repo/", "--endpoint=" + s.Host, "--region=" + s.Region, "--access-key=" + s.AccessKey, "--secret-access-key=" + s.SecretKey}
+		bucket := []string{
+			"--bucket=" + b, "--prefix=repo/", "--endpoint=" + s.Host, "--region=" + s.Region,
+			"--access-key=" + s.AccessKey, "--secret-access-key=" + s.SecretKey,
+		}
 		if s.CAFile == "" {
 			bucket = append(bucket, "--disable-tls")
 		} else {
@@ -47,13 +52,16 @@ func TestKopiaLocks(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		kopia(append([]string{"repository", "create", "s3", "--retention-mode=COMPLIANCE", "--retention-period=72h"}, bucket...)...)
+		kopia(append([]string{
+			"repository", "create", "s3", "--retention-mode=COMPLIANCE", "--retention-period=72h",
+		}, bucket...)...)
 		kopia("snapshot", "create", src)
 		kopia("snapshot", "verify", "--verify-files-percent=100")
 		kopia("maintenance", "set", "--extend-object-locks=true")
 		before := locks(t, c, b)
 		for key, l := range before {
-			data := strings.HasPrefix(key, "repo/p") || strings.HasPrefix(key, "repo/q") || strings.HasPrefix(key, "repo/xn") || key == "repo/kopia.repository"
+			data := strings.HasPrefix(key, "repo/p") || strings.HasPrefix(key, "repo/q") ||
+				strings.HasPrefix(key, "repo/xn") || key == "repo/kopia.repository"
 			if data && l.until.Before(time.Now().Add(71*time.Hour)) {
 				t.Errorf("%s is locked until %v", key, l.until)
 			}
@@ -84,10 +92,16 @@ func TestKopiaLocks(t *testing.T) {
 			if l.until.IsZero() {
 				continue
 			}
-			_, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key, VersionId: &l.version, BypassGovernanceRetention: aws.Bool(true)})
+			_, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{
+				Bucket: &b, Key: &key, VersionId: &l.version, BypassGovernanceRetention: aws.Bool(true),
+			})
 			wantCode(t, err, "AccessDenied", 403)
-			_, err = c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: &key, VersionId: &l.version, BypassGovernanceRetention: aws.Bool(true),
-				Retention: &types.ObjectLockRetention{Mode: "GOVERNANCE", RetainUntilDate: aws.Time(time.Now().Add(time.Minute))}})
+			_, err = c.PutObjectRetention(ctx,
+				&s3.PutObjectRetentionInput{Bucket: &b, Key: &key, VersionId: &l.version,
+					BypassGovernanceRetention: aws.Bool(true),
+					Retention: &types.ObjectLockRetention{
+						Mode: "GOVERNANCE", RetainUntilDate: aws.Time(time.Now().Add(time.Minute)),
+					}})
 			wantCode(t, err, "AccessDenied", 403)
 			if strings.HasPrefix(key, "repo/p") {
 				put(t, c, b, key, []byte("encrypted; pay here"))
@@ -95,11 +109,16 @@ func TestKopiaLocks(t *testing.T) {
 				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
 			}
 		}
-		if _, _, err := harness.Try(t, harness.Command{Path: path, Args: append([]string{"repository", "connect", "s3"}, bucket...), Env: env}); err == nil {
+		if _, _, err := harness.Try(t, harness.Command{
+			Path: path, Args: append([]string{"repository", "connect", "s3"}, bucket...), Env: env,
+		}); err == nil {
 			t.Fatal("the intruder left the repository as it was")
 		}
-		env = append(env, "KOPIA_CONFIG_PATH="+filepath.Join(dir, "config2"), "KOPIA_CACHE_DIRECTORY="+filepath.Join(dir, "cache2"))
-		kopia(append([]string{"repository", "connect", "s3", "--point-in-time=" + safe.Format(time.RFC3339)}, bucket...)...)
+		env = append(env, "KOPIA_CONFIG_PATH="+filepath.Join(dir, "config2"),
+			"KOPIA_CACHE_DIRECTORY="+filepath.Join(dir, "cache2"))
+		kopia(append([]string{
+			"repository", "connect", "s3", "--point-in-time=" + safe.Format(time.RFC3339),
+		}, bucket...)...)
 		harness.SameTrees(t, src, restored(t, kopia, filepath.Join(dir, "out2")))
 	})
 }
@@ -111,7 +130,9 @@ func restored(t *testing.T, kopia func(...string) string, out string) string {
 	if err := json.Unmarshal([]byte(kopia("snapshot", "list", "--json")), &all); err != nil || len(all) != 2 {
 		t.Fatalf("snapshots %+v, %v", all, err)
 	}
-	slices.SortFunc(all, func(a, b struct{ ID, StartTime string }) int { return strings.Compare(a.StartTime, b.StartTime) })
+	slices.SortFunc(all, func(a, b struct{ ID, StartTime string }) int {
+		return strings.Compare(a.StartTime, b.StartTime)
+	})
 	kopia("snapshot", "restore", all[1].ID, out)
 	return out
 }

@@ -13,7 +13,9 @@ import (
 func TestLitestreamLease(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		b := newBucket(t, goClient(t, s))
-		out := harness.Run(t, harness.Command{Path: harness.Tool(t, "litestream-lease"), Args: []string{b, "app"}, Env: s.AWSEnv()})
+		out := harness.Run(t, harness.Command{
+			Path: harness.Tool(t, "litestream-lease"), Args: []string{b, "app"}, Env: s.AWSEnv(),
+		})
 		if strings.TrimSpace(out) != "ok" {
 			t.Errorf("unexpected output %q", out)
 		}

@@ -42,7 +42,9 @@ dbs:
 		}
 		sql := func(file, statement string) string {
 			t.Helper()
-			return strings.TrimSpace(harness.Run(t, harness.Command{Path: sqlite, Args: []string{"-cmd", ".timeout 5000", file, statement}}))
+			return strings.TrimSpace(harness.Run(t, harness.Command{
+				Path: sqlite, Args: []string{"-cmd", ".timeout 5000", file, statement},
+			}))
 		}
 		sql(db, "PRAGMA journal_mode=wal; CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB);")
 
@@ -77,7 +79,8 @@ dbs:
 			sql(db, fmt.Sprintf("INSERT INTO t (v) SELECT randomblob(2000) FROM generate_series(1,%d);", i+1))
 			time.Sleep(30 * time.Millisecond)
 		}
-		want := sql(db, "SELECT count(*), sum(length(v)), hex(v) FROM t WHERE id = 77;") + sql(db, "SELECT count(*) FROM t;")
+		want := sql(db, "SELECT count(*), sum(length(v)), hex(v) FROM t WHERE id = 77;") +
+			sql(db, "SELECT count(*) FROM t;")
 		time.Sleep(time.Second) // a few sync intervals
 		stop()
 		if got := keys(t, c, b, "app/"); len(got) == 0 {
@@ -85,11 +88,15 @@ dbs:
 		}
 
 		restored := filepath.Join(dir, "restored.db")
-		harness.Run(t, harness.Command{Path: path, Args: []string{"restore", "-config", config, "-o", restored, db}, Env: without(s.AWSEnv(), "AWS_CA_BUNDLE")})
+		harness.Run(t, harness.Command{
+			Path: path, Args: []string{"restore", "-config", config, "-o", restored, db},
+			Env: without(s.AWSEnv(), "AWS_CA_BUNDLE"),
+		})
 		if got := sql(restored, "PRAGMA integrity_check;"); got != "ok" {
 			t.Errorf("integrity_check: %s", got)
 		}
-		got := sql(restored, "SELECT count(*), sum(length(v)), hex(v) FROM t WHERE id = 77;") + sql(restored, "SELECT count(*) FROM t;")
+		got := sql(restored, "SELECT count(*), sum(length(v)), hex(v) FROM t WHERE id = 77;") +
+			sql(restored, "SELECT count(*) FROM t;")
 		if got != want {
 			t.Errorf("restored database differs: %.100s, want %.100s", got, want)
 		}

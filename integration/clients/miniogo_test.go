@@ -17,14 +17,18 @@ import (
 // without declaring them in Content-Encoding.
 func TestMinioGo(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
-		v4, v2 := credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), credentials.NewStaticV2(s.AccessKey, s.SecretKey, "")
+		v4, v2 := credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""),
+			credentials.NewStaticV2(s.AccessKey, s.SecretKey, "")
 		for _, mode := range []struct {
 			name     string
 			creds    *credentials.Credentials
 			trailing bool
 		}{{"sigv4", v4, false}, {"trailers", v4, true}, {"sigv2", v2, false}} {
 			t.Run(mode.name, func(t *testing.T) {
-				c, err := minio.New(s.Host, &minio.Options{Creds: mode.creds, TrailingHeaders: mode.trailing, Secure: s.CAFile != "", Transport: httpClient(t, s).Transport, BucketLookup: minio.BucketLookupPath})
+				c, err := minio.New(s.Host, &minio.Options{
+					Creds: mode.creds, TrailingHeaders: mode.trailing, Secure: s.CAFile != "",
+					Transport: httpClient(t, s).Transport, BucketLookup: minio.BucketLookupPath,
+				})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -87,7 +91,8 @@ func minioGo(t *testing.T, s *harness.Server, c *minio.Client, trailing bool) {
 
 	t.Run("multipart of unknown size", func(t *testing.T) {
 		body := harness.Bytes(5, 17*mib+3)
-		if _, err := c.PutObject(ctx, b, "unknown", io.MultiReader(bytes.NewReader(body)), -1, minio.PutObjectOptions{PartSize: 5 * mib}); err != nil {
+		if _, err := c.PutObject(ctx, b, "unknown", io.MultiReader(bytes.NewReader(body)), -1,
+			minio.PutObjectOptions{PartSize: 5 * mib}); err != nil {
 			t.Fatal(err)
 		}
 		wantBytes(t, "unknown size", read("unknown"), body)
@@ -95,7 +100,8 @@ func minioGo(t *testing.T, s *harness.Server, c *minio.Client, trailing bool) {
 			t.Fatal(err)
 		}
 		if _, err := c.ComposeObject(ctx, minio.CopyDestOptions{Bucket: b, Object: "composed"},
-			minio.CopySrcOptions{Bucket: b, Object: "unknown"}, minio.CopySrcOptions{Bucket: b, Object: "one"}); err != nil {
+			minio.CopySrcOptions{Bucket: b, Object: "unknown"},
+			minio.CopySrcOptions{Bucket: b, Object: "one"}); err != nil {
 			t.Fatalf("ComposeObject: %v", err)
 		}
 		wantBytes(t, "composed", read("composed"), append(bytes.Clone(body), '1'))
@@ -112,7 +118,8 @@ func minioGo(t *testing.T, s *harness.Server, c *minio.Client, trailing bool) {
 		if n != 21 {
 			t.Errorf("%d objects listed, want 21", n)
 		}
-		for o := range c.ListObjects(ctx, b, minio.ListObjectsOptions{Prefix: "put/", Recursive: true, UseV1: true, MaxKeys: 5}) {
+		for o := range c.ListObjects(ctx, b,
+			minio.ListObjectsOptions{Prefix: "put/", Recursive: true, UseV1: true, MaxKeys: 5}) {
 			if o.Err != nil {
 				t.Fatal(o.Err)
 			}

@@ -17,7 +17,9 @@ import (
 )
 
 func wireTarget(s *harness.Server) wire.Target {
-	return wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+	return wire.Target{
+		Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+	}
 }
 
 // signedFor sends a request signed for a region and a service.
@@ -49,8 +51,8 @@ func between(doc []byte, from, to string) string {
 	return text
 }
 
-// TestRegionSettingTakesEffect checks that responses carry the region's name, and that signatures must match the region only with
-// --strict-region.
+// TestRegionSettingTakesEffect checks that responses carry the region's name, and that signatures must match the region
+// only with --strict-region.
 func TestRegionSettingTakesEffect(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"any region": {Args: []string{"--region", "north-1"}},
@@ -74,14 +76,17 @@ func TestRegionSettingTakesEffect(t *testing.T) {
 
 			a = signedFor(t, s, "us-east-1", "", &wire.Request{Method: "PUT", Path: "/bucket/key", Body: []byte("x")})
 			r := &wire.Request{Method: "GET", Host: s.Host, Path: "/bucket/key"}
-			(&wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: "us-east-1"}).PresignV4(r, time.Now(), time.Minute)
+			(&wire.Signer{
+				Access: s.AccessKey, Secret: s.SecretKey, Region: "us-east-1",
+			}).PresignV4(r, time.Now(), time.Minute)
 			presigned, err := wireTarget(s).Send(r)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if !strict {
 				if a.Status != 200 || presigned.Status != 200 {
-					t.Errorf("signed for another region: %d %s, presigned %d %s", a.Status, a.Body, presigned.Status, presigned.Body)
+					t.Errorf("signed for another region: %d %s, presigned %d %s", a.Status, a.Body, presigned.Status,
+						presigned.Body)
 				}
 				return
 			}
@@ -90,15 +95,20 @@ func TestRegionSettingTakesEffect(t *testing.T) {
 				a             *wire.Reply
 				code, message string
 			}{
-				{a, "AuthorizationHeaderMalformed", "The authorization header is malformed; the region 'us-east-1' is wrong; expecting 'north-1'"},
-				{presigned, "AuthorizationQueryParametersError", "Error parsing the X-Amz-Credential parameter; the region 'us-east-1' is wrong; expecting 'north-1'"},
+				{a, "AuthorizationHeaderMalformed",
+					"The authorization header is malformed; the region 'us-east-1' is wrong; expecting 'north-1'"},
+				{presigned, "AuthorizationQueryParametersError", "Error parsing the X-Amz-Credential parameter; " +
+					"the region 'us-east-1' is wrong; expecting 'north-1'"},
 			} {
-				message := strings.NewReplacer("&#39;", "'", "&apos;", "'").Replace(between(c.a.Body, "<Message>", "</Message>"))
-				if c.a.Status != 400 || c.a.Code() != c.code || message != c.message || between(c.a.Body, "<Region>", "</Region>") != "north-1" {
+				message := strings.NewReplacer("&#39;", "'", "&apos;",
+					"'").Replace(between(c.a.Body, "<Message>", "</Message>"))
+				if c.a.Status != 400 || c.a.Code() != c.code || message != c.message ||
+					between(c.a.Body, "<Region>", "</Region>") != "north-1" {
 					t.Errorf("%d %s, want %s: %s", c.a.Status, c.a.Body, c.code, c.message)
 				}
 			}
-			if a := signedFor(t, s, "north-1", "", &wire.Request{Method: "HEAD", Path: "/bucket/key"}); a.Status != 404 {
+			if a := signedFor(t, s, "north-1", "",
+				&wire.Request{Method: "HEAD", Path: "/bucket/key"}); a.Status != 404 {
 				t.Errorf("the refused request had an effect: status %d", a.Status)
 			}
 			if a := query(t, s, "ec2", "Action=DescribeRegions&Version=2016-11-15"); a.Status == 200 {
@@ -136,7 +146,8 @@ func TestDialectSettingTakesEffect(t *testing.T) {
 	}
 }
 
-// TestDomainSettingTakesEffect checks that the bucket is taken from the host name below each --domain, and from no other host name.
+// TestDomainSettingTakesEffect checks that the bucket is taken from the host name below each --domain, and from no
+// other host name.
 func TestDomainSettingTakesEffect(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"flag":     {Args: []string{"--domain", "one.test", "--domain", "s3.two.test"}},
@@ -151,13 +162,17 @@ func TestDomainSettingTakesEffect(t *testing.T) {
 				host, path string
 				status     int
 			}{
-				{bucket + ".one.test", "/key", 200}, {bucket + ".s3.two.test:9000", "/key", 200}, {strings.ToUpper(bucket) + ".ONE.test", "/key", 200},
-				{"one.test", "/" + bucket + "/key", 200}, {"s3.two.test", "/" + bucket + "/key", 200},
-				{"127.0.0.1:1", "/" + bucket + "/key", 200}, {"elsewhere.test", "/" + bucket + "/key", 200}, // not a configured domain: path style
-				{bucket + ".elsewhere.test", "/key", 404}, {"nobody.one.test", "/key", 404}, {bucket + ".two.test", "/key", 404},
+				{bucket + ".one.test", "/key", 200}, {bucket + ".s3.two.test:9000", "/key", 200},
+				{strings.ToUpper(bucket) + ".ONE.test", "/key", 200}, {"one.test", "/" + bucket + "/key", 200},
+				{"s3.two.test", "/" + bucket + "/key", 200},
+				// not a configured domain: path style
+				{"127.0.0.1:1", "/" + bucket + "/key", 200}, {"elsewhere.test", "/" + bucket + "/key", 200},
+				{bucket + ".elsewhere.test", "/key", 404}, {"nobody.one.test", "/key", 404},
+				{bucket + ".two.test", "/key", 404},
 			} {
 				a := signedFor(t, s, s.Region, "", &wire.Request{Method: "GET", Host: tc.host, Path: tc.path})
-				if a.Status != tc.status || tc.status == 200 && string(a.Body) != "found" || tc.status == 404 && a.Code() != "NoSuchBucket" {
+				if a.Status != tc.status || tc.status == 200 && string(a.Body) != "found" ||
+					tc.status == 404 && a.Code() != "NoSuchBucket" {
 					t.Errorf("GET %s%s: got %d %s, want %d", tc.host, tc.path, a.Status, a.Body, tc.status)
 				}
 			}
@@ -165,22 +180,25 @@ func TestDomainSettingTakesEffect(t *testing.T) {
 	}
 }
 
-// TestRootAccountSettingTakesEffect checks that the configured account is the root's account in ARNs, policies, keys and EC2's owner
-// IDs.
+// TestRootAccountSettingTakesEffect checks that the configured account is the root's account in ARNs, policies, keys
+// and EC2's owner IDs.
 func TestRootAccountSettingTakesEffect(t *testing.T) {
 	const account = "210987654321"
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account}})
 	c, ctx := goClient(t, s), t.Context()
-	if a := query(t, s, "sts", "Action=GetCallerIdentity&Version=2011-06-15"); between(a.Body, "<Account>", "</Account>") != account ||
+	if a := query(t, s, "sts", "Action=GetCallerIdentity&Version=2011-06-15"); between(a.Body, "<Account>",
+		"</Account>") != account ||
 		between(a.Body, "<Arn>", "</Arn>") != "arn:aws:iam::"+account+":root" {
 		t.Errorf("GetCallerIdentity: %s", a.Body)
 	}
-	if a := query(t, s, "ec2", "Action=DescribeVpcs&Version=2016-11-15"); between(a.Body, "<ownerId>", "</ownerId>") != account {
+	if a := query(t, s, "ec2", "Action=DescribeVpcs&Version=2016-11-15"); between(a.Body, "<ownerId>",
+		"</ownerId>") != account {
 		t.Errorf("DescribeVpcs: %s", a.Body)
 	}
 	bucket := newBucket(t, c)
-	out := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("sealed"), Body: strings.NewReader("x"),
-		ServerSideEncryption: "aws:kms"}))(t)
+	out := testutil.MustGet(c.PutObject(ctx,
+		&s3.PutObjectInput{Bucket: &bucket, Key: aws.String("sealed"), Body: strings.NewReader("x"),
+			ServerSideEncryption: "aws:kms"}))(t)
 	if arn := aws.ToString(out.SSEKMSKeyId); !strings.HasPrefix(arn, "arn:aws:kms:us-east-1:"+account+":key/") {
 		t.Errorf("the default key is %s", arn)
 	}
@@ -194,14 +212,15 @@ func TestRootAccountSettingTakesEffect(t *testing.T) {
 	if own("210987654320") == nil {
 		t.Error("the bucket also belongs to another account")
 	}
-	policy := `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::` + account + `:root"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`
+	policy := `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::` + account +
+		`:root"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`
 	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: &policy}))(t)
 	_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("sealed")})
 	wantCode(t, err, "AccessDenied", 403)
 }
 
-// TestHypervisorOffSettingTakesEffect checks that S3 and EC2's Describe actions work, and that actions which need a VM explain why
-// they fail.
+// TestHypervisorOffSettingTakesEffect checks that S3 and EC2's Describe actions work, and that actions which need a VM
+// explain why they fail.
 func TestHypervisorOffSettingTakesEffect(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_HYPERVISOR=off"}})
 	c := goClient(t, s)
@@ -209,8 +228,10 @@ func TestHypervisorOffSettingTakesEffect(t *testing.T) {
 	if a := query(t, s, "ec2", "Action=DescribeInstances&Version=2016-11-15"); a.Status != 200 {
 		t.Errorf("DescribeInstances: %d %s", a.Status, a.Body)
 	}
-	a := query(t, s, "ec2", "Action=RunInstances&Version=2016-11-15&ImageId=ami-0123456789abcdef0&InstanceType=t3.micro&MinCount=1&MaxCount=1")
-	if a.Status != 503 || between(a.Body, "<Code>", "</Code>") != "Unavailable" || !strings.Contains(string(a.Body), "--hypervisor off") {
+	a := query(t, s, "ec2",
+		"Action=RunInstances&Version=2016-11-15&ImageId=ami-0123456789abcdef0&InstanceType=t3.micro&MinCount=1&MaxCount=1")
+	if a.Status != 503 || between(a.Body, "<Code>", "</Code>") != "Unavailable" ||
+		!strings.Contains(string(a.Body), "--hypervisor off") {
 		t.Errorf("RunInstances: %d %s", a.Status, a.Body)
 	}
 }
@@ -231,15 +252,18 @@ func TestLogsHaveRequestIDs(t *testing.T) {
 						continue
 					}
 					if format == "text" {
-						return line, regexp.MustCompile(`level=INFO msg=request .*req="?` + id + `"? `).MatchString(line)
+						return line, regexp.MustCompile(`level=INFO msg=request .*req="?` + id + `"? `).
+							MatchString(line)
 					}
 					var entry struct{ Msg, Req, Level string }
-					return line, json.Unmarshal([]byte(line), &entry) == nil && entry.Msg == "request" && entry.Req == id && entry.Level == "INFO"
+					return line, json.Unmarshal([]byte(line), &entry) == nil && entry.Msg == "request" &&
+						entry.Req == id && entry.Level == "INFO"
 				}
 				return "", false
 			}
 			line, ok := told()
-			for deadline := time.Now().Add(60 * time.Second); line == "" && time.Now().Before(deadline); line, ok = told() {
+			for deadline := time.Now().Add(60 * time.Second); line == "" &&
+				time.Now().Before(deadline); line, ok = told() {
 				time.Sleep(20 * time.Millisecond)
 			}
 			if !ok {

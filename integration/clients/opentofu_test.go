@@ -51,7 +51,8 @@ output "n" { value = terraform_data.it.output }
 `, b, s.Region, s.Endpoint, release), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		env := append(without(without(s.AWSEnv(), "AWS_ENDPOINT_URL"), "AWS_ENDPOINT_URL_S3"), "PATH="+os.Getenv("PATH"), "HOME="+dir, "CHECKPOINT_DISABLE=1", "TF_IN_AUTOMATION=1")
+		env := append(without(without(s.AWSEnv(), "AWS_ENDPOINT_URL"), "AWS_ENDPOINT_URL_S3"),
+			"PATH="+os.Getenv("PATH"), "HOME="+dir, "CHECKPOINT_DISABLE=1", "TF_IN_AUTOMATION=1")
 		command := func(args ...string) *exec.Cmd {
 			cmd := exec.CommandContext(t.Context(), tofu, args...)
 			cmd.Dir, cmd.Env = dir, env
@@ -108,7 +109,8 @@ output "n" { value = terraform_data.it.output }
 			t.Errorf("output is %q, want 3", got)
 		}
 		run("workspace", "new", "-no-color", "other")
-		if got := run("workspace", "list", "-no-color"); !strings.Contains(got, "default") || !strings.Contains(got, "* other") {
+		if got := run("workspace", "list", "-no-color"); !strings.Contains(got, "default") ||
+			!strings.Contains(got, "* other") {
 			t.Errorf("workspaces: %s", got)
 		}
 		for _, key := range keys(t, c, b, "") {

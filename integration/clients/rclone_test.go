@@ -18,12 +18,15 @@ import (
 
 // rcloneOf returns functions that run rclone with the remote "au:" configured for a provider. None of rclone's
 // workarounds for incomplete S3 servers is enabled.
-func rcloneOf(t *testing.T, s *harness.Server, tool, provider string) (try func(args ...string) (stdout, stderr string, err error), run func(args ...string) string) {
+func rcloneOf(
+	t *testing.T, s *harness.Server, tool, provider string,
+) (try func(args ...string) (stdout, stderr string, err error), run func(args ...string) string) {
 	path := harness.Tool(t, tool)
 	env := append(without(s.AWSEnv(), "AWS_CA_BUNDLE"),
 		"RCLONE_CONFIG_AU_TYPE=s3", "RCLONE_CONFIG_AU_PROVIDER="+provider, "RCLONE_CONFIG_AU_ENDPOINT="+s.Endpoint,
 		"RCLONE_CONFIG_AU_ACCESS_KEY_ID="+s.AccessKey, "RCLONE_CONFIG_AU_SECRET_ACCESS_KEY="+s.SecretKey,
-		"RCLONE_CONFIG_AU_REGION="+s.Region, "RCLONE_RETRIES=1", "RCLONE_LOW_LEVEL_RETRIES=1", "RCLONE_CONFIG=/dev/null")
+		"RCLONE_CONFIG_AU_REGION="+s.Region, "RCLONE_RETRIES=1", "RCLONE_LOW_LEVEL_RETRIES=1",
+		"RCLONE_CONFIG=/dev/null")
 	if s.CAFile != "" {
 		env = append(env, "RCLONE_CA_CERT="+s.CAFile)
 	}
@@ -49,7 +52,9 @@ func rcloneTrees(t *testing.T, tool, provider string) {
 		dir := t.TempDir()
 		src := filepath.Join(dir, "src")
 		harness.CopyTree(t, src, filepath.Join(harness.GoSource(t), "text"))
-		for name, n := range map[string]int{"big (multi part).bin": 23*mib + 1, "empty": 0, "ünïcode + %20 name": 100, "sp ace/in ner": 5000} {
+		for name, n := range map[string]int{
+			"big (multi part).bin": 23*mib + 1, "empty": 0, "ünïcode + %20 name": 100, "sp ace/in ner": 5000,
+		} {
 			name = filepath.Join(src, name)
 			if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 				t.Fatal(err)
@@ -74,7 +79,8 @@ func rcloneTrees(t *testing.T, tool, provider string) {
 		rclone("copy", remote+"/tree", remote+"/server-side") // CopyObject
 		rclone("check", src, remote+"/server-side")
 		rclone("moveto", remote+"/server-side/empty", remote+"/server-side/renamed")
-		if out := rclone("lsf", remote+"/server-side"); !strings.Contains(out, "renamed") || strings.Contains(out, "empty\n") {
+		if out := rclone("lsf", remote+"/server-side"); !strings.Contains(out, "renamed") ||
+			strings.Contains(out, "empty\n") {
 			t.Errorf("after moveto: %s", out)
 		}
 		os.Remove(filepath.Join(src, "empty"))
@@ -105,13 +111,15 @@ func TestRcloneInfo(t *testing.T) {
 	var found struct {
 		CanWriteUnnormalized, CanReadUnnormalized, CanReadRenormalized, CanStream bool
 		MaxFileLength                                                             int
-		ControlCharacters                                                         map[string]struct{ WriteError, GetError, InList map[string]string }
+
+		ControlCharacters map[string]struct{ WriteError, GetError, InList map[string]string }
 	}
 	if err := json.Unmarshal(testutil.MustGet(os.ReadFile(report))(t), &found); err != nil {
 		t.Fatal(err)
 	}
 	// The prefix that rclone works in takes 31 bytes of each key.
-	if !found.CanWriteUnnormalized || !found.CanReadUnnormalized || found.CanReadRenormalized || !found.CanStream || found.MaxFileLength != 1024-31 || len(found.ControlCharacters) < 128 {
+	if !found.CanWriteUnnormalized || !found.CanReadUnnormalized || found.CanReadRenormalized || !found.CanStream ||
+		found.MaxFileLength != 1024-31 || len(found.ControlCharacters) < 128 {
 		t.Errorf("rclone found %+v", found)
 	}
 	for char, c := range found.ControlCharacters {
@@ -121,7 +129,8 @@ func TestRcloneInfo(t *testing.T) {
 		}
 		for _, at := range []string{"left", "middle", "right"} {
 			if c.WriteError[at] != "" || c.GetError[at] != "" || c.InList[at] != listed {
-				t.Errorf("%q at the %s: written %q, read %q, %s in the list", char, at, c.WriteError[at], c.GetError[at], c.InList[at])
+				t.Errorf("%q at the %s: written %q, read %q, %s in the list", char, at, c.WriteError[at],
+					c.GetError[at], c.InList[at])
 			}
 		}
 	}
@@ -165,7 +174,9 @@ func TestRcloneVersions(t *testing.T) {
 	rclone("sync", "--s3-version-at", then, remote+"/tree", back)
 	harness.SameTrees(t, old, back)
 	list := strings.Fields(rclone("lsf", "-R", "--files-only", "--s3-versions", remote+"/tree"))
-	for _, want := range []string{`^kept\.txt$`, `^dir/changed\.txt$`, `^dir/changed-v\d{4}-\d\d-\d\d-\d{6}-\d{3}\.txt$`, `^gone-v.*\.txt$`} {
+	for _, want := range []string{
+		`^kept\.txt$`, `^dir/changed\.txt$`, `^dir/changed-v\d{4}-\d\d-\d\d-\d{6}-\d{3}\.txt$`, `^gone-v.*\.txt$`,
+	} {
 		if !slices.ContainsFunc(list, regexp.MustCompile(want).MatchString) {
 			t.Errorf("%v has nothing like %s", list, want)
 		}
@@ -194,7 +205,8 @@ func TestRcloneVersions(t *testing.T) {
 	rclone("copy", "--s3-upload-cutoff", "5M", "--s3-chunk-size", "5M", "--checksum", src, remote+"/tree")
 	rclone("check", "--checksum", src, remote+"/tree")
 	_, output, err := try("copy", "-vv", "--s3-copy-cutoff", "6M", remote+"/tree", other+"/copy")
-	if err != nil || !strings.Contains(output, "Copied (server-side copy)") || strings.Contains(output, "Copied (new)") {
+	if err != nil || !strings.Contains(output, "Copied (server-side copy)") ||
+		strings.Contains(output, "Copied (new)") {
 		t.Errorf("rclone copy: error %v, want a server-side copy; output:\n%s", err, output)
 	}
 	rclone("check", "--download", src, other+"/copy")
@@ -210,7 +222,8 @@ func TestRcloneVersions(t *testing.T) {
 		t.Errorf("sums: %s", out)
 	}
 	link := strings.TrimSpace(rclone("link", "--expire", "1h", other+"/moved/kept.txt"))
-	if status, body, _ := fetch(t, httpClient(t, s), "GET", link, nil, nil); status != 200 || string(body) != "changed after all" {
+	if status, body, _ := fetch(t, httpClient(t, s), "GET", link, nil, nil); status != 200 ||
+		string(body) != "changed after all" {
 		t.Errorf("the link gives %d %.200s", status, body)
 	}
 	rclone("backend", "cleanup-hidden", remote+"/tree")

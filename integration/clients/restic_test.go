@@ -14,7 +14,8 @@ import (
 func TestRestic(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		path := harness.Tool(t, "restic")
-		env := append(s.AWSEnv(), "RESTIC_PASSWORD=correct horse", "RESTIC_REPOSITORY=s3:"+s.Endpoint+"/"+bucketName(t)+"/repo")
+		env := append(s.AWSEnv(), "RESTIC_PASSWORD=correct horse",
+			"RESTIC_REPOSITORY=s3:"+s.Endpoint+"/"+bucketName(t)+"/repo")
 		restic := func(args ...string) string {
 			t.Helper()
 			base := []string{"--no-cache"}

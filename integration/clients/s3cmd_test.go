@@ -29,10 +29,12 @@ func s3cmd(t *testing.T, s *harness.Server, v2 bool) {
 	path := harness.Tool(t, "s3cmd")
 	dir := t.TempDir()
 	config := filepath.Join(dir, "s3cfg")
-	lines := []string{"[default]", "access_key = " + s.AccessKey, "secret_key = " + s.SecretKey, "host_base = " + s.Host, "host_bucket = " + s.Host,
-		"bucket_location = us-east-1", "multipart_chunk_size_mb = 5", "progress_meter = False"}
+	lines := []string{"[default]", "access_key = " + s.AccessKey, "secret_key = " + s.SecretKey,
+		"host_base = " + s.Host, "host_bucket = " + s.Host, "bucket_location = us-east-1",
+		"multipart_chunk_size_mb = 5", "progress_meter = False"}
 	if s.CAFile != "" {
-		lines = append(lines, "use_https = True", "signurl_use_https = True", "ca_certs_file = "+s.CAFile, "check_ssl_hostname = False")
+		lines = append(lines, "use_https = True", "signurl_use_https = True", "ca_certs_file = "+s.CAFile,
+			"check_ssl_hostname = False")
 	} else {
 		lines = append(lines, "use_https = False")
 	}
@@ -44,7 +46,9 @@ func s3cmd(t *testing.T, s *harness.Server, v2 bool) {
 	}
 	run := func(args ...string) string {
 		t.Helper()
-		return harness.Run(t, harness.Command{Path: path, Args: append([]string{"-c", config}, args...), Env: s.AWSEnv()})
+		return harness.Run(t, harness.Command{
+			Path: path, Args: append([]string{"-c", config}, args...), Env: s.AWSEnv(),
+		})
 	}
 	b := "s3://" + bucketName(t)
 	body := harness.Bytes(4, 12*mib+5)

@@ -39,8 +39,9 @@ func TestS3fs(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer log.Close()
-			cmd := exec.Command(path, b, mnt, "-f", "-o", fmt.Sprintf("url=%s,use_path_request_style,passwd_file=%s,endpoint=%s,%s,multipart_size=5,retries=1,dbglevel=warn",
-				s.Endpoint, secret, s.Region, mode.option))
+			cmd := exec.Command(path, b, mnt, "-f", "-o",
+				fmt.Sprintf("url=%s,use_path_request_style,passwd_file=%s,endpoint=%s,%s,multipart_size=5,retries=1,dbglevel=warn",
+					s.Endpoint, secret, s.Region, mode.option))
 			cmd.Stdout, cmd.Stderr = log, log
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
@@ -96,7 +97,8 @@ func useAsDirectory(t *testing.T, mnt string) {
 	wantBytes(t, "big file", got, big)
 	check(os.MkdirAll(filepath.Join(mnt, "dir/sub"), 0o755))
 	for i := range 10 {
-		check(os.WriteFile(filepath.Join(mnt, "dir/sub", fmt.Sprint("file ", i)), fmt.Appendf(nil, "content %d", i), 0o644))
+		check(os.WriteFile(filepath.Join(mnt, "dir/sub", fmt.Sprint("file ", i)), fmt.Appendf(nil, "content %d", i),
+			0o644))
 	}
 	f, err := os.OpenFile(filepath.Join(mnt, "dir/sub/file 3"), os.O_APPEND|os.O_WRONLY, 0)
 	check(err)

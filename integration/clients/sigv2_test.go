@@ -9,7 +9,9 @@ import (
 )
 
 func target(s *harness.Server) wire.Target {
-	return wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+	return wire.Target{
+		Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+	}
 }
 
 // TestSigV2 signs requests by hand with Signature Version 2, in the header and in the query.
@@ -30,7 +32,10 @@ func TestSigV2(t *testing.T) {
 	path := "/" + b + "/" + wire.Escape("k ey/+ü", true)
 
 	put := &wire.Request{Method: "PUT", Host: tg.Host(), Path: path, Body: body, NoHash: true,
-		Headers: []wire.Field{{Name: "Content-Type", Value: "text/plain"}, {Name: "X-Amz-Meta-B", Value: "2"}, {Name: "x-amz-meta-a", Value: "1"}}}
+		Headers: []wire.Field{
+			{Name: "Content-Type", Value: "text/plain"}, {Name: "X-Amz-Meta-B", Value: "2"},
+			{Name: "x-amz-meta-a", Value: "1"},
+		}}
 	tg.Signer().SignV2(put, time.Now())
 	if r := send(t, put); r.Status != 200 {
 		t.Fatalf("PUT: %d %s", r.Status, r.Body)
@@ -42,7 +47,9 @@ func TestSigV2(t *testing.T) {
 		t.Fatalf("GET: %d %v %s", r.Status, r.Header, r.Body)
 	}
 	wantBytes(t, "body", r.Body, body)
-	for _, query := range []string{"", "acl", "location", "versioning", "uploads", "prefix=k&max-keys=2", "list-type=2&delimiter=%2F"} {
+	for _, query := range []string{
+		"", "acl", "location", "versioning", "uploads", "prefix=k&max-keys=2", "list-type=2&delimiter=%2F",
+	} {
 		list := &wire.Request{Method: "GET", Host: tg.Host(), Path: "/" + b, Query: query}
 		tg.Signer().SignV2(list, time.Now())
 		if r := send(t, list); r.Status == 403 {
@@ -61,7 +68,8 @@ func TestSigV2(t *testing.T) {
 		{"expired", -time.Minute, func(*wire.Request) {}, 403, "AccessDenied"},
 		{"other method", time.Minute, func(r *wire.Request) { r.Method = "DELETE" }, 403, "SignatureDoesNotMatch"},
 		{"other key", time.Minute, func(r *wire.Request) { r.Path += "x" }, 403, "SignatureDoesNotMatch"},
-		{"other override", time.Minute, func(r *wire.Request) { r.Query += "&response-content-type=x" }, 403, "SignatureDoesNotMatch"},
+		{"other override", time.Minute, func(r *wire.Request) { r.Query += "&response-content-type=x" }, 403,
+			"SignatureDoesNotMatch"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := &wire.Request{Method: "GET", Host: tg.Host(), Path: path}
@@ -75,9 +83,13 @@ func TestSigV2(t *testing.T) {
 	}
 
 	t.Run("refused headers", func(t *testing.T) {
-		for name, auth := range map[string]string{"InvalidAccessKeyId": "AWS AKIANOSUCHKEY:c2ln", "SignatureDoesNotMatch": "AWS " + s.AccessKey + ":c2lnbmF0dXJl"} {
+		for name, auth := range map[string]string{
+			"InvalidAccessKeyId":    "AWS AKIANOSUCHKEY:c2ln",
+			"SignatureDoesNotMatch": "AWS " + s.AccessKey + ":c2lnbmF0dXJl",
+		} {
 			r := &wire.Request{Method: "GET", Host: tg.Host(), Path: path, Headers: []wire.Field{
-				{Name: "Date", Value: time.Now().UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT")}, {Name: "Authorization", Value: auth}}}
+				{Name: "Date", Value: time.Now().UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT")},
+				{Name: "Authorization", Value: auth}}}
 			if reply := send(t, r); reply.Status != 403 || reply.Code() != name {
 				t.Errorf("got %d %s, want 403 %s", reply.Status, reply.Body, name)
 			}

@@ -51,9 +51,11 @@ func debianDisk(t *testing.T, name, packages string) string {
 	return disk
 }
 
-// startWithDebian starts a server that has an image of a disk. It also returns the id of the image and a function that runs the
-// AWS CLI.
-func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Server, string, func(service string, args ...string) string) {
+// startWithDebian starts a server that has an image of a disk. It also returns the id of the image and a function that
+// runs the AWS CLI.
+func startWithDebian(
+	t *testing.T, disk string, flags ...string,
+) (*harness.Server, string, func(service string, args ...string) string) {
 	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
@@ -67,14 +69,17 @@ func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Serve
 	aws := func(service string, args ...string) string {
 		t.Helper()
 		return strings.TrimSpace(harness.Run(t, harness.Command{
-			Path: harness.Tool(t, "aws1"), Env: s.AWSEnv(), Args: append([]string{"--output", "text", service}, args...),
+			Path: harness.Tool(t, "aws1"), Env: s.AWSEnv(),
+			Args: append([]string{"--output", "text", service}, args...),
 		}))
 	}
 	if _, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tinyimage")); err != nil {
 		t.Fatal(err)
 	}
-	tiny := filepath.Join(cache, "tinyimage", strings.TrimPrefix(aws("ec2", "describe-images", "--query", "Images[0].Name"), "aureole-"))
-	out, err := s.CLI("image", "import", disk, "--name", "debian", "--kernel", filepath.Join(tiny, "vmlinuz"), "--initrd", filepath.Join(tiny, "initrd"),
+	tiny := filepath.Join(cache, "tinyimage",
+		strings.TrimPrefix(aws("ec2", "describe-images", "--query", "Images[0].Name"), "aureole-"))
+	out, err := s.CLI("image", "import", disk, "--name", "debian", "--kernel", filepath.Join(tiny, "vmlinuz"),
+		"--initrd", filepath.Join(tiny, "initrd"),
 		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0 "+harness.QuickBoot)
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +97,8 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	id := aws("run-instances", "--image-id", ami, "--instance-type", "t3.micro", "--key-name", "theirs", "--user-data", "file://"+userData,
+	id := aws("run-instances", "--image-id", ami, "--instance-type", "t3.micro", "--key-name", "theirs", "--user-data",
+		"file://"+userData,
 		"--query", "Instances[0].InstanceId")
 	defer func() {
 		aws("terminate-instances", "--instance-ids", id)
@@ -111,7 +117,8 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 		time.Sleep(2 * time.Second)
 	}
 	t.Logf("cloud-init finished %v after the launch", time.Since(begin).Round(time.Second))
-	address := aws("describe-instances", "--instance-ids", id, "--query", "Reservations[0].Instances[0].[PrivateIpAddress,PrivateDnsName]")
+	address := aws("describe-instances", "--instance-ids", id, "--query",
+		"Reservations[0].Instances[0].[PrivateIpAddress,PrivateDnsName]")
 	ip, name, _ := strings.Cut(address, "\t")
 	for _, want := range []string{
 		"RESULT cloud=aws",
@@ -171,7 +178,9 @@ func debian(ctx context.Context, dir, packages string) (string, error) {
 	if err := run(ctx, "debootstrap", "--variant=minbase", "--include="+packages, release, root); err != nil {
 		return "", err
 	}
-	for _, unused := range []string{"usr/share/doc", "usr/share/man", "usr/share/locale", "var/cache/apt", "var/lib/apt/lists"} {
+	for _, unused := range []string{
+		"usr/share/doc", "usr/share/man", "usr/share/locale", "var/cache/apt", "var/lib/apt/lists",
+	} {
 		if err := os.RemoveAll(filepath.Join(root, unused)); err != nil {
 			return "", err
 		}
@@ -207,7 +216,8 @@ func debian(ctx context.Context, dir, packages string) (string, error) {
 	if err := f.Truncate(rootStart + rootSize); err != nil {
 		return "", err
 	}
-	if err := run(ctx, "mke2fs", "-q", "-t", "ext4", "-L", "debian", "-E", fmt.Sprintf("offset=%d,lazy_itable_init=0", rootStart), "-d", root,
+	if err := run(ctx, "mke2fs", "-q", "-t", "ext4", "-L", "debian", "-E",
+		fmt.Sprintf("offset=%d,lazy_itable_init=0", rootStart), "-d", root,
 		raw, fmt.Sprintf("%dK", rootSize>>10)); err != nil {
 		return "", err
 	}

@@ -30,10 +30,11 @@ aws="aws --endpoint-url http://%s"
 } >/dev/console 2>&1
 `
 
-// TestInstanceRole shows that Debian's AWS CLI in a guest may do what the role of the instance may, while the credentials
-// rotate.
+// TestInstanceRole shows that Debian's AWS CLI in a guest may do what the role of the instance may, while the
+// credentials rotate.
 func TestInstanceRole(t *testing.T) {
-	// Guests do not reach 127.0.0.1, where the server listens. So the loopback interface gets another address, with a proxy.
+	// Guests do not reach 127.0.0.1, where the server listens. So the loopback interface gets another address, with a
+	// proxy.
 	const address = "198.19.255.1"
 	if err := run(t.Context(), "ip", "address", "replace", address+"/32", "dev", "lo"); err != nil {
 		t.Fatal(err)
@@ -44,7 +45,8 @@ func TestInstanceRole(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s, ami, aws := startWithDebian(t, debianDisk(t, "debian-awscli", packages+",awscli"), "--host-service", l.Addr().String(), "--role-rotation", "500ms")
+	s, ami, aws := startWithDebian(t, debianDisk(t, "debian-awscli", packages+",awscli"), "--host-service",
+		l.Addr().String(), "--role-rotation", "500ms")
 	var accessKeys sync.Map
 	go http.Serve(l, &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		key, _, _ := strings.Cut(r.In.Header.Get("Authorization"), "/")
@@ -62,8 +64,10 @@ func TestInstanceRole(t *testing.T) {
 			"Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)
 	aws("iam", "create-instance-profile", "--instance-profile-name", "web")
 	aws("iam", "add-role-to-instance-profile", "--instance-profile-name", "web", "--role-name", "web")
-	id := aws("ec2", "run-instances", "--image-id", ami, "--instance-type", "t3.micro", "--iam-instance-profile", "Name=web",
-		"--metadata-options", "HttpTokens=required", "--user-data", fmt.Sprintf(roleScript, l.Addr()), "--query", "Instances[0].InstanceId")
+	id := aws("ec2", "run-instances", "--image-id", ami, "--instance-type", "t3.micro", "--iam-instance-profile",
+		"Name=web",
+		"--metadata-options", "HttpTokens=required", "--user-data", fmt.Sprintf(roleScript, l.Addr()), "--query",
+		"Instances[0].InstanceId")
 	defer func() {
 		aws("ec2", "terminate-instances", "--instance-ids", id)
 		aws("ec2", "wait", "instance-terminated", "--instance-ids", id)
@@ -73,7 +77,10 @@ func TestInstanceRole(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		console = aws("ec2", "get-console-output", "--instance-id", id, "--latest", "--query", "Output")
 	}
-	for _, want := range []string{"RESULT mine 1: hello", "RESULT mine 2: hello", "RESULT other: AccessDenied", "RESULT with the first key: hello"} {
+	for _, want := range []string{
+		"RESULT mine 1: hello", "RESULT mine 2: hello", "RESULT other: AccessDenied",
+		"RESULT with the first key: hello",
+	} {
 		if !strings.Contains(console, want) {
 			t.Errorf("the console lacks %q", want)
 		}

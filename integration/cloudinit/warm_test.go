@@ -48,7 +48,8 @@ func TestWarmDebianInstancesAreDistinct(t *testing.T) {
 	}
 	t.Logf("warm after %v", time.Since(began).Round(time.Second))
 	began = time.Now()
-	copies := strings.Fields(aws("ec2", "run-instances", "--image-id", ami, "--instance-type", "t2.micro", "--count", "2", "--key-name", "theirs",
+	copies := strings.Fields(aws("ec2", "run-instances", "--image-id", ami, "--instance-type", "t2.micro", "--count",
+		"2", "--key-name", "theirs",
 		"--user-data", warmScript, "--query", "Instances[].InstanceId"))
 	defer func() {
 		aws("ec2", "terminate-instances", "--instance-ids", copies[0], copies[1])

@@ -71,7 +71,10 @@ func newHistory(t *testing.T, m *node) *history {
 	}
 	m.want(200, wire.Request{Method: "PUT", Path: "/bucket0", Query: "versioning=",
 		Body: []byte("<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")})
-	return &history{t: t, byKey: map[string][]porcupine.Operation{}, versions: map[[2]string]string{}, instances: map[string]string{}}
+	return &history{
+		t: t, byKey: map[string][]porcupine.Operation{}, versions: map[[2]string]string{},
+		instances: map[string]string{},
+	}
 }
 
 func (h *history) add(path string, call int64, a access) {
@@ -201,14 +204,17 @@ func (c *client) put(path string, conditional, multipart bool) {
 	} else if n < 15 {
 		size += 17_000
 	}
-	r := wire.Request{Method: "PUT", Path: path, Body: harness.Bytes(uint64(c.clock.Add(1)), size), SHA256: wire.UnsignedPayload}
+	r := wire.Request{
+		Method: "PUT", Path: path, Body: harness.Bytes(uint64(c.clock.Add(1)), size), SHA256: wire.UnsignedPayload,
+	}
 	whole, onePart := etags(r.Body)
 	a := access{value: whole, conditional: conditional, old: c.seen[path]}
 	if multipart {
 		var upload struct {
 			ID string `xml:"UploadId"`
 		}
-		if begun, _ := c.send(wire.Request{Method: "POST", Path: path, Query: "uploads="}); begun == nil || xml.Unmarshal(begun.Body, &upload) != nil {
+		if begun, _ := c.send(wire.Request{Method: "POST", Path: path, Query: "uploads="}); begun == nil ||
+			xml.Unmarshal(begun.Body, &upload) != nil {
 			return
 		}
 		r.Query = "partNumber=1&uploadId=" + upload.ID
@@ -216,7 +222,8 @@ func (c *client) put(path string, conditional, multipart bool) {
 			return
 		}
 		a.value, r = onePart, wire.Request{Method: "POST", Path: path, Query: "uploadId=" + upload.ID, Body: []byte(
-			"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + whole + "</ETag></Part></CompleteMultipartUpload>")}
+			"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + whole +
+				"</ETag></Part></CompleteMultipartUpload>")}
 	}
 	if conditional && a.old == "" {
 		r.Set("If-None-Match", "*")
@@ -249,12 +256,15 @@ func (c *client) write(r wire.Request, a access) {
 // verify reads every key and every acknowledged version once more, and checks the history of each key.
 func (h *history) verify(m *node) {
 	for version, etag := range h.versions {
-		if got := h.etagOf(version[0], m.want(200, wire.Request{Method: "GET", Path: version[0], Query: "versionId=" + version[1]})); got != etag {
+		if got := h.etagOf(version[0],
+			m.want(200, wire.Request{Method: "GET", Path: version[0], Query: "versionId=" + version[1]})); got != etag {
 			h.t.Errorf("version %v has the ETag %s, want %s", version, got, etag)
 		}
 	}
 	for path := range h.byKey {
-		h.add(path, h.clock.Add(1), access{value: h.etagOf(path, do(h.t, m.target(), wire.Request{Method: "GET", Path: path}))})
+		h.add(path, h.clock.Add(1), access{
+			value: h.etagOf(path, do(h.t, m.target(), wire.Request{Method: "GET", Path: path})),
+		})
 		h.operations += len(h.byKey[path])
 		if res := porcupine.CheckOperationsTimeout(register(), h.byKey[path], waitTimeout); res != porcupine.Ok {
 			h.t.Fatalf("the history of %s is %v: %+v", path, res, h.byKey[path])

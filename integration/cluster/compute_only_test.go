@@ -57,7 +57,9 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	m.Kill()
 	_, err = m.CLI("cluster", "recover", "--accept-loss")
 	refused(t, err, "has no records")
-	_, err = b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
+	_, err = b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool {
+		return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0
+	})
 	testutil.Must(t, err) // although the node is unreachable
 	b.Kill()
 	testutil.Must(t, m.Start())
@@ -68,7 +70,8 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	m.cli("cluster", "drain", m.name)
 	d.cli("cluster", "remove", m.name)
 	testutil.EventuallySucceeds(t, "it is refused", func() error {
-		if reply, err := m.target().Do(&wire.Request{Method: "GET", Path: "/data/1"}); err != nil || reply.Status != 503 {
+		if reply, err := m.target().Do(&wire.Request{Method: "GET", Path: "/data/1"}); err != nil ||
+			reply.Status != 503 {
 			return fmt.Errorf("GET returned %v, %v; want status 503", reply, err)
 		}
 		return nil

@@ -26,7 +26,8 @@ import (
 
 var (
 	objects = flag.Int("join.objects", 10_000, "objects in BenchmarkJoin")
-	bodies  = flag.Int("join.bodies", 100, "percentage of them that are in the ring, with 1,000 bytes; the others have 64 and are in the store")
+	bodies  = flag.Int("join.bodies", 100,
+		"percentage of them that are in the ring, with 1,000 bytes; the others have 64 and are in the store")
 )
 
 // load sends n requests from the given number of clients, which are spread over the nodes.
@@ -102,7 +103,9 @@ func BenchmarkCost(b *testing.B) {
 		{"PUT 4 KiB", 33, 24, 2000, small},
 		{"GET 4 KiB", 33, 36, 8000, onKeys("GET", 1000, nil)},
 		{"HEAD", 33, 36, 12_000, onKeys("HEAD", 1000, nil)},
-		{"LIST", 3, 36, 400, func(int) wire.Request { return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"} }},
+		{"LIST", 3, 36, 400, func(int) wire.Request {
+			return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"}
+		}},
 		{"PUT 64 MiB", 2, 12, 2, large},
 		{"unsigned PUT 64 MiB", 2, 12, 2, unsigned(large)},
 	} {
@@ -126,7 +129,8 @@ func BenchmarkCost(b *testing.B) {
 				}
 			}
 			for _, name := range slices.Sorted(maps.Keys(took)) {
-				b.Logf("%s, %s: %v (%v to %v), %.2f times", row.name, name, mean(took[name]), slices.Min(took[name]), slices.Max(took[name]),
+				b.Logf("%s, %s: %v (%v to %v), %.2f times", row.name, name, mean(took[name]), slices.Min(took[name]),
+					slices.Max(took[name]),
 					float64(mean(took[name]))/float64(mean(took["alone"])))
 			}
 		})
@@ -166,7 +170,8 @@ func foreground(b *testing.B, nodes []*node, content []byte, during func()) map[
 			}
 			for n := 0; !done.Load(); n++ {
 				kind := " of 12 clients"
-				if calm := 1600*time.Millisecond - time.Duration(time.Now().UnixNano())%(2*time.Second); calm > 0 && c > 0 {
+				if calm := 1600*time.Millisecond - time.Duration(time.Now().UnixNano())%(2*time.Second); calm > 0 &&
+					c > 0 {
 					time.Sleep(calm)
 				} else if calm > 0 {
 					kind = " of 1 client"
@@ -233,7 +238,8 @@ func BenchmarkJoin(b *testing.B) {
 	b.Logf("%.0f copies were made in %v", copied()-before, time.Since(begun))
 	for _, kind := range slices.Sorted(maps.Keys(moving)) {
 		b.Logf("%s: p99 %v before, %v during the join (%d requests): %.2f times",
-			kind, p99(quiet[kind]), p99(moving[kind]), len(moving[kind]), float64(p99(moving[kind]))/float64(p99(quiet[kind])))
+			kind, p99(quiet[kind]), p99(moving[kind]), len(moving[kind]),
+			float64(p99(moving[kind]))/float64(p99(quiet[kind])))
 	}
 	time.Sleep(3 * time.Second)
 	b.Logf("after the join: %+v", x.settle().Nodes)

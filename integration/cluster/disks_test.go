@@ -16,14 +16,18 @@ import (
 // Under writes, one node loses its three disks one after the other, beginning with the first, and gets a new disk each
 // time. No request is retried.
 func TestNodeSurvivesLosingEachDisk(t *testing.T) {
-	m := &node{t: t, Server: harness.Start(t, harness.Options{Devices: 3, Args: []string{"--default-encryption", "AES256"}})}
+	m := &node{
+		t: t, Server: harness.Start(t, harness.Options{Devices: 3, Args: []string{"--default-encryption", "AES256"}}),
+	}
 	m.fill(0, 14)
 	n := 14
 	for device := 1; device <= 3; device++ {
 		lost, gone := m.Data[0], make(chan error)
 		go func() { gone <- os.Rename(lost, lost+".gone") }()
 		for end := n + 70; n < end; n++ {
-			if r, err := m.target().Do(&wire.Request{Method: "PUT", Path: fmt.Sprint("/data/", n), Body: body(n)}); err != nil || r.Status != 200 {
+			if r, err := m.target().Do(&wire.Request{
+				Method: "PUT", Path: fmt.Sprint("/data/", n), Body: body(n),
+			}); err != nil || r.Status != 200 {
 				t.Fatalf("PUT while disk %d is lost: %v, %v", device, r, err)
 			}
 		}
@@ -37,7 +41,9 @@ func TestNodeSurvivesLosingEachDisk(t *testing.T) {
 		testutil.Must(t, m.Start())
 		m.cli("ring", "fail", fmt.Sprint(device))
 		m.cli("ring", "remove", fmt.Sprint(device))
-		_, err := m.RingWhen(waitTimeout, func(r harness.Ring) bool { return r.PendingMoves == 0 && r.PendingCopies == 0 })
+		_, err := m.RingWhen(waitTimeout, func(r harness.Ring) bool {
+			return r.PendingMoves == 0 && r.PendingCopies == 0
+		})
 		testutil.Must(t, err)
 	}
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
@@ -60,7 +66,8 @@ func TestNodeWithThreeDisksGrowsIntoACluster(t *testing.T) {
 	a.opts.Devices = 3
 	testutil.Must(t, a.serve())
 	a.fill(0, 14)
-	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 replicas of partitions move") || !strings.Contains(out, "2 voters") {
+	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 replicas of partitions move") ||
+		!strings.Contains(out, "2 voters") {
 		t.Errorf("the plan of the first join: %s", out)
 	}
 	b, c := a.add(), a.add()

@@ -37,6 +37,7 @@ func TestFailover(t *testing.T) {
 	}
 	for name, took := range map[string][]time.Duration{"reads": reads, "writes": writes} {
 		slices.Sort(took)
-		t.Logf("%s after %d kills: median %v, p99 %v, longest %v", name, *kills, took[*kills/2], took[(*kills-1)*99/100], took[*kills-1])
+		t.Logf("%s after %d kills: median %v, p99 %v, longest %v", name, *kills, took[*kills/2],
+			took[(*kills-1)*99/100], took[*kills-1])
 	}
 }

@@ -22,13 +22,16 @@ import (
 
 var (
 	rounds    = flag.Int("faults.rounds", 9, "rounds of a history; no kind of fault comes again before all others have")
-	histories = flag.Int("faults.histories", 1, "histories of TestFaults, each with a new cluster and the next seed; see -test.parallel")
-	overlap   = flag.Bool("faults.overlap", false, "let the network or the clocks fail before, during and after each other fault")
-	only      = flag.String("faults.only", "", "pattern of the kinds of faults that the rounds have")
-	reads     = flag.Int("faults.reads", 0, "further reads of a client before each request")
-	seed      = flag.Uint64("faults.seed", 0, "seed for the order, the victims and the lengths of faults; 0 draws one")
-	pause     = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
-	previous  = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; if empty, what setup.sh has built")
+	histories = flag.Int("faults.histories", 1,
+		"histories of TestFaults, each with a new cluster and the next seed; see -test.parallel")
+	overlap = flag.Bool("faults.overlap", false,
+		"let the network or the clocks fail before, during and after each other fault")
+	only     = flag.String("faults.only", "", "pattern of the kinds of faults that the rounds have")
+	reads    = flag.Int("faults.reads", 0, "further reads of a client before each request")
+	seed     = flag.Uint64("faults.seed", 0, "seed for the order, the victims and the lengths of faults; 0 draws one")
+	pause    = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
+	previous = flag.String("upgrade.from", "",
+		"binary of the version with which TestUpgrade begins; if empty, what setup.sh has built")
 )
 
 // A fault affects all[0], or all nodes. It calls last while the fault is in effect.
@@ -82,7 +85,10 @@ func faults() []fault {
 func networkFaults() []fault {
 	return []fault{
 		{"alone", func(_ *testing.T, all []*node, last func()) { split(all[:1], all[1:]); last() }},
-		{"one way of one link", func(_ *testing.T, all []*node, last func()) { all[0].dropPacketsFrom(all[1]); last() }},
+		{"one way of one link", func(_ *testing.T, all []*node, last func()) {
+			all[0].dropPacketsFrom(all[1])
+			last()
+		}},
 		{"flapping", func(_ *testing.T, all []*node, _ func()) {
 			for _, m := range all {
 				m.dropPacketsFrom(all...)
@@ -114,7 +120,10 @@ type nemesis struct {
 }
 
 func newNemesis(t *testing.T, seed uint64) *nemesis {
-	n := &nemesis{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(), injected: map[string]int{}}
+	n := &nemesis{
+		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(),
+		injected: map[string]int{},
+	}
 	if *more {
 		n.kinds, n.beside = append(n.kinds, moreFaults()...), append(n.beside, moreOverlapping()...)
 	}
@@ -151,7 +160,9 @@ func (n *nemesis) round(round int, all []*node) {
 	}
 	other := func() {
 		n.sleep(0, 400*time.Millisecond)
-		n.strike(n.beside[n.IntN(len(n.beside))], slices.Clone(all), func() { n.sleep(300*time.Millisecond, 1300*time.Millisecond) })
+		n.strike(n.beside[n.IntN(len(n.beside))], slices.Clone(all), func() {
+			n.sleep(300*time.Millisecond, 1300*time.Millisecond)
+		})
 	}
 	other() // so that f hits nodes that are behind
 	n.strike(f, all, other)
@@ -215,7 +226,8 @@ func runHistory(t *testing.T, n *nemesis) {
 	if *more {
 		h.verifyInstances(all[1])
 	}
-	t.Logf("%d responses, %d writes acknowledged, %d with an unknown outcome, %d operations verified, %d versions; faults: %v",
+	t.Logf("%d responses, %d writes acknowledged, %d with an unknown outcome, %d operations verified, %d versions; "+
+		"faults: %v",
 		h.responses.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.injected)
 	if len(h.versions) == 0 {
 		t.Error("no version was written")

@@ -21,7 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-var more = flag.Bool("faults.more", false, "add instances, clocks, slow disks and older copies to TestFaults; needs amd64 and strace")
+var more = flag.Bool("faults.more", false,
+	"add instances, clocks, slow disks and older copies to TestFaults; needs amd64 and strace")
 
 // useShiftedClocks makes the test's servers run a binary that is built with testdata/clock.
 func useShiftedClocks(t *testing.T) {
@@ -60,7 +61,10 @@ func moreFaults() []fault {
 			time.Sleep(time.Second)
 			all[0] = fresh
 			heal(append(all, old))
-			testutil.EventuallySucceeds(t, "drain", func() error { _, err := fresh.CLI("cluster", "drain", old.name); return err })
+			testutil.EventuallySucceeds(t, "drain", func() error {
+				_, err := fresh.CLI("cluster", "drain", old.name)
+				return err
+			})
 			fresh.settle()
 			fresh.remove(old.name)
 			old.Kill()
@@ -103,7 +107,9 @@ func slowSyncs(by time.Duration) func(*testing.T, []*node, func()) {
 			"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", by.Microseconds()))
 		testutil.Must(t, strace.Start())
 		defer func() { _ = strace.Process.Signal(syscall.SIGTERM); _ = strace.Wait() }()
-		testutil.EventuallySucceeds(t, "a delayed sync", func() error { return exec.Command("grep", "-q", "DELAYED", log).Run() })
+		testutil.EventuallySucceeds(t, "a delayed sync", func() error {
+			return exec.Command("grep", "-q", "DELAYED", log).Run()
+		})
 		last()
 	}
 }
@@ -113,17 +119,20 @@ func slowSyncs(by time.Duration) func(*testing.T, []*node, func()) {
 func completeAfter(t *testing.T, ahead, behind *node) {
 	path := fmt.Sprint("/bucket1/clock", time.Now().UnixNano())
 	etag := ahead.want(200, wire.Request{Method: "PUT", Path: path}).Header.Get("ETag")
-	modified, err := time.Parse(time.RFC1123, behind.want(200, wire.Request{Method: "HEAD", Path: path}).Header.Get("Last-Modified"))
+	modified, err := time.Parse(time.RFC1123,
+		behind.want(200, wire.Request{Method: "HEAD", Path: path}).Header.Get("Last-Modified"))
 	if err != nil || time.Until(modified) < time.Minute {
 		t.Fatalf("the clock has not jumped: %v, %v", modified, err)
 	}
 	var upload struct {
 		ID string `xml:"UploadId"`
 	}
-	testutil.Must(t, xml.Unmarshal(behind.want(200, wire.Request{Method: "POST", Path: path, Query: "uploads="}).Body, &upload))
+	testutil.Must(t,
+		xml.Unmarshal(behind.want(200, wire.Request{Method: "POST", Path: path, Query: "uploads="}).Body, &upload))
 	behind.want(200, wire.Request{Method: "PUT", Path: path, Query: "partNumber=1&uploadId=" + upload.ID})
 	r := wire.Request{Method: "POST", Path: path, Query: "uploadId=" + upload.ID, Body: []byte(
-		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + etag + "</ETag></Part></CompleteMultipartUpload>")}
+		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + etag +
+			"</ETag></Part></CompleteMultipartUpload>")}
 	r.Set("If-Match", etag)
 	behind.want(200, r)
 }
@@ -155,7 +164,8 @@ func (h *history) launch(ctx context.Context, to wire.Target, image string, roun
 		token := fmt.Sprint(round, "-", n%2)
 		to, r := ec2(to, "RunInstances&MinCount=1&MaxCount=1&InstanceType=t3.nano&ImageId="+image+"&ClientToken="+token)
 		reply, err := to.Do(&r)
-		if err != nil || reply.Status == 503 || bytes.Contains(reply.Body, []byte("no space left")) { // EC2 has 500 for a lack of capacity
+		if err != nil || reply.Status == 503 || bytes.Contains(reply.Body, []byte("no space left")) {
+			// EC2 has 500 for a lack of capacity
 			continue
 		}
 		var response struct {

@@ -82,13 +82,17 @@ func TestGrowAndReplaceEveryNode(t *testing.T) {
 	wantError(t, a.Start(), "was removed")
 
 	e := d.add()
-	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 replicas") || d.settle().Nodes[0].State != "active" {
+	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 replicas") ||
+		d.settle().Nodes[0].State != "active" {
 		t.Fatalf("the plan says %s", out)
 	}
 	d.cli("cluster", "drain", c.name)
 	d.cli("cluster", "promote", c.name)
 	d.cli("cluster", "drain", b.name)
-	testutil.EventuallySucceeds(t, "remove after drain", func() error { _, err := d.CLI("cluster", "remove", b.name); return err })
+	testutil.EventuallySucceeds(t, "remove after drain", func() error {
+		_, err := d.CLI("cluster", "remove", b.name)
+		return err
+	})
 	testutil.Must(t, b.Stop(t.Context()))
 	d.settle()
 	if out := e.cli("admin", "scrub"); !strings.Contains(out, `"shardsDiffering": 0`) {
@@ -152,7 +156,9 @@ func TestNodeWithOutdatedDirectoryElectsNobody(t *testing.T) {
 	sh(t, `rm -r "$1"/*; cp -a "$2"/. "$1"`, b.disk, older)
 	testutil.Must(t, b.Launch())
 	testutil.Must(t, c.Launch())
-	testutil.EventuallySucceeds(t, "the warning", func() error { return exec.Command("grep", "-q", "is a copy", b.LogFile).Run() })
+	testutil.EventuallySucceeds(t, "the warning", func() error {
+		return exec.Command("grep", "-q", "is a copy", b.LogFile).Run()
+	})
 	time.Sleep(2 * time.Second) // for an election that must not succeed
 	testutil.Must(t, a.Start())
 	c.check(7)
@@ -209,7 +215,8 @@ func TestAnyNodeServesCurrentState(t *testing.T) {
 	t.Run("a partitioned node refuses requests", func(t *testing.T) {
 		a.dropPacketsFrom(b, c)
 		b.fill(7, 14)
-		if r, err := a.target().Do(&wire.Request{Method: "GET", Path: "/data/7"}); err != nil || r.Code() != "ServiceUnavailable" {
+		if r, err := a.target().Do(&wire.Request{Method: "GET", Path: "/data/7"}); err != nil ||
+			r.Code() != "ServiceUnavailable" {
 			t.Errorf("GET: %v, %v; want ServiceUnavailable", r, err)
 		}
 		r, err := http.Get(a.Admin + "/readyz")
@@ -246,7 +253,9 @@ func TestAnyNodeServesCurrentState(t *testing.T) {
 
 func (m *node) aws(args ...string) string {
 	env := append(m.AWSEnv(), "AWS_MAX_ATTEMPTS=10")
-	return strings.TrimSpace(harness.Run(m.t, harness.Command{Path: harness.Tool(m.t, "aws1"), Env: env, Args: args, Timeout: time.Hour}))
+	return strings.TrimSpace(harness.Run(m.t, harness.Command{
+		Path: harness.Tool(m.t, "aws1"), Env: env, Args: args, Timeout: time.Hour,
+	}))
 }
 
 // The AWS CLI uploads files through one node and downloads them through another, while the third node is killed and
@@ -265,7 +274,8 @@ func TestCLISyncSurvivesANodeKill(t *testing.T) {
 	testutil.Must(t, os.WriteFile(in+"/disk.raw", make([]byte, 20<<20), 0o600))
 	a.settle()
 	image := strings.TrimSpace(c.cli("image", "import", in+"/disk.raw", "--name", "empty"))
-	id := b.aws("ec2", "run-instances", "--image-id", image, "--instance-type", "t3.nano", "--query", "Instances[0].InstanceId", "--output", "text")
+	id := b.aws("ec2", "run-instances", "--image-id", image, "--instance-type", "t3.nano", "--query",
+		"Instances[0].InstanceId", "--output", "text")
 	a.fill(0, 0)
 	synced, kills := make(chan struct{}), 0
 	defer func() { <-synced }()

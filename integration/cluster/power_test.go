@@ -53,7 +53,8 @@ func powerFaults() []fault {
 // fillDisk leaves the node about 500 KiB of free space.
 func (m *node) fillDisk() (free func()) {
 	if *power {
-		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`, m.disk)
+		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`,
+			m.disk)
 		return func() { testutil.Must(m.t, os.Remove(m.disk+"/filler")) }
 	}
 	sh(m.t, `until mount -o remount,size=$(($(df --output=used "$1" | tail -1) + 500))k "$1"; do :; done`, m.disk)

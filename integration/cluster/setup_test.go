@@ -29,11 +29,15 @@ func TestMain(m *testing.M) {
 	}
 	bin, err := harness.Build()
 	if err == nil {
-		cmd := exec.Command("sh", append([]string{"-ec", `mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip link set lo up
+		cmd := exec.Command("sh",
+			append([]string{"-ec", `mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip link set lo up
 			ip link add nodes address 02:00:00:00:00:01 type bridge; ip address add 10.9.0.1/16 dev nodes; ip link set nodes up
 			exec "$0" "$@"`}, os.Args...)...)
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inside+"=1", "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*"), os.Stdout, os.Stderr
-		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inside+"=1", "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*"),
+			os.Stdout, os.Stderr
+		cmd.SysProcAttr = &syscall.SysProcAttr{
+			Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL,
+		}
 		err = cmd.Run()
 	}
 	if err != nil {
@@ -176,7 +180,8 @@ func (m *node) want(status int, r wire.Request) *wire.Reply {
 	m.t.Helper()
 	reply := do(m.t, m.target(), r)
 	if reply.Status != status {
-		m.t.Fatalf("%s %s?%s through %s: %d %.300s, want %d", r.Method, r.Path, r.Query, m.name, reply.Status, reply.Body, status)
+		m.t.Fatalf("%s %s?%s through %s: %d %.300s, want %d", r.Method, r.Path, r.Query, m.name, reply.Status,
+			reply.Body, status)
 	}
 	return reply
 }
@@ -199,7 +204,8 @@ func (m *node) fill(from, to int) {
 func (m *node) check(to int) {
 	m.t.Helper()
 	for n := range to {
-		if got := m.want(200, wire.Request{Method: "GET", Path: fmt.Sprint("/data/", n)}); string(got.Body) != string(body(n)) {
+		if got := m.want(200,
+			wire.Request{Method: "GET", Path: fmt.Sprint("/data/", n)}); string(got.Body) != string(body(n)) {
 			m.t.Fatalf("object %d differs through %s", n, m.name)
 		}
 	}

@@ -15,8 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestDamageOfOneDeviceIsRepaired damages one of three devices in every way, while the server runs and while it is down. Every
-// read stays correct. Afterwards the damaged device alone can serve everything, which proves that it was repaired.
+// TestDamageOfOneDeviceIsRepaired damages one of three devices in every way, while the server runs and while it is
+// down. Every read stays correct. Afterwards the damaged device alone can serve everything, which proves that it was
+// repaired.
 func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3})
 	makeBucket(t, s)
@@ -46,7 +47,8 @@ func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("%s: first scrub %+v, second %+v, %v in all", what, repaired, again, time.Since(begin).Round(time.Millisecond))
+		t.Logf("%s: first scrub %+v, second %+v, %v in all", what, repaired, again,
+			time.Since(begin).Round(time.Millisecond))
 		if again.Corrupt != 0 || again.Unreadable != 0 || again.Unrepairable != 0 {
 			t.Errorf("%s: a second scrub still finds damage: %+v", what, again)
 		}
@@ -119,7 +121,8 @@ func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if copies := int64(3 * blobObjects(l)); again.Copies < copies || again.Corrupt+again.Unreadable+again.Unrepairable != 0 {
+	if copies := int64(3 * blobObjects(l)); again.Copies < copies ||
+		again.Corrupt+again.Unreadable+again.Unrepairable != 0 {
 		t.Errorf("after two of three devices lost everything: %+v, want %d good replicas", again, copies)
 	}
 }

@@ -74,8 +74,8 @@ func blobObjects(l *library) int {
 	return n
 }
 
-// TestDamageOfTheOnlyDeviceIsNeverServed damages data that has no other replica. Reads are correct or refused, and the damage is
-// counted.
+// TestDamageOfTheOnlyDeviceIsNeverServed damages data that has no other replica. Reads are correct or refused, and the
+// damage is counted.
 func TestDamageOfTheOnlyDeviceIsNeverServed(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true})
 	makeBucket(t, s)
@@ -120,7 +120,9 @@ func TestDamageOfTheOnlyDeviceIsNeverServed(t *testing.T) {
 		if reply, err := c.Do(&wire.Request{Method: "DELETE", Path: path(name)}); err != nil || reply.Status != 204 {
 			t.Fatalf("DELETE %s: %v %v", name, reply, err)
 		}
-		if reply, err := c.Do(&wire.Request{Method: "PUT", Path: path(name), Body: l.bodies[name].bytes()}); err != nil || reply.Status != 200 {
+		if reply, err := c.Do(&wire.Request{
+			Method: "PUT", Path: path(name), Body: l.bodies[name].bytes(),
+		}); err != nil || reply.Status != 200 {
 			t.Fatalf("PUT %s: %v %v", name, reply, err)
 		}
 		b := l.bodies[name]

@@ -24,7 +24,9 @@ var (
 )
 
 func targetOf(s *harness.Server) wire.Target {
-	return wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+	return wire.Target{
+		Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+	}
 }
 
 func seed(t *testing.T) uint64 { return testutil.Seed(t, *seedArg) }
@@ -37,7 +39,8 @@ func makeBucket(t *testing.T, s *harness.Server) {
 	}
 }
 
-// TestKillLosesNoAcknowledgedWrite kills the server at random moments under eight writers, restarts it and checks every guarantee.
+// TestKillLosesNoAcknowledgedWrite kills the server at random moments under eight writers, restarts it and checks every
+// guarantee.
 func TestKillLosesNoAcknowledgedWrite(t *testing.T) {
 	const writers = 8
 	start := seed(t)
@@ -139,7 +142,8 @@ func verifyAll(t *testing.T, round int, all []*writer) {
 		if !ok {
 			t.Errorf("round %d: %s is listed and cannot be read", round, name)
 		} else if entry.Size != c.size || strings.Trim(entry.ETag, `"`) != c.etag() {
-			t.Errorf("round %d: %s is listed with %d bytes and ETag %s, read %v with %s", round, name, entry.Size, entry.ETag, c, c.etag())
+			t.Errorf("round %d: %s is listed with %d bytes and ETag %s, read %v with %s", round, name, entry.Size,
+				entry.ETag, c, c.etag())
 		}
 	}
 	for name := range want {
@@ -203,7 +207,8 @@ func emptyAll(t *testing.T, s *harness.Server, all []*writer) {
 	c := all[0].client
 	for _, w := range all {
 		for name := range w.keys {
-			if reply, err := c.Do(&wire.Request{Method: "DELETE", Path: path(name)}); err != nil || reply.Status != 204 {
+			if reply, err := c.Do(&wire.Request{Method: "DELETE", Path: path(name)}); err != nil ||
+				reply.Status != 204 {
 				t.Fatalf("DELETE %s: %v %v", name, reply, err)
 			}
 		}
@@ -222,7 +227,9 @@ func emptyAll(t *testing.T, s *harness.Server, all []*writer) {
 		t.Fatal(err)
 	}
 	for _, u := range list.Upload {
-		if reply, err := c.Do(&wire.Request{Method: "DELETE", Path: path(u.Key), Query: "uploadId=" + wire.Escape(u.UploadID, false)}); err != nil || reply.Status != 204 {
+		if reply, err := c.Do(&wire.Request{
+			Method: "DELETE", Path: path(u.Key), Query: "uploadId=" + wire.Escape(u.UploadID, false),
+		}); err != nil || reply.Status != 204 {
 			t.Fatalf("abort %s: %v %v", u.Key, reply, err)
 		}
 	}

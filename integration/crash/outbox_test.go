@@ -52,8 +52,9 @@ func TestKillKeepsNotifications(t *testing.T) {
 		reply, err := target.Do(&wire.Request{Method: "PUT", Path: path, Query: query, Body: []byte(body)})
 		return err == nil && reply.Status == 200
 	}
-	if !put(targetOf(s), "notification=", "", `<NotificationConfiguration><QueueConfiguration><Id>q</Id><Queue>arn:aureole:webhook:::hook</Queue>`+
-		`<Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`) {
+	if !put(targetOf(s), "notification=", "",
+		`<NotificationConfiguration><QueueConfiguration><Id>q</Id><Queue>arn:aureole:webhook:::hook</Queue>`+
+			`<Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`) {
 		t.Fatal("the bucket refused the notification configuration")
 	}
 	var acknowledged []string

@@ -25,7 +25,10 @@ func fill(t *testing.T, s *harness.Server, count int) *library {
 	w := newWriter(0, 7, l.target)
 	for i := range count {
 		name := fmt.Sprintf("lib/%03d", i)
-		c := content{exists: true, seed: uint64(1000 + i), size: []int{100, 20 << 10, 100 << 10, 700 << 10, 65536, 65537, 2 << 20}[i%7] + i}
+		c := content{
+			exists: true, seed: uint64(1000 + i),
+			size: []int{100, 20 << 10, 100 << 10, 700 << 10, 65536, 65537, 2 << 20}[i%7] + i,
+		}
 		var err error
 		if i%10 == 9 {
 			w.rng = rand.New(rand.NewPCG(1, uint64(i)))

@@ -100,7 +100,9 @@ func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rn
 			case 1:
 				ranged, last = fmt.Sprintf("bytes=-%d", len(want)-first), len(want)-1
 			}
-			reply, err := c.Do(&wire.Request{Method: "GET", Path: path(name), Headers: []wire.Field{{Name: "Range", Value: ranged}}})
+			reply, err := c.Do(&wire.Request{
+				Method: "GET", Path: path(name), Headers: []wire.Field{{Name: "Range", Value: ranged}},
+			})
 			if err != nil || reply.Status != 206 || !bytes.Equal(reply.Body, want[first:last+1]) {
 				t.Errorf("GET %s %s: got %v, %v; want 206 with the bytes of the range", name, ranged, reply, err)
 				return
@@ -128,8 +130,10 @@ func TestDamageTruncatesTheResponse(t *testing.T) {
 			t.Fatalf("the block was found %d times", hurt)
 		}
 		a := get(t, target, "hurt", "")
-		if a.status != 200 || a.announced != size || len(a.body) != bad || !bytes.Equal(a.body, body[:bad]) || !errors.Is(a.err, io.ErrUnexpectedEOF) {
-			t.Errorf("the whole: status %d, %d of %d bytes, right %t, %v", a.status, len(a.body), a.announced, bytes.HasPrefix(body, a.body), a.err)
+		if a.status != 200 || a.announced != size || len(a.body) != bad || !bytes.Equal(a.body, body[:bad]) ||
+			!errors.Is(a.err, io.ErrUnexpectedEOF) {
+			t.Errorf("the whole: status %d, %d of %d bytes, right %t, %v", a.status, len(a.body), a.announced,
+				bytes.HasPrefix(body, a.body), a.err)
 		}
 		for _, r := range []struct{ first, last, want int }{
 			{0, bad - 1, bad}, {bad + 64<<10, size - 1, size - bad - 64<<10}, // ranges outside the damage
@@ -137,19 +141,25 @@ func TestDamageTruncatesTheResponse(t *testing.T) {
 		} {
 			a := get(t, target, "hurt", fmt.Sprintf("bytes=%d-%d", r.first, r.last))
 			whole := r.want == r.last-r.first+1
-			if !bytes.Equal(a.body, body[r.first:r.first+r.want]) || whole != (a.err == nil) || whole && a.status != 206 {
-				t.Errorf("%d to %d: status %d, %d bytes, want %d, %v", r.first, r.last, a.status, len(a.body), r.want, a.err)
+			if !bytes.Equal(a.body, body[r.first:r.first+r.want]) || whole != (a.err == nil) ||
+				whole && a.status != 206 {
+				t.Errorf("%d to %d: status %d, %d bytes, want %d, %v", r.first, r.last, a.status, len(a.body), r.want,
+					a.err)
 			}
 		}
 		// A range that begins in the damaged block has no response to truncate yet, so it gets an ordinary S3 error.
 		for _, ranged := range []string{fmt.Sprintf("bytes=%d-%d", bad+5, bad+10), fmt.Sprintf("bytes=%d-", bad+5)} {
-			reply, err := target.Do(&wire.Request{Method: "GET", Path: path("hurt"), Headers: []wire.Field{{Name: "Range", Value: ranged}}})
-			if err != nil || reply.Status != 500 || reply.Code() != "InternalError" || reply.Closed || reply.Header.Get("Content-Range") != "" {
+			reply, err := target.Do(&wire.Request{
+				Method: "GET", Path: path("hurt"), Headers: []wire.Field{{Name: "Range", Value: ranged}},
+			})
+			if err != nil || reply.Status != 500 || reply.Code() != "InternalError" || reply.Closed ||
+				reply.Header.Get("Content-Range") != "" {
 				t.Errorf("GET %s: got %v, %v; want 500 InternalError on an open connection", ranged, reply, err)
 			}
 		}
 		// The log line is written after the response.
-		want := regexp.MustCompile(fmt.Sprintf(`level=ERROR msg=request .*status=200 .*out=%d .*key=hurt .*cut=true .*corrupt`, bad))
+		want := regexp.MustCompile(
+			fmt.Sprintf(`level=ERROR msg=request .*status=200 .*out=%d .*key=hurt .*cut=true .*corrupt`, bad))
 		within(t, 60*time.Second, "the log tells of the damage and of the bytes sent", func() (bool, any) {
 			log := s.LogTail(1 << 20)
 			return want.MatchString(log), log
@@ -280,8 +290,8 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 	collected(t, s, 0)
 }
 
-// TestAbandonedResponsesLeakNothing checks that a client which disconnects during a response leaves behind no connection,
-// goroutine or reference to the object.
+// TestAbandonedResponsesLeakNothing checks that a client which disconnects during a response leaves behind no
+// connection, goroutine or reference to the object.
 func TestAbandonedResponsesLeakNothing(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Args = []string{"--delete-grace", "1ms"}
@@ -307,10 +317,11 @@ func TestAbandonedResponsesLeakNothing(t *testing.T) {
 			conn.Close()
 		}
 		const slack = 8 // the store's background work varies
-		within(t, 60*time.Second, fmt.Sprintf("%d open files and %d goroutines, as before", files, goroutines), func() (bool, any) {
-			f, g := usedBy(t, s)
-			return f <= files+slack && g <= goroutines+slack, []int{f, g}
-		})
+		within(t, 60*time.Second, fmt.Sprintf("%d open files and %d goroutines, as before", files, goroutines),
+			func() (bool, any) {
+				f, g := usedBy(t, s)
+				return f <= files+slack && g <= goroutines+slack, []int{f, g}
+			})
 		remove(t, target, "big")
 		collected(t, s, 0)
 	})

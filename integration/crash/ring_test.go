@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestAddingAndRemovingDevicesLosesNothing adds, drains, fails and removes devices under readers and writers. No data is lost or wrong at
-// any moment, and afterwards every object has all its replicas on the remaining devices.
+// TestAddingAndRemovingDevicesLosesNothing adds, drains, fails and removes devices under readers and writers. No data
+// is lost or wrong at any moment, and afterwards every object has all its replicas on the remaining devices.
 func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	start := seed(t)
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2})
@@ -66,7 +66,9 @@ func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	run("ring", "add", added)
-	settle("added a fourth device", func(r harness.Ring) bool { return len(r.Devices) == 4 && r.PendingMoves == 0 && r.Devices[3].Blobs > 0 })
+	settle("added a fourth device", func(r harness.Ring) bool {
+		return len(r.Devices) == 4 && r.PendingMoves == 0 && r.Devices[3].Blobs > 0
+	})
 	run("ring", "drain", "2")
 	settle("drained the second", func(r harness.Ring) bool { return r.Devices[1].Removable })
 	run("ring", "remove", "2")
@@ -78,7 +80,9 @@ func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	default:
 	}
 	run("ring", "fail", "3")
-	settle("wrote the third off", func(r harness.Ring) bool { return len(r.Devices) == 3 && r.PendingMoves == 0 && r.PendingCopies == 0 })
+	settle("wrote the third off", func(r harness.Ring) bool {
+		return len(r.Devices) == 3 && r.PendingMoves == 0 && r.PendingCopies == 0
+	})
 
 	if passes, err := stopReaders(); err != nil {
 		t.Errorf("after %d passes: %v", passes, err)

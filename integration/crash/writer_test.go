@@ -23,7 +23,10 @@ type writer struct {
 }
 
 func newWriter(id int, seed uint64, t wire.Target) *writer {
-	w := &writer{id: id, rng: rand.New(rand.NewPCG(seed, uint64(id))), client: &wire.Client{Target: t}, keys: map[string]*state{}}
+	w := &writer{
+		id: id, rng: rand.New(rand.NewPCG(seed, uint64(id))), client: &wire.Client{Target: t},
+		keys: map[string]*state{},
+	}
 	for i := range 10 {
 		name := fmt.Sprintf("w%02d/%s%d", id, []string{"", "deep/er/", "sp ace+"}[i%3], i)
 		w.names = append(w.names, name)
@@ -82,7 +85,9 @@ func (w *writer) step() error {
 		// A copy is a single upload whatever its source was.
 		fresh = content{exists: true, seed: src.acked.seed, size: src.acked.size}
 		var reply *wire.Reply
-		reply, err = w.do(&wire.Request{Method: "PUT", Path: path(name), Headers: []wire.Field{{Name: "X-Amz-Copy-Source", Value: path(from)}}}, 200)
+		reply, err = w.do(&wire.Request{
+			Method: "PUT", Path: path(name), Headers: []wire.Field{{Name: "X-Amz-Copy-Source", Value: path(from)}},
+		}, 200)
 		if err == nil && !bytes.Contains(reply.Body, []byte(fresh.etag())) {
 			return fmt.Errorf("copy of %s: %s", from, reply.Body)
 		}
@@ -117,14 +122,20 @@ func (w *writer) multipart(name string, c content) (content, error) {
 	id, _, _ := strings.Cut(rest, "</UploadId>")
 	list := "<CompleteMultipartUpload>"
 	for i, n := range c.parts {
-		reply, err := w.do(&wire.Request{Method: "PUT", Path: path(name), Query: fmt.Sprintf("partNumber=%d&uploadId=%s", i+1, wire.Escape(id, false)), Body: body[:n]}, 200)
+		reply, err := w.do(&wire.Request{
+			Method: "PUT", Path: path(name),
+			Query: fmt.Sprintf("partNumber=%d&uploadId=%s", i+1, wire.Escape(id, false)), Body: body[:n],
+		}, 200)
 		if err != nil {
 			return c, unchanged(err)
 		}
 		body = body[n:]
 		list += fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, reply.Header.Get("ETag"))
 	}
-	_, err = w.do(&wire.Request{Method: "POST", Path: path(name), Query: "uploadId=" + wire.Escape(id, false), Body: []byte(list + "</CompleteMultipartUpload>")}, 200)
+	_, err = w.do(&wire.Request{
+		Method: "POST", Path: path(name), Query: "uploadId=" + wire.Escape(id, false),
+		Body: []byte(list + "</CompleteMultipartUpload>"),
+	}, 200)
 	return c, err
 }
 
@@ -155,7 +166,8 @@ func (w *writer) hold(name string, reply *wire.Reply) error {
 	default:
 		return fmt.Errorf("GET %s: %d %s", name, reply.Status, reply.Body)
 	}
-	if err := w.keys[name].settle(reply.Status == 200, reply.Body, strings.Trim(reply.Header.Get("ETag"), `"`)); err != nil {
+	if err := w.keys[name].settle(reply.Status == 200, reply.Body,
+		strings.Trim(reply.Header.Get("ETag"), `"`)); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil

@@ -28,7 +28,12 @@ const blockSize = 512 << 10
 type direct struct{ *ebs.Client }
 
 func directOf(s *harness.Server, access, secret string) direct {
-	return direct{ebs.New(ebs.Options{Region: s.Region, BaseEndpoint: &s.Endpoint, Credentials: credentials.NewStaticCredentialsProvider(access, secret, "")})}
+	return direct{
+		ebs.New(ebs.Options{
+			Region: s.Region, BaseEndpoint: &s.Endpoint,
+			Credentials: credentials.NewStaticCredentialsProvider(access, secret, ""),
+		}),
+	}
 }
 
 func checksum(data []byte) *string {
@@ -38,8 +43,8 @@ func checksum(data []byte) *string {
 
 func blockOf(id *string, index int32, fill byte) *ebs.PutSnapshotBlockInput {
 	data := bytes.Repeat([]byte{fill}, blockSize)
-	return &ebs.PutSnapshotBlockInput{SnapshotId: id, BlockIndex: &index, BlockData: bytes.NewReader(data), DataLength: aws.Int32(blockSize),
-		Checksum: checksum(data), ChecksumAlgorithm: "SHA256"}
+	return &ebs.PutSnapshotBlockInput{SnapshotId: id, BlockIndex: &index, BlockData: bytes.NewReader(data),
+		DataLength: aws.Int32(blockSize), Checksum: checksum(data), ChecksumAlgorithm: "SHA256"}
 }
 
 // write creates a snapshot in which each given block is filled with one byte value.
@@ -56,14 +61,17 @@ func (d direct) write(t *testing.T, in ebs.StartSnapshotInput, blocks map[int32]
 		g.Go(func() error { return errorOf(d.PutSnapshotBlock(t.Context(), put)) })
 	}
 	testutil.MustGet(id, g.Wait())(t)
-	testutil.MustGet(d.CompleteSnapshot(t.Context(), &ebs.CompleteSnapshotInput{SnapshotId: id, ChangedBlocksCount: new(int32(len(blocks))),
-		Checksum: checksum(sums), ChecksumAlgorithm: "SHA256", ChecksumAggregationMethod: "LINEAR"}))(t)
+	testutil.MustGet(d.CompleteSnapshot(t.Context(),
+		&ebs.CompleteSnapshotInput{SnapshotId: id, ChangedBlocksCount: new(int32(len(blocks))),
+			Checksum: checksum(sums), ChecksumAlgorithm: "SHA256", ChecksumAggregationMethod: "LINEAR"}))(t)
 	return id
 }
 
 func (d direct) fill(t *testing.T, id *string, index *int32, token *string) byte {
 	t.Helper()
-	out := testutil.MustGet(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: id, BlockIndex: index, BlockToken: token}))(t)
+	out := testutil.MustGet(
+		d.GetSnapshotBlock(t.Context(),
+			&ebs.GetSnapshotBlockInput{SnapshotId: id, BlockIndex: index, BlockToken: token}))(t)
 	defer out.BlockData.Close()
 	data := testutil.MustGet(io.ReadAll(out.BlockData))(t)
 	if *out.Checksum != *checksum(data) || *out.DataLength != blockSize || bytes.Count(data, data[:1]) != blockSize {
@@ -75,7 +83,8 @@ func (d direct) fill(t *testing.T, id *string, index *int32, token *string) byte
 func (d direct) read(t *testing.T, id *string) map[int32]byte {
 	t.Helper()
 	all := map[int32]byte{}
-	for pages := ebs.NewListSnapshotBlocksPaginator(d, &ebs.ListSnapshotBlocksInput{SnapshotId: id, MaxResults: aws.Int32(100)}); pages.HasMorePages(); {
+	for pages := ebs.NewListSnapshotBlocksPaginator(d,
+		&ebs.ListSnapshotBlocksInput{SnapshotId: id, MaxResults: aws.Int32(100)}); pages.HasMorePages(); {
 		for _, b := range testutil.MustGet(pages.NextPage(t.Context()))(t).Blocks {
 			all[*b.BlockIndex] = d.fill(t, id, b.BlockIndex, b.BlockToken)
 		}
@@ -96,26 +105,31 @@ func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 	first := d.write(t, ebs.StartSnapshotInput{}, want)
 	change := map[int32]byte{0: 0, 20: 9, 2047: 8}
 	second := d.write(t, ebs.StartSnapshotInput{ParentSnapshotId: first}, change)
-	sealed := d.write(t, ebs.StartSnapshotInput{Encrypted: aws.Bool(true), ClientToken: aws.String("once")}, map[int32]byte{5: 5})
+	sealed := d.write(t, ebs.StartSnapshotInput{Encrypted: aws.Bool(true), ClientToken: aws.String("once")},
+		map[int32]byte{5: 5})
 	c.Kill()
 	testutil.MustGet(c, c.Start())(t)
 
 	got := map[int32]byte{}
-	for _, b := range testutil.MustGet(d.ListChangedBlocks(ctx, &ebs.ListChangedBlocksInput{FirstSnapshotId: first, SecondSnapshotId: second}))(t).ChangedBlocks {
+	for _, b := range testutil.MustGet(
+		d.ListChangedBlocks(ctx,
+			&ebs.ListChangedBlocksInput{FirstSnapshotId: first, SecondSnapshotId: second}))(t).ChangedBlocks {
 		got[*b.BlockIndex] = d.fill(t, second, b.BlockIndex, b.SecondBlockToken)
 	}
 	if !maps.Equal(got, change) {
 		t.Errorf("changed are %v, want %v", got, change)
 	}
 	testutil.MustGet(c.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: first}))(t)
-	v := testutil.MustGet(c.CreateVolume(ctx, &ec2.CreateVolumeInput{SnapshotId: second, AvailabilityZone: new(c.Region + "a")}))(t).VolumeId
+	v := testutil.MustGet(c.CreateVolume(ctx,
+		&ec2.CreateVolumeInput{SnapshotId: second, AvailabilityZone: new(c.Region + "a")}))(t).VolumeId
 	c.awaitVolume(t, *v, "available")
 	third := testutil.MustGet(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
 	c.awaitSnapshot(t, *third)
 
 	const secret = "secretsecretsecretsecret0"
 	open := testutil.MustGet(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t)
-	testutil.MustGet(c.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000", "--secret-key", secret))(t)
+	testutil.MustGet(
+		c.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000", "--secret-key", secret))(t)
 	testutil.MustGet(c.CreateUser(*open.OwnerId, "nobody", "AKIANOBODY0000000", secret))(t)
 	eve, nobody := directOf(c.Server, "AKIAEVE0000000000", secret), directOf(c.Server, "AKIANOBODY0000000", secret)
 	wrong := blockOf(open.SnapshotId, 0, 1)
@@ -125,26 +139,36 @@ func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 			errorOf(d.PutSnapshotBlock(ctx, wrong)),
 			errorOf(d.PutSnapshotBlock(ctx, blockOf(open.SnapshotId, 2048, 1))),
 			errorOf(d.PutSnapshotBlock(ctx, blockOf(second, 0, 1))),
-			errorOf(d.CompleteSnapshot(ctx, &ebs.CompleteSnapshotInput{SnapshotId: open.SnapshotId, ChangedBlocksCount: aws.Int32(1)})),
-			errorOf(d.CompleteSnapshot(ctx, &ebs.CompleteSnapshotInput{SnapshotId: open.SnapshotId, ChangedBlocksCount: aws.Int32(0),
-				Checksum: checksum([]byte("x")), ChecksumAlgorithm: "SHA256", ChecksumAggregationMethod: "LINEAR"})),
+			errorOf(d.CompleteSnapshot(ctx, &ebs.CompleteSnapshotInput{
+				SnapshotId: open.SnapshotId, ChangedBlocksCount: aws.Int32(1),
+			})),
+			errorOf(d.CompleteSnapshot(ctx,
+				&ebs.CompleteSnapshotInput{SnapshotId: open.SnapshotId, ChangedBlocksCount: aws.Int32(0),
+					Checksum: checksum([]byte("x")), ChecksumAlgorithm: "SHA256",
+					ChecksumAggregationMethod: "LINEAR"})),
 			errorOf(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(65537)})),
 			errorOf(d.ListSnapshotBlocks(ctx, &ebs.ListSnapshotBlocksInput{SnapshotId: open.SnapshotId})),
-			errorOf(d.ListSnapshotBlocks(ctx, &ebs.ListSnapshotBlocksInput{SnapshotId: second, NextToken: aws.String("AAAA")})),
-			errorOf(d.ListChangedBlocks(ctx, &ebs.ListChangedBlocksInput{FirstSnapshotId: sealed, SecondSnapshotId: second})),
-			errorOf(d.GetSnapshotBlock(ctx, &ebs.GetSnapshotBlockInput{SnapshotId: second, BlockIndex: aws.Int32(20), BlockToken: aws.String("AAAA")})),
+			errorOf(d.ListSnapshotBlocks(ctx,
+				&ebs.ListSnapshotBlocksInput{SnapshotId: second, NextToken: aws.String("AAAA")})),
+			errorOf(d.ListChangedBlocks(ctx,
+				&ebs.ListChangedBlocksInput{FirstSnapshotId: sealed, SecondSnapshotId: second})),
+			errorOf(d.GetSnapshotBlock(ctx, &ebs.GetSnapshotBlockInput{
+				SnapshotId: second, BlockIndex: aws.Int32(20), BlockToken: aws.String("AAAA"),
+			})),
 		},
 		"ResourceNotFoundException": {
 			errorOf(d.ListSnapshotBlocks(ctx, &ebs.ListSnapshotBlocksInput{SnapshotId: first})),
 			errorOf(eve.ListSnapshotBlocks(ctx, &ebs.ListSnapshotBlocksInput{SnapshotId: second})),
-			errorOf(eve.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1), ParentSnapshotId: second})),
+			errorOf(
+				eve.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1), ParentSnapshotId: second})),
 			errorOf(eve.PutSnapshotBlock(ctx, blockOf(open.SnapshotId, 0, 1))),
 		},
 		"AccessDeniedException": {
 			errorOf(nobody.ListSnapshotBlocks(ctx, &ebs.ListSnapshotBlocksInput{SnapshotId: second})),
 			errorOf(nobody.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)})),
 		},
-		"ConflictException": {errorOf(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(2), ClientToken: aws.String("once")}))},
+		"ConflictException": {errorOf(
+			d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(2), ClientToken: aws.String("once")}))},
 	} {
 		for n, err := range all {
 			if code(err) != want {

@@ -36,7 +36,8 @@ func newDaemons(t *testing.T) *daemons {
 		}
 	}
 	for name, conf := range map[string]string{
-		"libvirtd.conf": "auth_unix_rw = \"none\"\nunix_sock_rw_perms = \"0700\"\n", "virtlogd.conf": "", "qemu.conf": "",
+		"libvirtd.conf": "auth_unix_rw = \"none\"\nunix_sock_rw_perms = \"0700\"\n", "virtlogd.conf": "",
+		"qemu.conf": "",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, "etc", name), []byte(conf), 0o644); err != nil {
 			t.Fatal(err)
@@ -58,7 +59,8 @@ func (d *daemons) run(t *testing.T, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	const enter = `mount --bind $0/run /run/libvirt && mount --bind $0/lib /var/lib/libvirt && mount --bind $0/etc /etc/libvirt &&
 mount --bind $0/log /var/log/libvirt && exec "$@"`
-	cmd := exec.Command("unshare", append([]string{"--mount", "--propagation", "private", "sh", "-c", enter, d.dir, name}, args...)...)
+	cmd := exec.Command("unshare",
+		append([]string{"--mount", "--propagation", "private", "sh", "-c", enter, d.dir, name}, args...)...)
 	log, err := os.OpenFile(filepath.Join(d.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		t.Fatal(err)

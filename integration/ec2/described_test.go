@@ -25,7 +25,9 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 	}
 	one := c.describe(t, ids[0])
 	card := one.NetworkInterfaces[0].NetworkInterfaceId
-	group, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: aws.String("other"), Description: aws.String("other")})
+	group, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
+		GroupName: aws.String("other"), Description: aws.String("other"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,32 +47,42 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 			return err
 		}},
 		{"another value of it", func() error {
-			_, err := c.CreateTags(ctx, &ec2.CreateTagsInput{Resources: ids[:1], Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("w")}}})
+			_, err := c.CreateTags(ctx, &ec2.CreateTagsInput{
+				Resources: ids[:1], Tags: []types.Tag{{Key: aws.String("k"), Value: aws.String("w")}},
+			})
 			return err
 		}},
 		{"no tag", func() error {
-			_, err := c.DeleteTags(ctx, &ec2.DeleteTagsInput{Resources: ids[:1], Tags: []types.Tag{{Key: aws.String("k")}}})
+			_, err := c.DeleteTags(ctx, &ec2.DeleteTagsInput{
+				Resources: ids[:1], Tags: []types.Tag{{Key: aws.String("k")}},
+			})
 			return err
 		}},
 		{"groups", func() error {
-			_, err := c.ModifyInstanceAttribute(ctx, &ec2.ModifyInstanceAttributeInput{InstanceId: &ids[0], Groups: []string{*group.GroupId}})
+			_, err := c.ModifyInstanceAttribute(ctx,
+				&ec2.ModifyInstanceAttributeInput{InstanceId: &ids[0], Groups: []string{*group.GroupId}})
 			return err
 		}},
 		{"the description of an interface", func() error {
-			_, err := c.ModifyNetworkInterfaceAttribute(ctx, &ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card,
-				Description: &types.AttributeValue{Value: aws.String("first")}})
+			_, err := c.ModifyNetworkInterfaceAttribute(ctx,
+				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card,
+					Description: &types.AttributeValue{Value: aws.String("first")}})
 			return err
 		}},
 		{"no check of the source", func() error {
-			_, err := c.ModifyNetworkInterfaceAttribute(ctx, &ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card, SourceDestCheck: no})
+			_, err := c.ModifyNetworkInterfaceAttribute(ctx,
+				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card, SourceDestCheck: no})
 			return err
 		}},
 		{"a second address", func() error {
-			_, err := c.AssignPrivateIpAddresses(ctx, &ec2.AssignPrivateIpAddressesInput{NetworkInterfaceId: card, SecondaryPrivateIpAddressCount: aws.Int32(1)})
+			_, err := c.AssignPrivateIpAddresses(ctx, &ec2.AssignPrivateIpAddressesInput{
+				NetworkInterfaceId: card, SecondaryPrivateIpAddressCount: aws.Int32(1),
+			})
 			return err
 		}},
 		{"an elastic address", func() error {
-			_, err := c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: address.AllocationId, InstanceId: &ids[0]})
+			_, err := c.AssociateAddress(ctx,
+				&ec2.AssociateAddressInput{AllocationId: address.AllocationId, InstanceId: &ids[0]})
 			return err
 		}},
 		{"no names in the VPC", func() error {
@@ -78,7 +90,8 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 			return err
 		}},
 		{"metadata options", func() error {
-			_, err := c.ModifyInstanceMetadataOptions(ctx, &ec2.ModifyInstanceMetadataOptionsInput{InstanceId: &ids[0], HttpPutResponseHopLimit: aws.Int32(7)})
+			_, err := c.ModifyInstanceMetadataOptions(ctx,
+				&ec2.ModifyInstanceMetadataOptionsInput{InstanceId: &ids[0], HttpPutResponseHopLimit: aws.Int32(7)})
 			return err
 		}},
 		{"monitoring", func() error {
@@ -132,7 +145,8 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 		}
 		before = all()
 		if !reflect.DeepEqual(before, after) {
-			t.Errorf("after %s the server says\n%s\nand when it is started again\n%s", change.what, dump(after), dump(before))
+			t.Errorf("after %s the server says\n%s\nand when it is started again\n%s", change.what, dump(after),
+				dump(before))
 		}
 	}
 	c.terminateAll(t)

@@ -26,16 +26,18 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var allStages = flag.Bool("disk.stages", false, "TestVolumeActionsSurviveServerKills kills at every stage of each action, not only at the first")
+var allStages = flag.Bool("disk.stages", false,
+	"TestVolumeActionsSurviveServerKills kills at every stage of each action, not only at the first")
 
 // usage is what the bucket of images and chunks holds.
 type usage struct{ UsedObjects, UsedBytes int64 }
 
 func (c *cloud) stored(t *testing.T) (u usage) {
 	t.Helper()
-	admin := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", filepath.Join(c.Data[0], "admin.sock"))
-	}}}
+	admin := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(context.Context, string, string) (net.Conn, error) {
+			return net.Dial("unix", filepath.Join(c.Data[0], "admin.sock"))
+		}}}
 	response := testutil.MustGet(admin.Get("http://localhost/admin/v1/quotas?bucket=aureole-images"))(t)
 	defer response.Body.Close()
 	if err := json.NewDecoder(response.Body).Decode(&u); err != nil || response.StatusCode != http.StatusOK {
@@ -72,9 +74,11 @@ func (l *diskLife) live() {
 	v := l.create(ec2.CreateVolumeInput{Size: aws.Int32(1)})
 	l.attachAt(v, moments("attach", procAttach, acknowledged)...)
 	l.do(t, fmt.Sprintf("dd if=/dev/urandom of=%s bs=512k count=%d iflag=fullblock conv=fsync", node(v), lifeBlocks))
-	first := l.snapshotAt("snapshot", v, l.content(v), moments("freeze", procFreeze, l.file(v+".1.*"), l.chunks(1), l.chunks(33), l.chunks(lifeBlocks))...)
+	first := l.snapshotAt("snapshot", v, l.content(v),
+		moments("freeze", procFreeze, l.file(v+".1.*"), l.chunks(1), l.chunks(33), l.chunks(lifeBlocks))...)
 	l.writeRandom(t, v, 4)
-	second := l.snapshotAt("increment", v, l.content(v), moments("merge", procMerge, acknowledged, l.file(v+".2.qcow2"), l.chunks(1), l.noFile(v+".1.*"))...)
+	second := l.snapshotAt("increment", v, l.content(v),
+		moments("merge", procMerge, acknowledged, l.file(v+".2.qcow2"), l.chunks(1), l.noFile(v+".1.*"))...)
 	l.modify(v, 2, moments("resize", procResize, moments("limit", procLimit, acknowledged)...)...)
 	l.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(2<<30))
 	if xml := l.xml(); !strings.Contains(xml, "<total_iops_sec>3000<") {
@@ -88,11 +92,14 @@ func (l *diskLife) live() {
 	}
 	l.detachAt(v, append(fromGuest, moments("detach from the definition", procDetach)...)...)
 	l.modify(v, 3, acknowledged)
-	last := l.snapshotAt("detached snapshot", v, want, l.file(v+".3.*"), l.file(v+".3.qcow2"), acknowledged, l.chunks(1), l.chunks(3), l.noFile(v+".2.*"))
+	last := l.snapshotAt("detached snapshot", v, want, l.file(v+".3.*"), l.file(v+".3.qcow2"), acknowledged,
+		l.chunks(1), l.chunks(3), l.noFile(v+".2.*"))
 	l.remove(v, l.noFile(v+".3.*"), acknowledged, l.noFile(v+".*"))
 
 	l.kill("copy", func() error {
-		return errorOf(l.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &last, SourceRegion: &l.Region, Encrypted: new(true), Description: new("copy")}, once))
+		return errorOf(l.CopySnapshot(ctx, &ec2.CopySnapshotInput{
+			SourceSnapshotId: &last, SourceRegion: &l.Region, Encrypted: new(true), Description: new("copy"),
+		}, once))
 	}, l.chunks(33), acknowledged, l.chunks(1), l.chunks(32), l.chunks(lifeBlocks))
 	copied := l.completed("copy", want)
 	l.removeSnapshot(first)
@@ -113,7 +120,8 @@ func (l *diskLife) live() {
 	l.awaitChunks(empty.UsedObjects)
 	l.noLeaks(t)
 	l.noKey(t, v)
-	if xml := l.xml() + l.xml("--inactive"); strings.Count(xml, "<disk ") != 2 || strings.Contains(xml, "protocol='nbd'") {
+	if xml := l.xml() + l.xml("--inactive"); strings.Count(xml, "<disk ") != 2 ||
+		strings.Contains(xml, "protocol='nbd'") {
 		t.Errorf("the VM has more than its root volume: %s", xml)
 	}
 }
@@ -127,22 +135,29 @@ var acknowledged = stage{name: "acknowledged"}
 // moments returns the stages of a call to libvirt, followed by the stages in more.
 func moments(name string, proc uint32, more ...stage) []stage {
 	return append([]stage{
-		{name: "during " + name, proc: proc, when: during}, {name: "before " + name, proc: proc, when: before}, {name: "after " + name, proc: proc, when: after},
+		{name: "during " + name, proc: proc, when: during}, {name: "before " + name, proc: proc, when: before},
+		{name: "after " + name, proc: proc, when: after},
 	}, more...)
 }
 
 func (l *diskLife) file(pattern string) stage {
-	return stage{name: pattern + " is there", seen: func(c *cloud) bool { return c.files(l.t, "volumes/"+pattern) != nil }}
+	return stage{
+		name: pattern + " is there", seen: func(c *cloud) bool { return c.files(l.t, "volumes/"+pattern) != nil },
+	}
 }
 
 func (l *diskLife) noFile(pattern string) stage {
-	return stage{name: pattern + " is gone", seen: func(c *cloud) bool { return c.files(l.t, "volumes/"+pattern) == nil }}
+	return stage{
+		name: pattern + " is gone", seen: func(c *cloud) bool { return c.files(l.t, "volumes/"+pattern) == nil },
+	}
 }
 
 // chunks is the stage at which there are n chunks more than now, or fewer if n is negative.
 func (l *diskLife) chunks(n int64) stage {
 	now := l.stored(l.t).UsedObjects
-	return stage{name: fmt.Sprintf("%+d chunks", n), seen: func(c *cloud) bool { return (c.stored(l.t).UsedObjects-now)/n >= 1 }}
+	return stage{
+		name: fmt.Sprintf("%+d chunks", n), seen: func(c *cloud) bool { return (c.stored(l.t).UsedObjects-now)/n >= 1 },
+	}
 }
 
 func (l *diskLife) awaitChunks(n int64) {
@@ -206,7 +221,8 @@ func (l *diskLife) create(in ec2.CreateVolumeInput) string {
 
 func (l *diskLife) attachAt(v string, stages ...stage) {
 	l.kill("attach", func() error {
-		return errorOf(l.AttachVolume(l.t.Context(), &ec2.AttachVolumeInput{VolumeId: &v, InstanceId: &l.id, Device: new("/dev/sdf")}, once))
+		return errorOf(l.AttachVolume(l.t.Context(),
+			&ec2.AttachVolumeInput{VolumeId: &v, InstanceId: &l.id, Device: new("/dev/sdf")}, once))
 	}, stages...)
 	l.awaitVolume(l.t, v, "attached")
 	l.awaitOutput(l.t, "[ -b "+node(v)+" ] && echo there", "there")
@@ -222,7 +238,9 @@ func (l *diskLife) detachAt(v string, stages ...stage) {
 
 func (l *diskLife) modify(v string, size int32, stages ...stage) {
 	l.kill("modify", func() error {
-		return errorOf(l.ModifyVolume(l.t.Context(), &ec2.ModifyVolumeInput{VolumeId: &v, Size: &size, VolumeType: "gp3", Iops: aws.Int32(3000)}, once))
+		return errorOf(l.ModifyVolume(l.t.Context(), &ec2.ModifyVolumeInput{
+			VolumeId: &v, Size: &size, VolumeType: "gp3", Iops: aws.Int32(3000),
+		}, once))
 	}, stages...)
 	l.awaitModified(l.t, v)
 }
@@ -242,7 +260,8 @@ func (l *diskLife) removeSnapshot(id string, stages ...stage) {
 
 func (l *diskLife) snapshotAt(name, v, want string, stages ...stage) string {
 	l.kill(name, func() error {
-		return errorOf(l.CreateSnapshot(l.t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v, Description: &name}, once))
+		return errorOf(
+			l.CreateSnapshot(l.t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v, Description: &name}, once))
 	}, stages...)
 	id := l.completed(name, want)
 	becomes(l.t, "the number of layers", "2", func() string { return fmt.Sprint(len(l.files(l.t, "volumes/"+v+".*"))) })
@@ -251,7 +270,8 @@ func (l *diskLife) snapshotAt(name, v, want string, stages ...stage) string {
 
 // content returns the hash of what the guest reads from a volume.
 func (l *diskLife) content(v string) string {
-	return l.do(l.t, fmt.Sprintf("set -o pipefail; dd if=%s bs=512k count=%d iflag=direct 2>/dev/null | md5sum", node(v), lifeBlocks))
+	return l.do(l.t, fmt.Sprintf("set -o pipefail; dd if=%s bs=512k count=%d iflag=direct 2>/dev/null | md5sum",
+		node(v), lifeBlocks))
 }
 
 // completed waits for the snapshot with a description, compares its content, and returns its id.
@@ -263,8 +283,11 @@ func (l *diskLife) completed(description, want string) (id string) {
 		}
 	}
 	l.awaitSnapshot(t, id)
-	for _, b := range testutil.MustGet(d.ListSnapshotBlocks(t.Context(), &ebs.ListSnapshotBlocksInput{SnapshotId: &id}))(t).Blocks {
-		data := testutil.MustGet(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: &id, BlockIndex: b.BlockIndex, BlockToken: b.BlockToken}))(t).BlockData
+	for _, b := range testutil.MustGet(
+		d.ListSnapshotBlocks(t.Context(), &ebs.ListSnapshotBlocksInput{SnapshotId: &id}))(t).Blocks {
+		data := testutil.MustGet(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{
+			SnapshotId: &id, BlockIndex: b.BlockIndex, BlockToken: b.BlockToken,
+		}))(t).BlockData
 		testutil.MustGet(io.Copy(sum, data))(t)
 		testutil.MustGet(0, data.Close())(t)
 	}

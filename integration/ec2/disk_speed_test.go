@@ -29,21 +29,25 @@ var (
 // test.
 func TestDiskSpeed(t *testing.T) {
 	m, program := guests(t).launchVM(t), filepath.Join(t.TempDir(), "diskload")
-	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program, "./testdata/diskload").Output())(t)
+	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program,
+		"./testdata/diskload").Output())(t)
 	upload := testutil.MustGet(m.client.NewSession())(t)
 	upload.Stdin = bytes.NewReader(testutil.MustGet(os.ReadFile(program))(t))
 	testutil.MustGet(upload.Output("cat >/bin/diskload && chmod +x /bin/diskload"))(t)
 
 	raw := filepath.Join(m.Data[0], "machines", "raw")
 	testutil.MustGet(exec.Command("truncate", "-s", "4G", raw).Output())(t)
-	testutil.MustGet(exec.Command("virsh", "-c", m.virsh, "attach-disk", m.id, raw, "vdz", "--serial", "raw", "--subdriver", "raw").Output())(t)
+	testutil.MustGet(exec.Command("virsh", "-c", m.virsh, "attach-disk", m.id, raw, "vdz", "--serial", "raw",
+		"--subdriver", "raw").Output())(t)
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(4)})
 	fill := func(v string) { m.do(t, "diskload fill "+node(v)+" 256 1") }
 	fill("raw")
 	fill(v)
 	idle := map[string]float64{}
 	for _, uploading := range []bool{false, true} {
-		for _, load := range []string{"read %s 4 1", "read %s 4 16", "read %s 1024 1", "write %s 4 1", "write %s 4 16", "write %s 1024 1"} {
+		for _, load := range []string{
+			"read %s 4 1", "read %s 4 16", "read %s 1024 1", "write %s 4 1", "write %s 4 16", "write %s 1024 1",
+		} {
 			wait, when := func() { time.Sleep(*idleFor) }, "idle, want 0.95"
 			if uploading {
 				fill(v)
@@ -59,7 +63,8 @@ func TestDiskSpeed(t *testing.T) {
 				idle[load] = theirs
 			}
 			m.noLeaks(t) // the layers are merged
-			t.Logf("%-28s %6.0f/s, raw %6.0f/s: %.2f (%s)", fmt.Sprintf(load, "(KiB, depth)"), ours, theirs, ours/theirs, when)
+			t.Logf("%-28s %6.0f/s, raw %6.0f/s: %.2f (%s)", fmt.Sprintf(load, "(KiB, depth)"), ours, theirs,
+				ours/theirs, when)
 		}
 	}
 
@@ -69,13 +74,17 @@ func TestDiskSpeed(t *testing.T) {
 	m.do(t, "diskload fill "+node(v)+" 41 99")
 	after := m.snapshot(t, v)
 	m.awaitSnapshot(t, after)
-	t.Logf("1 %% changed in pieces of 1 MiB: the new chunks are %.2f %% of the volume (want 1.2)", float64(m.stored(t).UsedBytes-had)*100/(4<<30))
+	t.Logf("1 %% changed in pieces of 1 MiB: the new chunks are %.2f %% of the volume (want 1.2)",
+		float64(m.stored(t).UsedBytes-had)*100/(4<<30))
 
 	for n := range 5 {
 		m.noLeaks(t)
-		restored := m.plug(t, fmt.Sprintf("/dev/sd%c", 'g'+n), ec2.CreateVolumeInput{SnapshotId: &after, VolumeInitializationRate: aws.Int32(100)})
+		restored := m.plug(t, fmt.Sprintf("/dev/sd%c", 'g'+n), ec2.CreateVolumeInput{
+			SnapshotId: &after, VolumeInitializationRate: aws.Int32(100),
+		})
 		first := testutil.MustGet(strconv.Atoi(m.do(t, "diskload first "+node(restored)+" 3960 "+node("raw"))))(t)
-		t.Logf("first read of the last block of a volume that is %s: %v (want 50ms)", m.initialization(t, restored), time.Duration(first)*time.Microsecond)
+		t.Logf("first read of the last block of a volume that is %s: %v (want 50ms)", m.initialization(t, restored),
+			time.Duration(first)*time.Microsecond)
 		m.awaitFilled(t, restored)
 	}
 	m.stalls(t, v)
@@ -112,7 +121,8 @@ func (m *testVM) stalls(t *testing.T, v string) {
 		m.awaitSnapshot(t, snapshot)
 	}
 	slices.Sort(all)
-	t.Logf("longest write during CreateSnapshot, of %d: p50 %v, p99 %v (want 100ms)", len(all), all[len(all)/2], all[(len(all)*99-1)/100])
+	t.Logf("longest write during CreateSnapshot, of %d: p50 %v, p99 %v (want 100ms)", len(all), all[len(all)/2],
+		all[(len(all)*99-1)/100])
 }
 
 // TestManyVolumesAttachToOneGuest prints how long it takes to attach the maximum number of volumes to a running guest.

@@ -23,7 +23,8 @@ import (
 func (c *cloud) awaitImage(t *testing.T, id string) (img types.Image) {
 	t.Helper()
 	becomes(t, id, "available", func() string {
-		img = testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{id}}))(t).Images[0]
+		img = testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{id}}))(t).
+			Images[0]
 		return string(img.State)
 	})
 	return img
@@ -32,7 +33,9 @@ func (c *cloud) awaitImage(t *testing.T, id string) (img types.Image) {
 func (c *cloud) awaitModified(t *testing.T, id string) {
 	t.Helper()
 	becomes(t, "the modification of "+id, "completed", func() string {
-		out := testutil.MustGet(c.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{id}}))(t)
+		out := testutil.MustGet(
+			c.DescribeVolumesModifications(t.Context(),
+				&ec2.DescribeVolumesModificationsInput{VolumeIds: []string{id}}))(t)
 		return string(out.VolumesModifications[0].ModificationState)
 	})
 }
@@ -53,9 +56,12 @@ func (m *testVM) chain(t *testing.T, encrypted bool) {
 	m.do(t, "yes "+marker+" | head -c 9000 | dd of="+node(v)+" bs=1M seek=3 conv=fsync")
 	m.writeRandom(t, v, 0)
 	first := m.snapshot(t, v)
-	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000)})
+	m.grow(t, ec2.ModifyVolumeInput{
+		VolumeId: &v, Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000),
+	})
 	m.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(4<<30))
-	if xml := strings.Join(list("virsh", "-c", m.virsh, "dumpxml", m.id), ""); !strings.Contains(xml, "<total_iops_sec>4000<") {
+	if xml := strings.Join(list("virsh", "-c", m.virsh, "dumpxml", m.id), ""); !strings.Contains(xml,
+		"<total_iops_sec>4000<") {
 		t.Errorf("the VM has no limit: %s", xml)
 	}
 	liveSum := m.writeRandom(t, v, 4)
@@ -80,7 +86,8 @@ func (m *testVM) chain(t *testing.T, encrypted bool) {
 	last := m.snapshot(t, v)
 	testutil.MustGet(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t) // waits for the snapshot
 	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
-	copied := *testutil.MustGet(m.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &live, SourceRegion: &m.Region}))(t).SnapshotId
+	copied := *testutil.MustGet(
+		m.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &live, SourceRegion: &m.Region}))(t).SnapshotId
 	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &live}))(t)
 	m.between()
 	m.awaitVolume(t, v, "gone")
@@ -99,13 +106,15 @@ func (m *testVM) chain(t *testing.T, encrypted bool) {
 func (m *testVM) noKey(t *testing.T, v string) {
 	t.Helper()
 	for _, secret := range list("virsh", "-q", "-c", m.virsh, "secret-list") {
-		if xml := list("virsh", "-c", m.virsh, "secret-dumpxml", strings.Fields(secret)[0]); strings.Contains(strings.Join(xml, ""), serial(v)) {
+		if xml := list("virsh", "-c", m.virsh, "secret-dumpxml",
+			strings.Fields(secret)[0]); strings.Contains(strings.Join(xml, ""), serial(v)) {
 			t.Errorf("libvirt still has the key of %s", v)
 		}
 	}
 }
 
-var diskRounds = flag.Int("disk.rounds", 1, "how often TestSnapshotsRestoreTheirPointInTime goes through a volume's life with kills")
+var diskRounds = flag.Int("disk.rounds", 1,
+	"how often TestSnapshotsRestoreTheirPointInTime goes through a volume's life with kills")
 
 // A snapshot holds what its volume held at the time of the request, whatever happens later to the volume, to other
 // snapshots and to the server.
@@ -133,20 +142,30 @@ func TestCreateImage(t *testing.T) {
 	// Two file systems are under load: each number is written to the root volume after it is durable on the other
 	// volume.
 	m.do(t, "mkfs.ext4 -q "+node(v)+" && mkdir /data && mount -t ext4 "+node(v)+" /data")
-	m.do(t, "(n=0; until [ -e /tmp/stop ]; do n=$((n+1)); for f in /data/log /root/log; do echo $n >>$f; sync; done; done) </dev/null >/dev/null 2>&1 &")
+	m.do(t, "(n=0; until [ -e /tmp/stop ]; do n=$((n+1)); for f in /data/log /root/log; do echo $n >>$f; sync; done; "+
+		"done) </dev/null >/dev/null 2>&1 &")
 	m.awaitOutput(t, "grep -x 3 /root/log", "3")
-	hot := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("hot"), NoReboot: aws.Bool(true)}))(t).ImageId
+	hot := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{
+		InstanceId: &m.id, Name: aws.String("hot"), NoReboot: aws.Bool(true),
+	}))(t).ImageId
 	bootID := m.do(t, "touch /tmp/stop; echo later >/root/later; cat /proc/sys/kernel/random/boot_id")
 	cold := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("cold"),
-		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: aws.String("/dev/sdf"), NoDevice: aws.String("")}}}))(t).ImageId
+		BlockDeviceMappings: []types.BlockDeviceMapping{
+			{DeviceName: aws.String("/dev/sdf"), NoDevice: aws.String("")},
+		}}))(t).ImageId
 	m.awaitImage(t, hot)
 	m.awaitImage(t, cold)
 	m.login(t)
 	if m.do(t, "cat /proc/sys/kernel/random/boot_id") == bootID {
 		t.Error("the guest was not started again")
 	}
-	sealed := *testutil.MustGet(m.CopyImage(ctx, &ec2.CopyImageInput{SourceImageId: &cold, SourceRegion: &m.Region, Name: aws.String("sealed"), Encrypted: aws.Bool(true)}))(t).ImageId
-	gone := testutil.MustGet(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &cold, DeleteAssociatedSnapshots: aws.Bool(true)}))(t).DeleteSnapshotResults
+	sealed := *testutil.MustGet(m.CopyImage(ctx, &ec2.CopyImageInput{
+		SourceImageId: &cold, SourceRegion: &m.Region, Name: aws.String("sealed"), Encrypted: aws.Bool(true),
+	}))(t).ImageId
+	gone := testutil.MustGet(
+		m.DeregisterImage(ctx, &ec2.DeregisterImageInput{
+			ImageId: &cold, DeleteAssociatedSnapshots: aws.Bool(true),
+		}))(t).DeleteSnapshotResults
 	if len(gone) != 1 || gone[0].ReturnCode != types.SnapshotReturnCodesSuccess {
 		t.Errorf("the snapshots of the image: %+v", gone)
 	}
@@ -160,7 +179,8 @@ func TestCreateImage(t *testing.T) {
 	m.awaitVolume(t, v, "error")
 	testutil.MustGet(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
 	m.launch(t, hot)
-	if got := m.do(t, "ls /root; echo $(($(tail -1 /mnt/vol*/log) - $(tail -1 /root/log)))"); got != "log\n0" && got != "log\n1" {
+	if got := m.do(t, "ls /root; echo $(($(tail -1 /mnt/vol*/log) - $(tail -1 /root/log)))"); got != "log\n0" &&
+		got != "log\n1" {
 		t.Errorf("the volumes are not of one instant: %q", got)
 	}
 	if img := m.awaitImage(t, sealed); !*img.BlockDeviceMappings[0].Ebs.Encrypted {

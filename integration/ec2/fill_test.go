@@ -20,7 +20,10 @@ import (
 
 func (c *cloud) initialization(t *testing.T, id string) string {
 	t.Helper()
-	return *testutil.MustGet(c.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{id}}))(t).VolumeStatuses[0].VolumeStatus.Details[1].Status
+	return *testutil.MustGet(
+		c.DescribeVolumeStatus(t.Context(),
+			&ec2.DescribeVolumeStatusInput{VolumeIds: []string{id}}))(t).
+		VolumeStatuses[0].VolumeStatus.Details[1].Status
 }
 
 func (c *cloud) awaitFilled(t *testing.T, id string) {
@@ -41,7 +44,8 @@ func TestLazyFillAndMultiAttach(t *testing.T) {
 func (m *testVM) filling(t *testing.T) {
 	ctx := t.Context()
 	source := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(100)})
-	m.do(t, "dd if=/dev/urandom of=/tmp/block bs=512k count=1; for n in $(seq 16); do cat /tmp/block; done >/tmp/blocks")
+	m.do(t, "dd if=/dev/urandom of=/tmp/block bs=512k count=1; for n in $(seq 16); do cat /tmp/block; "+
+		"done >/tmp/blocks")
 	m.do(t, "for n in $(seq 16); do dd if=/tmp/blocks of="+node(source)+" bs=8M seek=$((n*n)) oflag=direct; done")
 	head := m.writeRandom(t, source, 3)
 	tail := func(v string) string { // the last block, which is filled last, and the hole after it
@@ -57,7 +61,9 @@ func (m *testVM) filling(t *testing.T) {
 	first := m.snapshot(t, source)
 	m.awaitSnapshot(t, first)
 
-	v := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{SnapshotId: &first, Size: aws.Int32(101), VolumeInitializationRate: aws.Int32(100)})
+	v := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{
+		SnapshotId: &first, Size: aws.Int32(101), VolumeInitializationRate: aws.Int32(100),
+	})
 	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
 	t.Logf("at the kill the volume is %s", m.initialization(t, v))
 	m.Kill()
@@ -76,7 +82,9 @@ func (m *testVM) filling(t *testing.T) {
 	m.attach(t, v, "/dev/sdg")
 	check("the filled volume", v)
 
-	testutil.MustGet(m.EnableFastSnapshotRestores(ctx, &ec2.EnableFastSnapshotRestoresInput{SourceSnapshotIds: []string{second}, AvailabilityZones: []string{m.zone}}))(t)
+	testutil.MustGet(m.EnableFastSnapshotRestores(ctx, &ec2.EnableFastSnapshotRestoresInput{
+		SourceSnapshotIds: []string{second}, AvailabilityZones: []string{m.zone},
+	}))(t)
 	becomes(t, "fast restore", "enabled", func() string {
 		return string(testutil.MustGet(m.DescribeFastSnapshotRestores(ctx, nil))(t).FastSnapshotRestores[0].State)
 	})
@@ -96,7 +104,9 @@ func (m *testVM) filling(t *testing.T) {
 func (m *testVM) multiAttach(t *testing.T) {
 	ctx, other := t.Context(), *m
 	other.launch(t, m.image)
-	v := m.plug(t, "/dev/sdm", ec2.CreateVolumeInput{Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000), MultiAttachEnabled: aws.Bool(true)})
+	v := m.plug(t, "/dev/sdm", ec2.CreateVolumeInput{
+		Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000), MultiAttachEnabled: aws.Bool(true),
+	})
 	other.attach(t, v, "/dev/sdm")
 	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(5)})
 	sum := ""
@@ -109,20 +119,29 @@ func (m *testVM) multiAttach(t *testing.T) {
 	for want, err := range map[string]error{
 		"MissingParameter":     errorOf(m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v})),
 		"UnsupportedOperation": errorOf(m.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: &v})),
-		"VolumeInUse":          errorOf(m.AttachVolume(ctx, &ec2.AttachVolumeInput{VolumeId: &v, InstanceId: &m.id, Device: aws.String("/dev/sdn")})),
+		"VolumeInUse": errorOf(m.AttachVolume(ctx, &ec2.AttachVolumeInput{
+			VolumeId: &v, InstanceId: &m.id, Device: aws.String("/dev/sdn"),
+		})),
 	} {
 		if code(err) != want {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
 	other.do(t, "echo disable >/sys/firmware/acpi/interrupts/gpe01") // the ACPI event for hotplug
-	testutil.MustGet(m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v, InstanceId: &other.id, Force: aws.Bool(true)}))(t)
-	becomes(t, "the attachments", "1", func() string { return fmt.Sprint(len(testutil.MustGet(m.volumes(ctx))(t)[v].Attachments)) })
-	other.do(t, "echo alive | dd of=/root/alive conv=fsync && [ -b "+node(v)+" ]") // the guest has not noticed, and its root disk works
+	testutil.MustGet(
+		m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v, InstanceId: &other.id, Force: aws.Bool(true)}))(t)
+	becomes(t, "the attachments", "1", func() string {
+		return fmt.Sprint(len(testutil.MustGet(m.volumes(ctx))(t)[v].Attachments))
+	})
+	// the guest has not noticed, and its root disk works
+	other.do(t, "echo alive | dd of=/root/alive conv=fsync && [ -b "+node(v)+" ]")
 	m.detach(t, v)
 	snapshot := m.snapshot(t, v)
 	m.awaitSnapshot(t, snapshot)
-	restored := m.plug(t, "/dev/sdm", ec2.CreateVolumeInput{SnapshotId: &snapshot, VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000), MultiAttachEnabled: aws.Bool(true)})
+	restored := m.plug(t, "/dev/sdm", ec2.CreateVolumeInput{
+		SnapshotId: &snapshot, VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000),
+		MultiAttachEnabled: aws.Bool(true),
+	})
 	if got := m.sum(t, restored); got != sum {
 		t.Errorf("a volume of its snapshot has %s, want %s", got, sum)
 	}
@@ -143,17 +162,24 @@ func TestHungGuestNeverReleasesAVolume(t *testing.T) {
 		in.AvailabilityZone = i.Placement.AvailabilityZone
 		v := testutil.MustGet(c.CreateVolume(ctx, &in))(t).VolumeId
 		c.awaitVolume(t, *v, "available")
-		testutil.MustGet(c.AttachVolume(ctx, &ec2.AttachVolumeInput{VolumeId: v, InstanceId: i.InstanceId, Device: &device}))(t)
+		testutil.MustGet(
+			c.AttachVolume(ctx, &ec2.AttachVolumeInput{VolumeId: v, InstanceId: i.InstanceId, Device: &device}))(t)
 		c.awaitVolume(t, *v, "attached")
 		return v
 	}
-	kept := attach("/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(4), VolumeType: types.VolumeTypeIo1, Iops: aws.Int32(100), MultiAttachEnabled: new(true)})
-	v := attach("/dev/sdg", ec2.CreateVolumeInput{SnapshotId: d.write(t, ebs.StartSnapshotInput{Encrypted: new(true)}, want), VolumeInitializationRate: aws.Int32(100)})
+	kept := attach("/dev/sdf", ec2.CreateVolumeInput{
+		Size: aws.Int32(4), VolumeType: types.VolumeTypeIo1, Iops: aws.Int32(100), MultiAttachEnabled: new(true),
+	})
+	v := attach("/dev/sdg", ec2.CreateVolumeInput{
+		SnapshotId:               d.write(t, ebs.StartSnapshotInput{Encrypted: new(true)}, want),
+		VolumeInitializationRate: aws.Int32(100),
+	})
 	t.Logf("attached, the volume is %s", c.initialization(t, *v))
 	testutil.MustGet(c.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: kept, Force: new(true)}))(t)
 	c.awaitVolume(t, *kept, "available")
 	c.awaitFilled(t, *v)
-	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{*i.InstanceId}, Force: new(true)}))(t)
+	testutil.MustGet(
+		c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{*i.InstanceId}, Force: new(true)}))(t)
 	c.await(t, *i.InstanceId, types.InstanceStateNameStopped, boot)
 	snapshot := testutil.MustGet(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
 	c.awaitSnapshot(t, *snapshot)

@@ -23,12 +23,15 @@ const within = time.Second
 func TestSecurityGroupsFilterPackets(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "outer")
-	inner, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: aws.String("inner"), Description: aws.String("from outer only")})
+	inner, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
+		GroupName: aws.String("inner"), Description: aws.String("from outer only"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	made := c.run(t, func(in *ec2.RunInstancesInput) {
-		in.KeyName, in.SecurityGroupIds, in.MinCount, in.MaxCount = aws.String("outer"), []string{group}, aws.Int32(2), aws.Int32(2)
+		in.KeyName, in.SecurityGroupIds, in.MinCount, in.MaxCount =
+			aws.String("outer"), []string{group}, aws.Int32(2), aws.Int32(2)
 		in.MetadataOptions = &types.InstanceMetadataOptionsRequest{HttpTokens: types.HttpTokensStateRequired}
 	})
 	a, b := made[0], made[1]
@@ -48,7 +51,8 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 	}
 	open := func(on, how string) {
 		t.Helper()
-		if _, err := c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: &on, IpPermissions: web(how)}); err != nil {
+		if _, err := c.AuthorizeSecurityGroupIngress(t.Context(),
+			&ec2.AuthorizeSecurityGroupIngressInput{GroupId: &on, IpPermissions: web(how)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,7 +64,8 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 	if !reaches(outside, within) {
 		t.Errorf("an opened port is not reached within %v", within)
 	}
-	if _, err := c.RevokeSecurityGroupIngress(t.Context(), &ec2.RevokeSecurityGroupIngressInput{GroupId: &group, IpPermissions: web("all")}); err != nil {
+	if _, err := c.RevokeSecurityGroupIngress(t.Context(),
+		&ec2.RevokeSecurityGroupIngressInput{GroupId: &group, IpPermissions: web("all")}); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(within)
@@ -77,7 +82,8 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 	open(*inner.GroupId, group)
 	groups := func(ids ...string) {
 		t.Helper()
-		if _, err := c.ModifyInstanceAttribute(t.Context(), &ec2.ModifyInstanceAttributeInput{InstanceId: b.InstanceId, Groups: ids}); err != nil {
+		if _, err := c.ModifyInstanceAttribute(t.Context(),
+			&ec2.ModifyInstanceAttributeInput{InstanceId: b.InstanceId, Groups: ids}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(within)
@@ -102,7 +108,8 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 
 	// Revoking a rule blocks new flows. Established flows, such as the ssh sessions of this test, continue.
 	ssh := &ec2.RevokeSecurityGroupIngressInput{GroupId: &group, IpPermissions: []types.IpPermission{{
-		IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}}
+		IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22),
+		IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}}
 	if _, err := c.RevokeSecurityGroupIngress(t.Context(), ssh); err != nil {
 		t.Fatal(err)
 	}
@@ -131,8 +138,10 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 // from anywhere.
 func (c *cloud) spoofs(t *testing.T, a, b *shell, group, target string) {
 	t.Helper()
-	_, err := c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: &group, IpPermissions: []types.IpPermission{{
-		IpProtocol: aws.String("icmp"), FromPort: aws.Int32(8), ToPort: aws.Int32(-1), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}})
+	_, err := c.AuthorizeSecurityGroupIngress(t.Context(),
+		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: &group, IpPermissions: []types.IpPermission{{
+			IpProtocol: aws.String("icmp"), FromPort: aws.Int32(8), ToPort: aws.Int32(-1),
+			IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +164,9 @@ func (c *cloud) spoofs(t *testing.T, a, b *shell, group, target string) {
 	}
 	ping := "ping -c 3 -W 1 " + target
 	arrived("in its own name", ping, 3)
-	arrived("from another address", "ip addr add 172.31.15.250/32 dev eth0; ping -c 3 -W 1 -I 172.31.15.250 "+target+"; ip addr del 172.31.15.250/32 dev eth0", 0)
+	arrived("from another address",
+		"ip addr add 172.31.15.250/32 dev eth0; ping -c 3 -W 1 -I 172.31.15.250 "+target+
+			"; ip addr del 172.31.15.250/32 dev eth0", 0)
 	// The ssh session uses the interface whose address changes, so the script runs in the background. The script prints
 	// the address that it used. It sets the next hop statically, because even the ARP request would be dropped.
 	arrived("from another MAC", `own=$(cat /sys/class/net/eth0/address)
@@ -165,7 +176,8 @@ rm -f /tmp/spoof
 (sleep 0.3; ip link set eth0 address 02:00:00:00:be:ef; arp -s $hop $router; `+ping+`; cat /sys/class/net/eth0/address
 ip link set eth0 address $own; arp -d $hop; echo end) >/tmp/spoof 2>&1 </dev/null &
 until grep -q end /tmp/spoof; do sleep 0.2; done; cat /tmp/spoof; grep -q be:ef /tmp/spoof`, 0)
-	if got := a.try("cat /tmp/spoof"); !strings.Contains(got, "be:ef") || !strings.Contains(got, "3 packets transmitted") {
+	if got := a.try("cat /tmp/spoof"); !strings.Contains(got, "be:ef") ||
+		!strings.Contains(got, "3 packets transmitted") {
 		t.Errorf("A did not send from another MAC:\n%s", got)
 	}
 	arrived("in its own name again", ping, 3)
@@ -193,13 +205,16 @@ ip link set veth0 netns $inner
 ip link set hop0 up
 ip addr add 10.200.0.1/32 dev hop0
 ip route add `+second+`/32 dev hop0
-nsenter -t $inner -n sh -c "ip link set lo up; ip link set veth0 up; ip addr add `+second+`/32 dev veth0; ip route add 10.200.0.1 dev veth0; ip route add default via 10.200.0.1"
+nsenter -t $inner -n sh -c "ip link set lo up; ip link set veth0 up; ip addr add `+second+
+		`/32 dev veth0; ip route add 10.200.0.1 dev veth0; ip route add default via 10.200.0.1"
 nsenter -t $inner -n ping -c 1 -W 2 10.200.0.1`)
 	const ask = "rm -f /run/imds-token; timeout 6 nsenter -t $(cat /tmp/inner) -n imds meta-data/instance-id"
 	if got := sh.try(ask); got != "" {
 		t.Errorf("through a second hop, with a hop limit of 1: %q", got)
 	}
-	_, err = c.ModifyInstanceMetadataOptions(t.Context(), &ec2.ModifyInstanceMetadataOptionsInput{InstanceId: i.InstanceId, HttpPutResponseHopLimit: aws.Int32(2)})
+	_, err = c.ModifyInstanceMetadataOptions(t.Context(), &ec2.ModifyInstanceMetadataOptionsInput{
+		InstanceId: i.InstanceId, HttpPutResponseHopLimit: aws.Int32(2),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,9 +53,12 @@ func startBy(t *testing.T, launcher []string, hypervisor string, args ...string)
 	pool := fmt.Sprintf("100.%d.%d.0/20", 80+pid/16%40, pid%16*16)
 	c.Server = harness.Start(t, harness.Options{
 		Launcher: launcher,
-		Args:     append([]string{"--hypervisor", hypervisor, "--host-prefix", c.prefix, "--public-addresses", pool}, args...),
+		Args: append([]string{
+			"--hypervisor", hypervisor, "--host-prefix", c.prefix, "--public-addresses", pool,
+		}, args...),
 	})
-	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(c.Region), config.WithBaseEndpoint(c.Endpoint), config.WithLogger(logging.Nop{}),
+	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(c.Region), config.WithBaseEndpoint(c.Endpoint),
+		config.WithLogger(logging.Nop{}),
 		config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, "")))
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +103,8 @@ func (c *cloud) clean(t *testing.T) {
 func (c *cloud) removeFromHost(t *testing.T) {
 	var commands [][]string
 	for _, name := range c.domains() {
-		commands = append(commands, []string{"virsh", "-c", c.virsh, "destroy", name}, []string{"virsh", "-c", c.virsh, "undefine", "--nvram", name})
+		commands = append(commands, []string{"virsh", "-c", c.virsh, "destroy", name},
+			[]string{"virsh", "-c", c.virsh, "undefine", "--nvram", name})
 	}
 	for _, ns := range withPrefix(list("ip", "netns", "list"), c.prefix+"-") {
 		commands = append(commands, []string{"ip", "netns", "delete", ns})
@@ -136,7 +140,10 @@ func (c *cloud) tiny() error {
 // addresses.
 func (c *cloud) run(t *testing.T, change func(*ec2.RunInstancesInput)) []types.Instance {
 	t.Helper()
-	in := &ec2.RunInstancesInput{ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)}
+	in := &ec2.RunInstancesInput{
+		ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1),
+		MaxCount: aws.Int32(1),
+	}
 	if change != nil {
 		change(in)
 	}
@@ -214,7 +221,9 @@ func (c *cloud) terminateAll(t *testing.T) {
 		t.Error(err)
 		return
 	}
-	err = ec2.NewInstanceTerminatedWaiter(c.Client, func(o *ec2.InstanceTerminatedWaiterOptions) { o.MinDelay, o.MaxDelay = time.Second, time.Second }).
+	err = ec2.NewInstanceTerminatedWaiter(c.Client, func(o *ec2.InstanceTerminatedWaiterOptions) {
+		o.MinDelay, o.MaxDelay = time.Second, time.Second
+	}).
 		Wait(ctx, &ec2.DescribeInstancesInput{InstanceIds: ids}, 2*time.Minute)
 	if err != nil {
 		t.Error(err)
@@ -223,17 +232,21 @@ func (c *cloud) terminateAll(t *testing.T) {
 
 // consoleOf returns the state and the end of the console output of the instance at an address.
 func (c *cloud) consoleOf(t *testing.T, address string) string {
-	out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{Filters: []types.Filter{{Name: aws.String("ip-address"), Values: []string{address}}}})
+	out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{
+		Filters: []types.Filter{{Name: aws.String("ip-address"), Values: []string{address}}},
+	})
 	if err != nil || len(out.Reservations) == 0 {
 		return fmt.Sprintf("no instance has this address (any more): %v", err)
 	}
 	i := out.Reservations[0].Instances[0]
-	console, err := c.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: i.InstanceId, Latest: aws.Bool(true)})
+	console, err := c.GetConsoleOutput(t.Context(),
+		&ec2.GetConsoleOutputInput{InstanceId: i.InstanceId, Latest: aws.Bool(true)})
 	if err != nil {
 		return err.Error()
 	}
 	text, err := base64.StdEncoding.DecodeString(aws.ToString(console.Output))
-	return fmt.Sprintf("%s is %s (%s); console: %v\n%s", *i.InstanceId, i.State.Name, reasonOf(i), err, text[max(0, len(text)-2000):])
+	return fmt.Sprintf("%s is %s (%s); console: %v\n%s", *i.InstanceId, i.State.Name, reasonOf(i), err,
+		text[max(0, len(text)-2000):])
 }
 
 // shell is an ssh connection to a guest.
@@ -244,7 +257,8 @@ func (c *cloud) ssh(t *testing.T, address string, key ssh.Signer, limit time.Dur
 	t.Helper()
 	deadline := time.Now().Add(limit)
 	conf := &ssh.ClientConfig{
-		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(), //nolint:gosec // a new guest's key is unknown
+		//nolint:gosec // a new guest's key is unknown
+		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(),
 		Timeout: 2 * time.Second, // with the library's default algorithms, as Terraform and Packer use
 	}
 	for {

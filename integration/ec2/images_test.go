@@ -67,7 +67,8 @@ func (c *cloud) tinyDisk(t *testing.T) string {
 func convert(t *testing.T, from, format string, args ...string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "disk."+format)
-	out, err := exec.Command("qemu-img", append(append([]string{"convert", "-O", format}, args...), from, to)...).CombinedOutput()
+	out, err := exec.Command("qemu-img",
+		append(append([]string{"convert", "-O", format}, args...), from, to)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("qemu-img convert failed: %v: %s", err, out)
 	}
@@ -85,11 +86,13 @@ func TestImportedImagesBoot(t *testing.T) {
 	if err := os.WriteFile(garbage, []byte("KDMV no disk at all"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", "/etc/passwd", chained, "1M").CombinedOutput(); err != nil {
+	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", "/etc/passwd", chained,
+		"1M").CombinedOutput(); err != nil {
 		t.Fatalf("qemu-img create failed: %v: %s", err, out)
 	}
 	store := c.bucket(t, "disks", map[string]string{
-		"tiny.raw": raw, "tiny.qcow2": qcow2, "tiny.vmdk": convert(t, raw, "vmdk", "-o", "subformat=streamOptimized"), "garbage": garbage, "chained": chained,
+		"tiny.raw": raw, "tiny.qcow2": qcow2, "tiny.vmdk": convert(t, raw, "vmdk", "-o", "subformat=streamOptimized"),
+		"garbage": garbage, "chained": chained,
 	})
 	imported := c.importTask(t, &types.UserBucket{S3Bucket: aws.String("disks"), S3Key: aws.String("tiny.raw")})
 	vmdk := c.importTask(t, &types.UserBucket{S3Bucket: aws.String("disks"), S3Key: aws.String("tiny.vmdk")})
@@ -98,33 +101,47 @@ func TestImportedImagesBoot(t *testing.T) {
 		c.importTask(t, &types.UserBucket{S3Bucket: aws.String("disks"), S3Key: aws.String("chained")}): "another file",
 	}
 	registered, err := c.RegisterImage(t.Context(), &ec2.RegisterImageInput{
-		Name: aws.String("registered"), ImageLocation: aws.String("disks/tiny.qcow2"), Architecture: types.ArchitectureValuesX8664,
-		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: aws.String("/dev/sda1"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(2)}}},
+		Name: aws.String("registered"), ImageLocation: aws.String("disks/tiny.qcow2"),
+		Architecture: types.ArchitectureValuesX8664,
+		BlockDeviceMappings: []types.BlockDeviceMapping{
+			{DeviceName: aws.String("/dev/sda1"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(2)}},
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.RunInstances(t.Context(), &ec2.RunInstancesInput{ImageId: registered.ImageId, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)}); err != nil && code(err) != "InvalidAMIID.Unavailable" {
+	if _, err := c.RunInstances(t.Context(), &ec2.RunInstancesInput{
+		ImageId: registered.ImageId, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
+	}); err != nil && code(err) != "InvalidAMIID.Unavailable" {
 		t.Errorf("a launch from an image that may not be there yet: %v", err)
 	}
 
 	done := c.awaitImport(t, imported, "completed")
-	if aws.ToString(done.Progress) != "" || aws.ToString(done.SnapshotDetails[0].Format) != "RAW" || done.ImageId == nil {
-		t.Errorf("the task shows progress %q, format %q, image %q", aws.ToString(done.Progress), aws.ToString(done.SnapshotDetails[0].Format), aws.ToString(done.ImageId))
+	if aws.ToString(done.Progress) != "" || aws.ToString(done.SnapshotDetails[0].Format) != "RAW" ||
+		done.ImageId == nil {
+		t.Errorf("the task shows progress %q, format %q, image %q", aws.ToString(done.Progress),
+			aws.ToString(done.SnapshotDetails[0].Format), aws.ToString(done.ImageId))
 	}
 	if done := c.awaitImport(t, vmdk, "completed"); aws.ToString(done.SnapshotDetails[0].Format) != "VMDK" {
 		t.Errorf("a VMDK is shown as %q", aws.ToString(done.SnapshotDetails[0].Format))
 	}
 	for task, want := range bad {
 		failed := c.awaitImport(t, task, "deleted")
-		if msg := aws.ToString(failed.StatusMessage); !strings.HasPrefix(msg, "ClientError: ") || !strings.Contains(msg, want) || strings.Contains(msg, c.Data[0]) || failed.ImageId != nil {
+		if msg := aws.ToString(failed.StatusMessage); !strings.HasPrefix(msg, "ClientError: ") ||
+			!strings.Contains(msg, want) || strings.Contains(msg, c.Data[0]) || failed.ImageId != nil {
 			t.Errorf("a bad disk: %q, image %q", msg, aws.ToString(failed.ImageId))
 		}
 	}
 	for name, in := range map[string]*ec2.ImportImageInput{
-		"InvalidParameter":      {DiskContainers: []types.ImageDiskContainer{{UserBucket: &types.UserBucket{S3Bucket: aws.String("disks"), S3Key: aws.String("absent")}}}},
+		"InvalidParameter": {
+			DiskContainers: []types.ImageDiskContainer{
+				{UserBucket: &types.UserBucket{S3Bucket: aws.String("disks"), S3Key: aws.String("absent")}},
+			},
+		},
 		"InvalidParameterValue": {},
-		"UnsupportedOperation":  {DiskContainers: []types.ImageDiskContainer{{Url: aws.String("https://example.com/disk")}}},
+		"UnsupportedOperation": {
+			DiskContainers: []types.ImageDiskContainer{{Url: aws.String("https://example.com/disk")}},
+		},
 	} {
 		if _, err := c.ImportImage(t.Context(), in); code(err) != name {
 			t.Errorf("%v, want %s", err, name)
@@ -132,10 +149,13 @@ func TestImportedImagesBoot(t *testing.T) {
 	}
 
 	// The image is a copy, so the objects can be deleted. No other account may launch the image.
-	if _, err := store.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("disks"), Key: aws.String("tiny.raw")}); err != nil {
+	if _, err := store.DeleteObject(t.Context(),
+		&s3.DeleteObjectInput{Bucket: aws.String("disks"), Key: aws.String("tiny.raw")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := ec2.NewImageAvailableWaiter(c.Client, func(o *ec2.ImageAvailableWaiterOptions) { o.MinDelay, o.MaxDelay = time.Second, time.Second }).
+	if err := ec2.NewImageAvailableWaiter(c.Client, func(o *ec2.ImageAvailableWaiterOptions) {
+		o.MinDelay, o.MaxDelay = time.Second, time.Second
+	}).
 		Wait(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{*registered.ImageId}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -159,13 +179,17 @@ func TestImportedImagesBoot(t *testing.T) {
 			t.Errorf("importing %s failed: %v", source, err)
 			continue
 		}
-		if err := ec2.NewImageAvailableWaiter(c.Client, func(o *ec2.ImageAvailableWaiterOptions) { o.MinDelay, o.MaxDelay = time.Second, time.Second }).
-			Wait(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{strings.TrimSpace(out)}}, time.Minute); err != nil {
+		if err := ec2.NewImageAvailableWaiter(c.Client, func(o *ec2.ImageAvailableWaiterOptions) {
+			o.MinDelay, o.MaxDelay = time.Second, time.Second
+		}).
+			Wait(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{strings.TrimSpace(out)}},
+				time.Minute); err != nil {
 			t.Errorf("the image imported from %s did not become available: %v", source, err)
 		}
 		img, err := c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{strings.TrimSpace(out)}})
 		if err != nil || len(img.Images) != 1 || *img.Images[0].BlockDeviceMappings[0].Ebs.VolumeSize != size {
-			t.Errorf("DescribeImages after importing %s returned %+v, %v; want one image with the size of the source", source, img, err)
+			t.Errorf("DescribeImages after importing %s returned %+v, %v; want one image with the size of the source",
+				source, img, err)
 		}
 		if source == large {
 			c.largeIsWhole(t, strings.TrimSpace(out))
@@ -180,12 +204,16 @@ func TestImportedImagesBoot(t *testing.T) {
 // importTask begins an import.
 func (c *cloud) importTask(t *testing.T, from *types.UserBucket) string {
 	t.Helper()
-	out, err := c.ImportImage(t.Context(), &ec2.ImportImageInput{Description: aws.String("a test"), DiskContainers: []types.ImageDiskContainer{{UserBucket: from}}})
+	out, err := c.ImportImage(t.Context(), &ec2.ImportImageInput{
+		Description: aws.String("a test"), DiskContainers: []types.ImageDiskContainer{{UserBucket: from}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if aws.ToString(out.Status) != "active" || aws.ToString(out.StatusMessage) != "pending" || aws.ToString(out.Progress) == "" {
-		t.Errorf("a new task: %s, %s, %q", aws.ToString(out.Status), aws.ToString(out.StatusMessage), aws.ToString(out.Progress))
+	if aws.ToString(out.Status) != "active" || aws.ToString(out.StatusMessage) != "pending" ||
+		aws.ToString(out.Progress) == "" {
+		t.Errorf("a new task: %s, %s, %q", aws.ToString(out.Status), aws.ToString(out.StatusMessage),
+			aws.ToString(out.Progress))
 	}
 	return *out.ImportTaskId
 }
@@ -194,14 +222,16 @@ func (c *cloud) importTask(t *testing.T, from *types.UserBucket) string {
 func (c *cloud) awaitImport(t *testing.T, task, want string) types.ImportImageTask {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		out, err := c.DescribeImportImageTasks(t.Context(), &ec2.DescribeImportImageTasksInput{ImportTaskIds: []string{task}})
+		out, err := c.DescribeImportImageTasks(t.Context(),
+			&ec2.DescribeImportImageTasksInput{ImportTaskIds: []string{task}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := out.ImportImageTasks[0]; aws.ToString(got.Status) == want {
 			return got
 		} else if aws.ToString(got.Status) != "active" || time.Now().After(deadline) {
-			t.Fatalf("task %s is %s (%s), want %s", task, aws.ToString(got.Status), aws.ToString(got.StatusMessage), want)
+			t.Fatalf("task %s is %s (%s), want %s", task, aws.ToString(got.Status), aws.ToString(got.StatusMessage),
+				want)
 		}
 	}
 }
@@ -253,7 +283,8 @@ func (c *cloud) largeIsWhole(t *testing.T, image string) {
 		}
 		original := filepath.Join(t.TempDir(), "again")
 		c.writeLarge(t, original)
-		if out, err := exec.Command("qemu-img", "compare", "-U", "-f", "raw", "-F", "qcow2", original, base).CombinedOutput(); err != nil {
+		if out, err := exec.Command("qemu-img", "compare", "-U", "-f", "raw", "-F", "qcow2", original,
+			base).CombinedOutput(); err != nil {
 			t.Errorf("the large disk is another: %v: %s", err, out)
 		}
 		return

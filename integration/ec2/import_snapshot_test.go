@@ -24,16 +24,18 @@ import (
 func TestImportSnapshot(t *testing.T) {
 	c, ctx, dir := start(t, "off"), t.Context(), t.TempDir()
 	raw := append(make([]byte, 2*blockSize), bytes.Repeat([]byte{7}, blockSize)...)
-	testutil.MustGet(dir, os.WriteFile(filepath.Join(dir, "disk.raw"), append(raw, make([]byte, blockSize)...), 0o600))(t)
-	pack := exec.Command("sh", "-ec", `qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw disk.vmdk; gzip -k disk.raw; echo >disk.ovf
+	testutil.MustGet(dir,
+		os.WriteFile(filepath.Join(dir, "disk.raw"), append(raw, make([]byte, blockSize)...), 0o600))(t)
+	pack := exec.Command("sh", "-ec",
+		`qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw disk.vmdk; gzip -k disk.raw; echo >disk.ovf
 		tar cf disk.ova disk.ovf disk.vmdk; tar czf two.tgz disk.raw disk.vmdk; tar cf none.ova disk.ovf; head -c -6 disk.raw.gz >cut.gz
 		qemu-img convert -O qcow2 disk.raw whole; head -c -5000 whole >cut.qcow2
 		echo '<Envelope><References><File ovf:href="disk.vmdk"/><File ovf:href="2.vmdk"/></References></Envelope>' >two.ovf; tar cf cut.ova two.ovf disk.vmdk
 		qemu-img create -q -f qcow2 -F raw -b /etc/passwd chained 1M; gzip chained`)
 	pack.Dir = dir
 	testutil.MustGet(pack.Output())(t)
-	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk", "cut.gz": "cut off", "chained.gz": "another file",
-		"cut.qcow2": "cut off", "cut.ova": "cut off"}
+	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk",
+		"cut.gz": "cut off", "chained.gz": "another file", "cut.qcow2": "cut off", "cut.ova": "cut off"}
 	files := map[string]string{}
 	for name := range faults {
 		files[name] = filepath.Join(dir, name)
@@ -48,16 +50,22 @@ func TestImportSnapshot(t *testing.T) {
 		}
 		var task *types.SnapshotTaskDetail
 		becomes(t, name+" active", "false", func() string {
-			task = testutil.MustGet(c.DescribeImportSnapshotTasks(ctx, &ec2.DescribeImportSnapshotTasksInput{ImportTaskIds: []string{id}}))(t).ImportSnapshotTasks[0].SnapshotTaskDetail
+			task = testutil.MustGet(
+				c.DescribeImportSnapshotTasks(ctx,
+					&ec2.DescribeImportSnapshotTasksInput{ImportTaskIds: []string{id}}))(t).
+				ImportSnapshotTasks[0].SnapshotTaskDetail
 			return fmt.Sprint(*task.Status == "active")
 		})
-		if output := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") || !strings.Contains(output, fault) {
-			t.Fatalf("the import of %s is %s with the message %q; want it completed for a valid disk, and the reason otherwise", name, *task.Status, output)
+		if output := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") ||
+			!strings.Contains(output, fault) {
+			t.Fatalf("the import of %s is %s with the message %q; want it completed for a valid disk, and the reason "+
+				"otherwise", name, *task.Status, output)
 		}
 		if fault != "" {
 			continue
 		}
-		if got := directOf(c.Server, c.AccessKey, c.SecretKey).read(t, task.SnapshotId); !maps.Equal(got, map[int32]byte{2: 7}) || *task.Encrypted != (name == "disk.ova") {
+		if got := directOf(c.Server, c.AccessKey, c.SecretKey).read(t, task.SnapshotId); !maps.Equal(got,
+			map[int32]byte{2: 7}) || *task.Encrypted != (name == "disk.ova") {
 			t.Errorf("%s has the blocks %v, encrypted: %v", name, got, *task.Encrypted)
 		}
 	}
@@ -67,7 +75,9 @@ func TestImportSnapshot(t *testing.T) {
 	}
 
 	testutil.MustGet(c.EnableEbsEncryptionByDefault(ctx, nil))(t)
-	testutil.MustGet(c.ImportImage(ctx, &ec2.ImportImageInput{DiskContainers: []types.ImageDiskContainer{{Url: new("s3://disks/disk.ova")}}}))(t)
+	testutil.MustGet(c.ImportImage(ctx, &ec2.ImportImageInput{
+		DiskContainers: []types.ImageDiskContainer{{Url: new("s3://disks/disk.ova")}},
+	}))(t)
 	becomes(t, "the import", "completed", func() string {
 		return *testutil.MustGet(c.DescribeImportImageTasks(ctx, nil))(t).ImportImageTasks[0].Status
 	})

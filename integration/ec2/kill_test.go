@@ -21,7 +21,8 @@ import (
 )
 
 var (
-	kills    = flag.Int("kills", 10, "how often TestInstanceActionsSurviveServerKills kills the server, each time at another stage; above the number of stages some come again")
+	kills = flag.Int("kills", 10, "how often TestInstanceActionsSurviveServerKills kills the server, each time at "+
+		"another stage; above the number of stages some come again")
 	killSeed = flag.Uint64("killseed", 0, "which stages those are; 0 takes others every time")
 )
 
@@ -72,8 +73,11 @@ func stages() []stage {
 		return func(c *cloud) string { return filepath.Join(append([]string{c.Data[0], "machines"}, sub...)...) }
 	}
 	volumes := machines("volumes", "vol-*.qcow2")
-	instanceDir, network := machines("instances", "i-*"), func(c *cloud) string { return "/run/netns/" + c.prefix + "-*" }
-	tap := func(c *cloud) string { return "/sys/class/net/" + c.prefix + "t*" } // until the tap is moved into its namespace
+	instanceDir, network := machines("instances", "i-*"), func(c *cloud) string {
+		return "/run/netns/" + c.prefix + "-*"
+	}
+	// until the tap is moved into its namespace
+	tap := func(c *cloud) string { return "/sys/class/net/" + c.prefix + "t*" }
 	process := func(c *cloud) string { return "/run/libvirt/qemu/" + c.killed + ".pid" }
 	var all []stage
 	seen := func(action, name string, f func(c *cloud) bool) {
@@ -81,7 +85,9 @@ func stages() []stage {
 	}
 	call := func(action, name string, proc uint32, moments ...moment) {
 		for _, m := range moments {
-			all = append(all, stage{action: action, name: []string{"before ", "during ", "after "}[m] + name, proc: proc, when: m})
+			all = append(all, stage{
+				action: action, name: []string{"before ", "during ", "after "}[m] + name, proc: proc, when: m,
+			})
 		}
 	}
 	for _, action := range []string{"launch", "stop", "force", "start", "reboot", "terminate", "delete"} {
@@ -247,14 +253,17 @@ func (c *cloud) act(ctx context.Context, t *testing.T, action string) {
 		out, err = c.RunInstances(ctx, &ec2.RunInstancesInput{
 			ImageId: &c.image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
 			BlockDeviceMappings: []types.BlockDeviceMapping{
-				{DeviceName: aws.String("/dev/sdf"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(1), DeleteOnTermination: aws.Bool(false)}},
+				{DeviceName: aws.String("/dev/sdf"), Ebs: &types.EbsBlockDevice{
+					VolumeSize: aws.Int32(1), DeleteOnTermination: aws.Bool(false),
+				}},
 			},
 		}, patient)
 		if err == nil {
 			c.killed = *out.Instances[0].InstanceId
 		}
 	case "stop", "force":
-		_, err = c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: ids, Force: aws.Bool(action == "force")}, patient)
+		_, err = c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: ids, Force: aws.Bool(action == "force")},
+			patient)
 	case "start":
 		_, err = c.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: ids}, patient)
 	case "reboot":
@@ -324,5 +333,6 @@ func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.In
 		c.await(t, c.killed, want, 2*boot)
 	}
 	c.noLeaks(t)
-	t.Logf("%s, %s: killed after %v, as it should be after %v", s.action, s.name, took.Round(time.Millisecond), time.Since(begin).Round(time.Millisecond))
+	t.Logf("%s, %s: killed after %v, as it should be after %v", s.action, s.name, took.Round(time.Millisecond),
+		time.Since(begin).Round(time.Millisecond))
 }

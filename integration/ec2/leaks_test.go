@@ -147,7 +147,10 @@ func (c *cloud) leaks() (left []string, err error) {
 		have = append(have, id)
 	}
 	add("file of a volume", have, wanted)
-	for _, pattern := range []string{"machines/images/*.new", "machines/instances/*/*.new", "machines/instances/*/.*", "machines/instances/*/*.qcow2", "scratch/*"} {
+	for _, pattern := range []string{
+		"machines/images/*.new", "machines/instances/*/*.new", "machines/instances/*/.*",
+		"machines/instances/*/*.qcow2", "scratch/*",
+	} {
 		halves, err := filepath.Glob(filepath.Join(c.Data[0], pattern))
 		if err != nil {
 			return left, err
@@ -177,7 +180,8 @@ func (c *cloud) domains() (names []string) {
 		if !strings.HasPrefix(name, "i-") && !strings.HasPrefix(name, "ami-") {
 			continue
 		}
-		if xml := strings.Join(list("virsh", "-c", c.virsh, "dumpxml", name), "\n"); strings.Contains(xml, c.Data[0]+"/") {
+		if xml := strings.Join(list("virsh", "-c", c.virsh, "dumpxml", name), "\n"); strings.Contains(xml,
+			c.Data[0]+"/") {
 			names = append(names, name)
 		}
 	}

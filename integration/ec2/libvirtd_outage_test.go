@@ -44,13 +44,16 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 	once := func(o *ec2.Options) { o.RetryMaxAttempts = 1 }
 	key, group := c.keyAndGroup(t, "away")
 	launch := func(n int32) *ec2.RunInstancesInput {
-		return &ec2.RunInstancesInput{ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(n), MaxCount: aws.Int32(n),
-			KeyName: aws.String("away"), SecurityGroupIds: []string{group}}
+		return &ec2.RunInstancesInput{ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano,
+			MinCount: aws.Int32(n), MaxCount: aws.Int32(n), KeyName: aws.String("away"),
+			SecurityGroupIds: []string{group}}
 	}
-	if _, err := c.RunInstances(t.Context(), launch(1), once); code(err) != "Unavailable" || !strings.Contains(err.Error(), d.socket()) {
+	if _, err := c.RunInstances(t.Context(), launch(1), once); code(err) != "Unavailable" ||
+		!strings.Contains(err.Error(), d.socket()) {
 		t.Errorf("a launch without libvirtd: %v", err)
 	}
-	if out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{}); err != nil || len(out.Reservations) != 0 {
+	if out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{}); err != nil ||
+		len(out.Reservations) != 0 {
 		t.Errorf("describing without libvirtd: %v, %v", out, err)
 	}
 
@@ -111,9 +114,11 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 			// know yet.
 			d.wait(t, func() bool { return d.off(dies) && d.off(leaves) })
 			if i := c.await(t, dies, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" {
-				t.Errorf("the guest that died during the outage has the reason %s, want Server.InternalError", reasonOf(i))
+				t.Errorf("the guest that died during the outage has the reason %s, want Server.InternalError",
+					reasonOf(i))
 			}
-			if i := c.await(t, leaves, types.InstanceStateNameStopped, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
+			if i := c.await(t, leaves, types.InstanceStateNameStopped,
+				seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
 				t.Errorf("powered off meanwhile: %s", reasonOf(i))
 			}
 			c.await(t, late, types.InstanceStateNameRunning, boot)

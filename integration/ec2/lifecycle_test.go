@@ -20,10 +20,15 @@ func TestInstanceLifecycle(t *testing.T) {
 	userData := base64.StdEncoding.EncodeToString([]byte("#!/bin/sh\necho made-by-user-data > /root/proof\n"))
 	made := c.run(t, func(in *ec2.RunInstancesInput) {
 		in.KeyName, in.SecurityGroupIds, in.UserData = aws.String("life"), []string{group}, aws.String(userData)
-		in.TagSpecifications = []types.TagSpecification{{ResourceType: types.ResourceTypeInstance, Tags: []types.Tag{{Key: aws.String("Name"), Value: aws.String("first")}}}}
+		in.TagSpecifications = []types.TagSpecification{
+			{ResourceType: types.ResourceTypeInstance,
+				Tags: []types.Tag{{Key: aws.String("Name"), Value: aws.String("first")}}},
+		}
 	})
 	id := *made[0].InstanceId
-	if err := ec2.NewInstanceRunningWaiter(c.Client, func(o *ec2.InstanceRunningWaiterOptions) { o.MinDelay, o.MaxDelay = time.Second, time.Second }).
+	if err := ec2.NewInstanceRunningWaiter(c.Client, func(o *ec2.InstanceRunningWaiterOptions) {
+		o.MinDelay, o.MaxDelay = time.Second, time.Second
+	}).
 		Wait(t.Context(), &ec2.DescribeInstancesInput{InstanceIds: []string{id}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +36,8 @@ func TestInstanceLifecycle(t *testing.T) {
 	private, public := aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress)
 	sh := c.ssh(t, public, key, boot)
 	// User data runs after the guest has begun to accept logins.
-	if got := sh.do(t, "for n in $(seq 60); do [ -s /root/proof ] && break; sleep 1; done; cat /root/proof"); got != "made-by-user-data" {
+	if got := sh.do(t, "for n in $(seq 60); do [ -s /root/proof ] && break; sleep 1; done; cat /root/proof"); got !=
+		"made-by-user-data" {
 		t.Errorf("user data left %q", got)
 	}
 	if got := sh.do(t, "ip -4 addr show"); !strings.Contains(got, private+"/") {
@@ -39,11 +45,13 @@ func TestInstanceLifecycle(t *testing.T) {
 	}
 	sh.do(t, "echo kept > /root/data; sync")
 
-	console, err := c.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: aws.String(id), Latest: aws.Bool(true)})
+	console, err := c.GetConsoleOutput(t.Context(),
+		&ec2.GetConsoleOutputInput{InstanceId: aws.String(id), Latest: aws.Bool(true)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := base64.StdEncoding.DecodeString(aws.ToString(console.Output)); err != nil || !strings.Contains(string(out), id) {
+	if out, err := base64.StdEncoding.DecodeString(aws.ToString(console.Output)); err != nil ||
+		!strings.Contains(string(out), id) {
 		t.Errorf("the console does not name the instance: %v\n%.2000s", err, out)
 	}
 
@@ -51,8 +59,10 @@ func TestInstanceLifecycle(t *testing.T) {
 		t.Fatal(err)
 	}
 	i = c.await(t, id, types.InstanceStateNameStopped, 30*time.Second)
-	if reasonOf(i) != "Client.UserInitiatedShutdown" || aws.ToString(i.PublicIpAddress) != "" || aws.ToString(i.PrivateIpAddress) != private {
-		t.Errorf("stopped: reason %s, public %s, private %s", reasonOf(i), aws.ToString(i.PublicIpAddress), aws.ToString(i.PrivateIpAddress))
+	if reasonOf(i) != "Client.UserInitiatedShutdown" || aws.ToString(i.PublicIpAddress) != "" ||
+		aws.ToString(i.PrivateIpAddress) != private {
+		t.Errorf("stopped: reason %s, public %s, private %s", reasonOf(i), aws.ToString(i.PublicIpAddress),
+			aws.ToString(i.PrivateIpAddress))
 	}
 	c.noLeaks(t)
 	if _, err := c.StartInstances(t.Context(), &ec2.StartInstancesInput{InstanceIds: []string{id}}); err != nil {
@@ -74,7 +84,8 @@ func TestInstanceLifecycle(t *testing.T) {
 	}
 	for deadline := time.Now().Add(boot); ; {
 		// A guest that is shutting down may still accept a login, and then never respond to the command.
-		if now := c.ssh(t, public, key, boot).try("grep btime /proc/stat"); strings.HasPrefix(now, "btime ") && now != before {
+		if now := c.ssh(t, public, key, boot).try("grep btime /proc/stat"); strings.HasPrefix(now, "btime ") &&
+			now != before {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -100,7 +111,8 @@ func TestInstanceLifecycle(t *testing.T) {
 	}
 	c.noLeaks(t)
 
-	if _, err := c.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: []string{id}}); err != nil {
+	if _, err := c.TerminateInstances(t.Context(),
+		&ec2.TerminateInstancesInput{InstanceIds: []string{id}}); err != nil {
 		t.Fatal(err)
 	}
 	i = c.await(t, id, types.InstanceStateNameTerminated, 30*time.Second)
@@ -111,7 +123,8 @@ func TestInstanceLifecycle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := base64.StdEncoding.DecodeString(aws.ToString(console.Output)); err != nil || !strings.Contains(string(out), id) {
+	if out, err := base64.StdEncoding.DecodeString(aws.ToString(console.Output)); err != nil ||
+		!strings.Contains(string(out), id) {
 		t.Errorf("after the end the console does not name the instance: %v\n%.2000s", err, out)
 	}
 	c.noLeaks(t)

@@ -37,7 +37,8 @@ func (c *cloud) killWhen(t *testing.T, pattern string, done func() bool) {
 	testutil.MustGet(0, c.Start())(t)
 }
 
-var killLater = flag.Duration("memory.kill", 300*time.Millisecond, "how long after a save or restore has begun the server is killed")
+var killLater = flag.Duration("memory.kill", 300*time.Millisecond,
+	"how long after a save or restore has begun the server is killed")
 
 func (c *cloud) files(t *testing.T, pattern string) []string {
 	return testutil.MustGet(filepath.Glob(filepath.Join(c.Data[0], "machines", pattern)))(t)
@@ -53,8 +54,11 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 	m, ctx := &testVM{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
-		in.KeyName, in.SecurityGroupIds, in.HibernationOptions = new("disks"), []string{m.group}, &types.HibernationOptionsRequest{Configured: new(true)}
-		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}}}
+		in.KeyName, in.SecurityGroupIds, in.HibernationOptions =
+			new("disks"), []string{m.group}, &types.HibernationOptionsRequest{Configured: new(true)}
+		in.BlockDeviceMappings = []types.BlockDeviceMapping{
+			{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}},
+		}
 	})[0].InstanceId
 	m.login(t)
 	t.Run("screenshot", m.showsText)
@@ -62,7 +66,8 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 	sum := m.writeRandom(t, volume, 0)
 	const alive = "set -e; kill -0 $(cat /tmp/note); cat /tmp/note /root/note; imds meta-data/hibernation/configured"
 	before := m.do(t, "sleep 9999 </dev/null >/dev/null 2>&1 & echo $! >/tmp/note; echo disk >/root/note; "+alive)
-	stop, start := &ec2.StopInstancesInput{InstanceIds: []string{m.id}, Hibernate: new(true)}, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}
+	stop, start := &ec2.StopInstancesInput{InstanceIds: []string{m.id}, Hibernate: new(true)},
+		&ec2.StartInstancesInput{InstanceIds: []string{m.id}}
 
 	m.do(t, "date -s @$(($(date +%s) - 3600))") // as if it slept for an hour
 	testutil.MustGet(m.StopInstances(ctx, stop))(t)
@@ -75,11 +80,14 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 	}
 	noticed := time.After(6 * time.Second) // the shortest sleep that the tiny image notices
 	m.noLeaks(t)
-	if info := strings.Join(list("qemu-img", "info", m.files(t, "instances/*/memory")[0]), "\n"); !strings.Contains(info, "encrypted: yes") {
+	if info := strings.Join(list("qemu-img", "info", m.files(t, "instances/*/memory")[0]),
+		"\n"); !strings.Contains(info, "encrypted: yes") {
 		t.Errorf("the memory is in %s", info)
 	}
 	_, detached := m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &volume})
-	_, changed := m.ModifyInstanceAttribute(ctx, &ec2.ModifyInstanceAttributeInput{InstanceId: &m.id, InstanceType: &types.AttributeValue{Value: new("t3.micro")}})
+	_, changed := m.ModifyInstanceAttribute(ctx, &ec2.ModifyInstanceAttributeInput{
+		InstanceId: &m.id, InstanceType: &types.AttributeValue{Value: new("t3.micro")},
+	})
 	if code(detached) != "IncorrectInstanceState" || code(changed) != "IncorrectInstanceState" {
 		t.Errorf("changes while hibernated: %v, %v", detached, changed)
 	}
@@ -91,7 +99,8 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 	})
 	m.killWhen(t, "instances/*/restoring", m.is(t, "running"))
 	m.login(t)
-	if got := m.do(t, alive); got != before || !strings.HasSuffix(got, "true") || m.sum(t, volume) != sum || m.files(t, "instances/*/memory") != nil {
+	if got := m.do(t, alive); got != before || !strings.HasSuffix(got, "true") || m.sum(t, volume) != sum ||
+		m.files(t, "instances/*/memory") != nil {
 		t.Errorf("the guest has %q and had %q", got, before)
 	}
 	becomes(t, "the guest knows the time", "true", func() string {
@@ -115,8 +124,12 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 func (m *testVM) showsText(t *testing.T) {
 	m.do(t, `printf '\033[42m\033[2J' >/dev/tty0`)
 	becomes(t, "the display is green", "true", func() string {
-		out := testutil.MustGet(m.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &m.id, WakeUp: new(true)}))(t)
-		r, g, b, _ := testutil.MustGet(jpeg.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(*out.ImageData))))(t).At(300, 300).RGBA()
+		out := testutil.MustGet(
+			m.GetConsoleScreenshot(t.Context(),
+				&ec2.GetConsoleScreenshotInput{InstanceId: &m.id, WakeUp: new(true)}))(t)
+		r, g, b, _ := testutil.MustGet(
+			jpeg.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(*out.ImageData))))(t).At(300,
+			300).RGBA()
 		return fmt.Sprint(g > 4*(r+b))
 	})
 }
@@ -138,7 +151,8 @@ func (m *testVM) launchTimed(t *testing.T, image string) time.Duration {
 		out := testutil.MustGet(m.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &m.id}))(t)
 		return testutil.MustGet(base64.StdEncoding.DecodeString(aws.ToString(out.Output)))(t)
 	}
-	for time.Since(began) < 3*boot && !bytes.Contains(output(), []byte(": ready")) { // a login that comes too early loses seconds
+	// a login that comes too early loses seconds
+	for time.Since(began) < 3*boot && !bytes.Contains(output(), []byte(": ready")) {
 		time.Sleep(30 * time.Millisecond)
 	}
 	m.login(t)
@@ -157,9 +171,11 @@ const assetTag = "cat /sys/class/dmi/id/chassis_asset_tag"
 func (m *testVM) checkOwnIdentity(t *testing.T, seen map[string]bool) {
 	t.Helper()
 	before := time.Now().Unix()
-	got := strings.Fields(m.do(t, "set -e; "+assetTag+`; date +%s; cat /etc/machine-id /proc/sys/kernel/random/boot_id /sys/class/net/eth0/address
+	got := strings.Fields(m.do(t,
+		"set -e; "+assetTag+`; date +%s; cat /etc/machine-id /proc/sys/kernel/random/boot_id /sys/class/net/eth0/address
 hostname; ls /dev/disk/by-id; head -c 12 /dev/urandom | base64; for k in /etc/dropbear/*_key; do base64 -w0 $k; echo; done`))
-	if clock := testutil.MustGet(strconv.ParseInt(got[1], 10, 64))(t); got[0] != "aureole-warm" || len(got) < 9 || clock < before-clockSlack {
+	if clock := testutil.MustGet(strconv.ParseInt(got[1], 10, 64))(t); got[0] != "aureole-warm" || len(got) < 9 ||
+		clock < before-clockSlack {
 		t.Errorf("at %d the guest has %q", before, got)
 	}
 	for _, value := range got[2:] {
@@ -180,7 +196,8 @@ func TestWarmImageGivesEachInstanceItsOwnIdentity(t *testing.T) {
 	testutil.MustGet(m.EnableFastLaunch(ctx, &ec2.EnableFastLaunchInput{ImageId: &m.image}))(t)
 	m.killWhen(t, "warm/*/*/console.log", func() bool { return false })
 	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
-	if got := testutil.MustGet(m.DescribeFastLaunchImages(ctx, nil))(t).FastLaunchImages; len(got) != 1 || got[0].State != "enabled" {
+	if got := testutil.MustGet(m.DescribeFastLaunchImages(ctx, nil))(t).FastLaunchImages; len(got) != 1 ||
+		got[0].State != "enabled" {
 		t.Fatalf("DescribeFastLaunchImages returned %+v, want one enabled image", got)
 	}
 	seen := map[string]bool{}

@@ -28,7 +28,9 @@ func TestPackerBuildsABootableImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, _, err := harness.Try(t, harness.Command{Path: harness.Tool(t, "packer-ebs"), Env: c.AWSEnv(), Stdin: string(template)})
+	out, _, err := harness.Try(t, harness.Command{
+		Path: harness.Tool(t, "packer-ebs"), Env: c.AWSEnv(), Stdin: string(template),
+	})
 	if err != nil || !strings.Contains(out, "Connected to SSH!") {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -41,7 +43,8 @@ func TestPackerBuildsABootableImage(t *testing.T) {
 		t.Errorf("after the build DescribeSecurityGroups returned %+v, %v; want only the default group", groups, err)
 	}
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
-	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
+	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).
+		Images[0].ImageId
 	c.launchVM(t)
 }
 
@@ -58,12 +61,14 @@ chmod +x /bin/scp
 `
 	template := testutil.MustGet(json.Marshal(map[string][]map[string]any{
 		"builders": {{"type": "amazon-ebs", "region": c.Region, "custom_endpoint_ec2": c.Endpoint,
-			"source_ami": c.image, "instance_type": "t3.nano", "ssh_username": "root", "ami_name": "made by packer", "user_data": scp}},
+			"source_ami": c.image, "instance_type": "t3.nano", "ssh_username": "root", "ami_name": "made by packer",
+			"user_data": scp}},
 		"provisioners": {{"type": "shell", "start_retry_timeout": "1m", "inline": []string{"echo baked >/root/proof"}}},
 	}))(t)
 	harness.Run(t, harness.Command{Path: harness.Tool(t, "packer"), Args: []string{"build", "-color=false", "-"},
 		Env: append(c.AWSEnv(), "CHECKPOINT_DISABLE=1"), Stdin: string(template), Timeout: 10 * time.Minute})
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
-	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
+	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).
+		Images[0].ImageId
 	c.launchVM(t).awaitOutput(t, "cat /root/proof", "baked")
 }

@@ -56,7 +56,10 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 
 	run := func(change func(*ec2.RunInstancesInput)) func(context.Context) error {
 		return func(ctx context.Context) error {
-			in := &ec2.RunInstancesInput{ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)}
+			in := &ec2.RunInstancesInput{
+				ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1),
+				MaxCount: aws.Int32(1),
+			}
 			change(in)
 			_, err := c.RunInstances(ctx, in)
 			return err
@@ -74,25 +77,41 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 		want string
 	}{
 		{"no image", run(func(in *ec2.RunInstancesInput) { in.ImageId = nil }), "MissingParameter"},
-		{"malformed image", run(func(in *ec2.RunInstancesInput) { in.ImageId = aws.String("ami-xyz") }), "InvalidAMIID.Malformed"},
-		{"absent image", run(func(in *ec2.RunInstancesInput) { in.ImageId = aws.String("ami-0123456789abcdef0") }), "InvalidAMIID.NotFound"},
+		{"malformed image", run(func(in *ec2.RunInstancesInput) { in.ImageId = aws.String("ami-xyz") }),
+			"InvalidAMIID.Malformed"},
+		{"absent image", run(func(in *ec2.RunInstancesInput) { in.ImageId = aws.String("ami-0123456789abcdef0") }),
+			"InvalidAMIID.NotFound"},
 		{"unknown type", run(func(in *ec2.RunInstancesInput) { in.InstanceType = "t9.huge" }), "InvalidParameterValue"},
-		{"type of another architecture", run(func(in *ec2.RunInstancesInput) { in.InstanceType = "t4g.micro" }), "InvalidParameterValue"},
+		{"type of another architecture", run(func(in *ec2.RunInstancesInput) { in.InstanceType = "t4g.micro" }),
+			"InvalidParameterValue"},
 		{"none", run(func(in *ec2.RunInstancesInput) { in.MinCount = aws.Int32(0) }), "InvalidParameterValue"},
-		{"more at least than at most", run(func(in *ec2.RunInstancesInput) { in.MinCount = aws.Int32(2) }), "InvalidParameterValue"},
-		{"over the quota of instances", run(func(in *ec2.RunInstancesInput) { in.MinCount, in.MaxCount = aws.Int32(5), aws.Int32(5) }), "InstanceLimitExceeded"},
-		{"over the quota of vCPUs", run(func(in *ec2.RunInstancesInput) { in.InstanceType = "m5.2xlarge" }), "VcpuLimitExceeded"},
-		{"absent key", run(func(in *ec2.RunInstancesInput) { in.KeyName = aws.String("nope") }), "InvalidKeyPair.NotFound"},
-		{"absent subnet", run(func(in *ec2.RunInstancesInput) { in.SubnetId = aws.String("subnet-0123456789abcdef0") }), "InvalidSubnetID.NotFound"},
-		{"absent group", run(func(in *ec2.RunInstancesInput) { in.SecurityGroupIds = []string{"sg-0123456789abcdef0"} }), "InvalidGroup.NotFound"},
-		{"absent group by name", run(func(in *ec2.RunInstancesInput) { in.SecurityGroups = []string{"nope"} }), "InvalidGroup.NotFound"},
+		{"more at least than at most", run(func(in *ec2.RunInstancesInput) { in.MinCount = aws.Int32(2) }),
+			"InvalidParameterValue"},
+		{"over the quota of instances",
+			run(func(in *ec2.RunInstancesInput) { in.MinCount, in.MaxCount = aws.Int32(5), aws.Int32(5) }),
+			"InstanceLimitExceeded"},
+		{"over the quota of vCPUs", run(func(in *ec2.RunInstancesInput) { in.InstanceType = "m5.2xlarge" }),
+			"VcpuLimitExceeded"},
+		{"absent key", run(func(in *ec2.RunInstancesInput) { in.KeyName = aws.String("nope") }),
+			"InvalidKeyPair.NotFound"},
+		{"absent subnet", run(func(in *ec2.RunInstancesInput) { in.SubnetId = aws.String("subnet-0123456789abcdef0") }),
+			"InvalidSubnetID.NotFound"},
+		{"absent group", run(func(in *ec2.RunInstancesInput) {
+			in.SecurityGroupIds = []string{"sg-0123456789abcdef0"}
+		}), "InvalidGroup.NotFound"},
+		{"absent group by name", run(func(in *ec2.RunInstancesInput) { in.SecurityGroups = []string{"nope"} }),
+			"InvalidGroup.NotFound"},
 		{"bad zone", run(func(in *ec2.RunInstancesInput) {
 			in.Placement = &types.Placement{AvailabilityZone: aws.String("mars-1a")}
 		}), "InvalidParameterValue"},
-		{"address in use", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String(taken) }), "InvalidIPAddress.InUse"},
-		{"address outside", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String("10.9.9.9") }), "InvalidParameterValue"},
-		{"no address", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String("one") }), "InvalidParameterValue"},
-		{"user data that is no base64", run(func(in *ec2.RunInstancesInput) { in.UserData = aws.String("###") }), "InvalidUserData.Malformed"},
+		{"address in use", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String(taken) }),
+			"InvalidIPAddress.InUse"},
+		{"address outside", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String("10.9.9.9") }),
+			"InvalidParameterValue"},
+		{"no address", run(func(in *ec2.RunInstancesInput) { in.PrivateIpAddress = aws.String("one") }),
+			"InvalidParameterValue"},
+		{"user data that is no base64", run(func(in *ec2.RunInstancesInput) { in.UserData = aws.String("###") }),
+			"InvalidUserData.Malformed"},
 		{"too much user data", run(func(in *ec2.RunInstancesInput) {
 			in.UserData = aws.String(base64.StdEncoding.EncodeToString(make([]byte, 16<<10+1)))
 		}), "InvalidParameterValue"},
@@ -107,15 +126,23 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 			in.MetadataOptions = &types.InstanceMetadataOptionsRequest{HttpPutResponseHopLimit: aws.Int32(65)}
 		}), "InvalidParameterValue"},
 		{"a disk that is too large", ebs(&types.EbsBlockDevice{VolumeSize: aws.Int32(99999)}), "InvalidParameterValue"},
-		{"an unknown key of a disk", ebs(&types.EbsBlockDevice{Encrypted: aws.Bool(true), KmsKeyId: aws.String("alias/none")}), "InvalidKMSKey.NotFound"},
+		{"an unknown key of a disk",
+			ebs(&types.EbsBlockDevice{Encrypted: aws.Bool(true), KmsKeyId: aws.String("alias/none")}),
+			"InvalidKMSKey.NotFound"},
 		{"a spot instance", run(func(in *ec2.RunInstancesInput) {
 			in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeSpot}
 		}), "UnsupportedOperation"},
-		{"a dedicated host", run(func(in *ec2.RunInstancesInput) { in.Placement = &types.Placement{Tenancy: types.TenancyDedicated} }), "UnsupportedOperation"},
+		{"a dedicated host", run(func(in *ec2.RunInstancesInput) {
+			in.Placement = &types.Placement{Tenancy: types.TenancyDedicated}
+		}), "UnsupportedOperation"},
 		{"tags of a reserved name", run(func(in *ec2.RunInstancesInput) {
-			in.TagSpecifications = []types.TagSpecification{{ResourceType: types.ResourceTypeInstance, Tags: []types.Tag{{Key: aws.String("aws:x"), Value: aws.String("")}}}}
+			in.TagSpecifications = []types.TagSpecification{
+				{ResourceType: types.ResourceTypeInstance,
+					Tags: []types.Tag{{Key: aws.String("aws:x"), Value: aws.String("")}}},
+			}
 		}), "InvalidParameterValue"},
-		{"the token of another call", run(func(in *ec2.RunInstancesInput) { in.ClientToken = aws.String("once") }), "IdempotentParameterMismatch"},
+		{"the token of another call", run(func(in *ec2.RunInstancesInput) { in.ClientToken = aws.String("once") }),
+			"IdempotentParameterMismatch"},
 		{"dry run", run(func(in *ec2.RunInstancesInput) { in.DryRun = aws.Bool(true) }), "DryRunOperation"},
 
 		{"start the absent", c.starting(absent), "InvalidInstanceID.NotFound"},
@@ -131,33 +158,50 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 			return err
 		}, "InvalidInstanceID.NotFound"},
 		{"page and ids", func(ctx context.Context) error {
-			_, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{running}, MaxResults: aws.Int32(5)})
+			_, err := c.DescribeInstances(ctx,
+				&ec2.DescribeInstancesInput{InstanceIds: []string{running}, MaxResults: aws.Int32(5)})
 			return err
 		}, "InvalidParameterCombination"},
 		{"unknown filter", func(ctx context.Context) error {
-			_, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{Filters: []types.Filter{{Name: aws.String("colour"), Values: []string{"red"}}}})
+			_, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{
+				Filters: []types.Filter{{Name: aws.String("colour"), Values: []string{"red"}}},
+			})
 			return err
 		}, "InvalidParameterValue"},
-		{"another type while it runs", c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &running, InstanceType: &types.AttributeValue{Value: aws.String("t3.micro")}}), "IncorrectInstanceState"},
-		{"an unknown type", c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &stopped, InstanceType: &types.AttributeValue{Value: aws.String("t9.huge")}}), "InvalidInstanceAttributeValue"},
-		{"two attributes", c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &stopped, DisableApiStop: &types.AttributeBooleanValue{Value: aws.Bool(true)},
-			DisableApiTermination: &types.AttributeBooleanValue{Value: aws.Bool(true)}}), "InvalidParameterCombination"},
-		{"no attribute", c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &stopped}), "InvalidParameterCombination"},
+		{"another type while it runs",
+			c.modifying(&ec2.ModifyInstanceAttributeInput{
+				InstanceId: &running, InstanceType: &types.AttributeValue{Value: aws.String("t3.micro")},
+			}), "IncorrectInstanceState"},
+		{"an unknown type", c.modifying(&ec2.ModifyInstanceAttributeInput{
+			InstanceId: &stopped, InstanceType: &types.AttributeValue{Value: aws.String("t9.huge")},
+		}), "InvalidInstanceAttributeValue"},
+		{"two attributes",
+			c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &stopped,
+				DisableApiStop:        &types.AttributeBooleanValue{Value: aws.Bool(true)},
+				DisableApiTermination: &types.AttributeBooleanValue{Value: aws.Bool(true)}}),
+			"InvalidParameterCombination"},
+		{"no attribute", c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &stopped}),
+			"InvalidParameterCombination"},
 		{"deregister the absent", func(ctx context.Context) error {
 			_, err := c.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: aws.String("ami-0123456789abcdef0")})
 			return err
 		}, "InvalidAMIID.NotFound"},
 		{"register a name again", func(ctx context.Context) error {
-			_, err := c.RegisterImage(ctx, &ec2.RegisterImageInput{Name: aws.String("a"), ImageLocation: aws.String("b/k")})
+			_, err := c.RegisterImage(ctx,
+				&ec2.RegisterImageInput{Name: aws.String("a"), ImageLocation: aws.String("b/k")})
 			return err
 		}, "InvalidAMIName.Malformed"},
 		{"register nothing", func(ctx context.Context) error {
-			_, err := c.RegisterImage(ctx, &ec2.RegisterImageInput{Name: aws.String("image"), ImageLocation: aws.String("no-such-bucket/key")})
+			_, err := c.RegisterImage(ctx, &ec2.RegisterImageInput{
+				Name: aws.String("image"), ImageLocation: aws.String("no-such-bucket/key"),
+			})
 			return err
 		}, "InvalidParameter"},
 		{"share with nobody", func(ctx context.Context) error {
-			_, err := c.ModifyImageAttribute(ctx, &ec2.ModifyImageAttributeInput{ImageId: &c.image, LaunchPermission: &types.LaunchPermissionModifications{
-				Add: []types.LaunchPermission{{UserId: aws.String("me")}}}})
+			_, err := c.ModifyImageAttribute(ctx,
+				&ec2.ModifyImageAttributeInput{ImageId: &c.image,
+					LaunchPermission: &types.LaunchPermissionModifications{
+						Add: []types.LaunchPermission{{UserId: aws.String("me")}}}})
 			return err
 		}, "InvalidAMIAttributeItemValue"},
 		{"console of the absent", func(ctx context.Context) error {
@@ -174,7 +218,8 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 	}
 	// A request for the state that an instance already has succeeds and changes nothing.
 	for name, call := range map[string]func(context.Context) error{
-		"start the running": c.starting(running), "stop the stopped": c.stopping(stopped), "terminate what is gone": c.terminating(gone),
+		"start the running": c.starting(running), "stop the stopped": c.stopping(stopped),
+		"terminate what is gone": c.terminating(gone),
 	} {
 		if err := call(ctx); err != nil {
 			t.Errorf("%s: got %v, want success", name, err)
@@ -184,7 +229,8 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 		t.Errorf("calls that ask for what is so changed something:\n%s\n%s", before, after)
 	}
 	off := &types.AttributeBooleanValue{Value: aws.Bool(false)}
-	if err := c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &kept, DisableApiTermination: off})(ctx); err != nil {
+	if err := c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &kept, DisableApiTermination: off})(ctx); err !=
+		nil {
 		t.Error(err)
 	}
 	if code := code(c.terminating(kept)(ctx)); code != "OperationNotPermitted" {
@@ -241,7 +287,8 @@ func (c *cloud) snapshot(t *testing.T) string {
 	}
 	for _, r := range out.Reservations {
 		for _, i := range r.Instances {
-			b.WriteString(*i.InstanceId + " " + string(i.State.Name) + " " + string(i.InstanceType) + " " + aws.ToString(i.PrivateIpAddress) + "\n")
+			b.WriteString(*i.InstanceId + " " + string(i.State.Name) + " " + string(i.InstanceType) + " " +
+				aws.ToString(i.PrivateIpAddress) + "\n")
 		}
 	}
 	nets, err := c.DescribeNetworkInterfaces(t.Context(), &ec2.DescribeNetworkInterfacesInput{})

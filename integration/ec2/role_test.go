@@ -21,13 +21,17 @@ import (
 // guest.
 func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 	c, ctx, name := guests(t, "--role-rotation", "200ms"), t.Context(), aws.String("web")
-	roles := iam.New(iam.Options{Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials})
+	roles := iam.New(iam.Options{
+		Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials,
+	})
 	testutil.MustGet(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":"sts:AssumeRole"}}`)}))(t)
-	testutil.MustGet(roles.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: name, PolicyName: name, PolicyDocument: aws.String(
-		`{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::mine","Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)}))(t)
+	testutil.MustGet(roles.PutRolePolicy(ctx,
+		&iam.PutRolePolicyInput{RoleName: name, PolicyName: name, PolicyDocument: aws.String(
+			`{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::mine","Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)}))(t)
 	testutil.MustGet(roles.CreateInstanceProfile(ctx, &iam.CreateInstanceProfileInput{InstanceProfileName: name}))(t)
-	testutil.MustGet(roles.AddRoleToInstanceProfile(ctx, &iam.AddRoleToInstanceProfileInput{InstanceProfileName: name, RoleName: name}))(t)
+	testutil.MustGet(roles.AddRoleToInstanceProfile(ctx,
+		&iam.AddRoleToInstanceProfileInput{InstanceProfileName: name, RoleName: name}))(t)
 	want := func(who wire.Target, method, path, code string) {
 		t.Helper()
 		who.Endpoint, who.Region = c.Endpoint, c.Region
@@ -41,13 +45,15 @@ func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 
 	key, group := c.keyAndGroup(t, *name)
 	made := c.run(t, func(in *ec2.RunInstancesInput) {
-		in.KeyName, in.SecurityGroupIds, in.IamInstanceProfile = name, []string{group}, &types.IamInstanceProfileSpecification{Name: name}
+		in.KeyName, in.SecurityGroupIds, in.IamInstanceProfile =
+			name, []string{group}, &types.IamInstanceProfileSpecification{Name: name}
 		in.MetadataOptions = &types.InstanceMetadataOptionsRequest{HttpTokens: types.HttpTokensStateOptional}
 	})
 	sh := c.ssh(t, *made[0].PublicIpAddress, key, 4*boot)
 	fetch := func(command string) wire.Target {
 		var given struct{ AccessKeyID, SecretAccessKey, Token string }
-		if err := json.Unmarshal([]byte(sh.do(t, command+"meta-data/iam/security-credentials/web")), &given); err != nil {
+		if err := json.Unmarshal([]byte(sh.do(t, command+"meta-data/iam/security-credentials/web")),
+			&given); err != nil {
 			t.Fatal(err)
 		}
 		return wire.Target{Access: given.AccessKeyID, Secret: given.SecretAccessKey, Token: given.Token}

@@ -90,7 +90,8 @@ func (c *cloud) ask(t *testing.T, what string, n, want int, q describeCall) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%-44s %s; server CPU %v, %d KiB", what, &s, ((after.CPU - before.CPU) / time.Duration(n)).Round(10*time.Microsecond), watch.size>>10)
+	t.Logf("%-44s %s; server CPU %v, %d KiB", what, &s,
+		((after.CPU - before.CPU) / time.Duration(n)).Round(10*time.Microsecond), watch.size>>10)
 }
 
 func instancesIn(rs []types.Reservation) (n int) {
@@ -117,10 +118,14 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 	}
 	c.ask(t, "DescribeInstances, all", n, total, instances(ec2.DescribeInstancesInput{}))
 	c.ask(t, "DescribeInstances, one id", n, 1, instances(ec2.DescribeInstancesInput{InstanceIds: []string{id}}))
-	c.ask(t, "DescribeInstances, one by a tag", n, batch, instances(ec2.DescribeInstancesInput{Filters: filter("tag:batch", "0")}))
-	c.ask(t, "DescribeInstances, none by an attribute", n, 0, instances(ec2.DescribeInstancesInput{Filters: filter("private-ip-address", "10.9.9.9")}))
-	c.ask(t, "DescribeInstances, by instance-id filter", n, 1, instances(ec2.DescribeInstancesInput{Filters: filter("instance-id", id)}))
-	c.ask(t, "DescribeInstances, all by their group", n, total, instances(ec2.DescribeInstancesInput{Filters: filter("instance.group-name", "default")}))
+	c.ask(t, "DescribeInstances, one by a tag", n, batch,
+		instances(ec2.DescribeInstancesInput{Filters: filter("tag:batch", "0")}))
+	c.ask(t, "DescribeInstances, none by an attribute", n, 0,
+		instances(ec2.DescribeInstancesInput{Filters: filter("private-ip-address", "10.9.9.9")}))
+	c.ask(t, "DescribeInstances, by instance-id filter", n, 1,
+		instances(ec2.DescribeInstancesInput{Filters: filter("instance-id", id)}))
+	c.ask(t, "DescribeInstances, all by their group", n, total,
+		instances(ec2.DescribeInstancesInput{Filters: filter("instance.group-name", "default")}))
 	token, page := "", min(100, total)
 	c.ask(t, "DescribeInstances, a page of 100", n, page, func(ctx context.Context, cl *ec2.Client) (int, error) {
 		in := &ec2.DescribeInstancesInput{MaxResults: aws.Int32(100)}
@@ -151,13 +156,15 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 		}
 		return len(out.NetworkInterfaces), nil
 	})
-	c.ask(t, "DescribeNetworkInterfaces, of one instance", n, 1, func(ctx context.Context, cl *ec2.Client) (int, error) {
-		out, err := cl.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{Filters: filter("attachment.instance-id", id)})
-		if err != nil {
-			return 0, err
-		}
-		return len(out.NetworkInterfaces), nil
-	})
+	c.ask(t, "DescribeNetworkInterfaces, of one instance", n, 1,
+		func(ctx context.Context, cl *ec2.Client) (int, error) {
+			out, err := cl.DescribeNetworkInterfaces(ctx,
+				&ec2.DescribeNetworkInterfacesInput{Filters: filter("attachment.instance-id", id)})
+			if err != nil {
+				return 0, err
+			}
+			return len(out.NetworkInterfaces), nil
+		})
 	groups := min(total, 2000)  // a VPC may have 2,500
 	for k := range groups - 1 { // besides the default group
 		if _, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
@@ -187,7 +194,8 @@ func (c *cloud) launchSingly(t *testing.T, n int) {
 		watch.took = 0
 		begin := time.Now()
 		out, err := client.RunInstances(t.Context(), &ec2.RunInstancesInput{
-			ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})
+			ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1),
+			MaxCount: aws.Int32(1)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -202,7 +210,8 @@ func (c *cloud) launchSingly(t *testing.T, n int) {
 		}
 		running = append(running, time.Since(begin))
 	}
-	t.Logf("%-44s %s; running after p50 %v p99 %v", "RunInstances, one at a time", &accepted, quantile(running, 50), quantile(running, 99))
+	t.Logf("%-44s %s; running after p50 %v p99 %v", "RunInstances, one at a time", &accepted, quantile(running, 50),
+		quantile(running, 99))
 	if _, err := c.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: ids}); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,8 @@ var (
 
 // Instances of the in-memory driver have no guests, but go through every other step.
 func TestManyInstances(t *testing.T) {
-	c := start(t, "test", "--public-addresses", "100.64.0.0/16") // more than the 4,000 addresses of other tests; no packets use them
+	// more than the 4,000 addresses of other tests; no packets use them
+	c := start(t, "test", "--public-addresses", "100.64.0.0/16")
 	c.emptyImage(t)
 
 	const each, workers = 20, 4
@@ -40,10 +41,12 @@ func TestManyInstances(t *testing.T) {
 	for range workers {
 		work.Go(func() {
 			for n := range next {
-				zone := zones.AvailabilityZones[n%len(zones.AvailabilityZones)].ZoneName // the subnet of one zone has 4,091 addresses
+				// the subnet of one zone has 4,091 addresses
+				zone := zones.AvailabilityZones[n%len(zones.AvailabilityZones)].ZoneName
 				in := &ec2.RunInstancesInput{
 					Placement: &types.Placement{AvailabilityZone: zone},
-					ImageId:   aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(each), MaxCount: aws.Int32(each),
+					ImageId:   aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(each),
+					MaxCount: aws.Int32(each),
 					TagSpecifications: []types.TagSpecification{{ResourceType: types.ResourceTypeInstance,
 						Tags: []types.Tag{{Key: aws.String("batch"), Value: aws.String(fmt.Sprint(n))}}}},
 				}
@@ -84,8 +87,10 @@ func TestManyInstances(t *testing.T) {
 
 	begin = time.Now()
 	c.terminateAll(t)
-	t.Logf("%d instances: accepted %.0f/s, running %.0f/s, memory of the server %d MiB, %d MiB after all Describe calls, terminated %.0f/s",
-		total, float64(total)/accepted.Seconds(), float64(total)/running.Seconds(), before>>20, memory>>20, float64(total)/time.Since(begin).Seconds())
+	t.Logf("%d instances: accepted %.0f/s, running %.0f/s, memory of the server %d MiB, %d MiB after all Describe "+
+		"calls, terminated %.0f/s",
+		total, float64(total)/accepted.Seconds(), float64(total)/running.Seconds(), before>>20, memory>>20,
+		float64(total)/time.Since(begin).Seconds())
 }
 
 // rest reports what the server consumes while it is idle.
@@ -114,7 +119,9 @@ func (c *cloud) awaitRunning(t *testing.T, n int) {
 	deadline := time.Now().Add(5 * time.Minute)
 	for {
 		out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{
-			MaxResults: aws.Int32(5), Filters: []types.Filter{{Name: aws.String("instance-state-name"), Values: []string{"pending"}}}})
+			MaxResults: aws.Int32(5), Filters: []types.Filter{
+				{Name: aws.String("instance-state-name"), Values: []string{"pending"}},
+			}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -156,7 +163,8 @@ func TestRestartKeepsManyInstances(t *testing.T) {
 	for left := *instances; left > 0; left -= 100 {
 		n := aws.Int32(int32(min(left, 100)))
 		if _, err := c.RunInstances(t.Context(), &ec2.RunInstancesInput{
-			ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: n, MaxCount: n}); err != nil {
+			ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: n,
+			MaxCount: n}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -183,7 +191,10 @@ func TestRestartKeepsManyInstances(t *testing.T) {
 	c.await(t, *one.InstanceId, types.InstanceStateNameRunning, time.Minute)
 	launched := time.Since(begin)
 	time.Sleep(time.Second) // to include the work on the instances that the server has found
-	if !reflect.DeepEqual(before, slices.DeleteFunc(all(), func(r types.Reservation) bool { return *r.Instances[0].InstanceId == *one.InstanceId })) {
+	if !reflect.DeepEqual(before,
+		slices.DeleteFunc(all(), func(r types.Reservation) bool {
+			return *r.Instances[0].InstanceId == *one.InstanceId
+		})) {
 		t.Error("instances are described otherwise when the agent has looked at them")
 	}
 	used, err := c.Usage()

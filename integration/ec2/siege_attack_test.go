@@ -34,12 +34,14 @@ func fillSiege(t *testing.T, c *s3.Client) {
 	_ = z.Close()
 	_, err := c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: siegeBucket})
 	if err == nil {
-		_, err = c.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: siegeBucket, Policy: aws.String(`{"Version":"2012-10-17","Statement":[
+		_, err = c.PutBucketPolicy(t.Context(),
+			&s3.PutBucketPolicyInput{Bucket: siegeBucket, Policy: aws.String(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:PutObject"],"Resource":"arn:aws:s3:::siege/*"}]}`)})
 	}
 	for key, body := range map[string][]byte{"large": make([]byte, 8<<20), "lines.gz": lines.Bytes()} {
 		if err == nil {
-			_, err = c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: siegeBucket, Key: &key, Body: bytes.NewReader(body)})
+			_, err = c.PutObject(t.Context(),
+				&s3.PutObjectInput{Bucket: siegeBucket, Key: &key, Body: bytes.NewReader(body)})
 		}
 	}
 	if err != nil {
@@ -61,7 +63,8 @@ func (a *attacker) start(ctx context.Context) {
 		"/us-east-1/ec2/aws4_request, SignedHeaders=host;x-amz-date, Signature=" + strings.Repeat("0", 64) +
 		"\r\nX-Amz-Date: " + time.Now().UTC().Format("20060102T150405Z") + "\r\n"
 	form := "Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 1048576\r\n\r\n"
-	query := `<SelectObjectContentRequest><Expression>SELECT 1 FROM S3Object WHERE _1 LIKE '%` + strings.Repeat("a", 500) + `_b%'</Expression><ExpressionType>SQL</ExpressionType>` +
+	query := `<SelectObjectContentRequest><Expression>SELECT 1 FROM S3Object WHERE _1 LIKE '%` +
+		strings.Repeat("a", 500) + `_b%'</Expression><ExpressionType>SQL</ExpressionType>` +
 		`<InputSerialization><CompressionType>GZIP</CompressionType><CSV/></InputSerialization><OutputSerialization><CSV/></OutputSerialization></SelectObjectContentRequest>`
 	for _, way := range []struct {
 		n       int
@@ -72,15 +75,18 @@ func (a *attacker) start(ctx context.Context) {
 		{100, "POST / HTTP/1.1\r\nHost: a\r\n" + fmt.Sprintf(signed, a.key) + form, 1<<20 - 10, true},
 		{50, "POST / HTTP/1.1\r\nHost: a\r\n" + fmt.Sprintf(signed, "AKIDOFNOBODY00000001") + form, 1<<20 - 10, true},
 		{50, "POST / HTTP/1.1\r\nHost: a\r\n" + form, 1<<20 - 10, true},
-		{50, "POST /siege HTTP/1.1\r\nHost: a\r\nContent-Length: 1048576\r\nContent-Type: multipart/form-data; boundary=b\r\n\r\n" +
+		{50, "POST /siege HTTP/1.1\r\nHost: a\r\nContent-Length: 1048576\r\nContent-Type: multipart/form-data; " +
+			"boundary=b\r\n\r\n" +
 			"--b\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\n", 19 << 10, true},
-		{50, "POST /siege?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: 8000000\r\n\r\n", 7_999_000, true},
+		{50, "POST /siege?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: " +
+			"8000000\r\n\r\n", 7_999_000, true},
 		{100, "PUT /siege/slow HTTP/1.1\r\nHost: a\r\nContent-Length: 1048576\r\n\r\n", 900 << 10, true},
 		{50, "", 0, true},
 		{50, "GET / HTTP/1.1\r\nX-Long: " + strings.Repeat("x", 15<<10), 0, true},
 		{100, "GET /siege/large HTTP/1.1\r\nHost: a\r\n\r\n", 0, true},
 		{8, "GET /siege/large HTTP/1.1\r\nHost: a\r\n\r\n", 0, false},
-		{8, fmt.Sprintf("POST /siege/lines.gz?select&select-type=2 HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", len(query), query), 0, false},
+		{8, fmt.Sprintf("POST /siege/lines.gz?select&select-type=2 HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s",
+			len(query), query), 0, false},
 	} {
 		body := bytes.Repeat([]byte("x"), way.body)
 		for range way.n {

@@ -25,7 +25,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-var siegeTime = flag.Duration("siege", 0, "how long TestSignedRequestsAreServedUnderAttack attacks; then it also wants a p99 under a second. 0 is a few seconds without")
+var siegeTime = flag.Duration("siege", 0, "how long TestSignedRequestsAreServedUnderAttack attacks; "+
+	"then it also wants a p99 under a second. 0 is a few seconds without")
 
 // A server with 512 file descriptors and 1 GiB of memory keeps serving signed requests while an anonymous client and a
 // guest try to exhaust it.
@@ -77,8 +78,10 @@ func TestSignedRequestsAreServedUnderAttack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d signed requests, p50 %v, p99 %v, slowest %v; resident %d MiB; the address: %d connections, %d refused; the guest: %d, %d refused",
-		len(took), took[len(took)/2], p99, took[len(took)-1], use.RSS>>20, a.opened.Load(), a.refused.Load(), opened, refused)
+	t.Logf("%d signed requests, p50 %v, p99 %v, slowest %v; resident %d MiB; the address: "+
+		"%d connections, %d refused; the guest: %d, %d refused",
+		len(took), took[len(took)/2], p99, took[len(took)-1], use.RSS>>20, a.opened.Load(), a.refused.Load(), opened,
+		refused)
 	if len(failed) > 0 {
 		t.Errorf("%d signed requests failed, such as: %v", len(failed), failed[0])
 	}
@@ -128,7 +131,8 @@ func (c *cloud) objects() (_ *s3.Client, leave func()) {
 	tr := &http.Transport{}
 	return s3.New(s3.Options{
 		Region: c.Region, BaseEndpoint: &c.Endpoint, UsePathStyle: true, RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, ""), HTTPClient: &http.Client{Transport: tr, Timeout: 30 * time.Second},
+		Credentials: credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, ""),
+		HTTPClient:  &http.Client{Transport: tr, Timeout: 30 * time.Second},
 	}), tr.CloseIdleConnections
 }
 
@@ -144,14 +148,16 @@ func (c *cloud) askObjects(t *testing.T, length time.Duration) (took []time.Dura
 		clients.Go(func() {
 			objects, leave := c.objects()
 			defer func() { leave() }()
-			for n := 0; ctx.Err() == nil || n < 3; n++ { // the attackers in this process may leave this loop little CPU time
+			// the attackers in this process may leave this loop little CPU time
+			for n := 0; ctx.Err() == nil || n < 3; n++ {
 				if n%8 == 7 {
 					leave()
 					objects, leave = c.objects()
 				}
 				begin := time.Now()
 				key := aws.String(fmt.Sprintf("signed-%d-%d", k, n%100))
-				_, err := objects.PutObject(t.Context(), &s3.PutObjectInput{Bucket: siegeBucket, Key: key, Body: bytes.NewReader(body)})
+				_, err := objects.PutObject(t.Context(),
+					&s3.PutObjectInput{Bucket: siegeBucket, Key: key, Body: bytes.NewReader(body)})
 				put := time.Since(begin)
 				if err == nil {
 					err = same(t.Context(), objects, key, body)
@@ -187,7 +193,9 @@ func same(ctx context.Context, c *s3.Client, key *string, want []byte) error {
 // be created.
 func memoryGroup(t *testing.T, limit int64) string {
 	t.Helper()
-	for _, g := range []struct{ dir, limit string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {
+	for _, g := range []struct{ dir, limit string }{
+		{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"},
+	} {
 		dir := filepath.Join(g.dir, fmt.Sprintf("aureole-siege-%d", os.Getpid()))
 		if os.Mkdir(dir, 0o755) != nil {
 			continue

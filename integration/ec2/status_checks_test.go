@@ -29,7 +29,8 @@ func (c *cloud) awaitChecks(t *testing.T, id, want string) types.InstanceStatus 
 			return err
 		}
 		status = out.InstanceStatuses[0]
-		got := fmt.Sprintf("%s %s %s", status.SystemStatus.Status, status.InstanceStatus.Status, status.AttachedEbsStatus.Status)
+		got := fmt.Sprintf("%s %s %s", status.SystemStatus.Status, status.InstanceStatus.Status,
+			status.AttachedEbsStatus.Status)
 		if got != want {
 			return fmt.Errorf("the checks of system, instance and volumes of %s are %q, want %q", id, got, want)
 		}
@@ -81,7 +82,8 @@ func TestStatusChecksFollowTheGuest(t *testing.T) {
 	sh.do(t, "(sleep 1; killall -9 udhcpc; ip link set eth0 down) </dev/null >/dev/null 2>&1 &")
 	detail := c.awaitChecks(t, id, "ok impaired ok").InstanceStatus.Details[0]
 	if detail.Status != types.StatusTypeFailed || detail.ImpairedSince == nil {
-		t.Errorf("with the network card down, reachability is %s since %v, want failed and a time", detail.Status, detail.ImpairedSince)
+		t.Errorf("with the network card down, reachability is %s since %v, want failed and a time", detail.Status,
+			detail.ImpairedSince)
 	}
 
 	c.awaitChecks(t, neverBoots, "ok impaired ok")

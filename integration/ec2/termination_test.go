@@ -25,7 +25,8 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	key, group := c.keyAndGroup(t, "ends")
 	with := func(behavior types.ShutdownBehavior) (string, string) {
 		i := c.run(t, func(in *ec2.RunInstancesInput) {
-			in.KeyName, in.SecurityGroupIds, in.InstanceInitiatedShutdownBehavior = aws.String("ends"), []string{group}, behavior
+			in.KeyName, in.SecurityGroupIds, in.InstanceInitiatedShutdownBehavior =
+				aws.String("ends"), []string{group}, behavior
 		})[0]
 		return *i.InstanceId, aws.ToString(i.PublicIpAddress)
 	}
@@ -54,19 +55,23 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 
 	powerOff := func(s *shell, id string) {
 		_ = s.try("poweroff") // the guest may power off before it responds
-		for deadline := time.Now().Add(boot); contains(list("virsh", "list", "--name"), id); time.Sleep(20 * time.Millisecond) {
+		for deadline := time.Now().Add(boot); contains(list("virsh", "list", "--name"),
+			id); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s does not power off", id)
 			}
 		}
 	}
 	powerOff(stopsShell, stops)
-	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" ||
+	if i := c.await(t, stops, types.InstanceStateNameStopped,
+		seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" ||
 		!strings.Contains(aws.ToString(i.StateTransitionReason), "Client.InstanceInitiatedShutdown") {
-		t.Errorf("after poweroff the reasons are %s and %q, want Client.InstanceInitiatedShutdown", reasonOf(i), aws.ToString(i.StateTransitionReason))
+		t.Errorf("after poweroff the reasons are %s and %q, want Client.InstanceInitiatedShutdown", reasonOf(i),
+			aws.ToString(i.StateTransitionReason))
 	}
 	powerOff(endsShell, ends)
-	if i := c.await(t, ends, types.InstanceStateNameTerminated, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
+	if i := c.await(t, ends, types.InstanceStateNameTerminated,
+		seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
 		t.Errorf("powered off for good: %s", reasonOf(i))
 	}
 
@@ -81,7 +86,8 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	if out, err := exec.Command("virsh", "destroy", stops).CombinedOutput(); err != nil {
 		t.Fatalf("virsh destroy failed: %v: %s", err, out)
 	}
-	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" || !strings.Contains(*i.StateReason.Message, "destroyed") {
+	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" ||
+		!strings.Contains(*i.StateReason.Message, "destroyed") {
 		t.Errorf("destroyed from outside: %s", aws.ToString(i.StateReason.Message))
 	}
 	again()
@@ -98,7 +104,8 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 		}
 	}
 	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" {
-		t.Errorf("the crashed instance has the reason %q, want Server.InternalError", aws.ToString(i.StateReason.Message))
+		t.Errorf("the crashed instance has the reason %q, want Server.InternalError",
+			aws.ToString(i.StateReason.Message))
 	}
 	c.noLeaks(t)
 }

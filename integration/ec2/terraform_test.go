@@ -40,7 +40,8 @@ func TestTerraformManagesAGuest(t *testing.T) {
 		t.Errorf("applied, the instance is %s", got)
 	}
 	sh := c.ssh(t, address, key, boot)
-	sh.do(t, "for n in $(seq 60); do wget -q -O - http://127.0.0.1:7000/ && break; sleep 1; done; echo kept >/root/data; sync")
+	sh.do(t, "for n in $(seq 60); do wget -q -O - http://127.0.0.1:7000/ && break; sleep 1; done; "+
+		"echo kept >/root/data; sync")
 	web := net.JoinHostPort(address, "7000")
 	if reaches(web, within) {
 		t.Error("a port that no rule opens is reached")
@@ -80,7 +81,8 @@ func TestTerraformManagesVolumesAndImages(t *testing.T) {
 	tf.Vars["size"] = 3
 	tf.Apply("0 added, 2 changed, 0 destroyed")
 	tf.Destroy()
-	snapshots := testutil.MustGet(c.DescribeSnapshots(t.Context(), nil))(t).Snapshots // one is the disk of the tiny image
+	// one is the disk of the tiny image
+	snapshots := testutil.MustGet(c.DescribeSnapshots(t.Context(), nil))(t).Snapshots
 	if volumes := testutil.MustGet(c.volumes(t.Context()))(t); len(volumes) != 0 || len(snapshots) != 1 {
 		t.Errorf("after destroy there are %d volumes and %d snapshots", len(volumes), len(snapshots))
 	}

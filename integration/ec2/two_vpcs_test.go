@@ -33,10 +33,14 @@ func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.AttachInternetGateway(t.Context(), &ec2.AttachInternetGatewayInput{VpcId: vpc, InternetGatewayId: gw.InternetGateway.InternetGatewayId}); err != nil {
+	if _, err := c.AttachInternetGateway(t.Context(), &ec2.AttachInternetGatewayInput{
+		VpcId: vpc, InternetGatewayId: gw.InternetGateway.InternetGatewayId,
+	}); err != nil {
 		t.Fatal(err)
 	}
-	tables, err := c.DescribeRouteTables(t.Context(), &ec2.DescribeRouteTablesInput{Filters: []types.Filter{{Name: aws.String("vpc-id"), Values: []string{*vpc}}}})
+	tables, err := c.DescribeRouteTables(t.Context(), &ec2.DescribeRouteTablesInput{
+		Filters: []types.Filter{{Name: aws.String("vpc-id"), Values: []string{*vpc}}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +48,15 @@ func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) 
 		DestinationCidrBlock: aws.String("0.0.0.0/0"), GatewayId: gw.InternetGateway.InternetGatewayId}); err != nil {
 		t.Fatal(err)
 	}
-	g, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{VpcId: vpc, GroupName: aws.String("open"), Description: aws.String("all")})
+	g, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
+		VpcId: vpc, GroupName: aws.String("open"), Description: aws.String("all"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: g.GroupId, IpPermissions: []types.IpPermission{{
-		IpProtocol: aws.String("-1"), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}}); err != nil {
+	if _, err := c.AuthorizeSecurityGroupIngress(t.Context(),
+		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: g.GroupId, IpPermissions: []types.IpPermission{{
+			IpProtocol: aws.String("-1"), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}}); err != nil {
 		t.Fatal(err)
 	}
 	return *net.Subnet.SubnetId, *g.GroupId
@@ -59,7 +66,9 @@ func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) 
 func TestVPCsAreIsolated(t *testing.T) {
 	c := guests(t)
 	key, _ := c.keyAndGroup(t, "apart")
-	web := base64.StdEncoding.EncodeToString([]byte("#!/bin/sh\nmkdir -p /root/www\nimds meta-data/instance-id >/root/www/index.html\nhttpd -p 7000 -h /root/www\n"))
+	web := base64.StdEncoding.EncodeToString(
+		[]byte("#!/bin/sh\nmkdir -p /root/www\nimds meta-data/instance-id >/root/www/index.html\nhttpd -p 7000 -h " +
+			"/root/www\n"))
 	launch := func(subnet, group, address string) types.Instance {
 		return c.run(t, func(in *ec2.RunInstancesInput) {
 			in.KeyName, in.SubnetId, in.SecurityGroupIds = aws.String("apart"), &subnet, []string{group}
@@ -82,7 +91,8 @@ func TestVPCsAreIsolated(t *testing.T) {
 		}
 	}
 	const fetch = "wget -q -O - http://10.9.1.20:7000/"
-	if got := oneShell.try("for n in $(seq 60); do timeout 2 " + fetch + " && break; sleep 1; done"); got != *peer.InstanceId {
+	if got := oneShell.try("for n in $(seq 60); do timeout 2 " + fetch +
+		" && break; sleep 1; done"); got != *peer.InstanceId {
 		t.Errorf("within a VPC the peer says %q, want %s", got, *peer.InstanceId)
 	}
 	if got := twoShell.try("timeout 3 " + fetch); got != "" {
@@ -125,7 +135,8 @@ func TestOneCallLaunchesTenDistinctGuests(t *testing.T) {
 	for _, i := range made {
 		ready := "aureole-tiny: ready " + *i.InstanceId
 		for deadline := time.Now().Add(3 * boot); ; time.Sleep(time.Second) {
-			console, err := c.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: i.InstanceId, Latest: aws.Bool(true)})
+			console, err := c.GetConsoleOutput(t.Context(),
+				&ec2.GetConsoleOutputInput{InstanceId: i.InstanceId, Latest: aws.Bool(true)})
 			if err != nil {
 				t.Fatal(err)
 			}

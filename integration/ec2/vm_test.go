@@ -24,20 +24,24 @@ const boot = 90 * time.Second
 // keyAndGroup creates a key pair and a security group that admits ssh.
 func (c *cloud) keyAndGroup(t *testing.T, name string) (key ssh.Signer, group string) {
 	t.Helper()
-	pair, err := c.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: aws.String(name), KeyType: types.KeyTypeEd25519})
+	pair, err := c.CreateKeyPair(t.Context(),
+		&ec2.CreateKeyPairInput{KeyName: aws.String(name), KeyType: types.KeyTypeEd25519})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if key, err = ssh.ParsePrivateKey([]byte(*pair.KeyMaterial)); err != nil {
 		t.Fatal(err)
 	}
-	made, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: aws.String(name), Description: aws.String("ssh")})
+	made, err := c.CreateSecurityGroup(t.Context(),
+		&ec2.CreateSecurityGroupInput{GroupName: aws.String(name), Description: aws.String("ssh")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: made.GroupId, IpPermissions: []types.IpPermission{{
-		IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}},
-	}}})
+	_, err = c.AuthorizeSecurityGroupIngress(t.Context(),
+		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: made.GroupId, IpPermissions: []types.IpPermission{{
+			IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22),
+			IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}},
+		}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +80,9 @@ func (c *cloud) awaitVolume(t *testing.T, id, state string) {
 func (c *cloud) awaitSnapshot(t *testing.T, id string) {
 	t.Helper()
 	becomes(t, id, "completed", func() string {
-		return string(testutil.MustGet(c.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{id}}))(t).Snapshots[0].State)
+		return string(
+			testutil.MustGet(c.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{id}}))(
+				t).Snapshots[0].State)
 	})
 }
 
@@ -130,7 +136,8 @@ func (m *testVM) plug(t *testing.T, device string, in ec2.CreateVolumeInput) str
 
 func (m *testVM) attach(t *testing.T, id, device string) {
 	t.Helper()
-	testutil.MustGet(m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
+	testutil.MustGet(
+		m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
 	m.between()
 	m.awaitVolume(t, id, "attached")
 	m.awaitOutput(t, "[ -b "+node(id)+" ] && echo there", "there")

@@ -82,7 +82,9 @@ func TestWarmInstanceCanBeImagedAndWarmedAgain(t *testing.T) {
 	m.detach(t, volume)
 
 	m.do(t, "echo kept >/root/note; sync")
-	image := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: new("of a copy"), NoReboot: new(true)}))(t).ImageId
+	image := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{
+		InstanceId: &m.id, Name: new("of a copy"), NoReboot: new(true),
+	}))(t).ImageId
 	m.awaitImage(t, image)
 	testutil.MustGet(m.CLI("image", "warm", image))(t)
 	m.launchTimed(t, image)

@@ -22,8 +22,10 @@ func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 	before := everything(t, c)
 	play := func(tag, want string) {
 		t.Helper()
-		out := harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"), Args: []string{"--tags", tag, "testdata/ansible/lab.yml"},
-			Env: append(s.AWSEnv(), "ANSIBLE_LOCALHOST_WARNING=0", "ANSIBLE_INVENTORY_UNPARSED_WARNING=0"), Timeout: 10 * time.Minute})
+		out := harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"),
+			Args:    []string{"--tags", tag, "testdata/ansible/lab.yml"},
+			Env:     append(s.AWSEnv(), "ANSIBLE_LOCALHOST_WARNING=0", "ANSIBLE_INVENTORY_UNPARSED_WARNING=0"),
+			Timeout: 10 * time.Minute})
 		if !strings.Contains(out, want) {
 			t.Errorf("%s: not %q:\n%s", tag, want, out)
 		}
@@ -40,8 +42,9 @@ func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 // ec2_vol, ec2_snapshot and ec2_ami create, find again, change and delete a volume, a snapshot and an image.
 func TestAnsibleManagesVolumesAndImages(t *testing.T) {
 	f := newFixture(t)
-	harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"), Args: []string{"testdata/ansible/disks.yml"},
-		Env: append(f.s.AWSEnv(), "INSTANCE="+f.names["running"]), Timeout: 10 * time.Minute})
+	harness.Run(t,
+		harness.Command{Path: harness.Tool(t, "ansible-playbook"), Args: []string{"testdata/ansible/disks.yml"},
+			Env: append(f.s.AWSEnv(), "INSTANCE="+f.names["running"]), Timeout: 10 * time.Minute})
 	f.shows(f.owner, "DescribeVolumes&Filter.1.Name=encrypted&Filter.1.Value.1=true", "volumeId", "")
 	f.shows(f.owner, "DescribeSnapshots&Filter.1.Name=tag-key&Filter.1.Value.1=Name", "snapshotId", "")
 }

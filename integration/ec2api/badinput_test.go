@@ -23,7 +23,8 @@ func states(t *testing.T) map[string]string {
 	}
 	out := map[string]string{}
 	for line := range strings.Lines(rows) {
-		if cells := strings.Split(line, "|"); len(cells) > 3 && !strings.Contains(line, "---") && cells[1] != " action " {
+		if cells := strings.Split(line, "|"); len(cells) > 3 && !strings.Contains(line, "---") &&
+			cells[1] != " action " {
 			out[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[2])
 		}
 	}
@@ -71,29 +72,38 @@ func TestEveryActionRefusesBadInput(t *testing.T) {
 	for _, a := range built {
 		status, code, _ := ask("Action=" + a + "&Colour=red")
 		if code != "UnknownParameter" && code != "MissingParameter" || status != 400 {
-			t.Errorf("%s with an unknown parameter returned %d %s, want 400 UnknownParameter or MissingParameter", a, status, code)
+			t.Errorf("%s with an unknown parameter returned %d %s, want 400 UnknownParameter or MissingParameter", a,
+				status, code)
 		}
 		status, code, message := ask("Action=" + a)
 		switch {
-		case status == 200, code == "MissingParameter", code == "UnsupportedOperation", code == "DefaultVpcAlreadyExists", strings.HasPrefix(code, "Invalid"):
+		case status == 200, code == "MissingParameter", code == "UnsupportedOperation",
+			code == "DefaultVpcAlreadyExists", strings.HasPrefix(code, "Invalid"):
 		default:
 			t.Errorf("%s without parameters returned the unexpected result %d %s %s", a, status, code, message)
 		}
-		if status == 200 && !strings.HasPrefix(a, "Describe") && !strings.HasPrefix(a, "Get") && !strings.HasPrefix(a, "List") && !needsNone[a] {
+		if status == 200 && !strings.HasPrefix(a, "Describe") && !strings.HasPrefix(a, "Get") &&
+			!strings.HasPrefix(a, "List") && !needsNone[a] {
 			t.Errorf("%s: succeeded without parameters", a)
 		}
 		if strings.HasPrefix(a, "Describe") {
-			if _, code, _ := ask("Action=" + a + "&Filter.1.Name=nonsense&Filter.1.Value.1=x"); code != "InvalidParameterValue" && code != "UnknownParameter" && code != "MissingParameter" {
-				t.Errorf("%s with an unknown filter returned %q, want an invalid, unknown or missing parameter", a, code)
+			if _, code, _ := ask("Action=" + a +
+				"&Filter.1.Name=nonsense&Filter.1.Value.1=x"); code != "InvalidParameterValue" &&
+				code != "UnknownParameter" && code != "MissingParameter" {
+				t.Errorf("%s with an unknown filter returned %q, want an invalid, unknown or missing parameter", a,
+					code)
 			}
 		}
-		if status, code, message := ask("Action=" + a + "&DryRun=maybe"); status != 400 || code == "UnknownParameter" && a != "DescribeFleets" && !strings.Contains(message, "DryRun") ||
+		if status, code, message := ask("Action=" + a + "&DryRun=maybe"); status != 400 ||
+			code == "UnknownParameter" && a != "DescribeFleets" && !strings.Contains(message, "DryRun") ||
 			code != "InvalidParameterValue" && code != "MissingParameter" && code != "UnknownParameter" {
-			t.Errorf("%s with an invalid boolean returned %d %s %s, want an invalid, unknown or missing parameter", a, status, code, message)
+			t.Errorf("%s with an invalid boolean returned %d %s %s, want an invalid, unknown or missing parameter", a,
+				status, code, message)
 		}
 	}
 	for _, a := range unsupported {
-		if status, code, message := ask("Action=" + a); status != 400 || code != "UnsupportedOperation" || message == "" {
+		if status, code, message := ask("Action=" + a); status != 400 || code != "UnsupportedOperation" ||
+			message == "" {
 			t.Errorf("%s returned %d %s, want 400 UnsupportedOperation with a message", a, status, code)
 		}
 	}
@@ -102,11 +112,14 @@ func TestEveryActionRefusesBadInput(t *testing.T) {
 // A user that is created without an account gets its own account, with its own default VPC.
 func TestSeparateAccountHasItsOwnDefaultVPC(t *testing.T) {
 	s := start(t)
-	if out, err := s.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000000", "--secret-key", "evesecretevesecretevesecret0"); err != nil {
+	if out, err := s.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000000", "--secret-key",
+		"evesecretevesecretevesecret0"); err != nil {
 		t.Fatal(err, out)
 	}
 	c := caller{t, s}
-	signer := &wire.Signer{Access: "AKIAEVE0000000000000", Secret: "evesecretevesecretevesecret0", Region: "us-east-1", Service: "ec2"}
+	signer := &wire.Signer{
+		Access: "AKIAEVE0000000000000", Secret: "evesecretevesecretevesecret0", Region: "us-east-1", Service: "ec2",
+	}
 	r := post("Action=DescribeVpcs")
 	r.Host, r.NoHash = c.s.Host, true
 	signer.SignV4(r, time.Now())
@@ -121,7 +134,9 @@ func TestSeparateAccountHasItsOwnDefaultVPC(t *testing.T) {
 		id, _, _ := strings.Cut(rest, "<")
 		return id
 	}
-	if a, b := id(mine.Body), id(theirs.Body); a == b || !strings.HasPrefix(a, "vpc-") || !strings.HasPrefix(b, "vpc-") {
-		t.Errorf("the two accounts have the VPCs %q and %q, want two different ids; first response: %s", a, b, mine.Body)
+	if a, b := id(mine.Body),
+		id(theirs.Body); a == b || !strings.HasPrefix(a, "vpc-") || !strings.HasPrefix(b, "vpc-") {
+		t.Errorf("the two accounts have the VPCs %q and %q, want two different ids; first response: %s", a, b,
+			mine.Body)
 	}
 }

@@ -32,12 +32,14 @@ func TestCLIManagesResources(t *testing.T) {
 				t.Errorf("get-caller-identity returned %+v, want the root of the account", who)
 			}
 			var made struct{ KeyName, KeyMaterial string }
-			aws(&made, "ec2", "create-key-pair", "--key-name", name, "--key-type", "ed25519", "--tag-specifications", "ResourceType=key-pair,Tags=[{Key=Name,Value=a b}]")
+			aws(&made, "ec2", "create-key-pair", "--key-name", name, "--key-type", "ed25519", "--tag-specifications",
+				"ResourceType=key-pair,Tags=[{Key=Name,Value=a b}]")
 			if !strings.HasPrefix(made.KeyMaterial, "-----BEGIN OPENSSH PRIVATE KEY-----") {
 				t.Errorf("create-key-pair returned %+v, want an OpenSSH private key", made)
 			}
 			var names []string
-			aws(&names, "ec2", "describe-key-pairs", "--filters", "Name=tag:Name,Values=a*", "Name=key-name,Values="+name, "--query", "KeyPairs[].KeyName")
+			aws(&names, "ec2", "describe-key-pairs", "--filters", "Name=tag:Name,Values=a*",
+				"Name=key-name,Values="+name, "--query", "KeyPairs[].KeyName")
 			if len(names) != 1 || names[0] != name {
 				t.Errorf("describe-key-pairs with filters returned %v, want only the new key pair", names)
 			}

@@ -22,7 +22,8 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	c, ctx := root(s), t.Context()
 	for _, name := range []string{"talks", "silent"} {
 		f.names[name] = *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, &ec2.RunInstancesInput{
-			ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})).Instances[0].InstanceId
+			ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1),
+			MaxCount: aws.Int32(1)})).Instances[0].InstanceId
 	}
 	t.Cleanup(func() { f.terminateAll(c) })
 	f.await(c, map[string]types.InstanceStateName{"talks": "running", "silent": "running"})
@@ -46,16 +47,22 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 		t.Helper()
 		for name, want := range map[string]string{"talks": want, "silent": ""} {
 			for _, latest := range []*bool{nil, aws.Bool(true)} {
-				out := ok[ec2.GetConsoleOutputOutput](t)(c.GetConsoleOutput(ctx, &ec2.GetConsoleOutputInput{InstanceId: aws.String(f.names[name]), Latest: latest}))
+				out := ok[ec2.GetConsoleOutputOutput](t)(
+					c.GetConsoleOutput(ctx,
+						&ec2.GetConsoleOutputInput{InstanceId: aws.String(f.names[name]), Latest: latest}))
 				text, err := base64.StdEncoding.DecodeString(aws.ToString(out.Output))
-				if err != nil || string(text) != want || *out.InstanceId != f.names[name] || name == "talks" && !out.Timestamp.Equal(then) {
-					t.Errorf("%s, %s: %v, %d bytes that end in %q, of %v", when, name, err, len(text), text[max(0, len(text)-20):], out.Timestamp)
+				if err != nil || string(text) != want || *out.InstanceId != f.names[name] ||
+					name == "talks" && !out.Timestamp.Equal(then) {
+					t.Errorf("%s, %s: %v, %d bytes that end in %q, of %v", when, name, err, len(text),
+						text[max(0, len(text)-20):], out.Timestamp)
 				}
 			}
 		}
 	}
 	look("running")
-	ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{f.names["talks"], f.names["silent"]}}))
+	ok[ec2.TerminateInstancesOutput](t)(
+		c.TerminateInstances(ctx,
+			&ec2.TerminateInstancesInput{InstanceIds: []string{f.names["talks"], f.names["silent"]}}))
 	look("shutting down")
 	f.await(c, map[string]types.InstanceStateName{"talks": "terminated", "silent": "terminated"})
 	look("terminated")
@@ -75,8 +82,10 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 		t.Fatal(err)
 	}
 	look("after a restart")
-	if left, err := os.ReadDir(filepath.Join(machines, "consoles")); err != nil || len(left) != 1 || left[0].Name() != f.names["talks"]+".log" {
-		t.Errorf("after a restart the consoles directory has %v (error %v), want only the log of the instance with output", left, err)
+	if left, err := os.ReadDir(filepath.Join(machines, "consoles")); err != nil || len(left) != 1 ||
+		left[0].Name() != f.names["talks"]+".log" {
+		t.Errorf("after a restart the consoles directory has %v (error %v), want only the log of the instance with "+
+			"output", left, err)
 	}
 }
 
@@ -87,7 +96,8 @@ func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	f.image()
 	c, ctx := root(s), t.Context()
 	id := *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, &ec2.RunInstancesInput{
-		ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})).Instances[0].InstanceId
+		ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1),
+		MaxCount: aws.Int32(1)})).Instances[0].InstanceId
 	f.names["one"] = id
 	t.Cleanup(func() { f.terminateAll(c) })
 	f.await(c, map[string]types.InstanceStateName{"one": "running"})
@@ -103,9 +113,11 @@ func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(machines, "consoles", id+".log.new", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{id}}))
+	ok[ec2.TerminateInstancesOutput](t)(
+		c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{id}}))
 	f.await(c, map[string]types.InstanceStateName{"one": "terminated"})
-	out := ok[ec2.GetConsoleOutputOutput](t)(c.GetConsoleOutput(ctx, &ec2.GetConsoleOutputInput{InstanceId: aws.String(id)}))
+	out := ok[ec2.GetConsoleOutputOutput](t)(
+		c.GetConsoleOutput(ctx, &ec2.GetConsoleOutputInput{InstanceId: aws.String(id)}))
 	if aws.ToString(out.Output) != "" {
 		t.Errorf("GetConsoleOutput returned %q, want no output", aws.ToString(out.Output))
 	}

@@ -15,22 +15,27 @@ func everything(t *testing.T, c *ec2.Client) []string {
 	t.Helper()
 	var out []string
 	ctx := t.Context()
-	for _, g := range ok[ec2.DescribeSecurityGroupsOutput](t)(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{})).SecurityGroups {
+	for _, g := range ok[ec2.DescribeSecurityGroupsOutput](t)(
+		c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{})).SecurityGroups {
 		out = append(out, *g.GroupId)
 	}
-	for _, r := range ok[ec2.DescribeSecurityGroupRulesOutput](t)(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{})).SecurityGroupRules {
+	for _, r := range ok[ec2.DescribeSecurityGroupRulesOutput](t)(
+		c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{})).SecurityGroupRules {
 		out = append(out, *r.SecurityGroupRuleId)
 	}
-	for _, k := range ok[ec2.DescribeKeyPairsOutput](t)(c.DescribeKeyPairs(ctx, &ec2.DescribeKeyPairsInput{})).KeyPairs {
+	for _, k := range ok[ec2.DescribeKeyPairsOutput](t)(c.DescribeKeyPairs(ctx, &ec2.DescribeKeyPairsInput{})).
+		KeyPairs {
 		out = append(out, *k.KeyPairId)
 	}
-	for _, n := range ok[ec2.DescribeNetworkInterfacesOutput](t)(c.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{})).NetworkInterfaces {
+	for _, n := range ok[ec2.DescribeNetworkInterfacesOutput](t)(
+		c.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{})).NetworkInterfaces {
 		out = append(out, *n.NetworkInterfaceId)
 	}
 	for _, v := range ok[ec2.DescribeVolumesOutput](t)(c.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})).Volumes {
 		out = append(out, *v.VolumeId)
 	}
-	for _, r := range ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})).Reservations {
+	for _, r := range ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})).
+		Reservations {
 		for _, i := range r.Instances {
 			if i.State.Name != types.InstanceStateNameTerminated {
 				out = append(out, *i.InstanceId)

@@ -19,7 +19,9 @@ func TestBotoManagesInstances(t *testing.T) {
 		{"boto", "/usr/bin/python3", "python/boto_machines.py"},
 	}[:testutil.Size(1, 2)] { // only the long tier installs boto
 		t.Run(tc.name, func(t *testing.T) {
-			out := harness.Run(t, harness.Command{Path: tc.python, Args: []string{tc.script, s.Host, image}, Env: s.AWSEnv()})
+			out := harness.Run(t, harness.Command{
+				Path: tc.python, Args: []string{tc.script, s.Host, image}, Env: s.AWSEnv(),
+			})
 			if strings.TrimSpace(out) != "ok" {
 				t.Error(out)
 			}

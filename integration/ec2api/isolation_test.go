@@ -25,7 +25,9 @@ func TestAccountsAreIsolated(t *testing.T) {
 	victim.disks()
 	victim.storedImage()
 	victim.recycleBin()
-	f := &fixture{t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory", ""), names: maps.Clone(victim.names)}
+	f := &fixture{
+		t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory", ""), names: maps.Clone(victim.names),
+	}
 	f.names["account"] = accountOf(t, f.owner, f.s)
 	f.names["image"] = importEmpty(t, f.s, "--name", "public", "--public")
 	images, _ := f.ask(t, victim.owner, "Action=DescribeImages&Filter.1.Name=is-public&Filter.1.Value.1=true")
@@ -49,7 +51,8 @@ func TestAccountsAreIsolated(t *testing.T) {
 	}
 	tables := allRefusals()
 	for _, action := range slices.Sorted(maps.Keys(tables)) {
-		for _, row := range append([]bad{{form: strings.ReplaceAll(tables[action].good, "?", "")}}, tables[action].rows...) {
+		for _, row := range append([]bad{{form: strings.ReplaceAll(tables[action].good, "?", "")}},
+			tables[action].rows...) {
 			form := "Action=" + action + "&" + row.form
 			var theirs, absent []string // pairs for a Replacer
 			for _, m := range placeholder.FindAllStringSubmatch(form, -1) {
@@ -62,7 +65,8 @@ func TestAccountsAreIsolated(t *testing.T) {
 			compare := func(from, to int) {
 				pairs++
 				foreign := f.fill(t, strings.NewReplacer(theirs[from:to]...).Replace(form))
-				if got, want := ask(foreign), ask(f.fill(t, strings.NewReplacer(absent[from:to]...).Replace(form))); got != want {
+				if got, want := ask(foreign),
+					ask(f.fill(t, strings.NewReplacer(absent[from:to]...).Replace(form))); got != want {
 					t.Errorf("%.300s:\n%s\nbut if it does not exist:\n%s", foreign, got, want)
 				}
 			}

@@ -44,7 +44,8 @@ func readParameters(t *testing.T) map[string]*parameters {
 			p.kinds[m[2]] = m[1]
 		}
 	}
-	if len(out) < 90 || out["StopInstances"].kinds["Force"] != "Bool" || !slices.Contains(out["DeleteVpc"].required, "VpcId") {
+	if len(out) < 90 || out["StopInstances"].kinds["Force"] != "Bool" ||
+		!slices.Contains(out["DeleteVpc"].required, "VpcId") {
 		t.Fatalf("%d requests are read wrong", len(out))
 	}
 	return out
@@ -81,7 +82,8 @@ func (p *parameters) broken(good string) []bad {
 func (p *parameters) blank(good string) string {
 	var out strings.Builder
 	for name := range p.kinds {
-		if name != "DryRun" && name != "Value" && !strings.Contains("&"+good, "&"+name+"=") && !strings.Contains("&"+good, "&"+name+".") {
+		if name != "DryRun" && name != "Value" && !strings.Contains("&"+good, "&"+name+"=") &&
+			!strings.Contains("&"+good, "&"+name+".") {
 			out.WriteString("&" + name + "=")
 		}
 	}
@@ -90,25 +92,30 @@ func (p *parameters) blank(good string) string {
 
 // idParameters are the names of the parameters that take resource ids.
 var idParameters = map[string]bool{
-	"InstanceId": true, "ImageId": true, "VolumeId": true, "VpcId": true, "SubnetId": true, "GroupId": true, "SecurityGroupId": true,
-	"SecurityGroupRuleId": true, "NetworkInterfaceId": true, "RouteTableId": true, "InternetGatewayId": true, "NetworkAclId": true,
-	"DhcpOptionsId": true, "AllocationId": true, "AssociationId": true, "KeyPairId": true, "ImportTaskId": true, "GatewayId": true,
+	"InstanceId": true, "ImageId": true, "VolumeId": true, "VpcId": true, "SubnetId": true, "GroupId": true,
+	"SecurityGroupId": true, "SecurityGroupRuleId": true, "NetworkInterfaceId": true, "RouteTableId": true,
+	"InternetGatewayId": true, "NetworkAclId": true, "DhcpOptionsId": true, "AllocationId": true, "AssociationId": true,
+	"KeyPairId": true, "ImportTaskId": true, "GatewayId": true,
 }
 
 // noID lists the id parameters that are exempt from the usual checks, with the reason.
 var noID = map[string]string{
 	"DescribeImportSnapshotTasks ImportTaskId": "EC2 has one code for both",
 
-	"AssociateRouteTable GatewayId": "edge associations are not built",
-	"CreateRoute InstanceId":        "routes to instances are not built", "CreateRoute NetworkInterfaceId": "routes to interfaces are not built",
-	"ReplaceRoute InstanceId": "routes to instances are not built", "ReplaceRoute NetworkInterfaceId": "routes to interfaces are not built",
+	"AssociateRouteTable GatewayId":   "edge associations are not built",
+	"CreateRoute InstanceId":          "routes to instances are not built",
+	"CreateRoute NetworkInterfaceId":  "routes to interfaces are not built",
+	"ReplaceRoute InstanceId":         "routes to instances are not built",
+	"ReplaceRoute NetworkInterfaceId": "routes to interfaces are not built",
 }
 
 // The error codes for an exceeded quota, for a resource in the wrong state or in use, and for contradictory parameters.
 var (
-	quotaCode    = regexp.MustCompile(`LimitExceeded$|^ResourceCountExceeded$|^InsufficientFreeAddresses`)
-	stateCode    = regexp.MustCompile(`State$|InUse$|^DependencyViolation$|^OperationNotPermitted$|^Resource\.Already|NotAttached$|^CannotDelete$|^UnsupportedHibernation|Terminated$|is currently in use`)
-	conflictCode = regexp.MustCompile(`^InvalidParameterCombination$|^InvalidParameterDependency$|\.Duplicate$|AlreadyExists|Conflict$|^IdempotentParameterMismatch$|DuplicateInstanceId$`)
+	quotaCode = regexp.MustCompile(`LimitExceeded$|^ResourceCountExceeded$|^InsufficientFreeAddresses`)
+	stateCode = regexp.MustCompile(
+		`State$|InUse$|^DependencyViolation$|^OperationNotPermitted$|^Resource\.Already|NotAttached$|^CannotDelete$|^UnsupportedHibernation|Terminated$|is currently in use`)
+	conflictCode = regexp.MustCompile(
+		`^InvalidParameterCombination$|^InvalidParameterDependency$|\.Duplicate$|AlreadyExists|Conflict$|^IdempotentParameterMismatch$|DuplicateInstanceId$`)
 )
 
 // The actions that have quotas, that require a resource to be in some state, and whose parameters can contradict each
@@ -156,7 +163,8 @@ func TestRefusalsAreComplete(t *testing.T) {
 		}
 		has := func(code *regexp.Regexp, with string) bool {
 			return slices.ContainsFunc(r.rows, func(b bad) bool {
-				return strings.Contains("&"+b.form, with) && (code == nil || code.MatchString(b.code) || b.says != "" && code.MatchString(b.says))
+				return strings.Contains("&"+b.form, with) &&
+					(code == nil || code.MatchString(b.code) || b.says != "" && code.MatchString(b.says))
 			})
 		}
 		for _, name := range p.required {
@@ -183,9 +191,11 @@ func TestRefusalsAreComplete(t *testing.T) {
 		for what, of := range map[string]struct {
 			actions map[string]bool
 			code    *regexp.Regexp
-		}{"over a quota": {limited, quotaCode}, "of a wrong state": {stateful, stateCode}, "that contradicts itself": {contradicted, conflictCode}} {
+		}{"over a quota": {limited, quotaCode}, "of a wrong state": {stateful, stateCode},
+			"that contradicts itself": {contradicted, conflictCode}} {
 			if of.actions[action] != has(of.code, "") {
-				t.Errorf("%s: a row %s: %v, in the list of those that have one: %v", action, what, !of.actions[action], of.actions[action])
+				t.Errorf("%s: a row %s: %v, in the list of those that have one: %v", action, what, !of.actions[action],
+					of.actions[action])
 			}
 		}
 	}
@@ -234,7 +244,8 @@ func TestCodesHaveSources(t *testing.T) {
 		use(kind, k.absent)
 	}
 	for code := range unused {
-		if code != "DhcpOptionsLimitExceeded" && code != "CidrLimitExceeded" && code != "FilterLimitExceeded" { // of TestQuotasAreEnforced
+		if code != "DhcpOptionsLimitExceeded" && code != "CidrLimitExceeded" && code != "FilterLimitExceeded" {
+			// of TestQuotasAreEnforced
 			t.Errorf("no row expects %s", code)
 		}
 	}

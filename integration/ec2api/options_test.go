@@ -19,20 +19,33 @@ func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	t.Cleanup(func() { f.terminateAll(c) })
 	run := &ec2.RunInstancesInput{
 		ImageId: &image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
-		NetworkPerformanceOptions: &types.InstanceNetworkPerformanceOptionsRequest{BandwidthWeighting: types.InstanceBandwidthWeightingDefault},
-		CpuOptions:                &types.CpuOptionsRequest{NestedVirtualization: types.NestedVirtualizationSpecificationDisabled},
-		MaintenanceOptions:        &types.InstanceMaintenanceOptionsRequest{AutoRecovery: types.InstanceAutoRecoveryStateDisabled},
-		PrivateDnsNameOptions:     &types.PrivateDnsNameOptionsRequest{HostnameType: types.HostnameTypeResourceName, EnableResourceNameDnsARecord: aws.Bool(true)},
+		NetworkPerformanceOptions: &types.InstanceNetworkPerformanceOptionsRequest{
+			BandwidthWeighting: types.InstanceBandwidthWeightingDefault,
+		},
+		CpuOptions: &types.CpuOptionsRequest{
+			NestedVirtualization: types.NestedVirtualizationSpecificationDisabled,
+		},
+		MaintenanceOptions: &types.InstanceMaintenanceOptionsRequest{
+			AutoRecovery: types.InstanceAutoRecoveryStateDisabled,
+		},
+		PrivateDnsNameOptions: &types.PrivateDnsNameOptionsRequest{
+			HostnameType: types.HostnameTypeResourceName, EnableResourceNameDnsARecord: aws.Bool(true),
+		},
 	}
 	id := *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, run)).Instances[0].InstanceId
-	i := ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{id}})).Reservations[0].Instances[0]
+	i := ok[ec2.DescribeInstancesOutput](t)(
+		c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{id}})).Reservations[0].Instances[0]
 	// "i-0123456789abcdef.ec2.internal": AWS's user guide, "EC2 instance hostnames and domains".
-	if i.MaintenanceOptions.AutoRecovery != types.InstanceAutoRecoveryStateDisabled || *i.PrivateDnsName != id+".ec2.internal" ||
-		i.PrivateDnsNameOptions.HostnameType != types.HostnameTypeResourceName || !*i.PrivateDnsNameOptions.EnableResourceNameDnsARecord {
-		t.Errorf("recovery %s, name %s, %+v", i.MaintenanceOptions.AutoRecovery, *i.PrivateDnsName, i.PrivateDnsNameOptions)
+	if i.MaintenanceOptions.AutoRecovery != types.InstanceAutoRecoveryStateDisabled ||
+		*i.PrivateDnsName != id+".ec2.internal" ||
+		i.PrivateDnsNameOptions.HostnameType != types.HostnameTypeResourceName ||
+		!*i.PrivateDnsNameOptions.EnableResourceNameDnsARecord {
+		t.Errorf("recovery %s, name %s, %+v", i.MaintenanceOptions.AutoRecovery, *i.PrivateDnsName,
+			i.PrivateDnsNameOptions)
 	}
 	// Packer's amazon-ebs sends these without a value when its template names none.
-	run.SubnetId, run.IamInstanceProfile, run.KeyName = aws.String(""), &types.IamInstanceProfileSpecification{Name: aws.String("")}, aws.String("")
+	run.SubnetId, run.IamInstanceProfile, run.KeyName =
+		aws.String(""), &types.IamInstanceProfileSpecification{Name: aws.String("")}, aws.String("")
 	run.PrivateDnsNameOptions, run.ClientToken = nil, nil // the SDK has set the token
 	second := ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, run)).Instances[0]
 	if !strings.HasPrefix(*second.PrivateDnsName, "ip-172-31-") {
@@ -42,16 +55,23 @@ func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	_, err := c.RunInstances(ctx, run)
 	refused(t, err, "UnsupportedOperation")
 
-	running := ec2.NewInstanceRunningWaiter(c, func(o *ec2.InstanceRunningWaiterOptions) { o.MinDelay, o.MaxDelay = 50*time.Millisecond, time.Second })
+	running := ec2.NewInstanceRunningWaiter(c, func(o *ec2.InstanceRunningWaiterOptions) {
+		o.MinDelay, o.MaxDelay = 50*time.Millisecond, time.Second
+	})
 	if err := running.Wait(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{id}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	stopped := ok[ec2.StopInstancesOutput](t)(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{id}, SkipOsShutdown: aws.Bool(true)})).StoppingInstances
-	ended := ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{id, *second.InstanceId}, Force: aws.Bool(true), SkipOsShutdown: aws.Bool(true)})).TerminatingInstances
+	stopped := ok[ec2.StopInstancesOutput](t)(
+		c.StopInstances(ctx,
+			&ec2.StopInstancesInput{InstanceIds: []string{id}, SkipOsShutdown: aws.Bool(true)})).StoppingInstances
+	ended := ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{
+		InstanceIds: []string{id, *second.InstanceId}, Force: aws.Bool(true), SkipOsShutdown: aws.Bool(true),
+	})).TerminatingInstances
 	if len(stopped) != 1 || len(ended) != 2 {
 		t.Errorf("StopInstances returned %+v and TerminateInstances %+v, want one instance and two", stopped, ended)
 	}
-	gone := ok[ec2.DeregisterImageOutput](t)(c.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &image, DeleteAssociatedSnapshots: aws.Bool(true)}))
+	gone := ok[ec2.DeregisterImageOutput](t)(
+		c.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &image, DeleteAssociatedSnapshots: aws.Bool(true)}))
 	if !aws.ToBool(gone.Return) {
 		t.Errorf("DeregisterImage returned %+v, want Return to be true", gone)
 	}

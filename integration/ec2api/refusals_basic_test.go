@@ -26,13 +26,17 @@ func names(list string) map[string]bool {
 func badTags(good, kind string) []bad {
 	const spec = "&TagSpecification.1.ResourceType="
 	return []bad{
-		{good + spec + "dedicated-host&TagSpecification.1.Tag.1.Key=a", "InvalidParameterValue", "is not a valid taggable resource type for this operation"},
-		{good + "&TagSpecification.1.Tag.1.Key=a", "MissingParameter", "Tag specification resource type must have a value"},
+		{good + spec + "dedicated-host&TagSpecification.1.Tag.1.Key=a", "InvalidParameterValue",
+			"is not a valid taggable resource type for this operation"},
+		{good + "&TagSpecification.1.Tag.1.Key=a", "MissingParameter",
+			"Tag specification resource type must have a value"},
 		{good + spec + kind, "InvalidParameterValue", "Tag specification must have at least one tag"},
 		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=aws:a", "InvalidParameterValue", "aws:"},
 		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=" + strings.Repeat("k", 129), "InvalidParameterValue", ""},
-		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.1.Value=" + strings.Repeat("v", 257), "InvalidParameterValue", ""},
-		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.2.Key=a", "InvalidParameterValue", ""},
+		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.1.Value=" +
+			strings.Repeat("v", 257), "InvalidParameterValue", ""},
+		{good + spec + kind + "&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.2.Key=a", "InvalidParameterValue",
+			""},
 	}
 }
 
@@ -74,22 +78,36 @@ func manyTags() string {
 }
 
 var basicRefusals = map[string]refusals{
-	"DescribeRegions":           {rows: []bad{{"RegionName.1=moon-1", "InvalidParameterValue", "moon-1"}}},
-	"DescribeAvailabilityZones": {rows: []bad{{"ZoneName.1=moon-1a", "InvalidParameterValue", "moon-1a"}, {"ZoneId.1=moon-az1", "InvalidParameterValue", ""}, {"ZoneName.1=us-east-1a&ZoneId.1=use1-az1", "InvalidParameterCombination", ""}}},
+	"DescribeRegions": {rows: []bad{{"RegionName.1=moon-1", "InvalidParameterValue", "moon-1"}}},
+	"DescribeAvailabilityZones": {
+		rows: []bad{
+			{"ZoneName.1=moon-1a", "InvalidParameterValue", "moon-1a"},
+			{"ZoneId.1=moon-az1", "InvalidParameterValue", ""},
+			{"ZoneName.1=us-east-1a&ZoneId.1=use1-az1", "InvalidParameterCombination", ""},
+		},
+	},
 	"DescribeAccountAttributes": {rows: []bad{{"AttributeName.1=colour", "InvalidParameterValue", ""}}},
 	"DescribeInstanceTypes": {rows: rows(badPages("4", "101"), []bad{
-		{"InstanceType.1=t3.huge", "InvalidInstanceType", "The following supplied instance types do not exist: [t3.huge]"},
+		{"InstanceType.1=t3.huge", "InvalidInstanceType",
+			"The following supplied instance types do not exist: [t3.huge]"},
 	})},
-	"DescribeInstanceTypeOfferings": {rows: rows(badPages("4", "1001"), []bad{{"LocationType=moon", "InvalidParameterValue", ""}})},
-	"DescribeTags":                  {rows: badPages("4", "1001")},
+	"DescribeInstanceTypeOfferings": {
+		rows: rows(badPages("4", "1001"), []bad{{"LocationType=moon", "InvalidParameterValue", ""}}),
+	},
+	"DescribeTags": {rows: badPages("4", "1001")},
 	"DescribeVolumes": {good: "?VolumeId.1={volume}", rows: rows(badPages("4", "1001"), []bad{
 		{"VolumeId.1={volume}&MaxResults=5", "InvalidParameterCombination", ""},
 	})},
-	"DescribeVolumeStatus":    {good: "?VolumeId.1={volume}", rows: badPages("4", "1001")},
-	"DescribeVolumeAttribute": {good: "VolumeId={volume}&Attribute=autoEnableIO", rows: []bad{{"VolumeId={volume}&Attribute=colour", "InvalidParameterValue", ""}}},
+	"DescribeVolumeStatus": {good: "?VolumeId.1={volume}", rows: badPages("4", "1001")},
+	"DescribeVolumeAttribute": {
+		good: "VolumeId={volume}&Attribute=autoEnableIO", rows: []bad{
+			{"VolumeId={volume}&Attribute=colour", "InvalidParameterValue", ""},
+		},
+	},
 
 	"DeleteVolume": {good: "VolumeId={free}", rows: []bad{
-		{"VolumeId=standard", "InvalidParameterValue", "Value (standard) for parameter volumeId is invalid. Expected: 'vol-...'."},
+		{"VolumeId=standard", "InvalidParameterValue",
+			"Value (standard) for parameter volumeId is invalid. Expected: 'vol-...'."},
 		{"VolumeId={volume}", "VolumeInUse", "is currently attached to i-"},
 	}},
 
@@ -102,11 +120,13 @@ var basicRefusals = map[string]refusals{
 		{"KeyName=new&KeyFormat=der", "InvalidParameterValue", ""},
 		{"KeyName=new&TagSpecification.1.ResourceType=key-pair&TagSpecification.1.Tag.1.Key=a&TagSpecification.2.ResourceType=key-pair&TagSpecification.2.Tag.1.Key=b", "InvalidParameterValue", ""},
 	})},
-	"ImportKeyPair": {good: "KeyName=new&PublicKeyMaterial=" + publicKey, rows: rows(badTags("KeyName=new&PublicKeyMaterial="+publicKey, "key-pair"), []bad{
-		{"KeyName=there&PublicKeyMaterial=" + publicKey, "InvalidKeyPair.Duplicate", ""},
-		{"KeyName=new&PublicKeyMaterial=%2A", "InvalidParameterValue", ""},
-		{"KeyName=new&PublicKeyMaterial=aGVsbG8%3D", "InvalidKey.Format", "Key is not in valid OpenSSH public key format"},
-	})},
+	"ImportKeyPair": {good: "KeyName=new&PublicKeyMaterial=" + publicKey,
+		rows: rows(badTags("KeyName=new&PublicKeyMaterial="+publicKey, "key-pair"), []bad{
+			{"KeyName=there&PublicKeyMaterial=" + publicKey, "InvalidKeyPair.Duplicate", ""},
+			{"KeyName=new&PublicKeyMaterial=%2A", "InvalidParameterValue", ""},
+			{"KeyName=new&PublicKeyMaterial=aGVsbG8%3D", "InvalidKey.Format",
+				"Key is not in valid OpenSSH public key format"},
+		})},
 	// Terraform and Packer delete key pairs that may be gone already. That succeeds, also if the id belongs to another
 	// account.
 	"DeleteKeyPair": {good: "KeyPairId={key}", absent: map[string]string{"*": ""}, rows: []bad{

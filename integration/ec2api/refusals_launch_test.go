@@ -19,15 +19,25 @@ const (
 )
 
 var launchRefusals = map[string]refusals{
-	"CreateLaunchTemplate": {good: "LaunchTemplateName=new" + someData, rows: append(badTags("LaunchTemplateName=new"+someData, "launch-template"), []bad{
-		{"LaunchTemplateName=web" + someData, "InvalidLaunchTemplateName.AlreadyExistsException", ""},
-		{"LaunchTemplateName=a+b" + someData, "InvalidLaunchTemplateName.MalformedException", ""},
-		{"LaunchTemplateName=new&LaunchTemplateData.UserData=!", "InvalidUserData.Malformed", ""},
-		{"LaunchTemplateName=new&LaunchTemplateData.EbsOptimized=perhaps", "InvalidParameterValue", ""},
-		{"LaunchTemplateName=new&LaunchTemplateData.InstanceRequirements.VCpuCount.Min=1", "UnsupportedOperation", ""},
-	}...)},
-	"CreateLaunchTemplateVersion": {good: "LaunchTemplateId={lt}" + someData, rows: []bad{{"LaunchTemplateId={lt}&SourceVersion=9" + someData, noVersion, ""}}},
-	"ModifyLaunchTemplate":        {good: "LaunchTemplateId={lt}&?SetDefaultVersion=1", rows: []bad{{"LaunchTemplateId={lt}&SetDefaultVersion=9", noVersion, "version 9 is not found"}}},
+	"CreateLaunchTemplate": {good: "LaunchTemplateName=new" + someData,
+		rows: append(badTags("LaunchTemplateName=new"+someData, "launch-template"), []bad{
+			{"LaunchTemplateName=web" + someData, "InvalidLaunchTemplateName.AlreadyExistsException", ""},
+			{"LaunchTemplateName=a+b" + someData, "InvalidLaunchTemplateName.MalformedException", ""},
+			{"LaunchTemplateName=new&LaunchTemplateData.UserData=!", "InvalidUserData.Malformed", ""},
+			{"LaunchTemplateName=new&LaunchTemplateData.EbsOptimized=perhaps", "InvalidParameterValue", ""},
+			{"LaunchTemplateName=new&LaunchTemplateData.InstanceRequirements.VCpuCount.Min=1", "UnsupportedOperation",
+				""},
+		}...)},
+	"CreateLaunchTemplateVersion": {
+		good: "LaunchTemplateId={lt}" + someData, rows: []bad{
+			{"LaunchTemplateId={lt}&SourceVersion=9" + someData, noVersion, ""},
+		},
+	},
+	"ModifyLaunchTemplate": {
+		good: "LaunchTemplateId={lt}&?SetDefaultVersion=1", rows: []bad{
+			{"LaunchTemplateId={lt}&SetDefaultVersion=9", noVersion, "version 9 is not found"},
+		},
+	},
 	"DeleteLaunchTemplate": {good: "LaunchTemplateId={lt}", rows: []bad{
 		{"LaunchTemplateId={lt}&LaunchTemplateName=web", "InvalidParameterCombination", ""},
 		{"LaunchTemplateName=none", "InvalidLaunchTemplateName.NotFoundException", ""},
@@ -39,7 +49,8 @@ var launchRefusals = map[string]refusals{
 	"DescribeLaunchTemplateVersions": {good: "LaunchTemplateId={lt}", rows: []bad{
 		{"LaunchTemplateId={lt}&LaunchTemplateVersion.1=9", noVersion, ""},
 		{"LaunchTemplateVersion.1=1", "InvalidParameterValue", "To describe the launch template data for all"},
-		{"LaunchTemplateId=lt-0123456789abcdef0", "InvalidLaunchTemplateId.NotFound", "with template ID lt-0123456789abcdef0, does not exist."},
+		{"LaunchTemplateId=lt-0123456789abcdef0", "InvalidLaunchTemplateId.NotFound",
+			"with template ID lt-0123456789abcdef0, does not exist."},
 		{"LaunchTemplateId={lt}&MinVersion=one", "InvalidParameterValue", ""},
 		{"LaunchTemplateId={lt}&MaxResults=201", "InvalidParameterValue", ""},
 		{"LaunchTemplateId={lt}&NextToken=nonsense", "InvalidNextToken", ""},
@@ -63,20 +74,27 @@ var launchRefusals = map[string]refusals{
 		{"MaxResults=0", "InvalidParameterValue", ""},
 		{"NextToken=nonsense", "InvalidNextToken", ""},
 	}},
-	"CreateFleet": {good: fleetOf + "1&?Type=instant", rows: append(badTags(fleetOf+"1&Type=instant", "instance"), []bad{
-		{fleetOf + "1", "UnsupportedOperation", "instant"},
-		{fleetOf + "0&Type=instant", "InvalidTargetCapacitySpecification", ""},
-		{fleetOf + "1&Type=instant&TargetCapacitySpecification.DefaultTargetCapacityType=spot", "UnsupportedOperation", ""},
-		{fleetOf + "1&Type=instant&LaunchTemplateConfigs.1.LaunchTemplateSpecification.Version=9", noVersion, ""},
-	}...)},
+	"CreateFleet": {good: fleetOf + "1&?Type=instant",
+		rows: append(badTags(fleetOf+"1&Type=instant", "instance"), []bad{
+			{fleetOf + "1", "UnsupportedOperation", "instant"},
+			{fleetOf + "0&Type=instant", "InvalidTargetCapacitySpecification", ""},
+			{fleetOf + "1&Type=instant&TargetCapacitySpecification.DefaultTargetCapacityType=spot",
+				"UnsupportedOperation",
+				""},
+			{fleetOf + "1&Type=instant&LaunchTemplateConfigs.1.LaunchTemplateSpecification.Version=9", noVersion, ""},
+		}...)},
 
 	"AssociateIamInstanceProfile": {good: "InstanceId={stopped}&IamInstanceProfile.Name=web", rows: []bad{
 		{"InstanceId={kept}&IamInstanceProfile.Name=web", "IncorrectState", "There is an existing association"},
 		{"InstanceId={gone}&IamInstanceProfile.Name=web", "IncorrectInstanceState", ""},
-		{"InstanceId={stopped}&IamInstanceProfile.Name=none", "InvalidParameterValue", "Invalid IAM Instance Profile name"},
-		{"InstanceId={stopped}&IamInstanceProfile.Arn=arn:aws:iam::{account}:instance-profile/empty", "InvalidParameterValue", "has no associated IAM Roles"},
+		{"InstanceId={stopped}&IamInstanceProfile.Name=none", "InvalidParameterValue",
+			"Invalid IAM Instance Profile name"},
+		{"InstanceId={stopped}&IamInstanceProfile.Arn=arn:aws:iam::{account}:instance-profile/empty",
+			"InvalidParameterValue", "has no associated IAM Roles"},
 	}},
-	"ReplaceIamInstanceProfileAssociation":   {good: "AssociationId={iipassoc}&IamInstanceProfile.Arn=arn:aws:iam::{account}:instance-profile/web"},
+	"ReplaceIamInstanceProfileAssociation": {
+		good: "AssociationId={iipassoc}&IamInstanceProfile.Arn=arn:aws:iam::{account}:instance-profile/web",
+	},
 	"DisassociateIamInstanceProfile":         {good: "AssociationId={iipassoc}"},
 	"DescribeIamInstanceProfileAssociations": {good: "?AssociationId.1={iipassoc}", rows: badPages("4", "1001")},
 }
@@ -88,8 +106,9 @@ func (f *fixture) profiles(c *ec2.Client) {
 	signer.Service = "iam"
 	const trust = `{"Statement":{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":"sts:AssumeRole"}}`
 	for _, form := range []string{
-		"CreateRole&RoleName=web&AssumeRolePolicyDocument=" + url.QueryEscape(trust), "CreateInstanceProfile&InstanceProfileName=empty",
-		"CreateInstanceProfile&InstanceProfileName=web", "AddRoleToInstanceProfile&InstanceProfileName=web&RoleName=web",
+		"CreateRole&RoleName=web&AssumeRolePolicyDocument=" + url.QueryEscape(trust),
+		"CreateInstanceProfile&InstanceProfileName=empty", "CreateInstanceProfile&InstanceProfileName=web",
+		"AddRoleToInstanceProfile&InstanceProfileName=web&RoleName=web",
 	} {
 		r := post("Version=2010-05-08&Action=" + form)
 		r.Host, r.NoHash = f.s.Host, true
@@ -98,7 +117,9 @@ func (f *fixture) profiles(c *ec2.Client) {
 			t.Fatalf("%s returned %v, %v; want status 200", form, reply, err)
 		}
 	}
-	f.names["iipassoc"] = *ok[ec2.AssociateIamInstanceProfileOutput](t)(c.AssociateIamInstanceProfile(t.Context(), &ec2.AssociateIamInstanceProfileInput{
-		InstanceId: aws.String(f.names["kept"]), IamInstanceProfile: &types.IamInstanceProfileSpecification{Name: aws.String("web")},
-	})).IamInstanceProfileAssociation.AssociationId
+	f.names["iipassoc"] = *ok[ec2.AssociateIamInstanceProfileOutput](t)(c.AssociateIamInstanceProfile(t.Context(),
+		&ec2.AssociateIamInstanceProfileInput{
+			InstanceId:         aws.String(f.names["kept"]),
+			IamInstanceProfile: &types.IamInstanceProfileSpecification{Name: aws.String("web")},
+		})).IamInstanceProfileAssociation.AssociationId
 }

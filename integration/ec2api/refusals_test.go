@@ -127,7 +127,9 @@ func (r *refusals) cases(f *fixture) []bad {
 // allRefusals are the tables of all areas.
 func allRefusals() map[string]refusals {
 	tables := map[string]refusals{}
-	for _, area := range []map[string]refusals{basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals} {
+	for _, area := range []map[string]refusals{
+		basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals,
+	} {
 		maps.Copy(tables, area)
 	}
 	return tables
@@ -137,7 +139,8 @@ func allRefusals() map[string]refusals {
 func (f *fixture) refuses(t *testing.T, who *wire.Signer, action, form string, status int, want bad) {
 	t.Helper()
 	reply, a := f.ask(t, who, strings.Trim("Action="+action+"&"+form, "&"))
-	if status == 0 && (reply.Status < 400 || reply.Status >= 600) || status != 0 && reply.Status != status || a.Code != want.code ||
+	if status == 0 && (reply.Status < 400 || reply.Status >= 600) || status != 0 && reply.Status != status ||
+		a.Code != want.code ||
 		a.Message == "" || !strings.Contains(a.Message, want.says) {
 		t.Errorf("%s&%s: %d %s (%s), want %s %s", action, form, reply.Status, a.Code, a.Message, want.code, want.says)
 	}

@@ -29,7 +29,8 @@ func TestModelCoversTheSDK(t *testing.T) {
 		if errors.As(err, &refusal) {
 			switch refusal.ErrorCode() {
 			case "InvalidAction", "UnknownParameter", "InternalError", "MalformedQueryString":
-				t.Errorf("%s returned %s: %s; want the server to know the action and all its parameters", name, refusal.ErrorCode(), refusal.ErrorMessage())
+				t.Errorf("%s returned %s: %s; want the server to know the action and all its parameters", name,
+					refusal.ErrorCode(), refusal.ErrorMessage())
 			}
 		} else if err != nil {
 			t.Errorf("%s returned %v, want success or an API error", name, err)

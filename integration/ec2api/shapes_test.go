@@ -37,7 +37,8 @@ func TestResponsesMatchRecordedShapes(t *testing.T) {
 	if err != nil || len(files) < 25 {
 		t.Fatalf("found %d files of shapes (error %v), want at least 25", len(files), err)
 	}
-	slices.SortStableFunc(files, func(a, b string) int { return len(changes(a)) - len(changes(b)) }) // read-only requests come first
+	// read-only requests come first
+	slices.SortStableFunc(files, func(a, b string) int { return len(changes(a)) - len(changes(b)) })
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			request, want := readShape(t, file)
@@ -177,26 +178,47 @@ func shapesFixture(t *testing.T) *fixture {
 	c, ctx, n := root(s), t.Context(), f.names
 	f.image()
 	f.defaults(c, "")
-	n["vpc"] = *ok[ec2.CreateVpcOutput](t)(c.CreateVpc(ctx, &ec2.CreateVpcInput{CidrBlock: aws.String("10.66.0.0/16")})).Vpc.VpcId
-	n["subnet"] = *ok[ec2.CreateSubnetOutput](t)(c.CreateSubnet(ctx, &ec2.CreateSubnetInput{VpcId: aws.String(n["vpc"]), CidrBlock: aws.String("10.66.1.0/24")})).Subnet.SubnetId
-	rtb := ok[ec2.CreateRouteTableOutput](t)(c.CreateRouteTable(ctx, &ec2.CreateRouteTableInput{VpcId: aws.String(n["vpc"])})).RouteTable.RouteTableId
-	ok[ec2.AssociateRouteTableOutput](t)(c.AssociateRouteTable(ctx, &ec2.AssociateRouteTableInput{RouteTableId: rtb, SubnetId: aws.String(n["subnet"])}))
-	ok[ec2.CreateTagsOutput](t)(c.CreateTags(ctx, &ec2.CreateTagsInput{Resources: []string{n["vpc"]}, Tags: []types.Tag{{Key: aws.String("Name"), Value: aws.String("a")}}}))
-	n["sg"] = *ok[ec2.CreateSecurityGroupOutput](t)(c.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{GroupName: aws.String("sg"), Description: aws.String("sg"), VpcId: aws.String(n["vpcdefault"])})).GroupId
+	n["vpc"] = *ok[ec2.CreateVpcOutput](t)(
+		c.CreateVpc(ctx, &ec2.CreateVpcInput{CidrBlock: aws.String("10.66.0.0/16")})).Vpc.VpcId
+	n["subnet"] = *ok[ec2.CreateSubnetOutput](t)(c.CreateSubnet(ctx, &ec2.CreateSubnetInput{
+		VpcId: aws.String(n["vpc"]), CidrBlock: aws.String("10.66.1.0/24"),
+	})).Subnet.SubnetId
+	rtb := ok[ec2.CreateRouteTableOutput](t)(
+		c.CreateRouteTable(ctx, &ec2.CreateRouteTableInput{VpcId: aws.String(n["vpc"])})).RouteTable.RouteTableId
+	ok[ec2.AssociateRouteTableOutput](t)(
+		c.AssociateRouteTable(ctx, &ec2.AssociateRouteTableInput{RouteTableId: rtb, SubnetId: aws.String(n["subnet"])}))
+	ok[ec2.CreateTagsOutput](t)(c.CreateTags(ctx, &ec2.CreateTagsInput{
+		Resources: []string{n["vpc"]}, Tags: []types.Tag{{Key: aws.String("Name"), Value: aws.String("a")}},
+	}))
+	n["sg"] = *ok[ec2.CreateSecurityGroupOutput](t)(c.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{
+		GroupName: aws.String("sg"), Description: aws.String("sg"), VpcId: aws.String(n["vpcdefault"]),
+	})).GroupId
 	port := func(p int32) types.IpPermission {
-		return types.IpPermission{IpProtocol: aws.String("tcp"), FromPort: &p, ToPort: &p, IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}
+		return types.IpPermission{
+			IpProtocol: aws.String("tcp"), FromPort: &p, ToPort: &p,
+			IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}},
+		}
 	}
 	from := port(83)
 	from.IpRanges, from.UserIdGroupPairs = nil, []types.UserIdGroupPair{{GroupId: aws.String(n["sg"])}}
-	ok[ec2.AuthorizeSecurityGroupIngressOutput](t)(c.AuthorizeSecurityGroupIngress(ctx, &ec2.AuthorizeSecurityGroupIngressInput{GroupId: aws.String(n["sg"]), IpPermissions: []types.IpPermission{port(82), from}}))
-	ok[ec2.CreateKeyPairOutput](t)(c.CreateKeyPair(ctx, &ec2.CreateKeyPairInput{KeyName: aws.String("key"), KeyType: types.KeyTypeEd25519}))
+	ok[ec2.AuthorizeSecurityGroupIngressOutput](t)(
+		c.AuthorizeSecurityGroupIngress(ctx, &ec2.AuthorizeSecurityGroupIngressInput{
+			GroupId: aws.String(n["sg"]), IpPermissions: []types.IpPermission{port(82), from},
+		}))
+	ok[ec2.CreateKeyPairOutput](t)(
+		c.CreateKeyPair(ctx, &ec2.CreateKeyPairInput{KeyName: aws.String("key"), KeyType: types.KeyTypeEd25519}))
 	eip := ok[ec2.AllocateAddressOutput](t)(c.AllocateAddress(ctx, &ec2.AllocateAddressInput{}))
-	eni := *ok[ec2.CreateNetworkInterfaceOutput](t)(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["subnetdefault"])})).NetworkInterface.NetworkInterfaceId
-	ok[ec2.AssociateAddressOutput](t)(c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: eip.AllocationId, NetworkInterfaceId: &eni}))
+	eni := *ok[ec2.CreateNetworkInterfaceOutput](t)(
+		c.CreateNetworkInterface(ctx,
+			&ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["subnetdefault"])})).
+		NetworkInterface.NetworkInterfaceId
+	ok[ec2.AssociateAddressOutput](t)(
+		c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: eip.AllocationId, NetworkInterfaceId: &eni}))
 	n["eipalloc"] = *eip.AllocationId
 	for _, name := range []string{"running", "gone"} {
 		n[name] = *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, &ec2.RunInstancesInput{
-			ImageId: aws.String(n["image"]), InstanceType: types.InstanceTypeT3Micro, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})).Instances[0].InstanceId
+			ImageId: aws.String(n["image"]), InstanceType: types.InstanceTypeT3Micro, MinCount: aws.Int32(1),
+			MaxCount: aws.Int32(1)})).Instances[0].InstanceId
 	}
 	t.Cleanup(func() {
 		if s.Running() {
@@ -204,10 +226,15 @@ func shapesFixture(t *testing.T) *fixture {
 		}
 	})
 	f.await(c, map[string]types.InstanceStateName{"running": "running", "gone": "running"})
-	ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{n["gone"]}}))
+	ok[ec2.TerminateInstancesOutput](t)(
+		c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{n["gone"]}}))
 	f.await(c, map[string]types.InstanceStateName{"gone": "terminated"})
-	n["attached"] = *ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{n["running"]}})).Reservations[0].Instances[0].NetworkInterfaces[0].NetworkInterfaceId
-	if err := ec2.NewInstanceStatusOkWaiter(c).Wait(ctx, &ec2.DescribeInstanceStatusInput{InstanceIds: []string{n["running"]}}, time.Minute); err != nil {
+	n["attached"] = *ok[ec2.DescribeInstancesOutput](t)(
+		c.DescribeInstances(ctx,
+			&ec2.DescribeInstancesInput{InstanceIds: []string{n["running"]}})).
+		Reservations[0].Instances[0].NetworkInterfaces[0].NetworkInterfaceId
+	if err := ec2.NewInstanceStatusOkWaiter(c).Wait(ctx,
+		&ec2.DescribeInstanceStatusInput{InstanceIds: []string{n["running"]}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	return f

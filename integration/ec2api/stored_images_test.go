@@ -46,7 +46,9 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 			if !noDryRun[action] {
 				dry, status := bad{code: r.dry}, 400
 				if r.dry == "" {
-					dry, status = bad{code: "DryRunOperation", says: "Request would have succeeded, but DryRun flag is set."}, 412
+					dry, status = bad{
+						code: "DryRunOperation", says: "Request would have succeeded, but DryRun flag is set.",
+					}, 412
 				}
 				f.refuses(t, f.owner, action, good+"&DryRun=true", status, dry)
 				// Packer sends parameters that its template has no values for. They count as not given.
@@ -54,11 +56,14 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 				f.refuses(t, f.owner, action, good+"&DryRun=maybe", 400, bad{code: "InvalidParameterValue"})
 				f.refuses(t, f.nobody, action, good+"&DryRun=true", 403, bad{code: "UnauthorizedOperation"})
 			}
-			f.refuses(t, f.nobody, action, good, 403, bad{code: "UnauthorizedOperation", says: "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] +
-				":user/nobody is not authorized to perform: ec2:" + action})
+			f.refuses(t, f.nobody, action, good, 403,
+				bad{code: "UnauthorizedOperation",
+					says: "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] +
+						":user/nobody is not authorized to perform: ec2:" + action})
 			f.refuses(t, f.owner, action, good+"&Colour=red", 400, bad{code: "UnknownParameter"})
 			if strings.HasPrefix(action, "Describe") && !noFilters[action] {
-				f.refuses(t, f.owner, action, good+"&Filter.1.Name=nonsense&Filter.1.Value.1=x", 400, bad{code: "InvalidParameterValue"})
+				f.refuses(t, f.owner, action, good+"&Filter.1.Name=nonsense&Filter.1.Value.1=x", 400,
+					bad{code: "InvalidParameterValue"})
 			}
 			if after := f.state(t); after != before {
 				t.Errorf("refused calls changed something:\n%s", difference(before, after))
@@ -79,13 +84,15 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 	f := newFixture(t)
 	f.disks()
 	f.names["her"] = f.made(f.eve, "DescribeSnapshots&Owner.1=self", "ownerId")
-	const restore, publish = "CreateVolume&" + inZone + "&SnapshotId=", "ModifyImageAttribute&ImageId={registered}&LaunchPermission.Add.1.Group=all"
+	const restore, publish = "CreateVolume&" + inZone + "&SnapshotId=",
+		"ModifyImageAttribute&ImageId={registered}&LaunchPermission.Add.1.Group=all"
 	const fast = "EnableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1="
 	me, eve, tomorrow := f.owner, f.eve, time.Now().UTC().AddDate(0, 0, 1).Format("2006-01-02T15:04")+":00.000Z"
 	f.snapshot(me, "old", "free")
 	for _, name := range []string{"sealed", "old"} {
-		f.names[name+"image"] = f.made(me, "RegisterImage&RootDeviceName=/dev/sda1&BlockDeviceMapping.1.DeviceName=/dev/sda1&Name="+name+
-			"&BlockDeviceMapping.1.Ebs.SnapshotId={"+name+"}", "imageId")
+		f.names[name+"image"] = f.made(me,
+			"RegisterImage&RootDeviceName=/dev/sda1&BlockDeviceMapping.1.DeviceName=/dev/sda1&Name="+name+
+				"&BlockDeviceMapping.1.Ebs.SnapshotId={"+name+"}", "imageId")
 	}
 	f.steps([]diskStep{
 		{me, "ModifyImageAttribute&ImageId={sealedimage}&LaunchPermission.Add.1.UserId={her}", "OperationNotPermitted"},
@@ -95,7 +102,8 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 		{me, "EnableImage&ImageId={oldimage}", "IncorrectState"},
 		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}&OperationType=add&UserId.1={her}", ""},
 	})
-	f.refuses(t, eve, "DeleteSnapshot", f.fill(t, "SnapshotId={snapshot}"), 0, bad{code: "AuthFailure", says: "Not authorized for snapshot"})
+	f.refuses(t, eve, "DeleteSnapshot", f.fill(t, "SnapshotId={snapshot}"), 0,
+		bad{code: "AuthFailure", says: "Not authorized for snapshot"})
 	f.steps([]diskStep{
 		{me, "DescribeSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", "userId={her}"},
 		{eve, restore + "{snapshot}", "size=2"},
@@ -124,7 +132,8 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 		{me, fast + "{sealed}", "code=UnsupportedOperation"},
 		{me, fast + "{snapshot}", "state=enabled"},
 		{me, restore + "{snapshot}", "fastRestored=true"},
-		{me, "DisableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1={snapshot}", "state=disabling"},
+		{me, "DisableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1={snapshot}",
+			"state=disabling"},
 		{me, restore + "{snapshot}", "fastRestored="},
 		{me, fast + "{snapshot}", "state=enabled"},
 
@@ -140,7 +149,8 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 		{me, "GetImageBlockPublicAccessState", "imageBlockPublicAccessState=block-new-sharing"},
 		{me, "DisableImageBlockPublicAccess", ""},
 		{me, publish, ""},
-		{eve, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano&DryRun=true", "DryRunOperation"},
+		{eve, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano&DryRun=true",
+			"DryRunOperation"},
 		{eve, "CopyImage&SourceImageId={registered}&SourceRegion=us-east-1&Name=hers", "InvalidRequest"},
 		{me, "EnableImageDeprecation&ImageId={registered}&DeprecateAt=" + tomorrow, ""},
 		{eve, "DescribeImages&ImageId.1={registered}", "deprecationTime=" + tomorrow},
@@ -150,7 +160,8 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 		{eve, "DescribeImages&ImageId.1={registered}", "InvalidAMIID.NotFound"},
 		{me, publish, ""},
 		{me, "DisableImage&ImageId={registered}", ""},
-		{me, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano", "InvalidAMIID.Unavailable"},
+		{me, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano",
+			"InvalidAMIID.Unavailable"},
 		{me, "EnableImage&ImageId={registered}", ""},
 		{eve, "DescribeImages&ImageId.1={registered}", "InvalidAMIID.NotFound"},
 		{me, "CopyImage&SourceImageId={image}&SourceRegion=us-east-1&Name=copy", ""},
@@ -183,8 +194,12 @@ func TestDiskAttributesTakeEffect(t *testing.T) {
 func (f *fixture) storedImage() {
 	f.t.Helper()
 	f.names["bucket"] = "stored-" + f.names["account"]
-	objects := s3.New(s3.Options{Region: f.s.Region, BaseEndpoint: &f.s.Endpoint, Credentials: credentials.NewStaticCredentialsProvider(f.owner.Access, f.owner.Secret, "")})
-	if _, err := objects.CreateBucket(f.t.Context(), &s3.CreateBucketInput{Bucket: new(f.names["bucket"])}); err != nil {
+	objects := s3.New(s3.Options{
+		Region: f.s.Region, BaseEndpoint: &f.s.Endpoint,
+		Credentials: credentials.NewStaticCredentialsProvider(f.owner.Access, f.owner.Secret, ""),
+	})
+	if _, err := objects.CreateBucket(f.t.Context(),
+		&s3.CreateBucketInput{Bucket: new(f.names["bucket"])}); err != nil {
 		f.t.Fatal(err)
 	}
 	f.names["stored"] = f.made(f.owner, "CreateStoreImageTask&ImageId={registered}&Bucket={bucket}", "objectKey")

@@ -42,7 +42,8 @@ func TestTerraformManagesAnInstance(t *testing.T) {
 	if got := tf.Output("instance"); got != first {
 		t.Errorf("the instance is %s, not %s", got, first)
 	}
-	tf.Vars["user_data"], tf.Vars["ports"] = "#!/bin/sh\necho two\n", []string{"80"} // replaces the instance and removes a rule
+	// replaces the instance and removes a rule
+	tf.Vars["user_data"], tf.Vars["ports"] = "#!/bin/sh\necho two\n", []string{"80"}
 	tf.Apply("Apply complete! Resources: 1 added, 0 changed, 2 destroyed.")
 
 	tf.Import("0 added, 0 changed, 0 destroyed")
@@ -70,7 +71,8 @@ func TestTerraformManagesAVPC(t *testing.T) {
 func TestTerraformManagesALaunchTemplate(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("l"))
 	ok[ec2.CreateTagsOutput](t)(root(s).CreateTags(t.Context(), &ec2.CreateTagsInput{
-		Resources: []string{importEmpty(t, s, "--public")}, Tags: []types.Tag{tag("/aws/service/debian/release/12/latest/amd64", "")},
+		Resources: []string{importEmpty(t, s, "--public")},
+		Tags:      []types.Tag{tag("/aws/service/debian/release/12/latest/amd64", "")},
 	}))
 	t.Cleanup(func() { (&fixture{t: t, s: s}).terminateAll(root(s)) })
 	tf := harness.NewTerraform(t, s, "testdata/terraform/template.tf")

@@ -15,7 +15,8 @@ import (
 // A file adds, changes and hides instance types, both in descriptions and for launches.
 func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
-	const text = "types:\n  - {name: lab.tiny, vcpus: 1, memory_mib: 128}\n  - name: t3.micro\n    vcpus: 4\n    memory_mib: 2048\n  - {name: t2.nano, hidden: true}\n"
+	const text = "types:\n  - {name: lab.tiny, vcpus: 1, memory_mib: 128}\n  - name: t3.micro\n    vcpus: " +
+		"4\n    memory_mib: 2048\n  - {name: t2.nano, hidden: true}\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -24,14 +25,18 @@ func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 	got := ok[ec2.DescribeInstanceTypesOutput](t)(c.DescribeInstanceTypes(ctx, &ec2.DescribeInstanceTypesInput{
 		InstanceTypes: []types.InstanceType{"lab.tiny", "t3.micro"},
 	})).InstanceTypes
-	if len(got) != 2 || *got[0].MemoryInfo.SizeInMiB != 128 || *got[1].VCpuInfo.DefaultVCpus != 4 || *got[1].BurstablePerformanceSupported {
-		t.Errorf("DescribeInstanceTypes returned %+v, want a type with 128 MiB and a type with 4 vCPUs that is not burstable", got)
+	if len(got) != 2 || *got[0].MemoryInfo.SizeInMiB != 128 || *got[1].VCpuInfo.DefaultVCpus != 4 ||
+		*got[1].BurstablePerformanceSupported {
+		t.Errorf("DescribeInstanceTypes returned %+v, want a type with 128 MiB and a type with 4 vCPUs that is not "+
+			"burstable", got)
 	}
-	_, err := c.DescribeInstanceTypes(ctx, &ec2.DescribeInstanceTypesInput{InstanceTypes: []types.InstanceType{"t2.nano"}})
+	_, err := c.DescribeInstanceTypes(ctx,
+		&ec2.DescribeInstanceTypesInput{InstanceTypes: []types.InstanceType{"t2.nano"}})
 	refused(t, err, "InvalidInstanceType")
-	offers := ok[ec2.DescribeInstanceTypeOfferingsOutput](t)(c.DescribeInstanceTypeOfferings(ctx, &ec2.DescribeInstanceTypeOfferingsInput{
-		Filters: []types.Filter{filter("instance-type", "lab.*", "t2.nano")},
-	})).InstanceTypeOfferings
+	offers := ok[ec2.DescribeInstanceTypeOfferingsOutput](t)(c.DescribeInstanceTypeOfferings(ctx,
+		&ec2.DescribeInstanceTypeOfferingsInput{
+			Filters: []types.Filter{filter("instance-type", "lab.*", "t2.nano")},
+		})).InstanceTypeOfferings
 	if len(offers) != 1 || offers[0].InstanceType != "lab.tiny" {
 		t.Errorf("DescribeInstanceTypeOfferings returned %+v, want only lab.tiny", offers)
 	}
@@ -40,7 +45,8 @@ func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 // A launch may request the CPU options of its instance type, and the instance is described with them.
 func TestCPUOptions(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
-	if err := os.WriteFile(file, []byte("types:\n  - {name: lab.flat, vcpus: 4, memory_mib: 128, threads_per_core: 1}\n"), 0o600); err != nil {
+	if err := os.WriteFile(file,
+		[]byte("types:\n  - {name: lab.flat, vcpus: 4, memory_mib: 128, threads_per_core: 1}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := startTest(t, "--host-prefix", ownPrefix("u"), "--instance-types", file)
@@ -49,10 +55,15 @@ func TestCPUOptions(t *testing.T) {
 	c := root(s)
 	t.Cleanup(func() { f.terminateAll(c) })
 	for kind, want := range map[types.InstanceType][2]int32{"lab.flat": {4, 1}, "t3.micro": {1, 2}} {
-		for _, asked := range []*types.CpuOptionsRequest{nil, {CoreCount: &want[0], ThreadsPerCore: &want[1]}, {AmdSevSnp: types.AmdSevSnpSpecificationDisabled}} {
+		for _, asked := range []*types.CpuOptionsRequest{
+			nil, {CoreCount: &want[0], ThreadsPerCore: &want[1]}, {AmdSevSnp: types.AmdSevSnpSpecificationDisabled},
+		} {
 			id := *ok[ec2.RunInstancesOutput](t)(c.RunInstances(t.Context(), &ec2.RunInstancesInput{
-				ImageId: aws.String(f.names["image"]), InstanceType: kind, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), CpuOptions: asked})).Instances[0].InstanceId
-			got := ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{InstanceIds: []string{id}})).Reservations[0].Instances[0].CpuOptions
+				ImageId: aws.String(f.names["image"]), InstanceType: kind, MinCount: aws.Int32(1),
+				MaxCount: aws.Int32(1), CpuOptions: asked})).Instances[0].InstanceId
+			got := ok[ec2.DescribeInstancesOutput](t)(
+				c.DescribeInstances(t.Context(),
+					&ec2.DescribeInstancesInput{InstanceIds: []string{id}})).Reservations[0].Instances[0].CpuOptions
 			if *got.CoreCount != want[0] || *got.ThreadsPerCore != want[1] {
 				t.Errorf("%s: %d cores of %d threads, want %v", kind, *got.CoreCount, *got.ThreadsPerCore, want)
 			}

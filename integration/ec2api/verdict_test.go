@@ -23,8 +23,10 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	_, a := f.ask(t, f.nobody, f.fill(t, "Action=DeleteVpc&VpcId={vpcdefault}"))
 	arn := "arn:aws:ec2:us-east-1:" + f.names["account"] + ":vpc/" + f.names["vpcdefault"]
 	text, encoded, ok := strings.Cut(a.Message, ". Encoded authorization failure message: ")
-	if want := "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] + ":user/nobody is not authorized to perform: ec2:DeleteVpc on resource: " + arn +
-		" because no identity-based policy allows the ec2:DeleteVpc action"; !ok || a.Code != "UnauthorizedOperation" || text != want {
+	if want := "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] +
+		":user/nobody is not authorized to perform: ec2:DeleteVpc on resource: " + arn +
+		" because no identity-based policy allows the ec2:DeleteVpc action"; !ok || a.Code != "UnauthorizedOperation" ||
+		text != want {
 		t.Fatalf("%s: %s, want %s", a.Code, a.Message, want)
 	}
 	if !regexp.MustCompile(`^[A-Za-z0-9_-]{64,}$`).MatchString(encoded) {
@@ -68,12 +70,17 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	for _, c := range v.Context.Conditions.Items {
 		keys[c.Key] = c.Values.Items[0].Value
 	}
-	if v.Allowed == nil || *v.Allowed || v.ExplicitDeny == nil || *v.ExplicitDeny || v.Context.Principal.Name != "nobody" || v.Context.Action != "ec2:DeleteVpc" ||
-		v.Context.Resource != arn || keys["ec2:region"] != "us-east-1" || keys["ec2:vpcid"] != f.names["vpcdefault"] || v.MatchedStatements.Items == nil || len(v.MatchedStatements.Items) > 0 {
+	if v.Allowed == nil || *v.Allowed || v.ExplicitDeny == nil || *v.ExplicitDeny ||
+		v.Context.Principal.Name != "nobody" || v.Context.Action != "ec2:DeleteVpc" ||
+		v.Context.Resource != arn || keys["ec2:region"] != "us-east-1" || keys["ec2:vpcid"] != f.names["vpcdefault"] ||
+		v.MatchedStatements.Items == nil || len(v.MatchedStatements.Items) > 0 {
 		t.Errorf("the decoded message is %s; want the context of the request and no matched statements", out)
 	}
 	// For an explicit denial, the details list the denying statements and no others.
-	f.policy(t, allow("ec2:*", "*"), strings.Replace(deny("ec2:Delete* ec2:StopInstances", "ARN:vpc/*", `"StringEquals": {"aws:RequestedRegion": ["us-east-1", "eu-west-1"]}`), "{", `{"Sid": "keep", `, 1), deny("ec2:DeleteSubnet", "*"))
+	f.policy(t, allow("ec2:*", "*"),
+		strings.Replace(deny("ec2:Delete* ec2:StopInstances", "ARN:vpc/*",
+			`"StringEquals": {"aws:RequestedRegion": ["us-east-1", "eu-west-1"]}`), "{", `{"Sid": "keep", `, 1),
+		deny("ec2:DeleteSubnet", "*"))
 	_, a = f.ask(t, f.nobody, f.fill(t, "Action=DeleteVpc&VpcId={vpcdefault}"))
 	_, denied, _ := strings.Cut(a.Message, ". Encoded authorization failure message: ")
 	v, out = decode(denied)
@@ -81,13 +88,16 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 		t.Fatalf("the decoded message is %s, want an explicit denial by one statement", out)
 	}
 	m := v.MatchedStatements.Items[0]
-	if m.StatementID != "keep" || m.Effect != "DENY" || len(m.Principals.Items) != 1 || m.PrincipalGroups == nil || fmt.Sprint(m.Actions.Items) != "[{ec2:Delete*} {ec2:StopInstances}]" ||
-		fmt.Sprint(m.Resources.Items) != "[{"+strings.Replace(arn, f.names["vpcdefault"], "*", 1)+"}]" || fmt.Sprint(m.Conditions.Items) != "[{aws:requestedregion {[{us-east-1} {eu-west-1}]}}]" {
+	if m.StatementID != "keep" || m.Effect != "DENY" || len(m.Principals.Items) != 1 || m.PrincipalGroups == nil ||
+		fmt.Sprint(m.Actions.Items) != "[{ec2:Delete*} {ec2:StopInstances}]" ||
+		fmt.Sprint(m.Resources.Items) != "[{"+strings.Replace(arn, f.names["vpcdefault"], "*", 1)+"}]" ||
+		fmt.Sprint(m.Conditions.Items) != "[{aws:requestedregion {[{us-east-1} {eu-west-1}]}}]" {
 		t.Errorf("the decoded message is %s, want the denying statement as it is in the policy", out)
 	}
 
 	other := []byte(encoded)
-	if other[50]++; !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_", rune(other[50])) {
+	if other[50]++; !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_",
+		rune(other[50])) {
 		other[50] = 'A'
 	}
 	for _, wrong := range []string{"", "nonsense", string(other), encoded[:40], strings.Repeat("A", 20_000)} {
@@ -97,8 +107,11 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	}
 	// An action without resource-level permissions has no encoded message.
 	f.policy(t, allow("ec2:StopInstances", "*"))
-	if _, a := f.ask(t, f.nobody, "Action=DescribeVpcs"); a.Code != "UnauthorizedOperation" || strings.Contains(a.Message, "Encoded") ||
-		!strings.HasSuffix(a.Message, "is not authorized to perform: ec2:DescribeVpcs because no identity-based policy allows the ec2:DescribeVpcs action") {
-		t.Errorf("DescribeVpcs returned %s: %s; want UnauthorizedOperation without a resource or an encoded message", a.Code, a.Message)
+	if _, a := f.ask(t, f.nobody, "Action=DescribeVpcs"); a.Code != "UnauthorizedOperation" ||
+		strings.Contains(a.Message, "Encoded") ||
+		!strings.HasSuffix(a.Message, "is not authorized to perform: ec2:DescribeVpcs because no identity-based "+
+			"policy allows the ec2:DescribeVpcs action") {
+		t.Errorf("DescribeVpcs returned %s: %s; want UnauthorizedOperation without a resource or an encoded message",
+			a.Code, a.Message)
 	}
 }

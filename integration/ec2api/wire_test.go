@@ -60,7 +60,8 @@ func (c caller) do(r *wire.Request) (*wire.Reply, document) {
 func (c caller) good(name string, r *wire.Request) {
 	c.Helper()
 	reply, a := c.do(r)
-	if reply.Status != 200 || len(a.Regions) != 1 || a.Regions[0].Name != "us-east-1" || a.XMLName.Local != "DescribeRegionsResponse" {
+	if reply.Status != 200 || len(a.Regions) != 1 || a.Regions[0].Name != "us-east-1" ||
+		a.XMLName.Local != "DescribeRegionsResponse" {
 		c.Errorf("%s: %d %s", name, reply.Status, reply.Body)
 	}
 }
@@ -112,18 +113,22 @@ func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	c.good("SigV2 on an old path", c.v2("GET", "/services/Eucalyptus/", regions, "HmacSHA256", now, c.s.SecretKey))
 
 	reply, a := c.do(v4(post("Action=DescribeRegions&Version=2013-02-01"), "us-east-1", "ec2"))
-	if a.XMLName.Space != "http://ec2.amazonaws.com/doc/2013-02-01/" || reply.Header.Get("X-Amzn-Requestid") != a.RequestID ||
+	if a.XMLName.Space != "http://ec2.amazonaws.com/doc/2013-02-01/" ||
+		reply.Header.Get("X-Amzn-Requestid") != a.RequestID ||
 		reply.Header.Get("Content-Type") != "text/xml;charset=UTF-8" {
-		t.Errorf("the response has the headers %v and the body %s; want the namespace of 2013-02-01, the same request id in both, and text/xml", reply.Header, reply.Body)
+		t.Errorf("the response has the headers %v and the body %s; want the namespace of 2013-02-01, the same "+
+			"request id in both, and text/xml", reply.Header, reply.Body)
 	}
 
 	c.bad("unsigned", get(regions), 403, "MissingAuthenticationToken")
 	c.bad("no action", v4(post("Version=2016-11-15"), "us-east-1", "ec2"), 400, "MissingAction")
 	c.bad("no such action", v4(post("Action=MakeCoffee&Version=2016-11-15"), "us-east-1", "ec2"), 400, "InvalidAction")
-	c.bad("not built", v4(post("Action=ModifyFleet&Version=2016-11-15"), "us-east-1", "ec2"), 400, "UnsupportedOperation")
+	c.bad("not built", v4(post("Action=ModifyFleet&Version=2016-11-15"), "us-east-1", "ec2"), 400,
+		"UnsupportedOperation")
 	c.bad("unknown parameter", v4(post(regions+"&Colour=red"), "us-east-1", "ec2"), 400, "UnknownParameter")
 	c.bad("bad escape", v4(post(regions+"&RegionName.1=%"), "us-east-1", "ec2"), 400, "MalformedQueryString")
-	c.bad("unknown filter", v4(post(regions+"&Filter.1.Name=x&Filter.1.Value.1=y"), "us-east-1", "ec2"), 400, "InvalidParameterValue")
+	c.bad("unknown filter", v4(post(regions+"&Filter.1.Name=x&Filter.1.Value.1=y"), "us-east-1", "ec2"), 400,
+		"InvalidParameterValue")
 	c.bad("dry run", v4(post("Action=CreateKeyPair&KeyName=x&DryRun=true"), "us-east-1", "ec2"), 412, "DryRunOperation")
 	r = get(regions)
 	r.Method = "PUT"
@@ -138,8 +143,10 @@ func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	r.Query += "&RegionName.1=us-east-1"
 	c.bad("another query than signed", r, 401, "AuthFailure")
 	c.bad("wrong secret of SigV2", c.v2("GET", "/", regions, "HmacSHA256", now, "wrong"), 401, "AuthFailure")
-	c.bad("old timestamp of SigV2", c.v2("GET", "/", regions, "HmacSHA256", now.Add(-time.Hour), c.s.SecretKey), 400, "RequestExpired")
-	c.bad("unknown method of SigV2", c.v2("GET", "/", regions, "HmacMD5", now, c.s.SecretKey), 400, "IncompleteSignature")
+	c.bad("old timestamp of SigV2", c.v2("GET", "/", regions, "HmacSHA256", now.Add(-time.Hour), c.s.SecretKey), 400,
+		"RequestExpired")
+	c.bad("unknown method of SigV2", c.v2("GET", "/", regions, "HmacMD5", now, c.s.SecretKey), 400,
+		"IncompleteSignature")
 	stranger := wire.Signer{Access: "AKIANOBODY0000000000", Secret: "x", Region: "us-east-1", Service: "ec2"}
 	r = get(regions)
 	r.Host, r.NoHash = c.s.Host, true
@@ -216,7 +223,8 @@ func TestGetCallerIdentity(t *testing.T) {
 	}
 	const form = "Action=GetCallerIdentity&Version=2011-06-15"
 	if status := ask(sign(form, "sts", c.signer("us-east-1", ""))); status != 200 || len(who.Account) != 12 ||
-		who.Arn != "arn:aws:iam::"+who.Account+":root" || who.UserID != who.Account || who.ID == "" || who.XMLName.Space != "https://sts.amazonaws.com/doc/2011-06-15/" {
+		who.Arn != "arn:aws:iam::"+who.Account+":root" || who.UserID != who.Account || who.ID == "" ||
+		who.XMLName.Space != "https://sts.amazonaws.com/doc/2011-06-15/" {
 		t.Errorf("GetCallerIdentity returned %d %+v, want 200 and the root of the account", status, who)
 	}
 	for _, tc := range []struct {
@@ -225,13 +233,18 @@ func TestGetCallerIdentity(t *testing.T) {
 		status int
 		code   string
 	}{
-		{"unknown key", sign(form, "sts", &wire.Signer{Access: "AKIANOBODY0000000000", Secret: "x", Region: "us-east-1"}), 403, "InvalidClientTokenId"},
-		{"wrong secret", sign(form, "sts", &wire.Signer{Access: c.s.AccessKey, Secret: "x", Region: "us-east-1"}), 403, "SignatureDoesNotMatch"},
-		{"unknown action", sign("Action=AssumeWidget&Version=2011-06-15", "sts", c.signer("us-east-1", "")), 400, "InvalidAction"},
+		{"unknown key", sign(form, "sts", &wire.Signer{
+			Access: "AKIANOBODY0000000000", Secret: "x", Region: "us-east-1",
+		}), 403, "InvalidClientTokenId"},
+		{"wrong secret", sign(form, "sts", &wire.Signer{Access: c.s.AccessKey, Secret: "x", Region: "us-east-1"}), 403,
+			"SignatureDoesNotMatch"},
+		{"unknown action", sign("Action=AssumeWidget&Version=2011-06-15", "sts", c.signer("us-east-1", "")), 400,
+			"InvalidAction"},
 		{"IAM", sign("Action=CreateWidget&Version=2010-05-08", "iam", c.signer("us-east-1", "")), 400, "InvalidAction"},
 	} {
 		if status := ask(tc.r); status != tc.status || who.Code != tc.code || who.Type != "Sender" {
-			t.Errorf("%s: STS returned %d %+v, want the status and code of this case and the type Sender", tc.name, status, who)
+			t.Errorf("%s: STS returned %d %+v, want the status and code of this case and the type Sender", tc.name,
+				status, who)
 		}
 	}
 	r := post(form)

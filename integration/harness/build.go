@@ -98,7 +98,8 @@ func build() (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	cmd := exec.Command("go", "build", race, "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", bin, "./cmd/aureole")
+	cmd := exec.Command("go", "build", race, "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", bin,
+		"./cmd/aureole")
 	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build aureole: %w\n%s", err, out)

@@ -2,10 +2,10 @@
 // directories, free ports and access keys. It waits until a server is ready, and can stop it, kill it and start it
 // again with the same data.
 //
-// When a test ends, the harness stops all servers that it started. It fails the test if a server panicked, reported a data
-// race, or did not exit with status 0 after SIGTERM. After every failure it prints the end of the server's log. The harness
-// only uses the command line and the admin listener of the binary. It imports no packages of the server, so the tests use
-// the server in the same way as its users.
+// When a test ends, the harness stops all servers that it started. It fails the test if a server panicked, reported a
+// data race, or did not exit with status 0 after SIGTERM. After every failure it prints the end of the server's log.
+// The harness only uses the command line and the admin listener of the binary. It imports no packages of the server, so
+// the tests use the server in the same way as its users.
 //
 // Environment:
 //

@@ -41,7 +41,9 @@ func (s *Server) Damage() error {
 	if err != nil {
 		return nil
 	}
-	for _, sign := range []string{"\npanic: ", "\nfatal error: ", "WARNING: DATA RACE", "[recovered]", "panic recovered"} {
+	for _, sign := range []string{
+		"\npanic: ", "\nfatal error: ", "WARNING: DATA RACE", "[recovered]", "panic recovered",
+	} {
 		if i := bytes.Index(b, []byte(sign)); i >= 0 {
 			end := min(len(b), i+6<<10)
 			return fmt.Errorf("the server's log shows %q:\n%s", strings.TrimSpace(sign), b[i:end])

@@ -7,8 +7,9 @@ import (
 	"net"
 )
 
-// freePort returns a free TCP port on the loopback address. It is below Linux's range of ephemeral ports. While a server is
-// down between a kill and its restart, a client could get an ephemeral port as its local port. Then the restart would fail.
+// freePort returns a free TCP port on the loopback address. It is below Linux's range of ephemeral ports. While a
+// server is down between a kill and its restart, a client could get an ephemeral port as its local port. Then the
+// restart would fail.
 func freePort() (int, error) {
 	const low, high = 11000, 32000
 	for range 100 {

@@ -19,7 +19,8 @@ const responsesDir = "AUREOLE_TEST_RESPONSES"
 // Response is an operation and the error code that it returned, or "" for success.
 type Response struct{ Operation, Code string }
 
-// RecordResponses stores which results the operations returned during a test. It does nothing if responsesDir is not set.
+// RecordResponses stores which results the operations returned during a test. It does nothing if responsesDir is not
+// set.
 func RecordResponses(t testing.TB, responses map[Response]bool) {
 	t.Helper()
 	dir := os.Getenv(responsesDir)

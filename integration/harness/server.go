@@ -21,20 +21,22 @@ import (
 
 // Options are the options of a server. The zero value means one device and plain HTTP.
 type Options struct {
-	TLS       bool
-	Alone     bool          // the test is about a single node, so AUREOLE_TEST_CLUSTER does not apply
-	Devices   int           // number of data directories; 0 means one
-	Replicas  int           // value of --replicas; 0 means the default
-	IP        string        // address to listen on; "" means 127.0.0.1
-	Dir       string        // parent of the data directories and the log; New requires it, Start defaults to a temporary directory
-	Args      []string      // additional flags for "aureole serve"
-	Env       []string      // additional environment variables, NAME=value
-	Launcher  []string      // command that executes the server, such as setpriv with options; it must keep the same process
+	TLS      bool
+	Alone    bool   // the test is about a single node, so AUREOLE_TEST_CLUSTER does not apply
+	Devices  int    // number of data directories; 0 means one
+	Replicas int    // value of --replicas; 0 means the default
+	IP       string // address to listen on; "" means 127.0.0.1
+	// parent of the data directories and the log; New requires it, Start defaults to a temporary directory
+	Dir  string
+	Args []string // additional flags for "aureole serve"
+	Env  []string // additional environment variables, NAME=value
+	// command that executes the server, such as setpriv with options; it must keep the same process
+	Launcher  []string
 	StartWait time.Duration // timeout for /readyz; 0 means testutil.Timeout
 }
 
-// Server is a server process under test. Its methods must not be called concurrently. The fields do not change after New
-// and can always be read.
+// Server is a server process under test. Its methods must not be called concurrently. The fields do not change after
+// New and can always be read.
 type Server struct {
 	Endpoint  string // URL for clients: http://127.0.0.1:port
 	Host      string // 127.0.0.1:port
@@ -160,8 +162,9 @@ func (s *Server) Launch() error {
 		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)
 	cmd.Env = append(cmd.Env, s.opts.Env...)
-	// The kernel kills the server if the test process dies, even if a timeout killed it. The signal is sent when the thread
-	// that started the process exits. The runtime keeps its threads unless a goroutine exits while it is locked to one.
+	// The kernel kills the server if the test process dies, even if a timeout killed it. The signal is sent when the
+	// thread that started the process exits. The runtime keeps its threads unless a goroutine exits while it is locked
+	// to one.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", s.bin, err)
@@ -299,5 +302,6 @@ func (s *Server) SetData(dirs ...string) {
 		args = append(args, "--data", dir)
 	}
 	s.args, s.Data = args, dirs
-	s.opts.Env = slices.DeleteFunc(s.opts.Env, func(v string) bool { return strings.HasPrefix(v, "AUREOLE_JOIN=") }) // only for an empty directory
+	// only for an empty directory
+	s.opts.Env = slices.DeleteFunc(s.opts.Env, func(v string) bool { return strings.HasPrefix(v, "AUREOLE_JOIN=") })
 }

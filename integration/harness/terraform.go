@@ -27,7 +27,8 @@ func NewTerraform(t testing.TB, s *Server, files ...string) *Terraform {
 	t.Helper()
 	tf := &Terraform{Vars: map[string]any{"endpoint": s.Endpoint}, t: t, s: s, tool: Tool(t, "tofu"), dir: t.TempDir()}
 	plugins := filepath.Dir(Tool(t, "terraform-provider-aws"))
-	tf.file("tofu.rc", fmt.Sprintf("provider_installation {\n  dev_overrides { \"hashicorp/aws\" = %q }\n  direct {}\n}\n", plugins))
+	tf.file("tofu.rc",
+		fmt.Sprintf("provider_installation {\n  dev_overrides { \"hashicorp/aws\" = %q }\n  direct {}\n}\n", plugins))
 	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -53,11 +54,14 @@ func (tf *Terraform) try(args ...string) (string, error) {
 		tf.t.Fatal(err)
 	}
 	tf.file("terraform.tfvars.json", string(vars))
-	env := append(tf.s.AWSEnv(), "TF_CLI_CONFIG_FILE="+filepath.Join(tf.dir, "tofu.rc"), "TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1")
+	env := append(tf.s.AWSEnv(), "TF_CLI_CONFIG_FILE="+filepath.Join(tf.dir, "tofu.rc"), "TF_IN_AUTOMATION=1",
+		"CHECKPOINT_DISABLE=1")
 	if args[0] != "state" {
 		args = append(args, "-no-color")
 	}
-	stdout, stderr, err := Try(tf.t, Command{Path: tf.tool, Args: args, Dir: tf.dir, Env: env, Timeout: 10 * time.Minute})
+	stdout, stderr, err := Try(tf.t, Command{
+		Path: tf.tool, Args: args, Dir: tf.dir, Env: env, Timeout: 10 * time.Minute,
+	})
 	return stdout + stderr, err
 }
 
@@ -87,9 +91,9 @@ func (tf *Terraform) Output(name string) string {
 	return strings.TrimSpace(tf.run("output", "-raw", name))
 }
 
-// Import removes all resources from the state and imports them again, except for the given types, which the provider cannot
-// import. Then it applies the configuration, because the provider cannot read all attributes. rest is the expected summary
-// of changes, like want of Apply.
+// Import removes all resources from the state and imports them again, except for the given types, which the provider
+// cannot import. Then it applies the configuration, because the provider cannot read all attributes. rest is the
+// expected summary of changes, like want of Apply.
 func (tf *Terraform) Import(rest string, except ...string) {
 	tf.t.Helper()
 	var state struct {

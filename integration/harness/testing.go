@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Start runs a server for the duration of a test. At the end of the test, it stops the server with SIGTERM. The test fails
-// if the exit status is not 0, or if the server panicked or had a data race. After any failure, the end of the log is
-// printed.
+// Start runs a server for the duration of a test. At the end of the test, it stops the server with SIGTERM. The test
+// fails if the exit status is not 0, or if the server panicked or had a data race. After any failure, the end of the
+// log is printed.
 func Start(t testing.TB, opts Options) *Server {
 	t.Helper()
 	if opts.Dir == "" {

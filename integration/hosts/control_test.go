@@ -17,7 +17,8 @@ import (
 
 // checks returns the status checks of an instance and the codes of its events.
 func (g *guest) checks(t testing.TB) string {
-	out, err := g.region.ec2.DescribeInstanceStatus(t.Context(), &ec2.DescribeInstanceStatusInput{InstanceIds: []string{g.id}, IncludeAllInstances: new(true)})
+	out, err := g.region.ec2.DescribeInstanceStatus(t.Context(),
+		&ec2.DescribeInstanceStatusInput{InstanceIds: []string{g.id}, IncludeAllInstances: new(true)})
 	testutil.Must(t, err)
 	s := out.InstanceStatuses[0]
 	text := fmt.Sprint(s.InstanceState.Name, " ", s.SystemStatus.Status)
@@ -68,7 +69,9 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	r.settle(t)
 	table := func(t testing.TB) string { return r.cluster(t, "status") }
 
-	_, err := r.ec2.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: new("apart"), Strategy: types.PlacementStrategySpread})
+	_, err := r.ec2.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{
+		GroupName: new("apart"), Strategy: types.PlacementStrategySpread,
+	})
 	testutil.Must(t, err)
 	apart := func(in *ec2.RunInstancesInput) { in.Placement = &types.Placement{GroupName: new("apart")} }
 	on := map[*host]*guest{}

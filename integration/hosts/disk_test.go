@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var ownDisks = flag.Bool("hosts.disks", false, "give each host a file system that loses unsynced writes at a power cut; needs loop devices")
+var ownDisks = flag.Bool("hosts.disks", false,
+	"give each host a file system that loses unsynced writes at a power cut; needs loop devices")
 
 // The disk of a host is ext4 in a file in memory. The server's log is kept outside that file, so that it survives a
 // power cut.
@@ -33,8 +34,9 @@ const (
 )
 
 func (h *host) makeDisk(t testing.TB) {
-	h.onDisk(t, `mkdir $dir.disk; mount -t tmpfs disk $dir.disk; truncate -s 32G $image; mkfs.ext4 -q -N 65536 -J size=32 $image;`+
-		mountDisk+`ln -s $dir.disk/server.log $dir/`)
+	h.onDisk(t,
+		`mkdir $dir.disk; mount -t tmpfs disk $dir.disk; truncate -s 32G $image; mkfs.ext4 -q -N 65536 -J size=32 $image;`+
+			mountDisk+`ln -s $dir.disk/server.log $dir/`)
 }
 
 func (h *host) syncDisk(t testing.TB) { h.onDisk(t, `sync -f $dir`) }

@@ -150,9 +150,11 @@ func (w *trial) death(t testing.TB, n int) {
 		n, f.name, victim.name, running.Seconds(), ssh.Seconds(), lines, time.Since(died).Seconds())
 }
 
-// checkPlain fails unless the guest without a mirror has its file, reaches the witness, and has booted only after a power cut.
+// checkPlain fails unless the guest without a mirror has its file, reaches the witness, and has booted only after a
+// power cut.
 func (w *trial) checkPlain(t testing.TB) {
-	now := w.plain.sh(t, fmt.Sprintf("grep -q kept /root/file && nc -w 30 %s 22 </dev/null | grep -q SSH && %s", w.private, bootID))
+	now := w.plain.sh(t,
+		fmt.Sprintf("grep -q kept /root/file && nc -w 30 %s 22 </dev/null | grep -q SSH && %s", w.private, bootID))
 	if rebooted := now != w.plainBoot; rebooted != w.plainCut {
 		t.Fatalf("the guest without a mirror was restarted: %v", rebooted)
 	}
@@ -172,7 +174,8 @@ func TestGuestRecoversFromHostFailures(t *testing.T) {
 	w.plainBoot = w.plain.sh(t, "echo kept >/root/file; sync; "+bootID)
 	w.sh(t, "until [ -s /var/lib/aureole/instance-id ]; do sleep 0.3; done; sync") // the end of its first boot
 	w.begin(t)
-	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id}) // through another node
+	// through another node
+	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id})
 	testutil.Must(t, err)
 	if picture, _ := base64.StdEncoding.DecodeString(*shot.ImageData); !bytes.HasPrefix(picture, []byte("\xff\xd8")) {
 		t.Error("the screenshot is no JPEG")

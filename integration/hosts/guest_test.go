@@ -25,21 +25,27 @@ type guest struct {
 }
 
 func (r *region) allowSSH(t testing.TB) {
-	key, err := r.ec2.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: new("test"), KeyType: types.KeyTypeEd25519})
+	key, err := r.ec2.CreateKeyPair(t.Context(),
+		&ec2.CreateKeyPairInput{KeyName: new("test"), KeyType: types.KeyTypeEd25519})
 	testutil.Must(t, err)
 	r.key, err = ssh.ParsePrivateKey([]byte(*key.KeyMaterial))
 	testutil.Must(t, err)
-	group, err := r.ec2.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: new("ssh"), Description: new("ssh")})
+	group, err := r.ec2.CreateSecurityGroup(t.Context(),
+		&ec2.CreateSecurityGroupInput{GroupName: new("ssh"), Description: new("ssh")})
 	testutil.Must(t, err)
 	r.group = *group.GroupId
 	_, err = r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
-		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(80), CidrIp: new("0.0.0.0/0")})
+		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(80),
+		CidrIp: new("0.0.0.0/0")})
 	testutil.Must(t, err)
 }
 
 // input returns the request for one instance. Unless change chooses a network or groups, the instance admits ssh.
 func (r *region) input(change func(*ec2.RunInstancesInput)) *ec2.RunInstancesInput {
-	in := &ec2.RunInstancesInput{ImageId: &r.image, InstanceType: types.InstanceTypeT2Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), KeyName: new("test")}
+	in := &ec2.RunInstancesInput{
+		ImageId: &r.image, InstanceType: types.InstanceTypeT2Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
+		KeyName: new("test"),
+	}
 	if change != nil {
 		change(in)
 	}
@@ -77,7 +83,8 @@ func (g *guest) describe(t testing.TB) types.Instance {
 	out, err := g.region.ec2.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{InstanceIds: []string{g.id}})
 	testutil.Must(t, err)
 	i := out.Reservations[0].Instances[0]
-	g.private, g.public, g.zone = aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress), *i.Placement.AvailabilityZone
+	g.private, g.public, g.zone = aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress),
+		*i.Placement.AvailabilityZone
 	return i
 }
 
@@ -111,7 +118,8 @@ func (g *guest) dial(t testing.TB) (client *ssh.Client) {
 		}
 		defer time.AfterFunc(time.Minute, func() { c.Close() }).Stop()
 		conn, channels, requests, err := ssh.NewClientConn(c, g.public, &ssh.ClientConfig{
-			User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(g.region.key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
+			User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(g.region.key)},
+			HostKeyCallback: ssh.InsecureIgnoreHostKey()})
 		if err == nil {
 			client = ssh.NewClient(conn, channels, requests)
 		}
@@ -155,7 +163,8 @@ func wantRefusal(t testing.TB, err error, want string) {
 
 // consoleOutput returns the result of GetConsoleOutput.
 func (g *guest) consoleOutput(t testing.TB) string {
-	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
+	out, err := g.region.ec2.GetConsoleOutput(t.Context(),
+		&ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
 	if testutil.Must(t, err); out.Output == nil {
 		return ""
 	}

@@ -40,14 +40,16 @@ func (r *region) clean(t testing.TB) {
 		}
 	}
 	for some := range slices.Chunk(ids, 500) {
-		_, err := r.ec2.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: some, SkipOsShutdown: new(true)})
+		_, err := r.ec2.TerminateInstances(ctx,
+			&ec2.TerminateInstancesInput{InstanceIds: some, SkipOsShutdown: new(true)})
 		testutil.Must(t, err)
 	}
 	eventually(t, "volumes are deleted", func() error {
 		out, err := r.ec2.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
 		testutil.Must(t, err)
 		for _, v := range out.Volumes {
-			if err = fmt.Errorf("%s is %s", *v.VolumeId, v.State); v.State == types.VolumeStateAvailable || v.State == types.VolumeStateError {
+			if err = fmt.Errorf("%s is %s", *v.VolumeId, v.State); v.State == types.VolumeStateAvailable ||
+				v.State == types.VolumeStateError {
 				_, derr := r.ec2.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: v.VolumeId})
 				err = errors.Join(err, derr)
 			}
@@ -57,7 +59,8 @@ func (r *region) clean(t testing.TB) {
 	for _, h := range r.hosts {
 		h.awaitEmpty(t)
 		eventually(t, "ways to other hosts left on "+h.name, func() error {
-			if left := h.run(t, "sh", "-c", "(ip route; ip neigh show nud permanent; bridge fdb) | grep auuhosts; true"); left != "" {
+			if left := h.run(t, "sh", "-c",
+				"(ip route; ip neigh show nud permanent; bridge fdb) | grep auuhosts; true"); left != "" {
 				return errors.New(left)
 			}
 			return nil
@@ -66,19 +69,23 @@ func (r *region) clean(t testing.TB) {
 	}
 }
 
-// awaitEmpty waits until a host has nothing of any instance or volume: not in the store, in libvirt, in the kernel or on its disk.
+// awaitEmpty waits until a host has nothing of any instance or volume: not in the store, in libvirt, in the kernel or
+// on its disk.
 func (h *host) awaitEmpty(t testing.TB) {
 	t.Helper()
 	eventually(t, "left on "+h.name, func() error {
-		if s := h.region.status(t)[h.name]; len(s.Instances) > 0 || s.Volumes != 0 || s.UsedVCPUs != 0 || s.UsedMiB != 0 {
+		if s := h.region.status(t)[h.name]; len(s.Instances) > 0 || s.Volumes != 0 || s.UsedVCPUs != 0 ||
+			s.UsedMiB != 0 {
 			return fmt.Errorf("the status of the host is %+v, want no instances, volumes, vCPUs or memory in use", s)
 		}
-		if left := h.run(t, "sh", "-c", `virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
+		if left := h.run(t, "sh", "-c",
+			`virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
 			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 | grep -v auuhosts
 			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
 			find /etc/libvirt /var/lib/libvirt/qemu/nvram /run/libvirt -name 'i-*' -o -name '*-i-*' 2>/dev/null
 			for p in $(pgrep --ns $$ --nslist uts); do ls -l /proc/$p/fd; done 2>/dev/null | grep -E '/(i|vol)-'
-			find "$0/machines" -mindepth 2 2>/dev/null | grep -E '/(i|vol)-|\.new$' | grep -v /consoles/; true`, h.Data[0]); left != "" {
+			find "$0/machines" -mindepth 2 2>/dev/null | grep -E '/(i|vol)-|\.new$' | grep -v /consoles/; true`,
+			h.Data[0]); left != "" {
 			return errors.New(left)
 		}
 		return nil

@@ -20,7 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigrationKeepsGuestRunning makes, each with a kill of a server")
+var moveKills = flag.Int("hosts.move-kills", 0,
+	"how many further migrations TestMigrationKeepsGuestRunning makes, each with a kill of a server")
 
 // counter is a session in which a guest counts. The guest writes each number to its own block on some volumes, and then
 // sends the number with 16 KiB of text.
@@ -123,7 +124,8 @@ func (c *counter) verify(t testing.TB, g *guest, volumes ...*volume) {
 func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
 	t.Helper()
 	for _, v := range volumes {
-		g.sh(t, fmt.Sprintf(`seq %[1]d >/tmp/want; dd bs=32k skip=129 count=%[1]d iflag=direct status=none if=%s | tr -d '\0' | cmp - /tmp/want`, c.last.Load(), v.device()))
+		g.sh(t, fmt.Sprintf(
+			`seq %[1]d >/tmp/want; dd bs=32k skip=129 count=%[1]d iflag=direct status=none if=%s | tr -d '\0' | cmp - /tmp/want`, c.last.Load(), v.device()))
 		v.verify(t, g)
 	}
 }
@@ -135,9 +137,12 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
 		in.InstanceType = types.InstanceTypeT3Nano // with two processors
 		in.HibernationOptions = &types.HibernationOptionsRequest{Configured: new(true)}
-		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}}}
+		in.BlockDeviceMappings = []types.BlockDeviceMapping{
+			{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}},
+		}
 	})
-	plain, mirrored := g.newVolume(t, ec2.CreateVolumeInput{}), g.newVolume(t, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")})
+	plain, mirrored := g.newVolume(t, ec2.CreateVolumeInput{}),
+		g.newVolume(t, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")})
 	loose := g.newVolume(t, ec2.CreateVolumeInput{})
 	boot := g.sh(t, bootID)
 	for n, v := range []*volume{plain, mirrored, loose} {
@@ -168,7 +173,8 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 		}
 		c.goesOn(t)
 		download.goesOn(t)
-		t.Logf("%s was empty after %v; longest silence of the guest: %v", from.name, time.Since(began), time.Duration(c.longest.Load()))
+		t.Logf("%s was empty after %v; longest silence of the guest: %v", from.name, time.Since(began),
+			time.Duration(c.longest.Load()))
 		r.cluster(t, "promote", from.name)
 	}
 	c.verify(t, g, plain, mirrored)

@@ -19,7 +19,8 @@ import (
 var takeovers = flag.Int("hosts.takeovers", 3, "how many deaths TestStaleMirrorIsNotStarted ends with")
 
 func (v *volume) status(t testing.TB) string {
-	out, err := v.region.ec2.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{v.id}})
+	out, err := v.region.ec2.DescribeVolumeStatus(t.Context(),
+		&ec2.DescribeVolumeStatusInput{VolumeIds: []string{v.id}})
 	testutil.Must(t, err)
 	text := string(out.VolumeStatuses[0].VolumeStatus.Status)
 	for _, d := range out.VolumeStatuses[0].VolumeStatus.Details {
@@ -35,7 +36,8 @@ func (v *volume) snapshot(t testing.TB) *string {
 	made, err := v.region.ec2.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v.id})
 	testutil.Must(t, err)
 	awaitText(t, "completed", func(t testing.TB) string {
-		out, err := v.region.ec2.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{*made.SnapshotId}})
+		out, err := v.region.ec2.DescribeSnapshots(t.Context(),
+			&ec2.DescribeSnapshotsInput{SnapshotIds: []string{*made.SnapshotId}})
 		testutil.Must(t, err)
 		return string(out.Snapshots[0].State)
 	})
@@ -47,7 +49,8 @@ func (v *volume) grow(t testing.TB, gib int32) {
 	_, err := v.region.ec2.ModifyVolume(t.Context(), &ec2.ModifyVolumeInput{VolumeId: &v.id, Size: &gib})
 	testutil.Must(t, err)
 	awaitText(t, "completed", func(t testing.TB) string {
-		out, err := v.region.ec2.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{v.id}})
+		out, err := v.region.ec2.DescribeVolumesModifications(t.Context(),
+			&ec2.DescribeVolumesModificationsInput{VolumeIds: []string{v.id}})
 		testutil.Must(t, err)
 		return string(out.VolumesModifications[0].ModificationState)
 	})
@@ -57,10 +60,13 @@ func (v *volume) grow(t testing.TB, gib int32) {
 func TestMirroredVolumesStayIdentical(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, nil)
-	_, err := r.ec2.CreateVolume(t.Context(), &ec2.CreateVolumeInput{AvailabilityZone: &g.zone, Size: aws.Int32(1), TagSpecifications: mirrorTag("yes")})
+	_, err := r.ec2.CreateVolume(t.Context(), &ec2.CreateVolumeInput{
+		AvailabilityZone: &g.zone, Size: aws.Int32(1), TagSpecifications: mirrorTag("yes"),
+	})
 	wantRefusal(t, err, "InvalidParameterValue")
 	v := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true), TagSpecifications: mirrorTag("true")})
-	_, err = r.ec2.CreateTags(t.Context(), &ec2.CreateTagsInput{Resources: []string{v.id}, Tags: mirrorTag("false")[0].Tags})
+	_, err = r.ec2.CreateTags(t.Context(),
+		&ec2.CreateTagsInput{Resources: []string{v.id}, Tags: mirrorTag("false")[0].Tags})
 	wantRefusal(t, err, "cannot be removed")
 	g.dial(t)
 	v.attach(t, g, "/dev/sdf")
@@ -97,7 +103,9 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
 		in.TagSpecifications = mirrorTag("true")
-		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sdf"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(1)}}}
+		in.BlockDeviceMappings = []types.BlockDeviceMapping{
+			{DeviceName: new("/dev/sdf"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(1)}},
+		}
 	})
 	v := &volume{region: r, id: *g.await(t, "running").BlockDeviceMappings[1].Ebs.VolumeId}
 	v.write(t, g, 0)
@@ -149,15 +157,19 @@ func BenchmarkMirror(b *testing.B) {
 			name, dd string
 			count    int
 		}{
-			{"1M-writes", "bs=1M if=/dev/zero oflag=direct conv=fsync of=", 256}, {"4K-writes", "bs=4k if=/dev/zero oflag=direct conv=fsync of=", 4000},
-			{"1M-reads", "bs=1M of=/dev/null iflag=direct if=", 256}, {"4K-reads", "bs=4k of=/dev/null iflag=direct if=", 8000},
+			{"1M-writes", "bs=1M if=/dev/zero oflag=direct conv=fsync of=", 256},
+			{"4K-writes", "bs=4k if=/dev/zero oflag=direct conv=fsync of=", 4000},
+			{"1M-reads", "bs=1M of=/dev/null iflag=direct if=", 256},
+			{"4K-reads", "bs=4k of=/dev/null iflag=direct if=", 8000},
 			{"4K-synced-writes", "bs=4k if=/dev/zero oflag=direct of=", 4000},
 		} {
 			if strings.Contains(c.name, "synced") {
 				g.sh(b, "echo write through >"+cache)
 			}
 			var began, idle, ended float64
-			_, err := fmt.Sscan(g.sh(b, fmt.Sprintf("cat /proc/uptime; dd status=none count=%d %s%s; cat /proc/uptime", c.count, c.dd, v.device())), &began, &idle, &ended)
+			_, err := fmt.Sscan(g.sh(b,
+				fmt.Sprintf("cat /proc/uptime; dd status=none count=%d %s%s; cat /proc/uptime", c.count, c.dd,
+					v.device())), &began, &idle, &ended)
 			testutil.Must(b, err)
 			b.ReportMetric(float64(c.count)/(ended-began), c.name+"/s,mirror="+mirrored)
 		}

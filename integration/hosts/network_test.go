@@ -35,14 +35,19 @@ func (r *region) newVPC(t *testing.T) *vpc {
 	testutil.Must(t, err)
 	gateway, err := r.ec2.CreateInternetGateway(ctx, &ec2.CreateInternetGatewayInput{})
 	testutil.Must(t, err)
-	_, err = r.ec2.AttachInternetGateway(ctx, &ec2.AttachInternetGatewayInput{VpcId: id, InternetGatewayId: gateway.InternetGateway.InternetGatewayId})
+	_, err = r.ec2.AttachInternetGateway(ctx, &ec2.AttachInternetGatewayInput{
+		VpcId: id, InternetGatewayId: gateway.InternetGateway.InternetGatewayId,
+	})
 	testutil.Must(t, err)
-	tables, err := r.ec2.DescribeRouteTables(ctx, &ec2.DescribeRouteTablesInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{*id}}}})
+	tables, err := r.ec2.DescribeRouteTables(ctx, &ec2.DescribeRouteTablesInput{
+		Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{*id}}},
+	})
 	testutil.Must(t, err)
 	_, err = r.ec2.CreateRoute(ctx, &ec2.CreateRouteInput{RouteTableId: tables.RouteTables[0].RouteTableId,
 		DestinationCidrBlock: new("0.0.0.0/0"), GatewayId: gateway.InternetGateway.InternetGatewayId})
 	testutil.Must(t, err)
-	group, err := r.ec2.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{VpcId: id, GroupName: new("g"), Description: new("g")})
+	group, err := r.ec2.CreateSecurityGroup(ctx,
+		&ec2.CreateSecurityGroupInput{VpcId: id, GroupName: new("g"), Description: new("g")})
 	testutil.Must(t, err)
 	t.Cleanup(func() {
 		if !t.Failed() {
@@ -51,7 +56,9 @@ func (r *region) newVPC(t *testing.T) *vpc {
 	})
 	v := &vpc{r, *id, *subnet.Subnet.SubnetId, *group.GroupId}
 	all := []types.IpRange{{CidrIp: new("0.0.0.0/0")}}
-	v.allow(t, types.IpPermission{IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: all},
+	v.allow(t, types.IpPermission{
+		IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: all,
+	},
 		types.IpPermission{IpProtocol: new("icmp"), FromPort: aws.Int32(-1), ToPort: aws.Int32(-1), IpRanges: all})
 	return v
 }
@@ -73,14 +80,16 @@ func (r *region) deleteVPC(t *testing.T, id, gateway, subnet, group *string) {
 }
 
 func (v *vpc) allow(t *testing.T, rules ...types.IpPermission) {
-	_, err := v.region.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: &v.group, IpPermissions: rules})
+	_, err := v.region.ec2.AuthorizeSecurityGroupIngress(t.Context(),
+		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: &v.group, IpPermissions: rules})
 	testutil.Must(t, err)
 }
 
 func (v *vpc) launchOn(t *testing.T, host int, address string) *guest {
 	return v.region.launchOn(t, host, func(in *ec2.RunInstancesInput) {
-		in.NetworkInterfaces = []types.InstanceNetworkInterfaceSpecification{{DeviceIndex: aws.Int32(0), SubnetId: &v.subnet,
-			Groups: []string{v.group}, PrivateIpAddress: &address, AssociatePublicIpAddress: new(true)}}
+		in.NetworkInterfaces = []types.InstanceNetworkInterfaceSpecification{{DeviceIndex: aws.Int32(0),
+			SubnetId: &v.subnet, Groups: []string{v.group}, PrivateIpAddress: &address,
+			AssociatePublicIpAddress: new(true)}}
 	})
 }
 
@@ -117,7 +126,8 @@ func TestVPCSpansHosts(t *testing.T) {
 	r.hosts[1].run(t, "ip", "address", "add", "10.99.0.250/32", "dev", "eth0")
 	defer r.hosts[1].run(t, "ip", "address", "del", "10.99.0.250/32", "dev", "eth0")
 	one, other := r.newVPC(t), r.newVPC(t)
-	client, server, twin := one.launchOn(t, 0, "10.9.1.10"), one.launchOn(t, 1, "10.9.1.20"), other.launchOn(t, 2, "10.9.1.20")
+	client, server, twin := one.launchOn(t, 0, "10.9.1.10"), one.launchOn(t, 1, "10.9.1.20"),
+		other.launchOn(t, 2, "10.9.1.20")
 	inClient, inServer, inTwin := client.prints(t), server.prints(t), twin.prints(t)
 	const serve = `mkdir -p /root/www; cd /root/www; imds meta-data/instance-id >id; head -c 1000000 /dev/zero >large; httpd -p 7000; httpd -p 7001
 		wget -q -O - http://127.0.0.1:7001/id`
@@ -134,32 +144,40 @@ func TestVPCSpansHosts(t *testing.T) {
 	inClient("cat /sys/class/net/eth0/mtu", mtu)
 	inClient("wget -q -O - http://10.9.1.20:7000/large | wc -c", "1000000")
 	inTwin("ping -c 1 -W 2 "+clientIP, " 0% packet loss")
-	inTwin("(ping -c 1 -W 2 10.9.1.10 & ping -c 1 -W 2 10.99.0.250) | grep -c '100% packet loss'", "2") // another VPC, another host
+	// another VPC, another host
+	inTwin("(ping -c 1 -W 2 10.9.1.10 & ping -c 1 -W 2 10.99.0.250) | grep -c '100% packet loss'", "2")
 	inTwin("ping -c 1 -W 2 "+client.public, " 0% packet loss")
 
 	// The host of the serving guest sends from an address that the host does not own. The group would admit that
 	// address.
-	one.inside(t, r.hosts[1], "ip addr add 10.9.1.99/32 dev lo; busybox ping -c 1 -W 1 -I 10.9.1.99 10.9.1.10; ip addr del 10.9.1.99/32 dev lo")
+	one.inside(t, r.hosts[1], "ip addr add 10.9.1.99/32 dev lo; busybox ping -c 1 -W 1 -I 10.9.1.99 10.9.1.10; "+
+		"ip addr del 10.9.1.99/32 dev lo")
 	eventually(t, "the forged packet is dropped", func() error {
-		if set := one.inside(t, r.hosts[0], "nft list set inet aureole spoofed"); !strings.Contains(set, `"overlay" counter packets 1 `) {
+		if set := one.inside(t, r.hosts[0], "nft list set inet aureole spoofed"); !strings.Contains(set,
+			`"overlay" counter packets 1 `) {
 			return fmt.Errorf("counted: %s", set)
 		}
 		return nil
 	})
 
 	// An ACL blocks pings into the subnet on all hosts, but not pings within the subnet.
-	acls, err := r.ec2.DescribeNetworkAcls(t.Context(), &ec2.DescribeNetworkAclsInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{one.id}}}})
+	acls, err := r.ec2.DescribeNetworkAcls(t.Context(), &ec2.DescribeNetworkAclsInput{
+		Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{one.id}}},
+	})
 	testutil.Must(t, err)
-	_, err = r.ec2.CreateNetworkAclEntry(t.Context(), &ec2.CreateNetworkAclEntryInput{NetworkAclId: acls.NetworkAcls[0].NetworkAclId,
-		RuleNumber: aws.Int32(50), Egress: new(false), RuleAction: types.RuleActionDeny, CidrBlock: new("0.0.0.0/0"),
-		Protocol: new("1"), IcmpTypeCode: &types.IcmpTypeCode{Type: aws.Int32(8), Code: aws.Int32(-1)}})
+	_, err = r.ec2.CreateNetworkAclEntry(t.Context(),
+		&ec2.CreateNetworkAclEntryInput{NetworkAclId: acls.NetworkAcls[0].NetworkAclId,
+			RuleNumber: aws.Int32(50), Egress: new(false), RuleAction: types.RuleActionDeny,
+			CidrBlock: new("0.0.0.0/0"), Protocol: new("1"),
+			IcmpTypeCode: &types.IcmpTypeCode{Type: aws.Int32(8), Code: aws.Int32(-1)}})
 	testutil.Must(t, err)
 	inTwin("(ping -c 1 -W 1 "+client.public+" & ping -c 1 -W 1 "+server.public+") | grep -c '100% packet loss'", "2")
 	inClient("ping -c 1 -W 2 10.9.1.20", " 0% packet loss")
 
 	r.moveElasticIP(t, client, server, twin)
 
-	_, err = r.ec2.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: []string{server.id}, SkipOsShutdown: new(true)})
+	_, err = r.ec2.TerminateInstances(t.Context(),
+		&ec2.TerminateInstancesInput{InstanceIds: []string{server.id}, SkipOsShutdown: new(true)})
 	testutil.Must(t, err)
 	eventually(t, "the client's host forgets the server", func() error {
 		left := one.inside(t, r.hosts[0], "ip route; ip neigh; bridge fdb; nft list ruleset")
@@ -179,10 +197,13 @@ func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 		port := int32(8000 + k)
 		g.sh(t, fmt.Sprint("httpd -p ", port))
 		_, err := r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
-			GroupId: g.describe(t).SecurityGroups[0].GroupId, IpProtocol: new("tcp"), FromPort: &port, ToPort: &port, CidrIp: new("0.0.0.0/0")})
+			GroupId: g.describe(t).SecurityGroups[0].GroupId, IpProtocol: new("tcp"), FromPort: &port, ToPort: &port,
+			CidrIp: new("0.0.0.0/0")})
 		testutil.Must(t, err)
 		began := time.Now()
-		_, err = r.ec2.AssociateAddress(t.Context(), &ec2.AssociateAddressInput{AllocationId: address.AllocationId, InstanceId: &g.id, AllowReassociation: new(true)})
+		_, err = r.ec2.AssociateAddress(t.Context(), &ec2.AssociateAddressInput{
+			AllocationId: address.AllocationId, InstanceId: &g.id, AllowReassociation: new(true),
+		})
 		testutil.Must(t, err)
 		for wait := 20 * time.Millisecond; ; wait += wait / 4 {
 			c, err := net.DialTimeout("tcp", net.JoinHostPort(*address.PublicIp, fmt.Sprint(port)), wait)

@@ -28,8 +28,9 @@ import (
 )
 
 var (
-	lease       = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
-	stores      = flag.Int("hosts.stores", 0, "nodes that have the store and no hypervisor; if there are any, the hosts are compute-only")
+	lease  = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
+	stores = flag.Int("hosts.stores", 0,
+		"nodes that have the store and no hypervisor; if there are any, the hosts are compute-only")
 	waitTimeout = flag.Duration("hosts.timeout", 3*time.Minute, "how long a test waits for one condition")
 )
 
@@ -63,10 +64,13 @@ func runInside(bin string) error {
 		return err
 	}
 	// The shell stays as the first process, which collects orphans.
-	cmd := exec.Command("unshare", append([]string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", fmt.Sprintf(`ip link set lo up
+	cmd := exec.Command("unshare",
+		append([]string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", fmt.Sprintf(`ip link set lo up
 		ip link add %[1]s address 02:00:00:00:00:01 type bridge; ip address add %[2]s/24 dev %[1]s; ip link set %[1]s up
-		ip route add %[3]s dev %[1]s; echo 0 >/proc/sys/net/ipv4/ip_forward; "$0" "$@"; exit`, bridge, clientIP, publicPool)}, os.Args...)...)
-	cmd.Env = append(os.Environ(), "HOSTS_TEST_INSIDE="+dir, "HOSTS_TEST_TINY="+tiny, "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*")
+		ip route add %[3]s dev %[1]s; echo 0 >/proc/sys/net/ipv4/ip_forward; "$0" "$@"; exit`, bridge, clientIP,
+			publicPool)}, os.Args...)...)
+	cmd.Env = append(os.Environ(), "HOSTS_TEST_INSIDE="+dir, "HOSTS_TEST_TINY="+tiny, "AUREOLE_TEST_BINARY="+bin,
+		"NO_PROXY=*")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()
 }
@@ -216,7 +220,9 @@ func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
 	h.syncDisk(t)
 	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool}, args...)
 	var err error
-	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *waitTimeout, Launcher: h.command().Args, Args: args})
+	h.Server, err = harness.New(harness.Options{
+		Dir: h.dir, IP: h.ip, StartWait: *waitTimeout, Launcher: h.command().Args, Args: args,
+	})
 	testutil.Must(t, err)
 	return h
 }

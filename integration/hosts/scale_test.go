@@ -29,7 +29,8 @@ import (
 var (
 	instances = flag.Int("hosts.instances", 5000, "how many instances the benchmarks launch")
 	callers   = flag.Int("hosts.clients", 16, "clients that launch them")
-	single    = flag.String("hosts.single", "", "binary for the single node of BenchmarkManyInstances, such as an earlier version")
+	single    = flag.String("hosts.single", "",
+		"binary for the single node of BenchmarkManyInstances, such as an earlier version")
 )
 
 // BenchmarkManyInstances launches instances of the in-memory driver, 20 per call: on a single node, and on 20
@@ -64,7 +65,9 @@ func BenchmarkManyInstances(b *testing.B) {
 			b.ReportMetric(float64(*instances)/time.Since(began).Seconds(), "accepted/s")
 			eventually(b, "all run", func() error {
 				out, err := r.ec2.DescribeInstances(b.Context(), &ec2.DescribeInstancesInput{MaxResults: aws.Int32(5),
-					Filters: []types.Filter{{Name: new("instance-state-code"), Values: []string{"0", "32", "48", "64", "80"}}}})
+					Filters: []types.Filter{
+						{Name: new("instance-state-code"), Values: []string{"0", "32", "48", "64", "80"}},
+					}})
 				if err == nil && len(out.Reservations) > 0 {
 					err = fmt.Errorf("one is %s", out.Reservations[0].Instances[0].State.Name)
 				}
@@ -164,7 +167,10 @@ func (u *undecoded) Do(req *http.Request) (*http.Response, error) {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	u.instances.Add(int64(bytes.Count(body, []byte("<instanceId>"))))
-	return &http.Response{StatusCode: resp.StatusCode, Header: resp.Header, Body: io.NopCloser(strings.NewReader("<RunInstancesResponse/>"))}, err
+	return &http.Response{
+		StatusCode: resp.StatusCode, Header: resp.Header,
+		Body: io.NopCloser(strings.NewReader("<RunInstancesResponse/>")),
+	}, err
 }
 
 func launchMany(b *testing.B, r *region) {

@@ -16,7 +16,9 @@ import (
 )
 
 func mirrorTag(value string) []types.TagSpecification {
-	return []types.TagSpecification{{ResourceType: types.ResourceTypeVolume, Tags: []types.Tag{{Key: new("aureole:mirror"), Value: &value}}}}
+	return []types.TagSpecification{
+		{ResourceType: types.ResourceTypeVolume, Tags: []types.Tag{{Key: new("aureole:mirror"), Value: &value}}},
+	}
 }
 
 // volume is a volume whose first 4 MiB are known by their checksum.
@@ -51,7 +53,8 @@ func (v *volume) state(t testing.TB) string {
 
 func (v *volume) attach(t testing.TB, g *guest, device string) {
 	t.Helper()
-	_, err := v.region.ec2.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &v.id, InstanceId: &g.id, Device: &device})
+	_, err := v.region.ec2.AttachVolume(t.Context(),
+		&ec2.AttachVolumeInput{VolumeId: &v.id, InstanceId: &g.id, Device: &device})
 	testutil.Must(t, err)
 	awaitText(t, "attached", v.state)
 }
@@ -65,7 +68,8 @@ func (v *volume) detach(t testing.TB) {
 
 func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
 	t.Helper()
-	return g.sh(t, fmt.Sprintf("set -eo pipefail; d=%s; until [ -b $d ]; do sleep 0.2; done; %s; dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
+	return g.sh(t, fmt.Sprintf("set -eo pipefail; d=%s; until [ -b $d ]; do sleep 0.2; done; %s; "+
+		"dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
 }
 
 // write changes one MiB, bypassing the guest's cache and without a flush.
@@ -97,7 +101,8 @@ func (v *volume) awaitMirrors(t testing.TB, n int) {
 			}
 		}
 		if len(all) != n || all[0] != all[n-1] || strings.Count(all[0], "\n") > 1 {
-			return fmt.Errorf("the checksums of the files, by host, are %q; want equal, merged files on the expected number of hosts", all)
+			return fmt.Errorf("the checksums of the files, by host, are %q; "+
+				"want equal, merged files on the expected number of hosts", all)
 		}
 		return nil
 	})

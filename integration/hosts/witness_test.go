@@ -111,7 +111,8 @@ func (w *witness) check(t testing.TB) (booted bool) {
 	for n := range last {
 		fmt.Fprintf(sum, "%*d\n", lineSize-1, n+1)
 	}
-	got := w.sh(t, fmt.Sprintf("%s; ip address show eth0; wc -c /root/lines; dd if=/root/lines bs=%d count=1 | md5sum", bootID, last*lineSize))
+	got := w.sh(t, fmt.Sprintf("%s; ip address show eth0; wc -c /root/lines; dd if=/root/lines bs=%d count=1 | md5sum",
+		bootID, last*lineSize))
 	if !strings.Contains(got, " "+w.private+"/") {
 		t.Fatalf("the guest at the address of %s says %s", w.id, got)
 	}
@@ -126,7 +127,8 @@ func (g *guest) checkARP(t testing.TB, h *host) {
 	t.Helper()
 	mac := h.run(t, "cat", "/sys/class/net/eth0/address")
 	awaitText(t, mac, func(t testing.TB) string {
-		out, _ := exec.Command("busybox", "arping", "-b", "-w", "1", "-I", bridge, g.public).CombinedOutput() // fails if nobody responds
+		// fails if nobody responds
+		out, _ := exec.Command("busybox", "arping", "-b", "-w", "1", "-I", bridge, g.public).CombinedOutput()
 		if strings.Count(string(out), "reply from") != strings.Count(string(out), mac) {
 			t.Fatalf("another host responds to ARP, want only %s: %s", mac, out)
 		}

@@ -22,17 +22,19 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestEveryIAMAction calls every action of IAM. Before each successful call, it makes the same call without permission, from
-// another account, for resources that do not exist, and page by page.
+// TestEveryIAMAction calls every action of IAM. Before each successful call, it makes the same call without permission,
+// from another account, for resources that do not exist, and page by page.
 func TestEveryIAMAction(t *testing.T) {
 	c := newScript(t)
 	c.makeCertificates()
 	c.vars["long"] = strings.Repeat("x", 10240)
 	c.run("root CreateUser UserName=nobody\nroot CreateAccessKey UserName=nobody => as nobody")
-	names := regexp.MustCompile(`^(User|Group|Role|InstanceProfile|ServerCertificate|OpenIDConnectProvider)(Name|Arn)=|^(Policy|PolicySource|)Arn=\$arn`)
+	names := regexp.MustCompile(
+		`^(User|Group|Role|InstanceProfile|ServerCertificate|OpenIDConnectProvider)(Name|Arn)=|^(Policy|PolicySource|)Arn=\$arn`)
 	c.before = func(action string, members []string) {
 		call := action + " " + strings.Join(members, " ")
-		c.run("nobody " + call + " => !AccessDenied because no identity-based policy allows the iam:" + action + " action")
+		c.run("nobody " + call + " => !AccessDenied because no identity-based policy allows the iam:" + action +
+			" action")
 		for i, m := range members {
 			n := names.FindStringSubmatch(m)
 			if n == nil || action == "Create"+n[1] || action == "Upload"+n[1] {
@@ -40,10 +42,12 @@ func TestEveryIAMAction(t *testing.T) {
 			}
 			c.run("root " + strings.Replace(call, m, m+"-absent", 1) + " => !NoSuchEntity")
 			if i == 0 {
-				c.run("other " + call + " => " + map[bool]string{true: "!NoSuchEntity", false: "!AccessDenied"}[n[2] == "Name"])
+				c.run("other " + call + " => " +
+					map[bool]string{true: "!NoSuchEntity", false: "!AccessDenied"}[n[2] == "Name"])
 			}
 		}
-		if _, paged := reflect.ValueOf(new(iam.Client)).MethodByName(action).Type().In(1).Elem().FieldByName("MaxItems"); paged {
+		if _, paged := reflect.ValueOf(new(iam.Client)).MethodByName(action).Type().In(1).Elem().
+			FieldByName("MaxItems"); paged {
 			c.checkPages(action, members)
 		}
 	}
@@ -64,7 +68,8 @@ func (c *script) makeCertificates() {
 	for _, n := range []string{"1", "2"} {
 		key := testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t)
 		cert := &x509.Certificate{NotAfter: time.Date(2099, 1, 2, 0, 0, 0, 0, time.UTC)}
-		c.vars["cert"+n] = text("CERTIFICATE", testutil.MustGet(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t))
+		c.vars["cert"+n] = text("CERTIFICATE",
+			testutil.MustGet(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t))
 		c.vars["private"+n] = text("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key))
 		c.vars["public"+n] = text("PUBLIC KEY", testutil.MustGet(x509.MarshalPKIXPublicKey(key.Public()))(t))
 		c.vars["thumb"+n] = strings.Repeat(n, 40)
@@ -123,7 +128,9 @@ new s3.ListBuckets`)
 
 	// Every service refuses a token that is changed, truncated, extended or taken from another session.
 	token := c.vars["new_token"]
-	for _, c.vars["new_token"] = range []string{token[:60] + "AAAAAAAA" + token[68:], token[:len(token)-4], token[:8], token + "AAAA", c.vars["old_token"]} {
+	for _, c.vars["new_token"] = range []string{
+		token[:60] + "AAAAAAAA" + token[68:], token[:len(token)-4], token[:8], token + "AAAA", c.vars["old_token"],
+	} {
 		c.run(`new s3.ListBuckets => !InvalidToken
 new ec2.DescribeVpcs => !AuthFailure
 new ListUsers => !InvalidClientTokenId
@@ -142,7 +149,8 @@ func TestDataDirectoryOfSchema1IsServed(t *testing.T) {
 	c := newScript(t)
 	c.server.Kill()
 	dir := t.TempDir()
-	if out, err := exec.Command("tar", "xzf", "testdata/schema1.tar.gz", "--no-same-owner", "-C", dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "xzf", "testdata/schema1.tar.gz", "--no-same-owner", "-C",
+		dir).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
 	c.server.SetData(filepath.Join(dir, "data"))
@@ -157,14 +165,17 @@ func TestDataDirectoryOfSchema1IsServed(t *testing.T) {
 	c.runFile("schema1.txt")
 }
 
-// TestPolicyChangesApplyOnEveryNode uses a session from one node of a cluster at all three nodes. Whichever node receives a policy change,
-// the change applies to the next request at every node.
+// TestPolicyChangesApplyOnEveryNode uses a session from one node of a cluster at all three nodes. Whichever node
+// receives a policy change, the change applies to the next request at every node.
 func TestPolicyChangesApplyOnEveryNode(t *testing.T) {
 	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=5s"}
 	first := newScript(t, env...)
 	members := []script{*first, *first, *first}
 	for i := range 2 {
-		members[i+1].server = harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}, Env: append(env, "AUREOLE_JOIN="+testutil.MustGet(first.server.Token())(t))})
+		members[i+1].server = harness.Start(t, harness.Options{
+			Args: []string{"--hypervisor", "off"},
+			Env:  append(env, "AUREOLE_JOIN="+testutil.MustGet(first.server.Token())(t)),
+		})
 	}
 	testutil.MustGet(first.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled))(t)
 	first.run(`root CreateUser UserName=ann

@@ -16,10 +16,13 @@ func TestBoto3(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	for _, name := range []string{
-		"users", "tags", "access_keys", "groups", "policies", "managed", "attachments", "roles", "empty_lists", "pages", "bad_input", "permissions", "own_account", "s3", "namesakes",
+		"users", "tags", "access_keys", "groups", "policies", "managed", "attachments", "roles", "empty_lists", "pages",
+		"bad_input", "permissions", "own_account", "s3", "namesakes",
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := harness.Run(t, harness.Command{Path: harness.Tool(t, "python"), Args: []string{"python/boto3_iam.py", name}, Env: s.AWSEnv()})
+			out := harness.Run(t, harness.Command{
+				Path: harness.Tool(t, "python"), Args: []string{"python/boto3_iam.py", name}, Env: s.AWSEnv(),
+			})
 			if strings.TrimSpace(out) != "ok" {
 				t.Error(out)
 			}

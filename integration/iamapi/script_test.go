@@ -47,7 +47,11 @@ type script struct {
 // newScript starts a server with two callers: root, and other, the root of another account.
 func newScript(t *testing.T, env ...string) *script {
 	s := harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}, Env: env})
-	c := &script{t: t, server: s, vars: map[string]string{"root_key": s.AccessKey, "root_secret": s.SecretKey, "aws": "arn:aws:iam::aws:policy"}}
+	c := &script{
+		t: t, server: s, vars: map[string]string{
+			"root_key": s.AccessKey, "root_secret": s.SecretKey, "aws": "arn:aws:iam::aws:policy",
+		},
+	}
 	c.run(`root sts.GetCallerIdentity => account <- Account
 admin user create other --account 222222222222 => other_key <- accessKey & other_secret <- secretKey`)
 	c.vars["arn"] = "arn:aws:iam::" + c.vars["account"]
@@ -91,7 +95,8 @@ func (c *script) run(lines string) {
 		switch {
 		case refused:
 			code, text, _ := strings.Cut(c.expand(wanted[1:]), " ")
-			if e, ok := errors.AsType[smithy.APIError](err); !ok || e.ErrorCode() != code || !strings.Contains(e.ErrorMessage(), text) {
+			if e, ok := errors.AsType[smithy.APIError](err); !ok || e.ErrorCode() != code ||
+				!strings.Contains(e.ErrorMessage(), text) {
 				c.t.Errorf("%s\ngot %v", line, err)
 			} else {
 				c.vars["message"] = e.ErrorMessage()[strings.LastIndexByte(e.ErrorMessage(), ' ')+1:] // its last word
@@ -142,14 +147,18 @@ func (c *script) call(caller, action string, members []string) ([]string, error)
 		return c.admin(strings.Fields(c.expand("admin " + action + " " + strings.Join(members, " "))))
 	}
 	key, secret, token := c.vars[caller+"_key"], c.vars[caller+"_secret"], c.vars[caller+"_token"]
-	cfg := aws.Config{Region: c.server.Region, BaseEndpoint: &c.server.Endpoint, RetryMaxAttempts: 1, HTTPClient: http.DefaultClient}
+	cfg := aws.Config{
+		Region: c.server.Region, BaseEndpoint: &c.server.Endpoint, RetryMaxAttempts: 1, HTTPClient: http.DefaultClient,
+	}
 	if caller != "anonymous" {
 		cfg.Credentials = credentials.NewStaticCredentialsProvider(key, secret, token)
 	}
 	var client any
 	switch service, name, _ := strings.Cut(action, "."); service {
 	case "ec2":
-		return nil, c.callEC2(wire.Target{Endpoint: c.server.Endpoint, Access: key, Secret: secret, Token: token, Region: cfg.Region}, name, members)
+		return nil, c.callEC2(wire.Target{
+			Endpoint: c.server.Endpoint, Access: key, Secret: secret, Token: token, Region: cfg.Region,
+		}, name, members)
 	case "s3":
 		client, action = s3.NewFromConfig(cfg), name
 	case "sts":
@@ -187,7 +196,8 @@ func (c *script) callEC2(to wire.Target, action string, members []string) error 
 	if err != nil || reply.Status == http.StatusOK {
 		return err
 	}
-	m := regexp.MustCompile(`<Code>(.*)</Code><Message>(.*)</Message>.*<RequestID>(.*)</RequestID>`).FindStringSubmatch(string(reply.Body))
+	m := regexp.MustCompile(`<Code>(.*)</Code><Message>(.*)</Message>.*<RequestID>(.*)</RequestID>`).
+		FindStringSubmatch(string(reply.Body))
 	c.vars["request"] = m[3]
 	return &smithy.GenericAPIError{Code: m[1], Message: m[2]}
 }

@@ -19,7 +19,8 @@ func TestTerraform(t *testing.T) {
 	if out, err := s.IAM("GetAccessKeyLastUsed", "AccessKeyId", tf.Output("key")); err != nil {
 		t.Errorf("IAM does not know the access key that Terraform created: %v %s", err, out)
 	}
-	tf.Vars["actions"], tf.Vars["members"], tf.Vars["team"] = []string{"s3:GetObject", "s3:PutObject"}, []string{"alice", "bob"}, "red"
+	tf.Vars["actions"], tf.Vars["members"], tf.Vars["team"] =
+		[]string{"s3:GetObject", "s3:PutObject"}, []string{"alice", "bob"}, "red"
 	tf.Apply("Apply complete! Resources: 0 added, 11 changed, 0 destroyed.")
 	// The provider cannot import memberships, nor read force_destroy.
 	tf.Import("0 added, 1 changed, 0 destroyed", "aws_iam_group_membership")

@@ -60,10 +60,12 @@ func TestAccountsAreIsolated(t *testing.T) { python(t, start(t), "boto3_isolatio
 
 func TestRolesOfServices(t *testing.T) {
 	prefix := "j" + strconv.FormatInt(int64(36+os.Getpid()%1260), 36) // for the names of this test's VMs
-	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}), "boto3_roles.py")
+	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}),
+		"boto3_roles.py")
 }
 
 func TestImageParameters(t *testing.T) {
 	prefix := "p" + strconv.FormatInt(int64(36+os.Getpid()%1260), 36)
-	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}), "boto3_ssm.py")
+	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}),
+		"boto3_ssm.py")
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestTerraform applies keys with a policy, an alias and a grant, then changes, imports and destroys them. Every plan in between
-// is empty. It takes minutes, because the provider waits for each change of a key to spread.
+// TestTerraform applies keys with a policy, an alias and a grant, then changes, imports and destroys them. Every plan
+// in between is empty. It takes minutes, because the provider waits for each change of a key to spread.
 func TestTerraform(t *testing.T) {
 	tf := harness.NewTerraform(t, start(t), "testdata/kms.tf")
 	tf.Apply("Apply complete! Resources: 5 added, 0 changed, 0 destroyed.")

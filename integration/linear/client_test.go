@@ -51,8 +51,8 @@ type client struct {
 
 func newClient(r *recorder, t wire.Target, keys []string, seed uint64) *client {
 	id := int(r.ids.Add(1))
-	return &client{recorder: r, id: id, rng: rand.New(rand.NewPCG(seed, uint64(id))), http: &wire.Client{Target: t, Timeout: 20 * time.Second},
-		keys: keys, seen: map[string]int{}}
+	return &client{recorder: r, id: id, rng: rand.New(rand.NewPCG(seed, uint64(id))),
+		http: &wire.Client{Target: t, Timeout: 20 * time.Second}, keys: keys, seen: map[string]int{}}
 }
 
 // body returns a body that begins with its value. Every third body is too large to be stored inline.
@@ -158,13 +158,16 @@ func (c *client) upload(path string, body []byte) (*wire.Request, error) {
 		return nil, fmt.Errorf("create upload: %d %s", reply.Status, reply.Body)
 	}
 	id = wire.Escape(id, false)
-	if reply, err = c.http.Do(&wire.Request{Method: "PUT", Path: path, Query: "partNumber=1&uploadId=" + id, Body: body}); err != nil {
+	if reply, err = c.http.Do(&wire.Request{
+		Method: "PUT", Path: path, Query: "partNumber=1&uploadId=" + id, Body: body,
+	}); err != nil {
 		return nil, errLost
 	}
 	if reply.Status != 200 {
 		return nil, fmt.Errorf("upload part: %d %s", reply.Status, reply.Body)
 	}
-	doc := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + reply.Header.Get("ETag") + "</ETag></Part></CompleteMultipartUpload>"
+	doc := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + reply.Header.Get("ETag") +
+		"</ETag></Part></CompleteMultipartUpload>"
 	return &wire.Request{Method: "POST", Path: path, Query: "uploadId=" + id, Body: []byte(doc)}, nil
 }
 
@@ -217,7 +220,8 @@ func (c *client) value(in request, reply *wire.Reply) (response, error) {
 		return response{}, wrong
 	}
 	if in.how == "GET" {
-		if _, err := fmt.Sscanf(string(reply.Body[:min(20, len(reply.Body))]), "%d ", &n); err != nil || !bytes.Equal(reply.Body, body(n)) {
+		if _, err := fmt.Sscanf(string(reply.Body[:min(20, len(reply.Body))]), "%d ", &n); err != nil ||
+			!bytes.Equal(reply.Body, body(n)) {
 			return response{}, wrong
 		}
 		if tag != etag(n) {

@@ -19,7 +19,8 @@ import (
 )
 
 var (
-	length  = flag.Duration("linear.length", testutil.Size(time.Second, 4*time.Second), "how long each history is recorded")
+	length = flag.Duration("linear.length", testutil.Size(time.Second, 4*time.Second),
+		"how long each history is recorded")
 	kills   = flag.Int("linear.kills", testutil.Size(2, 8), "how many times the server is killed in a history")
 	seedArg = flag.Uint64("linear.seed", 0, "seed of the clients; 0 is the default of the tier")
 )
@@ -128,13 +129,27 @@ func TestModelRejectsImpossibleHistories(t *testing.T) {
 		ops  []porcupine.Operation
 		want bool
 	}{
-		{"read after write", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(2, get, response{value: 1}, 2, 3)}, true},
-		{"stale read", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(1, put(2), ok, 2, 3), op(2, get, response{value: 1}, 4, 5)}, false},
+		{"read after write", []porcupine.Operation{
+			op(1, put(1), ok, 0, 1), op(2, get, response{value: 1}, 2, 3),
+		}, true},
+		{"stale read", []porcupine.Operation{
+			op(1, put(1), ok, 0, 1), op(1, put(2), ok, 2, 3), op(2, get, response{value: 1}, 4, 5),
+		}, false},
 		{"two creators", []porcupine.Operation{op(1, create(1), ok, 0, 5), op(2, create(2), ok, 0, 5)}, false},
-		{"one creator", []porcupine.Operation{op(1, create(1), ok, 0, 5), op(2, create(2), response{outcome: failed}, 0, 5)}, true},
-		{"lost update", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(1, swap(2, 1), ok, 2, 9), op(2, swap(3, 1), ok, 2, 9)}, false},
-		{"unknown write seen", []porcupine.Operation{op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{}, 1, 2), op(2, get, response{value: 1}, 3, 4)}, true},
-		{"unknown write seen and unseen", []porcupine.Operation{op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{value: 1}, 1, 2), op(2, get, response{}, 3, 4)}, false},
+		{"one creator", []porcupine.Operation{
+			op(1, create(1), ok, 0, 5), op(2, create(2), response{outcome: failed}, 0, 5),
+		}, true},
+		{"lost update", []porcupine.Operation{
+			op(1, put(1), ok, 0, 1), op(1, swap(2, 1), ok, 2, 9), op(2, swap(3, 1), ok, 2, 9),
+		}, false},
+		{"unknown write seen", []porcupine.Operation{
+			op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{}, 1, 2),
+			op(2, get, response{value: 1}, 3, 4),
+		}, true},
+		{"unknown write seen and unseen", []porcupine.Operation{
+			op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{value: 1}, 1, 2),
+			op(2, get, response{}, 3, 4),
+		}, false},
 	} {
 		if got := porcupine.CheckOperations(model(), tc.ops); got != tc.want {
 			t.Errorf("%s: linearizable = %v, want %v", tc.name, got, tc.want)

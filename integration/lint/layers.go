@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// layers lists for each package of the module which other packages of the module it may import. A package uses the entry
-// with the longest prefix of its path. "x/..." stands for x and all packages below it. A package without an entry is an
-// error, so each new package needs a decision about its imports.
+// layers lists for each package of the module which other packages of the module it may import. A package uses the
+// entry with the longest prefix of its path. "x/..." stands for x and all packages below it. A package without an entry
+// is an error, so each new package needs a decision about its imports.
 var layers = map[string][]string{
-	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "awsapi/...", "core/...", "storage/...", "hypervisor/...", "netfw/..."},
+	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "awsapi/...", "core/...", "storage/...",
+		"hypervisor/...", "netfw/..."},
 
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
@@ -32,24 +33,36 @@ var layers = map[string][]string{
 	"core/sigv4":        {"core/errs"},
 	"core/iam/policy":   {"core/errs"},
 	"core/iam/oidc":     {"core/errs"},
-	"core/iam":          {"core/errs", "core/iam/oidc", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
-	"core/network":      {"netfw/constraint", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
-	"core/kms":          {"core/controller", "core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
-	"core/object":       {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv"},
-	"core/chunk":        {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
-	"core/schedule":     {},
+	"core/iam": {"core/errs", "core/iam/oidc", "core/iam/policy", "core/controlstore", "storage/kv",
+		"storage/keys"},
+	"core/network": {"netfw/constraint", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys",
+		"core/controlstore", "storage/kv"},
+	"core/kms": {"core/controller", "core/errs", "core/iam", "core/iam/policy", "core/controlstore",
+		"storage/kv", "storage/keys"},
+	"core/object": {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat",
+		"core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref",
+		"storage/blobpool", "storage/keys", "storage/kv"},
+	"core/chunk":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
+	"core/schedule": {},
 
-	"core/ec2policy":      {"core/compute", "core/compute/...", "core/errs", "core/iam", "core/keypair", "core/network", "core/tags"},
-	"core/launch":         {"core/compute", "core/compute/...", "core/controlstore", "core/ec2policy", "core/errs", "core/idempotency", "core/ids", "core/instancetype", "core/launchtemplate", "core/network", "core/tags"},
-	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
+	"core/ec2policy": {"core/compute", "core/compute/...", "core/errs", "core/iam", "core/keypair", "core/network",
+		"core/tags"},
+	"core/launch": {"core/compute", "core/compute/...", "core/controlstore", "core/ec2policy", "core/errs",
+		"core/idempotency", "core/ids", "core/instancetype", "core/launchtemplate", "core/network", "core/tags"},
+	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags",
+		"storage/keys", "storage/kv"},
 
 	// The workers of core/object. None of them imports core/object, which implements their interfaces.
-	"core/object/bloblease":   {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
-	"core/object/collector":   {"core/object/bloblease", "core/object/rows", "storage/blobref", "storage/keys", "storage/kv", "storage/repair"},
-	"core/object/lifecycle":   {"core/controller", "core/errs", "core/object/bucketconfig", "core/object/rows", "storage/keys", "storage/kv"},
-	"core/object/outbox":      {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
-	"core/object/notify":      {"core/errs", "core/object/bucketconfig", "core/object/outbox", "core/object/rows", "core/object/storageclass"},
-	"core/object/replication": {"core/errs", "core/iam", "core/object/bucketconfig", "core/object/outbox", "core/object/rows", "core/object/tagging"},
+	"core/object/bloblease": {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
+	"core/object/collector": {"core/object/bloblease", "core/object/rows", "storage/blobref", "storage/keys",
+		"storage/kv", "storage/repair"},
+	"core/object/lifecycle": {"core/controller", "core/errs", "core/object/bucketconfig", "core/object/rows",
+		"storage/keys", "storage/kv"},
+	"core/object/outbox": {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
+	"core/object/notify": {"core/errs", "core/object/bucketconfig", "core/object/outbox", "core/object/rows",
+		"core/object/storageclass"},
+	"core/object/replication": {"core/errs", "core/iam", "core/object/bucketconfig", "core/object/outbox",
+		"core/object/rows", "core/object/tagging"},
 
 	// The pure parts of core/object.
 	"core/object/bucketconfig": {"core/errs", "core/object/storageclass", "core/object/tagging"},
@@ -59,45 +72,67 @@ var layers = map[string][]string{
 	"core/object/storageclass": {"core/errs"},
 
 	// EC2's control plane, from the bottom up.
-	"core/compute/records":      {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids", "core/network", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
-	"core/compute/diskfile":     {"core/chunk", "core/errs", "core/iam"},
-	"core/compute/placement":    {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},
-	"core/compute/volumekey":    {"core/chunk", "core/compute/records", "core/errs", "core/iam", "core/kms"},
-	"core/compute":              {"core/compute/placement", "core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/network", "core/tags", "storage/keys", "storage/kv"},
-	"core/compute/snapshot":     {"core/chunk", "core/compute/diskfile", "core/compute/placement", "core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
-	"core/compute/image":        {"core/chunk", "core/compute", "core/compute/diskfile", "core/compute/records", "core/compute/snapshot", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/tags", "storage/kv"},
-	"core/compute/recyclebin":   {"core/compute/image", "core/compute/records", "core/compute/snapshot", "core/controller", "core/controlstore", "core/errs", "core/ids", "storage/kv"},
-	"core/compute/hosting":      {"core/compute/placement", "core/compute/records", "core/compute/snapshot", "core/controller", "core/controlstore", "core/errs", "storage/kv"},
-	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms", "core/network", "storage/kv"},
+	"core/compute/records": {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids",
+		"core/network", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/diskfile":  {"core/chunk", "core/errs", "core/iam"},
+	"core/compute/placement": {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},
+	"core/compute/volumekey": {"core/chunk", "core/compute/records", "core/errs", "core/iam", "core/kms"},
+	"core/compute": {"core/compute/placement", "core/compute/records", "core/compute/volumekey",
+		"core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/network",
+		"core/tags", "storage/keys", "storage/kv"},
+	"core/compute/snapshot": {"core/chunk", "core/compute/diskfile", "core/compute/placement",
+		"core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs",
+		"core/iam", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/image": {"core/chunk", "core/compute", "core/compute/diskfile", "core/compute/records",
+		"core/compute/snapshot", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs",
+		"core/iam", "core/idempotency", "core/ids", "core/tags", "storage/kv"},
+	"core/compute/recyclebin": {"core/compute/image", "core/compute/records", "core/compute/snapshot",
+		"core/controller", "core/controlstore", "core/errs", "core/ids", "storage/kv"},
+	"core/compute/hosting": {"core/compute/placement", "core/compute/records", "core/compute/snapshot",
+		"core/controller", "core/controlstore", "core/errs", "storage/kv"},
+	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms",
+		"core/network", "storage/kv"},
 
 	// The agent connects the records in the store with the machines and networks of the host.
-	"core/agent":             {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
-	"core/cluster":           {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs", "core/host", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
-	"core/diskimage":         {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
-	"core/host":              {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir", "storage/peer"},
-	"core/systembucket":      {"core/compute/...", "core/errs", "core/iam", "core/object/..."},
-	"core/agent/instance":    {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records", "core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor", "hypervisor/image", "storage/peer", "storage/volumemirror"},
-	"core/agent/volume":      {"core/agent/internal/...", "core/controller", "core/compute/records", "core/errs", "core/chunk", "core/kms", "storage/kv", "hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/peer", "storage/volumemirror"},
-	"core/agent/imagecache":  {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records", "core/errs", "hypervisor", "hypervisor/image"},
-	"core/agent/hostnet":     {"core/compute/...", "core/controller", "core/network", "hypervisor", "netfw", "storage/kv"},
+	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
+		"hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
+	"core/cluster": {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs",
+		"core/host", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir",
+		"storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
+	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
+	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",
+		"storage/peer"},
+	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/..."},
+	"core/agent/instance": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
+		"core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor",
+		"hypervisor/image", "storage/peer", "storage/volumemirror"},
+	"core/agent/volume": {"core/agent/internal/...", "core/controller", "core/compute/records", "core/errs",
+		"core/chunk", "core/kms", "storage/kv", "hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/peer",
+		"storage/volumemirror"},
+	"core/agent/imagecache": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
+		"core/errs", "hypervisor", "hypervisor/image"},
+	"core/agent/hostnet": {"core/compute/...", "core/controller", "core/network", "hypervisor", "netfw",
+		"storage/kv"},
 	"core/agent/statuscheck": {"core/compute/...", "core/controller", "hypervisor"},
-	"core/agent/metadata":    {"core/compute/records", "core/errs", "core/iam", "core/network", "core/tags", "netfw/imds", "storage/kv"},
-	"core/agent/internal":    {"core/compute/...", "hypervisor", "hypervisor/image"},
+	"core/agent/metadata": {"core/compute/records", "core/errs", "core/iam", "core/network", "core/tags",
+		"netfw/imds", "storage/kv"},
+	"core/agent/internal": {"core/compute/...", "hypervisor", "hypervisor/image"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 
-	"storage/blobref":             {},
-	"storage/keys":                {},
-	"storage/kv":                  {},
-	"storage/kv/fsm":              {"storage/keys", "storage/kv", "storage/pebbledb"},
-	"storage/pebbledb":            {},
-	"storage/kv/local":            {"storage/keys", "storage/kv", "storage/kv/fsm", "storage/pebbledb"},
-	"storage/kv/local/localtest":  {"storage/kv", "storage/kv/local"},
-	"storage/kv/kvtest":           {"integration/testutil", "storage/keys", "storage/kv"},
-	"storage/kv/replicated":       {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
-	"storage/kv/remote":           {"storage/kv", "storage/kv/replicated", "storage/peer"},
-	"storage/peer":                {"storage/peer"},
-	"storage/cluster":             {"storage/kv", "storage/kv/local", "storage/kv/remote", "storage/kv/replicated", "storage/peer"},
+	"storage/blobref":            {},
+	"storage/keys":               {},
+	"storage/kv":                 {},
+	"storage/kv/fsm":             {"storage/keys", "storage/kv", "storage/pebbledb"},
+	"storage/pebbledb":           {},
+	"storage/kv/local":           {"storage/keys", "storage/kv", "storage/kv/fsm", "storage/pebbledb"},
+	"storage/kv/local/localtest": {"storage/kv", "storage/kv/local"},
+	"storage/kv/kvtest":          {"integration/testutil", "storage/keys", "storage/kv"},
+	"storage/kv/replicated":      {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
+	"storage/kv/remote":          {"storage/kv", "storage/kv/replicated", "storage/peer"},
+	"storage/peer":               {"storage/peer"},
+	"storage/cluster": {"storage/kv", "storage/kv/local", "storage/kv/remote", "storage/kv/replicated",
+		"storage/peer"},
 	"storage/blobpool/remote":     {"storage/blob", "storage/blobpool", "storage/blobref", "storage/peer"},
 	"storage/volumemirror":        {"storage/peer"},
 	"storage/pebbledb/mirrorfs":   {},
@@ -106,9 +141,13 @@ var layers = map[string][]string{
 	"storage/blobpool":            {"storage/blob", "storage/blobref", "storage/ring"},
 	"storage/blobpool/devicetest": {"storage/blob", "storage/blobpool", "storage/blobref"},
 	"storage/backup":              {"storage/blob", "storage/blobpool", "storage/blobref"},
-	"storage/repair":              {"storage/blob", "storage/blobref", "storage/blobpool", "storage/kv", "storage/ring"},
-	"storage/datadir":             {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv", "storage/kv/local", "storage/pebbledb/mirrorfs", "storage/repair", "storage/ring"},
-	"storage/recovery":            {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/pebbledb", "storage/peer", "storage/repair", "storage/ring"},
+	"storage/repair": {"storage/blob", "storage/blobref", "storage/blobpool", "storage/kv",
+		"storage/ring"},
+	"storage/datadir": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster",
+		"storage/kv", "storage/kv/local", "storage/pebbledb/mirrorfs", "storage/repair", "storage/ring"},
+	"storage/recovery": {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref",
+		"storage/cluster", "storage/datadir", "storage/kv/...", "storage/pebbledb", "storage/peer", "storage/repair",
+		"storage/ring"},
 
 	"netfw":            {"netfw/..."},
 	"netfw/nft":        {"netfw/constraint"},
@@ -136,40 +175,45 @@ var layers = map[string][]string{
 	"integration/tier":     {},
 }
 
-// libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must not.
-// This keeps the use of a technology in one place, so that it can be replaced there.
+// libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must
+// not. This keeps the use of a technology in one place, so that it can be replaced there.
 var libraries = map[string][]string{
-	"github.com/hashicorp/raft":          {"storage/kv/replicated"},
-	"github.com/cockroachdb/pebble/v2":   {"storage/..."},
-	"github.com/gofiber/":                {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server"},
-	"github.com/valyala/fasthttp":        {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server", "integration/bench"},
-	"github.com/spf13/":                  {"cmd/..."},
-	"github.com/knadh/":                  {"cmd/..."},
-	"github.com/prometheus/":             {"cmd/...", "integration/..."},
-	"github.com/aws/":                    {"core/delivery", "integration/..."},
-	"github.com/go-jose/":                {"core/iam/oidc"},
-	"github.com/nats-io/":                {"core/delivery"},
-	"github.com/vishvananda/":            {"netfw/..."},
-	"github.com/google/nftables":         {"netfw/nft"},
-	"github.com/insomniacslk/dhcp":       {"netfw/dhcp"},
-	"golang.zx2c4.com/wireguard":         {"netfw/tunnel"},
-	"github.com/miekg/dns":               {"netfw/dns"},
-	"encoding/xml":                       {"s3api/...", "cmd/internal/adminapi", "awsapi/cloudtrail", "hypervisor/libvirt", "integration/..."},
-	"log":                                {},
-	"net/http":                           {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds", "integration/...", "storage/recovery"},
+	"github.com/hashicorp/raft":        {"storage/kv/replicated"},
+	"github.com/cockroachdb/pebble/v2": {"storage/..."},
+	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server"},
+	"github.com/valyala/fasthttp": {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server",
+		"integration/bench"},
+	"github.com/spf13/":            {"cmd/..."},
+	"github.com/knadh/":            {"cmd/..."},
+	"github.com/prometheus/":       {"cmd/...", "integration/..."},
+	"github.com/aws/":              {"core/delivery", "integration/..."},
+	"github.com/go-jose/":          {"core/iam/oidc"},
+	"github.com/nats-io/":          {"core/delivery"},
+	"github.com/vishvananda/":      {"netfw/..."},
+	"github.com/google/nftables":   {"netfw/nft"},
+	"github.com/insomniacslk/dhcp": {"netfw/dhcp"},
+	"golang.zx2c4.com/wireguard":   {"netfw/tunnel"},
+	"github.com/miekg/dns":         {"netfw/dns"},
+	"encoding/xml": {"s3api/...", "cmd/internal/adminapi", "awsapi/cloudtrail",
+		"hypervisor/libvirt", "integration/..."},
+	"log": {},
+	"net/http": {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds",
+		"integration/...", "storage/recovery"},
 	"github.com/digitalocean/go-libvirt": {"hypervisor/libvirt"},
 	"libvirt.org/go/libvirtxml":          {"hypervisor/libvirt"},
 }
 
-// Imports finds imports that the layers do not allow. Tests may import any library, and any package of the module that is
-// not in a higher layer.
+// Imports finds imports that the layers do not allow. Tests may import any library, and any package of the module that
+// is not in a higher layer.
 func Imports(pkgs []*Package) []Finding {
 	var found []Finding
 	for _, p := range pkgs {
 		from := p.Path()
 		allowed, ok := layerOf(from)
 		if !ok {
-			found = append(found, Finding{p.ImportPath, "is in no layer; add it to the table in integration/lint/layers.go"})
+			found = append(found, Finding{
+				p.ImportPath, "is in no layer; add it to the table in integration/lint/layers.go",
+			})
 			continue
 		}
 		for _, imp := range p.Imports {
@@ -207,7 +251,8 @@ func layerOf(path string) ([]string, bool) {
 
 func libraryAllowed(imp, from string) bool {
 	for lib, allowed := range libraries {
-		if imp == strings.TrimSuffix(lib, "/") || strings.HasPrefix(imp, strings.TrimSuffix(lib, "/")+"/") && lib != "log" && lib != "net/http" {
+		if imp == strings.TrimSuffix(lib, "/") ||
+			strings.HasPrefix(imp, strings.TrimSuffix(lib, "/")+"/") && lib != "log" && lib != "net/http" {
 			return matches(from, allowed)
 		}
 	}
@@ -224,10 +269,12 @@ func matches(path string, patterns []string) bool {
 	return false
 }
 
-// rank returns the number of a package's layer, counted from the bottom. Tests may import packages of the same layer and of
-// lower ones. integration has the lowest number, because the tests of all packages may use it.
+// rank returns the number of a package's layer, counted from the bottom. Tests may import packages of the same layer
+// and of lower ones. integration has the lowest number, because the tests of all packages may use it.
 func rank(path string) int {
-	for i, prefix := range []string{"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "awsapi", "s3api", "cmd"} {
+	for i, prefix := range []string{
+		"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "awsapi", "s3api", "cmd",
+	} {
 		if path == prefix || strings.HasPrefix(path, prefix+"/") {
 			return i
 		}

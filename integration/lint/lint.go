@@ -1,7 +1,8 @@
-// Package lint checks the house rules of the repository that a program can check: allowed imports, comments of packages,
-// the length of files, names, and constructs that must not be used. Its tests check the whole module.
+// Package lint checks the house rules of the repository that a program can check: allowed imports, comments of
+// packages, the length of files, names, and constructs that must not be used. Its tests check the whole module.
 //
-// The checks are functions that take packages or files and return findings. So tests can also show that they find errors.
+// The checks are functions that take packages or files and return findings. So tests can also show that they find
+// errors.
 package lint
 
 import (
@@ -65,7 +66,8 @@ func (f Finding) String() string { return f.Where + ": " + f.What }
 // Load returns the packages of the module in the directory root, with the files of all test tiers.
 func Load(root string) ([]*Package, error) {
 	cmd := exec.Command("go", "list", "-e", "-tags", tier.Tags(),
-		"-json=ImportPath,Name,Dir,Doc,GoFiles,CgoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports", "./...")
+		"-json=ImportPath,Name,Dir,Doc,GoFiles,CgoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports,XTestImports",
+		"./...")
 	cmd.Dir = root
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

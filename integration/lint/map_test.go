@@ -10,8 +10,8 @@ import (
 
 const root = "../.."
 
-// Maps lead readers to the lines that decide. Code moves: every file that a document names must exist, and every line of
-// a map must be found in its file, once.
+// Maps lead readers to the lines that decide. Code moves: every file that a document names must exist, and every line
+// of a map must be found in its file, once.
 func TestMapsHold(t *testing.T) {
 	row := regexp.MustCompile("(?m)^\\|[^|]*\\| `([^`]+\\.go)` \\| `([^`]+)` \\|$")
 	for doc, least := range map[string]int{"docs/code-map.md": 18, "docs/ec2-instance-life.md": 15} {
@@ -44,7 +44,8 @@ func TestDocumentsNameFilesThatExist(t *testing.T) {
 	if len(docs) < 12 {
 		t.Fatalf("only %d documents were found", len(docs))
 	}
-	inCode := regexp.MustCompile("`((?:cmd|s3api|ec2api|awsapi|core|storage|hypervisor|netfw|integration|docs)/[A-Za-z0-9_./-]+)`")
+	inCode := regexp.MustCompile(
+		"`((?:cmd|s3api|ec2api|awsapi|core|storage|hypervisor|netfw|integration|docs)/[A-Za-z0-9_./-]+)`")
 	link := regexp.MustCompile(`\]\(([A-Za-z0-9_./-]+)\)`)
 	for _, doc := range docs {
 		text := read(t, doc)

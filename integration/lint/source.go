@@ -32,8 +32,8 @@ func Comments(pkgs []*Package) []Finding {
 	return found
 }
 
-// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves, and reads
-// of the environment outside cmd.
+// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves, and
+// reads of the environment outside cmd.
 func Source(pkgs []*Package) ([]Finding, error) {
 	var found []Finding
 	for _, p := range pkgs {
@@ -67,7 +67,9 @@ func file(path, name string, src []byte) ([]Finding, error) {
 	}
 	generated := strings.HasPrefix(filepath.Base(name), "zz_generated_")
 	if lines := bytes.Count(src, []byte("\n")); lines > MaxLines && !generated {
-		found = append(found, Finding{name, fmt.Sprintf("has %d lines, more than %d; one job per file", lines, MaxLines)})
+		found = append(found, Finding{
+			name, fmt.Sprintf("has %d lines, more than %d; one job per file", lines, MaxLines),
+		})
 	}
 	if generated && !ast.IsGenerated(f) {
 		found = append(found, Finding{name, `is named as generated but has no "Code generated … DO NOT EDIT." line`})
@@ -94,7 +96,8 @@ func file(path, name string, src []byte) ([]Finding, error) {
 		case x == nil:
 		case x.Name == "context" && sel.Sel.Name == "TODO":
 			at(call, "context.TODO: pass the caller's context")
-		case x.Name == "os" && strings.Contains(" Getenv LookupEnv Environ ExpandEnv ", " "+sel.Sel.Name+" ") && !mayReadEnv:
+		case x.Name == "os" && strings.Contains(" Getenv LookupEnv Environ ExpandEnv ", " "+sel.Sel.Name+" ") &&
+			!mayReadEnv:
 			at(call, "os."+sel.Sel.Name+": only cmd reads the environment")
 		case test && (x.Name == "t" || x.Name == "b" || x.Name == "f" || x.Name == "tb") &&
 			strings.Contains(" Skip Skipf SkipNow ", " "+sel.Sel.Name+" "):

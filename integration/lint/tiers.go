@@ -22,9 +22,13 @@ func Targets(tests []tier.Test, makefile string) []Finding {
 		i := slices.IndexFunc(tiers, func(t tier.Tier) bool { return t.Tag == test.Tag })
 		switch {
 		case i < 0:
-			found = append(found, Finding{test.File, test.Name + " belongs to no target; integration/tier lists the tags"})
+			found = append(found, Finding{
+				test.File, test.Name + " belongs to no target; integration/tier lists the tags",
+			})
 		case !runs(tiers[i], recipe(makefile, tiers[i].Target), test):
-			found = append(found, Finding{test.File, fmt.Sprintf("make %s does not run %s", tiers[i].Target, test.Name)})
+			found = append(found, Finding{
+				test.File, fmt.Sprintf("make %s does not run %s", tiers[i].Target, test.Name),
+			})
 		}
 	}
 	return found

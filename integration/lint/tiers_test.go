@@ -18,7 +18,8 @@ func TestEveryTestBelongsToATarget(t *testing.T) {
 }
 
 func TestTargetsFindsTestsThatNeverRun(t *testing.T) {
-	const makefile = "test: build\n\t$(RUNTESTS) test $(TESTFLAGS)\n\nwarm:\n\t$(GO) test -tags long,warm -run 'TestWarm' ./a\n"
+	const makefile = "test: build\n\t$(RUNTESTS) test $(TESTFLAGS)\n\nwarm:\n\t$(GO) test -tags long,warm -run " +
+		"'TestWarm' ./a\n"
 	for test, want := range map[tier.Test]int{
 		{Package: "a", Name: "TestPlain"}:                  0,
 		{Package: "a", Name: "TestWarmUp", Tag: "warm"}:    0,

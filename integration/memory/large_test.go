@@ -15,17 +15,21 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestStartupTimeIsBounded measures the start-up time with an empty data directory, and with the data of a server that was killed.
+// TestStartupTimeIsBounded measures the start-up time with an empty data directory, and with the data of a server that
+// was killed.
 func TestStartupTimeIsBounded(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
 	for i := range 500 {
-		do(t, c, &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: harness.Bytes(uint64(i), 1000*(i%150))}, 200)
+		do(t, c, &wire.Request{
+			Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: harness.Bytes(uint64(i), 1000*(i%150)),
+		}, 200)
 	}
 	c.Close()
 	var best time.Duration
-	for try := 0; try < 5 || try < 25 && best > time.Second; try++ { // take the best of several runs, to exclude other load on the host
+	// take the best of several runs, to exclude other load on the host
+	for try := 0; try < 5 || try < 25 && best > time.Second; try++ {
 		s.Kill()
 		begin := time.Now()
 		if err := s.Start(); err != nil {
@@ -41,7 +45,8 @@ func TestStartupTimeIsBounded(t *testing.T) {
 	}
 }
 
-// TestLargeTransfersUseBoundedMemory moves 32 large objects at once, in every form of upload, and reads them back at once.
+// TestLargeTransfersUseBoundedMemory moves 32 large objects at once, in every form of upload, and reads them back at
+// once.
 func TestLargeTransfersUseBoundedMemory(t *testing.T) {
 	const clients, size, limit = 32, 64 * mib, 300
 	body := harness.Bytes(1, size)
@@ -70,7 +75,9 @@ func TestLargeTransfersUseBoundedMemory(t *testing.T) {
 			for i := range clients {
 				wg.Go(func() {
 					r := &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i%8)}
-					if err := target.Stream(r, func(status int, got io.Reader) error { return same(status, got, body) }); err != nil {
+					if err := target.Stream(r, func(status int, got io.Reader) error {
+						return same(status, got, body)
+					}); err != nil {
 						t.Errorf("download %d: %v", i, err)
 					}
 				})
@@ -130,7 +137,8 @@ func TestSlowUploadsUseBoundedMemory(t *testing.T) {
 		t.Errorf("peak memory %d MiB, want at most %d", u.PeakRSS/mib, limit)
 	}
 	for i := range clients {
-		if got := do(t, c, &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i)}, 200); !bytes.Equal(got.Body, body) {
+		if got := do(t, c, &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i)},
+			200); !bytes.Equal(got.Body, body) {
 			t.Errorf("upload %d was read back with different content", i)
 		}
 	}

@@ -22,7 +22,9 @@ const (
 func start(t *testing.T, opts harness.Options) (*harness.Server, wire.Target) {
 	t.Helper()
 	s := harness.Start(t, opts)
-	return s, wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+	return s, wire.Target{
+		Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+	}
 }
 
 func usage(t *testing.T, s *harness.Server) harness.Usage {
@@ -89,7 +91,8 @@ func same(status int, got io.Reader, want []byte) error {
 	}
 }
 
-// TestShutdownFinishesRequestsInProgress stops a server under load. Requests in progress are finished, and the process exits in time with status 0.
+// TestShutdownFinishesRequestsInProgress stops a server under load. Requests in progress are finished, and the process
+// exits in time with status 0.
 func TestShutdownFinishesRequestsInProgress(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}

@@ -18,8 +18,11 @@ import (
 func TestNewAccountHasADefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
-	vpcs := testutil.MustGet(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{by("is-default", "true"), by("cidr", "172.31.*")}}))(t).Vpcs
-	if len(vpcs) != 1 || aws.ToString(vpcs[0].CidrBlock) != "172.31.0.0/16" || vpcs[0].State != types.VpcStateAvailable {
+	vpcs := testutil.MustGet(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{
+		Filters: []types.Filter{by("is-default", "true"), by("cidr", "172.31.*")},
+	}))(t).Vpcs
+	if len(vpcs) != 1 || aws.ToString(vpcs[0].CidrBlock) != "172.31.0.0/16" ||
+		vpcs[0].State != types.VpcStateAvailable {
 		t.Fatalf("the default VPCs are %+v, want one available VPC with 172.31.0.0/16", vpcs)
 	}
 	vpc := aws.ToString(vpcs[0].VpcId)
@@ -28,32 +31,50 @@ func TestNewAccountHasADefaultVPC(t *testing.T) {
 	zones := map[string]bool{}
 	for _, n := range subnets {
 		zones[aws.ToString(n.AvailabilityZone)] = true
-		if !aws.ToBool(n.DefaultForAz) || !aws.ToBool(n.MapPublicIpOnLaunch) || aws.ToInt32(n.AvailableIpAddressCount) != 4091 {
-			t.Errorf("a default subnet is %+v; want it to be its zone's default, with public addresses and 4091 free addresses", n)
+		if !aws.ToBool(n.DefaultForAz) || !aws.ToBool(n.MapPublicIpOnLaunch) ||
+			aws.ToInt32(n.AvailableIpAddressCount) != 4091 {
+			t.Errorf("a default subnet is %+v; want it to be its zone's default, with public addresses and 4091 free "+
+				"addresses", n)
 		}
 	}
 	if all := testutil.MustGet(c.DescribeAvailabilityZones(ctx, nil))(t).AvailabilityZones; len(zones) != len(all) {
 		t.Errorf("%d zones have default subnets, of %d", len(zones), len(all))
 	}
-	tables := testutil.MustGet(c.DescribeRouteTables(ctx, &ec2.DescribeRouteTablesInput{Filters: append(inVPC, by("association.main", "true"))}))(t).RouteTables
-	gateways := testutil.MustGet(c.DescribeInternetGateways(ctx, &ec2.DescribeInternetGatewaysInput{Filters: []types.Filter{by("attachment.vpc-id", vpc)}}))(t).InternetGateways
-	if len(tables) != 1 || len(gateways) != 1 || len(tables[0].Routes) != 2 || aws.ToString(tables[0].Routes[1].GatewayId) != aws.ToString(gateways[0].InternetGatewayId) ||
+	tables := testutil.MustGet(
+		c.DescribeRouteTables(ctx,
+			&ec2.DescribeRouteTablesInput{Filters: append(inVPC, by("association.main", "true"))}))(t).RouteTables
+	gateways := testutil.MustGet(
+		c.DescribeInternetGateways(ctx,
+			&ec2.DescribeInternetGatewaysInput{
+				Filters: []types.Filter{by("attachment.vpc-id", vpc)},
+			}))(t).InternetGateways
+	if len(tables) != 1 || len(gateways) != 1 || len(tables[0].Routes) != 2 ||
+		aws.ToString(tables[0].Routes[1].GatewayId) != aws.ToString(gateways[0].InternetGatewayId) ||
 		tables[0].Routes[1].State != types.RouteStateActive {
 		t.Errorf("tables %+v, gateways %+v", tables, gateways)
 	}
-	groups := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{Filters: append(inVPC, by("group-name", "default"))}))(t).SecurityGroups
+	groups := testutil.MustGet(
+		c.DescribeSecurityGroups(ctx,
+			&ec2.DescribeSecurityGroupsInput{Filters: append(inVPC, by("group-name", "default"))}))(t).SecurityGroups
 	if len(groups) != 1 || len(groups[0].IpPermissions) != 1 || len(groups[0].IpPermissionsEgress) != 1 {
 		t.Errorf("the security groups are %+v, want one with one ingress and one egress rule", groups)
 	}
-	acls := testutil.MustGet(c.DescribeNetworkAcls(ctx, &ec2.DescribeNetworkAclsInput{Filters: append(inVPC, by("default", "true"))}))(t).NetworkAcls
+	acls := testutil.MustGet(
+		c.DescribeNetworkAcls(ctx,
+			&ec2.DescribeNetworkAclsInput{Filters: append(inVPC, by("default", "true"))}))(t).NetworkAcls
 	if len(acls) != 1 || len(acls[0].Entries) != 4 || len(acls[0].Associations) != len(subnets) {
 		t.Errorf("the network ACLs are %+v, want one with four entries and all subnets", acls)
 	}
-	if dhcp := testutil.MustGet(c.DescribeDhcpOptions(ctx, &ec2.DescribeDhcpOptionsInput{DhcpOptionsIds: []string{aws.ToString(vpcs[0].DhcpOptionsId)}}))(t).DhcpOptions; len(dhcp) != 1 {
+	if dhcp := testutil.MustGet(c.DescribeDhcpOptions(ctx, &ec2.DescribeDhcpOptionsInput{
+		DhcpOptionsIds: []string{aws.ToString(vpcs[0].DhcpOptionsId)},
+	}))(t).DhcpOptions; len(dhcp) != 1 {
 		t.Errorf("the DHCP options of the VPC are %+v, want one set", dhcp)
 	}
-	for name, want := range map[types.VpcAttributeName]bool{types.VpcAttributeNameEnableDnsSupport: true, types.VpcAttributeNameEnableDnsHostnames: true} {
-		a := testutil.MustGet(c.DescribeVpcAttribute(ctx, &ec2.DescribeVpcAttributeInput{VpcId: &vpc, Attribute: name}))(t)
+	for name, want := range map[types.VpcAttributeName]bool{
+		types.VpcAttributeNameEnableDnsSupport: true, types.VpcAttributeNameEnableDnsHostnames: true,
+	} {
+		a := testutil.MustGet(
+			c.DescribeVpcAttribute(ctx, &ec2.DescribeVpcAttributeInput{VpcId: &vpc, Attribute: name}))(t)
 		got := a.EnableDnsSupport
 		if got == nil {
 			got = a.EnableDnsHostnames
@@ -108,50 +129,83 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	tagged := func(kind types.ResourceType, value string) []types.TagSpecification {
-		return []types.TagSpecification{{ResourceType: kind, Tags: []types.Tag{{Key: aws.String("Name"), Value: &value}}}}
+		return []types.TagSpecification{
+			{ResourceType: kind, Tags: []types.Tag{{Key: aws.String("Name"), Value: &value}}},
+		}
 	}
-	web := testutil.MustGet(c.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{GroupName: aws.String("web"), Description: aws.String("web servers"),
-		TagSpecifications: tagged(types.ResourceTypeSecurityGroup, "web")}))(t).GroupId
-	db := testutil.MustGet(c.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{GroupName: aws.String("db"), Description: aws.String("databases")}))(t).GroupId
-	if err := ec2.NewSecurityGroupExistsWaiter(c).Wait(ctx, &ec2.DescribeSecurityGroupsInput{GroupIds: []string{*web, *db}}, time.Minute); err != nil {
+	web := testutil.MustGet(c.CreateSecurityGroup(ctx,
+		&ec2.CreateSecurityGroupInput{GroupName: aws.String("web"), Description: aws.String("web servers"),
+			TagSpecifications: tagged(types.ResourceTypeSecurityGroup, "web")}))(t).GroupId
+	db := testutil.MustGet(c.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{
+		GroupName: aws.String("db"), Description: aws.String("databases"),
+	}))(t).GroupId
+	if err := ec2.NewSecurityGroupExistsWaiter(c).Wait(ctx,
+		&ec2.DescribeSecurityGroupsInput{GroupIds: []string{*web, *db}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	if g := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{GroupNames: []string{"web"}, Filters: []types.Filter{by("tag:Name", "w?b")}}))(t).SecurityGroups; len(g) != 1 {
+	if g := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{
+		GroupNames: []string{"web"}, Filters: []types.Filter{by("tag:Name", "w?b")},
+	}))(t).SecurityGroups; len(g) != 1 {
 		t.Errorf("by name and tag: %+v", g)
 	}
-	in := testutil.MustGet(c.AuthorizeSecurityGroupIngress(ctx, &ec2.AuthorizeSecurityGroupIngressInput{GroupId: db, TagSpecifications: tagged(types.ResourceTypeSecurityGroupRule, "rule"),
-		IpPermissions: []types.IpPermission{
-			{IpProtocol: aws.String("tcp"), FromPort: aws.Int32(5432), ToPort: aws.Int32(5432), UserIdGroupPairs: []types.UserIdGroupPair{{GroupId: web, Description: aws.String("pg")}}},
-			{IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: []types.IpRange{{CidrIp: aws.String("192.0.2.0/24")}, {CidrIp: aws.String("198.51.100.7/32")}}},
-			{IpProtocol: aws.String("58"), Ipv6Ranges: []types.Ipv6Range{{CidrIpv6: aws.String("2001:DB8::/32")}}},
-		}}))(t)
+	in := testutil.MustGet(c.AuthorizeSecurityGroupIngress(ctx,
+		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: db,
+			TagSpecifications: tagged(types.ResourceTypeSecurityGroupRule, "rule"),
+			IpPermissions: []types.IpPermission{
+				{IpProtocol: aws.String("tcp"), FromPort: aws.Int32(5432), ToPort: aws.Int32(5432),
+					UserIdGroupPairs: []types.UserIdGroupPair{{GroupId: web, Description: aws.String("pg")}}},
+				{IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22),
+					IpRanges: []types.IpRange{
+						{CidrIp: aws.String("192.0.2.0/24")}, {CidrIp: aws.String("198.51.100.7/32")},
+					}},
+				{IpProtocol: aws.String("58"), Ipv6Ranges: []types.Ipv6Range{{CidrIpv6: aws.String("2001:DB8::/32")}}},
+			}}))(t)
 	if len(in.SecurityGroupRules) != 4 || !aws.ToBool(in.Return) {
 		t.Fatalf("AuthorizeSecurityGroupIngress returned %+v, want true and four rules", in)
 	}
 	ruleIDs := ids(in.SecurityGroupRules, func(r types.SecurityGroupRule) *string { return r.SecurityGroupRuleId })
-	rules := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db), by("tag:Name", "rule")}}))(t).SecurityGroupRules
-	if got := ids(rules, func(r types.SecurityGroupRule) *string { return r.SecurityGroupRuleId }); !slices.Equal(got, ruleIDs) {
+	rules := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{
+		Filters: []types.Filter{by("group-id", *db), by("tag:Name", "rule")},
+	}))(t).SecurityGroupRules
+	if got := ids(rules, func(r types.SecurityGroupRule) *string { return r.SecurityGroupRuleId }); !slices.Equal(got,
+		ruleIDs) {
 		t.Errorf("rules are %v, want %v", got, ruleIDs)
 	}
-	g := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{GroupIds: []string{*db}}))(t).SecurityGroups[0]
-	if len(g.IpPermissions) != 3 || len(g.IpPermissions[1].IpRanges) != 2 || aws.ToString(g.IpPermissions[2].IpProtocol) != "icmpv6" ||
+	g := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{GroupIds: []string{*db}}))(t).
+		SecurityGroups[0]
+	if len(g.IpPermissions) != 3 || len(g.IpPermissions[1].IpRanges) != 2 ||
+		aws.ToString(g.IpPermissions[2].IpProtocol) != "icmpv6" ||
 		aws.ToString(g.IpPermissions[2].Ipv6Ranges[0].CidrIpv6) != "2001:db8::/32" {
 		t.Errorf("the group has the permissions %+v, want those that were authorized", g.IpPermissions)
 	}
 	// A described rule can be sent back to revoke it, as Terraform and Ansible do.
-	testutil.MustGet(c.RevokeSecurityGroupIngress(ctx, &ec2.RevokeSecurityGroupIngressInput{GroupId: db, IpPermissions: g.IpPermissions[1:]}))(t)
-	testutil.MustGet(c.RevokeSecurityGroupEgress(ctx, &ec2.RevokeSecurityGroupEgressInput{GroupId: db, IpPermissions: g.IpPermissionsEgress}))(t)
-	if left := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db)}}))(t).SecurityGroupRules; len(left) != 1 {
+	testutil.MustGet(c.RevokeSecurityGroupIngress(ctx,
+		&ec2.RevokeSecurityGroupIngressInput{GroupId: db, IpPermissions: g.IpPermissions[1:]}))(t)
+	testutil.MustGet(c.RevokeSecurityGroupEgress(ctx,
+		&ec2.RevokeSecurityGroupEgressInput{GroupId: db, IpPermissions: g.IpPermissionsEgress}))(t)
+	if left := testutil.MustGet(
+		c.DescribeSecurityGroupRules(ctx,
+			&ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db)}}))(t).
+		SecurityGroupRules; len(left) != 1 {
 		t.Fatalf("after revoking, the group has the rules %+v, want one", left)
 	} else {
-		testutil.MustGet(c.ModifySecurityGroupRules(ctx, &ec2.ModifySecurityGroupRulesInput{GroupId: db, SecurityGroupRules: []types.SecurityGroupRuleUpdate{{
-			SecurityGroupRuleId: left[0].SecurityGroupRuleId,
-			SecurityGroupRule:   &types.SecurityGroupRuleRequest{IpProtocol: aws.String("-1"), CidrIpv4: aws.String("10.0.0.0/8"), Description: aws.String("all")},
-		}}}))(t)
-		testutil.MustGet(c.UpdateSecurityGroupRuleDescriptionsIngress(ctx, &ec2.UpdateSecurityGroupRuleDescriptionsIngressInput{GroupId: db,
-			SecurityGroupRuleDescriptions: []types.SecurityGroupRuleDescription{{SecurityGroupRuleId: left[0].SecurityGroupRuleId, Description: aws.String("any")}}}))(t)
-		r := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{SecurityGroupRuleIds: []string{*left[0].SecurityGroupRuleId}}))(t).SecurityGroupRules[0]
-		if aws.ToString(r.CidrIpv4) != "10.0.0.0/8" || aws.ToString(r.Description) != "any" || aws.ToString(r.IpProtocol) != "-1" || aws.ToInt32(r.FromPort) != -1 {
+		testutil.MustGet(c.ModifySecurityGroupRules(ctx,
+			&ec2.ModifySecurityGroupRulesInput{GroupId: db, SecurityGroupRules: []types.SecurityGroupRuleUpdate{{
+				SecurityGroupRuleId: left[0].SecurityGroupRuleId,
+				SecurityGroupRule: &types.SecurityGroupRuleRequest{
+					IpProtocol: aws.String("-1"), CidrIpv4: aws.String("10.0.0.0/8"), Description: aws.String("all"),
+				},
+			}}}))(t)
+		testutil.MustGet(c.UpdateSecurityGroupRuleDescriptionsIngress(ctx,
+			&ec2.UpdateSecurityGroupRuleDescriptionsIngressInput{GroupId: db,
+				SecurityGroupRuleDescriptions: []types.SecurityGroupRuleDescription{
+					{SecurityGroupRuleId: left[0].SecurityGroupRuleId, Description: aws.String("any")},
+				}}))(t)
+		r := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{
+			SecurityGroupRuleIds: []string{*left[0].SecurityGroupRuleId},
+		}))(t).SecurityGroupRules[0]
+		if aws.ToString(r.CidrIpv4) != "10.0.0.0/8" || aws.ToString(r.Description) != "any" ||
+			aws.ToString(r.IpProtocol) != "-1" || aws.ToInt32(r.FromPort) != -1 {
 			t.Errorf("the modified rule is %+v, want all protocols for 10.0.0.0/8 and the description any", r)
 		}
 	}
@@ -164,17 +218,27 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
-	subnet := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{Filters: []types.Filter{by("availabilityZone", "us-east-1a")}}))(t).Subnets[0]
-	nic := testutil.MustGet(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: subnet.SubnetId, PrivateIpAddress: aws.String("172.31.0.100"),
-		SecondaryPrivateIpAddressCount: aws.Int32(2), Description: aws.String("spare")}))(t).NetworkInterface
-	if err := ec2.NewNetworkInterfaceAvailableWaiter(c).Wait(ctx, &ec2.DescribeNetworkInterfacesInput{NetworkInterfaceIds: []string{*nic.NetworkInterfaceId}}, time.Minute); err != nil {
+	subnet := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{
+		Filters: []types.Filter{by("availabilityZone", "us-east-1a")},
+	}))(t).Subnets[0]
+	nic := testutil.MustGet(c.CreateNetworkInterface(ctx,
+		&ec2.CreateNetworkInterfaceInput{SubnetId: subnet.SubnetId, PrivateIpAddress: aws.String("172.31.0.100"),
+			SecondaryPrivateIpAddressCount: aws.Int32(2), Description: aws.String("spare")}))(t).NetworkInterface
+	if err := ec2.NewNetworkInterfaceAvailableWaiter(c).Wait(ctx,
+		&ec2.DescribeNetworkInterfacesInput{NetworkInterfaceIds: []string{*nic.NetworkInterfaceId}},
+		time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	e := testutil.MustGet(c.AllocateAddress(ctx, &ec2.AllocateAddressInput{Domain: types.DomainTypeVpc}))(t)
-	assoc := testutil.MustGet(c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: e.AllocationId, NetworkInterfaceId: nic.NetworkInterfaceId}))(t).AssociationId
-	got := testutil.MustGet(c.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{Filters: []types.Filter{
-		by("association.public-ip", *e.PublicIp), by("addresses.private-ip-address", "172.31.0.100"), by("status", "available"), by("group-name", "default")}}))(t).NetworkInterfaces
-	if len(got) != 1 || len(got[0].PrivateIpAddresses) != 3 || aws.ToString(got[0].Association.AssociationId) != *assoc || got[0].MacAddress == nil ||
+	assoc := testutil.MustGet(c.AssociateAddress(ctx, &ec2.AssociateAddressInput{
+		AllocationId: e.AllocationId, NetworkInterfaceId: nic.NetworkInterfaceId,
+	}))(t).AssociationId
+	got := testutil.MustGet(c.DescribeNetworkInterfaces(ctx,
+		&ec2.DescribeNetworkInterfacesInput{Filters: []types.Filter{
+			by("association.public-ip", *e.PublicIp), by("addresses.private-ip-address", "172.31.0.100"),
+			by("status", "available"), by("group-name", "default")}}))(t).NetworkInterfaces
+	if len(got) != 1 || len(got[0].PrivateIpAddresses) != 3 ||
+		aws.ToString(got[0].Association.AssociationId) != *assoc || got[0].MacAddress == nil ||
 		aws.ToString(got[0].PrivateDnsName) != "ip-172-31-0-100.ec2.internal" || !aws.ToBool(got[0].SourceDestCheck) {
 		t.Fatalf("the interface is %+v", got)
 	}
@@ -194,7 +258,8 @@ func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	if len(slices.Compact(seen)) != 8 {
 		t.Errorf("the pages hold %v", seen)
 	}
-	if n := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{SubnetIds: []string{*subnet.SubnetId}}))(t).Subnets[0]; aws.ToInt32(n.AvailableIpAddressCount) != 4091-10 {
+	if n := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{SubnetIds: []string{*subnet.SubnetId}}))(
+		t).Subnets[0]; aws.ToInt32(n.AvailableIpAddressCount) != 4091-10 {
 		t.Errorf("%d addresses are left", aws.ToInt32(n.AvailableIpAddressCount))
 	}
 	before := snapshot(t, c)
@@ -207,5 +272,6 @@ func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	}
 	testutil.MustGet(c.DisassociateAddress(ctx, &ec2.DisassociateAddressInput{AssociationId: assoc}))(t)
 	testutil.MustGet(c.ReleaseAddress(ctx, &ec2.ReleaseAddressInput{AllocationId: e.AllocationId}))(t)
-	testutil.MustGet(c.DeleteNetworkInterface(ctx, &ec2.DeleteNetworkInterfaceInput{NetworkInterfaceId: nic.NetworkInterfaceId}))(t)
+	testutil.MustGet(
+		c.DeleteNetworkInterface(ctx, &ec2.DeleteNetworkInterfaceInput{NetworkInterfaceId: nic.NetworkInterfaceId}))(t)
 }

@@ -70,12 +70,15 @@ func check(file, dir string) (missing []string, held int, err error) {
 			if by == "" {
 				tests = append(or, bySteps)
 			}
-			if slices.ContainsFunc(tests, func(test string) bool { return recorded[test][harness.Response{Operation: operation, Code: code}] }) {
+			if slices.ContainsFunc(tests, func(test string) bool {
+				return recorded[test][harness.Response{Operation: operation, Code: code}]
+			}) {
 				held++
 				return
 			}
 			what := cmp.Or(code, "success")
-			missing = append(missing, fmt.Sprintf("%s: no %s while %s ran", operation, what, strings.Join(tests, " or ")))
+			missing = append(missing,
+				fmt.Sprintf("%s: no %s while %s ran", operation, what, strings.Join(tests, " or ")))
 		}
 		c := claims[operation]
 		claim(c.Success, c.Response)

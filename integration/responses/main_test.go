@@ -28,13 +28,16 @@ func TestClaimsAreCheckedAgainstRecordedResponses(t *testing.T) {
 	if _, _, err := check(claims, responses); err == nil {
 		t.Error("check of an empty directory succeeded, want an error")
 	}
-	write(filepath.Join(responses, "1"), "TestA GetObject \nTestA GetObject NoSuchKey\nTestA GetObject NoSuchBucket\nTestA PutObject AccessDenied\n")
-	write(filepath.Join(responses, "2"), "TestB GetTorrent NoSuchKey\nTestFeatures GetTorrent KMS.Disabled\nTestFeatures PutObject \nTestOperationsRefused GetObject AccessDenied\n")
+	write(filepath.Join(responses, "1"),
+		"TestA GetObject \nTestA GetObject NoSuchKey\nTestA GetObject NoSuchBucket\nTestA PutObject AccessDenied\n")
+	write(filepath.Join(responses, "2"), "TestB GetTorrent NoSuchKey\nTestFeatures GetTorrent "+
+		"KMS.Disabled\nTestFeatures PutObject \nTestOperationsRefused GetObject AccessDenied\n")
 	missing, held, err := check(claims, responses)
 	if err != nil || held != 6 {
 		t.Errorf("check: %d claims hold, error %v; want 6 and no error", held, err)
 	}
-	want := []string{"GetObject: no NoSuchBucket while TestB ran", "GetTorrent: no AccessDenied while TestOperationsRefused or TestFeatures ran",
+	want := []string{"GetObject: no NoSuchBucket while TestB ran",
+		"GetTorrent: no AccessDenied while TestOperationsRefused or TestFeatures ran",
 		"PutObject: no Forbidden while TestA or TestOperationsRefused ran"}
 	if !slices.Equal(missing, want) {
 		t.Errorf("missing:\n%s", strings.Join(missing, "\n"))

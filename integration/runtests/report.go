@@ -143,7 +143,8 @@ func (r *report) endPackage(pkg string, e event) {
 	}
 	fmt.Fprint(r.out, strings.Join(lines, ""))
 	r.packages = append(r.packages, timing{pkg, e.Elapsed})
-	if e.Action == "fail" && !slices.ContainsFunc(r.failed, func(f string) bool { return strings.HasPrefix(f, pkg+" ") }) {
+	if e.Action == "fail" &&
+		!slices.ContainsFunc(r.failed, func(f string) bool { return strings.HasPrefix(f, pkg+" ") }) {
 		r.failed = append(r.failed, pkg)
 	}
 }

@@ -23,11 +23,13 @@ func TestHelpersFailOnlyWhenTheyShould(t *testing.T) {
 		call func(testing.TB)
 		want string
 	}{
-		"Must with nil":        {func(t testing.TB) { Must(t, nil) }, ""},
-		"Must with an error":   {func(t testing.TB) { Must(t, full) }, "disk full"},
-		"MustGet with error":   {func(t testing.TB) { MustGet(1, full)(t) }, "disk full"},
-		"condition never true": {func(t testing.TB) { Eventually(t, "a leader", func() bool { return false }) }, "a leader"},
-		"error never ends":     {func(t testing.TB) { EventuallySucceeds(t, "x", func() error { return full }) }, "disk full"},
+		"Must with nil":      {func(t testing.TB) { Must(t, nil) }, ""},
+		"Must with an error": {func(t testing.TB) { Must(t, full) }, "disk full"},
+		"MustGet with error": {func(t testing.TB) { MustGet(1, full)(t) }, "disk full"},
+		"condition never true": {func(t testing.TB) { Eventually(t, "a leader", func() bool { return false }) },
+			"a leader"},
+		"error never ends": {func(t testing.TB) { EventuallySucceeds(t, "x", func() error { return full }) },
+			"disk full"},
 		"condition true late": {func(t testing.TB) {
 			start := time.Now()
 			Eventually(t, "a minute", func() bool { return time.Since(start) > time.Minute })

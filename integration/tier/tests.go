@@ -64,7 +64,8 @@ func testsOf(fsys fs.FS, name string) ([]Test, error) {
 	}
 	var tests []Test
 	for _, d := range file.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && testName.MatchString(f.Name.Name) && f.Name.Name != "TestMain" {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && testName.MatchString(f.Name.Name) &&
+			f.Name.Name != "TestMain" {
 			tests = append(tests, Test{path.Dir(name), name, f.Name.Name, tag, startsGoroutines(f)})
 		}
 	}
@@ -83,7 +84,9 @@ func tagOf(file *ast.File) (string, error) {
 				return "", err
 			}
 			for _, t := range All() {
-				if expr.Eval(func(tag string) bool { return tag == t.Tag || tag == "linux" || tag == "unix" || tag == "amd64" }) {
+				if expr.Eval(func(tag string) bool {
+					return tag == t.Tag || tag == "linux" || tag == "unix" || tag == "amd64"
+				}) {
 					return t.Tag, nil
 				}
 			}

@@ -11,7 +11,8 @@ import (
 func TestFindGivesEachTestTheTagOfItsTier(t *testing.T) {
 	fsys := fstest.MapFS{}
 	for name, text := range map[string]string{
-		"a/plain_test.go":      "package a\nfunc TestMain() {}\nfunc Testable() {}\nfunc TestA() { go f() }\nfunc FuzzB() {}",
+		"a/plain_test.go": "package a\nfunc TestMain() {}\nfunc Testable() {}\nfunc TestA() { go f() }\nfunc " +
+			"FuzzB() {}",
 		"b/root_test.go":       "//go:build system && linux\n\npackage b\nfunc TestC() { wg.Go(f) }",
 		"c/typo_test.go":       "//go:build sytem\n\npackage c\nfunc TestD() {}",
 		"c/testdata/x_test.go": "package x\nfunc TestE() {}",

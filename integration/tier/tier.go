@@ -48,16 +48,20 @@ func All() []Tier {
 			{Packages: all, Only: goroutinesMeet, Race: true, Timeout: "20m"},
 			{Packages: goSDK, Only: usesRaceServer, RaceServer: true, Timeout: "20m"},
 		}},
-		{Target: "test-system", Tag: "system", About: "networks, guests, clusters, real clients; needs root", Steps: []Step{
-			{Packages: all, Only: func(t Test) bool { return t.Tag == "system" }, Tags: "system", Timeout: "20m"},
-		}},
-		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root", Steps: []Step{
-			{Command: []string{"bash", ".ci/fuzz"}},
-			{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "55m"},
-			{Command: []string{"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses}},
-			{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
-			{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
-		}},
+		{Target: "test-system", Tag: "system", About: "networks, guests, clusters, real clients; needs root",
+			Steps: []Step{
+				{Packages: all, Only: func(t Test) bool { return t.Tag == "system" }, Tags: "system", Timeout: "20m"},
+			}},
+		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root",
+			Steps: []Step{
+				{Command: []string{"bash", ".ci/fuzz"}},
+				{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+				{Command: []string{
+					"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses,
+				}},
+				{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
+				{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+			}},
 		{Target: "terraform", Tag: "terraform"},
 		{Target: "automation", Tag: "automation"},
 		{Target: "roles", Tag: "roles"},

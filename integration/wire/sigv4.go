@@ -30,7 +30,9 @@ type signedHeader struct{ name, value string }
 const stamp = "20060102T150405Z"
 
 // unsignedHeaders are written but not signed: hops may change them, or they carry the signature.
-var unsignedHeaders = []string{"authorization", "connection", "content-length", "expect", "transfer-encoding", "user-agent", "te"}
+var unsignedHeaders = []string{
+	"authorization", "connection", "content-length", "expect", "transfer-encoding", "user-agent", "te",
+}
 
 // SignV4 adds x-amz-date, x-amz-content-sha256 and Authorization to r. It returns the signature, the seed of a
 // chunked body.

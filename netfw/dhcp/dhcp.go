@@ -1,8 +1,8 @@
 // Package dhcp is the DHCP server of a network.
 //
-// A guest gets only the addresses of its own interface. The server identifies the guest by the interface that received the
-// packet, never by the content of the packet, so no guest can get the lease of another. The server stores nothing: a lease
-// follows from the interface, and the server may be restarted at any time.
+// A guest gets only the addresses of its own interface. The server identifies the guest by the interface that received
+// the packet, never by the content of the packet, so no guest can get the lease of another. The server stores nothing:
+// a lease follows from the interface, and the server may be restarted at any time.
 //
 // The socket must be created by Listen inside the namespace of the guests' interfaces. The guests' addresses need
 // permanent neighbour entries, because a guest without an address does not reply to ARP requests. The package does not
@@ -83,7 +83,8 @@ func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 			continue
 		}
 		out := &ipv4.ControlMessage{IfIndex: cm.IfIndex, Src: lease.Router.AsSlice()}
-		if _, err := p.WriteTo(reply.ToBytes(), out, &net.UDPAddr{IP: to.AsSlice(), Port: dhcpv4.ClientPort}); err != nil {
+		if _, err := p.WriteTo(reply.ToBytes(), out,
+			&net.UDPAddr{IP: to.AsSlice(), Port: dhcpv4.ClientPort}); err != nil {
 			log.Debug("DHCP response not sent", "addr", lease.Addr, "err", err)
 		}
 	}
@@ -92,8 +93,8 @@ func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 // responsesPerSecond is how many messages of one guest are processed per second. A guest normally sends two per hour.
 const responsesPerSecond = 20
 
-// limiter counts the messages of each interface in the current second, so that a guest that sends many does not delay the
-// others.
+// limiter counts the messages of each interface in the current second, so that a guest that sends many does not delay
+// the others.
 type limiter struct {
 	second int64
 	seen   map[int]int
@@ -109,11 +110,12 @@ func (l *limiter) allow(index int, now time.Time) bool {
 
 var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 
-// Respond returns the reply to a message from the guest with the given lease, and the address to send it to. It returns nil
-// if there is no reply.
+// Respond returns the reply to a message from the guest with the given lease, and the address to send it to. It returns
+// nil if there is no reply.
 func Respond(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
 	m, err := dhcpv4.FromBytes(b)
-	if err != nil || m.OpCode != dhcpv4.OpcodeBootRequest || !m.GatewayIPAddr.IsUnspecified() || m.ClientHWAddr.String() != lease.MAC.String() {
+	if err != nil || m.OpCode != dhcpv4.OpcodeBootRequest || !m.GatewayIPAddr.IsUnspecified() ||
+		m.ClientHWAddr.String() != lease.MAC.String() {
 		return nil, netip.Addr{}
 	}
 	server := net.IP(lease.Router.AsSlice())
@@ -136,7 +138,8 @@ func Respond(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
 	default:
 		return nil, netip.Addr{} // release and decline have no effect: the address belongs to the interface
 	}
-	r, err := dhcpv4.NewReplyFromRequest(m, dhcpv4.WithMessageType(kind), dhcpv4.WithOption(dhcpv4.OptServerIdentifier(server)))
+	r, err := dhcpv4.NewReplyFromRequest(m, dhcpv4.WithMessageType(kind),
+		dhcpv4.WithOption(dhcpv4.OptServerIdentifier(server)))
 	if err != nil {
 		return nil, netip.Addr{}
 	}
@@ -162,9 +165,13 @@ func describe(r *dhcpv4.DHCPv4, lease Lease) {
 	r.UpdateOption(dhcpv4.OptSubnetMask(net.CIDRMask(lease.Subnet.Bits(), 32)))
 	r.UpdateOption(dhcpv4.OptRouter(lease.Router.AsSlice()))
 	// Clients that use classless static routes ignore the router option, so the default route must be among them.
-	routes := []*dhcpv4.Route{{Dest: &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}, Router: lease.Router.AsSlice()}}
+	routes := []*dhcpv4.Route{
+		{Dest: &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}, Router: lease.Router.AsSlice()},
+	}
 	if lease.Metadata.IsValid() {
-		routes = append(routes, &dhcpv4.Route{Dest: &net.IPNet{IP: lease.Metadata.AsSlice(), Mask: net.CIDRMask(32, 32)}, Router: lease.Router.AsSlice()})
+		routes = append(routes, &dhcpv4.Route{
+			Dest: &net.IPNet{IP: lease.Metadata.AsSlice(), Mask: net.CIDRMask(32, 32)}, Router: lease.Router.AsSlice(),
+		})
 	}
 	r.UpdateOption(dhcpv4.OptClasslessStaticRoute(routes...))
 	if len(lease.DNS) > 0 {

@@ -11,8 +11,9 @@ import (
 var mac = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
 func lease() Lease {
-	return Lease{MAC: mac, Addr: netip.MustParseAddr("10.0.0.10"), Subnet: netip.MustParsePrefix("10.0.0.0/24"), Router: netip.MustParseAddr("10.0.0.1"),
-		DNS: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Domain: "ec2.internal", Hostname: "ip-10-0-0-10", MTU: 1450,
+	return Lease{MAC: mac, Addr: netip.MustParseAddr("10.0.0.10"), Subnet: netip.MustParsePrefix("10.0.0.0/24"),
+		Router: netip.MustParseAddr("10.0.0.1"), DNS: []netip.Addr{netip.MustParseAddr("10.0.0.2")},
+		Domain: "ec2.internal", Hostname: "ip-10-0-0-10", MTU: 1450,
 		Metadata: netip.MustParseAddr("169.254.169.254")}
 }
 
@@ -38,18 +39,25 @@ func TestResponsesMatchRequests(t *testing.T) {
 		to   string // empty: no response
 	}{
 		{"discover", message(t, dhcpv4.MessageTypeDiscover), dhcpv4.MessageTypeOffer, "10.0.0.10"},
-		{"discover, broadcast", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithBroadcast(true)), dhcpv4.MessageTypeOffer, "255.255.255.255"},
-		{"request", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.10"), server("10.0.0.1")), dhcpv4.MessageTypeAck, "10.0.0.10"},
-		{"request of another address", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.11"), server("10.0.0.1")), dhcpv4.MessageTypeNak, "255.255.255.255"},
-		{"request of another server", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.10"), server("10.0.0.9")), 0, ""},
+		{"discover, broadcast", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithBroadcast(true)),
+			dhcpv4.MessageTypeOffer, "255.255.255.255"},
+		{"request", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.10"), server("10.0.0.1")), dhcpv4.MessageTypeAck,
+			"10.0.0.10"},
+		{"request of another address", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.11"), server("10.0.0.1")),
+			dhcpv4.MessageTypeNak, "255.255.255.255"},
+		{"request of another server", message(t, dhcpv4.MessageTypeRequest, ask("10.0.0.10"), server("10.0.0.9")), 0,
+			""},
 		{"renewal", message(t, dhcpv4.MessageTypeRequest, client("10.0.0.10")), dhcpv4.MessageTypeAck, "10.0.0.10"},
-		{"renewal of another address", message(t, dhcpv4.MessageTypeRequest, client("10.0.0.77")), dhcpv4.MessageTypeNak, "255.255.255.255"},
+		{"renewal of another address", message(t, dhcpv4.MessageTypeRequest, client("10.0.0.77")),
+			dhcpv4.MessageTypeNak, "255.255.255.255"},
 		{"inform", message(t, dhcpv4.MessageTypeInform, client("10.0.0.10")), dhcpv4.MessageTypeAck, "10.0.0.10"},
 		{"release", message(t, dhcpv4.MessageTypeRelease), 0, ""},
 		{"decline", message(t, dhcpv4.MessageTypeDecline), 0, ""},
-		{"another card", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithHwAddr(net.HardwareAddr{2, 0, 0, 0, 0, 2})), 0, ""},
+		{"another card", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithHwAddr(net.HardwareAddr{2, 0, 0, 0, 0, 2})),
+			0, ""},
 		{"relayed", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithGatewayIP(net.IPv4(10, 0, 0, 9))), 0, ""},
-		{"our own", message(t, dhcpv4.MessageTypeOffer, func(m *dhcpv4.DHCPv4) { m.OpCode = dhcpv4.OpcodeBootReply }), 0, ""},
+		{"our own", message(t, dhcpv4.MessageTypeOffer, func(m *dhcpv4.DHCPv4) { m.OpCode = dhcpv4.OpcodeBootReply }),
+			0, ""},
 		{"nothing", nil, 0, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -66,7 +74,8 @@ func TestResponsesMatchRequests(t *testing.T) {
 			if r.MessageType() == dhcpv4.MessageTypeNak {
 				return
 			}
-			if !r.Router()[0].Equal(net.IPv4(10, 0, 0, 1)) || r.DomainName() != "ec2.internal" || r.HostName() != "ip-10-0-0-10" || len(r.ClasslessStaticRoute()) != 2 {
+			if !r.Router()[0].Equal(net.IPv4(10, 0, 0, 1)) || r.DomainName() != "ec2.internal" ||
+				r.HostName() != "ip-10-0-0-10" || len(r.ClasslessStaticRoute()) != 2 {
 				t.Errorf("options: %s", r.Summary())
 			}
 		})

@@ -1,8 +1,8 @@
 // Package dns is the DNS resolver of a network. It knows the names of the instances and forwards all other questions to
 // other resolvers.
 //
-// Questions about names and addresses of the network are answered from the Zone only and never forwarded. Guests can only
-// use a limited amount of memory and time: questions beyond the limits are refused.
+// Questions about names and addresses of the network are answered from the Zone only and never forwarded. Guests can
+// only use a limited amount of memory and time: questions beyond the limits are refused.
 //
 // The sockets must be made by Listen inside the network's namespace. Questions are forwarded from the namespace of the
 // process. The package does not know where the names come from.
@@ -59,10 +59,12 @@ func Listen(ctx context.Context) (Sockets, error) {
 	return Sockets{udp, tcp}, nil
 }
 
-// Limits holds the limits for each guest. The functions are called with the guest's address. Nil functions set no limit.
+// Limits holds the limits for each guest. The functions are called with the guest's address. Nil functions set no
+// limit.
 type Limits struct {
-	Packet func(net.Addr) bool                    // reports whether the guest may send another packet
-	Socket func(net.Addr) (leave func(), ok bool) // whether the guest may have another socket; leave is called when it is closed
+	Packet func(net.Addr) bool // reports whether the guest may send another packet
+	// whether the guest may have another socket; leave is called when it is closed
+	Socket func(net.Addr) (leave func(), ok bool)
 }
 
 // Server is the DNS resolver of one network.
@@ -78,8 +80,8 @@ type Server struct {
 	closeTCP func() error
 }
 
-// New returns a Server. zone returns the names of the network, and upstream the addresses, with ports, of the resolvers to
-// forward to. Both are called for every question.
+// New returns a Server. zone returns the names of the network, and upstream the addresses, with ports, of the resolvers
+// to forward to. Both are called for every question.
 func New(s Sockets, zone func() *Zone, upstream func() []string, limits Limits) *Server {
 	if limits.Packet == nil {
 		limits.Packet = func(net.Addr) bool { return true }
@@ -87,7 +89,10 @@ func New(s Sockets, zone func() *Zone, upstream func() []string, limits Limits) 
 	if limits.Socket == nil {
 		limits.Socket = func(net.Addr) (func(), bool) { return func() {}, true }
 	}
-	srv := &Server{limits: limits, zone: zone, upstream: upstream, slots: make(chan struct{}, inFlight), closeUDP: s.UDP.Close, closeTCP: s.TCP.Close}
+	srv := &Server{
+		limits: limits, zone: zone, upstream: upstream, slots: make(chan struct{}, inFlight), closeUDP: s.UDP.Close,
+		closeTCP: s.TCP.Close,
+	}
 	srv.done, srv.stop = context.WithCancel(context.Background())
 	h := dns.HandlerFunc(srv.serve)
 	srv.udp = &dns.Server{PacketConn: s.UDP, Handler: h, UDPSize: maxUDPSize,
@@ -222,8 +227,8 @@ func reverse(name string) (netip.Addr, bool) {
 	return a, err == nil && a.Is4()
 }
 
-// ask forwards a question to the other resolvers, one after the other. If none of them answers, it returns a response with
-// an error.
+// ask forwards a question to the other resolvers, one after the other. If none of them answers, it returns a response
+// with an error.
 func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	fail := func(code int) *dns.Msg {
 		m := new(dns.Msg).SetRcode(q, code)

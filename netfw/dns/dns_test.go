@@ -13,7 +13,9 @@ func zone() *Zone {
 	a := netip.MustParseAddr("10.0.0.5")
 	return &Zone{
 		Domain: "ec2.internal",
-		Names:  map[string][]netip.Addr{"ip-10-0-0-5.ec2.internal": {a}, "both.example": {a, netip.MustParseAddr("fd00::5")}},
+		Names: map[string][]netip.Addr{
+			"ip-10-0-0-5.ec2.internal": {a}, "both.example": {a, netip.MustParseAddr("fd00::5")},
+		},
 		Addrs:  map[netip.Addr]string{a: "ip-10-0-0-5.ec2.internal"},
 		Blocks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")},
 	}
@@ -29,7 +31,11 @@ func start(t *testing.T) string {
 	up := &dns.Server{PacketConn: other, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg).SetReply(q)
 		if q.Question[0].Name == "elsewhere.example." {
-			m.Answer = append(m.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(192, 0, 2, 1)})
+			m.Answer = append(m.Answer, &dns.A{
+				Hdr: dns.RR_Header{
+					Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET,
+				}, A: net.IPv4(192, 0, 2, 1),
+			})
 		} else {
 			m.Rcode = dns.RcodeNameError
 		}
@@ -92,7 +98,8 @@ func TestQueriesAreResolved(t *testing.T) {
 		{".", dns.TypeNS, dns.RcodeNameError, nil},
 	} {
 		for _, network := range []string{"udp", "tcp"} {
-			if network == "tcp" && test.name == "elsewhere.example." || network == "tcp" && (test.name == "nowhere.example." || test.name == ".") {
+			if network == "tcp" && test.name == "elsewhere.example." ||
+				network == "tcp" && (test.name == "nowhere.example." || test.name == ".") {
 				continue // the other resolver of the test has no TCP
 			}
 			c := dns.Client{Net: network}
@@ -113,7 +120,9 @@ func TestQueriesAreResolved(t *testing.T) {
 				}
 			}
 			if m.Rcode != test.rcode || len(got) != len(test.want) || len(got) > 0 && got[0] != test.want[0] {
-				t.Errorf("%s query for %s %s returned %s %v, want %s %v", network, test.name, dns.TypeToString[test.kind], dns.RcodeToString[m.Rcode], got, dns.RcodeToString[test.rcode], test.want)
+				t.Errorf("%s query for %s %s returned %s %v, want %s %v", network, test.name,
+					dns.TypeToString[test.kind], dns.RcodeToString[m.Rcode], got, dns.RcodeToString[test.rcode],
+					test.want)
 			}
 		}
 	}
@@ -142,10 +151,16 @@ func TestUnrelatedUpstreamResponsesAreIgnored(t *testing.T) {
 func TestMalformedQueriesAreRejected(t *testing.T) {
 	s := &Server{zone: zone}
 	for name, q := range map[string]*dns.Msg{
-		"no question":   {},
-		"two questions": {Question: []dns.Question{{Name: "a.", Qtype: 1, Qclass: 1}, {Name: "b.", Qtype: 1, Qclass: 1}}},
-		"an update":     {MsgHdr: dns.MsgHdr{Opcode: dns.OpcodeUpdate}, Question: []dns.Question{{Name: "a.", Qtype: 1, Qclass: 1}}},
-		"another class": {Question: []dns.Question{{Name: "version.bind.", Qtype: dns.TypeTXT, Qclass: dns.ClassCHAOS}}},
+		"no question": {},
+		"two questions": {
+			Question: []dns.Question{{Name: "a.", Qtype: 1, Qclass: 1}, {Name: "b.", Qtype: 1, Qclass: 1}},
+		},
+		"an update": {
+			MsgHdr: dns.MsgHdr{Opcode: dns.OpcodeUpdate}, Question: []dns.Question{{Name: "a.", Qtype: 1, Qclass: 1}},
+		},
+		"another class": {
+			Question: []dns.Question{{Name: "version.bind.", Qtype: dns.TypeTXT, Qclass: dns.ClassCHAOS}},
+		},
 	} {
 		if m := s.Respond(q); m == nil || m.Rcode == dns.RcodeSuccess {
 			t.Errorf("%s: Respond returned %v, want an error response", name, m)
@@ -199,9 +214,17 @@ func FuzzUpstream(f *testing.F) {
 	big := ask.Copy().SetEdns0(1232, true)
 	reply := new(dns.Msg).SetReply(ask)
 	for k := range 60 {
-		reply.Answer = append(reply.Answer, &dns.A{Hdr: dns.RR_Header{Name: "elsewhere.example.", Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(192, 0, 2, byte(k))})
+		reply.Answer = append(reply.Answer, &dns.A{
+			Hdr: dns.RR_Header{
+				Name: "elsewhere.example.", Rrtype: dns.TypeA, Class: dns.ClassINET,
+			}, A: net.IPv4(192, 0, 2, byte(k)),
+		})
 	}
-	reply.Extra = append(reply.Extra, &dns.TXT{Hdr: dns.RR_Header{Name: "elsewhere.example.", Rrtype: dns.TypeTXT, Class: dns.ClassINET}, Txt: []string{"text"}})
+	reply.Extra = append(reply.Extra, &dns.TXT{
+		Hdr: dns.RR_Header{
+			Name: "elsewhere.example.", Rrtype: dns.TypeTXT, Class: dns.ClassINET,
+		}, Txt: []string{"text"},
+	})
 	b, err := reply.Pack()
 	if err != nil {
 		f.Fatal(err)

@@ -164,6 +164,7 @@ func (i *Instance) document() ([]byte, error) {
 		RamdiskID        *string   `json:"ramdiskId"`
 		Region           string    `json:"region"`
 		Version          string    `json:"version"`
-	}{i.AccountID, i.Architecture, i.AvailabilityZone, nil, nil, nil, i.ImageID, i.ID, i.InstanceType, orNull(i.KernelID),
-		i.Launched.UTC().Truncate(time.Second), private, orNull(i.RamdiskID), i.Region, "2017-09-30"})
+	}{i.AccountID, i.Architecture, i.AvailabilityZone, nil, nil, nil, i.ImageID, i.ID, i.InstanceType,
+		orNull(i.KernelID), i.Launched.UTC().Truncate(time.Second), private, orNull(i.RamdiskID), i.Region,
+		"2017-09-30"})
 }

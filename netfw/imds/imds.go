@@ -1,9 +1,9 @@
-// Package imds is the instance metadata service at 169.254.169.254. It implements versions 1 and 2 of the protocol, with
-// session tokens, the paths that cloud-init and the SDKs read, user data and the signed identity document.
+// Package imds is the instance metadata service at 169.254.169.254. It implements versions 1 and 2 of the protocol,
+// with session tokens, the paths that cloud-init and the SDKs read, user data and the signed identity document.
 //
-// An instance can read only its own metadata, and every path that the service lists exists. Guests can only use a limited
-// amount of memory and time. The caller provides a function that identifies an instance by its source address, which the
-// firewall protects from spoofing. The package does not know where the metadata comes from.
+// An instance can read only its own metadata, and every path that the service lists exists. Guests can only use a
+// limited amount of memory and time. The caller provides a function that identifies an instance by its source address,
+// which the firewall protects from spoofing. The package does not know where the metadata comes from.
 package imds
 
 import (

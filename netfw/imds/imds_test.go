@@ -19,18 +19,27 @@ import (
 
 func instance() *Instance {
 	return &Instance{
-		ID: "i-0123456789abcdef0", AccountID: "123456789012", ImageID: "ami-1", InstanceType: "t3.micro", Architecture: "x86_64", ReservationID: "r-1",
-		Launched: time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC), Hostname: "ip-10-0-0-5.ec2.internal", PublicIP: netip.MustParseAddr("203.0.113.5"),
-		PublicHostname: "ec2-203-0-113-5.example", Region: "us-east-1", AvailabilityZone: "us-east-1a", AvailabilityZoneID: "use1-az1",
-		Keys: []Key{{"my key", "ssh-ed25519 AAAA me"}, {"second", "ssh-rsa BBBB you"}}, BlockDevices: map[string]string{"ami": "/dev/vda", "root": "/dev/vda"},
-		Groups: []string{"default", "web"}, Tags: map[string]string{"Name": "one", "a/b": "not a step"}, UserData: []byte("#!/bin/sh\x00\xff"),
+		ID: "i-0123456789abcdef0", AccountID: "123456789012", ImageID: "ami-1", InstanceType: "t3.micro",
+		Architecture: "x86_64", ReservationID: "r-1", Launched: time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC),
+		Hostname: "ip-10-0-0-5.ec2.internal", PublicIP: netip.MustParseAddr("203.0.113.5"),
+		PublicHostname: "ec2-203-0-113-5.example", Region: "us-east-1", AvailabilityZone: "us-east-1a",
+		AvailabilityZoneID: "use1-az1", Keys: []Key{
+			{"my key", "ssh-ed25519 AAAA me"}, {"second", "ssh-rsa BBBB you"},
+		}, BlockDevices: map[string]string{"ami": "/dev/vda", "root": "/dev/vda"}, Groups: []string{"default", "web"},
+		Tags: map[string]string{"Name": "one", "a/b": "not a step"}, UserData: []byte("#!/bin/sh\x00\xff"),
 		Role: &Role{Name: "role-1", ProfileARN: "arn:aws:iam::123456789012:instance-profile/p", ProfileID: "AIPA",
 			Credentials: func(context.Context, bool) (Credentials, error) {
-				return Credentials{AccessKeyID: "ASIA", SecretAccessKey: "secret", Token: "token", Expiration: time.Now().Add(time.Hour)}, nil
+				return Credentials{
+					AccessKeyID: "ASIA", SecretAccessKey: "secret", Token: "token",
+					Expiration: time.Now().Add(time.Hour),
+				}, nil
 			}},
-		Interfaces: []Interface{{ID: "eni-1", MAC: "02:00:00:00:00:01", OwnerID: "123456789012", LocalIPs: []netip.Addr{netip.MustParseAddr("10.0.0.5")},
-			PublicIPs: map[netip.Addr]netip.Addr{netip.MustParseAddr("203.0.113.5"): netip.MustParseAddr("10.0.0.5")}, GroupIDs: []string{"sg-1"},
-			GroupNames: []string{"default"}, SubnetID: "subnet-1", SubnetCIDR: netip.MustParsePrefix("10.0.0.0/24"), VPCID: "vpc-1",
+		Interfaces: []Interface{{ID: "eni-1", MAC: "02:00:00:00:00:01", OwnerID: "123456789012",
+			LocalIPs: []netip.Addr{netip.MustParseAddr("10.0.0.5")}, PublicIPs: map[netip.Addr]netip.Addr{
+				netip.MustParseAddr("203.0.113.5"): netip.MustParseAddr("10.0.0.5"),
+			}, GroupIDs: []string{"sg-1"},
+			GroupNames: []string{"default"}, SubnetID: "subnet-1", SubnetCIDR: netip.MustParsePrefix("10.0.0.0/24"),
+			VPCID:    "vpc-1",
 			VPCCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}}},
 	}
 }
@@ -130,10 +139,13 @@ func TestTokensAreCheckedAndExpire(t *testing.T) {
 	if r.status != 200 || r.header.Get(ttlHeader) != "60" || len(r.body) != 56 {
 		t.Fatalf("token: %+v", r)
 	}
-	if g := do(t, "GET", path, tokenHeader, r.body); g.status != 200 || g.body != inst.ID || g.header.Get("Server") != "EC2ws" {
+	if g := do(t, "GET", path, tokenHeader, r.body); g.status != 200 || g.body != inst.ID ||
+		g.header.Get("Server") != "EC2ws" {
 		t.Errorf("with a token: %+v", g)
 	}
-	for _, bad := range []string{"", "x", r.body[:55], "AAAA" + r.body[4:], base64.URLEncoding.EncodeToString(make([]byte, 40))} {
+	for _, bad := range []string{
+		"", "x", r.body[:55], "AAAA" + r.body[4:], base64.URLEncoding.EncodeToString(make([]byte, 40)),
+	} {
 		if g := do(t, "GET", path, tokenHeader, bad); g.status != 401 {
 			t.Errorf("token %q: %d", bad, g.status)
 		}
@@ -146,7 +158,8 @@ func TestTokensAreCheckedAndExpire(t *testing.T) {
 		_, ok := tokenEnd(key, instance, tok, at)
 		return ok
 	}
-	if !valid(key, "i-1", now) || valid(key, "i-2", now) || valid(key, "i-1", now.Add(2*time.Second)) || valid(NewTokenKey(), "i-1", now) {
+	if !valid(key, "i-1", now) || valid(key, "i-2", now) || valid(key, "i-1", now.Add(2*time.Second)) ||
+		valid(NewTokenKey(), "i-1", now) {
 		t.Error("the token holds where it should not, or the other way round")
 	}
 	// If tokens are optional, requests work with and without one, but an invalid token is still refused.
@@ -198,19 +211,27 @@ func TestEveryListedPathExists(t *testing.T) {
 	inst := instance()
 	at := start(t, inst, id)
 	for path, want := range map[string]string{
-		"/": "1.0\n", "/latest": "dynamic\nmeta-data\nuser-data", "/latest/": "dynamic\nmeta-data\nuser-data", "/2021-03-23/meta-data/instance-id": inst.ID,
-		"/2199-01-01/meta-data/instance-id": inst.ID, "/latest/meta-data/public-keys/": "0=my key\n1=second", "/latest/meta-data/public-keys/0": "openssh-key",
-		"/latest/meta-data/public-keys/1/openssh-key": "ssh-rsa BBBB you", "/latest/meta-data/security-groups": "default\nweb",
-		"/latest/meta-data/network/interfaces/macs/": "02:00:00:00:00:01/", "//latest//meta-data///local-ipv4": "10.0.0.5",
+		"/": "1.0\n", "/latest": "dynamic\nmeta-data\nuser-data", "/latest/": "dynamic\nmeta-data\nuser-data",
+		"/2021-03-23/meta-data/instance-id": inst.ID, "/2199-01-01/meta-data/instance-id": inst.ID,
+		"/latest/meta-data/public-keys/": "0=my key\n1=second", "/latest/meta-data/public-keys/0": "openssh-key",
+		"/latest/meta-data/public-keys/1/openssh-key": "ssh-rsa BBBB you",
+		"/latest/meta-data/security-groups":           "default\nweb",
+
+		"/latest/meta-data/network/interfaces/macs/": "02:00:00:00:00:01/",
+
+		"//latest//meta-data///local-ipv4": "10.0.0.5",
 		"/latest/meta-data/network/interfaces/macs/02:00:00:00:00:01/ipv4-associations/203.0.113.5": "10.0.0.5",
-		"/latest/user-data": "#!/bin/sh\x00\xff", "/latest/meta-data/iam/security-credentials/": "role-1",
+
+		"/latest/user-data":                           "#!/bin/sh\x00\xff",
+		"/latest/meta-data/iam/security-credentials/": "role-1",
 	} {
 		if r := do(t, "GET", at+path); r.status != 200 || !strings.HasPrefix(r.body, want) {
 			t.Errorf("GET %s returned %d %q, want 200 and the prefix %q", path, r.status, r.body, want)
 		}
 	}
-	for _, path := range []string{"/latest/meta-data/nothing", "/yesterday/meta-data/", "/latest/meta-data/tags/", "/latest/meta-data/instance-id/x",
-		"/latest/api/", "/latest/meta-data/" + strings.Repeat("x", 3000), "/2021-13-99/"} {
+	for _, path := range []string{"/latest/meta-data/nothing", "/yesterday/meta-data/", "/latest/meta-data/tags/",
+		"/latest/meta-data/instance-id/x", "/latest/api/", "/latest/meta-data/" + strings.Repeat("x", 3000),
+		"/2021-13-99/"} {
 		if r := do(t, "GET", at+path); r.status != 404 {
 			t.Errorf("GET %s returned %d, want 404", path, r.status)
 		}
@@ -268,7 +289,9 @@ func TestHalfClosedConnectionGetsItsResponse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	if _, err := io.WriteString(c, "PUT /latest/api/token HTTP/1.1\r\nHost: x\r\n"+ttlHeader+": 60\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"); err != nil {
+	if _, err := io.WriteString(c,
+		"PUT /latest/api/token HTTP/1.1\r\nHost: x\r\n"+ttlHeader+
+			": 60\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.(*net.TCPConn).CloseWrite(); err != nil {
@@ -302,7 +325,8 @@ func TestAWSSDKReadsMetadata(t *testing.T) {
 	inst.TokenRequired = true
 	c := client.New(client.Options{Endpoint: start(t, inst, nil)})
 	doc, err := c.GetInstanceIdentityDocument(t.Context(), nil)
-	if err != nil || doc.InstanceID != inst.ID || doc.PrivateIP != "10.0.0.5" || doc.Region != "us-east-1" || !doc.PendingTime.Equal(inst.Launched.Truncate(time.Second)) {
+	if err != nil || doc.InstanceID != inst.ID || doc.PrivateIP != "10.0.0.5" || doc.Region != "us-east-1" ||
+		!doc.PendingTime.Equal(inst.Launched.Truncate(time.Second)) {
 		t.Errorf("document: %+v %v", doc, err)
 	}
 	if r, err := c.GetRegion(t.Context(), nil); err != nil || r.Region != "us-east-1" {

@@ -30,17 +30,24 @@ func TestResponsesMatchEC2(t *testing.T) {
 		t.Fatal(err)
 	}
 	full, bare := instance(), &Instance{ID: "i-00000000000000001", InstanceType: "t3.nano"}
-	full.TagsEnabled, full.Tags = true, map[string]string{"Name": "one", "a/b": "no step", "with space": "", "_index": "", "..": "", "empty": ""}
-	full.PlacementGroup, full.Partition, full.HostID, full.ProductCodes = "group-1", 3, "h-1", []string{"code1", "code2"}
+	full.TagsEnabled, full.Tags = true, map[string]string{
+		"Name": "one", "a/b": "no step", "with space": "", "_index": "", "..": "", "empty": "",
+	}
+	full.PlacementGroup, full.Partition, full.HostID, full.ProductCodes =
+		"group-1", 3, "h-1", []string{"code1", "code2"}
 	full.KernelID, full.RamdiskID = "aki-1", "ari-1"
 	i := &full.Interfaces[0]
-	i.IPv6s, i.SubnetIPv6, i.VPCIPv6 = []netip.Addr{netip.MustParseAddr("fd00::5")}, []netip.Prefix{netip.MustParsePrefix("fd00::/64")}, []netip.Prefix{netip.MustParsePrefix("fd00::/56")}
+	i.IPv6s, i.SubnetIPv6, i.VPCIPv6 = []netip.Addr{netip.MustParseAddr("fd00::5")},
+		[]netip.Prefix{netip.MustParsePrefix("fd00::/64")}, []netip.Prefix{netip.MustParsePrefix("fd00::/56")}
 	i.LocalHostname, i.PublicHostname = full.Hostname, full.PublicHostname
 	required := *bare
 	required.TokenRequired = true
 	off := *bare
 	off.Disabled = true
-	at := map[*Instance]string{full: start(t, full, id), bare: start(t, bare, nil), &required: start(t, &required, nil), &off: start(t, &off, nil)}
+	at := map[*Instance]string{
+		full: start(t, full, id), bare: start(t, bare, nil), &required: start(t, &required, nil),
+		&off: start(t, &off, nil),
+	}
 	token := func(inst *Instance) string {
 		return do(t, "PUT", at[inst]+"/latest/api/token", ttlHeader, "21600").body
 	}
@@ -106,11 +113,13 @@ func TestResponsesMatchEC2(t *testing.T) {
 		{full, "GET", "/latest/meta-data/../../etc/passwd", nil, 404, "*"},
 		{full, "GET", "/latest/meta-data/%00", nil, 404, "*"},
 		{full, "GET", "/latest/meta-data/instance-id?x=y", nil, 200, full.ID},
-		{full, "GET", "/latest/meta-data", nil, 200, "ami-id\nami-launch-index\nami-manifest-path\nblock-device-mapping/\nevents/\nhibernation/\nhostname\niam/\n" +
-			"instance-action\ninstance-id\ninstance-life-cycle\ninstance-type\nipv6\nkernel-id\nlocal-hostname\nlocal-ipv4\nmac\nnetwork/\nplacement/\nproduct-codes\nprofile\n" +
-			"public-hostname\npublic-ipv4\npublic-keys/\nramdisk-id\nreservation-id\nsecurity-groups\nservices/\ntags/"},
-		{bare, "GET", "/latest/meta-data/", nil, 200, "ami-id\nami-launch-index\nami-manifest-path\nevents/\nhibernation/\ninstance-action\ninstance-id\n" +
-			"instance-life-cycle\ninstance-type\nprofile\nservices/"},
+		{full, "GET", "/latest/meta-data", nil, 200,
+			"ami-id\nami-launch-index\nami-manifest-path\nblock-device-mapping/\nevents/\nhibernation/\nhostname\niam/\n" +
+				"instance-action\ninstance-id\ninstance-life-cycle\ninstance-type\nipv6\nkernel-id\nlocal-hostname\nlocal-ipv4\nmac\nnetwork/\nplacement/\nproduct-codes\nprofile\n" +
+				"public-hostname\npublic-ipv4\npublic-keys/\nramdisk-id\nreservation-id\nsecurity-groups\nservices/\ntags/"},
+		{bare, "GET", "/latest/meta-data/", nil, 200,
+			"ami-id\nami-launch-index\nami-manifest-path\nevents/\nhibernation/\ninstance-action\ninstance-id\n" +
+				"instance-life-cycle\ninstance-type\nprofile\nservices/"},
 		// Categories.
 		{full, "GET", "/latest/meta-data/ami-id", nil, 200, "ami-1"},
 		{full, "GET", "/latest/meta-data/ami-launch-index", nil, 200, "0"},
@@ -129,8 +138,11 @@ func TestResponsesMatchEC2(t *testing.T) {
 		{full, "GET", "/latest/meta-data/ipv6", nil, 200, "fd00::5"},
 		{full, "GET", "/latest/meta-data/mac", nil, 200, "02:00:00:00:00:01"},
 		{full, "GET", "/latest/meta-data/iam/", nil, 200, "info\nsecurity-credentials/"},
-		{full, "GET", "/latest/meta-data/iam/info", nil, 200, "{\n  \"Code\" : \"Success\",\n  \"LastUpdated\" : \"2026-01-02T03:04:05Z\",\n" +
-			"  \"InstanceProfileArn\" : \"arn:aws:iam::123456789012:instance-profile/p\",\n  \"InstanceProfileId\" : \"AIPA\"\n}"},
+		{full, "GET", "/latest/meta-data/iam/info", nil, 200,
+			"{\n  \"Code\" : \"Success\",\n  \"LastUpdated\" : \"2026-01-02T03:04:05Z\",\n" +
+				"  \"InstanceProfileArn\" : \"arn:aws:iam::123456789012:instance-profile/p\",\n  " +
+				"\"InstanceProfileId\" : " +
+				"\"AIPA\"\n}"},
 		{full, "GET", "/latest/meta-data/iam/security-credentials", nil, 200, "role-1"},
 		{full, "GET", "/latest/meta-data/iam/security-credentials/role-1", nil, 200, "*"},
 		{full, "GET", "/latest/meta-data/iam/security-credentials/role-2", nil, 404, "*"},
@@ -141,8 +153,9 @@ func TestResponsesMatchEC2(t *testing.T) {
 		{full, "GET", "/latest/meta-data/instance-type", nil, 200, "t3.micro"},
 		{full, "GET", "/latest/meta-data/kernel-id", nil, 200, "aki-1"},
 		{full, "GET", "/latest/meta-data/ramdisk-id", nil, 200, "ari-1"},
-		{full, "GET", mac, nil, 200, "device-number\ninterface-id\nipv4-associations/\nipv6s\nlocal-hostname\nlocal-ipv4s\nmac\nnetwork-card\nowner-id\npublic-hostname\n" +
-			"public-ipv4s\nsecurity-group-ids\nsecurity-groups\nsubnet-id\nsubnet-ipv4-cidr-block\nsubnet-ipv6-cidr-blocks\nvpc-id\nvpc-ipv4-cidr-block\nvpc-ipv4-cidr-blocks\nvpc-ipv6-cidr-blocks"},
+		{full, "GET", mac, nil, 200,
+			"device-number\ninterface-id\nipv4-associations/\nipv6s\nlocal-hostname\nlocal-ipv4s\nmac\nnetwork-card\nowner-id\npublic-hostname\n" +
+				"public-ipv4s\nsecurity-group-ids\nsecurity-groups\nsubnet-id\nsubnet-ipv4-cidr-block\nsubnet-ipv6-cidr-blocks\nvpc-id\nvpc-ipv4-cidr-block\nvpc-ipv4-cidr-blocks\nvpc-ipv6-cidr-blocks"},
 		{full, "GET", mac + "device-number", nil, 200, "0"},
 		{full, "GET", mac + "interface-id", nil, 200, "eni-1"},
 		{full, "GET", mac + "ipv4-associations/", nil, 200, "203.0.113.5"},
@@ -161,7 +174,8 @@ func TestResponsesMatchEC2(t *testing.T) {
 		{full, "GET", mac + "vpc-ipv4-cidr-blocks", nil, 200, "10.0.0.0/16"},
 		{full, "GET", mac + "vpc-ipv6-cidr-blocks", nil, 200, "fd00::/56"},
 		{full, "GET", "/latest/meta-data/network/interfaces/macs/02:00:00:00:00:02/", nil, 404, "*"},
-		{full, "GET", "/latest/meta-data/placement/", nil, 200, "availability-zone\navailability-zone-id\ngroup-name\nhost-id\npartition-number\nregion"},
+		{full, "GET", "/latest/meta-data/placement/", nil, 200,
+			"availability-zone\navailability-zone-id\ngroup-name\nhost-id\npartition-number\nregion"},
 		{full, "GET", "/latest/meta-data/placement/availability-zone/", nil, 200, "us-east-1a"},
 		{full, "GET", "/latest/meta-data/placement/availability-zone-id", nil, 200, "use1-az1"},
 		{full, "GET", "/latest/meta-data/placement/partition-number", nil, 200, "3"},
@@ -194,10 +208,14 @@ func TestResponsesMatchEC2(t *testing.T) {
 		{full, "GET", "/latest/dynamic/fws/instance-monitoring", nil, 200, "disabled"},
 		{full, "GET", "/latest/dynamic/instance-identity/", nil, 200, "document\npkcs7\nrsa2048\nsignature"},
 		{bare, "GET", "/latest/dynamic/instance-identity/", nil, 200, "document"},
-		{full, "GET", "/latest/dynamic/instance-identity/document", nil, 200, "{\n  \"accountId\" : \"123456789012\",\n  \"architecture\" : \"x86_64\",\n" +
-			"  \"availabilityZone\" : \"us-east-1a\",\n  \"billingProducts\" : null,\n  \"devpayProductCodes\" : null,\n  \"marketplaceProductCodes\" : null,\n" +
-			"  \"imageId\" : \"ami-1\",\n  \"instanceId\" : \"i-0123456789abcdef0\",\n  \"instanceType\" : \"t3.micro\",\n  \"kernelId\" : \"aki-1\",\n" +
-			"  \"pendingTime\" : \"2026-01-02T03:04:05Z\",\n  \"privateIp\" : \"10.0.0.5\",\n  \"ramdiskId\" : \"ari-1\",\n  \"region\" : \"us-east-1\",\n  \"version\" : \"2017-09-30\"\n}"},
+		{full, "GET", "/latest/dynamic/instance-identity/document", nil, 200,
+			"{\n  \"accountId\" : \"123456789012\",\n  \"architecture\" : \"x86_64\",\n" +
+				"  \"availabilityZone\" : \"us-east-1a\",\n  \"billingProducts\" : null,\n  \"devpayProductCodes\" : " +
+				"null,\n  \"marketplaceProductCodes\" : null,\n" +
+				"  \"imageId\" : \"ami-1\",\n  \"instanceId\" : \"i-0123456789abcdef0\",\n  \"instanceType\" : " +
+				"\"t3.micro\",\n  \"kernelId\" : \"aki-1\",\n" +
+				"  \"pendingTime\" : \"2026-01-02T03:04:05Z\",\n  \"privateIp\" : \"10.0.0.5\",\n  \"ramdiskId\" : " +
+				"\"ari-1\",\n  \"region\" : \"us-east-1\",\n  \"version\" : \"2017-09-30\"\n}"},
 		{full, "GET", "/latest/user-data", nil, 200, "#!/bin/sh\x00\xff"},
 		{full, "GET", "/latest/user-data/", nil, 200, "#!/bin/sh\x00\xff"},
 		{full, "GET", "/latest/user-data", h{"Range", "bytes=0-1"}, 200, "#!/bin/sh\x00\xff"},
@@ -211,20 +229,26 @@ func TestResponsesMatchEC2(t *testing.T) {
 		if r.header.Get("Server") != "EC2ws" || r.status == 200 && r.header.Get("Accept-Ranges") != "none" {
 			t.Errorf("%s: headers %v", what, r.header)
 		}
-		if want := map[bool]string{true: "OPTIONS, PUT", false: "OPTIONS, GET, HEAD"}[strings.Contains(test.path, "api/token")]; (r.status == 405 || test.method == "OPTIONS") && r.header.Get("Allow") != want {
+		if want := map[bool]string{true: "OPTIONS, PUT",
+			false: "OPTIONS, GET, HEAD"}[strings.Contains(test.path, "api/token")]; (r.status == 405 ||
+			test.method == "OPTIONS") && r.header.Get("Allow") != want {
 			t.Errorf("%s: Allow is %q", what, r.header.Get("Allow"))
 		}
-		if want := map[int]string{400: "Bad Request", 401: "Unauthorized", 403: "Forbidden", 404: "Not Found"}[r.status]; want != "" && test.method != "HEAD" &&
+		if want := map[int]string{
+			400: "Bad Request", 401: "Unauthorized", 403: "Forbidden", 404: "Not Found",
+		}[r.status]; want != "" && test.method != "HEAD" &&
 			!strings.Contains(r.body, fmt.Sprintf("<h1>%d - %s</h1>", r.status, want)) {
 			t.Errorf("%s: the error is %q", what, r.body)
 		}
-		if given := len(test.headers) > 0 && test.headers[0] == tokenHeader; given && r.status == 200 && r.header.Get(ttlHeader) < "21000" {
+		if given := len(test.headers) > 0 && test.headers[0] == tokenHeader; given && r.status == 200 &&
+			r.header.Get(ttlHeader) < "21000" {
 			t.Errorf("%s: the token holds for %q s", what, r.header.Get(ttlHeader))
 		}
 	}
 	// The plain signature covers the bytes of the document.
 	document := do(t, "GET", at[full]+"/latest/dynamic/instance-identity/document").body
-	signature, err := base64.StdEncoding.DecodeString(do(t, "GET", at[full]+"/latest/dynamic/instance-identity/signature").body)
+	signature, err := base64.StdEncoding.DecodeString(
+		do(t, "GET", at[full]+"/latest/dynamic/instance-identity/signature").body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +274,9 @@ func TestSlowGuestIsServed(t *testing.T) {
 		if k%16 != 0 {
 			continue
 		}
-		for _, part := range []string{"GET /latest/meta-data/inst", "ance-id HTTP/1.1\r\nHost: 169.254.169.254\r\n", "\r\n"} {
+		for _, part := range []string{
+			"GET /latest/meta-data/inst", "ance-id HTTP/1.1\r\nHost: 169.254.169.254\r\n", "\r\n",
+		} {
 			if _, err := c.Write([]byte(part)); err != nil {
 				t.Fatal(err)
 			}
@@ -268,11 +294,15 @@ func TestSlowGuestIsServed(t *testing.T) {
 // instance.
 func FuzzRequest(f *testing.F) {
 	for _, s := range []string{
-		"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "PUT /latest/api/token HTTP/1.0\r\nX-Aws-Ec2-Metadata-Token-Ttl-Seconds: 60\r\n\r\n",
+		"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
+		"PUT /latest/api/token HTTP/1.0\r\nX-Aws-Ec2-Metadata-Token-Ttl-Seconds: 60\r\n\r\n",
 		"GET /latest/meta-data/public-keys/0/openssh-key HTTP/1.1\r\nHost: x\r\nX-Aws-Ec2-Metadata-Token: AAAA\r\n\r\n",
-		"GET http://169.254.169.254/latest/meta-data/tags/instance/Name?a=b#c HTTP/1.1\r\nHost: x\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n",
-		"POST /latest/user-data HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", "CONNECT a:1 HTTP/1.1\r\nHost: x\r\n\r\n",
-		"GET /latest/%2e%2e/%2F/%00/meta-data//network/interfaces/macs HTTP/1.1\r\nHost: x\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+		"GET http://169.254.169.254/latest/meta-data/tags/instance/Name?a=b#c HTTP/1.1\r\nHost: x\r\n\r\n",
+		"OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n",
+		"POST /latest/user-data HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n",
+		"CONNECT a:1 HTTP/1.1\r\nHost: x\r\n\r\n",
+		"GET /latest/%2e%2e/%2F/%00/meta-data//network/interfaces/macs HTTP/1.1\r\nHost: x\r\n\r\n",
+		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 	} {
 		f.Add([]byte(s))
 	}

@@ -46,8 +46,8 @@ type Server struct {
 	http *http.Server
 }
 
-// Limits for requests. The time limits are generous, because a guest on a busy host may be slow. What a guest can use is
-// limited by its number of connections.
+// Limits for requests. The time limits are generous, because a guest on a busy host may be slow. What a guest can use
+// is limited by its number of connections.
 const (
 	maxHeader         = 16 << 10
 	maxPath           = 2 << 10
@@ -60,8 +60,10 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg}
 	s.http = &http.Server{
 		Handler: s, ReadTimeout: connectionTimeout, WriteTimeout: 2 * connectionTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog:    slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ErrorLog: slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(ctx, connKey{}, c)
+		},
 	}
 	// Like EC2, close the connection after each request. So there are no idle connections, and the hop limit of a token
 	// response applies to no other response.

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Tokens are not stored. A token consists of its expiry time, random bytes, and a message authentication code over these
-// and the instance id. So tokens stay valid after a restart if the key is the same, use no memory, and cannot be used by
-// another instance.
+// Tokens are not stored. A token consists of its expiry time, random bytes, and a message authentication code over
+// these and the instance id. So tokens stay valid after a restart if the key is the same, use no memory, and cannot be
+// used by another instance.
 const (
 	maxTTL    = 21600
 	tokenSize = 8 + sha256.Size

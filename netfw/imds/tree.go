@@ -180,8 +180,8 @@ func (i *Instance) interfaces(t tree, m string) {
 	}
 }
 
-// document returns JSON in EC2's layout: one member per line, with a space on both sides of the colon. Some scripts depend
-// on that.
+// document returns JSON in EC2's layout: one member per line, with a space on both sides of the colon. Some scripts
+// depend on that.
 func document(v any) ([]byte, error) {
 	b, err := json.MarshalIndent(v, "", "  ")
 	return nameEnd.ReplaceAll(b, []byte("$1 : ")), err
@@ -212,7 +212,8 @@ func (i *Instance) role(t tree, m string, withToken bool) {
 		c, err := r.Credentials(ctx, withToken)
 		if errors.Is(err, ErrNotTrusted) {
 			return document(struct{ Code, Message, LastUpdated string }{
-				"AssumeRoleUnauthorizedAccess", "EC2 cannot assume the role " + r.Name + ".", time.Now().UTC().Format(timeFormat),
+				"AssumeRoleUnauthorizedAccess", "EC2 cannot assume the role " + r.Name + ".",
+				time.Now().UTC().Format(timeFormat),
 			})
 		}
 		if err != nil {
@@ -226,7 +227,8 @@ func (i *Instance) role(t tree, m string, withToken bool) {
 			SecretAccessKey string
 			Token           string
 			Expiration      string
-		}{"Success", c.LastUpdated.UTC().Format(timeFormat), "AWS-HMAC", c.AccessKeyID, c.SecretAccessKey, c.Token, c.Expiration.UTC().Format(timeFormat)})
+		}{"Success", c.LastUpdated.UTC().Format(timeFormat), "AWS-HMAC", c.AccessKeyID, c.SecretAccessKey, c.Token,
+			c.Expiration.UTC().Format(timeFormat)})
 	}
 }
 
@@ -253,10 +255,10 @@ func (i *Instance) dynamic(t tree, id *Identity) {
 
 // versions returns the versions that the service lists. It accepts any other that looks like a date.
 func versions() []string {
-	return []string{"1.0", "2007-01-19", "2007-03-01", "2007-08-29", "2007-10-10", "2007-12-15", "2008-02-01", "2008-09-01",
-		"2009-04-04", "2011-01-01", "2011-05-01", "2012-01-12", "2014-02-25", "2014-11-05", "2015-10-20", "2016-04-19",
-		"2016-06-30", "2016-09-02", "2018-03-28", "2018-08-17", "2018-09-24", "2019-10-01", "2020-10-27", "2021-01-03",
-		"2021-03-23", "2021-07-15", "2022-09-24", "2024-04-11", "latest"}
+	return []string{"1.0", "2007-01-19", "2007-03-01", "2007-08-29", "2007-10-10", "2007-12-15", "2008-02-01",
+		"2008-09-01", "2009-04-04", "2011-01-01", "2011-05-01", "2012-01-12", "2014-02-25", "2014-11-05", "2015-10-20",
+		"2016-04-19", "2016-06-30", "2016-09-02", "2018-03-28", "2018-08-17", "2018-09-24", "2019-10-01", "2020-10-27",
+		"2021-01-03", "2021-03-23", "2021-07-15", "2022-09-24", "2024-04-11", "latest"}
 }
 
 func isVersion(s string) bool {

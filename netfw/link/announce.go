@@ -46,7 +46,8 @@ type Announcer struct {
 // or else on the link with the index fallback. It does not reply for an address while mayHaveMoved returns true. The
 // caller closes it.
 func NewAnnouncer(ctx context.Context, fallback int, mayHaveMoved MovedFunc) *Announcer {
-	a := &Announcer{fallback: fallback, mayHaveMoved: mayHaveMoved, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{},
+	a := &Announcer{fallback: fallback, mayHaveMoved: mayHaveMoved, clients: map[int]*arp.Client{},
+		held:    map[netip.Addr]*arp.Client{},
 		claimed: map[netip.Addr]time.Time{}}
 	a.done, a.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return a
@@ -149,7 +150,8 @@ func (a *Announcer) announce(addrs []netip.Addr) {
 			if c == nil {
 				continue
 			}
-			if p, err := arp.NewPacket(arp.OperationRequest, c.HardwareAddr(), addr, make(net.HardwareAddr, 6), addr); err == nil {
+			if p, err := arp.NewPacket(arp.OperationRequest, c.HardwareAddr(), addr, make(net.HardwareAddr, 6),
+				addr); err == nil {
 				_ = c.WriteTo(p, all) // a failure is treated like a lost packet
 			}
 		}

@@ -74,7 +74,8 @@ func Track(n *Namespace, all []Connection) error {
 			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, c.Src.Addr(), attrs))
 		}
 		if err == nil || errors.Is(err, unix.ENOENT) {
-			_, err = conn.Execute(ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, c.Src.Addr(), attrs))
+			_, err = conn.Execute(
+				ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, c.Src.Addr(), attrs))
 		}
 		if err != nil && !errors.Is(err, unix.EEXIST) { // a packet came in between
 			return fmt.Errorf("track %s to %s: %w", c.Src, c.Dst, err)

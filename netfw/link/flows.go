@@ -26,8 +26,8 @@ const (
 	filterDst   = 2 // CTA_FILTER_F_CTA_IP_DST
 )
 
-// few is the maximum number of addresses for which the kernel is asked separately. It searches its whole table four times
-// for each address. For a few addresses that is still cheaper than sending the whole table to this process.
+// few is the maximum number of addresses for which the kernel is asked separately. It searches its whole table four
+// times for each address. For a few addresses that is still cheaper than sending the whole table to this process.
 const few = 4
 
 // EndFlowsOf is like EndFlows, but considers only the flows from or to the given addresses. The kernel selects them.
@@ -61,13 +61,15 @@ func ctMessage(kind uint16, flags netlink.HeaderFlags, a netip.Addr, attrs []byt
 		family = unix.AF_INET6
 	}
 	return netlink.Message{
-		Header: netlink.Header{Type: netlink.HeaderType(unix.NFNL_SUBSYS_CTNETLINK<<8 | kind), Flags: netlink.Request | flags},
-		Data:   append([]byte{family, unix.NFNETLINK_V0, 0, 0}, attrs...),
+		Header: netlink.Header{
+			Type: netlink.HeaderType(unix.NFNL_SUBSYS_CTNETLINK<<8 | kind), Flags: netlink.Request | flags,
+		},
+		Data: append([]byte{family, unix.NFNETLINK_V0, 0, 0}, attrs...),
 	}
 }
 
-// endFlows deletes the flows that have the address a in one place: tuple selects the direction, and end the source or the
-// destination.
+// endFlows deletes the flows that have the address a in one place: tuple selects the direction, and end the source or
+// the destination.
 func endFlows(conn *netlink.Conn, a netip.Addr, tuple uint16, end uint32, f func(Flow) bool) error {
 	ae := netlink.NewAttributeEncoder()
 	ae.Nested(tuple, func(ae *netlink.AttributeEncoder) error {
@@ -103,7 +105,8 @@ func endFlows(conn *netlink.Conn, a netip.Addr, tuple uint16, end uint32, f func
 		if !f(flow) {
 			continue
 		}
-		if _, err := conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, a, name)); err != nil && !errors.Is(err, unix.ENOENT) {
+		if _, err := conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, a, name)); err != nil &&
+			!errors.Is(err, unix.ENOENT) {
 			return err
 		}
 	}

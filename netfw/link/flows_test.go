@@ -41,8 +41,12 @@ func track(tb testing.TB, ns *link.Namespace, count int) {
 		src, dst := make(net.IP, 4), net.IP{10, 2, 0, byte(k % 7)}
 		binary.BigEndian.PutUint32(src, 10<<24|1<<16|uint32(k%100))
 		f := &netlink.ConntrackFlow{FamilyType: unix.AF_INET, TimeOut: 600,
-			Forward: netlink.IPTuple{SrcIP: src, DstIP: dst, Protocol: 17, SrcPort: uint16(k), DstPort: uint16(1 + k>>16)},
-			Reverse: netlink.IPTuple{SrcIP: dst, DstIP: src, Protocol: 17, SrcPort: uint16(1 + k>>16), DstPort: uint16(k)}}
+			Forward: netlink.IPTuple{
+				SrcIP: src, DstIP: dst, Protocol: 17, SrcPort: uint16(k), DstPort: uint16(1 + k>>16),
+			},
+			Reverse: netlink.IPTuple{
+				SrcIP: dst, DstIP: src, Protocol: 17, SrcPort: uint16(1 + k>>16), DstPort: uint16(k),
+			}}
 		if err := ns.Handle.ConntrackCreate(netlink.ConntrackTable, unix.AF_INET, f); err != nil {
 			tb.Fatal(err)
 		}
@@ -66,7 +70,9 @@ func sources(tb testing.TB, ns *link.Namespace) (all []string) {
 // full scan.
 func TestEndFlowsOf(t *testing.T) {
 	ns, addr := tracked(t, 1000)
-	for _, a := range []netip.Addr{addr, netip.MustParseAddr("10.2.0.3"), netip.MustParseAddr("10.9.9.9"), netip.MustParseAddr("fd00::1")} {
+	for _, a := range []netip.Addr{
+		addr, netip.MustParseAddr("10.2.0.3"), netip.MustParseAddr("10.9.9.9"), netip.MustParseAddr("fd00::1"),
+	} {
 		before := sources(t, ns)
 		if err := ns.EndFlowsOf([]netip.Addr{a}, func(f link.Flow) bool { return f.Has(a) }); err != nil {
 			t.Fatal(err)
@@ -85,7 +91,8 @@ func TestEndFlowsOf(t *testing.T) {
 	}
 	// Flows of the address stay if the filter does not select them.
 	before := sources(t, ns)
-	if err := ns.EndFlowsOf([]netip.Addr{netip.MustParseAddr("10.1.0.5")}, func(link.Flow) bool { return false }); err != nil {
+	if err := ns.EndFlowsOf([]netip.Addr{netip.MustParseAddr("10.1.0.5")},
+		func(link.Flow) bool { return false }); err != nil {
 		t.Fatal(err)
 	}
 	if after := sources(t, ns); !slices.Equal(before, after) || len(before) == 0 {

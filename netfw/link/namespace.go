@@ -45,7 +45,8 @@ const nsfsMagic = 0x6e736673
 
 func path(name string) string { return filepath.Join(Dir, name) }
 
-// isNamespace reports whether a namespace is mounted on a file in Dir. If not, the file is what an interrupted call left.
+// isNamespace reports whether a namespace is mounted on a file in Dir. If not, the file is what an interrupted call
+// left.
 func isNamespace(name string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(path(name), &st) == nil && st.Type == nsfsMagic
@@ -87,8 +88,8 @@ func makeNamespace(name string) error {
 
 // shareDir makes Dir a shared mount of its own, as "ip netns add" does. Without this, the next program that adds a
 // namespace would bind-mount Dir, with everything in it, onto itself. Each existing namespace would then have a second
-// mount that no path leads to, and its name could not be removed. If Dir is no mount yet but contains namespaces, which an
-// older version made, shareDir changes nothing.
+// mount that no path leads to, and its name could not be removed. If Dir is no mount yet but contains namespaces, which
+// an older version made, shareDir changes nothing.
 func shareDir() error {
 	dir, err := os.Open(Dir)
 	if err != nil {
@@ -167,8 +168,8 @@ func (n *Namespace) Do(f func() error) error {
 	})
 }
 
-// onThread calls f on a new thread. The thread ends afterwards: its goroutine exits while it is locked to the thread, so
-// the runtime does not use the thread again.
+// onThread calls f on a new thread. The thread ends afterwards: its goroutine exits while it is locked to the thread,
+// so the runtime does not use the thread again.
 func onThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -179,10 +180,11 @@ func onThread(f func() error) error {
 }
 
 // RemoveNamespace unmounts a namespace and removes its name. It is no error if there is none. The kernel deletes the
-// namespace once no process or socket uses it. If the namespace has a second mount that no path leads to, its name stays
-// as an empty file, which Namespaces ignores and EnsureNamespace uses again.
+// namespace once no process or socket uses it. If the namespace has a second mount that no path leads to, its name
+// stays as an empty file, which Namespaces ignores and EnsureNamespace uses again.
 func RemoveNamespace(name string) error {
-	if err := unix.Unmount(path(name), unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
+	if err := unix.Unmount(path(name), unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) &&
+		!errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("unmount namespace %s: %w", name, err)
 	}
 	err := os.Remove(path(name))

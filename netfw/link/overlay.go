@@ -29,8 +29,8 @@ type Underlay struct {
 	MTU  int        // of the packets inside
 }
 
-// Overlay is a VXLAN device that neither learns nor floods: it carries only packets to the addresses that Route was given.
-// It is not safe for concurrent use.
+// Overlay is a VXLAN device that neither learns nor floods: it carries only packets to the addresses that Route was
+// given. It is not safe for concurrent use.
 type Overlay struct {
 	handle *netlink.Handle
 	index  int
@@ -78,8 +78,8 @@ func EnsureOverlay(n *Namespace, name, alias string, vni int, u Underlay) (*Over
 	return o, nil
 }
 
-// EnsureTunnel brings up a link in the namespace of the process, and routes all packets for a UDP port to it. The routing
-// table has the number of the port.
+// EnsureTunnel brings up a link in the namespace of the process, and routes all packets for a UDP port to it. The
+// routing table has the number of the port.
 func EnsureTunnel(name, alias string, port uint16) error {
 	l, err := netlink.LinkByName(name)
 	if err != nil {
@@ -143,7 +143,8 @@ func (o *Overlay) read() error {
 			o.neighbours[fromIP(e.IP)] = netip.AddrFrom4([4]byte(e.HardwareAddr[2:]))
 		}
 	}
-	routes, err := o.handle.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: o.index, Protocol: protocol},
+	routes, err := o.handle.RouteListFiltered(netlink.FAMILY_ALL,
+		&netlink.Route{LinkIndex: o.index, Protocol: protocol},
 		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
 	for _, r := range routes {
 		o.routes[fromIP(r.Dst.IP)] = true
@@ -151,8 +152,8 @@ func (o *Overlay) read() error {
 	return err
 }
 
-// Route sends the packets for each address in want to its host, and no others. It changes only what differs: one neighbour
-// entry for an address that moves from one host to another.
+// Route sends the packets for each address in want to its host, and no others. It changes only what differs: one
+// neighbour entry for an address that moves from one host to another.
 func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 	used := make(map[netip.Addr]bool, len(o.hosts))
 	for a, host := range want {
@@ -164,8 +165,12 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 	unused := func(a netip.Addr) bool { return !want[a].IsValid() }
 	return errors.Join(
 		prune(o.routes, unused, func(a netip.Addr) error { return o.handle.RouteDel(o.route(a)) }),
-		prune(o.neighbours, unused, func(a netip.Addr) error { return o.handle.NeighDel(o.neighbor(a, o.neighbours[a])) }),
-		prune(o.hosts, func(h netip.Addr) bool { return !used[h] }, func(h netip.Addr) error { return o.handle.NeighDel(o.forwarding(h)) }))
+		prune(o.neighbours, unused, func(a netip.Addr) error {
+			return o.handle.NeighDel(o.neighbor(a, o.neighbours[a]))
+		}),
+		prune(o.hosts, func(h netip.Addr) bool { return !used[h] }, func(h netip.Addr) error {
+			return o.handle.NeighDel(o.forwarding(h))
+		}))
 }
 
 func (o *Overlay) add(a, host netip.Addr) error {
@@ -206,7 +211,10 @@ func prune[V any](have map[netip.Addr]V, unused func(netip.Addr) bool, remove fu
 
 // route has no gateway, because the address of a host may also be one of the network.
 func (o *Overlay) route(a netip.Addr) *netlink.Route {
-	return &netlink.Route{LinkIndex: o.index, Dst: bits(a), Src: ip(o.source), Protocol: protocol, Scope: scopeOf(a), Priority: overlayMetric}
+	return &netlink.Route{
+		LinkIndex: o.index, Dst: bits(a), Src: ip(o.source), Protocol: protocol, Scope: scopeOf(a),
+		Priority: overlayMetric,
+	}
 }
 
 func (o *Overlay) neighbor(a, host netip.Addr) *netlink.Neigh {

@@ -14,7 +14,8 @@ const protocol = 0xae
 
 // ensureRoutes changes the routes of a link to those in want. It ignores routes that this package did not make.
 func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
-	have, err := h.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: index, Protocol: protocol}, netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
+	have, err := h.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: index, Protocol: protocol},
+		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
 	if err != nil {
 		return err
 	}
@@ -127,7 +128,8 @@ func (n *Namespace) EnsureLocal(addrs []netip.Addr) error {
 // EnsureBlackholes adds blackhole routes for the blocks of the network. They apply to addresses without a more specific
 // route, whose packets must not leave by the uplink.
 func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
-	have, err := n.Handle.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Protocol: protocol, Type: unix.RTN_BLACKHOLE}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
+	have, err := n.Handle.RouteListFiltered(netlink.FAMILY_ALL,
+		&netlink.Route{Protocol: protocol, Type: unix.RTN_BLACKHOLE}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
 	if err != nil {
 		return err
 	}
@@ -161,8 +163,8 @@ func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
 	return nil
 }
 
-// Flow is a tracked connection: the source and destination of its first packet, and those of the replies. They differ if
-// addresses are translated.
+// Flow is a tracked connection: the source and destination of its first packet, and those of the replies. They differ
+// if addresses are translated.
 type Flow struct{ Src, Dst, ReplySrc, ReplyDst netip.Addr }
 
 // Has reports whether an address is one of the ends of the flow, before or after translation.
@@ -174,7 +176,8 @@ func (f Flow) Has(a netip.Addr) bool {
 func (n *Namespace) EndFlows(f func(Flow) bool) error {
 	var errs []error
 	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-		if _, err := n.Handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, flowFilter(f)); err != nil && !errors.Is(err, unix.ENOENT) {
+		if _, err := n.Handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, flowFilter(f)); err != nil &&
+			!errors.Is(err, unix.ENOENT) {
 			errs = append(errs, fmt.Errorf("end flows: %w", err))
 		}
 	}

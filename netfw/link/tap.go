@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RouterMAC is the router's MAC address on every tap. It is the same on all hosts, so that a guest's ARP cache stays valid
-// if the guest moves.
+// RouterMAC is the router's MAC address on every tap. It is the same on all hosts, so that a guest's ARP cache stays
+// valid if the guest moves.
 var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 
 // linkLocalRouter is the router's IPv6 address on every tap.
@@ -115,8 +115,8 @@ type Host struct {
 	Gateway netip.Addr // source address of packets from the router itself; may be zero
 }
 
-// EnsureTap configures a tap in the namespace and brings it up. The tap gets the router's MAC, and a permanent neighbour
-// entry and a route for each of the given addresses. Other entries and routes are removed.
+// EnsureTap configures a tap in the namespace and brings it up. The tap gets the router's MAC, and a permanent
+// neighbour entry and a route for each of the given addresses. Other entries and routes are removed.
 func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Host, mtu int) error {
 	name := l.Attrs().Name
 	if string(l.Attrs().HardwareAddr) != string(RouterMAC[:]) {
@@ -210,7 +210,10 @@ func bits(a netip.Addr) *net.IPNet {
 func (n *Namespace) ensureHostRoutes(l netlink.Link, hosts []Host) error {
 	want := make([]netlink.Route, 0, len(hosts))
 	for _, h := range hosts {
-		want = append(want, netlink.Route{LinkIndex: l.Attrs().Index, Dst: bits(h.Addr), Src: ip(h.Gateway), Protocol: protocol, Scope: scopeOf(h.Addr)})
+		want = append(want, netlink.Route{
+			LinkIndex: l.Attrs().Index, Dst: bits(h.Addr), Src: ip(h.Gateway), Protocol: protocol,
+			Scope: scopeOf(h.Addr),
+		})
 	}
 	return ensureRoutes(n.Handle, l.Attrs().Index, want)
 }

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addresses that the two ends of an uplink use as the next hop. Neither end has them: they only select neighbour entries.
+// Addresses that the two ends of an uplink use as the next hop. Neither end has them: they only select neighbour
+// entries.
 var (
 	hostEnd  = netip.AddrFrom4([4]byte{169, 254, 1, 1})
 	innerEnd = netip.AddrFrom4([4]byte{169, 254, 1, 2})
@@ -39,7 +40,9 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
 	if out == nil {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name, attrs.MTU = outer, mtu
-		pair := &netlink.Veth{LinkAttrs: attrs, PeerName: inner, PeerMTU: uint32(mtu), PeerNamespace: netlink.NsFd(n.FD())}
+		pair := &netlink.Veth{
+			LinkAttrs: attrs, PeerName: inner, PeerMTU: uint32(mtu), PeerNamespace: netlink.NsFd(n.FD()),
+		}
 		if err := netlink.LinkAdd(pair); err != nil {
 			return fmt.Errorf("make uplink %s: %w", outer, err)
 		}
@@ -83,7 +86,10 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
 				return fmt.Errorf("bring up %s: %w", end.l.Attrs().Name, err)
 			}
 		}
-		e := &netlink.Neigh{LinkIndex: end.l.Attrs().Index, State: netlink.NUD_PERMANENT, IP: ip(end.peer), HardwareAddr: end.peerLink.Attrs().HardwareAddr}
+		e := &netlink.Neigh{
+			LinkIndex: end.l.Attrs().Index, State: netlink.NUD_PERMANENT, IP: ip(end.peer),
+			HardwareAddr: end.peerLink.Attrs().HardwareAddr,
+		}
 		if err := end.h.NeighSet(e); err != nil {
 			return fmt.Errorf("neighbour of %s: %w", end.l.Attrs().Name, err)
 		}
@@ -102,14 +108,18 @@ func EnsurePublic(outer string, addrs []netip.Addr) error {
 	}
 	want := make([]netlink.Route, 0, len(addrs))
 	for _, a := range addrs {
-		want = append(want, netlink.Route{LinkIndex: l.Attrs().Index, Dst: bits(a), Gw: ip(innerEnd), Flags: int(netlink.FLAG_ONLINK), Protocol: protocol})
+		want = append(want, netlink.Route{
+			LinkIndex: l.Attrs().Index, Dst: bits(a), Gw: ip(innerEnd), Flags: int(netlink.FLAG_ONLINK),
+			Protocol: protocol,
+		})
 	}
 	return ensureRoutes(handle(nil), l.Attrs().Index, want)
 }
 
 // Public returns the addresses in a block that are routed to an uplink, with the name of the uplink.
 func Public(block netip.Prefix) (map[netip.Addr]string, error) {
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: protocol}, netlink.RT_FILTER_PROTOCOL)
+	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: protocol},
+		netlink.RT_FILTER_PROTOCOL)
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +146,8 @@ func Public(block netip.Prefix) (map[netip.Addr]string, error) {
 	return out, nil
 }
 
-// AllowForwarding enables forwarding for packets from the interfaces with the host's default routes, so that replies from
-// outside reach the uplinks.
+// AllowForwarding enables forwarding for packets from the interfaces with the host's default routes, so that replies
+// from outside reach the uplinks.
 func AllowForwarding() error {
 	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet that
-// matches none is dropped.
+// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet
+// that matches none is dropped.
 type ACL struct{ Ingress, Egress []ACLEntry }
 
 // ACLEntry allows or denies the packets of a rule, whose peer must be a block.
@@ -44,14 +44,15 @@ type Subnet struct {
 	Blocks []netip.Prefix
 	Taps   []string
 	ACL    *ACL // nil lets everything pass
-	// Routes apply to the packets that the subnet sends to the uplink. The first match decides; without a match a packet
-	// passes.
+	// Routes apply to the packets that the subnet sends to the uplink. The first match decides; without a match a
+	// packet passes.
 	Routes []Route
 }
 
 func (s Subnet) equal(o Subnet) bool {
 	sameACL := s.ACL == o.ACL ||
-		s.ACL != nil && o.ACL != nil && slices.Equal(s.ACL.Ingress, o.ACL.Ingress) && slices.Equal(s.ACL.Egress, o.ACL.Egress)
+		s.ACL != nil && o.ACL != nil && slices.Equal(s.ACL.Ingress, o.ACL.Ingress) &&
+			slices.Equal(s.ACL.Egress, o.ACL.Egress)
 	return sameACL && s.ID == o.ID && slices.Equal(s.Blocks, o.Blocks) && slices.Equal(s.Taps, o.Taps) &&
 		slices.Equal(s.Routes, o.Routes)
 }
@@ -77,7 +78,9 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 	if len(subnets) == 0 {
 		return u
 	}
-	u.chains = []chain{{object{inet, "acls"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookForward, -20, nftables.ChainPolicyAccept}, []rule{
+	u.chains = []chain{{object{inet, "acls"}, &hook{
+		nftables.ChainTypeFilter, nftables.ChainHookForward, -20, nftables.ChainPolicyAccept,
+	}, []rule{
 		{text: "by the sender's subnet", exprs: match{loadMeta(expr.MetaKeyIIFNAME), verdictOf(aclOut)}},
 		{text: "by the receiver's subnet", exprs: match{loadMeta(expr.MetaKeyOIFNAME), verdictOf(aclIn)}},
 	}}}
@@ -93,10 +96,12 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 			out = append(out, compileEntries(s.Blocks, s.ACL.Egress, false)...)
 			in = compileEntries(s.Blocks, s.ACL.Ingress, true)
 		}
-		u.chains = append(u.chains, chain{object{inet, "o_" + s.ID}, nil, out}, chain{object{inet, "i_" + s.ID}, nil, in})
+		u.chains = append(u.chains, chain{object{inet, "o_" + s.ID}, nil, out},
+			chain{object{inet, "i_" + s.ID}, nil, in})
 		for _, tap := range s.Taps {
 			name := string(ifname(tap))
-			u.elements = append(u.elements, element{object{inet, aclOut}, name, "o_" + s.ID}, element{object{inet, aclIn}, name, "i_" + s.ID})
+			u.elements = append(u.elements, element{object{inet, aclOut}, name, "o_" + s.ID},
+				element{object{inet, aclIn}, name, "i_" + s.ID})
 		}
 	}
 	return u
@@ -108,7 +113,9 @@ func compileRoutes(routes []Route) (rules []rule) {
 		if r.Drop {
 			text, verdict = "blackhole ", match{&expr.Counter{}, drop()}
 		}
-		rules = append(rules, rule{text: text + r.Destination.String(), exprs: join(within(r.Destination, false), verdict)})
+		rules = append(rules, rule{
+			text: text + r.Destination.String(), exprs: join(within(r.Destination, false), verdict),
+		})
 	}
 	return rules
 }

@@ -78,7 +78,8 @@ func (t *Table) batch(changes []change) *batch {
 				b.newSets = append(b.newSets, th.object)
 			}
 		case ofElement:
-			b.element(k, th, vals, wanted, t.mu.uses[kernelObject{ofSet, th.object, ""}]+delta[kernelObject{ofSet, th.object, ""}] > 0)
+			b.element(k, th, vals, wanted,
+				t.mu.uses[kernelObject{ofSet, th.object, ""}]+delta[kernelObject{ofSet, th.object, ""}] > 0)
 		}
 	}
 	order := func(a, b object) int { return cmp.Or(cmp.Compare(a.family, b.family), cmp.Compare(a.name, b.name)) }
@@ -88,8 +89,8 @@ func (t *Table) batch(changes []change) *batch {
 	return b
 }
 
-// element adds the change of one set element to the batch. To change a value, the element is deleted and added again. That
-// is safe, because no packet sees the state in between.
+// element adds the change of one set element to the batch. To change a value, the element is deleted and added again.
+// That is safe, because no packet sees the state in between.
 func (b *batch) element(k *kernelState, th kernelObject, vals map[kernelObject]string, wanted, setWanted bool) {
 	have, has := k.sets[th.object][th.key]
 	val, given := vals[th]
@@ -144,7 +145,8 @@ func (b *batch) send(t *Table) error {
 	for _, c := range b.newChains {
 		nc := ref(c.object)
 		if h := c.hook; h != nil {
-			nc.Type, nc.Hooknum, nc.Priority, nc.Policy = h.kind, h.num, nftables.ChainPriorityRef(nftables.ChainPriority(h.priority)), &h.policy
+			nc.Type, nc.Hooknum, nc.Priority, nc.Policy =
+				h.kind, h.num, nftables.ChainPriorityRef(nftables.ChainPriority(h.priority)), &h.policy
 		}
 		conn.AddChain(nc)
 	}
@@ -154,22 +156,32 @@ func (b *batch) send(t *Table) error {
 		for _, r := range c.rules {
 			for _, sp := range r.sets {
 				ids++
-				s := &nftables.Set{Table: nc.Table, ID: ids, Name: "__set%d", Anonymous: true, Constant: true, Interval: true, KeyType: sp.key}
+				s := &nftables.Set{
+					Table: nc.Table, ID: ids, Name: "__set%d", Anonymous: true, Constant: true, Interval: true,
+					KeyType: sp.key,
+				}
 				if err := conn.AddSet(s, sp.elements()); err != nil {
 					return fmt.Errorf("set of %q: %w", r.text, err)
 				}
 				sp.lookup.SetID, sp.lookup.SetName = s.ID, s.Name
 			}
-			conn.AddRule(&nftables.Rule{Table: nc.Table, Chain: nc, Exprs: r.exprs, UserData: userdata.AppendString(nil, userdata.TypeComment, r.text)})
+			conn.AddRule(&nftables.Rule{
+				Table: nc.Table, Chain: nc, Exprs: r.exprs,
+				UserData: userdata.AppendString(nil, userdata.TypeComment, r.text),
+			})
 		}
 	}
 	for o, elements := range b.delElements {
-		if err := eachSlice(o, elements, func(part []nftables.SetElement) error { return conn.SetDeleteElements(set(o), part) }); err != nil {
+		if err := eachSlice(o, elements, func(part []nftables.SetElement) error {
+			return conn.SetDeleteElements(set(o), part)
+		}); err != nil {
 			return fmt.Errorf("set %s: %w", o.name, err)
 		}
 	}
 	for o, elements := range b.newElements {
-		if err := eachSlice(o, elements, func(part []nftables.SetElement) error { return conn.SetAddElements(set(o), part) }); err != nil {
+		if err := eachSlice(o, elements, func(part []nftables.SetElement) error {
+			return conn.SetAddElements(set(o), part)
+		}); err != nil {
 			return fmt.Errorf("set %s: %w", o.name, err)
 		}
 	}
@@ -254,7 +266,8 @@ func shape(o object) *nftables.Set {
 		s.KeyType = addrType(!strings.HasPrefix(o.name, "m6_"))
 	}
 	if s.KeyType.Name == nftables.TypeIFName.Name {
-		// Interface names are strings in the byte order of the machine. Without this, the tool nft shows them backwards.
+		// Interface names are strings in the byte order of the machine. Without this, the tool nft shows them
+		// backwards.
 		s.KeyByteOrder = binaryutil.NativeEndian
 	}
 	return s
@@ -268,12 +281,13 @@ func concat(types ...nftables.SetDatatype) nftables.SetDatatype {
 	return t
 }
 
-// dial returns the table's connection and keeps it open. Closing a netlink socket makes the kernel wait until objects that
-// the last transaction deleted are unused, which takes longer than the transaction itself.
+// dial returns the table's connection and keeps it open. Closing a netlink socket makes the kernel wait until objects
+// that the last transaction deleted are unused, which takes longer than the transaction itself.
 func (t *Table) dial() (*nftables.Conn, error) {
 	if t.mu.conn == nil {
 		var err error
-		if t.mu.conn, err = nftables.New(nftables.WithNetNSFd(t.ns), nftables.AsLasting(), nftables.WithSockOptions(t.growBuffers)); err != nil {
+		if t.mu.conn, err = nftables.New(nftables.WithNetNSFd(t.ns), nftables.AsLasting(),
+			nftables.WithSockOptions(t.growBuffers)); err != nil {
 			return nil, err
 		}
 	}

@@ -43,12 +43,18 @@ func addr(k int) netip.Addr {
 // firewallWithTaps returns a firewall with many taps. Each tap has its own group with ten rules, and all taps share one
 // more group.
 func firewallWithTaps(taps int) Firewall {
-	f := Firewall{Uplink: true, Metadata: true, Groups: []Group{{ID: "sg-all", Ingress: tenRules(0), Egress: []Rule{{Protocol: Any, CIDR: netip.MustParsePrefix("0.0.0.0/0")}}}}}
+	f := Firewall{
+		Uplink: true, Metadata: true, Groups: []Group{
+			{ID: "sg-all", Ingress: tenRules(0),
+				Egress: []Rule{{Protocol: Any, CIDR: netip.MustParsePrefix("0.0.0.0/0")}}},
+		},
+	}
 	for k := range taps {
 		id := fmt.Sprintf("sg-%d", k)
 		f.Groups = append(f.Groups, Group{ID: id, Ingress: tenRules(k)})
-		f.Taps = append(f.Taps, Tap{Name: fmt.Sprintf("aut%06x", k), MAC: net.HardwareAddr{2, 0, 0, 0, byte(k >> 8), byte(k)},
-			Addrs: []Translation{{IP: addr(k)}}, Groups: []string{"sg-all", id}})
+		f.Taps = append(f.Taps,
+			Tap{Name: fmt.Sprintf("aut%06x", k), MAC: net.HardwareAddr{2, 0, 0, 0, byte(k >> 8), byte(k)},
+				Addrs: []Translation{{IP: addr(k)}}, Groups: []string{"sg-all", id}})
 	}
 	return f
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// desiredObjects are the chains, sets and elements that one unit needs in the kernel. A unit is a tap, a group or the base
-// of the table.
+// desiredObjects are the chains, sets and elements that one unit needs in the kernel. A unit is a tap, a group or the
+// base of the table.
 type desiredObjects struct {
 	chains   []chain
 	sets     []object
@@ -50,8 +50,8 @@ type rule struct {
 	sets  []*spanSet
 }
 
-// element is an element of a set or a map. In a verdict map, the value is the name of the chain to jump to. Several units
-// may want the same element.
+// element is an element of a set or a map. In a verdict map, the value is the name of the chain to jump to. Several
+// units may want the same element.
 type element struct {
 	set object
 	key string
@@ -74,20 +74,21 @@ const (
 	spoofed   = "spoofed"
 	deniedIn  = "denied_in"
 	deniedOut = "denied_out"
-	// Prefixes of the names of maps. There is one map of each kind for the first group of a tap, one for the second, and
-	// so on. The groups of a tap are elements of maps, so they can change without the kernel checking any chain again. The
-	// maps from group numbers to chains are small, because all members of a group share an element.
+	// Prefixes of the names of maps. There is one map of each kind for the first group of a tap, one for the second,
+	// and so on. The groups of a tap are elements of maps, so they can change without the kernel checking any chain
+	// again. The maps from group numbers to chains are small, because all members of a group share an element.
 	groupsOf = "groups_"   // interface -> number of its group
 	outgoing = "outgoing_" // group number -> chain for packets that its members send
 	incoming = "incoming_" // group number -> chain for packets that its members receive
 )
 
 func sets(slots int) []object {
-	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource}, {inet, public},
-		{inet, sourceNAT}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn}, {inet, deniedOut},
-		{inet, aclOut}, {inet, aclIn}}
+	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource},
+		{inet, public}, {inet, sourceNAT}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn},
+		{inet, deniedOut}, {inet, aclOut}, {inet, aclIn}}
 	for k := range slots {
-		all = append(all, object{inet, slotMap(groupsOf, k)}, object{inet, slotMap(outgoing, k)}, object{inet, slotMap(incoming, k)})
+		all = append(all, object{inet, slotMap(groupsOf, k)}, object{inet, slotMap(outgoing, k)},
+			object{inet, slotMap(incoming, k)})
 	}
 	return all
 }
@@ -104,23 +105,28 @@ func slots(taps []Tap) int {
 	return n
 }
 
-// bySlot returns rules that call the chains of an interface's groups, one after the other. The group number is stored in
-// the packet's mark on the way from one map to the other. A shorter form exists, but it can crash the tool nft.
+// bySlot returns rules that call the chains of an interface's groups, one after the other. The group number is stored
+// in the packet's mark on the way from one map to the other. A shorter form exists, but it can crash the tool nft.
 func bySlot(key expr.MetaKey, chains string, slots int) []rule {
 	rules := make([]rule, slots)
 	for k := range rules {
 		rules[k] = rule{text: "by group in @" + slotMap(groupsOf, k) + " and @" + slotMap(chains, k),
-			exprs: match{loadMeta(key), mapped(slotMap(groupsOf, k)), storeMark(), loadMeta(expr.MetaKeyMARK), verdictOf(slotMap(chains, k))}}
+			exprs: match{
+				loadMeta(key), mapped(slotMap(groupsOf, k)), storeMark(), loadMeta(expr.MetaKeyMARK),
+				verdictOf(slotMap(chains, k)),
+			}}
 	}
 	return rules
 }
 
-// bySender returns rules that return if a group of the sender allows a packet. The group's chain says so by clearing the mark,
-// since an accept would skip the groups of the receiver. No group has the number 0.
+// bySender returns rules that return if a group of the sender allows a packet. The group's chain says so by clearing
+// the mark, since an accept would skip the groups of the receiver. No group has the number 0.
 func bySender(slots int) []rule {
 	rules := []rule{{text: "not allowed yet", exprs: setMark(1)}}
 	for _, r := range bySlot(expr.MetaKeyIIFNAME, outgoing, slots) {
-		rules = append(rules, r, rule{text: "allowed", exprs: match{loadMeta(expr.MetaKeyMARK), equal(native32(0)), returnVerdict()}})
+		rules = append(rules, r, rule{
+			text: "allowed", exprs: match{loadMeta(expr.MetaKeyMARK), equal(native32(0)), returnVerdict()},
+		})
 	}
 	return rules
 }
@@ -135,9 +141,9 @@ func join(parts ...match) match {
 
 func one(e expr.Any) match { return match{e} }
 
-// hostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some of these
-// agents hand out credentials, so packets to these addresses must not leave a network. IPv6 packets never leave by the
-// uplink.
+// hostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some
+// of these agents hand out credentials, so packets to these addresses must not leave a network. IPv6 packets never
+// leave by the uplink.
 func hostOnlyBlocks() []netip.Prefix {
 	var all []netip.Prefix
 	for _, p := range []string{
@@ -164,14 +170,18 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	}
 	established := accepts("replies", tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED))
 
-	validMAC := match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: macAddresses}}
+	validMAC := match{
+		loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
+		&expr.Lookup{SourceRegister: reg, SetName: macAddresses},
+	}
 	from := func(set string, v4 bool) match {
 		offset, length := uint32(12), uint32(4)
 		if !v4 {
 			offset, length = 8, 16
 		}
 		return append(family(v4), loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
-			loadTo(regAddr, expr.PayloadBaseNetworkHeader, offset, length), &expr.Lookup{SourceRegister: reg, SetName: set})
+			loadTo(regAddr, expr.PayloadBaseNetworkHeader, offset, length),
+			&expr.Lookup{SourceRegister: reg, SetName: set})
 	}
 	guard := []rule{
 		accepts("bound", from(bound, true)),
@@ -181,11 +191,16 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), validMAC),
 		accepts("link-local ICMP", within(netip.MustParsePrefix("fe80::/10"), true), protocol(ICMPv6), validMAC),
 		accepts("unspecified ICMP", within(netip.MustParsePrefix("::/128"), true), protocol(ICMPv6), validMAC),
-		accepts("any source", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: anySource}}),
+		accepts("any source", match{
+			loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
+			&expr.Lookup{SourceRegister: reg, SetName: anySource},
+		}),
 	}
-	guardARP := []rule{accepts("bound", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
-		loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6), loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
-		&expr.Lookup{SourceRegister: reg, SetName: bound}})}
+	guardARP := []rule{accepts("bound",
+		match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
+			loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6),
+			loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
+			&expr.Lookup{SourceRegister: reg, SetName: bound}})}
 	out := append(bySender(slots), counted(expr.MetaKeyIIFNAME, deniedOut))
 	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
 		verdict("the sender first", &expr.Verdict{Kind: expr.VerdictJump, Chain: "sender"})},
@@ -194,7 +209,8 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	if f.Overlay {
 		// Each host applies the groups of its own guests, and forwards nothing for other hosts.
 		out = append(out, verdict("from another host", returnVerdict(), iif(Overlay)))
-		in = append(in, drops("from another host, to no guest", iif(Overlay)), accepts("to another host", oif(Overlay), iifNot(Uplink)))
+		in = append(in, drops("from another host, to no guest", iif(Overlay)),
+			accepts("to another host", oif(Overlay), iifNot(Uplink)))
 		local = append(local, drops("from another host", iif(Overlay)))
 	}
 	if f.Uplink {
@@ -225,14 +241,19 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		accepts("neighbour solicitation", ipv6(), icmp(ICMPv6, 135, Any)),
 		accepts("neighbour advertisement", ipv6(), icmp(ICMPv6, 136, Any)))
 	if f.Metadata {
-		local = append(local, accepts("metadata, bound", from(bound, true), within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))
+		local = append(local, accepts("metadata, bound", from(bound, true),
+			within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))
 	}
-	base := func(fam nftables.TableFamily, name string, kind nftables.ChainType, num *nftables.ChainHook, prio int32, policy nftables.ChainPolicy, rules []rule) chain {
+	base := func(
+		fam nftables.TableFamily, name string, kind nftables.ChainType, num *nftables.ChainHook, prio int32,
+		policy nftables.ChainPolicy, rules []rule,
+	) chain {
 		return chain{object{fam, name}, &hook{kind, num, prio, policy}, rules}
 	}
 	u := desiredObjects{chains: []chain{
 		{object{inet, format}, nil, nil},
-		base(inet, "guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept, guard),
+		base(inet, "guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept,
+			guard),
 		base(arp, "guard", nftables.ChainTypeFilter, nftables.ChainHookRef(0), 0, nftables.ChainPolicyDrop, guardARP),
 		{object{inet, "sender"}, nil, append(out, drops("all else"))},
 		base(inet, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, in),
@@ -244,10 +265,18 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	}
 	if f.Uplink {
 		u.chains = append(u.chains,
-			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100, nftables.ChainPolicyAccept, []rule{
-				{text: "to the private address", exprs: join(iif(Uplink), ipv4(), match{loadAddr(true, false), mapped(public), nat(expr.NATTypeDestNAT)})}}),
-			base(inet, "to_outside", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept, []rule{
-				{text: "as the public address", exprs: join(oif(Uplink), ipv4(), match{loadAddr(true, true), mapped(sourceNAT), nat(expr.NATTypeSourceNAT)})}}))
+			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100,
+				nftables.ChainPolicyAccept, []rule{
+					{text: "to the private address",
+						exprs: join(iif(Uplink), ipv4(), match{
+							loadAddr(true, false), mapped(public), nat(expr.NATTypeDestNAT),
+						})}}),
+			base(inet, "to_outside", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100,
+				nftables.ChainPolicyAccept, []rule{
+					{text: "as the public address",
+						exprs: join(oif(Uplink), ipv4(), match{
+							loadAddr(true, true), mapped(sourceNAT), nat(expr.NATTypeSourceNAT),
+						})}}))
 	}
 	for _, a := range f.DNS {
 		if a.Is4() {
@@ -257,8 +286,8 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	return u
 }
 
-// compileTap returns what one guest's interface needs: elements with its name, groups, MAC and addresses, for the sets and
-// maps that the base uses.
+// compileTap returns what one guest's interface needs: elements with its name, groups, MAC and addresses, for the sets
+// and maps that the base uses.
 func compileTap(t Tap, n numbers) desiredObjects {
 	name, mac := string(ifname(t.Name)), padded(t.MAC)
 	var u desiredObjects

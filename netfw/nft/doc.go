@@ -14,8 +14,8 @@
 //
 // # What it needs
 //
-// A file descriptor of the namespace, and CAP_NET_ADMIN there. A Table is safe for concurrent use. It keeps a socket open,
-// but closes it after a failed transaction, so that nothing of that transaction remains.
+// A file descriptor of the namespace, and CAP_NET_ADMIN there. A Table is safe for concurrent use. It keeps a socket
+// open, but closes it after a failed transaction, so that nothing of that transaction remains.
 //
 // # What it may not know
 //

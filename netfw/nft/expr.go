@@ -12,8 +12,8 @@ import (
 // match is a list of expressions that must all be true.
 type match = []expr.Any
 
-// Registers. A lookup can compare several fields at once, which must be in consecutive registers: the interface name takes
-// four 32-bit registers, the MAC two, and the address follows.
+// Registers. A lookup can compare several fields at once, which must be in consecutive registers: the interface name
+// takes four 32-bit registers, the MAC two, and the address follows.
 const (
 	reg     = 1
 	regMAC  = unix.NFT_REG32_00 + 4
@@ -26,8 +26,8 @@ func differs(data []byte) expr.Any { return &expr.Cmp{Op: expr.CmpOpNeq, Registe
 
 func loadMeta(key expr.MetaKey) expr.Any { return &expr.Meta{Key: key, Register: reg} }
 
-// storeMark returns an expression that copies register 1 to the packet's mark. The packet keeps the mark until it leaves
-// the namespace.
+// storeMark returns an expression that copies register 1 to the packet's mark. The packet keeps the mark until it
+// leaves the namespace.
 func storeMark() expr.Any {
 	return &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg}
 }
@@ -102,7 +102,9 @@ func within(p netip.Prefix, source bool) match {
 	}
 	mask := net.CIDRMask(p.Bits(), len(addr)*8)
 	return append(m, loadAddr(v4, source),
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: uint32(len(addr)), Mask: mask, Xor: make([]byte, len(addr))},
+		&expr.Bitwise{
+			SourceRegister: reg, DestRegister: reg, Len: uint32(len(addr)), Mask: mask, Xor: make([]byte, len(addr)),
+		},
 		equal(addr))
 }
 
@@ -155,8 +157,8 @@ func verdictOf(set string) expr.Any {
 	return &expr.Lookup{SourceRegister: reg, SetName: set, IsDestRegSet: true, DestRegister: unix.NFT_REG_VERDICT}
 }
 
-// mapped returns an expression that replaces register 1 with its value in a map. If there is no element, the rule does not
-// match.
+// mapped returns an expression that replaces register 1 with its value in a map. If there is no element, the rule does
+// not match.
 func mapped(set string) expr.Any {
 	return &expr.Lookup{SourceRegister: reg, SetName: set, IsDestRegSet: true, DestRegister: reg}
 }

@@ -24,13 +24,13 @@ const (
 	ICMPv6 = 58
 )
 
-// Rule allows packets of one protocol from or to one peer: the source for an ingress rule, the destination for an egress
-// rule.
+// Rule allows packets of one protocol from or to one peer: the source for an ingress rule, the destination for an
+// egress rule.
 type Rule struct {
 	// Protocol is the number in the IP header, or Any.
 	Protocol int
-	// From and To are the range of destination ports for TCP and UDP. For ICMP and ICMPv6 they are the type and the code,
-	// or Any. For other protocols they are ignored.
+	// From and To are the range of destination ports for TCP and UDP. For ICMP and ICMPv6 they are the type and the
+	// code, or Any. For other protocols they are ignored.
 	From, To int
 	// CIDR is the peer's block. 0.0.0.0/0 means all IPv4 addresses and no IPv6 address. It is not set if Group is.
 	CIDR netip.Prefix
@@ -101,7 +101,8 @@ func (t *Tap) clone() Tap {
 }
 
 func (g *Group) equal(o *Group) bool {
-	return g.ID == o.ID && slices.Equal(g.Ingress, o.Ingress) && slices.Equal(g.Egress, o.Egress) && slices.Equal(g.Remote, o.Remote)
+	return g.ID == o.ID && slices.Equal(g.Ingress, o.Ingress) && slices.Equal(g.Egress, o.Egress) &&
+		slices.Equal(g.Remote, o.Remote)
 }
 
 func (g *Group) clone() Group {
@@ -169,7 +170,8 @@ func (t *Tap) validate() error {
 		}
 		for _, out := range []netip.Addr{a.Public, a.Source} {
 			if out.IsValid() && (!out.Is4() || !a.IP.Is4()) {
-				return fmt.Errorf("%w: tap %s translates %s to %s; only IPv4 is translated", ErrInvalid, t.Name, a.IP, out)
+				return fmt.Errorf("%w: tap %s translates %s to %s; only IPv4 is translated", ErrInvalid, t.Name, a.IP,
+					out)
 			}
 		}
 	}

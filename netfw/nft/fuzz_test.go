@@ -29,10 +29,15 @@ func FuzzMerge(f *testing.F) {
 			if from > to {
 				from, to = to, from
 			}
-			rules = append(rules, Rule{Protocol: TCP, From: from, To: to, CIDR: netip.PrefixFrom(netip.AddrFrom4([4]byte(b[4:8])), int(b[8])%33)})
+			rules = append(rules, Rule{
+				Protocol: TCP, From: from, To: to,
+				CIDR: netip.PrefixFrom(netip.AddrFrom4([4]byte(b[4:8])), int(b[8])%33),
+			})
 		}
 		a := netip.AddrFrom4([4]byte{byte(peer >> 24), byte(peer >> 16), byte(peer >> 8), byte(peer)})
-		want := slices.ContainsFunc(rules, func(r Rule) bool { return r.From <= int(port) && int(port) <= r.To && r.CIDR.Masked().Contains(a) })
+		want := slices.ContainsFunc(rules, func(r Rule) bool {
+			return r.From <= int(port) && int(port) <= r.To && r.CIDR.Masked().Contains(a)
+		})
 		key := string([]byte{byte(port >> 8), byte(port)})
 		got := false
 		for _, r := range compileRules(rules, true) {

@@ -66,8 +66,8 @@ type spanSet struct {
 	lookup *expr.Lookup // gets the set's id when the transaction is sent
 }
 
-// elements returns the spans as the kernel expects them: an element for the beginning of each, and one for the first value
-// after it.
+// elements returns the spans as the kernel expects them: an element for the beginning of each, and one for the first
+// value after it.
 func (s *spanSet) elements() []nftables.SetElement {
 	var out []nftables.SetElement
 	if first := s.spans[0].from; !allBytes(first, 0) {
@@ -93,8 +93,8 @@ type service struct {
 	text     string
 }
 
-// services returns the services of the rules for one peer. The ports of all TCP rules become one service, and so do those
-// of all UDP rules.
+// services returns the services of the rules for one peer. The ports of all TCP rules become one service, and so do
+// those of all UDP rules.
 func services(rules []Rule) []service {
 	var out []service
 	spans := map[int][]span{}
@@ -110,7 +110,10 @@ func services(rules []Rule) []service {
 		case TCP, UDP:
 			spans[r.Protocol] = append(spans[r.Protocol], ports(r.From, r.To))
 		case ICMP, ICMPv6:
-			add(service{r.Protocol, r.From, r.To, nil, fmt.Sprintf("%s %d/%d", map[int]string{ICMP: "icmp", ICMPv6: "icmpv6"}[r.Protocol], r.From, r.To)})
+			add(service{
+				r.Protocol, r.From, r.To, nil,
+				fmt.Sprintf("%s %d/%d", map[int]string{ICMP: "icmp", ICMPv6: "icmpv6"}[r.Protocol], r.From, r.To),
+			})
 		case Any:
 			add(service{Any, 0, 0, nil, "all"})
 		default:
@@ -138,9 +141,9 @@ func portText(s span) string {
 	return fmt.Sprintf("%d-%d", from, to)
 }
 
-// compileRules converts the rules of a group to as few nftables rules as possible: one for each service with all address
-// blocks that may use it, and one for each combination of service and peer group. Few rules matter, because the kernel
-// checks all of them again whenever a chain changes.
+// compileRules converts the rules of a group to as few nftables rules as possible: one for each service with all
+// address blocks that may use it, and one for each combination of service and peer group. Few rules matter, because the
+// kernel checks all of them again whenever a chain changes.
 func compileRules(rules []Rule, ingress bool) []rule {
 	byPeer := map[netip.Prefix][]Rule{}
 	byGroup := map[string][]Rule{}
@@ -246,7 +249,8 @@ func (r *rule) within(loaded expr.Any, key nftables.SetDatatype, spans []span) {
 		case s.from == s.to:
 			r.match(loaded, equal([]byte(s.from)))
 		default:
-			r.match(loaded, &expr.Cmp{Op: expr.CmpOpGte, Register: reg, Data: []byte(s.from)}, &expr.Cmp{Op: expr.CmpOpLte, Register: reg, Data: []byte(s.to)})
+			r.match(loaded, &expr.Cmp{Op: expr.CmpOpGte, Register: reg, Data: []byte(s.from)},
+				&expr.Cmp{Op: expr.CmpOpLte, Register: reg, Data: []byte(s.to)})
 		}
 		return
 	}

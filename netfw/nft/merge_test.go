@@ -10,7 +10,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// allows evaluates a rule for TCP from an address to a port, as the kernel would: the register holds what was loaded last.
+// allows evaluates a rule for TCP from an address to a port, as the kernel would: the register holds what was loaded
+// last.
 func allows(t *testing.T, r rule, addr, port string) bool {
 	t.Helper()
 	var loaded []byte
@@ -57,12 +58,25 @@ func TestMerge(t *testing.T) {
 		texts []string
 	}{
 		{tenRules(0), []string{"tcp 1000-1009 from 10.0.0.0/8"}},
-		{[]Rule{rule4(TCP, 80, 80, "0.0.0.0/0"), rule4(TCP, 443, 443, "0.0.0.0/0"), rule4(TCP, 80, 80, "0.0.0.0/0")}, []string{"tcp 80,443 from 0.0.0.0/0"}},
-		{[]Rule{rule4(TCP, 22, 22, "10.0.0.0/24"), rule4(TCP, 22, 22, "10.0.1.0/24"), rule4(TCP, 22, 22, "192.0.2.7/32")}, []string{"tcp 22 from 10.0.0.0/23,192.0.2.7/32"}},
-		{[]Rule{rule4(TCP, 22, 22, "10.0.0.0/24"), rule4(TCP, 22, 22, "10.0.1.0/32")}, []string{"tcp 22 from 10.0.0.0-10.0.1.0"}},
-		{[]Rule{rule4(UDP, 0, 65535, "::/0"), rule4(ICMP, 8, -1, "0.0.0.0/0"), rule4(Any, 0, 0, "fd00::/8"), rule4(50, 0, 0, "10.0.0.0/8")},
-			[]string{"all from fd00::/8", "icmp 8/-1 from 0.0.0.0/0", "protocol 50 from 10.0.0.0/8", "udp 0-65535 from ::/0"}},
-		{[]Rule{{Protocol: TCP, From: 1, To: 2, Group: "sg-1"}, {Protocol: TCP, From: 3, To: 4, Group: "sg-1"}}, []string{"tcp 1-4 from @m4_sg-1", "tcp 1-4 from @m6_sg-1"}},
+		{[]Rule{
+			rule4(TCP, 80, 80, "0.0.0.0/0"), rule4(TCP, 443, 443, "0.0.0.0/0"), rule4(TCP, 80, 80, "0.0.0.0/0"),
+		}, []string{"tcp 80,443 from 0.0.0.0/0"}},
+		{[]Rule{
+			rule4(TCP, 22, 22, "10.0.0.0/24"), rule4(TCP, 22, 22, "10.0.1.0/24"), rule4(TCP, 22, 22, "192.0.2.7/32"),
+		}, []string{"tcp 22 from 10.0.0.0/23,192.0.2.7/32"}},
+		{[]Rule{
+			rule4(TCP, 22, 22, "10.0.0.0/24"), rule4(TCP, 22, 22, "10.0.1.0/32"),
+		}, []string{"tcp 22 from 10.0.0.0-10.0.1.0"}},
+		{[]Rule{
+			rule4(UDP, 0, 65535, "::/0"), rule4(ICMP, 8, -1, "0.0.0.0/0"), rule4(Any, 0, 0, "fd00::/8"),
+			rule4(50, 0, 0, "10.0.0.0/8"),
+		},
+			[]string{
+				"all from fd00::/8", "icmp 8/-1 from 0.0.0.0/0", "protocol 50 from 10.0.0.0/8", "udp 0-65535 from ::/0",
+			}},
+		{[]Rule{
+			{Protocol: TCP, From: 1, To: 2, Group: "sg-1"}, {Protocol: TCP, From: 3, To: 4, Group: "sg-1"},
+		}, []string{"tcp 1-4 from @m4_sg-1", "tcp 1-4 from @m6_sg-1"}},
 	} {
 		var got []string
 		for _, r := range compileRules(test.rules, true) {
@@ -82,7 +96,9 @@ func rule4(protocol, from, to int, block string) Rule {
 func tenRules(k int) []Rule {
 	rules := make([]Rule, 0, 10)
 	for r := range 10 {
-		rules = append(rules, Rule{Protocol: TCP, From: 1000 + r, To: 1000 + r + k%100, CIDR: netip.MustParsePrefix("10.0.0.0/8")})
+		rules = append(rules, Rule{
+			Protocol: TCP, From: 1000 + r, To: 1000 + r + k%100, CIDR: netip.MustParsePrefix("10.0.0.0/8"),
+		})
 	}
 	return rules
 }

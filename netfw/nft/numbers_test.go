@@ -97,7 +97,8 @@ func TestRulesOfAnotherFormatAreReplaced(t *testing.T) {
 	mustApply(t, table, f)
 	in := func(args ...string) {
 		t.Helper()
-		if out, err := exec.Command("nsenter", append([]string{"--net=/run/netns/" + ns.Name, "nft"}, args...)...).CombinedOutput(); err != nil {
+		if out, err := exec.Command("nsenter",
+			append([]string{"--net=/run/netns/" + ns.Name, "nft"}, args...)...).CombinedOutput(); err != nil {
 			t.Fatalf("nft %v: %v %s", args, err, out)
 		}
 	}

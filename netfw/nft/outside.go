@@ -48,8 +48,8 @@ func (s Service) String() string {
 	return fmt.Sprintf("%s protocol %d", netip.AddrPortFrom(s.Addr, s.Port), s.Protocol)
 }
 
-// masqueradeMark is the bit in the packet mark that identifies packets from an uplink. The forward hook sets it, because
-// the postrouting hook no longer knows the incoming interface.
+// masqueradeMark is the bit in the packet mark that identifies packets from an uplink. The forward hook sets it,
+// because the postrouting hook no longer knows the incoming interface.
 const masqueradeMark = 0x08000000
 
 // named matches packets whose interface name begins with a prefix.
@@ -74,26 +74,39 @@ func compileOutside(o Outside) desiredObjects {
 		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)
 	}
 	u.chains = append(u.chains, chain{object{inet, format}, nil, nil},
-		chain{object{inet, "guard"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept}, guard},
-		chain{object{inet, "to_host"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, beforeDNAT, nftables.ChainPolicyAccept}, toHost(o)})
+		chain{object{inet, "guard"}, &hook{
+			nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept,
+		}, guard},
+		chain{object{inet, "to_host"}, &hook{
+			nftables.ChainTypeFilter, nftables.ChainHookPrerouting, beforeDNAT, nftables.ChainPolicyAccept,
+		}, toHost(o)})
 	if !o.Masquerade {
 		return u
 	}
 	mark := []expr.Any{
 		loadMeta(expr.MetaKeyMARK),
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(^uint32(masqueradeMark)), Xor: native32(masqueradeMark)},
+		&expr.Bitwise{
+			SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(^uint32(masqueradeMark)),
+			Xor: native32(masqueradeMark),
+		},
 		storeMark(),
 	}
 	marked := match{
 		loadMeta(expr.MetaKeyMARK),
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(masqueradeMark), Xor: make([]byte, 4)},
+		&expr.Bitwise{
+			SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(masqueradeMark), Xor: make([]byte, 4),
+		},
 		differs(make([]byte, 4)),
 	}
 	toUplink := rule{text: "to uplinks " + o.Uplinks, exprs: join(named(expr.MetaKeyOIFNAME, o.Uplinks), one(accept()))}
 	u.chains = append(u.chains,
-		chain{object{inet, "forward"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept}, []rule{
+		chain{object{inet, "forward"}, &hook{
+			nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept,
+		}, []rule{
 			toUplink, {text: "from uplinks " + o.Uplinks, exprs: join(named(expr.MetaKeyIIFNAME, o.Uplinks), mark)}}},
-		chain{object{inet, "leave"}, &hook{nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept}, []rule{
+		chain{object{inet, "leave"}, &hook{
+			nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept,
+		}, []rule{
 			toUplink, {text: "masquerade", exprs: join(ipv4(), marked, one(&expr.Masq{}))}}})
 	return u
 }
@@ -102,11 +115,13 @@ func compileOutside(o Outside) desiredObjects {
 // the host forwards to one of its containers are still seen as packets to a port of the host.
 const beforeDNAT = -150
 
-// toHost returns rules that drop packets from the uplinks to addresses of the host itself, except replies and packets to
-// the services. They do not affect other packets. The host's own firewall may still drop what they accept.
+// toHost returns rules that drop packets from the uplinks to addresses of the host itself, except replies and packets
+// to the services. They do not affect other packets. The host's own firewall may still drop what they accept.
 func toHost(o Outside) []rule {
 	rules := []rule{
-		{text: "not from uplinks " + o.Uplinks, exprs: match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept()}},
+		{text: "not from uplinks " + o.Uplinks, exprs: match{
+			loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept(),
+		}},
 		{text: "replies", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
 	}
 	if o.Cluster != nil {

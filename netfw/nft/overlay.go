@@ -31,7 +31,8 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 	for _, peer := range want {
 		key := "peer " + peer.MAC.String()
 		wanted[key] = true
-		if previous, ok := t.mu.peers[key]; ok && previous.AnySource == peer.AnySource && slices.Equal(previous.Addrs, peer.Addrs) {
+		if previous, ok := t.mu.peers[key]; ok && previous.AnySource == peer.AnySource &&
+			slices.Equal(previous.Addrs, peer.Addrs) {
 			continue
 		}
 		peer.Addrs = slices.Clone(peer.Addrs)
@@ -87,40 +88,54 @@ const innerSourceMAC = 8 + 8 + 6
 // packets inside are tracked by their network.
 func (c *Cluster) compile() desiredObjects {
 	u := desiredObjects{sets: []object{{inet, hosts}, {inet, hostMACs}}, chains: []chain{
-		{object{inet, "to_hosts"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookOutput, -300, nftables.ChainPolicyAccept}, []rule{
-			{text: fmt.Sprintf("VXLAN at %d is not tracked", c.Port), exprs: join(toPort(UDP, c.Port), one(&expr.Notrack{}))}}}}}
+		{object{inet, "to_hosts"}, &hook{
+			nftables.ChainTypeFilter, nftables.ChainHookOutput, -300, nftables.ChainPolicyAccept,
+		}, []rule{
+			{text: fmt.Sprintf("VXLAN at %d is not tracked", c.Port),
+				exprs: join(toPort(UDP, c.Port), one(&expr.Notrack{}))}}}}}
 	if c.Tunnel != "" { // even if the routes change
-		u.chains[0].rules = append(u.chains[0].rules, rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
-			exprs: join(toPort(UDP, c.Port), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(c.Tunnel)), drop()})})
+		u.chains[0].rules = append(u.chains[0].rules,
+			rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
+				exprs: join(toPort(UDP, c.Port), match{
+					loadMeta(expr.MetaKeyOIFNAME), differs(ifname(c.Tunnel)), drop(),
+				})})
 	}
 	for _, a := range c.Closed {
 		u.elements = append(u.elements, element{object{inet, hosts}, string(a.AsSlice()), ""})
 	}
 	for a, mac := range c.Hosts {
 		addr := string(a.AsSlice())
-		u.elements = append(u.elements, element{object{inet, hosts}, addr, ""}, element{object{inet, hostMACs}, addr + padded(mac), ""})
+		u.elements = append(u.elements, element{object{inet, hosts}, addr, ""},
+			element{object{inet, hostMACs}, addr + padded(mac), ""})
 	}
 	return u
 }
 
 // guard returns rules that let a VXLAN packet in only from a host, and only with that host's MAC inside.
 func (c *Cluster) guard(taps, uplinks string) []rule {
-	by, way := match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(taps)), differs([]byte(uplinks))}, "not by "+taps+" or "+uplinks
+	by, way := match{
+		loadMeta(expr.MetaKeyIIFNAME), differs([]byte(taps)), differs([]byte(uplinks)),
+	}, "not by "+taps+" or "+uplinks
 	if c.Tunnel != "" {
 		by, way = iif(c.Tunnel), "by "+c.Tunnel
 	}
 	return []rule{
-		{text: fmt.Sprintf("VXLAN at %d from @%s, %s", c.Port, hostMACs, way), exprs: join(toPort(UDP, c.Port), by, ipv4(), match{
-			loadAddr(true, true), loadTo(unix.NFT_REG32_01, expr.PayloadBaseTransportHeader, innerSourceMAC, 6),
-			&expr.Lookup{SourceRegister: reg, SetName: hostMACs}, &expr.Notrack{}, accept()})},
-		{text: fmt.Sprintf("forged VXLAN at %d", c.Port), exprs: join(toPort(UDP, c.Port), toThisHost(), match{&expr.Counter{}, drop()})},
+		{text: fmt.Sprintf("VXLAN at %d from @%s, %s", c.Port, hostMACs, way),
+			exprs: join(toPort(UDP, c.Port), by, ipv4(), match{
+				loadAddr(true, true), loadTo(unix.NFT_REG32_01, expr.PayloadBaseTransportHeader, innerSourceMAC, 6),
+				&expr.Lookup{SourceRegister: reg, SetName: hostMACs}, &expr.Notrack{}, accept()})},
+		{text: fmt.Sprintf("forged VXLAN at %d", c.Port),
+			exprs: join(toPort(UDP, c.Port), toThisHost(), match{&expr.Counter{}, drop()})},
 	}
 }
 
 // toHosts returns rules for packets from the uplinks. A service at the cluster address of one host is open at those of
-// all. Masquerading would give a guest's VXLAN packet the address of its host, so none leaves, whatever its destination.
+// all. Masquerading would give a guest's VXLAN packet the address of its host, so none leaves, whatever its
+// destination.
 func (c *Cluster) toHosts(services []Service) []rule {
-	rules := []rule{{text: fmt.Sprintf("VXLAN of a guest at %d", c.Port), exprs: join(toPort(UDP, c.Port), one(drop()))}}
+	rules := []rule{
+		{text: fmt.Sprintf("VXLAN of a guest at %d", c.Port), exprs: join(toPort(UDP, c.Port), one(drop()))},
+	}
 	for _, s := range services {
 		if s.Addr != c.Self && c.Hosts[s.Addr] == nil {
 			continue

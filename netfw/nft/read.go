@@ -103,9 +103,12 @@ func (m *kernelState) numbers() numbers {
 	return n
 }
 
-// readRules reads the comments of all rules of the table with one request. The library needs one request for each chain.
+// readRules reads the comments of all rules of the table with one request. The library needs one request for each
+// chain.
 func (t *Table) readRules(fam nftables.TableFamily, into map[object][]string) error {
-	attrs, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_RULE_TABLE, Data: append([]byte(t.name), 0)}})
+	attrs, err := netlink.MarshalAttributes([]netlink.Attribute{
+		{Type: unix.NFTA_RULE_TABLE, Data: append([]byte(t.name), 0)},
+	})
 	if err != nil {
 		return err
 	}
@@ -152,8 +155,8 @@ func parseRule(data []byte) (chain, text string, err error) {
 	return chain, text, ad.Err()
 }
 
-// comment returns the comment in a rule's user data, which consists of records with a type, a length and that many bytes.
-// The library's own function does not check the lengths.
+// comment returns the comment in a rule's user data, which consists of records with a type, a length and that many
+// bytes. The library's own function does not check the lengths.
 func comment(b []byte) string {
 	for len(b) >= 2 {
 		typ, n := b[0], int(b[1])
@@ -191,7 +194,9 @@ func (t *Table) Drops() (map[string]Drops, error) {
 		if err != nil {
 			return nil, err
 		}
-		elements, err := conn.GetSetElements(&nftables.Set{Table: &nftables.Table{Family: c.family, Name: t.name}, Name: c.name})
+		elements, err := conn.GetSetElements(&nftables.Set{
+			Table: &nftables.Table{Family: c.family, Name: t.name}, Name: c.name,
+		})
 		if err != nil {
 			t.closeConn()
 			return nil, fmt.Errorf("read counters of %s: %w", c.name, err)

@@ -17,7 +17,8 @@ import (
 //	subnet block=PREFIX         lines of "allow|deny in|out RULE" and "route|blackhole PREFIX"
 //	base [uplink] [overlay] [metadata] [block=PREFIX]
 //
-// A RULE is "PROTOCOL FROM TO PEER": a protocol is a name or a number, "any" means Any, and a peer is a prefix or a group.
+// A RULE is "PROTOCOL FROM TO PEER": a protocol is a name or a number, "any" means Any, and a peer is a prefix or a
+// group.
 func TestRulesCompile(t *testing.T) {
 	datadriven.Walk(t, "testdata/rules", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -42,7 +43,10 @@ func TestRulesCompile(t *testing.T) {
 					compiled = compileACLs([]Subnet{s})
 				}
 			case "base":
-				f := Firewall{Uplink: d.HasArg("uplink"), Overlay: d.HasArg("overlay"), Metadata: d.HasArg("metadata"), Blocks: blocks}
+				f := Firewall{
+					Uplink: d.HasArg("uplink"), Overlay: d.HasArg("overlay"), Metadata: d.HasArg("metadata"),
+					Blocks: blocks,
+				}
 				compiled = compileBase(f, 1)
 			default:
 				d.Fatalf(t, "unknown command %q", d.Cmd)
@@ -72,7 +76,9 @@ func scanSubnet(input string) Subnet {
 	for line := range strings.Lines(input) {
 		words := strings.Fields(line)
 		if words[0] == "route" || words[0] == "blackhole" {
-			s.Routes = append(s.Routes, Route{Destination: netip.MustParsePrefix(words[1]), Drop: words[0] == "blackhole"})
+			s.Routes = append(s.Routes, Route{
+				Destination: netip.MustParsePrefix(words[1]), Drop: words[0] == "blackhole",
+			})
 			continue
 		}
 		if s.ACL == nil {

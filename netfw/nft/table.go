@@ -20,14 +20,15 @@ type Table struct {
 	limit  int // maximum number of units in one transaction
 	mu     struct {
 		sync.Mutex
-		kernel        *kernelState // the content of the table in the kernel; nil if it must be read
-		base          *Firewall
-		slots         int // number of groups per tap that the base supports
-		groups        map[string]*applied[Group]
-		taps          map[string]*applied[Tap]
-		peers         map[string]Peer
-		numbers       numbers                   // numbers of the groups
-		round         uint64                    // number of the current Apply; units of earlier rounds are no longer wanted
+		kernel  *kernelState // the content of the table in the kernel; nil if it must be read
+		base    *Firewall
+		slots   int // number of groups per tap that the base supports
+		groups  map[string]*applied[Group]
+		taps    map[string]*applied[Tap]
+		peers   map[string]Peer
+		numbers numbers // numbers of the groups
+		// number of the current Apply; units of earlier rounds are no longer wanted
+		round         uint64
 		clean         bool                      // the last Apply had no error, so all groups of every tap exist
 		units         map[string]desiredObjects // the applied units, by key
 		uses          refCounts                 // number of units that want an object
@@ -58,8 +59,8 @@ func New(name string, ns int) *Table {
 }
 
 // Apply gives the firewall the state f. Groups and taps that are invalid, or that the kernel refuses, fail closed: they
-// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in force. If it
-// returns nil, the kernel has all of f and nothing else.
+// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in force. If
+// it returns nil, the kernel has all of f and nothing else.
 func (t *Table) Apply(f Firewall) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,7 +96,8 @@ func (t *Table) ensureLoaded() error {
 		return fmt.Errorf("read the firewall: %w", err)
 	}
 	t.mu.kernel, t.mu.base, t.mu.subnets, t.mu.clean = m, nil, nil, false
-	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{}, map[string]desiredObjects{}
+	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{},
+		map[string]desiredObjects{}
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
 }
@@ -127,7 +129,10 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
 		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots {
 		u := compileBase(f, slots)
-		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS), Blocks: slices.Clone(f.Blocks)}
+		base := Firewall{
+			Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS),
+			Blocks: slices.Clone(f.Blocks),
+		}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
 	}
 	t.aclChanges(p, f.Subnets)
@@ -247,7 +252,8 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 			err = errors.Join(err, claimed(owners, tap))
 		}
 		if !t.wanted(tap.Groups, p.added) {
-			err = errors.Join(err, fmt.Errorf("%w: tap %s is in groups %v, of which one is not there", ErrInvalid, tap.Name, tap.Groups))
+			err = errors.Join(err,
+				fmt.Errorf("%w: tap %s is in groups %v, of which one is not there", ErrInvalid, tap.Name, tap.Groups))
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -260,7 +266,9 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 		p.onRefusal("tap "+tap.Name, func() change { return t.tapRemoval(tap.Name) })
 		next := tap.clone()
 		u := compileTap(next, t.mu.numbers)
-		p.changes = append(p.changes, change{"tap " + tap.Name, &u, func() { t.mu.taps[next.Name] = &applied[Tap]{next, t.mu.round} }})
+		p.changes = append(p.changes, change{
+			"tap " + tap.Name, &u, func() { t.mu.taps[next.Name] = &applied[Tap]{next, t.mu.round} },
+		})
 	}
 	return errs
 }
@@ -380,7 +388,8 @@ func (t *Table) transact(chunk []change) error {
 			}
 			return nil
 		}
-		if attempt == attempts || !errors.Is(err, unix.ENOBUFS) && !errors.Is(err, unix.EINTR) && !errors.Is(err, errNoResponse) {
+		if attempt == attempts ||
+			!errors.Is(err, unix.ENOBUFS) && !errors.Is(err, unix.EINTR) && !errors.Is(err, errNoResponse) {
 			return err
 		}
 		t.mu.lostResponses++

@@ -118,7 +118,8 @@ func TestIncrementalChangesEqualAFreshLoad(t *testing.T) {
 			case 3:
 				tap.MAC = net.HardwareAddr{2, 1, 1, 1, 1, byte(k)}
 			case 4:
-				f.Groups[k+1].Ingress = append(f.Groups[k+1].Ingress, Rule{Protocol: Any, Group: "sg-all"}, Rule{Protocol: UDP, From: 1, To: 2 + step, Group: "sg-gone"})
+				f.Groups[k+1].Ingress = append(f.Groups[k+1].Ingress, Rule{Protocol: Any, Group: "sg-all"},
+					Rule{Protocol: UDP, From: 1, To: 2 + step, Group: "sg-gone"})
 			}
 		}
 		if f.Uplink {
@@ -153,7 +154,9 @@ func TestLargeLoadIsSplit(t *testing.T) {
 	// Groups of 400 and more members and blocks: their elements do not fit into one attribute, nor into one set.
 	for k := range 1500 {
 		f.Groups[0].Remote = append(f.Groups[0].Remote, addr(100000+k))
-		f.Groups[1].Ingress = append(f.Groups[1].Ingress, Rule{Protocol: TCP, From: 22, To: 22, CIDR: netip.PrefixFrom(addr(200000+2*k), 32)})
+		f.Groups[1].Ingress = append(f.Groups[1].Ingress, Rule{
+			Protocol: TCP, From: 22, To: 22, CIDR: netip.PrefixFrom(addr(200000+2*k), 32),
+		})
 	}
 	mustApply(t, table, f)
 	table.limit = defaultLimit
@@ -238,13 +241,15 @@ func TestInvalidFirewallsAreRefused(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
 	for name, f := range map[string]Firewall{
-		"tap name":           tap(func(t *Tap) { t.Name = "a name" }),
-		"long tap name":      tap(func(t *Tap) { t.Name = strings.Repeat("a", 16) }),
-		"uplink":             tap(func(t *Tap) { t.Name = Uplink }),
-		"no MAC":             tap(func(t *Tap) { t.MAC = nil }),
-		"multicast MAC":      tap(func(t *Tap) { t.MAC = net.HardwareAddr{1, 0, 0, 0, 0, 1} }),
-		"no address":         tap(func(t *Tap) { t.Addrs = nil }),
-		"bad address":        tap(func(t *Tap) { t.Addrs = []Translation{{IP: netip.MustParseAddr("::ffff:10.0.0.1")}} }),
+		"tap name":      tap(func(t *Tap) { t.Name = "a name" }),
+		"long tap name": tap(func(t *Tap) { t.Name = strings.Repeat("a", 16) }),
+		"uplink":        tap(func(t *Tap) { t.Name = Uplink }),
+		"no MAC":        tap(func(t *Tap) { t.MAC = nil }),
+		"multicast MAC": tap(func(t *Tap) { t.MAC = net.HardwareAddr{1, 0, 0, 0, 0, 1} }),
+		"no address":    tap(func(t *Tap) { t.Addrs = nil }),
+		"bad address": tap(func(t *Tap) {
+			t.Addrs = []Translation{{IP: netip.MustParseAddr("::ffff:10.0.0.1")}}
+		}),
 		"multicast address":  tap(func(t *Tap) { t.Addrs = []Translation{{IP: netip.MustParseAddr("224.0.0.1")}} }),
 		"IPv6 translation":   tap(func(t *Tap) { t.Addrs[0].Public = netip.MustParseAddr("fd00::1") }),
 		"unknown group":      tap(func(t *Tap) { t.Groups = []string{"sg-x"} }),
@@ -286,8 +291,15 @@ func TestErrorsAreReportedByEveryApply(t *testing.T) {
 			f.Taps[5].Addrs = f.Taps[4].Addrs
 			return f
 		},
-		"a tap comes twice":     func(f Firewall) Firewall { f.Taps = append(slices.Clone(f.Taps), f.Taps[0]); return f },
-		"a new tap comes twice": func(f Firewall) Firewall { n := firewallWithTaps(5); n.Taps = append(n.Taps, n.Taps[4]); return n },
+		"a tap comes twice": func(f Firewall) Firewall {
+			f.Taps = append(slices.Clone(f.Taps), f.Taps[0])
+			return f
+		},
+		"a new tap comes twice": func(f Firewall) Firewall {
+			n := firewallWithTaps(5)
+			n.Taps = append(n.Taps, n.Taps[4])
+			return n
+		},
 	} {
 		for round := range 3 {
 			if err := table.Apply(wrong(f)); !errors.Is(err, ErrInvalid) {

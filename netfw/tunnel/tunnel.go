@@ -1,8 +1,8 @@
 // Package tunnel encrypts packets between hosts with the WireGuard protocol, by its authors' implementation in Go.
 //
-// A packet that is sent to the tunnel's device reaches the host with its destination address encrypted, or not at all. A
-// packet that comes out of the device was sent by somebody who knows the secret. The device outlives the process, and drops
-// all packets while no process serves it.
+// A packet that is sent to the tunnel's device reaches the host with its destination address encrypted, or not at all.
+// A packet that comes out of the device was sent by somebody who knows the secret. The device outlives the process, and
+// drops all packets while no process serves it.
 //
 // The package needs tun in the kernel and CAP_NET_ADMIN. It knows nothing of networks and guests.
 package tunnel
@@ -63,7 +63,8 @@ func Open(c Config, setUp func() error) (*Tunnel, error) {
 		// This is logged for each packet to an unreachable host, so it is not a warning.
 		Errorf: func(format string, args ...any) { c.Log.Debug("tunnel", "err", fmt.Sprintf(format, args...)) },
 	})
-	if err := errors.Join(t.device.IpcSet(fmt.Sprintf("private_key=%x\nlisten_port=%d\n", key.Bytes(), c.Port)), t.device.Up()); err != nil {
+	if err := errors.Join(t.device.IpcSet(fmt.Sprintf("private_key=%x\nlisten_port=%d\n", key.Bytes(), c.Port)),
+		t.device.Up()); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("tunnel at UDP port %d: %w", c.Port, err)
 	}
@@ -105,8 +106,10 @@ func (t *Tunnel) SetPeers(hosts []netip.Addr) error {
 			changes.WriteString("remove=true\n")
 			continue
 		}
-		// The first keepalive begins a session at once. After a restart the peer would otherwise use the old one for 15 s.
-		fmt.Fprintf(&changes, "endpoint=%s\nallowed_ip=%s/32\npersistent_keepalive_interval=25\n", netip.AddrPortFrom(host, t.cfg.Port), host)
+		// The first keepalive begins a session at once. After a restart the peer would otherwise use the old one for 15
+		// s.
+		fmt.Fprintf(&changes, "endpoint=%s\nallowed_ip=%s/32\npersistent_keepalive_interval=25\n",
+			netip.AddrPortFrom(host, t.cfg.Port), host)
 	}
 	if err := t.device.IpcSet(changes.String()); err != nil {
 		return fmt.Errorf("peers of the tunnel: %w", err)

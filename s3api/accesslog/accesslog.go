@@ -1,9 +1,9 @@
-// Package accesslog collects access log records of buckets and delivers them in batches as objects, like the server access
-// logging of Amazon S3.
+// Package accesslog collects access log records of buckets and delivers them in batches as objects, like the server
+// access logging of Amazon S3.
 //
 // Add never blocks, and memory is limited. The records for a destination are delivered in the order in which they were
-// added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process crashes
-// or the destination refuses them. Refusals are logged.
+// added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process
+// crashes or the destination refuses them. Refusals are logged.
 //
 // The package does not depend on HTTP. The caller determines the format of the records.
 package accesslog
@@ -164,7 +164,8 @@ func (l *Log) deliver(ctx context.Context, least int) {
 			continue
 		}
 		if err != nil {
-			l.cfg.Logger.Warn("delivering an access log", "source", b.to.Source.Bucket, "target", b.to.Target, "bytes", len(b.records), "err", err)
+			l.cfg.Logger.Warn("delivering an access log", "source", b.to.Source.Bucket, "target", b.to.Target, "bytes",
+				len(b.records), "err", err)
 		}
 		l.mu.Lock()
 		l.mu.bytes -= len(b.records)
@@ -193,7 +194,8 @@ func (b *batch) key(now time.Time) string {
 		if b.to.Keys == object.LogKeysByEvent {
 			day = b.day.UTC()
 		}
-		prefix += b.to.Source.Owner.AccountID + "/" + b.to.Source.Region + "/" + b.to.Source.Bucket + "/" + day.Format("2006/01/02") + "/"
+		prefix += b.to.Source.Owner.AccountID + "/" + b.to.Source.Region + "/" + b.to.Source.Bucket + "/" +
+			day.Format("2006/01/02") + "/"
 		if b.to.Keys == object.LogKeysByEvent {
 			now = day.Truncate(24 * time.Hour)
 		}

@@ -60,15 +60,16 @@ func TestCloseDeliversPendingRecords(t *testing.T) {
 func TestCloseDuringDelivery(t *testing.T) {
 	var s sink
 	under, first := make(chan struct{}), true
-	l := accesslog.New(accesslog.Config{Interval: time.Millisecond, Deliver: func(ctx context.Context, to *object.Logging, key string, records []byte) error {
-		if first {
-			first = false
-			close(under)
-			<-ctx.Done()
-			return ctx.Err()
-		}
-		return s.deliver(ctx, to, key, records)
-	}})
+	l := accesslog.New(accesslog.Config{Interval: time.Millisecond,
+		Deliver: func(ctx context.Context, to *object.Logging, key string, records []byte) error {
+			if first {
+				first = false
+				close(under)
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return s.deliver(ctx, to, key, records)
+		}})
 	l.Add(logTo("one"), time.Now(), []byte("a\n"))
 	<-under
 	l.Add(logTo("one"), time.Now(), []byte("b\n"))

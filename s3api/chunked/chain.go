@@ -17,8 +17,8 @@ var (
 	trailerAlgo   = []byte("AWS4-HMAC-SHA256-TRAILER\n")
 )
 
-// chain verifies the signatures of chunks. Each signature covers the chunk and the previous signature, so chunks cannot be
-// changed, removed, repeated or reordered.
+// chain verifies the signatures of chunks. Each signature covers the chunk and the previous signature, so chunks cannot
+// be changed, removed, repeated or reordered.
 type chain struct {
 	key   [32]byte
 	scope string // timestamp and credential scope, each on a line
@@ -88,5 +88,6 @@ func (e chainError) Error() string { return string(e) }
 
 func unsigned(why chainError) error {
 	return &errs.E{Op: "chunked.Read", Kind: errs.Unauthenticated, Reason: SignatureDoesNotMatch, Err: why,
-		Msg: "The request signature we calculated does not match the signature you provided. Check your key and signing method."}
+		Msg: "The request signature we calculated does not match the signature you provided. " +
+			"Check your key and signing method."}
 }

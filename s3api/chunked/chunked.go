@@ -1,22 +1,21 @@
-// Package chunked decodes the bodies of uploads in all encodings that S3 clients use: unencoded, with or without a signed
-// SHA-256, and aws-chunked with signed or unsigned chunks, and with or without trailers.
+// Package chunked decodes the bodies of uploads in all encodings that S3 clients use: unencoded, with or without a
+// signed SHA-256, and aws-chunked with signed or unsigned chunks, and with or without trailers.
 //
 // # Guarantees
 //
-//   - A [Reader] returns io.EOF only after it has verified everything that the client declared: the length, the hash, the
-//     signatures of all chunks and of the trailers, and the
-//     names of the trailers. Data that it returned before io.EOF is not verified yet. It must not become visible to anyone.
-//   - Memory is constant. It does not depend on the size of the body or of its chunks, whether declared or real. The length
-//     of chunk headers and trailers is limited. Large
-//     reads go directly from the source to the caller's buffer.
+//   - A [Reader] returns io.EOF only after it has verified everything that the client declared: the length, the hash,
+//     the signatures of all chunks and of the trailers, and the names of the trailers. Data that it returned before
+//     io.EOF is not verified yet. It must not become visible to anyone.
+//   - Memory is constant. It does not depend on the size of the body or of its chunks, whether declared or real. The
+//     length of chunk headers and trailers is limited. Large reads go directly from the source to the caller's buffer.
 //   - Only x-amz-content-sha256 determines the encoding, never Content-Encoding.
 //   - After io.EOF the source was read to its end, so the connection can be reused.
 //
-// Errors that the client caused are of type *errs.E and have one of the reasons below. Errors of the source, such as a lost
-// connection or a timeout, are wrapped.
+// Errors that the client caused are of type *errs.E and have one of the reasons below. Errors of the source, such as a
+// lost connection or a timeout, are wrapped.
 //
-// The package does not compute checksums. It returns the trailers, and the caller compares them with the checksums that it
-// has computed. To verify the first chunk, it needs the verified signature of the request from core/sigv4.
+// The package does not compute checksums. It returns the trailers, and the caller compares them with the checksums that
+// it has computed. To verify the first chunk, it needs the verified signature of the request from core/sigv4.
 package chunked
 
 import (
@@ -49,8 +48,8 @@ const (
 
 // Options describes a body.
 type Options struct {
-	// PayloadHash is the signed value of x-amz-content-sha256: Verified.PayloadHash. For a request that is not signed, it is
-	// the value of the header. An empty one means UNSIGNED-PAYLOAD.
+	// PayloadHash is the signed value of x-amz-content-sha256: Verified.PayloadHash. For a request that is not signed,
+	// it is the value of the header. An empty one means UNSIGNED-PAYLOAD.
 	PayloadHash string
 	// ContentLength is the Content-Length of the request; -1 if it has none (Transfer-Encoding: chunked).
 	ContentLength int64
@@ -60,8 +59,8 @@ type Options struct {
 	Trailer string
 	// MinChunk is the minimum size of every chunk but the last; 0 allows any size.
 	MinChunk int64
-	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, that of the first
-	// chunk covers it.
+	// Signature is the signature of the request. With STREAMING-AWS4-HMAC-SHA256-PAYLOAD and its variants, that of the
+	// first chunk covers it.
 	Signature *sigv4.Verified
 }
 
@@ -79,8 +78,8 @@ type Reader struct {
 // source decodes one encoding. Its Read verifies everything before it returns io.EOF.
 type source interface{ Read(p []byte) (int, error) }
 
-// NewReader returns a reader for the decoded body. It reads nothing from body. It returns an error if the options contradict
-// each other or are not supported.
+// NewReader returns a reader for the decoded body. It reads nothing from body. It returns an error if the options
+// contradict each other or are not supported.
 func NewReader(body io.Reader, o Options) (*Reader, error) {
 	if body == nil { // the request has no body
 		body = strings.NewReader("")
@@ -108,10 +107,12 @@ func NewReader(body io.Reader, o Options) (*Reader, error) {
 		r.src = newFramed(body, r, announced, nil, true, o.MinChunk)
 	case sigv4.StreamingSigned, sigv4.StreamingSignedTrailer:
 		if o.Signature == nil || o.Signature.Version != 4 {
-			return nil, errs.New(errs.Invalid, InvalidRequest, "Anonymous requests don't support this x-amz-content-sha256 value. "+
-				"Please use UNSIGNED-PAYLOAD or STREAMING-UNSIGNED-PAYLOAD-TRAILER.")
+			return nil, errs.New(errs.Invalid, InvalidRequest,
+				"Anonymous requests don't support this x-amz-content-sha256 value. "+
+					"Please use UNSIGNED-PAYLOAD or STREAMING-UNSIGNED-PAYLOAD-TRAILER.")
 		}
-		r.src = newFramed(body, r, announced, newChain(o.Signature), o.PayloadHash == sigv4.StreamingSignedTrailer, o.MinChunk)
+		r.src = newFramed(body, r, announced, newChain(o.Signature), o.PayloadHash == sigv4.StreamingSignedTrailer,
+			o.MinChunk)
 	case sigv4.StreamingECDSA, sigv4.StreamingECDSATrailer:
 		return nil, errs.New(errs.NotImplemented, NotImplemented,
 			"A header you provided implies functionality that is not implemented: chunks signed with ECDSA (SigV4a)")
@@ -149,7 +150,8 @@ func (r *Reader) Trailers() []Trailer {
 	return r.trailers
 }
 
-// Trailer returns the value of a trailer. The name must be in lower case. It must be called after Read has returned io.EOF.
+// Trailer returns the value of a trailer. The name must be in lower case. It must be called after Read has returned
+// io.EOF.
 func (r *Reader) Trailer(name string) (string, bool) {
 	for _, t := range r.Trailers() {
 		if t.Name == name {

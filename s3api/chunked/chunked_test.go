@@ -22,16 +22,21 @@ func seed() *sigv4.Verified { return chunkedtest.Seed("secret", "20260101T000000
 // TestDocumentedSignatures tests the two streaming examples of the S3 API reference: 65 KiB of 'a' in chunks of 64 KiB.
 func TestDocumentedSignatures(t *testing.T) {
 	example := func(seed string) *sigv4.Verified {
-		v := &sigv4.Verified{Version: 4, Region: "us-east-1", Service: "s3", Date: "20130524", Timestamp: "20130524T000000Z", SeedSignature: seed}
+		v := &sigv4.Verified{
+			Version: 4, Region: "us-east-1", Service: "s3", Date: "20130524", Timestamp: "20130524T000000Z",
+			SeedSignature: seed,
+		}
 		v.SigningKey = sigv4.DeriveKey("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", v.Date, v.Region, v.Service)
 		return v
 	}
 	data := strings.Repeat("a", 65*1024)
 	part1, part2 := data[:64<<10], data[64<<10:]
-	plain := "10000;chunk-signature=ad80c730a21e5b8d04586a2213dd63b9a0e99e0e2307b0ade35a65485a288648\r\n" + part1 + "\r\n" +
+	plain := "10000;chunk-signature=ad80c730a21e5b8d04586a2213dd63b9a0e99e0e2307b0ade35a65485a288648\r\n" + part1 +
+		"\r\n" +
 		"400;chunk-signature=0055627c9e194cb4542bae2aa5492e3c1575bbb81b612b7d234b86a503ef5497\r\n" + part2 + "\r\n" +
 		"0;chunk-signature=b6c6ea8a5354eaf15b3cb7646744f4275b71ea724fed81ceb9323e279d449df9\r\n\r\n"
-	trailing := "10000;chunk-signature=b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5aa2\r\n" + part1 + "\r\n" +
+	trailing := "10000;chunk-signature=b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5aa2\r\n" + part1 +
+		"\r\n" +
 		"400;chunk-signature=1c1344b170168f8e65b41376b44b20fe354e373826ccbbe2c1d40a8cae51e5c7\r\n" + part2 + "\r\n" +
 		"0;chunk-signature=2ca2aba2005185cf7159c6277faf83795951dd77a3a99e6e65d5c9f85863f992\r\n" +
 		"x-amz-checksum-crc32c:sOO8/Q==\n\r\n" +
@@ -42,7 +47,8 @@ func TestDocumentedSignatures(t *testing.T) {
 	}{
 		{"PAYLOAD", plain, chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: int64(len(plain)),
 			Signature: example("4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9")}},
-		{"TRAILER", trailing, chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: -1, Trailer: "x-amz-checksum-crc32c",
+		{"TRAILER", trailing, chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: -1,
+			Trailer:   "x-amz-checksum-crc32c",
 			Signature: example("106e2a8a18243abcf37539882f36619c00e2dfc72633413f02d3b74544bfeb8e")}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -76,23 +82,37 @@ func modes() []mode {
 			return data, chunked.Options{PayloadHash: sum(data), ContentLength: int64(len(data)), DecodedLength: -1}
 		}},
 		{"unsigned", func(data []byte, _ []int) ([]byte, chunked.Options) {
-			return data, chunked.Options{PayloadHash: sigv4.UnsignedPayload, ContentLength: int64(len(data)), DecodedLength: -1}
+			return data, chunked.Options{
+				PayloadHash: sigv4.UnsignedPayload, ContentLength: int64(len(data)), DecodedLength: -1,
+			}
 		}},
 		{"unsigned-trailer", func(data []byte, chunks []int) ([]byte, chunked.Options) {
 			b := chunkedtest.Body{Data: data, Chunks: chunks, Trailers: trailers}.Encode()
-			return b, chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: int64(len(data)), Trailer: "x-amz-checksum-crc32"}
+			return b, chunked.Options{
+				PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: int64(len(data)),
+				Trailer: "x-amz-checksum-crc32",
+			}
 		}},
 		{"unsigned-trailer-lf", func(data []byte, chunks []int) ([]byte, chunked.Options) {
 			b := chunkedtest.Body{Data: data, Chunks: chunks, Trailers: trailers, LineEnd: "\n\r\n"}.Encode()
-			return b, chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: int64(len(b)), DecodedLength: int64(len(data)), Trailer: " X-Amz-Checksum-CRC32 "}
+			return b, chunked.Options{
+				PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: int64(len(b)),
+				DecodedLength: int64(len(data)), Trailer: " X-Amz-Checksum-CRC32 ",
+			}
 		}},
 		{"signed", func(data []byte, chunks []int) ([]byte, chunked.Options) {
 			b := chunkedtest.Body{Data: data, Chunks: chunks, Signature: seed()}.Encode()
-			return b, chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: int64(len(b)), DecodedLength: int64(len(data)), Signature: seed()}
+			return b, chunked.Options{
+				PayloadHash: sigv4.StreamingSigned, ContentLength: int64(len(b)), DecodedLength: int64(len(data)),
+				Signature: seed(),
+			}
 		}},
 		{"signed-trailer", func(data []byte, chunks []int) ([]byte, chunked.Options) {
 			b := chunkedtest.Body{Data: data, Chunks: chunks, Signature: seed(), Trailers: trailers}.Encode()
-			return b, chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: int64(len(b)), DecodedLength: int64(len(data)), Signature: seed(), Trailer: "x-amz-checksum-crc32"}
+			return b, chunked.Options{
+				PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: int64(len(b)),
+				DecodedLength: int64(len(data)), Signature: seed(), Trailer: "x-amz-checksum-crc32",
+			}
 		}},
 	}
 }
@@ -138,14 +158,16 @@ func TestRoundTrip(t *testing.T) {
 						}
 						for kind, src := range map[string]io.Reader{
 							"whole": bytes.NewReader(body), "half": iotest.HalfReader(bytes.NewReader(body)),
-							"dataerr": iotest.DataErrReader(bytes.NewReader(body)), "byte": iotest.OneByteReader(bytes.NewReader(body)),
+							"dataerr": iotest.DataErrReader(bytes.NewReader(body)),
+							"byte":    iotest.OneByteReader(bytes.NewReader(body)),
 						} {
 							if kind == "byte" && size > 5000 && step != 4096 {
 								continue
 							}
 							got, r, err := decode(src, o, step)
 							if err != nil || !bytes.Equal(got, data) {
-								t.Fatalf("size %d chunks %v step %d %s: %d bytes, %v", size, chunks, step, kind, len(got), err)
+								t.Fatalf("size %d chunks %v step %d %s: %d bytes, %v", size, chunks, step, kind,
+									len(got), err)
 							}
 							if r.Size() != int64(size) {
 								t.Errorf("Size %d, want %d", r.Size(), size)
@@ -182,7 +204,8 @@ func TestEveryChangedByteIsDetected(t *testing.T) {
 					t.Fatalf("byte %d changed: %d bytes of %d", i, len(got), len(data))
 				}
 				cut := body[:i]
-				if _, _, err := decode(bytes.NewReader(cut), o, 4096); err == nil && len(bytes.TrimRight(cut, "\r\n")) != len(bytes.TrimRight(body, "\r\n")) {
+				if _, _, err := decode(bytes.NewReader(cut), o, 4096); err == nil &&
+					len(bytes.TrimRight(cut, "\r\n")) != len(bytes.TrimRight(body, "\r\n")) {
 					t.Fatalf("a body truncated at byte %d was accepted", i)
 				}
 			}
@@ -193,8 +216,8 @@ func TestEveryChangedByteIsDetected(t *testing.T) {
 	}
 }
 
-// harmless reports whether the body has the same meaning if the lowest bit of body[i] is flipped. This is the case for CR
-// and LF after a trailer. In a size, a flipped bit changes the data of the chunk, which is signed.
+// harmless reports whether the body has the same meaning if the lowest bit of body[i] is flipped. This is the case for
+// CR and LF after a trailer. In a size, a flipped bit changes the data of the chunk, which is signed.
 func harmless(body []byte, i int) bool {
 	tail := bytes.LastIndex(body, []byte("\r\n0;chunk-signature="))
 	return tail > 0 && i > tail+100 && (body[i] == '\r' || body[i] == '\n')
@@ -202,11 +225,13 @@ func harmless(body []byte, i int) bool {
 
 func TestMalformedBodiesAreRefused(t *testing.T) {
 	unsigned := func(body, trailer string, size int64) (string, chunked.Options) {
-		return body, chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: size, Trailer: trailer}
+		return body, chunked.Options{
+			PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: size, Trailer: trailer,
+		}
 	}
 	signedTrailer := func(b chunkedtest.Body, trailer string) (string, chunked.Options) {
-		return string(b.Encode()), chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: -1, DecodedLength: int64(len(b.Data)),
-			Trailer: trailer, Signature: seed()}
+		return string(b.Encode()), chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: -1,
+			DecodedLength: int64(len(b.Data)), Trailer: trailer, Signature: seed()}
 	}
 	const crc = "x-amz-checksum-crc32"
 	type made struct {
@@ -219,16 +244,31 @@ func TestMalformedBodiesAreRefused(t *testing.T) {
 		made
 		want errs.Reason
 	}{
-		{"no length at all", mk("", chunked.Options{ContentLength: -1, DecodedLength: -1}), chunked.MissingContentLength},
-		{"framed without decoded length", mk("", chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: 10, DecodedLength: -1}), chunked.MissingContentLength},
-		{"decoded longer than framed", mk("", chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: 10, DecodedLength: 11}), chunked.IncompleteBody},
-		{"ecdsa", mk("", chunked.Options{PayloadHash: sigv4.StreamingECDSA, ContentLength: 10, DecodedLength: 1}), chunked.NotImplemented},
-		{"ecdsa trailer", mk("", chunked.Options{PayloadHash: sigv4.StreamingECDSATrailer, ContentLength: 10, DecodedLength: 1}), chunked.NotImplemented},
-		{"signed chunks, unsigned request", mk("", chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: 10, DecodedLength: 1}), chunked.InvalidRequest},
-		{"unknown word", mk("", chunked.Options{PayloadHash: "STREAMING-FOO", ContentLength: 10, DecodedLength: 1}), chunked.InvalidRequest},
-		{"short hash", mk("", chunked.Options{PayloadHash: "abcd", ContentLength: 10, DecodedLength: -1}), chunked.InvalidRequest},
-		{"long hash", mk("", chunked.Options{PayloadHash: strings.Repeat("ab", 40), ContentLength: 10, DecodedLength: -1}), chunked.InvalidRequest},
-		{"wrong hash", mk("abc", chunked.Options{PayloadHash: sigv4.EmptySHA256, ContentLength: 3, DecodedLength: -1}), chunked.SHA256Mismatch},
+		{"no length at all", mk("", chunked.Options{ContentLength: -1, DecodedLength: -1}),
+			chunked.MissingContentLength},
+		{"framed without decoded length",
+			mk("", chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: 10, DecodedLength: -1}),
+			chunked.MissingContentLength},
+		{"decoded longer than framed",
+			mk("", chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: 10, DecodedLength: 11}),
+			chunked.IncompleteBody},
+		{"ecdsa", mk("", chunked.Options{PayloadHash: sigv4.StreamingECDSA, ContentLength: 10, DecodedLength: 1}),
+			chunked.NotImplemented},
+		{"ecdsa trailer", mk("", chunked.Options{
+			PayloadHash: sigv4.StreamingECDSATrailer, ContentLength: 10, DecodedLength: 1,
+		}), chunked.NotImplemented},
+		{"signed chunks, unsigned request",
+			mk("", chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: 10, DecodedLength: 1}),
+			chunked.InvalidRequest},
+		{"unknown word", mk("", chunked.Options{PayloadHash: "STREAMING-FOO", ContentLength: 10, DecodedLength: 1}),
+			chunked.InvalidRequest},
+		{"short hash", mk("", chunked.Options{PayloadHash: "abcd", ContentLength: 10, DecodedLength: -1}),
+			chunked.InvalidRequest},
+		{"long hash", mk("", chunked.Options{
+			PayloadHash: strings.Repeat("ab", 40), ContentLength: 10, DecodedLength: -1,
+		}), chunked.InvalidRequest},
+		{"wrong hash", mk("abc", chunked.Options{PayloadHash: sigv4.EmptySHA256, ContentLength: 3, DecodedLength: -1}),
+			chunked.SHA256Mismatch},
 		{"short plain", mk("ab", chunked.Options{ContentLength: 3, DecodedLength: -1}), chunked.IncompleteBody},
 		{"long plain", mk("abcd", chunked.Options{ContentLength: -1, DecodedLength: 3}), chunked.IncompleteBody},
 		{"empty framed", mk(unsigned("", "", 0)), chunked.IncompleteBody},
@@ -238,7 +278,8 @@ func TestMalformedBodiesAreRefused(t *testing.T) {
 		{"no size", mk(unsigned("\r\n", "", 3)), chunked.IncompleteBody},
 		{"huge size", mk(unsigned("ffffffffffffffffffff\r\n", "", 3)), chunked.IncompleteBody},
 		{"size beyond the length", mk(unsigned("fffffff\r\n", "", 3)), chunked.IncompleteBody},
-		{"long line", mk(unsigned("3;"+strings.Repeat("x", 9000)+"\r\nabc\r\n0\r\n\r\n", "", 3)), chunked.IncompleteBody},
+		{"long line", mk(unsigned("3;"+strings.Repeat("x", 9000)+"\r\nabc\r\n0\r\n\r\n", "", 3)),
+			chunked.IncompleteBody},
 		{"line without CR", mk(unsigned("3\nabc\r\n0\r\n\r\n", "", 3)), chunked.IncompleteBody},
 		{"data without CRLF", mk(unsigned("3\r\nabcd\r\n0\r\n\r\n", "", 3)), chunked.IncompleteBody},
 		{"too few bytes", mk(unsigned("3\r\nabc\r\n0\r\n\r\n", "", 4)), chunked.IncompleteBody},
@@ -246,22 +287,38 @@ func TestMalformedBodiesAreRefused(t *testing.T) {
 		{"ends in data", mk(unsigned("3\r\nab", "", 3)), chunked.IncompleteBody},
 		{"ends before the last chunk", mk(unsigned("3\r\nabc\r\n", "", 3)), chunked.IncompleteBody},
 		{"trailer missing", mk(unsigned("3\r\nabc\r\n0\r\n\r\n", crc, 3)), chunked.MalformedTrailer},
-		{"trailer not announced", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":AAAAAA==\r\n\r\n", "", 3)), chunked.MalformedTrailer},
-		{"another trailer", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+"c:AAAAAA==\r\n\r\n", crc, 3)), chunked.MalformedTrailer},
-		{"trailer twice", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":AAAAAA==\r\n"+crc+":AAAAAA==\r\n\r\n", crc, 3)), chunked.MalformedTrailer},
+		{"trailer not announced", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":AAAAAA==\r\n\r\n", "", 3)),
+			chunked.MalformedTrailer},
+		{"another trailer", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+"c:AAAAAA==\r\n\r\n", crc, 3)),
+			chunked.MalformedTrailer},
+		{"trailer twice", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":AAAAAA==\r\n"+crc+":AAAAAA==\r\n\r\n", crc, 3)),
+			chunked.MalformedTrailer},
 		{"trailer without colon", mk(unsigned("3\r\nabc\r\n0\r\nfoo\r\n\r\n", crc, 3)), chunked.MalformedTrailer},
-		{"endless trailer", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":"+strings.Repeat("A", 20_000)+"\r\n\r\n", crc, 3)), chunked.MalformedTrailer},
-		{"signature in an unsigned trailer", mk(unsigned("3\r\nabc\r\n0\r\nx-amz-trailer-signature:AA\r\n\r\n", "", 3)), chunked.MalformedTrailer},
-		{"chunk unsigned", mk("3\r\nabc\r\n0\r\n\r\n", chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed()}), chunked.IncompleteBody},
-		{"wrong key", mk(string(chunkedtest.Body{Data: []byte("abc"), Signature: chunkedtest.Seed("other", "20260101T000000Z", "us-east-1")}.Encode()),
-			chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed()}), chunked.SignatureDoesNotMatch},
+		{"endless trailer", mk(unsigned("3\r\nabc\r\n0\r\n"+crc+":"+strings.Repeat("A", 20_000)+"\r\n\r\n", crc, 3)),
+			chunked.MalformedTrailer},
+		{"signature in an unsigned trailer", mk(unsigned("3\r\nabc\r\n0\r\nx-amz-trailer-signature:AA\r\n\r\n", "", 3)),
+			chunked.MalformedTrailer},
+		{"chunk unsigned", mk("3\r\nabc\r\n0\r\n\r\n", chunked.Options{
+			PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed(),
+		}), chunked.IncompleteBody},
+		{"wrong key",
+			mk(string(chunkedtest.Body{
+				Data: []byte("abc"), Signature: chunkedtest.Seed("other", "20260101T000000Z", "us-east-1"),
+			}.Encode()),
+				chunked.Options{
+					PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed(),
+				}), chunked.SignatureDoesNotMatch},
 		{"trailer unsigned", mk(func() (string, chunked.Options) {
 			body, o := signedTrailer(chunkedtest.Body{Data: []byte("abc"), Signature: seed()}, crc)
 			return strings.TrimSuffix(body, "\r\n") + crc + ":AAAAAA==\r\n\r\n", o
 		}()), chunked.MalformedTrailer},
 		{"trailers behind chunks that end without", mk(func() (string, chunked.Options) {
-			b := chunkedtest.Body{Data: []byte("abc"), Signature: seed(), Trailers: []chunkedtest.Trailer{{Name: crc, Value: "AAAAAA=="}}}
-			return string(b.Encode()), chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed()}
+			b := chunkedtest.Body{
+				Data: []byte("abc"), Signature: seed(), Trailers: []chunkedtest.Trailer{{Name: crc, Value: "AAAAAA=="}},
+			}
+			return string(b.Encode()), chunked.Options{
+				PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 3, Signature: seed(),
+			}
 		}()), chunked.IncompleteBody},
 		{"too many announced", mk(unsigned("", strings.Repeat("a,", 40), 0)), chunked.MalformedTrailer},
 	} {
@@ -290,27 +347,32 @@ func TestChunksKeepTheirOrder(t *testing.T) {
 	last := body[3*size:]
 	o := chunked.Options{PayloadHash: sigv4.StreamingSigned, ContentLength: -1, DecodedLength: 9, Signature: seed()}
 	for name, parts := range map[string][][]byte{
-		"moved": {part(1), part(0), part(2), last}, "repeated": {part(0), part(0), part(0), last}, "swapped": {part(0), part(2), part(1), last},
+		"moved": {part(1), part(0), part(2), last}, "repeated": {part(0), part(0), part(0), last},
+		"swapped": {part(0), part(2), part(1), last},
 	} {
-		if _, _, err := decode(bytes.NewReader(bytes.Join(parts, nil)), o, 64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
+		if _, _, err := decode(bytes.NewReader(bytes.Join(parts, nil)), o,
+			64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
 			t.Errorf("%s: decode = %v, want SignatureDoesNotMatch", name, err)
 		}
 	}
 	o.DecodedLength = 6
-	if _, _, err := decode(bytes.NewReader(bytes.Join([][]byte{part(0), part(1), last}, nil)), o, 64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
+	if _, _, err := decode(bytes.NewReader(bytes.Join([][]byte{part(0), part(1), last}, nil)), o,
+		64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
 		t.Errorf("body without one of its chunks: got %v, want SignatureDoesNotMatch", err)
 	}
 }
 
 func TestMissingBodyDecodesAsEmpty(t *testing.T) {
 	for _, hash := range []string{"", sigv4.UnsignedPayload, sigv4.EmptySHA256} {
-		if got, _, err := decode(nil, chunked.Options{PayloadHash: hash, ContentLength: 0, DecodedLength: -1}, 10); err != nil || len(got) != 0 {
+		if got, _, err := decode(nil, chunked.Options{PayloadHash: hash, ContentLength: 0, DecodedLength: -1},
+			10); err != nil || len(got) != 0 {
 			t.Errorf("decode without a body, with payload hash %q = %q, %v, want no bytes", hash, got, err)
 		}
 	}
 }
 
-// TestConnectionErrorsArePassedThrough checks that errors of the connection are returned as such, and not as errors in the framing.
+// TestConnectionErrorsArePassedThrough checks that errors of the connection are returned as such, and not as errors in
+// the framing.
 func TestConnectionErrorsArePassedThrough(t *testing.T) {
 	broken := errors.New("connection reset")
 	for _, m := range modes() {

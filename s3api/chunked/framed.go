@@ -16,8 +16,8 @@ import (
 //	last    = "0" [";chunk-signature=" hex] CRLF
 //	trailer = name ":" value ( CRLF | LF )
 //
-// Chunks may have any size that Options.MinChunk allows. The buffer is for chunk headers and trailers. Data that was read
-// into it is copied to the caller, and all other data is read directly into the caller's memory.
+// Chunks may have any size that Options.MinChunk allows. The buffer is for chunk headers and trailers. Data that was
+// read into it is copied to the caller, and all other data is read directly into the caller's memory.
 type framed struct {
 	src       io.Reader
 	out       *Reader // receives the trailers
@@ -37,7 +37,10 @@ type framed struct {
 }
 
 func newFramed(src io.Reader, out *Reader, announced []string, c *chain, trailing bool, least int64) *framed {
-	return &framed{src: src, out: out, chain: c, trailing: trailing, announced: announced, total: out.size, least: least, buf: make([]byte, bufferSize)}
+	return &framed{
+		src: src, out: out, chain: c, trailing: trailing, announced: announced, total: out.size, least: least,
+		buf: make([]byte, bufferSize),
+	}
 }
 
 func (f *framed) Read(p []byte) (int, error) {
@@ -163,7 +166,8 @@ func (f *framed) beginChunk() (last bool, err error) {
 		return true, nil
 	}
 	if f.count > 1 && f.size < f.least { // the previous chunk was not the last one
-		e := errs.New(errs.Invalid, InvalidChunkSize, "Only the last chunk is allowed to have a size less than %d bytes", f.least)
+		e := errs.New(errs.Invalid, InvalidChunkSize,
+			"Only the last chunk is allowed to have a size less than %d bytes", f.least)
 		e.Detail = map[string]string{"Chunk": strconv.Itoa(f.count), "BadChunkSize": strconv.FormatInt(f.size, 10)}
 		return false, e
 	}

@@ -56,7 +56,10 @@ func reference(body []byte, size int64) ([]byte, error) {
 }
 
 func FuzzUnsigned(f *testing.F) {
-	for _, s := range []string{"", "0\r\n\r\n", "3\r\nabc\r\n0\r\n\r\n", "3;x=y\r\nabc\r\n2\r\nde\r\n0\r\n\r\n", "03\r\nabc\r\n0\r\n", "3\r\nabc\r\n0\r\n\n\n", "-1\r\n"} {
+	for _, s := range []string{
+		"", "0\r\n\r\n", "3\r\nabc\r\n0\r\n\r\n", "3;x=y\r\nabc\r\n2\r\nde\r\n0\r\n\r\n", "03\r\nabc\r\n0\r\n",
+		"3\r\nabc\r\n0\r\n\n\n", "-1\r\n",
+	} {
 		f.Add([]byte(s), uint16(3), uint16(4))
 	}
 	f.Fuzz(func(t *testing.T, body []byte, size, step uint16) {
@@ -65,7 +68,10 @@ func FuzzUnsigned(f *testing.F) {
 		}
 		o := chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: int64(size)}
 		want, wantErr := reference(body, int64(size))
-		for _, src := range []io.Reader{bytes.NewReader(body), iotest.OneByteReader(bytes.NewReader(body)), iotest.DataErrReader(bytes.NewReader(body))} {
+		for _, src := range []io.Reader{
+			bytes.NewReader(body), iotest.OneByteReader(bytes.NewReader(body)),
+			iotest.DataErrReader(bytes.NewReader(body)),
+		} {
 			got, _, err := decode(src, o, int(step)+1)
 			if (err == nil) != (wantErr == nil) || err == nil && !bytes.Equal(got, want) {
 				t.Fatalf("%q size %d step %d: %q %v, reference %q %v", body, size, step, got, err, want, wantErr)
@@ -77,8 +83,8 @@ func FuzzUnsigned(f *testing.F) {
 	})
 }
 
-// FuzzSigned checks that the reader returns the data that was encoded. If one byte of the body is changed, the reader must
-// not return other data.
+// FuzzSigned checks that the reader returns the data that was encoded. If one byte of the body is changed, the reader
+// must not return other data.
 func FuzzSigned(f *testing.F) {
 	f.Add([]byte("hello world"), uint16(3), uint16(20), byte(1))
 	f.Add([]byte{}, uint16(1), uint16(0), byte(0))
@@ -86,9 +92,15 @@ func FuzzSigned(f *testing.F) {
 		if len(data) > 1<<16 {
 			return
 		}
-		b := chunkedtest.Body{Data: data, Chunks: []int{int(size) + 1}, Signature: seed(), Trailers: []chunkedtest.Trailer{{Name: "x-amz-checksum-sha1", Value: "abc"}}}
+		b := chunkedtest.Body{
+			Data: data, Chunks: []int{int(size) + 1}, Signature: seed(),
+			Trailers: []chunkedtest.Trailer{{Name: "x-amz-checksum-sha1", Value: "abc"}},
+		}
 		body := b.Encode()
-		o := chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: int64(len(body)), DecodedLength: int64(len(data)), Trailer: "x-amz-checksum-sha1", Signature: seed()}
+		o := chunked.Options{
+			PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: int64(len(body)), DecodedLength: int64(len(data)),
+			Trailer: "x-amz-checksum-sha1", Signature: seed(),
+		}
 		got, _, err := decode(bytes.NewReader(body), o, 1000)
 		if err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("decode returned other bytes or the error %v, want the encoded data", err)
@@ -109,7 +121,9 @@ func FuzzTrailers(f *testing.F) {
 	f.Add([]byte("a:b\n\r\nc:d\r\n\r\n"), "a,c")
 	f.Fuzz(func(t *testing.T, tail []byte, announced string) {
 		body := append([]byte("0\r\n"), tail...)
-		o := chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: 0, Trailer: announced}
+		o := chunked.Options{
+			PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: 0, Trailer: announced,
+		}
 		_, r, err := decode(bytes.NewReader(body), o, 10)
 		if err != nil {
 			return

@@ -75,8 +75,8 @@ func readSome(src io.Reader, p []byte) (int, error) {
 	return 0, io.ErrNoProgress
 }
 
-// drained checks that src is at its end, and returns io.EOF if it is. Reading the end also consumes the last chunk of HTTP's
-// own encoding.
+// drained checks that src is at its end, and returns io.EOF if it is. Reading the end also consumes the last chunk of
+// HTTP's own encoding.
 func drained(src io.Reader) error {
 	var one [1]byte
 	n, err := readSome(src, one[:])

@@ -25,9 +25,9 @@ func announcedTrailers(header string) ([]string, error) {
 	return names, nil
 }
 
-// parseTrailers parses the lines after the last chunk. Each is name:value, followed by CRLF or LF. There may be empty lines,
-// because some clients end each trailer with LF CRLF. The trailers must be exactly the announced ones. If c is not nil,
-// their signature must be present and right.
+// parseTrailers parses the lines after the last chunk. Each is name:value, followed by CRLF or LF. There may be empty
+// lines, because some clients end each trailer with LF CRLF. The trailers must be exactly the announced ones. If c is
+// not nil, their signature must be present and right.
 func parseTrailers(raw []byte, announced []string, c *chain) ([]Trailer, error) {
 	var found []Trailer
 	var canonical, signature []byte

@@ -1,5 +1,5 @@
-// Package eventstream encodes messages of AWS event streams. Operations use them for responses that are sent while results
-// are still being found. A message has this form:
+// Package eventstream encodes messages of AWS event streams. Operations use them for responses that are sent while
+// results are still being found. A message has this form:
 //
 //	length of the message, length of the headers, CRC32 of both | headers | payload | CRC32 of everything before
 //

@@ -21,8 +21,10 @@ func TestMessagesAreReadByIndependentDecoder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !bytes.Equal(m.Payload, p) || m.Headers.Get(":event-type").String() != "Records" || m.Headers.Get("empty").String() != "" {
-			t.Errorf("message = %d bytes, %v, want the payload and headers that were encoded", len(m.Payload), m.Headers)
+		if !bytes.Equal(m.Payload, p) || m.Headers.Get(":event-type").String() != "Records" ||
+			m.Headers.Get("empty").String() != "" {
+			t.Errorf("message = %d bytes, %v, want the payload and headers that were encoded", len(m.Payload),
+				m.Headers)
 		}
 	}
 	if r.Len() != 0 {

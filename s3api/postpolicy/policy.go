@@ -1,8 +1,8 @@
 // Package postpolicy parses the policy document of a browser-based upload (POST Object) and checks forms against it.
 //
-// A form is allowed only if the document has not expired, all of its conditions hold, and a condition exists for every field
-// of the form. The fields with the policy, its signature and the file need no condition. This is what Amazon S3 describes
-// under "POST policy". The caller must verify the signature of the document.
+// A form is allowed only if the document has not expired, all of its conditions hold, and a condition exists for every
+// field of the form. The fields with the policy, its signature and the file need no condition. This is what Amazon S3
+// describes under "POST policy". The caller must verify the signature of the document.
 package postpolicy
 
 import (
@@ -101,7 +101,8 @@ func (p *Policy) add(raw json.RawMessage) error {
 			return fmt.Errorf("%w: Invalid Simple-Condition", ErrDocument)
 		}
 		if len(exact) != 1 {
-			return fmt.Errorf("%w: Invalid Simple-Condition: Simple-Conditions must have exactly one property specified.", ErrDocument)
+			return fmt.Errorf("%w: Invalid Simple-Condition: Simple-Conditions must have exactly one property "+
+				"specified.", ErrDocument)
 		}
 		for field, v := range exact {
 			value, ok := scalar(v)
@@ -125,7 +126,9 @@ func (p *Policy) add(raw json.RawMessage) error {
 		high, ok2 := number(list[2])
 		switch {
 		case !ok1 || !ok2: // Amazon accepts this as a condition that is never true
-			p.conditions = append(p.conditions, condition{never: true, text: conditionText(operator, fmt.Sprint(list[1]), fmt.Sprint(list[2]))})
+			p.conditions = append(p.conditions, condition{
+				never: true, text: conditionText(operator, fmt.Sprint(list[1]), fmt.Sprint(list[2])),
+			})
 			return nil
 		case low < 0 || high < low:
 			return fmt.Errorf("%w: Invalid content-length-range", ErrDocument)
@@ -150,7 +153,10 @@ func (p *Policy) add(raw json.RawMessage) error {
 }
 
 func newCondition(operator, field, value string) condition {
-	return condition{prefix: operator == "starts-with", field: strings.ToLower(field), value: value, text: conditionText(operator, "$"+field, value)}
+	return condition{
+		prefix: operator == "starts-with", field: strings.ToLower(field), value: value,
+		text: conditionText(operator, "$"+field, value),
+	}
 }
 
 // conditionText returns a condition in the form that messages have.
@@ -190,8 +196,8 @@ func number(v any) (int64, bool) {
 	return 0, false
 }
 
-// Check checks a form at the time now. The names of fields must be in lower case. If the form is not allowed, the error is a
-// *Violation.
+// Check checks a form at the time now. The names of fields must be in lower case. If the form is not allowed, the error
+// is a *Violation.
 func (p *Policy) Check(fields map[string]string, now time.Time) error {
 	if !now.Before(p.Expiration) {
 		return &Violation{"Policy expired."}

@@ -42,7 +42,9 @@ func TestEveryReasonIsACode(t *testing.T) {
 	for _, c := range s3err.Codes() {
 		have[string(c)] = true
 	}
-	other := map[errs.Reason]s3err.Code{object.MarkerNotFound: s3err.NoSuchKey, object.PolicyOfOthers: s3err.MethodNotAllowed}
+	other := map[errs.Reason]s3err.Code{
+		object.MarkerNotFound: s3err.NoSuchKey, object.PolicyOfOthers: s3err.MethodNotAllowed,
+	}
 	const dir = "../../core/object/"
 	for _, r := range slices.Concat(constants(t, dir+"error_reasons.go"), constants(t, dir+"bucketconfig/errors.go"),
 		constants(t, dir+"storageclass/storageclass.go"), constants(t, dir+"tagging/tagging.go")) {
@@ -95,25 +97,36 @@ func TestFrom(t *testing.T) {
 		has    string // text that the body must contain
 		hasNot string
 	}{
-		"reason":          {errs.New(errs.NotFound, object.NoSuchUpload, "Gone."), s3err.NoSuchUpload, 404, "<Message>Gone.</Message>", ""},
-		"wrapped":         {fmt.Errorf("x: %w", errs.New(errs.NotFound, object.NoSuchBucket, "")), s3err.NoSuchBucket, 404, "does not exist", ""},
-		"details":         {detailed, s3err.EntityTooLarge, 400, "<MaxSizeAllowed>5</MaxSizeAllowed>", "bucket-region"},
-		"kind alone":      {errs.New(errs.Unavailable, "", "node 5 is down"), s3err.ServiceUnavailable, 503, "", "node 5"},
-		"unknown reason":  {errs.New(errs.Conflict, "Whatever", "No."), s3err.OperationAborted, 409, "No.", ""},
-		"plain":           {secret, s3err.InternalError, 500, "internal error", "secret"},
-		"internal":        {errs.Wrap("op", errs.Internal, secret), s3err.InternalError, 500, "internal error", "secret"},
-		"corrupt":         {errs.Wrap("op", errs.Corrupt, secret), s3err.InternalError, 500, "internal error", "secret"},
-		"no space":        {errs.Wrap("op", errs.NoSpace, secret), s3err.ServiceUnavailable, 503, "no space", "secret"},
-		"canceled":        {fmt.Errorf("x: %w", context.Canceled), s3err.ServiceUnavailable, 503, "", ""},
-		"marker":          {errs.New(errs.NotFound, object.MarkerNotFound, ""), s3err.NoSuchKey, 404, "", ""},
-		"not implemented": {errs.New(errs.NotImplemented, "", ""), s3err.NotImplemented, 501, "This functionality is not implemented", ""},
-		"signature": {&sigv4.Error{Reason: sigv4.SignatureDoesNotMatch, Message: "Wrong.", Details: []sigv4.Field{{Name: "StringToSign", Value: "a<b"}}},
+		"reason": {errs.New(errs.NotFound, object.NoSuchUpload, "Gone."), s3err.NoSuchUpload, 404,
+			"<Message>Gone.</Message>", ""},
+		"wrapped": {fmt.Errorf("x: %w", errs.New(errs.NotFound, object.NoSuchBucket, "")), s3err.NoSuchBucket,
+			404, "does not exist", ""},
+		"details": {detailed, s3err.EntityTooLarge, 400, "<MaxSizeAllowed>5</MaxSizeAllowed>", "bucket-region"},
+		"kind alone": {errs.New(errs.Unavailable, "", "node 5 is down"), s3err.ServiceUnavailable, 503, "",
+			"node 5"},
+		"unknown reason": {errs.New(errs.Conflict, "Whatever", "No."), s3err.OperationAborted, 409, "No.", ""},
+		"plain":          {secret, s3err.InternalError, 500, "internal error", "secret"},
+		"internal": {errs.Wrap("op", errs.Internal, secret), s3err.InternalError, 500, "internal error",
+			"secret"},
+		"corrupt": {errs.Wrap("op", errs.Corrupt, secret), s3err.InternalError, 500, "internal error",
+			"secret"},
+		"no space": {errs.Wrap("op", errs.NoSpace, secret), s3err.ServiceUnavailable, 503, "no space", "secret"},
+		"canceled": {fmt.Errorf("x: %w", context.Canceled), s3err.ServiceUnavailable, 503, "", ""},
+		"marker":   {errs.New(errs.NotFound, object.MarkerNotFound, ""), s3err.NoSuchKey, 404, "", ""},
+		"not implemented": {errs.New(errs.NotImplemented, "", ""), s3err.NotImplemented, 501,
+			"This functionality is not implemented", ""},
+		"signature": {&sigv4.Error{
+			Reason: sigv4.SignatureDoesNotMatch, Message: "Wrong.",
+			Details: []sigv4.Field{{Name: "StringToSign", Value: "a<b"}},
+		},
 			s3err.SignatureDoesNotMatch, 403, "<StringToSign>a&lt;b</StringToSign>", ""},
 	} {
 		e := s3err.From(c.err)
 		body := string(e.AppendXML(nil, "ID", "HOST"))
-		if e.Code != c.code || e.Status != c.status || !strings.Contains(body, c.has) || c.hasNot != "" && strings.Contains(body, c.hasNot) {
-			t.Errorf("%s: got %d %s, want %d %s with %q and without %q", name, e.Status, body, c.status, c.code, c.has, c.hasNot)
+		if e.Code != c.code || e.Status != c.status || !strings.Contains(body, c.has) ||
+			c.hasNot != "" && strings.Contains(body, c.hasNot) {
+			t.Errorf("%s: got %d %s, want %d %s with %q and without %q", name, e.Status, body, c.status, c.code, c.has,
+				c.hasNot)
 		}
 		if e.Status == 500 && !errors.Is(e, secret) {
 			t.Errorf("%s: the cause is lost for the log", name)
@@ -124,11 +137,13 @@ func TestFrom(t *testing.T) {
 	}
 }
 
-// TestWithReturnsACopy checks that With returns a copy, so that a shared error never contains the details of several requests.
+// TestWithReturnsACopy checks that With returns a copy, so that a shared error never contains the details of several
+// requests.
 func TestWithReturnsACopy(t *testing.T) {
 	base := s3err.New(s3err.NoSuchKey).With("A", "1")
 	one, two := base.With("Key", "one"), base.With("Key", "two")
 	if len(base.Details) != 1 || one.Details[1].Value != "one" || two.Details[1].Value != "two" {
-		t.Errorf("details of the base and two derived errors = %v %v %v, want With to leave the others unchanged", base.Details, one.Details, two.Details)
+		t.Errorf("details of the base and two derived errors = %v %v %v, want With to leave the others unchanged",
+			base.Details, one.Details, two.Details)
 	}
 }

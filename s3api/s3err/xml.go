@@ -25,8 +25,8 @@ func (e *Error) AppendElement(b []byte, requestID, hostID string) []byte {
 	return append(b, "</Error>"...)
 }
 
-// printable replaces characters that XML 1.0 does not allow, not even as references. Details repeat input of the client, and
-// one such character would make the document unreadable.
+// printable replaces characters that XML 1.0 does not allow, not even as references. Details repeat input of the
+// client, and one such character would make the document unreadable.
 func printable(r rune) rune {
 	if r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0xFFFE || r == 0xFFFF {
 		return '\uFFFD'

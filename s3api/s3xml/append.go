@@ -53,8 +53,8 @@ func AppendTime(b []byte, name string, t time.Time) []byte {
 	return append(b, '>')
 }
 
-// appendTime appends a time in TimeFormat. The milliseconds are always zero, as in S3. It does not use AppendFormat, which
-// is too slow for the thousand times of a listing.
+// appendTime appends a time in TimeFormat. The milliseconds are always zero, as in S3. It does not use AppendFormat,
+// which is too slow for the thousand times of a listing.
 func appendTime(b []byte, t time.Time) []byte {
 	t = t.UTC()
 	year, month, day := t.Date()
@@ -69,7 +69,8 @@ func appendTime(b []byte, t time.Time) []byte {
 
 // appendClock appends the time of day, with milliseconds that are zero.
 func appendClock(b []byte, hour, minute, sec int) []byte {
-	return append(b, digit(hour/10), digit(hour), ':', digit(minute/10), digit(minute), ':', digit(sec/10), digit(sec), '.', '0', '0', '0', 'Z')
+	return append(b, digit(hour/10), digit(hour), ':', digit(minute/10), digit(minute), ':', digit(sec/10), digit(sec),
+		'.', '0', '0', '0', 'Z')
 }
 
 // digit returns the last digit of n.
@@ -129,8 +130,8 @@ func escape(s string) (string, int) {
 }
 
 // AppendURLText appends s in the form of encoding-type=url: everything but unreserved characters and slashes is
-// percent-encoded. Amazon encodes a space as a plus sign, which some clients do not decode. All clients decode %20, so this
-// function uses that. The result needs no further escaping.
+// percent-encoded. Amazon encodes a space as a plus sign, which some clients do not decode. All clients decode %20, so
+// this function uses that. The result needs no further escaping.
 func AppendURLText(b []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
 	start := 0
@@ -148,7 +149,8 @@ func AppendURLText(b []byte, s string) []byte {
 var unreserved = func() (t [256]bool) {
 	for c := range t {
 		c := byte(c)
-		t[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.' || c == '*' || c == '/'
+		t[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_' ||
+			c == '.' || c == '*' || c == '/'
 	}
 	return t
 }()

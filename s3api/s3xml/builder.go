@@ -125,8 +125,8 @@ func (d *Doc) NameText(value string, urlEncoded bool) {
 	}
 }
 
-// TimeText is Time without the tags. It keeps the formatted date, because consecutive entries of a listing often have the
-// same one, and converting it takes the most time.
+// TimeText is Time without the tags. It keeps the formatted date, because consecutive entries of a listing often have
+// the same one, and converting it takes the most time.
 func (d *Doc) TimeText(t time.Time) {
 	const dayLen = 24 * 60 * 60 * 1000
 	ms := t.UnixMilli()

@@ -27,8 +27,8 @@ type TextLimiter interface {
 var ErrMalformed = errors.New("s3xml: malformed document")
 
 // Decode decodes a document into v by the rules of encoding/xml. root is the name of its root element. Namespaces are
-// ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no field
-// for, and for anything but white space and comments after the root element.
+// ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no
+// field for, and for anything but white space and comments after the root element.
 func Decode(data []byte, root string, v any) error {
 	g := &tokenFilter{d: newDecoder(data), root: root, text: maxText, shape: shapeOf(reflect.TypeOf(v))}
 	if r, ok := v.(TextLimiter); ok {

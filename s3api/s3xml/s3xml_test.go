@@ -55,26 +55,36 @@ func TestDecodeRefusesMalformedDocuments(t *testing.T) {
 	}
 }
 
-// TestDecodeRefusesUnknownElements checks that a document can only contain elements that its Go type has. This includes nested fields,
-// pointers and slices.
+// TestDecodeRefusesUnknownElements checks that a document can only contain elements that its Go type has. This includes
+// nested fields, pointers and slices.
 func TestDecodeRefusesUnknownElements(t *testing.T) {
 	for doc, want := range map[string]bool{
-		`<LoggingEnabled><TargetGrants/></LoggingEnabled>`:                                                                  true,
-		`<LoggingEnabled><TargetGrants><Grant/><Grant/></TargetGrants></LoggingEnabled>`:                                    true,
-		`<LoggingEnabled><TargetGrants/><TargetGrants/></LoggingEnabled>`:                                                   false,
-		`<LoggingEnabled><TargetGrants><Other/></TargetGrants></LoggingEnabled>`:                                            false,
-		`<LoggingEnabled><Grant/></LoggingEnabled>`:                                                                         false,
-		`<LoggingEnabled><TargetObjectKeyFormat><SimplePrefix> </SimplePrefix></TargetObjectKeyFormat></LoggingEnabled>`:    true,
+		`<LoggingEnabled><TargetGrants/></LoggingEnabled>`: true,
+
+		`<LoggingEnabled><TargetGrants><Grant/><Grant/></TargetGrants></LoggingEnabled>`: true,
+
+		`<LoggingEnabled><TargetGrants/><TargetGrants/></LoggingEnabled>`: false,
+
+		`<LoggingEnabled><TargetGrants><Other/></TargetGrants></LoggingEnabled>`: false,
+
+		`<LoggingEnabled><Grant/></LoggingEnabled>`: false,
+
+		`<LoggingEnabled><TargetObjectKeyFormat><SimplePrefix> </SimplePrefix></TargetObjectKeyFormat></LoggingEnabled>`: true,
+
 		`<LoggingEnabled><TargetObjectKeyFormat><SimplePrefix><A/></SimplePrefix></TargetObjectKeyFormat></LoggingEnabled>`: false,
-		`<LoggingEnabled/><LoggingEnabled/>`:                                                                                false,
+
+		`<LoggingEnabled/><LoggingEnabled/>`: false,
 	} {
-		err := s3xml.Decode([]byte("<BucketLoggingStatus>"+doc+"</BucketLoggingStatus>"), "BucketLoggingStatus", &s3xml.BucketLoggingStatus{})
+		err := s3xml.Decode([]byte("<BucketLoggingStatus>"+doc+"</BucketLoggingStatus>"), "BucketLoggingStatus",
+			&s3xml.BucketLoggingStatus{})
 		if (err == nil) != want {
 			t.Errorf("Decode(%s) = %v, want success: %t", doc, err, want)
 		}
 	}
 	var r s3xml.RestoreRequest
-	err := s3xml.Decode([]byte(`<RestoreRequest><OutputLocation><S3><BucketName>b</BucketName></S3><S3/>x</OutputLocation></RestoreRequest>`), "RestoreRequest", &r)
+	err := s3xml.Decode([]byte(
+		`<RestoreRequest><OutputLocation><S3><BucketName>b</BucketName></S3><S3/>x</OutputLocation></RestoreRequest>`),
+		"RestoreRequest", &r)
 	if err != nil || r.Output == nil || r.Select != nil {
 		t.Errorf("Decode = %+v %v, want an output location and no select parameters", r, err)
 	}
@@ -84,19 +94,23 @@ func TestDecodeRefusesUnknownElements(t *testing.T) {
 func TestDecodeAcceptsLargestRequests(t *testing.T) {
 	part := "<Part><PartNumber>1</PartNumber><ETag>&quot;d41d8cd98f00b204e9800998ecf8427e&quot;</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>\n"
 	var c s3xml.CompleteMultipartUpload
-	if err := s3xml.Decode([]byte("<CompleteMultipartUpload>"+strings.Repeat(part, 10_000)+"</CompleteMultipartUpload>"), "CompleteMultipartUpload", &c); err != nil || len(c.Parts) != 10_000 {
+	if err := s3xml.Decode([]byte("<CompleteMultipartUpload>"+strings.Repeat(part, 10_000)+
+		"</CompleteMultipartUpload>"), "CompleteMultipartUpload", &c); err != nil || len(c.Parts) != 10_000 {
 		t.Errorf("decoded %d parts, %v, want 10000", len(c.Parts), err)
 	}
 	var d s3xml.Delete
-	object := "<Object><Key>" + strings.Repeat("&amp;", 1024) + "</Key><VersionId>" + strings.Repeat("v", 100) + "</VersionId></Object>"
-	if err := s3xml.Decode([]byte("<Delete>"+strings.Repeat(object, 1000)+"</Delete>"), "Delete", &d); err != nil || len(d.Objects) != 1000 {
+	object := "<Object><Key>" + strings.Repeat("&amp;", 1024) + "</Key><VersionId>" + strings.Repeat("v", 100) +
+		"</VersionId></Object>"
+	if err := s3xml.Decode([]byte("<Delete>"+strings.Repeat(object, 1000)+"</Delete>"), "Delete", &d); err != nil ||
+		len(d.Objects) != 1000 {
 		t.Errorf("decoded %d keys, %v, want 1000", len(d.Objects), err)
 	}
 }
 
 func TestAppendText(t *testing.T) {
 	for in, want := range map[string]string{
-		"plain": "plain", `<a> & "b"`: "&lt;a&gt; &amp; &quot;b&quot;", "tab\tline\nreturn\r": "tab\tline\nreturn&#13;", "\x01": "&#x1;", "\xff": "\uFFFD", "ü": "ü",
+		"plain": "plain", `<a> & "b"`: "&lt;a&gt; &amp; &quot;b&quot;", "tab\tline\nreturn\r": "tab\tline\nreturn&#13;",
+		"\x01": "&#x1;", "\xff": "\uFFFD", "ü": "ü",
 	} {
 		if got := string(s3xml.AppendText(nil, in)); got != want {
 			t.Errorf("%q: %q, want %q", in, got, want)
@@ -105,25 +119,28 @@ func TestAppendText(t *testing.T) {
 	if got := string(s3xml.AppendURLText(nil, "a b/ü+~*%")); got != "a%20b/%C3%BC%2B%7E*%25" {
 		t.Errorf("AppendURLText = %q, want everything but unreserved characters and slashes percent-encoded", got)
 	}
-	if got := string(s3xml.AppendTime(nil, "T", time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC))); got != "<T>2026-01-02T03:04:05.000Z</T>" {
+	if got := string(s3xml.AppendTime(nil, "T", time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC))); got !=
+		"<T>2026-01-02T03:04:05.000Z</T>" {
 		t.Errorf("AppendTime = %q, want <T>2026-01-02T03:04:05.000Z</T>", got)
 	}
 }
 
-// TestTimesOfOneDocument checks that all times in a document are right, although the writer caches parts of the previous
-// one.
+// TestTimesOfOneDocument checks that all times in a document are right, although the writer caches parts of the
+// previous one.
 func TestTimesOfOneDocument(t *testing.T) {
 	day := 24 * time.Hour
 	at := time.Date(2026, 2, 28, 23, 59, 59, 999_000_000, time.UTC)
 	d := s3xml.New("r", 0)
 	var want string
-	for _, step := range []time.Duration{0, time.Millisecond, 0, time.Hour, 13*time.Hour + 7*time.Second, day, -day, 365 * day, time.Minute,
-		-60 * 365 * day, time.Second, -1, 60 * 365 * day, 290 * 365 * day} {
+	for _, step := range []time.Duration{0, time.Millisecond, 0, time.Hour, 13*time.Hour + 7*time.Second, day, -day,
+		365 * day, time.Minute, -60 * 365 * day, time.Second, -1, 60 * 365 * day, 290 * 365 * day} {
 		at = at.Add(step)
 		d.TimeText(at.In(time.FixedZone("x", 3600)))
 		want += at.Truncate(time.Second).Format(s3xml.TimeFormat)
 	}
-	for _, tm := range []time.Time{time.Date(12345, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(12345, 1, 1, 0, 0, 1, 0, time.UTC), {}, time.Unix(0, 0)} {
+	for _, tm := range []time.Time{
+		time.Date(12345, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(12345, 1, 1, 0, 0, 1, 0, time.UTC), {}, time.Unix(0, 0),
+	} {
 		d.TimeText(tm)
 		want += tm.UTC().Format(s3xml.TimeFormat)
 	}
@@ -133,8 +150,12 @@ func TestTimesOfOneDocument(t *testing.T) {
 }
 
 func TestAppendTimeMatchesTimeFormat(t *testing.T) {
-	for _, tm := range []time.Time{{}, time.Unix(0, 0), time.Date(1999, 12, 31, 23, 59, 59, 999_999_999, time.FixedZone("x", 3600)), time.Date(12345, 1, 1, 0, 0, 0, 0, time.UTC)} {
-		if got, want := string(s3xml.AppendTime(nil, "t", tm)), "<t>"+tm.UTC().Truncate(time.Second).Format(s3xml.TimeFormat)+"</t>"; got != want {
+	for _, tm := range []time.Time{
+		{}, time.Unix(0, 0), time.Date(1999, 12, 31, 23, 59, 59, 999_999_999, time.FixedZone("x", 3600)),
+		time.Date(12345, 1, 1, 0, 0, 0, 0, time.UTC),
+	} {
+		if got, want := string(s3xml.AppendTime(nil, "t", tm)),
+			"<t>"+tm.UTC().Truncate(time.Second).Format(s3xml.TimeFormat)+"</t>"; got != want {
 			t.Errorf("AppendTime(%v) = %s, want %s", tm, got, want)
 		}
 	}
@@ -179,10 +200,12 @@ func FuzzText(f *testing.F) {
 func TestParse(t *testing.T) {
 	leaf := func(name string, ty s3xml.Type) s3xml.Element { return s3xml.Element{Name: name, Type: ty} }
 	root := s3xml.Element{Name: "Root", Children: []s3xml.Element{
-		{Name: "A", Must: true, Enum: []string{"x", "y"}}, leaf("N", s3xml.Integer), leaf("B", s3xml.Boolean), leaf("F", s3xml.Filled),
+		{Name: "A", Must: true, Enum: []string{"x", "y"}}, leaf("N", s3xml.Integer), leaf("B", s3xml.Boolean),
+		leaf("F", s3xml.Filled),
 		{Name: "G", Many: true, Children: []s3xml.Element{leaf("T", s3xml.Text)}},
 	}}
-	n, err := s3xml.Parse([]byte(`<Root xmlns="urn:x"> <G><T>1 &lt; 2</T></G><B> true </B><A>x</A><G></G> </Root>`), root)
+	n, err := s3xml.Parse([]byte(`<Root xmlns="urn:x"> <G><T>1 &lt; 2</T></G><B> true </B><A>x</A><G></G> </Root>`),
+		root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,9 +216,11 @@ func TestParse(t *testing.T) {
 		t.Errorf("Parse = %+v, want two G elements, the first with text 1 < 2, and no N", n)
 	}
 	for name, doc := range map[string]string{
-		"absent": "<Root></Root>", "value": "<Root><A>z</A></Root>", "twice": "<Root><A>x</A><A>x</A></Root>", "unknown": "<Root><A>x</A><Z/></Root>",
-		"number": "<Root><A>x</A><N>1.5</N></Root>", "truth": "<Root><A>x</A><B>1</B></Root>", "filled": "<Root><A>x</A><F></F></Root>",
-		"text": "<Root>t<A>x</A></Root>", "behind": "<Root><A>x</A></Root>x", "nested": "<Root><A><B/></A></Root>", "open": "<Root><A>x</A>", "root": "<R/>",
+		"absent": "<Root></Root>", "value": "<Root><A>z</A></Root>", "twice": "<Root><A>x</A><A>x</A></Root>",
+		"unknown": "<Root><A>x</A><Z/></Root>", "number": "<Root><A>x</A><N>1.5</N></Root>",
+		"truth": "<Root><A>x</A><B>1</B></Root>", "filled": "<Root><A>x</A><F></F></Root>",
+		"text": "<Root>t<A>x</A></Root>", "behind": "<Root><A>x</A></Root>x", "nested": "<Root><A><B/></A></Root>",
+		"open": "<Root><A>x</A>", "root": "<R/>",
 		"doctype": "<!DOCTYPE x><Root><A>x</A></Root>",
 	} {
 		if _, err := s3xml.Parse([]byte(doc), root); !errors.Is(err, s3xml.ErrMalformed) {

@@ -38,8 +38,8 @@ type Node struct {
 	Children []*Node
 }
 
-// Parse parses a document and checks it against the description of its root element. The children of each node are in the
-// order of the description.
+// Parse parses a document and checks it against the description of its root element. The children of each node are in
+// the order of the description.
 func Parse(data []byte, root Element) (*Node, error) {
 	g := &tokenFilter{d: newDecoder(data), root: root.Name, text: maxText}
 	for {

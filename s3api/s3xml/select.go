@@ -1,7 +1,7 @@
 package s3xml
 
-// MaxText allows longer statements than the texts of other documents. Amazon's limit is 256 KiB. This one is higher, so that
-// the caller can return the right error for a statement that is too long.
+// MaxText allows longer statements than the texts of other documents. Amazon's limit is 256 KiB. This one is higher, so
+// that the caller can return the right error for a statement that is too long.
 func (*SelectObjectContentRequest) MaxText() int { return 1 << 20 }
 
 // SelectObjectContentRequest is the body of SelectObjectContent.

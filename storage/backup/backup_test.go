@@ -40,7 +40,9 @@ type rig struct {
 func newRig(t *testing.T, devices int) *rig {
 	r := &rig{t: t, bodies: map[blobref.Ref][]byte{}, target: filepath.Join(t.TempDir(), "backups"), clock: time.Now()}
 	for i := range devices {
-		d, err := blob.Open(t.Context(), blob.Options{Dir: filepath.Join(t.TempDir(), "dev"), Device: blobref.DeviceID(i + 1), Reserve: -1, Preallocate: 1 << 20})
+		d, err := blob.Open(t.Context(), blob.Options{
+			Dir: filepath.Join(t.TempDir(), "dev"), Device: blobref.DeviceID(i + 1), Reserve: -1, Preallocate: 1 << 20,
+		})
 		testutil.Must(t, err)
 		t.Cleanup(func() { testutil.Must(t, d.Close()) })
 		r.devices = append(r.devices, blobpool.Local{Device: d})
@@ -134,8 +136,8 @@ func (r *rig) check(m *backup.Manifest, want map[blobref.Ref][]byte) {
 	}
 }
 
-// TestSecondBackupWritesOnlyNewData checks that the second backup writes only new data, that each backup is complete, and that removing
-// the first does not affect the second.
+// TestSecondBackupWritesOnlyNewData checks that the second backup writes only new data, that each backup is complete,
+// and that removing the first does not affect the second.
 func TestSecondBackupWritesOnlyNewData(t *testing.T) {
 	r := newRig(t, 2)
 	r.put(300, 20_000)
@@ -202,8 +204,8 @@ func TestInterruptedBackupIsHarmless(t *testing.T) {
 	}
 }
 
-// TestDamagedFilesAreFoundAndWrittenAgain checks that a flipped bit, a truncation and a missing file are found and reported for every kind of file,
-// and that the next backup writes the missing data again.
+// TestDamagedFilesAreFoundAndWrittenAgain checks that a flipped bit, a truncation and a missing file are found and
+// reported for every kind of file, and that the next backup writes the missing data again.
 func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(50, 20_000)
@@ -233,7 +235,8 @@ func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 			}
 			rep, err := r.repo.Verify(t.Context(), "", nil)
 			testutil.Must(t, err)
-			if len(rep.Damage) != 1 || !errors.Is(rep.Damage[0], backup.ErrDamaged) || !strings.Contains(rep.Damage[0].Error(), filepath.Base(path)) {
+			if len(rep.Damage) != 1 || !errors.Is(rep.Damage[0], backup.ErrDamaged) ||
+				!strings.Contains(rep.Damage[0].Error(), filepath.Base(path)) {
 				t.Errorf("%s, now of %d bytes: %v", path, len(bad), rep.Damage)
 			}
 			if strings.Contains(path, "/backups/2") {
@@ -250,8 +253,8 @@ func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 	r.check(m, r.bodies)
 }
 
-// TestBackupFallsBackToAGoodReplica checks that a damaged replica is replaced by the replica on another device. A blob without a good
-// replica is reported, and the other blobs are backed up.
+// TestBackupFallsBackToAGoodReplica checks that a damaged replica is replaced by the replica on another device. A blob
+// without a good replica is reported, and the other blobs are backed up.
 func TestBackupFallsBackToAGoodReplica(t *testing.T) {
 	r := newRig(t, 2)
 	refs := r.put(8, 1<<20)
@@ -336,14 +339,16 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	m := r.backup()
 	f, err := backup.NewDirectory(r.target)
 	testutil.Must(t, err)
-	testutil.Must(t, backup.PutManifest(t.Context(), f, m.Created.Add(time.Hour), []byte(`{"format": 99, "created": 7}`)))
+	testutil.Must(t,
+		backup.PutManifest(t.Context(), f, m.Created.Add(time.Hour), []byte(`{"format": 99, "created": 7}`)))
 	if _, err := r.repo.Find(t.Context(), ""); !errors.Is(err, backup.ErrNewerFormat) {
 		t.Errorf("find: %v", err)
 	}
 	if _, err := r.repo.Begin(t.Context(), backup.Options{}); !errors.Is(err, backup.ErrNewerFormat) {
 		t.Errorf("begin: %v", err)
 	}
-	if _, err := r.repo.Prune(t.Context(), func(backup.Listed) bool { return true }); !errors.Is(err, backup.ErrNewerFormat) {
+	if _, err := r.repo.Prune(t.Context(), func(backup.Listed) bool { return true }); !errors.Is(err,
+		backup.ErrNewerFormat) {
 		t.Errorf("prune: %v", err)
 	}
 }

@@ -105,7 +105,8 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 			return nil, ctx.Err()
 		case errors.Is(err, ErrDamaged):
 			rep.Damage = append(rep.Damage, fmt.Errorf("%w (of backup %s)", err, join(u.by)))
-			_ = r.target.Put(ctx, damagedDir+"/"+h.String(), nil) // the repository may be read-only; the report names the piece anyway
+			// the repository may be read-only; the report names the piece anyway
+			_ = r.target.Put(ctx, damagedDir+"/"+h.String(), nil)
 		case err != nil:
 			return nil, err
 		}

@@ -32,7 +32,8 @@ func NewDirectory(dir string) (*Directory, error) {
 		switch e.Name() {
 		case "LOCK", "tmp", "lost+found", manifestDir, damagedDir, dataDir:
 		default:
-			return nil, fmt.Errorf("backup: %s is not a backup directory: it holds %q; name an empty one", dir, e.Name())
+			return nil, fmt.Errorf("backup: %s is not a backup directory: it holds %q; name an empty one", dir,
+				e.Name())
 		}
 	}
 	return &Directory{dir}, nil

@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// formatVersion is the format that this program writes. It grows by one with every change that older programs could not read.
+// formatVersion is the format that this program writes. It grows by one with every change that older programs could not
+// read.
 const formatVersion = 1
 
 // timeFormat begins the name of a manifest, so that names sort by time.
@@ -25,12 +26,13 @@ type Manifest struct {
 	Created time.Time `json:"created"` // when the snapshot was taken
 	Program string    `json:"program,omitempty"`
 
-	Server  json.RawMessage `json:"server"`            // the server's identity, in a format that the caller chooses
-	Source  string          `json:"source"`            // identifies the store; names of files are unique only within one store
-	Files   []File          `json:"files"`             // of the store
-	Index   []Hash          `json:"index"`             // chunks of the index of blobs, in order
-	Keys    Keys            `json:"keys"`              // the keys of the server
-	Missing []string        `json:"missing,omitempty"` // objects whose bodies could not be read
+	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses
+	// identifies the store; names of files are unique only within one store
+	Source  string   `json:"source"`
+	Files   []File   `json:"files"`             // of the store
+	Index   []Hash   `json:"index"`             // chunks of the index of blobs, in order
+	Keys    Keys     `json:"keys"`              // the keys of the server
+	Missing []string `json:"missing,omitempty"` // objects whose bodies could not be read
 
 	Blobs    int64 `json:"blobs"`
 	Bytes    int64 `json:"bytes"`    // of the store's files and the bodies
@@ -117,7 +119,8 @@ func (r *Repository) manifest(ctx context.Context, name string) (*Manifest, erro
 		return nil, damaged(name, "%v", err)
 	}
 	if f.Format > formatVersion {
-		return nil, fmt.Errorf("%w: %s has format %d, this program knows up to %d", ErrNewerFormat, name, f.Format, formatVersion)
+		return nil, fmt.Errorf("%w: %s has format %d, this program knows up to %d", ErrNewerFormat, name, f.Format,
+			formatVersion)
 	}
 	m := &Manifest{id: idOf(name)}
 	if err := json.Unmarshal(data, m); err != nil || m.Format < 1 {

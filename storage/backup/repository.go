@@ -108,7 +108,9 @@ func (r *Repository) pieces(ctx context.Context) (map[Hash]int64, error) {
 }
 
 // Copy verifies pieces and writes their content to w.
-func (r *Repository) Copy(ctx context.Context, w interface{ Write([]byte) (int, error) }, pieces []Hash) (int64, error) {
+func (r *Repository) Copy(
+	ctx context.Context, w interface{ Write([]byte) (int, error) }, pieces []Hash,
+) (int64, error) {
 	var n int64
 	for _, h := range pieces {
 		data, err := r.piece(ctx, h)

@@ -57,9 +57,10 @@ type Blob struct {
 }
 
 const (
-	restoreWindow  = 1 << 16 // number of entries that are sorted by location, so that pieces are read as few times as possible
-	restoreWorkers = 32      // blobs written concurrently, so that they share syncs
-	restorePieces  = 8       // pieces kept in memory
+	// number of entries that are sorted by location, so that pieces are read as few times as possible
+	restoreWindow  = 1 << 16
+	restoreWorkers = 32 // blobs written concurrently, so that they share syncs
+	restorePieces  = 8  // pieces kept in memory
 )
 
 // RestoreBodies calls write for every blob of a backup, concurrently and in no particular order.
@@ -86,7 +87,8 @@ func (r *Repository) RestoreBodies(ctx context.Context, m *Manifest, write func(
 			if len(a.at) == 0 || len(b.at) == 0 {
 				return cmp.Compare(len(a.at), len(b.at))
 			}
-			return cmp.Or(slices.Compare(a.at[0].piece[:], b.at[0].piece[:]), cmp.Compare(a.at[0].offset, b.at[0].offset))
+			return cmp.Or(slices.Compare(a.at[0].piece[:], b.at[0].piece[:]),
+				cmp.Compare(a.at[0].offset, b.at[0].offset))
 		})
 		g, ctx := errgroup.WithContext(ctx)
 		g.SetLimit(restoreWorkers)
@@ -146,7 +148,8 @@ func (c *pieceCache) blob(ctx context.Context, e *Entry) (*Blob, error) {
 			return nil, err
 		}
 		if l.offset+l.length > int64(len(data)) {
-			return nil, damaged(pieceName(*l.piece), "the index expects %d bytes, it has %d", l.offset+l.length, len(data))
+			return nil, damaged(pieceName(*l.piece), "the index expects %d bytes, it has %d", l.offset+l.length,
+				len(data))
 		}
 		data = data[l.offset : l.offset+l.length]
 		k := min(owner, int64(len(data)))

@@ -55,7 +55,9 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{repo: r, opts: o, held: held, unlock: unlock, tables: make(map[string]File), lost: make(map[blobref.ID]error)}
+	w := &Writer{
+		repo: r, opts: o, held: held, unlock: unlock, tables: make(map[string]File), lost: make(map[blobref.ID]error),
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, unlock())
@@ -89,7 +91,10 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	w.uploads, w.ctx = errgroup.WithContext(held)
 	w.uploads.SetLimit(uploads)
 	w.buffers.New = func() any { b := make([]byte, 0, pieceSize); return &b }
-	w.m = Manifest{Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), Program: o.Program, Server: o.Server, Source: o.Source}
+	w.m = Manifest{
+		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), Program: o.Program,
+		Server: o.Server, Source: o.Source,
+	}
 	return w, nil
 }
 
@@ -161,7 +166,8 @@ func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path
 	}
 	file := File{Name: name, Size: info.Size(), Modified: info.ModTime().UTC()}
 	w.m.Bytes += file.Size
-	if old, ok := w.tables[name]; ok && old.Size == file.Size && old.Modified.Equal(file.Modified) && w.has(old.Pieces) {
+	if old, ok := w.tables[name]; ok && old.Size == file.Size && old.Modified.Equal(file.Modified) &&
+		w.has(old.Pieces) {
 		w.m.Files = append(w.m.Files, old)
 		return nil
 	}

@@ -34,7 +34,10 @@ type rig struct {
 }
 
 func options(fs vfs.FS) blob.Options {
-	return blob.Options{FS: fs, Dir: "dev", Device: 7, SegmentSize: 1 << 20, SmallLimit: 64 << 10, Preallocate: 128 << 10, Reserve: -1, OpenFiles: 4}
+	return blob.Options{
+		FS: fs, Dir: "dev", Device: 7, SegmentSize: 1 << 20, SmallLimit: 64 << 10, Preallocate: 128 << 10, Reserve: -1,
+		OpenFiles: 4,
+	}
 }
 
 func open(t testing.TB, o blob.Options) *rig {
@@ -140,7 +143,10 @@ func (r *rig) absent(refs ...blobref.Ref) {
 func (r *rig) list() []blobref.Ref {
 	r.t.Helper()
 	var refs []blobref.Ref
-	if err := r.Each(context.Background(), 0, 0, func(i blob.Info) error { refs = append(refs, i.Ref); return nil }); err != nil {
+	if err := r.Each(context.Background(), 0, 0, func(i blob.Info) error {
+		refs = append(refs, i.Ref)
+		return nil
+	}); err != nil {
 		r.t.Fatal(err)
 	}
 	return refs
@@ -169,7 +175,8 @@ func TestWrittenBlobsCanBeRead(t *testing.T) {
 					r.check(refs...)
 					for _, b := range refs {
 						i, err := r.Stat(t.Context(), b)
-						if err != nil || i.Ref != b || !bytes.Equal(i.Owner, owner(b)) || i.Created.IsZero() || i.Length%4096 != 0 {
+						if err != nil || i.Ref != b || !bytes.Equal(i.Owner, owner(b)) || i.Created.IsZero() ||
+							i.Length%4096 != 0 {
 							t.Fatalf("stat: %+v, %v", i, err)
 						}
 						if err := r.Verify(t.Context(), b, nil); err != nil {
@@ -201,7 +208,8 @@ func TestRangesCanBeRead(t *testing.T) {
 		off := rng.Int64N(b.Size + 1)
 		n := rng.Int64N(b.Size - off + 1)
 		var buf bytes.Buffer
-		if got, err := rd.WriteRange(t.Context(), &buf, off, n); err != nil || got != n || !bytes.Equal(buf.Bytes(), want[off:off+n]) {
+		if got, err := rd.WriteRange(t.Context(), &buf, off, n); err != nil || got != n ||
+			!bytes.Equal(buf.Bytes(), want[off:off+n]) {
 			t.Fatalf("WriteRange(%d, %d) = %d, %v", off, n, got, err)
 		}
 		p := make([]byte, rng.IntN(200_000))
@@ -448,7 +456,9 @@ func TestDeviceDirectoryIsChecked(t *testing.T) {
 		})
 	}
 	for _, bad := range []func(*blob.Options){
-		func(o *blob.Options) { o.Dir = "" }, func(o *blob.Options) { o.Device = 0 }, func(o *blob.Options) { o.SegmentSize = 1 },
+		func(o *blob.Options) { o.Dir = "" }, func(o *blob.Options) { o.Device = 0 }, func(o *blob.Options) {
+			o.SegmentSize = 1
+		},
 		func(o *blob.Options) { o.SmallLimit = 1 << 30 }, func(o *blob.Options) { o.OpenFiles = -1 },
 	} {
 		o := options(vfs.NewMem())
@@ -473,7 +483,8 @@ func writeFile(t testing.TB, fs vfs.FS, name string, p []byte) {
 	}
 }
 
-// TestOperationsAreSafeForConcurrentUse runs all operations concurrently. The segments are so small that new ones are started all the time.
+// TestOperationsAreSafeForConcurrentUse runs all operations concurrently. The segments are so small that new ones are
+// started all the time.
 func TestOperationsAreSafeForConcurrentUse(t *testing.T) {
 	o := options(vfs.NewMem())
 	if os.Getenv("BLOB_TEST_DISK") != "" {

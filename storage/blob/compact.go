@@ -37,9 +37,9 @@ const (
 	moveBatchBytes = 32 << 20
 )
 
-// Compact copies the live regions of mostly dead segments to an active segment and removes the old files. A copy replaces
-// the original only after it is durable, and only if the blob was not deleted in the meantime. A file is removed only after
-// the index without it is durable. Only one compaction runs at a time.
+// Compact copies the live regions of mostly dead segments to an active segment and removes the old files. A copy
+// replaces the original only after it is durable, and only if the blob was not deleted in the meantime. A file is
+// removed only after the index without it is durable. Only one compaction runs at a time.
 func (d *Device) Compact(ctx context.Context, o CompactOptions) (CompactStats, error) {
 	d.compactMu.Lock()
 	defer d.compactMu.Unlock()
@@ -316,8 +316,8 @@ func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *Comp
 	return nil
 }
 
-// removeSegment removes a dropped segment. It removes the file before the record, because the record makes the next start
-// try again after a crash.
+// removeSegment removes a dropped segment. It removes the file before the record, because the record makes the next
+// start try again after a crash.
 func (d *Device) removeSegment(s *segment) error {
 	d.handles.remove(s.number)
 	if err := d.fs.Remove(d.segmentPath(s.number)); err != nil && !oserror.IsNotExist(err) {

@@ -46,12 +46,15 @@ func TestCompact(t *testing.T) {
 		t.Fatalf("Compact with MaxSegments 1 = %+v, %v; want 1 segment removed", st, err)
 	}
 	stop := errors.New("stop")
-	if _, err := r.Compact(t.Context(), blob.CompactOptions{Limit: func(context.Context, int) error { return stop }}); !errors.Is(err, stop) {
+	if _, err := r.Compact(t.Context(),
+		blob.CompactOptions{Limit: func(context.Context, int) error { return stop }}); !errors.Is(err, stop) {
 		t.Fatalf("the limit's error got lost: %v", err)
 	}
 	r.check(keep...)
 	var limited int64
-	st, err := r.Compact(t.Context(), blob.CompactOptions{Limit: func(_ context.Context, n int) error { limited += int64(n); return nil }})
+	st, err := r.Compact(t.Context(), blob.CompactOptions{
+		Limit: func(_ context.Context, n int) error { limited += int64(n); return nil },
+	})
 	if err != nil || st.Moved == 0 || st.Reclaimed == 0 || len(st.Corrupt) > 0 || limited < st.Copied {
 		t.Fatalf("%+v, %d limited, %v", st, limited, err)
 	}
@@ -68,13 +71,15 @@ func TestCompact(t *testing.T) {
 		r.check(keep...)
 		r.absent(drop...)
 		for _, b := range keep {
-			if i, err := r.Stat(t.Context(), b); err != nil || !i.Created.Equal(infos[b.ID].Created) || string(i.Owner) != string(infos[b.ID].Owner) {
+			if i, err := r.Stat(t.Context(), b); err != nil || !i.Created.Equal(infos[b.ID].Created) ||
+				string(i.Owner) != string(infos[b.ID].Owner) {
 				t.Errorf("a copy lost its owner or time: %+v, %v", i, err)
 			}
 			testutil.Must(t, r.Verify(t.Context(), b, nil))
 		}
 		if p := make([]byte, 100); true {
-			if _, err := reader.ReadAt(p, 1000); err != nil || string(p) != string(body(keep[0].ID, keep[0].Size)[1000:1100]) {
+			if _, err := reader.ReadAt(p, 1000); err != nil ||
+				string(p) != string(body(keep[0].ID, keep[0].Size)[1000:1100]) {
 				t.Errorf("a reader lost its blob to the compactor: %v", err)
 			}
 		}
@@ -115,8 +120,8 @@ func TestAbortedWriteDoesNotPreventCompaction(t *testing.T) {
 	r.check(refs[2])
 }
 
-// TestCompactionKeepsDamagedBlobsUntilQuarantine checks that damaged blobs are reported and not copied. Their segment must not be deleted until they
-// are quarantined.
+// TestCompactionKeepsDamagedBlobsUntilQuarantine checks that damaged blobs are reported and not copied. Their segment
+// must not be deleted until they are quarantined.
 func TestCompactionKeepsDamagedBlobsUntilQuarantine(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
@@ -170,8 +175,8 @@ func TestCompactionKeepsDamagedBlobsUntilQuarantine(t *testing.T) {
 	}
 }
 
-// TestFullDeviceStillReadsAndDeletes checks that a full device refuses writes but still allows reads and deletions, and accepts writes again when
-// there is free space.
+// TestFullDeviceStillReadsAndDeletes checks that a full device refuses writes but still allows reads and deletions, and
+// accepts writes again when there is free space.
 func TestFullDeviceStillReadsAndDeletes(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)

@@ -59,7 +59,10 @@ func (l *ledger) note(m map[blobref.ID]blobref.Ref, b blobref.Ref) {
 func (l *ledger) clone() *ledger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &ledger{stored: maps.Clone(l.stored), tried: maps.Clone(l.tried), deleting: maps.Clone(l.deleting), deleted: maps.Clone(l.deleted)}
+	return &ledger{
+		stored: maps.Clone(l.stored), tried: maps.Clone(l.tried), deleting: maps.Clone(l.deleting),
+		deleted: maps.Clone(l.deleted),
+	}
 }
 
 // pick returns a stored blob that is not being deleted, and marks it as being deleted.
@@ -127,8 +130,8 @@ func (l *ledger) work(ctx context.Context, d *blob.Device, seed uint64) (wait fu
 	}
 }
 
-// TestAcknowledgedChangesSurvivePowerCuts cuts the power at random moments and continues with the remaining data. Random parts of the unsynced data
-// survive.
+// TestAcknowledgedChangesSurvivePowerCuts cuts the power at random moments and continues with the remaining data.
+// Random parts of the unsynced data survive.
 func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	seed := testutil.Seed(t, *crashSeed)
 	rounds := *crashRounds

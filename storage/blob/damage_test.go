@@ -50,8 +50,8 @@ func readFile(t testing.TB, fs vfs.FS, name string) []byte {
 	return p
 }
 
-// TestBitFlipsAreDetected flips bits in every part of a region. Verify must find each of them. A read must find those in the data that
-// it needs, and return only correct data before them.
+// TestBitFlipsAreDetected flips bits in every part of a region. Verify must find each of them. A read must find those
+// in the data that it needs, and return only correct data before them.
 func TestBitFlipsAreDetected(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, options(fs))
@@ -92,7 +92,8 @@ func TestBitFlipsAreDetected(t *testing.T) {
 			}
 			flip(t, fs, segmentFile(i.Segment), off, bit)
 			var ce *blob.CorruptError
-			if err := r.Verify(t.Context(), b, nil); !errors.As(err, &ce) || ce.Ref != b || ce.Device != 7 || ce.Offset != p.offset {
+			if err := r.Verify(t.Context(), b, nil); !errors.As(err, &ce) || ce.Ref != b || ce.Device != 7 ||
+				ce.Offset != p.offset {
 				t.Fatalf("%s byte %d bit %d: verify says %v", p.name, off-p.from, bit, err)
 			}
 			err := get(t.Context(), r.Device, b)
@@ -191,7 +192,8 @@ func TestLostSegmentsAreReported(t *testing.T) {
 				for _, b := range refs {
 					var ce *blob.CorruptError
 					err, verr := get(t.Context(), r.Device, b), r.Verify(t.Context(), b, nil)
-					if hit[b.ID] != errors.As(err, &ce) || hit[b.ID] != errors.As(verr, &ce) || !hit[b.ID] && (err != nil || verr != nil) {
+					if hit[b.ID] != errors.As(err, &ce) || hit[b.ID] != errors.As(verr, &ce) ||
+						!hit[b.ID] && (err != nil || verr != nil) {
 						t.Fatalf("hit %v: read %v, verify %v", hit[b.ID], err, verr)
 					}
 				}
@@ -256,7 +258,8 @@ func TestLostIndexIsRebuilt(t *testing.T) {
 		for _, b := range refs {
 			i, err := r.Stat(t.Context(), b)
 			w := infos[b.ID]
-			if err != nil || i.Ref != w.Ref || i.Segment != w.Segment || i.Offset != w.Offset || !i.Created.Equal(w.Created) || string(i.Owner) != string(w.Owner) {
+			if err != nil || i.Ref != w.Ref || i.Segment != w.Segment || i.Offset != w.Offset ||
+				!i.Created.Equal(w.Created) || string(i.Owner) != string(w.Owner) {
 				t.Fatalf("%+v, want %+v, %v", i, w, err)
 			}
 		}
@@ -308,8 +311,8 @@ func TestLostIndexIsRebuilt(t *testing.T) {
 		}
 		r.Device = d
 		t.Log(name)
-		// Damage inside a table may be found only later. Then calls must return an error, never wrong data, and the next
-		// start must rebuild the index.
+		// Damage inside a table may be found only later. Then calls must return an error, never wrong data, and the
+		// next start must rebuild the index.
 		if err := probe(t, r, refs); err != nil {
 			if !errors.Is(r.Usage().Failed, blob.ErrFailed) {
 				t.Errorf("%s: %v, but the device does not say that it failed", name, err)
@@ -379,7 +382,8 @@ func TestIndexRebuildKeepsDamageVisible(t *testing.T) {
 	r.absent(b)
 }
 
-// TestForgedRegionIsNoBlob checks a blob whose body looks like a region. The search for headers must not take it for a real one.
+// TestForgedRegionIsNoBlob checks a blob whose body looks like a region. The search for headers must not take it for a
+// real one.
 func TestForgedRegionIsNoBlob(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
@@ -389,8 +393,8 @@ func TestForgedRegionIsNoBlob(t *testing.T) {
 	iv, _ := r.Stat(t.Context(), victim)
 	region := readFile(t, fs, segmentFile(iv.Segment))[iv.Offset : iv.Offset+iv.Length]
 
-	// The region comes from another device with the same ID. An attacker could create such a region, because only the nonce
-	// of the device is secret.
+	// The region comes from another device with the same ID. An attacker could create such a region, because only the
+	// nonce of the device is secret.
 	evil := vfs.NewMem()
 	e := open(t, func() blob.Options { o := options(evil); return o }())
 	forged := ref(1, 60_000)
@@ -412,7 +416,8 @@ func TestForgedRegionIsNoBlob(t *testing.T) {
 	}
 }
 
-// TestTornRegionIsNoBlob checks a region whose trailer is on disk, but not its blocks. It must never be taken for a blob.
+// TestTornRegionIsNoBlob checks a region whose trailer is on disk, but not its blocks. It must never be taken for a
+// blob.
 func TestTornRegionIsNoBlob(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	o := options(crashFS{fs})

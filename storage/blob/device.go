@@ -28,8 +28,8 @@ const (
 
 // Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
-// Lock order: compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of the remaining
-// locks is held.
+// Lock order: compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of the
+// remaining locks is held.
 type Device struct {
 	opts Options
 	fs   vfs.FS
@@ -92,7 +92,8 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 		return nil, fmt.Errorf("blob: open device %d in %s: %w", o.Device, o.Dir, err)
 	}
 	u := d.Usage()
-	d.log.Info("blob device open", "dir", o.Dir, "blobs", u.Blobs, "segments", u.Segments, "missing", u.Missing, "took", time.Since(start))
+	d.log.Info("blob device open", "dir", o.Dir, "blobs", u.Blobs, "segments", u.Segments, "missing", u.Missing, "took",
+		time.Since(start))
 	return d, nil
 }
 
@@ -171,8 +172,8 @@ func (d *Device) failed() error {
 	return nil
 }
 
-// fail makes the device refuse writes from now on, because the state of the data on disk is unknown. It returns the error
-// for the caller.
+// fail makes the device refuse writes from now on, because the state of the data on disk is unknown. It returns the
+// error for the caller.
 func (d *Device) fail(op string, err error) error {
 	err = fmt.Errorf("%w: %s: %w", ErrFailed, op, err)
 	if d.failure.CompareAndSwap(nil, &err) {

@@ -107,7 +107,9 @@ func makeDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if err := mkdirSynced(fsys, dir, "segments"); err != nil {
 		return err
 	}
-	p, err := json.MarshalIndent(deviceJSON{Format: dirFormat, Device: id, Created: time.Now().UTC().Truncate(time.Second)}, "", "  ")
+	p, err := json.MarshalIndent(deviceJSON{
+		Format: dirFormat, Device: id, Created: time.Now().UTC().Truncate(time.Second),
+	}, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", deviceFile, err)
 	}

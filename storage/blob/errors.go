@@ -38,7 +38,8 @@ var (
 type CorruptError struct {
 	Ref    blobref.Ref
 	Device blobref.DeviceID
-	Offset int64 // of the first byte of the body that cannot be read; 0 if the header is damaged, Ref.Size if the trailer is
+	// of the first byte of the body that cannot be read; 0 if the header is damaged, Ref.Size if the trailer is
+	Offset int64
 	Reason string
 	Err    error // error of the file system; may be nil
 }

@@ -34,7 +34,8 @@ type nth struct {
 func (i *nth) String() string { return "nth" }
 
 func (i *nth) MaybeError(op errorfs.Op) error {
-	if i.off.Load() || op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Kind == errorfs.OpFileClose || !strings.Contains(op.Path, i.part) {
+	if i.off.Load() || op.Kind.ReadOrWrite() != errorfs.OpIsWrite || op.Kind == errorfs.OpFileClose ||
+		!strings.Contains(op.Path, i.part) {
 		return nil
 	}
 	if k := i.seen.Add(1); k == i.n || i.sticky && k > i.n {
@@ -77,8 +78,9 @@ func script(t *testing.T, d *blob.Device) (kept []blobref.Ref, failures []error)
 	return kept, failures
 }
 
-// TestWriteErrorsLoseNoAcknowledgedBlob runs the script once for every write operation on segments and directories, and lets this operation fail.
-// No acknowledged blob may be lost. If the device cannot know what is on disk, it must return an error.
+// TestWriteErrorsLoseNoAcknowledgedBlob runs the script once for every write operation on segments and directories, and
+// lets this operation fail. No acknowledged blob may be lost. If the device cannot know what is on disk, it must return
+// an error.
 func TestWriteErrorsLoseNoAcknowledgedBlob(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, sticky := range []bool{false, true} {
@@ -145,7 +147,8 @@ func TestWriteErrorsLoseNoAcknowledgedBlob(t *testing.T) {
 	}
 }
 
-// TestDeviceFailsAfterAFailedSync checks that a device fails after a failed sync, because it is unknown which data is on disk.
+// TestDeviceFailsAfterAFailedSync checks that a device fails after a failed sync, because it is unknown which data is
+// on disk.
 func TestDeviceFailsAfterAFailedSync(t *testing.T) {
 	mem := vfs.NewMem()
 	var bad atomic.Bool
@@ -165,7 +168,8 @@ func TestDeviceFailsAfterAFailedSync(t *testing.T) {
 	bad.Store(false)
 	r.absent(b)
 	for _, err := range []error{
-		put(t.Context(), r.Device, ref(1, 1), 1), r.Delete(t.Context(), a), r.Quarantine(t.Context(), a), r.Sync(), r.Usage().Failed,
+		put(t.Context(), r.Device, ref(1, 1), 1), r.Delete(t.Context(), a), r.Quarantine(t.Context(), a), r.Sync(),
+		r.Usage().Failed,
 	} {
 		if !errors.Is(err, blob.ErrFailed) {
 			t.Errorf("write on a failed device: %v", err)
@@ -177,8 +181,8 @@ func TestDeviceFailsAfterAFailedSync(t *testing.T) {
 	r.put(ref(1, 1))
 }
 
-// TestIndexWriteErrorFailsOnlyTheDevice makes writes to the log of the index fail. Pebble would end the process, but only the device must fail. A
-// panic in Pebble leaves goroutines behind, so the test runs in a separate process.
+// TestIndexWriteErrorFailsOnlyTheDevice makes writes to the log of the index fail. Pebble would end the process, but
+// only the device must fail. A panic in Pebble leaves goroutines behind, so the test runs in a separate process.
 func TestIndexWriteErrorFailsOnlyTheDevice(t *testing.T) {
 	if os.Getenv(ownProcess) == "" {
 		c := exec.Command(os.Args[0], "-test.run=^TestIndexWriteErrorFailsOnlyTheDevice$", "-test.v")
@@ -249,8 +253,8 @@ func (f lossyFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// TestRecoveredBlobsSurviveALaterPowerCut checks data that a killed process wrote but did not sync. The next start finds it and must sync it
-// before it adds it to the index.
+// TestRecoveredBlobsSurviveALaterPowerCut checks data that a killed process wrote but did not sync. The next start
+// finds it and must sync it before it adds it to the index.
 func TestRecoveredBlobsSurviveALaterPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	var drop atomic.Bool

@@ -19,10 +19,10 @@ import (
 //	            trailer  48 bytes
 //	            zeros up to the next page
 //
-// Because regions begin at the start of a page, a page that was synced is never written again. So a torn write of a later
-// blob cannot damage a committed one, and no write has to wait for a page that the kernel is writing back. It also makes it
-// fast to find the next header after a damaged one. Every header has the nonce of its segment. Clients do not know it, so
-// the body of a blob cannot be mistaken for a header.
+// Because regions begin at the start of a page, a page that was synced is never written again. So a torn write of a
+// later blob cannot damage a committed one, and no write has to wait for a page that the kernel is writing back. It
+// also makes it fast to find the next header after a damaged one. Every header has the nonce of its segment. Clients do
+// not know it, so the body of a blob cannot be mistaken for a header.
 const (
 	pageSize  = 4 << 10
 	blockSize = 64 << 10
@@ -68,8 +68,8 @@ func checksum(p []byte) uint32 { return crc32.Checksum(p, castagnoli) }
 // blockSeed returns the seed for the checksums of a blob's blocks.
 func blockSeed(id blobref.ID) uint32 { return checksum(id[:]) }
 
-// blockStart returns the initial value of the checksum of block i. It depends on the blob and on i, so the checksum does not
-// match the data of another blob or block.
+// blockStart returns the initial value of the checksum of block i. It depends on the blob and on i, so the checksum
+// does not match the data of another blob or block.
 func blockStart(seed uint32, i int64) uint32 { return seed ^ uint32(i)*0x9e3779b1 }
 
 // blocksOf returns the number of blocks of a body.

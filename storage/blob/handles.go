@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// handles keeps segment files open for reading. It closes unused ones if there are more than max. A file in use stays open
-// even if it is removed, so readers are not affected.
+// handles keeps segment files open for reading. It closes unused ones if there are more than max. A file in use stays
+// open even if it is removed, so readers are not affected.
 type handles struct {
 	max  int
 	open func(uint32) (vfs.File, error)
@@ -75,8 +75,8 @@ func (c *handles) put(h *handle) {
 	}
 }
 
-// forget removes h from the map. It closes the file, or leaves this to the last put if the file is in use. The caller must
-// hold mu.
+// forget removes h from the map. It closes the file, or leaves this to the last put if the file is in use. The caller
+// must hold mu.
 func (c *handles) forget(h *handle) {
 	delete(c.m, h.number)
 	h.gone = true

@@ -14,9 +14,9 @@ import (
 )
 
 // index maps blobs to their places. It can be rebuilt from the segments. So most changes are not synced, except for
-// deletions and for changes that must be durable before a file is removed. This is safe because after a crash the index has
-// the state after one of its batches: blobs, the records of their segments and the watermarks are changed in the same batch,
-// so a watermark is never ahead of the entries.
+// deletions and for changes that must be durable before a file is removed. This is safe because after a crash the index
+// has the state after one of its batches: blobs, the records of their segments and the watermarks are changed in the
+// same batch, so a watermark is never ahead of the entries.
 //
 // Lock order: index.mu before growing.mu.
 type index struct {
@@ -35,8 +35,8 @@ type index struct {
 	live  atomic.Int64
 }
 
-// syncEvery is the number of bytes of regions after which the index is synced. It limits how much must be scanned at the
-// start after a power failure.
+// syncEvery is the number of bytes of regions after which the index is synced. It limits how much must be scanned at
+// the start after a power failure.
 const syncEvery = 256 << 20
 
 // apply applies b. Pebble panics if it cannot write its log. apply recovers from that, but refuses all further writes.
@@ -98,7 +98,9 @@ func (x *index) getNew(part blobref.Partition, id blobref.ID) (place, error) {
 	return x.read(pebbledb.GetFiltered, part, id)
 }
 
-func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), part blobref.Partition, id blobref.ID) (place, error) {
+func (x *index) read(
+	get func(*pebble.DB, []byte) ([]byte, io.Closer, error), part blobref.Partition, id blobref.ID,
+) (place, error) {
 	k := blobKey(part, id)
 	v, closer, err := get(x.db, k[:])
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -115,8 +117,8 @@ func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), pa
 	return p, nil
 }
 
-// readError returns the error for a failed read of the index. If the index is damaged, it must be rebuilt, so the device
-// fails.
+// readError returns the error for a failed read of the index. If the index is damaged, it must be rebuilt, so the
+// device fails.
 func (x *index) readError(err error) error {
 	if pebble.IsCorruptionError(err) || errors.Is(err, errFormat) {
 		return x.fatal("read index", err)
@@ -188,8 +190,8 @@ func (x *index) setStuck(s *segment, live int64) {
 	s.stuck = live
 }
 
-// markDropped records that the file of s is about to be removed. The sync also makes all earlier changes durable, including
-// the entries of the copies of its blobs.
+// markDropped records that the file of s is about to be removed. The sync also makes all earlier changes durable,
+// including the entries of the copies of its blobs.
 func (x *index) markDropped(s *segment) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -222,8 +224,8 @@ func (x *index) forget(s *segment) error {
 	return x.apply(b, false)
 }
 
-// commit adds synced regions of s in one batch. If a blob exists already, or a moved one is no longer at its old place, its
-// entry gets an error, and its region is dead.
+// commit adds synced regions of s in one batch. If a blob exists already, or a moved one is no longer at its old place,
+// its entry gets an error, and its region is dead.
 func (x *index) commit(s *segment, entries []*entry) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -318,8 +320,8 @@ func (x *index) space(s *segment) (end, dead int64) {
 	return end, max(dead, 0)
 }
 
-// account changes the live bytes and blobs of s, and the totals. s may be nil if the segment was removed. The caller must
-// hold mu.
+// account changes the live bytes and blobs of s, and the totals. s may be nil if the segment was removed. The caller
+// must hold mu.
 func (x *index) account(s *segment, bytes, blobs int64) {
 	x.live.Add(bytes)
 	x.blobs.Add(blobs)

@@ -26,7 +26,8 @@ type nopCloser struct{}
 
 func (nopCloser) Close() error { return nil }
 
-// engineLog receives the messages of Pebble. After a fatal one it marks the index as broken instead of exiting the process.
+// engineLog receives the messages of Pebble. After a fatal one it marks the index as broken instead of exiting the
+// process.
 type engineLog struct {
 	log *slog.Logger
 	x   *index
@@ -65,7 +66,8 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 	if err := o.FS.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("blob: open index: %w", err)
 	}
-	if x.mark, err = pebbledb.OpenMarked(o.FS, dir, pebbledb.MarkOptions{Copy: true, Logger: o.Logger}); errors.Is(err, pebbledb.ErrDamaged) {
+	if x.mark, err = pebbledb.OpenMarked(o.FS, dir, pebbledb.MarkOptions{Copy: true, Logger: o.Logger}); errors.Is(err,
+		pebbledb.ErrDamaged) {
 		return nil, fmt.Errorf("%w: %w", errDamagedIndex, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("blob: open index: %w", err)

@@ -8,8 +8,9 @@ import (
 
 // Info describes a committed blob.
 type Info struct {
-	Ref     blobref.Ref
-	Owner   blobref.BackRef // only from Stat and Quarantined; nil from Each, because it is in the segment and not in the index
+	Ref blobref.Ref
+	// only from Stat and Quarantined; nil from Each, because it is in the segment and not in the index
+	Owner   blobref.BackRef
 	Created time.Time
 	Segment uint32
 	Offset  int64 // of the region in the segment file

@@ -13,12 +13,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The decoders read data from disks, which may be damaged. They must not panic, and must only accept data that the encoders
-// can write. Decoding and encoding again must return the same data.
+// The decoders read data from disks, which may be damaged. They must not panic, and must only accept data that the
+// encoders can write. Decoding and encoding again must return the same data.
 
 func FuzzDecodeHeader(f *testing.F) {
 	var p [headerSize + 8]byte
-	h := header{kind: kindBlob, nonce: 5, id: blobref.ID{1, 2}, partition: 9, size: 70_000, created: 12, owner: blobref.BackRef("an owner")}
+	h := header{
+		kind: kindBlob, nonce: 5, id: blobref.ID{1, 2}, partition: 9, size: 70_000, created: 12,
+		owner: blobref.BackRef("an owner"),
+	}
 	h.encode(p[:])
 	f.Add(p[:])
 	f.Add(p[:headerSize])
@@ -29,7 +32,8 @@ func FuzzDecodeHeader(f *testing.F) {
 			p = bytes.Clone(p)
 			binary.LittleEndian.PutUint32(p, regionMagic)
 			n := min(int(binary.LittleEndian.Uint16(p[6:])), len(p)-headerSize)
-			binary.LittleEndian.PutUint32(p[56:], crc32.Update(checksum(p[:56]), castagnoli, p[headerSize:headerSize+n]))
+			binary.LittleEndian.PutUint32(p[56:],
+				crc32.Update(checksum(p[:56]), castagnoli, p[headerSize:headerSize+n]))
 		}
 		h, err := decodeHeader(p)
 		if err != nil {
@@ -81,12 +85,15 @@ func FuzzDecodeIndex(f *testing.F) {
 	pl := place{segment: 1, off: pageSize, size: 100, ownerLen: 5, created: 77}
 	f.Add(pl.append(nil))
 	f.Add(quarantined{part: 1, id: blobref.ID{7}, place: pl}.append(nil))
-	f.Add(segmentRecord{state: stateSealed, class: large, nonce: 9, watermark: 8192, end: 8192, live: 4096, blobs: 1}.append(nil))
+	f.Add(segmentRecord{
+		state: stateSealed, class: large, nonce: 9, watermark: 8192, end: 8192, live: 4096, blobs: 1,
+	}.append(nil))
 	f.Add(pageKey(keyTomb, 3, 8192))
 	k := blobKey(3, blobref.ID{4})
 	f.Add(k[:])
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if v, err := decodePlace(p); err == nil && (!bytes.Equal(v.append(nil), p) || v.region() <= 0 || v.body() <= 0) {
+		if v, err := decodePlace(p); err == nil &&
+			(!bytes.Equal(v.append(nil), p) || v.region() <= 0 || v.body() <= 0) {
 			t.Errorf("place %x became %x", p, v.append(nil))
 		}
 		if v, err := decodeQuarantined(p); err == nil && !bytes.Equal(v.append(nil), p) {
@@ -127,7 +134,9 @@ func garbageSegments() [][]byte {
 	huge := bytes.Clone(seg)
 	h.size = maxBody
 	h.encode(huge[2*pageSize:])
-	return [][]byte{seg, huge, seg[:pageSize+headerSize+3], seg[:100], nil, huge[pageSize:], bytes.Repeat([]byte{0xff}, 3*pageSize)}
+	return [][]byte{
+		seg, huge, seg[:pageSize+headerSize+3], seg[:100], nil, huge[pageSize:], bytes.Repeat([]byte{0xff}, 3*pageSize),
+	}
 }
 
 // FuzzScan searches arbitrary bytes for regions.
@@ -185,7 +194,8 @@ func TestOpenToleratesInvalidSegments(t *testing.T) {
 func TestParseSegmentName(t *testing.T) {
 	for name, want := range map[string]uint32{
 		"00000001.seg": 1, "4294967295.seg": math.MaxUint32, "123456789.seg": 123456789,
-		"00000000.seg": 0, "1.seg": 0, "00000001": 0, "4294967296.seg": 0, "0000000x.seg": 0, "+0000001.seg": 0, ".seg": 0,
+		"00000000.seg": 0, "1.seg": 0, "00000001": 0, "4294967296.seg": 0, "0000000x.seg": 0, "+0000001.seg": 0,
+		".seg": 0,
 	} {
 		if n, ok := parseSegmentName(name); n != want || ok != (want != 0) {
 			t.Errorf("parseSegmentName(%q) = %d, %v; want %d", name, n, ok, want)
@@ -193,7 +203,8 @@ func TestParseSegmentName(t *testing.T) {
 	}
 }
 
-// TestOpenFilesAreLimited checks that the number of open files is limited except for files in use, and that each file is closed once.
+// TestOpenFilesAreLimited checks that the number of open files is limited except for files in use, and that each file
+// is closed once.
 func TestOpenFilesAreLimited(t *testing.T) {
 	open, closed := 0, 0
 	c := newHandles(3, func(n uint32) (vfs.File, error) {

@@ -23,10 +23,13 @@ var kills = flag.Int("kills", 6, "kills of the kill test")
 const killDir = "BLOB_TEST_KILL_DIR"
 
 func killOptions(dir string) blob.Options {
-	return blob.Options{Dir: dir, Device: 1, SegmentSize: 4 << 20, SmallLimit: 64 << 10, Preallocate: 1 << 20, Reserve: -1}
+	return blob.Options{
+		Dir: dir, Device: 1, SegmentSize: 4 << 20, SmallLimit: 64 << 10, Preallocate: 1 << 20, Reserve: -1,
+	}
 }
 
-// TestAcknowledgedChangesSurviveKills kills a writing process at random moments. Afterwards all acknowledged blobs must exist, and no deleted ones.
+// TestAcknowledgedChangesSurviveKills kills a writing process at random moments. Afterwards all acknowledged blobs must
+// exist, and no deleted ones.
 func TestAcknowledgedChangesSurviveKills(t *testing.T) {
 	if dir := os.Getenv(killDir); dir != "" {
 		killed(t, dir)
@@ -45,7 +48,8 @@ func TestAcknowledgedChangesSurviveKills(t *testing.T) {
 		for s := bufio.NewScanner(out); s.Scan(); {
 			var verb, id string
 			var size int64
-			if n, _ := fmt.Sscanf(s.Text(), "%s %s %d.", &verb, &id, &size); n != 3 || !strings.HasSuffix(s.Text(), ".") {
+			if n, _ := fmt.Sscanf(s.Text(), "%s %s %d.", &verb, &id, &size); n != 3 ||
+				!strings.HasSuffix(s.Text(), ".") {
 				continue // truncated by the kill, or not written by killed
 			}
 			switch verb {

@@ -44,8 +44,8 @@ func (m *mapping) load(start, end int64) {
 	_ = unix.Madvise(m.pages[(before+start)&^int64(unix.Getpagesize()-1):before+end], unix.MADV_POPULATE_READ)
 }
 
-// release removes data[:end] from the resident memory of the process. It stays in the page cache. Unless all is set, up to
-// hugePage bytes remain, so that they need not be mapped again for the data after them.
+// release removes data[:end] from the resident memory of the process. It stays in the page cache. Unless all is set, up
+// to hugePage bytes remain, so that they need not be mapped again for the data after them.
 func (m *mapping) release(end int64, all bool) {
 	end += int64(len(m.pages) - len(m.data))
 	from, to := m.released, end&^(hugePage-1)
@@ -58,8 +58,8 @@ func (m *mapping) release(end int64, all bool) {
 	}
 }
 
-// guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file or
-// cannot be read from disk.
+// guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file
+// or cannot be read from disk.
 func (m *mapping) guard(read func() bool) (ok bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -74,7 +74,8 @@ func (o Options) Validate() error {
 	case o.Device == 0:
 		return errors.New("blob: options: device ids start at 1")
 	case o.SegmentSize < minSegmentSize || o.SegmentSize > maxSegmentSize:
-		return fmt.Errorf("blob: options: segment size %d is outside %d to %d", o.SegmentSize, int64(minSegmentSize), int64(maxSegmentSize))
+		return fmt.Errorf("blob: options: segment size %d is outside %d to %d", o.SegmentSize, int64(minSegmentSize),
+			int64(maxSegmentSize))
 	case o.SmallLimit < 0 || o.SmallLimit > maxSmallLimit:
 		return fmt.Errorf("blob: options: small limit %d is outside 0 to %d", o.SmallLimit, maxSmallLimit)
 	case o.Preallocate < 0, o.OpenFiles < 1, o.IndexCache < 0:

@@ -64,8 +64,8 @@ func (f hookFile) around(sync func() error) error {
 func (f hookFile) Sync() error     { return f.around(f.File.Sync) }
 func (f hookFile) SyncData() error { return f.around(f.File.SyncData) }
 
-// TestBlobDeletedDuringCompactionStaysDeleted deletes a blob after the compactor has copied it, but before the index refers to the copy. Then the
-// power fails. The copy is complete and on disk, but the blob must not exist again.
+// TestBlobDeletedDuringCompactionStaysDeleted deletes a blob after the compactor has copied it, but before the index
+// refers to the copy. Then the power fails. The copy is complete and on disk, but the blob must not exist again.
 func TestBlobDeletedDuringCompactionStaysDeleted(t *testing.T) {
 	fs := newHookFS("segments")
 	o := options(fs)

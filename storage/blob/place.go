@@ -144,8 +144,8 @@ const (
 	states
 )
 
-// segmentRecord is the record of a segment in the index. It is written in the same batch as the entries of its blobs, so it
-// always matches them.
+// segmentRecord is the record of a segment in the index. It is written in the same batch as the entries of its blobs,
+// so it always matches them.
 type segmentRecord struct {
 	state     state
 	class     class
@@ -180,7 +180,8 @@ func decodeSegmentRecord(b []byte) (segmentRecord, error) {
 	r.end = int64(le.Uint64(b[19:]))
 	r.live = int64(le.Uint64(b[27:]))
 	r.blobs = int64(le.Uint64(b[35:]))
-	if r.state >= states || r.class >= classes || r.watermark < pageSize || r.watermark > r.end || r.watermark%pageSize != 0 ||
+	if r.state >= states || r.class >= classes || r.watermark < pageSize || r.watermark > r.end ||
+		r.watermark%pageSize != 0 ||
 		r.end%pageSize != 0 || r.end > maxSegmentSize+pageSize || r.live < 0 || r.live > r.end || r.blobs < 0 {
 		return r, fmt.Errorf("%w: segment record %+v", errFormat, r)
 	}

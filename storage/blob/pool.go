@@ -7,16 +7,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// There are three sizes of buffers: one block, four blocks, and a run of blocks. Small blobs have at most four blocks, and
-// larger ones are written through a buffer of that size. Runs are for reading large blobs.
+// There are three sizes of buffers: one block, four blocks, and a run of blocks. Small blobs have at most four blocks,
+// and larger ones are written through a buffer of that size. Runs are for reading large blobs.
 const (
 	oneBlock   = (headerSize + blobref.MaxOwnerLen + blockSize + crcSize + trailerSize + pageSize - 1) &^ (pageSize - 1)
-	fourBlocks = (headerSize + blobref.MaxOwnerLen + 4*(blockSize+crcSize) + trailerSize + pageSize - 1) &^ (pageSize - 1)
-	wholeRun   = maxRun * stride
+	fourBlocks = (headerSize + blobref.MaxOwnerLen + 4*(blockSize+crcSize) + trailerSize +
+		pageSize - 1) &^ (pageSize - 1)
+	wholeRun = maxRun * stride
 )
 
-// maxRuns is the maximum number of run buffers in use. A reader keeps its buffer until the client has received the data, and
-// there may be many slow clients. Further readers get buffers of four blocks.
+// maxRuns is the maximum number of run buffers in use. A reader keeps its buffer until the client has received the
+// data, and there may be many slow clients. Further readers get buffers of four blocks.
 const maxRuns = 64
 
 // maxWriters is the number of writers after which those of large blobs get a buffer of only one block.

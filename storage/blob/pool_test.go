@@ -25,8 +25,8 @@ func (s *stalledSink) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestStalledReadersHoldLimitedBuffers checks readers whose clients accept no data. They keep their buffers, so only a limited number
-// gets large ones at the same time. After they have ended, large buffers are available again.
+// TestStalledReadersHoldLimitedBuffers checks readers whose clients accept no data. They keep their buffers, so only a
+// limited number gets large ones at the same time. After they have ended, large buffers are available again.
 func TestStalledReadersHoldLimitedBuffers(t *testing.T) {
 	const readers, longRuns = 100, 64
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -46,7 +46,8 @@ func TestStalledReadersHoldLimitedBuffers(t *testing.T) {
 			}
 			running.Go(func() {
 				defer rd.Close()
-				if n, err := rd.WriteRange(ctx, &stalledSink{first: first, let: let}, 0, b.Size); n != b.Size || err != nil {
+				if n, err := rd.WriteRange(ctx, &stalledSink{first: first, let: let}, 0, b.Size); n != b.Size ||
+					err != nil {
 					t.Errorf("WriteRange = %d, %v", n, err)
 				}
 			})

@@ -47,9 +47,9 @@ func (r *Reader) header(buf []byte) (header, *regionDamage) {
 // eachPage is the number of entries that Each reads at once.
 const eachPage = 512
 
-// Each calls fn for the committed blobs of the partitions from <= p < to, sorted by partition and ID. If to is 0, there is
-// no upper bound. It holds no locks or iterators while fn runs, so it may or may not see blobs that are written or deleted
-// at the same time. Owner is nil; use Stat to read it.
+// Each calls fn for the committed blobs of the partitions from <= p < to, sorted by partition and ID. If to is 0, there
+// is no upper bound. It holds no locks or iterators while fn runs, so it may or may not see blobs that are written or
+// deleted at the same time. Owner is nil; use Stat to read it.
 func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(Info) error) error {
 	lower := blobKey(from, blobref.ID{})
 	upper := []byte{keyBlob + 1}
@@ -123,8 +123,8 @@ func decodeEntry(it *pebble.Iterator) (Info, error) {
 	return p.info(part, id), err
 }
 
-// Verify reads all data of a blob and compares the checksums. Unless limit is nil, it is called before n bytes are read, and
-// may block to limit the rate.
+// Verify reads all data of a blob and compares the checksums. Unless limit is nil, it is called before n bytes are
+// read, and may block to limit the rate.
 func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
 	r, err := d.find(ref)
 	if err != nil {
@@ -155,9 +155,9 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 	return nil
 }
 
-// Delete deletes blobs. The deletion is durable when it returns. It is no error if a blob does not exist, and ref.Size is
-// not compared. If the index is lost and rebuilt before a compaction has removed the segment, a deleted blob may exist
-// again; it is then an orphan.
+// Delete deletes blobs. The deletion is durable when it returns. It is no error if a blob does not exist, and ref.Size
+// is not compared. If the index is lost and rebuilt before a compaction has removed the segment, a deleted blob may
+// exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	rs := make([]removal, len(refs))
 	for i, ref := range refs {
@@ -236,7 +236,9 @@ func (d *Device) Quarantined(ctx context.Context) ([]Info, error) {
 }
 
 func (d *Device) quarantined() (infos []Info, err error) {
-	it, err := d.index.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyQuarantined}, UpperBound: []byte{keyQuarantined + 1}})
+	it, err := d.index.db.NewIter(&pebble.IterOptions{
+		LowerBound: []byte{keyQuarantined}, UpperBound: []byte{keyQuarantined + 1},
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -186,11 +186,13 @@ func (r *Reader) each(off, n int64, fn func([]byte) error) error {
 
 const (
 	stride = blockSize + crcSize // distance of blocks in a region
-	maxRun = 8                   // number of blocks that are read at once; they fit into the cache of a CPU core until they are sent
+	// number of blocks that are read at once; they fit into the cache of a CPU core until they are sent
+	maxRun = 8
 )
 
-// verify verifies up to count blocks in p, of which the first has the number block. It removes the checksums between them,
-// because one write of all blocks is faster than one for each. It returns the data before the first damage, and the damage.
+// verify verifies up to count blocks in p, of which the first has the number block. It removes the checksums between
+// them, because one write of all blocks is faster than one for each. It returns the data before the first damage, and
+// the damage.
 func (r *Reader) verify(p []byte, block, count int64, rerr error) ([]byte, error) {
 	end := 0
 	for i := range count {

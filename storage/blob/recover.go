@@ -95,8 +95,8 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 
 func (d *Device) damageMark() string { return d.indexDir() + ".rebuild" }
 
-// indexFailed is called after errors of the index. It creates a file that makes the next start rebuild a damaged index. This
-// file is not synced: without it the next start finds the damage again.
+// indexFailed is called after errors of the index. It creates a file that makes the next start rebuild a damaged index.
+// This file is not synced: without it the next start finds the damage again.
 func (d *Device) indexFailed(op string, err error) error {
 	if isIndexDamage(err) && d.failure.Load() == nil {
 		if f, err := d.fs.Create(d.damageMark(), vfs.WriteCategoryUnspecified); err == nil {
@@ -181,7 +181,8 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 		if err := d.index.applySync(b); err != nil {
 			return err
 		}
-		d.log.Info("blob index rebuilt from segments", "segments", len(numbers), "blobs", d.index.blobs.Load(), "took", time.Since(start))
+		d.log.Info("blob index rebuilt from segments", "segments", len(numbers), "blobs", d.index.blobs.Load(), "took",
+			time.Since(start))
 	}
 	return nil
 }
@@ -254,7 +255,8 @@ func (d *Device) adopt(n uint32) error {
 	h, err := decodeSegmentHeader(page[:got])
 	switch {
 	case err == nil && (h.device != d.opts.Device || h.number != n):
-		d.log.Error("segment file is not this device's, ignored", "segment", n, "of device", uint16(h.device), "as", h.number)
+		d.log.Error("segment file is not this device's, ignored", "segment", n, "of device", uint16(h.device), "as",
+			h.number)
 		return nil
 	case errors.Is(err, ErrNewerFormat):
 		return fmt.Errorf("segment %d: %w", n, err)
@@ -275,7 +277,9 @@ func (d *Device) adopt(n uint32) error {
 		}
 		h.nonce = first.nonce
 	}
-	d.segs.m[n] = &segment{number: n, rec: segmentRecord{class: h.class, nonce: h.nonce, watermark: pageSize, end: pageSize}}
+	d.segs.m[n] = &segment{
+		number: n, rec: segmentRecord{class: h.class, nonce: h.nonce, watermark: pageSize, end: pageSize},
+	}
 	return nil
 }
 
@@ -296,7 +300,10 @@ func (d *Device) recoverSegment(ctx context.Context, s *segment, rebuild bool) (
 	}
 	buf := d.bufs.get(fourBlocks)
 	defer d.bufs.put(buf)
-	t := &tail{d: d, s: s, file: f, rebuild: rebuild, buf: buf.p, pending: make(map[blobKeyed]place), touched: map[*segment]struct{}{s: {}}}
+	t := &tail{
+		d: d, s: s, file: f, rebuild: rebuild, buf: buf.p, pending: make(map[blobKeyed]place),
+		touched: map[*segment]struct{}{s: {}},
+	}
 	sc := scanner{file: f, nonce: s.rec.nonce, buf: make([]byte, 64*pageSize)}
 	if err := sc.each(ctx, s.rec.watermark, t.region); err != nil {
 		return errors.Join(err, t.flush()) // add what was found, but keep the watermark
@@ -361,9 +368,9 @@ func (t *tail) region(off int64, h *header) error {
 		return nil
 	}
 	// The index gets the entry of a compaction's copy before the original is removed. So a copy without an entry is not
-	// needed: the original still exists, or the blob was deleted during the compaction. It is used only if the file of the
-	// original is missing. While the index is rebuilt, the later copy always wins, because it may have replaced a damaged
-	// one.
+	// needed: the original still exists, or the blob was deleted during the compaction. It is used only if the file of
+	// the original is missing. While the index is rebuilt, the later copy always wins, because it may have replaced a
+	// damaged one.
 	if !t.rebuild && (known || h.kind == kindCopy) {
 		if os := t.d.segment(old.segment); !known || os != nil && !os.missing {
 			t.dead++
@@ -371,8 +378,8 @@ func (t *tail) region(off int64, h *header) error {
 		}
 	}
 	// After a power failure, a region after the watermark may have a trailer although blocks are missing, so verify all
-	// blocks. While the index is rebuilt, the trailer is enough. Most regions were committed long ago, and a damaged block
-	// must then be reported when it is read; the blob must not disappear.
+	// blocks. While the index is rebuilt, the trailer is enough. Most regions were committed long ago, and a damaged
+	// block must then be reported when it is read; the blob must not disappear.
 	fl, err := check(t.file, off, h, t.buf, !t.rebuild, nil)
 	if err != nil {
 		return err
@@ -404,8 +411,8 @@ func (t *tail) lookup(k blobKeyed) (place, error) {
 	return t.d.index.get(k.part, k.id)
 }
 
-// eraseTrailer overwrites the trailer of a region whose blocks were lost in a power failure. Otherwise it would become a blob if the
-// index were rebuilt, because the trailer is enough then.
+// eraseTrailer overwrites the trailer of a region whose blocks were lost in a power failure. Otherwise it would become
+// a blob if the index were rebuilt, because the trailer is enough then.
 func (t *tail) eraseTrailer(off int64, h *header) error {
 	if fl, err := check(t.file, off, h, t.buf, false, nil); err != nil || fl != nil {
 		return err // there is no valid trailer

@@ -65,7 +65,8 @@ func TestOpenScalesToManyBlobs(t *testing.T) {
 	}
 	wg.Wait()
 	took := time.Since(start)
-	t.Logf("%d blobs in %v, %.0f/s, RSS %d MiB", *scale, took.Round(time.Millisecond), float64(*scale)/took.Seconds(), rss())
+	t.Logf("%d blobs in %v, %.0f/s, RSS %d MiB", *scale, took.Round(time.Millisecond), float64(*scale)/took.Seconds(),
+		rss())
 	for range 2 {
 		testutil.Must(t, r.Close())
 		start = time.Now()

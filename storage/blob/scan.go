@@ -21,8 +21,8 @@ type scanner struct {
 	skipped int64 // number of bytes without a header
 }
 
-// each calls fn for every region after off. fn must not keep the header. It skips pages without a header, so it also finds
-// the regions after a damaged one.
+// each calls fn for every region after off. fn must not keep the header. It skips pages without a header, so it also
+// finds the regions after a damaged one.
 func (s *scanner) each(ctx context.Context, off int64, fn func(off int64, h *header) error) error {
 	s.end = off
 	window := int64(pageSize)

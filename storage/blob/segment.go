@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// segment is a segment file. A device has one in memory for each of its files, so it is small. What only open segments need
-// is in grow.
+// segment is a segment file. A device has one in memory for each of its files, so it is small. What only open segments
+// need is in grow.
 type segment struct {
 	number uint32
 
@@ -20,16 +20,16 @@ type segment struct {
 	rec segmentRecord
 	// Offsets of deleted regions after the watermark, guarded by index.mu. Each has a tomb in the index.
 	tombs []int64
-	// Live bytes that the last compaction could not copy, guarded by index.mu. Another attempt is useless while rec.live has
-	// the same value.
+	// Live bytes that the last compaction could not copy, guarded by index.mu. Another attempt is useless while
+	// rec.live has the same value.
 	stuck int64
 
 	missing bool // the file did not exist when the device was opened; never changes
 	grow    *growing
 }
 
-// growing is the state of a segment to which regions can be added. It is kept until the device is closed or the segment is
-// sealed.
+// growing is the state of a segment to which regions can be added. It is kept until the device is closed or the segment
+// is sealed.
 type growing struct {
 	file  vfs.File
 	group group
@@ -46,8 +46,8 @@ func newGrowing(f vfs.File, end int64) *growing {
 	return &growing{file: f, end: end, alloc: end, inflight: make(map[int64]struct{})}
 }
 
-// begin records that a region is being written. The caller must hold lane.mu, and must have written at least the header of
-// the region.
+// begin records that a region is being written. The caller must hold lane.mu, and must have written at least the header
+// of the region.
 func (g *growing) begin(off, n int64) {
 	g.mu.Lock()
 	g.end = off + n
@@ -76,8 +76,8 @@ func (g *growing) idle() (bool, int64) {
 	return len(g.inflight) == 0, g.end
 }
 
-// takeSeal reports whether the caller must seal the segment: it is retired and no region is being written. It returns true
-// only once.
+// takeSeal reports whether the caller must seal the segment: it is retired and no region is being written. It returns
+// true only once.
 func (g *growing) takeSeal() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -104,8 +104,8 @@ type lane struct {
 	active *segment
 }
 
-// reserve assigns a region of n bytes, which must be whole pages. It calls write with the segment and the offset before it
-// assigns the next region. write must write at least the header. If it returns an error, the region is not assigned.
+// reserve assigns a region of n bytes, which must be whole pages. It calls write with the segment and the offset before
+// it assigns the next region. write must write at least the header. If it returns an error, the region is not assigned.
 func (d *Device) reserve(l *lane, n int64, write func(s *segment, off int64) error) (*segment, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,8 +131,8 @@ func (d *Device) reserve(l *lane, n int64, write func(s *segment, off int64) err
 	return s, off, nil
 }
 
-// retire removes the active segment from the lane. It seals the segment, or leaves this to the last writer if regions are
-// still being written. The caller must hold l.mu.
+// retire removes the active segment from the lane. It seals the segment, or leaves this to the last writer if regions
+// are still being written. The caller must hold l.mu.
 func (d *Device) retire(l *lane) {
 	s := l.active
 	l.active = nil
@@ -204,7 +204,9 @@ func (d *Device) newSegment(c class) (*segment, error) {
 			return err
 		}
 		page := make([]byte, pageSize)
-		segmentHeader{class: c, device: d.opts.Device, number: n, nonce: s.rec.nonce, created: time.Now().UnixNano()}.encode(page)
+		segmentHeader{
+			class: c, device: d.opts.Device, number: n, nonce: s.rec.nonce, created: time.Now().UnixNano(),
+		}.encode(page)
 		if _, err := f.WriteAt(page, 0); err != nil {
 			return d.writeError("write segment header", err)
 		}
@@ -228,8 +230,8 @@ func (d *Device) newSegment(c class) (*segment, error) {
 	return s, nil
 }
 
-// sealIfDone seals a retired segment if no region is being written. It frees unused space and records that the segment is
-// complete. A failure is harmless: the next start scans the segment again.
+// sealIfDone seals a retired segment if no region is being written. It frees unused space and records that the segment
+// is complete. A failure is harmless: the next start scans the segment again.
 func (d *Device) sealIfDone(s *segment) {
 	if !s.grow.takeSeal() {
 		return

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// TestSnapshotIsUnaffectedByLaterChanges checks that a snapshot contains everything that was committed before it, even if the device deletes, moves
-// and writes blobs afterwards.
+// TestSnapshotIsUnaffectedByLaterChanges checks that a snapshot contains everything that was committed before it, even
+// if the device deletes, moves and writes blobs afterwards.
 func TestSnapshotIsUnaffectedByLaterChanges(t *testing.T) {
 	o := options(vfs.Default)
 	o.Dir = t.TempDir()

@@ -10,7 +10,8 @@ type PipeWriter interface {
 	io.Writer
 	// TakesPipes reports whether WritePipe can be used.
 	TakesPipes() bool
-	// WritePipe writes n bytes from the read end of a pipe, and returns how many were written. The pipe must have that many.
+	// WritePipe writes n bytes from the read end of a pipe, and returns how many were written. The pipe must have that
+	// many.
 	WritePipe(fd, n int) (int, error)
 }
 

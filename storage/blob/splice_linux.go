@@ -10,24 +10,25 @@ import (
 
 // This file sends blobs to sockets without copying them, but still verifies them.
 //
-// First, a run of blocks is spliced into a pipe. The pipe then refers to the pages in the page cache. As long as it does, they
-// cannot be evicted and read again from disk, and nothing writes to the pages of committed blobs. Then the same pages are
-// verified through a mapping of the file. Only after that the pipe is sent to the socket. So the data that is sent is the data
-// that was verified, whatever happens on the disk. But if another program overwrites a segment, it also changes the pages
-// that a socket has not sent yet.
+// First, a run of blocks is spliced into a pipe. The pipe then refers to the pages in the page cache. As long as it
+// does, they cannot be evicted and read again from disk, and nothing writes to the pages of committed blobs. Then the
+// same pages are verified through a mapping of the file. Only after that the pipe is sent to the socket. So the data
+// that is sent is the data that was verified, whatever happens on the disk. But if another program overwrites a
+// segment, it also changes the pages that a socket has not sent yet.
 
 // pipeSize is the most that Linux allows unprivileged users by default.
 const pipeSize = 1 << 20
 
-// pipeRun returns the number of blocks that fit into a pipe. A block needs one page more than its size, because it does not
-// begin at the start of a page.
+// pipeRun returns the number of blocks that fit into a pipe. A block needs one page more than its size, because it does
+// not begin at the start of a page.
 func pipeRun() int64 { return pipeSize / (blockSize + int64(unix.Getpagesize())) }
 
 // maxPipes is the maximum number of pipes of a device. A reader keeps its pipe until the client has received the data.
 // Further readers copy the data.
 const maxPipes = 32
 
-// maxResident is the maximum number of readers that keep a part of their mapping resident while they wait for their clients.
+// maxResident is the maximum number of readers that keep a part of their mapping resident while they wait for their
+// clients.
 const maxResident = 4
 
 // pipe is a pipe of pipeSize bytes.
@@ -115,8 +116,8 @@ func (s *pipes) close() {
 	s.free = nil
 }
 
-// splice sends a range through a pipe, and returns how many bytes were written. If the error is errNoSplice, the caller must
-// copy the rest. That is also the error for all damage, which the copy then finds and describes.
+// splice sends a range through a pipe, and returns how many bytes were written. If the error is errNoSplice, the caller
+// must copy the rest. That is also the error for all damage, which the copy then finds and describes.
 func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent int64, err error) {
 	if r.closed.Load() {
 		return 0, ErrClosed
@@ -171,8 +172,8 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 	return sent, nil
 }
 
-// fillFromMemory puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether all
-// are there.
+// fillFromMemory puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether
+// all are there.
 func (p *pipe) fillFromMemory(run []byte, skip, n int64) bool {
 	pieces := make([]unix.Iovec, 0, pipeSize/blockSize)
 	for at, left := int64(0), n; left > 0; at, skip = at+stride, 0 {
@@ -190,7 +191,8 @@ func (p *pipe) fillFromMemory(run []byte, skip, n int64) bool {
 func (p *pipe) fillFromFile(fd int, run, skip, n int64) bool {
 	for done := skip; done < skip+n; {
 		at := run + done/blockSize*stride + done%blockSize
-		k, err := unix.Splice(fd, &at, p.w, nil, int(min(blockSize-done%blockSize, skip+n-done)), unix.SPLICE_F_NONBLOCK)
+		k, err := unix.Splice(fd, &at, p.w, nil, int(min(blockSize-done%blockSize, skip+n-done)),
+			unix.SPLICE_F_NONBLOCK)
 		if err != nil || k <= 0 {
 			return false
 		}

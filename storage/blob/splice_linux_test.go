@@ -51,8 +51,8 @@ func (s *pipeSink) WritePipe(fd, n int) (int, error) {
 	return n, nil
 }
 
-// TestSplicedRangesAreVerified reads random ranges through pipes. The data must be equal to the written data, and reads must stop at the
-// first damaged block.
+// TestSplicedRangesAreVerified reads random ranges through pipes. The data must be equal to the written data, and reads
+// must stop at the first damaged block.
 func TestSplicedRangesAreVerified(t *testing.T) {
 	o := options(vfs.Default)
 	o.Dir, o.SegmentSize = filepath.Join(t.TempDir(), "dev"), 16<<20
@@ -92,7 +92,8 @@ func TestSplicedRangesAreVerified(t *testing.T) {
 		var s pipeSink
 		n, err := rd.WriteRange(t.Context(), &s, off, end-off)
 		if err != nil || n != end-off || !bytes.Equal(s.Bytes(), want[off:end]) {
-			t.Fatalf("range %d to %d: %d bytes, %v, as written: %v", off, end, n, err, bytes.Equal(s.Bytes(), want[off:end]))
+			t.Fatalf("range %d to %d: %d bytes, %v, as written: %v", off, end, n, err,
+				bytes.Equal(s.Bytes(), want[off:end]))
 		}
 		if end-off >= 1<<20 && int64(s.piped) != n {
 			t.Fatalf("range %d to %d: only %d bytes were spliced", off, end, s.piped)
@@ -123,7 +124,8 @@ func TestSplicedRangesAreVerified(t *testing.T) {
 	}
 }
 
-// TestSpliceStopsWhereTheFileIsTruncated cuts the segment while it is mapped. The reader gets the blocks before the cut, and an error.
+// TestSpliceStopsWhereTheFileIsTruncated cuts the segment while it is mapped. The reader gets the blocks before the
+// cut, and an error.
 func TestSpliceStopsWhereTheFileIsTruncated(t *testing.T) {
 	const size, good = 3 << 20, 30 // good is a number of blocks
 	for name, c := range map[string]struct{ keep, asked int64 }{
@@ -154,14 +156,16 @@ func TestSpliceStopsWhereTheFileIsTruncated(t *testing.T) {
 			}}
 			var ce *blob.CorruptError
 			n, err := rd.WriteRange(t.Context(), &s, 0, c.asked)
-			if !errors.As(err, &ce) || ce.Offset != good*65536 || !bytes.Equal(s.Bytes(), body(b.ID, size)[:good*65536]) {
+			if !errors.As(err, &ce) || ce.Offset != good*65536 ||
+				!bytes.Equal(s.Bytes(), body(b.ID, size)[:good*65536]) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 		})
 	}
 }
 
-// TestWaitingSplicesKeepFewPagesResident stops 30 readers in the middle of a blob. Only a few may keep pages of it resident.
+// TestWaitingSplicesKeepFewPagesResident stops 30 readers in the middle of a blob. Only a few may keep pages of it
+// resident.
 func TestWaitingSplicesKeepFewPagesResident(t *testing.T) {
 	const size, readers = 12 << 20, 30
 	o := options(vfs.Default)

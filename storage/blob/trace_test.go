@@ -86,8 +86,8 @@ func (f traceFile) Preallocate(off, n int64) error {
 func (f traceFile) Sync() error     { f.fs.note(f.name, "sync"); return f.File.Sync() }
 func (f traceFile) SyncData() error { f.fs.note(f.name, "sync-data"); return f.File.SyncData() }
 
-// TestFileOperationsKeepTheirOrder compares the file operations of every call with a recorded list, so that changes of their order can be
-// reviewed. Run it with -rewrite after a change.
+// TestFileOperationsKeepTheirOrder compares the file operations of every call with a recorded list, so that changes of
+// their order can be reviewed. Run it with -rewrite after a change.
 func TestFileOperationsKeepTheirOrder(t *testing.T) {
 	tr := traceFS{vfs.NewMem(), new(sync.Mutex), new(strings.Builder)}
 	o := options(tr)

@@ -21,8 +21,8 @@ const writeAlignment = 256 << 10
 
 // Writer writes a blob. It must not be used by several goroutines at once.
 //
-// A small blob is buffered in memory and written at once by Commit. So aborting it costs nothing, and a slow client blocks
-// no other writer. A large blob gets its region at the beginning, and is written through a buffer.
+// A small blob is buffered in memory and written at once by Commit. So aborting it costs nothing, and a slow client
+// blocks no other writer. A large blob gets its region at the beginning, and is written through a buffer.
 type Writer struct {
 	d      *Device
 	head   header
@@ -50,8 +50,8 @@ type Writer struct {
 	done bool
 }
 
-// Create returns a writer for a blob of ref.Size bytes. The caller must call Commit or Abort. The error may be ErrExists,
-// ErrBusy, ErrNoSpace, ErrTooLarge or ErrFailed.
+// Create returns a writer for a blob of ref.Size bytes. The caller must call Commit or Abort. The error may be
+// ErrExists, ErrBusy, ErrNoSpace, ErrTooLarge or ErrFailed.
 func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -199,8 +199,8 @@ func (w *Writer) endBlock() {
 	w.crc = blockStart(w.seed, w.blocks)
 }
 
-// flush writes the full pages in the buffer to the region of a large blob. It keeps the rest in the buffer, so no page is
-// written twice. If more will follow, it ends at a multiple of writeAlignment where it can.
+// flush writes the full pages in the buffer to the region of a large blob. It keeps the rest in the buffer, so no page
+// is written twice. If more will follow, it ends at a multiple of writeAlignment where it can.
 func (w *Writer) flush(more bool) error {
 	m := w.n &^ (pageSize - 1)
 	if over := int((w.off + w.flushed + int64(m)) % writeAlignment); more && over < m {
@@ -219,9 +219,9 @@ func (w *Writer) flush(more bool) error {
 	return nil
 }
 
-// Commit makes the blob durable and visible. The error is ErrSize if bytes are missing, and may be ErrNoSpace for a small
-// blob, which gets its region only now. After all data was written, Commit ignores ctx, so the caller always learns the
-// result. The exception is ErrFailed: then the blob may exist after the device is opened again.
+// Commit makes the blob durable and visible. The error is ErrSize if bytes are missing, and may be ErrNoSpace for a
+// small blob, which gets its region only now. After all data was written, Commit ignores ctx, so the caller always
+// learns the result. The exception is ErrFailed: then the blob may exist after the device is opened again.
 func (w *Writer) Commit(ctx context.Context) error {
 	if w.done {
 		return ErrClosed
@@ -288,7 +288,9 @@ func (w *Writer) finish(ctx context.Context) (*entry, error) {
 		e = &entry{}
 	}
 	e.part, e.id, e.wake = w.head.partition, w.head.id, w.buf.wake
-	e.place = place{segment: w.seg.number, off: w.off, size: w.head.size, ownerLen: len(w.head.owner), created: w.head.created}
+	e.place = place{
+		segment: w.seg.number, off: w.off, size: w.head.size, ownerLen: len(w.head.owner), created: w.head.created,
+	}
 	return e, nil
 }
 

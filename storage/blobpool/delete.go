@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Delete deletes all replicas of blobs on all devices. A *DeleteError has the blobs that may have a replica on a device that
-// is down. The caller must store them and try again later. Devices that have failed according to the ring are ignored: if
-// they return, their replicas are orphans, which the collector deletes.
+// Delete deletes all replicas of blobs on all devices. A *DeleteError has the blobs that may have a replica on a device
+// that is down. The caller must store them and try again later. Devices that have failed according to the ring are
+// ignored: if they return, their replicas are orphans, which the collector deletes.
 func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	if len(refs) == 0 {
 		return nil
@@ -68,9 +68,9 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	return &DeleteError{Refs: left, Err: why}
 }
 
-// RemoveReplicas deletes replicas on one device that are not needed because other devices have them. Unlike a direct deletion,
-// it is safe for concurrent readers: a reader may have checked the other devices before they got their replicas. It then
-// searches again.
+// RemoveReplicas deletes replicas on one device that are not needed because other devices have them. Unlike a direct
+// deletion, it is safe for concurrent readers: a reader may have checked the other devices before they got their
+// replicas. It then searches again.
 func (p *Pool) RemoveReplicas(ctx context.Context, id blobref.DeviceID, refs ...blobref.Ref) error {
 	dev, release, ok := p.Acquire(id)
 	if !ok {

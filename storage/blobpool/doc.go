@@ -6,19 +6,19 @@
 //   - [Writer.Commit] returns nil only after a majority of the replicas (ring.Ring.Quorum) is durable. The others are
 //     completed in the background. If one of them fails, it is reported as damage.
 //   - If the devices of several nodes accept data, that majority is on at least two nodes.
-//   - If a device fails during a write, the write continues as long as a majority is possible. Devices that are known to be
-//     failed, suspect or full when the write begins are replaced by handoffs.
-//   - If a replica is missing or damaged, or its device has an I/O error, a read continues with the next replica at the same
-//     offset. Before it returns an error, it has tried all devices: first the primaries, and last the failed devices. It
-//     never returns data that was not verified.
-//   - With a single replica there is no overhead: no additional goroutine, copy or allocation except for the Writer and the
-//     Reader.
+//   - If a device fails during a write, the write continues as long as a majority is possible. Devices that are known
+//     to be failed, suspect or full when the write begins are replaced by handoffs.
+//   - If a replica is missing or damaged, or its device has an I/O error, a read continues with the next replica at the
+//     same offset. Before it returns an error, it has tried all devices: first the primaries, and last the failed
+//     devices. It never returns data that was not verified.
+//   - With a single replica there is no overhead: no additional goroutine, copy or allocation except for the Writer and
+//     the Reader.
 //   - The memory per write is limited; see chunkSize and queueLen.
 //
 // # Requirements
 //
-// The caller opens and closes the devices. After [Pool.RemoveDevice] has returned, a device is no longer used and can be
-// closed.
+// The caller opens and closes the devices. After [Pool.RemoveDevice] has returned, a device is no longer used and can
+// be closed.
 //
 // # Dependencies
 //
@@ -27,6 +27,6 @@
 //
 // # Locks
 //
-// The ring and the set of devices are one immutable value behind an atomic pointer. Pool.mu only serializes changes of it.
-// Whoever uses a device calls device.acquire, and RemoveDevice waits until all uses have ended.
+// The ring and the set of devices are one immutable value behind an atomic pointer. Pool.mu only serializes changes of
+// it. Whoever uses a device calls device.acquire, and RemoveDevice waits until all uses have ended.
 package blobpool

@@ -13,8 +13,8 @@ var (
 	ErrNotFound = errors.New("blobpool: not found")
 	// ErrCorrupt means that all replicas of the blob are damaged.
 	ErrCorrupt = errors.New("blobpool: no good replica left")
-	// ErrUnavailable means that too few devices are available to write a majority of the replicas, or to know that a blob
-	// does not exist.
+	// ErrUnavailable means that too few devices are available to write a majority of the replicas, or to know that a
+	// blob does not exist.
 	ErrUnavailable = errors.New("blobpool: too few devices available")
 	// ErrNoSpace means that the devices are full. Reads and deletes still work.
 	ErrNoSpace = errors.New("blobpool: no space left")
@@ -28,8 +28,8 @@ var (
 	ErrHandoff = errors.New("blobpool: written to a handoff")
 )
 
-// DeleteError has the blobs that may still have a replica on a device that is down. Delete must be called again for them
-// later.
+// DeleteError has the blobs that may still have a replica on a device that is down. Delete must be called again for
+// them later.
 type DeleteError struct {
 	Refs []blobref.Ref
 	Err  error // the reason for one of them

@@ -13,11 +13,12 @@ import (
 
 // Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time.
 const (
-	chunkSize   = 256 << 10
-	shortChunk  = 64 << 10 // for writes beyond the first maxWhole: there may be thousands of slow clients
-	maxWhole    = 64
-	queueLen    = 4
-	directLimit = blob.DefaultSmallLimit // devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas
+	chunkSize  = 256 << 10
+	shortChunk = 64 << 10 // for writes beyond the first maxWhole: there may be thousands of slow clients
+	maxWhole   = 64
+	queueLen   = 4
+	// devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas
+	directLimit = blob.DefaultSmallLimit
 )
 
 // errStalled means that a device accepted no data for Config.StallTimeout.
@@ -155,13 +156,14 @@ func (f *fanout) flush() error {
 		}
 	}
 	if left < f.w.quorum {
-		return fmt.Errorf("blobpool: write %s: %w: %d replicas of %d needed", f.w.ref.ID, ErrUnavailable, left, f.w.quorum)
+		return fmt.Errorf("blobpool: write %s: %w: %d replicas of %d needed", f.w.ref.ID, ErrUnavailable, left,
+			f.w.quorum)
 	}
 	return nil
 }
 
-// send adds a chunk to a queue. If the queue remains full, it drops the replica, because a slow device must not block the
-// others.
+// send adds a chunk to a queue. If the queue remains full, it drops the replica, because a slow device must not block
+// the others.
 func (f *fanout) send(l *lane, c *chunk) bool {
 	select {
 	case l.queue <- c:

@@ -32,7 +32,8 @@ func DefaultConfig() Config {
 // Validate returns an error if the configuration cannot work.
 func (c Config) Validate() error {
 	if c.SuspectFor < 0 || c.StallTimeout <= 0 {
-		return fmt.Errorf("blobpool: config: suspect for %v, stall timeout %v: want positive times", c.SuspectFor, c.StallTimeout)
+		return fmt.Errorf("blobpool: config: suspect for %v, stall timeout %v: want positive times", c.SuspectFor,
+			c.StallTimeout)
 	}
 	return nil
 }
@@ -140,8 +141,8 @@ func (p *Pool) change(f func(v *view)) {
 // Ring returns the current ring.
 func (p *Pool) Ring() *ring.Ring { return p.view.Load().ring }
 
-// SetRing replaces the ring. Writes that have begun are not affected. A ring with an older version than the current one is
-// ignored.
+// SetRing replaces the ring. Writes that have begun are not affected. A ring with an older version than the current one
+// is ignored.
 func (p *Pool) SetRing(r *ring.Ring) {
 	p.change(func(v *view) {
 		if r.Version() > v.ring.Version() {
@@ -205,8 +206,8 @@ func (p *Pool) Local() (ids []blobref.DeviceID) {
 // Shared reports whether the ring has devices on several nodes, whose pools move replicas too.
 func (p *Pool) Shared() bool { return p.view.Load().shared }
 
-// Acquire returns an attached device. The device cannot be removed until the caller has called release. ok is false if it is
-// not attached.
+// Acquire returns an attached device. The device cannot be removed until the caller has called release. ok is false if
+// it is not attached.
 func (p *Pool) Acquire(id blobref.DeviceID) (dev Device, release func(), ok bool) {
 	d := p.view.Load().device(id)
 	if d == nil || !d.acquire() {
@@ -215,8 +216,8 @@ func (p *Pool) Acquire(id blobref.DeviceID) (dev Device, release func(), ok bool
 	return d.dev, d.release, true
 }
 
-// Writing returns the number of blobs that are being written to a device. If the ring assigns no data to the device, the
-// number stays 0 once it is 0.
+// Writing returns the number of blobs that are being written to a device. If the ring assigns no data to the device,
+// the number stays 0 once it is 0.
 func (p *Pool) Writing(id blobref.DeviceID) int {
 	if d := p.view.Load().device(id); d != nil {
 		return int(d.writing.Load())
@@ -229,8 +230,8 @@ func (p *Pool) PartitionOf(parts ...[]byte) blobref.Partition {
 	return p.view.Load().ring.PartitionOf(parts...)
 }
 
-// OnDamage sets the function that is called for damage found by reads and writes. It replaces an earlier one. f must not
-// block.
+// OnDamage sets the function that is called for damage found by reads and writes. It replaces an earlier one. f must
+// not block.
 func (p *Pool) OnDamage(f func(Damage)) { p.damage.Store(&f) }
 
 func (p *Pool) report(d Damage) {
@@ -239,7 +240,8 @@ func (p *Pool) report(d Damage) {
 	}
 }
 
-// Close refuses new blobs and waits for the background work. All writers must have ended. It does not close the devices.
+// Close refuses new blobs and waits for the background work. All writers must have ended. It does not close the
+// devices.
 func (p *Pool) Close() error {
 	p.closed.Store(true)
 	p.background.Wait()

@@ -43,7 +43,8 @@ func TestWriteAndRead(t *testing.T) {
 				testutil.Must(t, err)
 				if size > 10 {
 					var b bytes.Buffer
-					if n, err := r.WriteRange(context.Background(), &b, 7, int64(size)-9); err != nil || n != int64(size)-9 || !bytes.Equal(b.Bytes(), data[7:size-2]) {
+					if n, err := r.WriteRange(context.Background(), &b, 7, int64(size)-9); err != nil ||
+						n != int64(size)-9 || !bytes.Equal(b.Bytes(), data[7:size-2]) {
 						t.Errorf("range: %d, %v", n, err)
 					}
 					got := make([]byte, 5)
@@ -51,7 +52,8 @@ func TestWriteAndRead(t *testing.T) {
 						t.Errorf("ReadAt: %v", err)
 					}
 				}
-				if _, err := r.WriteRange(context.Background(), io.Discard, 1, int64(size)); !errors.Is(err, blobpool.ErrSize) {
+				if _, err := r.WriteRange(context.Background(), io.Discard, 1, int64(size)); !errors.Is(err,
+					blobpool.ErrSize) {
 					t.Errorf("range beyond the end: %v", err)
 				}
 				testutil.Must(t, r.Close())
@@ -108,7 +110,9 @@ func TestAbortLeavesNothing(t *testing.T) {
 		testutil.Must(t, err)
 		w.Abort()
 		w.Abort()
-		testutil.Eventually(s.t, "writers end", func() bool { return s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0 })
+		testutil.Eventually(s.t, "writers end", func() bool {
+			return s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0
+		})
 		if h := s.holders(w.Ref()); len(h) != 0 {
 			t.Errorf("aborted blob lies on %v", h)
 		}
@@ -324,7 +328,8 @@ func TestErrorOfTheReceiverIsNoDamage(t *testing.T) {
 	defer r.Close()
 	n, err := r.WriteRange(context.Background(), &hangUp{after: 300_000}, 0, r.Size())
 	if !errors.Is(err, errClient) || n > 300_000 {
-		t.Errorf("WriteRange to a client that hangs up = %d, %v; want at most 300000 bytes and the error of the client", n, err)
+		t.Errorf("WriteRange to a client that hangs up = %d, %v; want at most 300000 bytes and the error of the client",
+			n, err)
 	}
 	if d := s.damages(); len(d) != 0 {
 		t.Errorf("damage %v", d)
@@ -342,7 +347,8 @@ func TestMissingDeviceIsUnavailableNotAbsent(t *testing.T) {
 		t.Errorf("read: %v", err)
 	}
 	var left *blobpool.DeleteError
-	if err := s.pool.Delete(context.Background(), ref); !errors.As(err, &left) || len(left.Refs) != 1 || left.Refs[0] != ref {
+	if err := s.pool.Delete(context.Background(), ref); !errors.As(err, &left) || len(left.Refs) != 1 ||
+		left.Refs[0] != ref {
 		t.Errorf("delete: %v", err)
 	}
 	testutil.Must(t, s.pool.AddDevice(blobpool.Local{Device: s.disks[home].dev}))

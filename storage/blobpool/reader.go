@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Reader reads a blob. If a replica is damaged, it continues with the next one. It must not be used by several goroutines at
-// once.
+// Reader reads a blob. If a replica is damaged, it continues with the next one. It must not be used by several
+// goroutines at once.
 type Reader struct {
 	p      *Pool
 	ref    blobref.Ref
@@ -187,8 +187,9 @@ func (s *sink) WritePipe(fd, n int) (int, error) {
 	return n, err
 }
 
-// WriteRange writes n bytes of the body to w, beginning at off, and returns how many were written. If a replica is missing
-// or damaged, or its device has an I/O error, it continues with the next one. An error of w is returned unchanged.
+// WriteRange writes n bytes of the body to w, beginning at off, and returns how many were written. If a replica is
+// missing or damaged, or its device has an I/O error, it continues with the next one. An error of w is returned
+// unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {
 	if r.closed {
 		return 0, ErrClosed

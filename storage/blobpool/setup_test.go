@@ -87,7 +87,8 @@ func newSetupStall(t testing.TB, n, replicas int, stall time.Duration) *setup {
 		testutil.Must(t, err)
 		d := &disk{mem: vfs.NewMem()}
 		d.dev, err = blob.Open(context.Background(), blob.Options{
-			FS: errorfs.Wrap(d.mem, d), Dir: fmt.Sprint("dev", id), Device: id, Reserve: -1, SegmentSize: 128 << 20, Preallocate: 1 << 20,
+			FS: errorfs.Wrap(d.mem, d), Dir: fmt.Sprint("dev", id), Device: id, Reserve: -1, SegmentSize: 128 << 20,
+			Preallocate: 1 << 20,
 		})
 		testutil.Must(t, err)
 		s.disks[id] = d

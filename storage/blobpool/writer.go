@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Writer writes a blob to its devices. It must not be used by several goroutines at once. The caller must call Commit or
-// Abort.
+// Writer writes a blob to its devices. It must not be used by several goroutines at once. The caller must call Commit
+// or Abort.
 type Writer struct {
 	p        *Pool
 	ref      blobref.Ref
@@ -34,9 +34,11 @@ type replica struct {
 	err error
 }
 
-// Create returns a writer for a blob of size bytes. It chooses a random ID, and the devices that the ring assigns to the
-// partition. The back reference is stored with each replica.
-func (p *Pool) Create(ctx context.Context, partition blobref.Partition, size int64, owner blobref.BackRef) (*Writer, error) {
+// Create returns a writer for a blob of size bytes. It chooses a random ID, and the devices that the ring assigns to
+// the partition. The back reference is stored with each replica.
+func (p *Pool) Create(
+	ctx context.Context, partition blobref.Partition, size int64, owner blobref.BackRef,
+) (*Writer, error) {
 	return p.CreateAs(ctx, blobref.Ref{ID: blobref.NewID(), Partition: partition, Size: size}, owner)
 }
 
@@ -60,8 +62,8 @@ func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.Back
 			break
 		}
 		if err == nil {
-			// The ring or the devices have changed. A chosen device may have to be emptied, and whoever does that checks
-			// Writing only after the change. So choose the devices again.
+			// The ring or the devices have changed. A chosen device may have to be emptied, and whoever does that
+			// checks Writing only after the change. So choose the devices again.
 			w.abandon()
 			continue
 		}
@@ -227,8 +229,8 @@ func (w *Writer) errs() []error {
 	return errs
 }
 
-// Commit returns nil when a majority of the replicas is durable. The others are completed in the background. After an error
-// the blob does not exist, or is an orphan, which the collector deletes later.
+// Commit returns nil when a majority of the replicas is durable. The others are completed in the background. After an
+// error the blob does not exist, or is an orphan, which the collector deletes later.
 func (w *Writer) Commit(ctx context.Context) error {
 	if w.ended {
 		return ErrClosed

@@ -62,7 +62,9 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	if told.Revision > n.revision {
-		known := slices.DeleteFunc(slices.Clone(n.Roster().Nodes), func(m NodeInfo) bool { return !m.ComputeOnly && m.State != Removed })
+		known := slices.DeleteFunc(slices.Clone(n.Roster().Nodes), func(m NodeInfo) bool {
+			return !m.ComputeOnly && m.State != Removed
+		})
 		n.adopt(&Roster{Nodes: append(told.Nodes, known...)})
 	}
 	return nil, nil
@@ -95,7 +97,8 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	n.refreshing.Unlock()
 	keep := func(r *Roster) error { r.Nodes, r.Version = latest.Nodes, latest.Version; return nil }
 	if err := ChangeRoster(ctx, n.store.Store, keep); err != nil {
-		n.cfg.Logger.Warn("cannot store the roster on this node", "err", err) // a host must keep running with a full disk
+		// a host must keep running with a full disk
+		n.cfg.Logger.Warn("cannot store the roster on this node", "err", err)
 	}
 	return nil
 }

@@ -49,7 +49,8 @@ func ParseToken(text string) (Token, error) {
 	d := peer.Decoder{Rest: data, Err: err}
 	t := Token{Authority: d.Bytes(), secret: d.Bytes(), Addresses: strings.Fields(string(d.Bytes()))}
 	if !ok || d.Err != nil || len(t.Addresses) == 0 {
-		return Token{}, errors.New("the token is incomplete; \"aureole cluster token\" on a node of the cluster prints a new one")
+		return Token{}, errors.New(
+			"the token is incomplete; \"aureole cluster token\" on a node of the cluster prints a new one")
 	}
 	return t, nil
 }
@@ -75,7 +76,8 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return tokenPrefix + base64.RawURLEncoding.EncodeToString(peer.Message{}.Bytes(n.Authority()).Bytes(secret).Bytes([]byte(addresses))), nil
+	return tokenPrefix + base64.RawURLEncoding.EncodeToString(
+		peer.Message{}.Bytes(n.Authority()).Bytes(secret).Bytes([]byte(addresses))), nil
 }
 
 type joinRequest struct {
@@ -117,7 +119,8 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 			return a, err
 		}
 		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
-			err = fmt.Errorf("%w; a node that is too old for compute-only nodes returns the same error: upgrade that node", err)
+			err = fmt.Errorf(
+				"%w; a node that is too old for compute-only nodes returns the same error: upgrade that node", err)
 		}
 		if !errors.Is(failure, err) {
 			failure = errors.Join(failure, err)
@@ -150,7 +153,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if a.ComputeOnly != nil {
 		*m = *a.ComputeOnly
 	}
-	if m.State = Joining; m.ID == "" || m.Name == "" || max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
+	if m.State = Joining; m.ID == "" || m.Name == "" ||
+		max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, errBadName
 	}
 	defer n.Refresh()
@@ -168,7 +172,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	}
 	probe, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", m.Address)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w",
+			ErrRefused, err)
 	}
 	if err := errors.Join(probe.Close(), n.found()); err != nil {
 		return nil, err
@@ -185,7 +190,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 }
 
 func (n *Node) admit(r *Roster, a *joinRequest) error {
-	at := slices.IndexFunc(r.Invitations, func(i invitation) bool { return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires) })
+	at := slices.IndexFunc(r.Invitations, func(i invitation) bool {
+		return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires)
+	})
 	switch have := r.Find(a.Node.ID); {
 	case at < 0:
 		return fmt.Errorf("%w: the token has expired or is not known; create a new one", ErrRefused)

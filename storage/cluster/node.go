@@ -56,7 +56,9 @@ type Node struct {
 // Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
 // belongs to a cluster must call Resume. The caller must call Close before it closes the store.
 func Listen(store *Store, cfg Config) (*Node, error) {
-	p, err := peer.New(peer.Config{ID: cfg.Self.ID, Secret: cfg.Secret, Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger})
+	p, err := peer.New(peer.Config{
+		ID: cfg.Self.ID, Secret: cfg.Secret, Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}

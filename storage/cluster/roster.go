@@ -112,11 +112,13 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 // put adds a node under a name that is free, or updates what a node says about itself.
 func (r *Roster) put(m NodeInfo) error {
 	if other := r.Find(m.Address); other != nil && other.ID != m.ID {
-		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, remove it first", ErrRefused, other.Name, m.Address)
+		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, remove it first", ErrRefused,
+			other.Name, m.Address)
 	}
 	if have := r.Find(m.ID); have != nil {
 		if have.ComputeOnly != m.ComputeOnly {
-			return fmt.Errorf("%w: this node was admitted with another role; remove it, and join with an empty directory", ErrRefused)
+			return fmt.Errorf(
+				"%w: this node was admitted with another role; remove it, and join with an empty directory", ErrRefused)
 		}
 		have.Address, have.Host = m.Address, m.Host
 		return nil
@@ -124,8 +126,10 @@ func (r *Roster) put(m NodeInfo) error {
 	if slices.ContainsFunc(r.Nodes, func(o NodeInfo) bool { return o.ID == m.ID }) {
 		return fmt.Errorf("%w: this node was removed; join again with an empty directory", ErrRefused)
 	}
-	if !m.ComputeOnly && len(r.Storing()) >= MaxStoringNodes || m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
-		return fmt.Errorf("%w: a cluster has at most %d nodes that store data, and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxComputeOnly)
+	if !m.ComputeOnly && len(r.Storing()) >= MaxStoringNodes ||
+		m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
+		return fmt.Errorf("%w: a cluster has at most %d nodes that store data, and %d that are compute-only",
+			ErrRefused, MaxStoringNodes, MaxComputeOnly)
 	}
 	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
 		m.Name = fmt.Sprint(name, "-", n)

@@ -286,7 +286,8 @@ func (ds *Devices) checkQuorum() error {
 		})
 		ways := "give an empty directory on another disk by a further --data"
 		if up > 0 {
-			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1) // the most replicas of which the open devices are a majority
+			// the most replicas of which the open devices are a majority
+			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1)
 		}
 		return fmt.Errorf("%w; to start without what is missing, %s", err, ways)
 	}

@@ -19,8 +19,9 @@ var ErrInCluster = errors.New("this server is a node of a cluster")
 
 // Membership is what a node needs before it can read the store.
 type Membership struct {
-	Address string            `json:"address"`         // where the node listens for other nodes
-	Seeds   map[string]string `json:"seeds,omitempty"` // addresses of the nodes when this node joined; none for the first node
+	Address string `json:"address"` // where the node listens for other nodes
+	// addresses of the nodes when this node joined; none for the first node
+	Seeds map[string]string `json:"seeds,omitempty"`
 
 	ComputeOnly bool `json:"computeOnly,omitempty"` // its directory has no replica of the store, and is no device
 }

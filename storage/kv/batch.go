@@ -15,7 +15,8 @@ const (
 	CondExists                       // the key exists, with any revision
 	CondRevision                     // the key has the revision Revision
 	CondValue                        // the data of the key equals Value
-	CondAtMost                       // the counter of the key plus what this batch adds to it is at most Limit; for quotas
+	// the counter of the key plus what this batch adds to it is at most Limit; for quotas
+	CondAtMost
 )
 
 // String returns the name of the kind.
@@ -63,8 +64,8 @@ type Op struct {
 	Delta int64
 }
 
-// Batch is a set of conditions and operations that are committed together. The zero value is an empty batch. It retains the
-// slices that its methods get, so they must not be modified before Commit has returned.
+// Batch is a set of conditions and operations that are committed together. The zero value is an empty batch. It retains
+// the slices that its methods get, so they must not be modified before Commit has returned.
 type Batch struct {
 	Conds []Cond
 	Ops   []Op

@@ -1,22 +1,22 @@
-// Package kv defines the interface of the store for all data except the bodies of objects. The store has ordered keys and
-// values. It is split into shards, and each shard has atomic transactions in a total order.
+// Package kv defines the interface of the store for all data except the bodies of objects. The store has ordered keys
+// and values. It is split into shards, and each shard has atomic transactions in a total order.
 //
 // # Guarantees
 //
-//   - A transaction is a [Batch] of conditions, puts, deletes and additions for one shard. Either all of its changes are
-//     applied or none, and only if all conditions hold at that moment.
+//   - A transaction is a [Batch] of conditions, puts, deletes and additions for one shard. Either all of its changes
+//     are applied or none, and only if all conditions hold at that moment.
 //   - [Store.Commit] returns nil only after the changes are durable (synced on the write quorum).
-//   - Reads are linearizable: [Store.Get] and [Store.View] include every commit that has returned before their call, and
-//     never return data that a crash could undo.
-//   - Every key has the index of the commit that wrote it last as its revision. With conditions on revisions a caller can
-//     read, decide and commit without locks.
+//   - Reads are linearizable: [Store.Get] and [Store.View] include every commit that has returned before their call,
+//     and never return data that a crash could undo.
+//   - Every key has the index of the commit that wrote it last as its revision. With conditions on revisions a caller
+//     can read, decide and commit without locks.
 //   - Batches are applied deterministically. If a value depends on time or chance, the caller must compute it before it
 //     builds the batch.
 //
 // # Dependencies
 //
-// The package knows nothing about buckets, objects or EC2 instances: keys and values are bytes. The package that owns a kind
-// of row defines its keys with package keys.
+// The package knows nothing about buckets, objects or EC2 instances: keys and values are bytes. The package that owns a
+// kind of row defines its keys with package keys.
 //
 // Package local implements Store with one Pebble. Package replicated implements it with a Raft group per shard.
 // Package kvtest has tests that every engine must pass.
@@ -49,26 +49,27 @@ const (
 var (
 	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("kv: not found")
-	// ErrConditionFailed means that a condition did not hold, and that nothing was changed. The data that the condition was
-	// compared with is durable.
+	// ErrConditionFailed means that a condition did not hold, and that nothing was changed. The data that the condition
+	// was compared with is durable.
 	ErrConditionFailed = errors.New("kv: condition failed")
 	// ErrUnknownOutcome means that the commit may or may not have succeeded, because the leader was lost, the store was
 	// closed, or the wait was canceled. The caller must read the data again before it retries.
 	ErrUnknownOutcome = errors.New("kv: outcome unknown")
-	// ErrCompacted means that the events after a watch index are no longer available. The caller must read a new View and
-	// watch from its index.
+	// ErrCompacted means that the events after a watch index are no longer available. The caller must read a new View
+	// and watch from its index.
 	ErrCompacted = errors.New("kv: watch index compacted")
 	// ErrTooLarge means that a key, a value or a batch exceeds a limit.
 	ErrTooLarge = errors.New("kv: too large")
 	// ErrNoShard means that the shard does not exist.
 	ErrNoShard = errors.New("kv: no such shard")
-	// ErrNoSpace means that the device is full. Reads still work, and so do batches that delete something and put little.
+	// ErrNoSpace means that the device is full. Reads still work, and so do batches that delete something and put
+	// little.
 	ErrNoSpace = errors.New("kv: no space left on device")
-	// ErrInvalid means that the batch is invalid, e.g. it has two operations on one key, or an addition to a value that is
-	// no counter. Nothing was changed. It is a bug of the caller.
+	// ErrInvalid means that the batch is invalid, e.g. it has two operations on one key, or an addition to a value that
+	// is no counter. Nothing was changed. It is a bug of the caller.
 	ErrInvalid = errors.New("kv: invalid batch")
-	// ErrFailed means that the device has failed and the store refuses all commits. Nothing was changed. Durable data can
-	// still be read, except for keys of commits with an unknown outcome. The process must be restarted.
+	// ErrFailed means that the device has failed and the store refuses all commits. Nothing was changed. Durable data
+	// can still be read, except for keys of commits with an unknown outcome. The process must be restarted.
 	ErrFailed = errors.New("kv: store failed")
 	// ErrUnavailable means that too few nodes of a cluster have responded in time. Nothing was changed.
 	ErrUnavailable = errors.New("kv: no majority of the nodes responds")
@@ -124,20 +125,21 @@ type Usage struct {
 
 // Store is the interface of the store. All methods are safe for concurrent use.
 type Store interface {
-	// Commit applies b to a shard if all conditions hold, and returns when the changes are durable. b must not be modified
-	// before Commit has returned. If ctx is canceled after the batch was applied, the error is ErrUnknownOutcome.
+	// Commit applies b to a shard if all conditions hold, and returns when the changes are durable. b must not be
+	// modified before Commit has returned. If ctx is canceled after the batch was applied, the error is
+	// ErrUnknownOutcome.
 	Commit(ctx context.Context, s Shard, b *Batch) (Result, error)
 
-	// Get returns the value of a key. If the key does not exist, the error is ErrNotFound. For a single read it is faster
-	// than a View.
+	// Get returns the value of a key. If the key does not exist, the error is ErrNotFound. For a single read it is
+	// faster than a View.
 	Get(ctx context.Context, s Shard, key []byte) (Value, error)
 
 	// View returns a consistent and linearizable snapshot of a shard. The caller must close it.
 	View(ctx context.Context, s Shard) (View, error)
 
 	// Watch returns a watcher for the batches committed after index from, which is usually that of a View. The error is
-	// ErrCompacted if the events since then are not available. Engines may keep events of a shard only after the first call,
-	// so even the first call may fail with it. Then the caller must read a new View and watch from its index.
+	// ErrCompacted if the events since then are not available. Engines may keep events of a shard only after the first
+	// call, so even the first call may fail with it. Then the caller must read a new View and watch from its index.
 	Watch(ctx context.Context, s Shard, from Index) (Watcher, error)
 
 	// Shards returns the number of shards, including the control shard. It never changes after the store was created.
@@ -168,8 +170,8 @@ type ScanOptions struct {
 	Upper []byte // exclusive; nil is the end of the shard
 }
 
-// Iterator iterates over keys in byte order. Key and Value are valid until the next move, so a caller that keeps them must
-// copy them.
+// Iterator iterates over keys in byte order. Key and Value are valid until the next move, so a caller that keeps them
+// must copy them.
 //
 //	for ok := it.First(); ok; ok = it.Next() { … }
 //	if err := it.Close(); err != nil { … }
@@ -190,8 +192,8 @@ type Iterator interface {
 	Close() error
 }
 
-// Event is a committed batch as watchers see it. It does not have additions to counters, so it may be empty. All watchers
-// share its slices, which must not be modified.
+// Event is a committed batch as watchers see it. It does not have additions to counters, so it may be empty. All
+// watchers share its slices, which must not be modified.
 type Event struct {
 	Index   Index
 	Puts    []KV     // in the order of the batch
@@ -203,8 +205,8 @@ type KV struct{ Key, Value []byte }
 
 // Watcher returns the events of a shard in the order of their indexes, without gaps.
 type Watcher interface {
-	// Next waits for the next event. The error is ctx.Err() if ctx is done, ErrCompacted if the watcher was too slow and
-	// events were lost, or ErrClosed if the store was closed.
+	// Next waits for the next event. The error is ctx.Err() if ctx is done, ErrCompacted if the watcher was too slow
+	// and events were lost, or ErrClosed if the store was closed.
 	Next(ctx context.Context) (Event, error)
 	Close()
 }

@@ -5,8 +5,8 @@ import (
 	"math/bits"
 )
 
-// repairChunk repairs a single flipped bit in the chunk at the beginning of b, which is the rest of a block. The checksum of a
-// chunk shows which bit it was. left is the number of durable bytes of the log from here on.
+// repairChunk repairs a single flipped bit in the chunk at the beginning of b, which is the rest of a block. The
+// checksum of a chunk shows which bit it was. left is the number of durable bytes of the log from here on.
 func repairChunk(b []byte, number uint32, left int64) bool {
 	if left == recycleHeader && len(b) >= recycleHeader {
 		copy(b, trailer(number))
@@ -63,8 +63,8 @@ func repairContent(b []byte, number uint32, header int) bool {
 // rawChecksum undoes the transformation that Pebble applies to a CRC before it stores it.
 func rawChecksum(stored uint32) uint32 { return bits.RotateLeft32(stored-0xa282ead8, 15) }
 
-// flippedBit returns the bit that changes the CRC of n bytes by diff if it is flipped. Because a CRC is linear, this does
-// not depend on the content of the bytes.
+// flippedBit returns the bit that changes the CRC of n bytes by diff if it is flipped. Because a CRC is linear, this
+// does not depend on the content of the bytes.
 func flippedBit(n int, diff uint32) (at int, bit int) {
 	table := castagnoli()
 	var effect [8]uint32 // how each bit of the byte at changes the CRC

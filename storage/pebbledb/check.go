@@ -175,7 +175,8 @@ func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
 	s := scan{r: bytes.NewReader(p), record: v.apply}
 	err := s.run()
 	if errors.Is(err, errEdit) {
-		c.log.Warn("manifest has fields that this program does not know, its tables and logs are not compared", "file", name, "err", err)
+		c.log.Warn("manifest has fields that this program does not know, its tables and logs are not compared", "file",
+			name, "err", err)
 		return nil, nil
 	}
 	if err != nil {
@@ -206,7 +207,8 @@ func (c *checker) restoreManifest(name string, f fileMark) ([]byte, error) {
 	if !ok {
 		return nil, c.damage(name, offset, "%s", reason)
 	}
-	c.log.Error("manifest is damaged, its copy takes its place", "file", c.path(name), "offset", offset, "kept", "damaged."+name)
+	c.log.Error("manifest is damaged, its copy takes its place", "file", c.path(name), "offset", offset, "kept",
+		"damaged."+name)
 	p = p[:f.Size]
 	tmp := c.path("restored." + name)
 	if err := writeFile(c.fs, tmp, p); err != nil {
@@ -272,7 +274,8 @@ func (c *checker) checkTables(v *Version) error {
 		case err == nil && (t.Size < 0 || st.Size() == t.Size):
 			continue
 		case err == nil:
-			d.Offset, d.Reason = min(st.Size(), t.Size), fmt.Sprintf("it has %d bytes, written were %d", st.Size(), t.Size)
+			d.Offset, d.Reason = min(st.Size(), t.Size),
+				fmt.Sprintf("it has %d bytes, written were %d", st.Size(), t.Size)
 		case !oserror.IsNotExist(err):
 			return err
 		}

@@ -10,17 +10,17 @@
 //
 // # The mark
 //
-// If a record of a manifest or log has a wrong checksum, Pebble assumes that the file ends there, because this is normal
-// after a crash. So after a flipped bit it opens an older store, or an empty one, without an error, and deletes the tables
-// that this store does not have. The mark distinguishes the two cases: everything before the recorded size was synced, so it
-// must exist.
+// If a record of a manifest or log has a wrong checksum, Pebble assumes that the file ends there, because this is
+// normal after a crash. So after a flipped bit it opens an older store, or an empty one, without an error, and deletes
+// the tables that this store does not have. The mark distinguishes the two cases: everything before the recorded size
+// was synced, so it must exist.
 //
 // # Guarantees
 //
-//   - If a file that the store needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a [*DamageError]
-//     and changes nothing. The normal state after a crash or power failure is never reported as damage.
-//   - OpenMarked repairs what it can repair without loss: a missing marker, and a damaged manifest of which there is a copy. The
-//     damaged file is renamed and kept.
+//   - If a file that the store needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a
+//     [*DamageError] and changes nothing. The normal state after a crash or power failure is never reported as damage.
+//   - OpenMarked repairs what it can repair without loss: a missing marker, and a damaged manifest of which there is a
+//     copy. The damaged file is renamed and kept.
 //   - After each sync of a log, its size is written to the mark without another sync. This survives if the process is
 //     killed, and after a power failure the mark may have an older size. A commit waits only for that additional write.
 //

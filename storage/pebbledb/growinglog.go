@@ -7,8 +7,8 @@ const (
 	zeroAhead = 8 * zeroPiece
 )
 
-// growingLog is a log that may grow beyond the end of its file. A sync of new blocks must write the file's metadata too, even
-// if they were preallocated. So zeros are written ahead of the records, and most syncs only overwrite blocks.
+// growingLog is a log that may grow beyond the end of its file. A sync of new blocks must write the file's metadata
+// too, even if they were preallocated. So zeros are written ahead of the records, and most syncs only overwrite blocks.
 //
 // A reused file needs them too: the first logs after a start are short, and Pebble reuses them for long ones.
 type growingLog struct {

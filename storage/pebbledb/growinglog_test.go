@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestLogSeldomGrows: a sync after the file has grown costs the disk one more write. Few records may cause that, in a new log
-// and in one that reuses a short file.
+// TestLogSeldomGrows: a sync after the file has grown costs the disk one more write. Few records may cause that, in a
+// new log and in one that reuses a short file.
 func TestLogSeldomGrows(t *testing.T) {
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("d", 0o700); err != nil {
@@ -38,7 +38,8 @@ func TestLogSeldomGrows(t *testing.T) {
 		if grown > records/10 {
 			t.Errorf("%s grew with %d of %d records", name, grown, records)
 		}
-		if got := strings.TrimRight(content(t, disk, name), "\x00"); got != strings.Repeat(string(letter), records*size) {
+		if got := strings.TrimRight(content(t, disk, name), "\x00"); got != strings.Repeat(string(letter),
+			records*size) {
 			t.Errorf("%s has other bytes than its records and zeros", name)
 		}
 	}

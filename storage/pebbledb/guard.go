@@ -15,15 +15,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Guard is the file system that Pebble uses. Pebble panics if it cannot write its log, and calls Fatalf if it cannot write
-// its manifest. Both would exit the process, even if only the disk is full. The guard prevents that:
+// Guard is the file system that Pebble uses. Pebble panics if it cannot write its log, and calls Fatalf if it cannot
+// write its manifest. Both would exit the process, even if only the disk is full. The guard prevents that:
 //
-//   - If the device is full, a write to the log or the manifest waits and is tried again. This is safe, because the result
-//     of a refused write is known.
-//   - After any other error of the log or the manifest, or a call of Fatalf, the guard fails permanently. From then on it
-//     does not create, change, rename or remove files, so the next start finds the files as they were at that moment. Writes
-//     to the log seem to succeed, so
-//     that Pebble does not panic. The store calls Err after every sync, so it never reports such a commit as successful.
+//   - If the device is full, a write to the log or the manifest waits and is tried again. This is safe, because the
+//     result of a refused write is known.
+//   - After any other error of the log or the manifest, or a call of Fatalf, the guard fails permanently. From then on
+//     it does not create, change, rename or remove files, so the next start finds the files as they were at that
+//     moment. Writes to the log seem to succeed, so that Pebble does not panic. The store calls Err after every sync,
+//     so it never reports such a commit as successful.
 //   - After an error of a table, Pebble repeats the flush or compaction. The guard delays that a little.
 type Guard struct {
 	vfs.FS
@@ -236,8 +236,8 @@ func (l guardLogger) Errorf(format string, args ...any) {
 	l.guard.log.Error("pebble", "msg", fmt.Sprintf(format, args...))
 }
 
-// Fatalf is called when Pebble cannot continue. It makes the store fail, and does not exit the process. Pebble then returns
-// an error to its caller.
+// Fatalf is called when Pebble cannot continue. It makes the store fail, and does not exit the process. Pebble then
+// returns an error to its caller.
 func (l guardLogger) Fatalf(format string, args ...any) {
 	_ = l.guard.Fail("pebble", "store", fmt.Errorf(format, args...))
 }

@@ -168,7 +168,8 @@ func (s scriptedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	return s.file, err
 }
 
-// TestLogWriteResumesAfterAFullDisk checks that a write to the log that failed on a full device continues at the right position later.
+// TestLogWriteResumesAfterAFullDisk checks that a write to the log that failed on a full device continues at the right
+// position later.
 func TestLogWriteResumesAfterAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := scriptedFS{vfs.NewMem(), &scripted{writes: []error{syscall.ENOSPC, syscall.ENOSPC}}}

@@ -24,7 +24,8 @@ func TestGetFilteredAgreesWithGet(t *testing.T) {
 	for i := 1000; i < 2000; i += 2 {
 		err = errors.Join(err, db.Set(fmt.Append(nil, i), fmt.Append(nil, "old ", i), pebble.NoSync))
 	}
-	err = errors.Join(err, db.Compact(t.Context(), []byte("0"), []byte("9"), false), db.Set([]byte("1002"), []byte("new"), nil),
+	err = errors.Join(err, db.Compact(t.Context(), []byte("0"), []byte("9"), false),
+		db.Set([]byte("1002"), []byte("new"), nil),
 		db.Delete([]byte("1004"), nil), db.DeleteRange([]byte("1006"), []byte("1010"), nil))
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +40,9 @@ func TestGetFilteredAgreesWithGet(t *testing.T) {
 			t.Errorf("%s: %q, %v; want %q", key, value, err, want)
 		}
 	}
-	for key, want := range map[string]string{"1000": "old 1000", "1002": "new", "1004": "", "1008": "", "1010": "old 1010", "100": "", "3": ""} {
+	for key, want := range map[string]string{
+		"1000": "old 1000", "1002": "new", "1004": "", "1008": "", "1010": "old 1010", "100": "", "3": "",
+	} {
 		check(key, want)
 	}
 	for i := 1001; i < 2000; i += 2 {
@@ -59,7 +62,8 @@ func TestGetFilteredFailsOnlyForKeysOfABadTable(t *testing.T) {
 	}
 	defer db.Close()
 	lost, again := []byte("a"), []byte("b")
-	if err := errors.Join(db.Set(lost, nil, nil), db.Set(again, nil, nil), db.Flush(), db.Set(again, []byte("new"), nil)); err != nil {
+	if err := errors.Join(db.Set(lost, nil, nil), db.Set(again, nil, nil), db.Flush(),
+		db.Set(again, []byte("new"), nil)); err != nil {
 		t.Fatal(err)
 	}
 	disk.On()

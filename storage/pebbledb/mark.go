@@ -16,8 +16,8 @@ import (
 // MarkFile is the name of the mark in the directory of the store. Pebble ignores it.
 const MarkFile = "DURABLE"
 
-// The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted write.
-// The third has the size of the current log.
+// The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted
+// write. The third has the size of the current log.
 const (
 	pageLen  = 8 << 10
 	markLen  = 3 * pageLen

@@ -247,8 +247,8 @@ func (m *markedManifest) Write(p []byte) (int, error) {
 func (m *markedManifest) Sync() error     { return m.sync(m.File.Sync) }
 func (m *markedManifest) SyncData() error { return m.sync(m.File.SyncData) }
 
-// sync returns only after the mark is durable, too. After it, Pebble deletes files that only the previous version of the
-// manifest needs.
+// sync returns only after the mark is durable, too. After it, Pebble deletes files that only the previous version of
+// the manifest needs.
 func (m *markedManifest) sync(call func() error) error {
 	if err := call(); err != nil {
 		return err

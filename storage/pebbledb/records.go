@@ -48,7 +48,8 @@ type scan struct {
 	r      io.Reader
 	number uint32
 
-	// record is called for each complete record. It is nil if only the end is needed. The scan stops if it returns an error.
+	// record is called for each complete record. It is nil if only the end is needed. The scan stops if it returns an
+	// error.
 	record func(p []byte) error
 
 	end     int64 // end of the last valid chunk and the padding after it
@@ -152,8 +153,9 @@ func allZero(p []byte) bool {
 	return true
 }
 
-// validBehind reports whether there is a valid chunk in p, the rest of a manifest after the end of a scan. at is the offset
-// of that end in its block. After an interrupted write there is none, because a manifest is synced after each record.
+// validBehind reports whether there is a valid chunk in p, the rest of a manifest after the end of a scan. at is the
+// offset of that end in its block. After an interrupted write there is none, because a manifest is synced after each
+// record.
 func validBehind(p []byte, at int) bool {
 	for i := 1; i+legacyHeader < len(p); i++ {
 		part, header := chunkType(p[i+6])

@@ -59,7 +59,10 @@ func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 	name := fmt.Sprintf("%06d.log", l.Number)
 	p, err := c.read(name)
 	if err != nil {
-		r.Lost = append(r.Lost, Loss{Path: c.path(name), Reason: fmt.Sprintf("the log is missing: the last changes, %d bytes of them, are lost", l.Size)})
+		r.Lost = append(r.Lost, Loss{
+			Path:   c.path(name),
+			Reason: fmt.Sprintf("the log is missing: the last changes, %d bytes of them, are lost", l.Size),
+		})
 		return nil //nolint:nilerr // a file that cannot be read is what is reported
 	}
 	number := uint32(l.Number)
@@ -72,7 +75,8 @@ func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 		if s.end >= l.Size {
 			break
 		}
-		if bits == 64 || s.end >= int64(len(p)) || !repairChunk(p[s.end:min(int64(len(p)), s.end/blockSize*blockSize+blockSize)], number, l.Size-s.end) {
+		if bits == 64 || s.end >= int64(len(p)) ||
+			!repairChunk(p[s.end:min(int64(len(p)), s.end/blockSize*blockSize+blockSize)], number, l.Size-s.end) {
 			return c.salvage(name, p, l, s.end, accept, r)
 		}
 	}

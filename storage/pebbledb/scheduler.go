@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Scheduler is a pebble.CompactionScheduler. Like Pebble's own, it runs as many compactions as Pebble allows, but none before
-// Start is called. pebble.Open (v2.1.7) waits for every compaction that the replay of the log sets off, however large.
-// Pebble's own scheduler also wakes an idle process ten times a second.
+// Scheduler is a pebble.CompactionScheduler. Like Pebble's own, it runs as many compactions as Pebble allows, but none
+// before Start is called. pebble.Open (v2.1.7) waits for every compaction that the replay of the log sets off, however
+// large. Pebble's own scheduler also wakes an idle process ten times a second.
 type Scheduler struct {
 	db      pebble.DBForCompaction
 	running atomic.Int64

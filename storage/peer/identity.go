@@ -34,12 +34,17 @@ func newIdentity(id string, secret []byte) (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)}
-	der, err := x509.CreateCertificate(rand.Reader, leaf, &x509.Certificate{Subject: pkix.Name{CommonName: "aureole"}}, public, authority)
+	leaf := &x509.Certificate{
+		Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
+	}
+	der, err := x509.CreateCertificate(rand.Reader, leaf, &x509.Certificate{Subject: pkix.Name{CommonName: "aureole"}},
+		public, authority)
 	if err != nil {
 		return nil, err
 	}
-	return &identity{authority.Public().(ed25519.PublicKey), []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}, nil
+	return &identity{
+		authority.Public().(ed25519.PublicKey), []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+	}, nil
 }
 
 // verify returns an error unless the authority has signed c for the node id. "" stands for any node.

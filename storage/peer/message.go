@@ -9,8 +9,8 @@ import (
 // ErrMalformed means that a message is cut short.
 var ErrMalformed = errors.New("peer: malformed message")
 
-// Message is a sequence of numbers (varints) and byte strings (their length, then the bytes). Readers ignore what follows
-// the fields that they know, so a later version can add fields at the end.
+// Message is a sequence of numbers (varints) and byte strings (their length, then the bytes). Readers ignore what
+// follows the fields that they know, so a later version can add fields at the end.
 type Message []byte
 
 // Uint appends numbers.

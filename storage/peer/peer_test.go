@@ -27,7 +27,9 @@ func start(t *testing.T, id, secret string) (*peer.Node, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := peer.New(peer.Config{ID: id, Secret: []byte(strings.Repeat(secret, 16)), Listener: l, Timeout: time.Minute})
+	n, err := peer.New(peer.Config{
+		ID: id, Secret: []byte(strings.Repeat(secret, 16)), Listener: l, Timeout: time.Minute,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +67,8 @@ func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 	a, address := start(t, "a", "ours")
 	x, _ := start(t, "x", "theirs")
-	if got, err := peer.CallJoin(t.Context(), address, a.Authority(), []byte("hello")); err != nil || string(got) != "hello" {
+	if got, err := peer.CallJoin(t.Context(), address, a.Authority(), []byte("hello")); err != nil ||
+		string(got) != "hello" {
 		t.Errorf("join: %q, %v", got, err)
 	}
 	if _, err := peer.CallJoin(t.Context(), address, x.Authority(), nil); !errors.Is(err, peer.ErrUnreachable) {
@@ -74,7 +77,9 @@ func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 	if _, err := peer.CallJoin(t.Context(), address, a.Authority(), make([]byte, 1<<20)); err == nil {
 		t.Error("an unauthenticated request of 1 MiB was read, want an error")
 	}
-	for name, certs := range map[string][]tls.Certificate{"no certificate": nil, "that of another cluster": x.Certificates()} {
+	for name, certs := range map[string][]tls.Certificate{
+		"no certificate": nil, "that of another cluster": x.Certificates(),
+	} {
 		c, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true, Certificates: certs})
 		if err != nil {
 			t.Fatal(err)
@@ -187,7 +192,8 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 			}
 			all.Wait()
 			if n := made.Swap(0); n < step.least || n > step.most {
-				t.Errorf("20 calls after %v have made %d connections, want %d to %d", step.pause, n, step.least, step.most)
+				t.Errorf("20 calls after %v have made %d connections, want %d to %d", step.pause, n, step.least,
+					step.most)
 			}
 		}
 	})

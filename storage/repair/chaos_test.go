@@ -246,7 +246,8 @@ func TestRingChangesUnderTrafficLoseNoBlob(t *testing.T) {
 			if want := int64(len(tr.want) * mc.m.Ring().Width()); replicas != want && tr.failed.Load() == 0 {
 				t.Errorf("%d copies of %d blobs: want %d", replicas, len(tr.want), want)
 			}
-			t.Logf("%d writes, %d refused, %d reads, %d blobs left", tr.writes.Load(), tr.failed.Load(), tr.reads.Load(), len(tr.want))
+			t.Logf("%d writes, %d refused, %d reads, %d blobs left", tr.writes.Load(), tr.failed.Load(),
+				tr.reads.Load(), len(tr.want))
 			if tr.failed.Load() > tr.writes.Load()/5 {
 				t.Errorf("%d writes refused", tr.failed.Load())
 			}

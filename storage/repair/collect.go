@@ -167,8 +167,8 @@ func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (Orpha
 	return res, nil
 }
 
-// asks reports whether a blob is to be checked on this device. If it has several replicas, only the first device that has
-// one checks it.
+// asks reports whether a blob is to be checked on this device. If it has several replicas, only the first device that
+// has one checks it.
 func (r *Repairer) asks(ref blobref.Ref, id blobref.DeviceID) bool {
 	for _, first := range r.pool.Ring().Devices(ref.Partition) {
 		if first == id {

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// If a smaller fraction of a device is free than this, space is more important than bandwidth. Then segments with fewer dead
-// bytes are compacted, too.
+// If a smaller fraction of a device is free than this, space is more important than bandwidth. Then segments with fewer
+// dead bytes are compacted, too.
 const (
 	lowSpace     = 0.1
 	lowSpaceDead = 0.1
@@ -52,7 +52,8 @@ func (r *Repairer) compactDevice(ctx context.Context, id blobref.DeviceID) error
 	r.counters.CompactRuns.Add(1)
 	r.counters.CompactReclaimed.Add(stats.Reclaimed)
 	if stats.Segments > 0 {
-		r.log.Info("compacted", "device", id, "segments", stats.Segments, "moved", stats.Moved, "reclaimed", stats.Reclaimed)
+		r.log.Info("compacted", "device", id, "segments", stats.Segments, "moved", stats.Moved, "reclaimed",
+			stats.Reclaimed)
 	}
 	for _, ref := range stats.Corrupt {
 		r.report(damageOf(ref, id, &blob.CorruptError{Ref: ref, Device: id, Reason: "met by the compactor"}))

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Config configures the background work. Rates are in bytes per second, and 0 is no limit. Intervals are the time from the
-// end of a run to the start of the next, and 0 disables the worker.
+// Config configures the background work. Rates are in bytes per second, and 0 is no limit. Intervals are the time from
+// the end of a run to the start of the next, and 0 disables the worker.
 type Config struct {
 	ReplicateInterval time.Duration // between full passes; changes of the ring and damage start one at once
 	ReplicateRate     int64
@@ -30,7 +30,8 @@ type Config struct {
 	CompactDead     float64 // minimum fraction of dead bytes in a segment that is compacted
 	CompactMinDead  int64   // minimum number of dead bytes on a device that is compacted
 
-	FailAfter time.Duration // time after which a broken device is marked as failed in the ring; 0 leaves this to the operator
+	// time after which a broken device is marked as failed in the ring; 0 leaves this to the operator
+	FailAfter time.Duration
 
 	Logger *slog.Logger // nil discards all messages
 }
@@ -50,15 +51,17 @@ func DefaultConfig() Config {
 // Validate returns an error if the configuration cannot work.
 func (c Config) Validate() error {
 	for name, d := range map[string]time.Duration{
-		"replicate interval": c.ReplicateInterval, "audit interval": c.AuditInterval, "collect interval": c.CollectInterval,
-		"orphan interval": c.OrphanInterval, "orphan grace": c.OrphanGrace, "compact interval": c.CompactInterval,
-		"fail after": c.FailAfter,
+		"replicate interval": c.ReplicateInterval, "audit interval": c.AuditInterval,
+		"collect interval": c.CollectInterval, "orphan interval": c.OrphanInterval, "orphan grace": c.OrphanGrace,
+		"compact interval": c.CompactInterval,
+		"fail after":       c.FailAfter,
 	} {
 		if d < 0 {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.ReplicateRate < 0 || c.MoveRate < 0 || c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 || c.CompactMinDead < 0 {
+	if c.ReplicateRate < 0 || c.MoveRate < 0 || c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 ||
+		c.CompactMinDead < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {

@@ -4,13 +4,14 @@ import "sync/atomic"
 
 // Counters has totals since the start. Only Misplaced, PassVersion and Lost can decrease.
 type Counters struct {
-	ReplicatePasses  atomic.Int64
-	ReplicatedBlobs  atomic.Int64 // replicas created
-	ReplicatedBytes  atomic.Int64
-	RemovedReplicas  atomic.Int64  // replicas deleted because all primaries have theirs
-	ReplicateFailed  atomic.Int64  // replicas that could not be created
-	Misplaced        atomic.Int64  // replicas that were missing or on a wrong device at the end of the last pass
-	PassVersion      atomic.Uint64 // version of the ring at the start of the last pass; Misplaced does not apply to a newer one
+	ReplicatePasses atomic.Int64
+	ReplicatedBlobs atomic.Int64 // replicas created
+	ReplicatedBytes atomic.Int64
+	RemovedReplicas atomic.Int64 // replicas deleted because all primaries have theirs
+	ReplicateFailed atomic.Int64 // replicas that could not be created
+	Misplaced       atomic.Int64 // replicas that were missing or on a wrong device at the end of the last pass
+	// version of the ring at the start of the last pass; Misplaced does not apply to a newer one
+	PassVersion      atomic.Uint64
 	AuditPasses      atomic.Int64
 	AuditedBlobs     atomic.Int64
 	AuditedBytes     atomic.Int64

@@ -18,8 +18,8 @@ func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
 	return blobpool.Damage{Ref: ref, Device: id, Err: err}
 }
 
-// repairDamage verifies a replica that was reported as damaged or missing, and creates the replicas that the blob lacks. It reports
-// whether it has changed anything.
+// repairDamage verifies a replica that was reported as damaged or missing, and creates the replicas that the blob
+// lacks. It reports whether it has changed anything.
 func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, error) {
 	key := unrepairableKey{d.Ref.ID, d.Device}
 	if r.givenUp(key) {
@@ -40,7 +40,8 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 			if errors.Is(err, ErrUnrepairable) {
 				r.giveUp(key)
 				r.counters.Unrepairable.Add(1)
-				r.log.Error("damaged blob cannot be repaired", "blob", d.Ref.ID, "device", d.Device, "size", d.Ref.Size, "err", bad)
+				r.log.Error("damaged blob cannot be repaired", "blob", d.Ref.ID, "device", d.Device, "size", d.Ref.Size,
+					"err", bad)
 				err = fmt.Errorf("%w: %w", err, bad)
 			}
 			return false, err
@@ -56,8 +57,8 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		return changed, err
 	}
 	if bad != nil {
-		// If the files of a device were deleted while it is open, it accepts the new replica, but loses it at once. Do not
-		// count that as repaired, and do not try again immediately.
+		// If the files of a device were deleted while it is open, it accepts the new replica, but loses it at once. Do
+		// not count that as repaired, and do not try again immediately.
 		again, err := r.verify(ctx, d.Device, d.Ref, r.replicateLimit)
 		if err != nil {
 			return changed, err
@@ -71,8 +72,8 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 	return changed || copied > 0, nil
 }
 
-// verify reads a replica completely. bad describes its damage. It is nil if the replica does not exist or its device is not
-// attached.
+// verify reads a replica completely. bad describes its damage. It is nil if the replica does not exist or its device is
+// not attached.
 func (r *Repairer) verify(ctx context.Context, id blobref.DeviceID, ref blobref.Ref, l *limiter) (bad, err error) {
 	dev, release, ok := r.pool.Acquire(id)
 	if !ok {

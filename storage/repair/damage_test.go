@@ -158,7 +158,8 @@ func TestSingleDeviceReportsDamageAndKeepsTheReplica(t *testing.T) {
 	res, err := mc.rep.AuditOnce(mc.ctx)
 	testutil.Must(t, err)
 	c := mc.rep.Counters()
-	if res.Unrepairable < int64(bad) || res.Repaired != 0 || c.Quarantined.Load() != 0 || c.Lost.Load() != res.Unrepairable {
+	if res.Unrepairable < int64(bad) || res.Repaired != 0 || c.Quarantined.Load() != 0 ||
+		c.Lost.Load() != res.Unrepairable {
 		t.Errorf("%d bad: %+v, lost %d", bad, res, c.Lost.Load())
 	}
 	if n := mc.m.Pool().Usage()[0].Blob.Blobs; n != int64(len(want)) {

@@ -65,8 +65,8 @@ func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force b
 	if err != nil {
 		return nil, err
 	}
-	// Reads may use the device for a long time. It is closed after the last one, even if this function does not wait for
-	// that.
+	// Reads may use the device for a long time. It is closed after the last one, even if this function does not wait
+	// for that.
 	closed := make(chan error, 1)
 	m.done.Go(func() {
 		dev, err := m.pool.RemoveDevice(m.life, id)
@@ -106,7 +106,8 @@ func (m *Manager) Removable(ctx context.Context, d ring.Device) error {
 		return nil
 	}
 	defer release()
-	return dev.Each(ctx, 0, 0, func(blob.Info) error { return ErrNotEmpty }) // the figures of a remote device may be old
+	// the figures of a remote device may be old
+	return dev.Each(ctx, 0, 0, func(blob.Info) error { return ErrNotEmpty })
 }
 
 // connect attaches the devices of other nodes that are new in a ring.
@@ -178,8 +179,9 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 	return nil
 }
 
-// converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs further
-// steps, it makes the next one at once. It does not have to wait for the window in which a partition is not moved again.
+// converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs
+// further steps, it makes the next one at once. It does not have to wait for the window in which a partition is not
+// moved again.
 func (m *Manager) converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring
@@ -207,8 +209,8 @@ func (m *Manager) converged(version uint64) {
 	}
 }
 
-// failBroken returns a function that marks devices as failed in the ring if they were broken or down for longer than after.
-// It does so only if the other devices can take their data.
+// failBroken returns a function that marks devices as failed in the ring if they were broken or down for longer than
+// after. It does so only if the other devices can take their data.
 func (m *Manager) failBroken(after time.Duration) func(ctx context.Context, now time.Time) {
 	since := make(map[blobref.DeviceID]time.Time)
 	return func(ctx context.Context, now time.Time) {
@@ -235,12 +237,14 @@ func (m *Manager) failBroken(after time.Duration) func(ctx context.Context, now 
 				overdue = append(overdue, d.ID)
 			}
 		}
-		// With a single replica, nothing can be copied from other devices, and the device may return with the only replica.
+		// With a single replica, nothing can be copied from other devices, and the device may return with the only
+		// replica.
 		if len(overdue) == 0 || rg.Replicas() < 2 || active < rg.Quorum() || !kv.Coordinates(ctx, m.cfg.Store) {
 			return
 		}
 		for _, id := range overdue {
-			m.log.Error("device has been broken for too long and is marked failed", "device", id, "for", now.Sub(since[id]))
+			m.log.Error("device has been broken for too long and is marked failed", "device", id, "for",
+				now.Sub(since[id]))
 			if _, err := m.Change(ctx, func(b *ring.Builder) error { return b.Fail(id) }); err != nil {
 				m.log.Error("device could not be marked failed", "device", id, "err", err)
 			}

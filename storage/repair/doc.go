@@ -1,23 +1,23 @@
-// Package repair keeps all replicas of blobs complete, undamaged and on the right devices, and deletes blobs that are no
-// longer needed. A [Repairer] works in the background. A [Manager] manages the ring and changes it while the server is
-// running.
+// Package repair keeps all replicas of blobs complete, undamaged and on the right devices, and deletes blobs that are
+// no longer needed. A [Repairer] works in the background. A [Manager] manages the ring and changes it while the server
+// is running.
 //
 // # Guarantees
 //
-//   - Moving blobs loses nothing. The replicator copies a blob to the primaries that do not have it. It deletes a replica
-//     from another device only after all primaries have theirs.
-//   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of that. It
-//     is never modified. The last replica is always kept, even if it is damaged, and is reported.
-//   - The collector deletes only blobs in collector entries, and blobs that nothing refers to after the grace period. After
-//     an error it deletes nothing. Pinned blobs are deleted later.
-//   - A change of the ring is a commit that is conditioned on the ring it is based on. A device is removed only if it is
-//     empty, unless it has failed or the removal is forced.
+//   - Moving blobs loses nothing. The replicator copies a blob to the primaries that do not have it. It deletes a
+//     replica from another device only after all primaries have theirs.
+//   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of
+//     that. It is never modified. The last replica is always kept, even if it is damaged, and is reported.
+//   - The collector deletes only blobs in collector entries, and blobs that nothing refers to after the grace period.
+//     After an error it deletes nothing. Pinned blobs are deleted later.
+//   - A change of the ring is a commit that is conditioned on the ring it is based on. A device is removed only if it
+//     is empty, unless it has failed or the removal is forced.
 //   - [Repairer.Stop] and [Manager.Close] end all goroutines. Every kind of work can also be run once, synchronously.
 //
 // # Requirements
 //
-// The package needs a kv.Store for the ring, a function that opens devices, and the interfaces [Source] and [Liveness] for
-// the collector.
+// The package needs a kv.Store for the ring, a function that opens devices, and the interfaces [Source] and [Liveness]
+// for the collector.
 //
 // # Dependencies
 //
@@ -25,7 +25,7 @@
 //
 // # Locks
 //
-// Work on a blob locks its partition (Repairer.lock), so that different kinds of work never change its replicas at the same
-// time. No other lock is acquired after that. Repairer.passes allows one run of each kind of work at a time, and is locked
-// first.
+// Work on a blob locks its partition (Repairer.lock), so that different kinds of work never change its replicas at the
+// same time. No other lock is acquired after that. Repairer.passes allows one run of each kind of work at a time, and
+// is locked first.
 package repair

@@ -141,8 +141,8 @@ func (m *Manager) Ring() *ring.Ring {
 	return m.mu.ring
 }
 
-// Attach connects a repairer with the manager. Changes of the ring start a replicator pass. When all blobs are on the right
-// devices, the manager makes the next step that the ring needs.
+// Attach connects a repairer with the manager. Changes of the ring start a replicator pass. When all blobs are on the
+// right devices, the manager makes the next step that the ring needs.
 func (m *Manager) Attach(r *Repairer) {
 	m.mu.Lock()
 	m.mu.repairer = r
@@ -245,14 +245,16 @@ func (m *Manager) Plan(ctx context.Context, change func(*ring.Builder) error) (*
 	return b.Build(time.Now(), m.cfg.Seed())
 }
 
-// Change changes the ring. change may be called several times, each time with the current ring, and must always do the same.
-// If the error is kv.ErrUnknownOutcome, the caller must check the ring before it tries again.
+// Change changes the ring. change may be called several times, each time with the current ring, and must always do the
+// same. If the error is kv.ErrUnknownOutcome, the caller must check the ring before it tries again.
 func (m *Manager) Change(ctx context.Context, change func(*ring.Builder) error) (*ring.Plan, error) {
 	return m.changeIf(ctx, change, func(*ring.Plan) error { return nil })
 }
 
 // changeIf is like Change, but returns the error of approve if that refuses the plan.
-func (m *Manager) changeIf(ctx context.Context, change func(*ring.Builder) error, approve func(*ring.Plan) error) (*ring.Plan, error) {
+func (m *Manager) changeIf(
+	ctx context.Context, change func(*ring.Builder) error, approve func(*ring.Plan) error,
+) (*ring.Plan, error) {
 	for {
 		if m.life.Err() != nil {
 			return nil, ErrClosed

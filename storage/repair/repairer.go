@@ -55,8 +55,8 @@ type unrepairableKey struct {
 	device blobref.DeviceID
 }
 
-// New returns a repairer for a pool, and sets it as the receiver of the pool's damage reports. If source is nil, nothing is
-// collected; if liveness is nil, orphans are not searched. The workers begin with Start.
+// New returns a repairer for a pool, and sets it as the receiver of the pool's damage reports. If source is nil,
+// nothing is collected; if liveness is nil, orphans are not searched. The workers begin with Start.
 func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Repairer, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -66,9 +66,10 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	}
 	r := &Repairer{
 		cfg: cfg, log: cfg.Logger, repeats: repeats{log: cfg.Logger}, pool: pool, source: source, liveness: liveness,
-		replicateLimit: newLimiter(cfg.ReplicateRate), moveLimit: newPacer(cfg.MoveRate), auditLimit: newLimiter(cfg.AuditRate),
-		orphanLimit: newLimiter(int64(cfg.OrphanRate)), compactLimit: newLimiter(cfg.CompactRate),
-		damage: make(chan blobpool.Damage, 1024), wake: make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
+		replicateLimit: newLimiter(cfg.ReplicateRate), moveLimit: newPacer(cfg.MoveRate),
+		auditLimit: newLimiter(cfg.AuditRate), orphanLimit: newLimiter(int64(cfg.OrphanRate)),
+		compactLimit: newLimiter(cfg.CompactRate), damage: make(chan blobpool.Damage, 1024),
+		wake: make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
 	}
 	r.unrepairable.until = make(map[unrepairableKey]time.Time)
 	pool.OnDamage(r.report)
@@ -109,8 +110,8 @@ func (r *Repairer) WakeAudit() {
 	}
 }
 
-// onConverged adds a function that is called after a pass that has found all blobs on the right devices. Its argument is the
-// version of the ring.
+// onConverged adds a function that is called after a pass that has found all blobs on the right devices. Its argument
+// is the version of the ring.
 func (r *Repairer) onConverged(f func(version uint64)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -158,10 +159,11 @@ func (r *Repairer) Start() {
 	}
 	worker("compact", r.cfg.CompactInterval, nil, func(ctx context.Context) error { return r.CompactOnce(ctx) })
 	for _, f := range r.mu.ticks {
-		worker("health", min(max(r.cfg.FailAfter/20, 10*time.Millisecond), 30*time.Second), nil, func(ctx context.Context) error {
-			f(ctx, time.Now())
-			return nil
-		})
+		worker("health", min(max(r.cfg.FailAfter/20, 10*time.Millisecond), 30*time.Second), nil,
+			func(ctx context.Context) error {
+				f(ctx, time.Now())
+				return nil
+			})
 	}
 	r.Wake()
 	r.auditIfDamaged()
@@ -190,7 +192,9 @@ func (r *Repairer) Stop() {
 }
 
 // loop calls f soon after the start, then at every interval, and when wake receives a value.
-func (r *Repairer) loop(ctx context.Context, name string, interval time.Duration, wake <-chan struct{}, f func(context.Context) error) {
+func (r *Repairer) loop(
+	ctx context.Context, name string, interval time.Duration, wake <-chan struct{}, f func(context.Context) error,
+) {
 	const first = 10 * time.Minute // so that rare work is also done on servers that are restarted every day
 	t := time.NewTimer(min(interval, first))
 	defer t.Stop()
@@ -209,8 +213,9 @@ func (r *Repairer) loop(ctx context.Context, name string, interval time.Duration
 	}
 }
 
-// replicate makes replicator passes: soon after the start, at every interval, and after calls of Wake. If a pass has not
-// moved everything, another one follows after a pause, which grows each time. So a change of the ring is always completed.
+// replicate makes replicator passes: soon after the start, at every interval, and after calls of Wake. If a pass has
+// not moved everything, another one follows after a pause, which grows each time. So a change of the ring is always
+// completed.
 func (r *Repairer) replicate(ctx context.Context) {
 	const soonest = 250 * time.Millisecond
 	pause := soonest
@@ -248,7 +253,8 @@ func (r *Repairer) repairReported(ctx context.Context) {
 		case d := <-r.damage:
 			if _, err := r.repairDamage(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
 				r.counters.Errors.Add(1)
-				r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID, "err", err)
+				r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID,
+					"err", err)
 			}
 		}
 	}
@@ -261,7 +267,8 @@ func (r *Repairer) lock(p blobref.Partition) func() {
 	return m.Unlock
 }
 
-// giveUp remembers that a replica cannot be repaired now, so that reads of it do not start another attempt for some minutes.
+// giveUp remembers that a replica cannot be repaired now, so that reads of it do not start another attempt for some
+// minutes.
 func (r *Repairer) giveUp(k unrepairableKey) {
 	const most, pause = 4096, 5 * time.Minute
 	r.unrepairable.Lock()
@@ -278,8 +285,8 @@ func (r *Repairer) givenUp(k unrepairableKey) bool {
 	return time.Now().Before(r.unrepairable.until[k])
 }
 
-// Empty reports whether a device has no blobs and none is being written, so that it can be removed without loss. In doubt it
-// returns false.
+// Empty reports whether a device has no blobs and none is being written, so that it can be removed without loss. In
+// doubt it returns false.
 func Empty(pool *blobpool.Pool, id blobref.DeviceID) (bool, error) {
 	dev, release, ok := pool.Acquire(id)
 	if !ok {

@@ -9,12 +9,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// repeatEvery is the interval at which the same message about single blobs is logged for a device. If a device is down, all
-// of its blobs cause errors. The first message is enough, and millions would hide all others.
+// repeatEvery is the interval at which the same message about single blobs is logged for a device. If a device is down,
+// all of its blobs cause errors. The first message is enough, and millions would hide all others.
 const repeatEvery = time.Minute
 
-// repeats logs a message for the first blob. Then it logs it once per repeatEvery, with the number of messages that were
-// omitted.
+// repeats logs a message for the first blob. Then it logs it once per repeatEvery, with the number of messages that
+// were omitted.
 type repeats struct {
 	log *slog.Logger
 

@@ -94,7 +94,8 @@ func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bi
 		primaries := r.pool.Ring().Devices(first + i)
 		for id, sum := range sums {
 			differs := func(p blobref.DeviceID) bool { return sums[p][i] != sum[i] }
-			if sum[i] != (blobref.ID{}) && (!slices.Contains(primaries, id) || slices.ContainsFunc(primaries, differs)) {
+			if sum[i] != (blobref.ID{}) &&
+				(!slices.Contains(primaries, id) || slices.ContainsFunc(primaries, differs)) {
 				bits |= 1 << i
 			}
 		}
@@ -110,7 +111,9 @@ type holders struct {
 
 // scan returns the blobs of a partition on all attached devices, sorted by ID. unreadable lists the devices that could
 // not be read, so it is unknown what they have.
-func (r *Repairer) scan(ctx context.Context, p blobref.Partition) (found []holders, unreadable []blobref.DeviceID, err error) {
+func (r *Repairer) scan(
+	ctx context.Context, p blobref.Partition,
+) (found []holders, unreadable []blobref.DeviceID, err error) {
 	byID := make(map[blobref.ID]int)
 	for _, id := range r.pool.Attached() {
 		dev, release, ok := r.pool.Acquire(id)
@@ -217,7 +220,9 @@ func (r *Repairer) nothingToDo(rg *ring.Ring) bool {
 
 // fill copies a blob to the primaries that do not have it. missing is the number of primaries that still lack it
 // afterwards, or for which this is unknown.
-func (r *Repairer) fill(ctx context.Context, h holders, primaries, unreadable []blobref.DeviceID) (copied, missing int) {
+func (r *Repairer) fill(
+	ctx context.Context, h holders, primaries, unreadable []blobref.DeviceID,
+) (copied, missing int) {
 	for _, id := range primaries {
 		if slices.Contains(h.ids, id) {
 			continue
@@ -260,9 +265,11 @@ func (r *Repairer) remove(ctx context.Context, id blobref.DeviceID, refs []blobr
 // errGone means that the blob was deleted before it could be copied.
 var errGone = errors.New("repair: blob is gone")
 
-// pushWithRetry is like push, but waits for a while if another writer is writing the blob to the device. Writes return after
-// a majority of the replicas is durable, so under load every pass finds some that are about to be completed.
-func (r *Repairer) pushWithRetry(ctx context.Context, ref blobref.Ref, from []blobref.DeviceID, to blobref.DeviceID) error {
+// pushWithRetry is like push, but waits for a while if another writer is writing the blob to the device. Writes return
+// after a majority of the replicas is durable, so under load every pass finds some that are about to be completed.
+func (r *Repairer) pushWithRetry(
+	ctx context.Context, ref blobref.Ref, from []blobref.DeviceID, to blobref.DeviceID,
+) error {
 	const (
 		step = 10 * time.Millisecond
 		most = 200
@@ -282,8 +289,8 @@ func (r *Repairer) pushWithRetry(ctx context.Context, ref blobref.Ref, from []bl
 	}
 }
 
-// push copies a blob to a device, from the first of the sources that has a good replica. If the device already has the blob,
-// it returns nil.
+// push copies a blob to a device, from the first of the sources that has a good replica. If the device already has the
+// blob, it returns nil.
 func (r *Repairer) push(ctx context.Context, ref blobref.Ref, from []blobref.DeviceID, to blobref.DeviceID) error {
 	dst, release, ok := r.pool.Acquire(to)
 	if !ok {
@@ -358,7 +365,8 @@ func (r *Repairer) copyBlob(ctx context.Context, ref blobref.Ref, src, dst blobp
 	if r.pool.Shared() {
 		return nil // another node may remove the source because this replica exists
 	}
-	// If the blob was deleted in the meantime, delete the copy, too. If it is deleted even later, the copy is an orphan.
+	// If the blob was deleted in the meantime, delete the copy, too. If it is deleted even later, the copy is an
+	// orphan.
 	if _, err := src.Stat(ctx, ref); errors.Is(err, blob.ErrNotFound) {
 		return errors.Join(err, dst.Delete(ctx, ref))
 	}

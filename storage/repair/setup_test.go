@@ -60,7 +60,10 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	kc.FS, kc.Shards, kc.ReserveBytes = vfs.NewMem(), 2, 0
 	store, err := local.Open(kc)
 	testutil.Must(t, err)
-	mc := &machine{t: t, root: root, ctx: ctx, store: store, disks: make(map[string]vfs.FS), faulty: make(map[string]bool), src: &source{}, live: &liveness{}}
+	mc := &machine{
+		t: t, root: root, ctx: ctx, store: store, disks: make(map[string]vfs.FS), faulty: make(map[string]bool),
+		src: &source{}, live: &liveness{},
+	}
 	mc.cfg = repair.ManagerConfig{
 		Store: store, Pool: blobpool.DefaultConfig(),
 		Ring:       ring.Config{Power: 5, Replicas: replicas, Overload: 0.1, Window: time.Hour, Salt: 1},
@@ -101,7 +104,9 @@ func (mc *machine) openDevice(ctx context.Context, d ring.Device) (blobpool.Devi
 		return nil, fmt.Errorf("no disk at %q", d.Hint)
 	}
 	return blobpool.OpenLocal(ctx, blob.Options{
-		FS: errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error { return mc.fault(d.Hint, op) })), Dir: mc.dir(d.Hint), Device: d.ID, Reserve: -1, SegmentSize: 1 << 20, SmallLimit: 64 << 10, Preallocate: 256 << 10,
+		FS:  errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error { return mc.fault(d.Hint, op) })),
+		Dir: mc.dir(d.Hint), Device: d.ID, Reserve: -1, SegmentSize: 1 << 20, SmallLimit: 64 << 10,
+		Preallocate: 256 << 10,
 	})
 }
 

@@ -104,7 +104,8 @@ func checkDevice(d *Device) error {
 		return fmt.Errorf("%w: device id 0", ErrInvalid)
 	}
 	if d.Weight != 0 && !(d.Weight >= MinWeight && d.Weight <= MaxWeight) {
-		return fmt.Errorf("%w: device %d: weight %v: want 0 or %g to %g", ErrInvalid, d.ID, d.Weight, MinWeight, MaxWeight)
+		return fmt.Errorf("%w: device %d: weight %v: want 0 or %g to %g", ErrInvalid, d.ID, d.Weight, MinWeight,
+			MaxWeight)
 	}
 	if d.State > Failed {
 		return fmt.Errorf("%w: device %d: unknown state %d", ErrInvalid, d.ID, d.State)
@@ -210,7 +211,8 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.takes() }) {
 		return nil, nil, ErrNoPlace
 	}
-	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)), b.counts())
+	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),
+		b.counts())
 	nowMin := uint32(max(now.Unix()/60, 1))
 	moved := make([]uint32, l.parts)
 	if b.prev == nil {

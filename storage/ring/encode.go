@@ -205,7 +205,8 @@ func (r *Ring) check() error {
 		return fmt.Errorf("%w: next id %d is not beyond device %d", ErrCorrupt, r.nextID, last)
 	}
 	if r.width < 1 || r.width != min(r.replicas, takes) {
-		return fmt.Errorf("%w: %d replicas a partition: want min(%d, %d devices)", ErrCorrupt, r.width, r.replicas, takes)
+		return fmt.Errorf("%w: %d replicas a partition: want min(%d, %d devices)", ErrCorrupt, r.width, r.replicas,
+			takes)
 	}
 	return nil
 }

@@ -30,7 +30,9 @@ type layout struct {
 	inZone, inNode []int
 }
 
-func newLayout(parts, replicas int, devices []Device, overload float64, rng *rand.Rand, counts map[blobref.DeviceID]int) *layout {
+func newLayout(
+	parts, replicas int, devices []Device, overload float64, rng *rand.Rand, counts map[blobref.DeviceID]int,
+) *layout {
 	l := &layout{
 		parts: parts, devices: devices, rng: rng,
 		zoneOf: make([]int32, len(devices)), nodeOf: make([]int32, len(devices)),

@@ -117,7 +117,9 @@ func (r *Ring) Device(id blobref.DeviceID) (Device, bool) {
 }
 
 func (r *Ring) find(id blobref.DeviceID) (int, bool) {
-	return slices.BinarySearchFunc(r.devices, id, func(d Device, id blobref.DeviceID) int { return int(d.ID) - int(id) })
+	return slices.BinarySearchFunc(r.devices, id, func(d Device, id blobref.DeviceID) int {
+		return int(d.ID) - int(id)
+	})
 }
 
 // PartitionOf returns the partition for the hash of the parts of a name. Their order and boundaries matter: ("ab", "c")

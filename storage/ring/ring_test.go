@@ -52,7 +52,8 @@ func TestBalanceWithinOnePercentAtFullSize(t *testing.T) {
 			}
 			r, _ = converge(t, b, r, seed)
 			if rep := r.Report(); rep.Balance > 1 || rep.Dispersion != 0 {
-				t.Errorf("seed %d change %d: balance %.2f %%, dispersion %.2f %%", seed, change, rep.Balance, rep.Dispersion)
+				t.Errorf("seed %d change %d: balance %.2f %%, dispersion %.2f %%", seed, change, rep.Balance,
+					rep.Dispersion)
 			}
 		}
 	}
@@ -84,7 +85,8 @@ func TestReplicasAreDispersed(t *testing.T) {
 			c := cluster{tc.zones, tc.nodes, tc.devices, []float64{1}}
 			r := build(t, ring.Config{Power: 10, Replicas: tc.replicas}, c.list(), 1)
 			if rep := r.Report(); rep.Zones != tc.wantZones || rep.Nodes != tc.wantNodes || rep.Misplaced != 0 {
-				t.Errorf("zones %d, nodes %d, misplaced %d: want %d, %d, 0", rep.Zones, rep.Nodes, rep.Misplaced, tc.wantZones, tc.wantNodes)
+				t.Errorf("zones %d, nodes %d, misplaced %d: want %d, %d, 0", rep.Zones, rep.Nodes, rep.Misplaced,
+					tc.wantZones, tc.wantNodes)
 			}
 		})
 	}
@@ -372,7 +374,8 @@ func TestEncodingIsSmall(t *testing.T) {
 func TestInvalidChangesAreRefused(t *testing.T) {
 	for _, c := range []ring.Config{
 		{Power: -1, Replicas: 1}, {Power: 21, Replicas: 1}, {Power: 4}, {Power: 4, Replicas: 17},
-		{Power: 4, Replicas: 1, Overload: -1}, {Power: 4, Replicas: 1, Overload: math.NaN()}, {Power: 4, Replicas: 1, Window: -1},
+		{Power: 4, Replicas: 1, Overload: -1}, {Power: 4, Replicas: 1, Overload: math.NaN()},
+		{Power: 4, Replicas: 1, Window: -1},
 	} {
 		if _, err := ring.New(c); !errors.Is(err, ring.ErrInvalid) {
 			t.Errorf("New(%+v): %v, want ErrInvalid", c, err)

@@ -65,7 +65,9 @@ func (f Files) Serve(c *peer.Conn) (err error) {
 			return err
 		}
 		d := peer.Decoder{Rest: frame}
-		r := request{op: d.Uint(), offset: int64(d.Uint()), length: int64(d.Uint()), name: string(d.Bytes()), data: d.Bytes()}
+		r := request{
+			op: d.Uint(), offset: int64(d.Uint()), length: int64(d.Uint()), name: string(d.Bytes()), data: d.Bytes(),
+		}
 		if d.Err != nil {
 			return d.Err
 		}
@@ -119,7 +121,8 @@ func (f Files) do(r request) (response peer.Message, err error) {
 		})
 	case opZero:
 		return nil, with(path, os.O_WRONLY, func(file *os.File) error {
-			return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.offset, r.length)
+			return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.offset,
+				r.length)
 		})
 	case opFlush:
 		return nil, with(path, os.O_WRONLY, flushData)

@@ -14,7 +14,8 @@ import (
 const (
 	responseTimeout = 20 * time.Second // for the mirror to respond to a request
 	recordLimit     = 5 * time.Second  // for a change of the record
-	recordPause     = time.Second      // after the record could not be changed, changes fail at once for this long, so that a queue drains quickly
+	// after the record could not be changed, changes fail at once for this long, so that a queue drains quickly
+	recordPause = time.Second
 )
 
 // ErrClosed is the error of a Set that was closed, or whose files could not be flushed.
@@ -147,7 +148,8 @@ func (s *Set) distrust(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recordLimit)
 	defer cancel()
 	if err := s.stale(ctx); err != nil {
-		s.refused, s.retry = fmt.Errorf("volumemirror: record the mirror as stale: %w", err), time.Now().Add(recordPause)
+		s.refused, s.retry = fmt.Errorf("volumemirror: record the mirror as stale: %w", err),
+			time.Now().Add(recordPause)
 		return s.refused
 	}
 	s.trusted = false

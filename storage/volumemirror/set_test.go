@@ -42,7 +42,10 @@ func check(t *testing.T, err error) {
 }
 
 func newPair(t *testing.T) *pair {
-	p := &pair{first: volumemirror.Files{Dir: t.TempDir(), Prefix: "v."}, second: volumemirror.Files{Dir: t.TempDir(), Prefix: "v."}, cut: func() {}}
+	p := &pair{
+		first:  volumemirror.Files{Dir: t.TempDir(), Prefix: "v."},
+		second: volumemirror.Files{Dir: t.TempDir(), Prefix: "v."}, cut: func() {},
+	}
 	var network peertest.Network
 	other, err := network.Node("b", time.Minute)
 	check(t, err)
@@ -142,7 +145,8 @@ func TestNoChangeWithoutMirrorOrRecord(t *testing.T) {
 					hurt(t, p)
 					p.unreachable.Store(unreachable)
 					if err := change(p); (err != nil) != unreachable || p.inSync.Load() != unreachable {
-						t.Errorf("record unreachable %v: error %v, recorded as in sync: %v", unreachable, err, p.inSync.Load())
+						t.Errorf("record unreachable %v: error %v, recorded as in sync: %v", unreachable, err,
+							p.inSync.Load())
 					}
 					if now := content(t, p.first); unreachable && (len(now) != 1 || string(now["v.0"]) != "first") {
 						t.Errorf("a change that failed has left %q", now)
@@ -160,7 +164,8 @@ func TestMirrorInSyncIsNotRepaired(t *testing.T) {
 	p.restart()
 	check(t, p.sync(t.Context(), nil)) // an equal mirror is never recorded as stale
 	check(t, os.WriteFile(filepath.Join(p.first.Dir, "v.0"), []byte("older"), 0o600))
-	if err := p.sync(t.Context(), nil); !errors.Is(err, errUnreachable) || string(content(t, p.second)["v.0"]) != "first" {
+	if err := p.sync(t.Context(), nil); !errors.Is(err, errUnreachable) ||
+		string(content(t, p.second)["v.0"]) != "first" {
 		t.Fatalf("error %v, copy %q", err, content(t, p.second))
 	}
 }
@@ -183,8 +188,9 @@ func TestSyncConvergesWhileFilesChange(t *testing.T) {
 		return p.Write(ctx, "v.0", data, at)
 	}
 	foreign := filepath.Join(p.second.Dir, "w.0")
-	check(t, errors.Join(os.WriteFile(foreign, nil, 0o600), os.WriteFile(filepath.Join(p.second.Dir, "v.9"), nil, 0o600),
-		os.WriteFile(filepath.Join(p.second.Dir, "v.0"), bytes.Repeat([]byte("old"), 2<<20), 0o600)))
+	check(t,
+		errors.Join(os.WriteFile(foreign, nil, 0o600), os.WriteFile(filepath.Join(p.second.Dir, "v.9"), nil, 0o600),
+			os.WriteFile(filepath.Join(p.second.Dir, "v.0"), bytes.Repeat([]byte("old"), 2<<20), 0o600)))
 	for range 8 {
 		p.cut()
 		for range 5 {

@@ -79,8 +79,8 @@ func TestStatusOverTCP(t *testing.T) {
 	for host, want := range map[string]int{
 		"evil.example": 421, "evil.example:9001": 421, "localhost.evil.example": 421, "127.0.0.1.evil.example": 421,
 		"metrics.example.org.evil.example": 421,
-		"":                                 200, "localhost": 200, "LOCALHOST:9001": 200, "localhost.:9001": 200, "127.0.0.1": 200,
-		"10.0.0.7:9001": 200, "[::1]:9001": 200, "[fd00::7]": 200,
+		"":                                 200, "localhost": 200, "LOCALHOST:9001": 200, "localhost.:9001": 200,
+		"127.0.0.1": 200, "10.0.0.7:9001": 200, "[::1]:9001": 200, "[fd00::7]": 200,
 		"metrics.example.org:9001": 200, "Metrics.Example.org": 200,
 	} {
 		for _, path := range []string{"/metrics", "/readyz"} {

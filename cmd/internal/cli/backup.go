@@ -192,7 +192,8 @@ func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o
 		o.Passphrase, err = p.readPassphrase(f)
 		if err == nil && o.Passphrase == "" {
 			err = fmt.Errorf("%w: the keys of the server need a passphrase: give one by %s or --passphrase-file, "+
-				"leave the keys out by --keys none, or have them written as they are by --keys clear", errUsage, passphraseEnv)
+				"leave the keys out by --keys none, or have them written as they are by --keys clear", errUsage,
+				passphraseEnv)
 		}
 	default:
 		err = fmt.Errorf("%w: --keys %q is none of sealed, none, clear", errUsage, keys)

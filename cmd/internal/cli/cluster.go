@@ -28,7 +28,9 @@ func (p *program) cluster() *cobra.Command {
 	change := func(verb, short string) *cobra.Command {
 		return &cobra.Command{Use: verb + " NODE", Short: short, Args: args(1, "NODE"),
 			RunE: func(c *cobra.Command, a []string) error {
-				return p.changeNode(c, cluster.Change{Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly})
+				return p.changeNode(c, cluster.Change{
+					Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly,
+				})
 			}}
 	}
 	remove := change("remove", "Forget a node that is drained or lost")

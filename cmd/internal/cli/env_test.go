@@ -36,7 +36,8 @@ func TestEnvUnsetsConflictingVariables(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("sh", "-c",
-		lines.String()+`echo "[$AWS_SESSION_TOKEN$AWS_CA_BUNDLE$AWS_ENDPOINT_URL_S3$AWS_ENDPOINT_URL_EC2$AWS_ENDPOINT_URL_STS$AWS_ENDPOINT_URL_IAM]"`)
+		lines.String()+
+			`echo "[$AWS_SESSION_TOKEN$AWS_CA_BUNDLE$AWS_ENDPOINT_URL_S3$AWS_ENDPOINT_URL_EC2$AWS_ENDPOINT_URL_STS$AWS_ENDPOINT_URL_IAM]"`)
 	cmd.Env = append(os.Environ(), "AWS_SESSION_TOKEN=old", "AWS_CA_BUNDLE=/old", "AWS_ENDPOINT_URL_S3=http://old",
 		"AWS_ENDPOINT_URL_EC2=http://old",
 		"AWS_ENDPOINT_URL_STS=http://old", "AWS_ENDPOINT_URL_IAM=http://old")
@@ -63,7 +64,8 @@ func TestReadCredentials(t *testing.T) {
 		}
 		got, err := readCredentials(name)
 		if (err == nil) != tc.ok || tc.ok && got != tc.want {
-			t.Errorf("reading the credentials %q = %+v, %v, want %+v and success = %v", tc.text, got, err, tc.want, tc.ok)
+			t.Errorf("reading the credentials %q = %+v, %v, want %+v and success = %v", tc.text, got, err, tc.want,
+				tc.ok)
 		}
 	}
 }

@@ -43,7 +43,8 @@ replicas are made again elsewhere. "ring plan" shows what a change would move be
 	c.RunE = show.RunE
 	c.AddCommand(show, p.ringAdd(f),
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
-		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices", "is marked failed"),
+		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices",
+			"is marked failed"),
 		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed", "is removed"),
 		p.ringWeight(f), p.ringPlan(f))
@@ -227,7 +228,8 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 			state += ", removable"
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%.4g\t%d\t%+.2f %%\t%d\t%s\t%s\t%s\n",
-			d.ID, state, d.Health, d.Zone, d.Weight, d.Partitions, d.Off, d.Blobs, bytesText(d.Bytes), bytesText(d.FreeBytes), d.Path)
+			d.ID, state, d.Health, d.Zone, d.Weight, d.Partitions, d.Off, d.Blobs, bytesText(d.Bytes),
+			bytesText(d.FreeBytes), d.Path)
 	}
 	return t.Flush()
 }

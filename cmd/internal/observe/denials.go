@@ -33,19 +33,20 @@ type denial struct {
 }
 
 type explanation struct {
-	RequestID  string              `json:"requestId"`
-	Time       time.Time           `json:"time"`
-	Operation  string              `json:"operation"`
-	Code       string              `json:"code"`
-	Message    string              `json:"message"`
-	Decision   string              `json:"decision,omitempty"`
-	PolicyType policy.Type         `json:"policyType,omitempty"`
-	Principal  string              `json:"principal,omitempty"`
-	Action     string              `json:"action,omitempty"`
-	Resource   string              `json:"resource,omitempty"`
-	Matched    []statement         `json:"matchedStatements,omitempty"`
-	Unmatched  []statement         `json:"unmatchedStatements,omitempty"` // statements that match the action but do not apply to the request
-	Context    map[string][]string `json:"context,omitempty"`
+	RequestID  string      `json:"requestId"`
+	Time       time.Time   `json:"time"`
+	Operation  string      `json:"operation"`
+	Code       string      `json:"code"`
+	Message    string      `json:"message"`
+	Decision   string      `json:"decision,omitempty"`
+	PolicyType policy.Type `json:"policyType,omitempty"`
+	Principal  string      `json:"principal,omitempty"`
+	Action     string      `json:"action,omitempty"`
+	Resource   string      `json:"resource,omitempty"`
+	Matched    []statement `json:"matchedStatements,omitempty"`
+	// statements that match the action but do not apply to the request
+	Unmatched []statement         `json:"unmatchedStatements,omitempty"`
+	Context   map[string][]string `json:"context,omitempty"`
 }
 
 type statement struct {
@@ -90,7 +91,8 @@ func (d *Denials) Observe(e *awshttp.Event) {
 }
 
 func (x *explanation) add(d *iam.Denial) {
-	x.Message, x.PolicyType, x.Principal, x.Action, x.Resource, x.Context = d.Error(), d.By, d.Principal, d.Action, d.Resource, d.Context
+	x.Message, x.PolicyType, x.Principal, x.Action, x.Resource, x.Context =
+		d.Error(), d.By, d.Principal, d.Action, d.Resource, d.Context
 	if x.Decision = "implicitDeny"; d.Explicit {
 		x.Decision = "explicitDeny"
 	}

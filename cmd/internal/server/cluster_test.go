@@ -31,7 +31,8 @@ func (h logHooks) Write(line []byte) (int, error) {
 
 func nodeSettings(t *testing.T, name, ip string) config.Config {
 	c := settings(t.TempDir())
-	l, err := net.Listen("tcp", ip+":0") // a node must keep its port, or two nodes that restart would not find each other
+	// a node must keep its port, or two nodes that restart would not find each other
+	l, err := net.Listen("tcp", ip+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

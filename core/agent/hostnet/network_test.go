@@ -371,7 +371,8 @@ func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 	ctx := t.Context()
 	first := p.launch(1, "us-east-1a", p.group)[0]
 	sub := p.nets.InterfacesOf(first)[0].Subnet
-	testutil.Must(p, p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{HostnameType: new(network.ResourceName)}))
+	testutil.Must(p,
+		p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{HostnameType: new(network.ResourceName)}))
 	testutil.Must(p, p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{ResourceNameA: new(true)}))
 	second := p.launch(1, "us-east-1a", p.group)[0]
 	testutil.Must(p, p.apply(ctx, map[string]bool{first: true, second: true}))

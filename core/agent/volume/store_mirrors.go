@@ -20,7 +20,8 @@ import (
 // MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
 const MethodMirror peer.Method = 10
 
-var errNoSocket = errs.New(errs.Invalid, "", "The path of the host's instance directory is too long for mirrored volumes")
+var errNoSocket = errs.New(errs.Invalid, "",
+	"The path of the host's instance directory is too long for mirrored volumes")
 
 func (st *Store) mirrorFiles(volume string) volumemirror.Files {
 	return volumemirror.Files{Dir: st.cfg.Dir.Volumes(), Prefix: volume + "."}

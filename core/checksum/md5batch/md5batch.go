@@ -1,8 +1,8 @@
 // Package md5batch computes the MD5 of several streams at once.
 //
 // Each step of MD5 needs the result of the step before, so one stream leaves most of a processor idle. With AVX2, eight
-// streams take little more time than one. To find streams that can share the work without waiting for them, a stream only
-// queues its data. The first one that needs its result hashes what the others have queued too.
+// streams take little more time than one. To find streams that can share the work without waiting for them, a stream
+// only queues its data. The first one that needs its result hashes what the others have queued too.
 package md5batch
 
 import (
@@ -46,8 +46,8 @@ type savedHash interface {
 // New returns the digest of an empty stream.
 func New() *Digest { return &Digest{md5: md5.New().(savedHash), done: make(chan struct{}, 1)} }
 
-// Start adds p to the stream, like Write. The caller must not change p before it has called Wait, and should do its slow
-// work, such as I/O, in between. Start, Write, Sum and Reset call Wait first.
+// Start adds p to the stream, like Write. The caller must not change p before it has called Wait, and should do its
+// slow work, such as I/O, in between. Start, Write, Sum and Reset call Wait first.
 func (d *Digest) Start(q *Queue, p []byte) {
 	if len(p) < minQueued || !supported() {
 		d.Write(p)
@@ -94,7 +94,8 @@ func (q *Queue) take(d *Digest, batch []*Digest) []*Digest {
 	q.waiting = slices.Delete(q.waiting, i, i+1)
 	batch = append(batch, d)
 	q.waiting = slices.DeleteFunc(q.waiting, func(other *Digest) bool {
-		fits := len(batch) < lanes && len(other.pending) <= 2*len(d.pending) // a short stream does not wait for long ones
+		// a short stream does not wait for long ones
+		fits := len(batch) < lanes && len(other.pending) <= 2*len(d.pending)
 		if fits {
 			batch = append(batch, other)
 		}
@@ -118,8 +119,8 @@ func hashPending(batch []*Digest) {
 	}
 }
 
-// step hashes the same number of blocks of each digest. It reads and writes the binary form of crypto/md5, which package
-// hash promises to keep readable: a mark of 4 bytes, four words, a block and the length, all big endian.
+// step hashes the same number of blocks of each digest. It reads and writes the binary form of crypto/md5, which
+// package hash promises to keep readable: a mark of 4 bytes, four words, a block and the length, all big endian.
 func step(active []*Digest) {
 	const wordsAt, lengthAt = 4, 4 + md5.Size + md5.BlockSize
 	var words [4][lanes]uint32

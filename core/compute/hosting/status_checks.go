@@ -32,7 +32,8 @@ func (s *Service) ReportStatus(ctx context.Context, reports []StatusReport) erro
 				if err != nil {
 					return err
 				}
-				if i.State != records.Running || i.Host != r.Checks.Host || !r.Checks.Covers(i) || i.Checks == r.Checks {
+				if i.State != records.Running || i.Host != r.Checks.Host || !r.Checks.Covers(i) ||
+					i.Checks == r.Checks {
 					continue
 				}
 				// The assignment is not written, because the host has nothing to do about its own report.
@@ -41,7 +42,8 @@ func (s *Service) ReportStatus(ctx context.Context, reports []StatusReport) erro
 				b.IfRevision(row, rev)
 				b.Put(row, records.Schema.Encode(i))
 			}
-			// A full disk pauses guests, so reports matter most then. A full store accepts small batches that delete a row.
+			// A full disk pauses guests, so reports matter most then. A full store accepts small batches that delete a
+			// row.
 			if len(b.Ops) > 0 {
 				b.Delete(records.LeaseRow(""))
 			}

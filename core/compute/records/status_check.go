@@ -25,8 +25,8 @@ func (s StatusChecks) Covers(i *Instance) bool {
 	return !s.IsZero() && s.Boot == i.Boot && s.Rebooted == i.Rebooted
 }
 
-// Status returns the results of the status checks of a running instance on a host: of the host itself, of the guest and of
-// the attached volumes. A guest or a volume passes only if the host has observed that.
+// Status returns the results of the status checks of a running instance on a host: of the host itself, of the guest and
+// of the attached volumes. A guest or a volume passes only if the host has observed that.
 func (i *Instance) Status(h *Host, now time.Time) (system, guest, volumes Check) {
 	unknown, initializing := Check{Status: CheckInsufficientData}, Check{Status: CheckInitializing}
 	switch h.State {

@@ -27,8 +27,9 @@ import (
 )
 
 const (
-	keyLifetime   = time.Minute // time after which a key that the provider has withdrawn is refused
-	fetchInterval = time.Second // minimum time between two requests for the keys of a provider, however many bad tokens arrive
+	keyLifetime = time.Minute // time after which a key that the provider has withdrawn is refused
+	// minimum time between two requests for the keys of a provider, however many bad tokens arrive
+	fetchInterval = time.Second
 	fetchTimeout  = 10 * time.Second
 	maxDocument   = 256 << 10
 	maxKeys       = 100
@@ -63,13 +64,15 @@ func (v *Verifier) CheckURL(text string) error {
 	}
 	local := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	if u.Scheme != "https" && (u.Scheme != "http" || !local && !v.PlainHTTP) {
-		return errs.New(errs.Invalid, "ValidationError", "Invalid Open ID Connect Provider URL. The URL must begin with https://.")
+		return errs.New(errs.Invalid, "ValidationError",
+			"Invalid Open ID Connect Provider URL. The URL must begin with https://.")
 	}
 	return nil
 }
 
 func (v *Verifier) keySet(p *Provider) *keySet {
-	name := fmt.Sprintf("%s %t %q", p.URL, p.Local, p.Thumbprints) // the thumbprints of one account must not apply to another
+	// the thumbprints of one account must not apply to another
+	name := fmt.Sprintf("%s %t %q", p.URL, p.Local, p.Thumbprints)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.sets[name] == nil {
@@ -91,7 +94,8 @@ func (v *Verifier) withKeys(ctx context.Context, p *Provider, signed func(jose.J
 	}
 	switch f := set.fetchSince(ctx, p, now); {
 	case f.err != nil:
-		e := invalid("Couldn't retrieve verification key from your identity provider, please reference AssumeRoleWithWebIdentity documentation for requirements")
+		e := invalid("Couldn't retrieve verification key from your identity provider, please reference " +
+			"AssumeRoleWithWebIdentity documentation for requirements")
 		if errors.Is(f.err, errThumbprint) {
 			e = invalid("OpenIDConnect provider's HTTPS certificate doesn't match configured thumbprint")
 		} else if errors.Is(f.err, context.DeadlineExceeded) {
@@ -142,7 +146,8 @@ func (p *Provider) fetchKeys(ctx context.Context) (keys []jose.JSONWebKey, err e
 	err = p.get(ctx, config.Keys, &set)
 	for _, text := range set.Keys[:min(len(set.Keys), maxKeys)] {
 		var k jose.JSONWebKey
-		if k.UnmarshalJSON(text) == nil && k.IsPublic() && k.Use != "enc" { // RFC 7517 says to ignore keys of unknown types
+		if k.UnmarshalJSON(text) == nil && k.IsPublic() && k.Use != "enc" {
+			// RFC 7517 says to ignore keys of unknown types
 			keys = append(keys, k)
 		}
 	}
@@ -158,10 +163,13 @@ func (p *Provider) get(ctx context.Context, address string, into any) error {
 	if req.URL.Scheme != "https" && !strings.HasPrefix(p.URL+"/", "http://"+req.URL.Host+"/") {
 		return fmt.Errorf("oidc: %.255q is not an HTTPS address", address)
 	}
-	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxDocument, TLSClientConfig: &tls.Config{
-		InsecureSkipVerify: true, // VerifyConnection verifies the chain
-		VerifyConnection:   func(c tls.ConnectionState) error { return p.verifyChain(req.URL.Hostname(), c.PeerCertificates) },
-	}}
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxDocument,
+		TLSClientConfig: &tls.Config{
+			InsecureSkipVerify: true, // VerifyConnection verifies the chain
+			VerifyConnection: func(c tls.ConnectionState) error {
+				return p.verifyChain(req.URL.Hostname(), c.PeerCertificates)
+			},
+		}}
 	if !p.Local {
 		transport.DialContext = (&net.Dialer{Control: p.checkAddress}).DialContext
 	}
@@ -177,14 +185,18 @@ func (p *Provider) get(ctx context.Context, address string, into any) error {
 }
 
 // special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).
-var special = []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16", "fec0::/10"}
+var special = []string{
+	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16",
+	"fec0::/10",
+}
 
 // checkAddress prevents connections to services that only this host or its site should reach. It checks the address
 // that a name resolved to.
 func (p *Provider) checkAddress(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	a := to.Addr().Unmap().WithZone("")
-	public := a.IsGlobalUnicast() && !a.IsPrivate() && !slices.ContainsFunc(special, func(s string) bool { return netip.MustParsePrefix(s).Contains(a) })
+	public := a.IsGlobalUnicast() && !a.IsPrivate() &&
+		!slices.ContainsFunc(special, func(s string) bool { return netip.MustParsePrefix(s).Contains(a) })
 	if err != nil || !public && !slices.ContainsFunc(p.allowed, func(r netip.Prefix) bool { return r.Contains(a) }) {
 		return fmt.Errorf("%s is not public, and not one of --oidc-addresses", a)
 	}
@@ -193,13 +205,16 @@ func (p *Provider) checkAddress(_, address string, _ syscall.RawConn) error {
 
 var errThumbprint = errors.New("the certificate is not trusted")
 
-// verifyChain accepts a chain for the host that leads to a certificate with one of the thumbprints, or to a root of the system.
+// verifyChain accepts a chain for the host that leads to a certificate with one of the thumbprints, or to a root of the
+// system.
 func (p *Provider) verifyChain(host string, chain []*x509.Certificate) error {
 	o := x509.VerifyOptions{DNSName: host, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 	for _, c := range chain {
 		o.Intermediates.AddCert(c)
 		sum := sha1.Sum(c.Raw)
-		if slices.ContainsFunc(p.Thumbprints, func(t string) bool { return strings.EqualFold(t, hex.EncodeToString(sum[:])) }) {
+		if slices.ContainsFunc(p.Thumbprints, func(t string) bool {
+			return strings.EqualFold(t, hex.EncodeToString(sum[:]))
+		}) {
 			o.Roots.AddCert(c)
 		}
 	}

@@ -35,10 +35,11 @@ type Provider struct {
 // Identity is the content of a verified token.
 type Identity struct {
 	Subject, Audience string
-	Claims            map[string][]string // scalars and lists of them, by the names of their condition keys in lower case
-	Tags              map[string]string
-	Transitive        []string
-	SourceIdentity    string
+	// scalars and lists of them, by the names of their condition keys in lower case
+	Claims         map[string][]string
+	Tags           map[string]string
+	Transitive     []string
+	SourceIdentity string
 }
 
 // clockSkew is how far the clock of a provider may be ahead.
@@ -63,12 +64,15 @@ type claims struct {
 }
 
 // Verify verifies a token. find returns the provider of an issuer, if the account has it.
-func (v *Verifier) Verify(ctx context.Context, token string, find func(issuer string) (Provider, bool)) (*Identity, error) {
+func (v *Verifier) Verify(
+	ctx context.Context, token string, find func(issuer string) (Provider, bool),
+) (*Identity, error) {
 	var c claims
 	var all map[string]any
 	t, err := jwt.ParseSigned(strings.TrimSpace(token), algorithms)
 	if err != nil || t.UnsafeClaimsWithoutVerification(&c, &all) != nil {
-		return nil, invalid("The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
+		return nil, invalid(
+			"The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)")
 	}
 	p, ok := find(c.Issuer)
 	if !ok {
@@ -77,7 +81,8 @@ func (v *Verifier) Verify(ctx context.Context, token string, find func(issuer st
 	p.allowed = v.Allowed
 	err = v.withKeys(ctx, &p, func(k jose.JSONWebKey) bool {
 		h := &t.Headers[0]
-		return (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) && t.Claims(k.Key) == nil
+		return (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) &&
+			t.Claims(k.Key) == nil
 	})
 	audiences := c.Audience
 	if c.Party != "" { // as at AWS, the authorized party takes the place of the audience
@@ -92,7 +97,8 @@ func (v *Verifier) Verify(ctx context.Context, token string, find func(issuer st
 	case i < 0:
 		return nil, invalid("Incorrect token audience")
 	case !now.Before(c.Expiry.Time()):
-		return nil, errs.New(errs.Invalid, "ExpiredTokenException", "Token expired: current date/time %d must be before the expiration date/time %d", now.Unix(), *c.Expiry)
+		return nil, errs.New(errs.Invalid, "ExpiredTokenException",
+			"Token expired: current date/time %d must be before the expiration date/time %d", now.Unix(), *c.Expiry)
 	case c.ValidateWithLeeway(jwt.Expected{Time: now}, clockSkew) != nil:
 		return nil, invalid("The token is not valid yet")
 	}
@@ -106,14 +112,16 @@ func (c *claims) identity(audience string, all map[string]any) (*Identity, error
 	}
 	tags := map[string][]string{}
 	maps.Copy(tags, c.Tags.Values)
-	for _, name := range slices.Sorted(maps.Keys(all)) { // among names that differ only in case, the lower-case name wins
+	// among names that differ only in case, the lower-case name wins
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if key, ok := strings.CutPrefix(name, "https://aws.amazon.com/tags/principal_tags/"); ok {
 			tags[key] = texts(all[name])
 		} else {
 			id.Claims[strings.ToLower(name)] = texts(all[name])
 		}
 	}
-	id.Claims["sub"], id.Claims["aud"], id.Claims["oaud"], id.Claims["app_id"] = []string{c.Subject}, []string{audience}, c.Audience, c.Audience
+	id.Claims["sub"], id.Claims["aud"], id.Claims["oaud"], id.Claims["app_id"] =
+		[]string{c.Subject}, []string{audience}, c.Audience, c.Audience
 	for key, values := range tags {
 		if len(values) != 1 {
 			return nil, invalid("A session tag must have exactly one value")

@@ -43,8 +43,8 @@ type test struct {
 	valid   func(want string) bool
 }
 
-// tests returns the test of an operator in canonical spelling. A negated operator has the test of the positive one: it is
-// true if no value of the policy matches.
+// tests returns the test of an operator in canonical spelling. A negated operator has the test of the positive one: it
+// is true if no value of the policy matches.
 func tests(name string) (test, bool) {
 	switch name {
 	case "StringEquals", "StringNotEquals":
@@ -56,7 +56,9 @@ func tests(name string) (test, bool) {
 	case "ArnEquals", "ArnLike", "ArnNotEquals", "ArnNotLike":
 		return test{negated: strings.HasPrefix(name, "ArnNot"), pattern: true, arn: true}, true
 	case "NumericEquals", "NumericNotEquals":
-		return test{negated: name == "NumericNotEquals", compare: numeric(func(c int) bool { return c == 0 }), valid: isNumber}, true
+		return test{
+			negated: name == "NumericNotEquals", compare: numeric(func(c int) bool { return c == 0 }), valid: isNumber,
+		}, true
 	case "NumericLessThan":
 		return test{compare: numeric(func(c int) bool { return c < 0 }), valid: isNumber}, true
 	case "NumericLessThanEquals":
@@ -66,7 +68,9 @@ func tests(name string) (test, bool) {
 	case "NumericGreaterThanEquals":
 		return test{compare: numeric(func(c int) bool { return c >= 0 }), valid: isNumber}, true
 	case "DateEquals", "DateNotEquals":
-		return test{negated: name == "DateNotEquals", compare: dates(func(c int) bool { return c == 0 }), valid: isDate}, true
+		return test{
+			negated: name == "DateNotEquals", compare: dates(func(c int) bool { return c == 0 }), valid: isDate,
+		}, true
 	case "DateLessThan":
 		return test{compare: dates(func(c int) bool { return c < 0 }), valid: isDate}, true
 	case "DateLessThanEquals":
@@ -100,8 +104,8 @@ func (c *Condition) holds(r *Request, variables bool) bool {
 		return false
 	}
 	if !present {
-		// If the request lacks the key, a positive operator is false and a negated one true. ForAllValues is true for the
-		// empty set.
+		// If the request lacks the key, a positive operator is false and a negated one true. ForAllValues is true for
+		// the empty set.
 		return c.Operator.IfExists || c.Operator.Set == ForAllValues || t.negated && c.Operator.Set != ForAnyValue
 	}
 	one := func(v string) bool { return c.one(&t, v, r, variables) }

@@ -289,9 +289,13 @@ func TestConditions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			doc := parse(t, policy.Identity, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*",
+			doc := parse(t, policy.Identity,
+				`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*",
 				"Condition":{"`+row.op+`":{"Test:Key":`+string(values)+`}}}}`)
-			ctx := map[string][]string{"aws:username": {"alice"}, "evil:star": {"*"}, "many:values": {"a", "b"}, "the:number": {"7"}, "the:truth": {"true"}}
+			ctx := map[string][]string{
+				"aws:username": {"alice"}, "evil:star": {"*"}, "many:values": {"a", "b"}, "the:number": {"7"},
+				"the:truth": {"true"},
+			}
 			if row.have != "-" {
 				ctx["test:key"] = strings.Split(row.have, ",")
 			}
@@ -299,7 +303,9 @@ func TestConditions(t *testing.T) {
 			if row.allow {
 				want = policy.Allowed
 			}
-			if got := doc.Evaluate(&policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Context: ctx}); got != want {
+			if got := doc.Evaluate(&policy.Request{
+				Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Context: ctx,
+			}); got != want {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		})

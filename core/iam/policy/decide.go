@@ -43,7 +43,8 @@ func Decide(r *Request, d *Documents) Decision {
 	return decision
 }
 
-// DecideByType is like Decide. For a refusal it also returns the type of the policy that denies, or that does not allow.
+// DecideByType is like Decide. For a refusal it also returns the type of the policy that denies, or that does not
+// allow.
 //
 // The root of an account may do everything with the account's resources, unless a resource policy denies it.
 func DecideByType(r *Request, d *Documents) (Decision, Type) {
@@ -87,7 +88,8 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 	}
 	if same && d.Granted {
 		identity = Allowed
-		if !strings.Contains(p.ARN, ":assumed-role/") && p.RoleARN == "" { // a grant to a role counts like a policy of the role
+		if !strings.Contains(p.ARN, ":assumed-role/") && p.RoleARN == "" {
+			// a grant to a role counts like a policy of the role
 			boundary = Allowed
 		}
 	}
@@ -124,7 +126,8 @@ func (d *Documents) Explain(r *Request) (all []Match) {
 	add := func(t Type, docs ...*Document) {
 		for _, doc := range docs {
 			for i := 0; doc != nil && i < len(doc.Statements); i++ {
-				m, variables := Match{Statement: &doc.Statements[i], Type: t, Policy: doc.Name}, doc.Version == Version2012
+				m, variables := Match{Statement: &doc.Statements[i], Type: t, Policy: doc.Name},
+					doc.Version == Version2012
 				switch {
 				case !m.hasAction(r.Action):
 					continue

@@ -34,8 +34,8 @@ func appendWild(p pattern, r rune) pattern {
 	return append(p, r)
 }
 
-// match reports whether p matches s. Each piece between two stars takes the first place where it fits, so no part of s is
-// searched twice.
+// match reports whether p matches s. Each piece between two stars takes the first place where it fits, so no part of s
+// is searched twice.
 func (p pattern) match(s string) bool {
 	text, star := []rune(s), slices.Index(p, wildMany)
 	if star < 0 {
@@ -55,11 +55,13 @@ func (p pattern) match(s string) bool {
 
 // begins reports whether text begins with p, which has no star.
 func (p pattern) begins(text []rune) bool {
-	return len(p) <= len(text) && slices.EqualFunc(p, text[:len(p)], func(want, have rune) bool { return want == have || want == wildOne })
+	return len(p) <= len(text) &&
+		slices.EqualFunc(p, text[:len(p)], func(want, have rune) bool { return want == have || want == wildOne })
 }
 
-// find returns the end of the first place in text that matches p, which has no star, or -1. It is the algorithm shift-and:
-// bit i of the state says that the text so far ends with p[:i+1]. A character takes one step for every 64 of p.
+// find returns the end of the first place in text that matches p, which has no star, or -1. It is the algorithm
+// shift-and: bit i of the state says that the text so far ends with p[:i+1]. A character takes one step for every 64 of
+// p.
 func (p pattern) find(text []rune) int {
 	if len(p) <= 16 || len(p) > len(text) { // not worth the masks
 		for i := 0; i+len(p) <= len(text); i++ {
@@ -120,7 +122,8 @@ func literalPrefix(patterns []string) (n int) {
 			return 0
 		}
 		end := 0
-		for end < len(p) && (i == 0 || end < n) && p[end] == patterns[0][end] && p[end] != '*' && p[end] != '?' && p[end] < utf8.RuneSelf {
+		for end < len(p) && (i == 0 || end < n) && p[end] == patterns[0][end] && p[end] != '*' && p[end] != '?' &&
+			p[end] < utf8.RuneSelf {
 			end++
 		}
 		n = end

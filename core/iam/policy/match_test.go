@@ -47,7 +47,10 @@ func TestWildcardsAgreeWithRegexp(t *testing.T) {
 // BenchmarkLongWildcards uses patterns that almost match at every position of a long text.
 func BenchmarkLongWildcards(b *testing.B) {
 	text := strings.Repeat("a", 16000)
-	for name, pat := range map[string]string{"end": "*" + text[:8000] + "b", "middle": "*" + text[:8000] + "b*", "marks": "*" + strings.Repeat("a?", 4000) + "b*"} {
+	for name, pat := range map[string]string{
+		"end": "*" + text[:8000] + "b", "middle": "*" + text[:8000] + "b*",
+		"marks": "*" + strings.Repeat("a?", 4000) + "b*",
+	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				policy.Matches(pat, text)

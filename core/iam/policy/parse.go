@@ -39,15 +39,16 @@ type wireStatement struct {
 
 // Lenience allows documents that other clouds accept and IAM refuses.
 type Lenience struct {
-	// Tenants allows any name, or none, as the account of an AWS principal; a name alone is an account. Such a principal
-	// matches nobody, unless the name is an account id.
+	// Tenants allows any name, or none, as the account of an AWS principal; a name alone is an account. Such a
+	// principal matches nobody, unless the name is an account id.
 	Tenants bool
 	// NoResource allows statements without a Resource element. They apply to nothing and are left out of the parsed
 	// document.
 	NoResource bool
 	// SameSids allows several statements with the same Sid.
 	SameSids bool
-	// Repeats allows objects that have a member twice; the last one counts. It is for documents that are stored already.
+	// Repeats allows objects that have a member twice; the last one counts. It is for documents that are stored
+	// already.
 	Repeats bool
 }
 
@@ -140,9 +141,9 @@ func decodeStatements(raw json.RawMessage) ([]wireStatement, error) {
 	return one, strict(raw, &one[0])
 }
 
-// checkShape refuses deeply nested JSON before a decoder recurses into it. Valid policies have little nesting. It also refuses
-// objects that have a member twice, because a decoder would ignore the first: a condition or a Deny, for example.
-// It returns where the statements begin and end.
+// checkShape refuses deeply nested JSON before a decoder recurses into it. Valid policies have little nesting. It also
+// refuses objects that have a member twice, because a decoder would ignore the first: a condition or a Deny, for
+// example. It returns where the statements begin and end.
 func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 	at, read := Position{1, 0}, 0
 	dec := json.NewDecoder(bytes.NewReader(data))
@@ -217,7 +218,8 @@ func (w *wireStatement) build(kind Kind, may Lenience) (*Statement, error) {
 	if kind == Trust && (w.Resource != nil || w.NotResource != nil) {
 		return nil, malformed("Has prohibited field Resource")
 	}
-	if s.Resources, s.NotResource, err = pair("Resource", w.Resource, w.NotResource, !may.NoResource && kind != Trust); err != nil {
+	if s.Resources, s.NotResource, err = pair("Resource", w.Resource, w.NotResource,
+		!may.NoResource && kind != Trust); err != nil {
 		return nil, err
 	}
 	if !s.NotResource {
@@ -312,10 +314,12 @@ func (w *wireStatement) principal(s *Statement, kind Kind, may Lenience) error {
 	return nil
 }
 
-var validPrincipal = regexp.MustCompile(`^([0-9]{12}|arn:[a-z-]+:(iam|sts)::[0-9]{12}:(root|(user|role|assumed-role|federated-user)/[^*?]+))$`)
+var validPrincipal = regexp.MustCompile(
+	`^([0-9]{12}|arn:[a-z-]+:(iam|sts)::[0-9]{12}:(root|(user|role|assumed-role|federated-user)/[^*?]+))$`)
 
 // tenantPrincipal is like validPrincipal, but allows any name without wildcards as the account.
-var tenantPrincipal = regexp.MustCompile(`^([\w.-]+|arn:[a-z-]+:(iam|sts)::[\w.-]*:(root|(user|role|assumed-role|federated-user)/.+))$`)
+var tenantPrincipal = regexp.MustCompile(
+	`^([\w.-]+|arn:[a-z-]+:(iam|sts)::[\w.-]*:(root|(user|role|assumed-role|federated-user)/.+))$`)
 
 func (ps *PrincipalSet) addAWS(list []string, valid *regexp.Regexp) error {
 	for _, a := range list {
@@ -349,7 +353,9 @@ func (w *wireStatement) conditions(s *Statement) error {
 					return err
 				}
 			}
-			s.Conditions = append(s.Conditions, Condition{Operator: op, Key: strings.ToLower(key), Name: key, Values: values})
+			s.Conditions = append(s.Conditions, Condition{
+				Operator: op, Key: strings.ToLower(key), Name: key, Values: values,
+			})
 		}
 	}
 	// Maps have no order; sorting makes equal documents compare as equal.

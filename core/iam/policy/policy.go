@@ -1,13 +1,13 @@
 // Package policy implements IAM's policy language: it parses policy documents and evaluates them for requests.
 //
 // It has no store, clock or protocol. The caller passes the principal, the action, the resource and the context of the
-// request ([Request]), and the documents that apply ([Documents]). [Decide] follows the "Policy evaluation logic" of the
-// IAM User Guide: an explicit deny always wins; within an account it is enough that the identity's or the resource's
-// policy allows the request; across accounts both must allow it; and permissions boundaries and session policies only take
-// permissions away.
+// request ([Request]), and the documents that apply ([Documents]). [Decide] follows the "Policy evaluation logic" of
+// the IAM User Guide: an explicit deny always wins; within an account it is enough that the identity's or the
+// resource's policy allows the request; across accounts both must allow it; and permissions boundaries and session
+// policies only take permissions away.
 //
-// Documents are validated by the parser, not during the evaluation. So a document with an unknown operator or a misspelt
-// element is refused before it is stored, and cannot grant anything by mistake.
+// Documents are validated by the parser, not during the evaluation. So a document with an unknown operator or a
+// misspelt element is refused before it is stored, and cannot grant anything by mistake.
 package policy
 
 import (
@@ -34,9 +34,10 @@ type Kind uint8
 
 // The kinds.
 const (
-	Identity Kind = iota + 1 // attached to a user, a group, a role or a session, or used as a boundary; must not have a Principal
-	Resource                 // attached to a bucket or a key; must have a Principal
-	Trust                    // of a role, which is the resource; must have a Principal and must not have a Resource
+	// attached to a user, a group, a role or a session, or used as a boundary; must not have a Principal
+	Identity Kind = iota + 1
+	Resource      // attached to a bucket or a key; must have a Principal
+	Trust         // of a role, which is the resource; must have a Principal and must not have a Resource
 )
 
 // Document is a parsed and validated policy.
@@ -149,8 +150,8 @@ func (d *Document) Denials() *Document {
 	return out
 }
 
-// LooksAt reports whether the document uses a condition key with the given prefix, in a condition or as a policy variable.
-// The prefix must be in lower case.
+// LooksAt reports whether the document uses a condition key with the given prefix, in a condition or as a policy
+// variable. The prefix must be in lower case.
 func (d *Document) LooksAt(prefix string) bool {
 	if d == nil {
 		return false
@@ -178,7 +179,8 @@ func (d *Document) Evaluate(r *Request) Decision {
 	out := ImplicitDeny
 	for i := range d.Statements {
 		s := &d.Statements[i]
-		if s.literal > 0 && !strings.HasPrefix(r.Resource, s.Resources[0][:s.literal]) || !s.matches(r, d.Version == Version2012) {
+		if s.literal > 0 && !strings.HasPrefix(r.Resource, s.Resources[0][:s.literal]) ||
+			!s.matches(r, d.Version == Version2012) {
 			continue
 		}
 		if s.Effect == Deny {
@@ -190,7 +192,8 @@ func (d *Document) Evaluate(r *Request) Decision {
 }
 
 func (s *Statement) matches(r *Request, variables bool) bool {
-	return s.hasAction(r.Action) && s.hasPrincipal(&r.Principal) && s.hasResource(r, variables) && s.failedCondition(r, variables) == nil
+	return s.hasAction(r.Action) && s.hasPrincipal(&r.Principal) && s.hasResource(r, variables) &&
+		s.failedCondition(r, variables) == nil
 }
 
 func (s *Statement) hasAction(action string) bool {
@@ -199,8 +202,9 @@ func (s *Statement) hasAction(action string) bool {
 
 func (s *Statement) hasPrincipal(p *Principal) bool {
 	if p.ByName && s.Effect == Allow {
-		return s.Principal != nil && !s.NotPrincipal && (p.Service != "" && slices.Contains(s.Principal.Service, p.Service) ||
-			p.Provider != "" && slices.Contains(s.Principal.Federated, p.Provider))
+		return s.Principal != nil && !s.NotPrincipal &&
+			(p.Service != "" && slices.Contains(s.Principal.Service, p.Service) ||
+				p.Provider != "" && slices.Contains(s.Principal.Federated, p.Provider))
 	}
 	return s.Principal == nil || s.appliesTo(p)
 }

@@ -45,8 +45,10 @@ func TestActionAndResourceMatching(t *testing.T) {
 		{`"Action":"*","Resource":"arn:*:b/k"`, "s3:GetObject", key, true},
 		{`"Action":"*","NotResource":"arn:aws:s3:::b/*"`, "s3:GetObject", key, false},
 		{`"Action":"*","NotResource":"arn:aws:s3:::b/*"`, "s3:GetObject", "arn:aws:s3:::c/k", true},
-		{`"Action":"*","NotResource":["arn:aws:s3:::b/*","arn:aws:s3:::c/*"]`, "s3:GetObject", "arn:aws:s3:::c/k", false},
-		{`"Action":"*","NotResource":"arn:aws:s3:::${no:such}/*"`, "s3:GetObject", key, false}, // the excluded resources are unknown
+		{`"Action":"*","NotResource":["arn:aws:s3:::b/*","arn:aws:s3:::c/*"]`, "s3:GetObject", "arn:aws:s3:::c/k",
+			false},
+		// the excluded resources are unknown
+		{`"Action":"*","NotResource":"arn:aws:s3:::${no:such}/*"`, "s3:GetObject", key, false},
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${aws:username}/*"`, "s3:GetObject", "arn:aws:s3:::b/alice/x", true},
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${aws:username}/*"`, "s3:GetObject", "arn:aws:s3:::b/bob/x", false},
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${no:such}/*"`, "s3:GetObject", "arn:aws:s3:::b//x", false},
@@ -55,7 +57,8 @@ func TestActionAndResourceMatching(t *testing.T) {
 	}
 	for _, row := range rows {
 		t.Run(row.statement+" "+row.action+" "+row.resource, func(t *testing.T) {
-			doc := parse(t, policy.Identity, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow",`+row.statement+`}]}`)
+			doc := parse(t, policy.Identity,
+				`{"Version":"2012-10-17","Statement":[{"Effect":"Allow",`+row.statement+`}]}`)
 			got := doc.Evaluate(&policy.Request{Action: row.action, Resource: row.resource,
 				Context: map[string][]string{"aws:username": {"alice"}}})
 			if (got == policy.Allowed) != row.allow {
@@ -68,10 +71,15 @@ func TestActionAndResourceMatching(t *testing.T) {
 // The older version of the policy language treats ${…} as literal text.
 func TestVariablesNeedTheNewVersion(t *testing.T) {
 	for _, version := range []string{`"Version":"2008-10-17",`, ""} {
-		doc := parse(t, policy.Identity, `{`+version+`"Statement":[{"Effect":"Allow","Action":"*","Resource":"arn:aws:s3:::b/${aws:username}"}]}`)
-		r := policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::b/alice", Context: map[string][]string{"aws:username": {"alice"}}}
+		doc := parse(t, policy.Identity,
+			`{`+version+`"Statement":[{"Effect":"Allow","Action":"*","Resource":"arn:aws:s3:::b/${aws:username}"}]}`)
+		r := policy.Request{
+			Action: "s3:GetObject", Resource: "arn:aws:s3:::b/alice",
+			Context: map[string][]string{"aws:username": {"alice"}},
+		}
 		if got := doc.Evaluate(&r); got != policy.ImplicitDeny {
-			t.Errorf("Evaluate with version %q = %v, want ImplicitDeny because variables are not expanded", version, got)
+			t.Errorf("Evaluate with version %q = %v, want ImplicitDeny because variables are not expanded", version,
+				got)
 		}
 		r.Resource = "arn:aws:s3:::b/${aws:username}"
 		if got := doc.Evaluate(&r); got != policy.Allowed {
@@ -88,13 +96,20 @@ const (
 )
 
 var (
-	root      = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:root", Root: true}
+	root = policy.Principal{
+		AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:root", Root: true,
+	}
 	alice     = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:user/alice"}
 	bob       = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:user/bob"}
-	otherRoot = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:root", Root: true}
-	role      = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:sts::111111111111:assumed-role/r/s", RoleARN: "arn:aws:iam::111111111111:role/r"}
-	nobody    = policy.Principal{Anonymous: true}
-	logger    = policy.Principal{Service: "logging.s3.amazonaws.com"}
+	otherRoot = policy.Principal{
+		AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:root", Root: true,
+	}
+	role = policy.Principal{
+		AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:sts::111111111111:assumed-role/r/s",
+		RoleARN: "arn:aws:iam::111111111111:role/r",
+	}
+	nobody = policy.Principal{Anonymous: true}
+	logger = policy.Principal{Service: "logging.s3.amazonaws.com"}
 )
 
 func identity(effect string) string {
@@ -102,7 +117,8 @@ func identity(effect string) string {
 }
 
 func resource(effect, principal string) string {
-	return `{"Version":"2012-10-17","Statement":[{"Effect":"` + effect + `","Principal":` + principal + `,"Action":"s3:*","Resource":"arn:aws:s3:::b/*"}]}`
+	return `{"Version":"2012-10-17","Statement":[{"Effect":"` + effect + `","Principal":` + principal +
+		`,"Action":"s3:*","Resource":"arn:aws:s3:::b/*"}]}`
 }
 
 // TestDecide checks IAM's documented evaluation logic against the cases in testdata/decide.
@@ -167,16 +183,20 @@ func TestParseRefuses(t *testing.T) {
 		{"empty statement list", policy.Identity, `{"Statement":[]}`},
 		{"unknown member of a statement", policy.Identity, `{"Statement":[{` + ok + `,"Foo":1}]}`},
 		{"no effect", policy.Identity, `{"Statement":[{"Action":"s3:GetObject","Resource":"*"}]}`},
-		{"effect misspelt", policy.Identity, `{"Statement":[{"Effect":"allow","Action":"s3:GetObject","Resource":"*"}]}`},
+		{"effect misspelt", policy.Identity,
+			`{"Statement":[{"Effect":"allow","Action":"s3:GetObject","Resource":"*"}]}`},
 		{"no action", policy.Identity, `{"Statement":[{"Effect":"Allow","Resource":"*"}]}`},
 		{"empty action list", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":[],"Resource":"*"}]}`},
-		{"action without service", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":"GetObject","Resource":"*"}]}`},
+		{"action without service", policy.Identity,
+			`{"Statement":[{"Effect":"Allow","Action":"GetObject","Resource":"*"}]}`},
 		{"action and NotAction", policy.Identity, `{"Statement":[{` + ok + `,"NotAction":"s3:*"}]}`},
 		{"no resource", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":"s3:GetObject"}]}`},
 		{"resource and NotResource", policy.Identity, `{"Statement":[{` + ok + `,"NotResource":"*"}]}`},
 		{"resource no ARN", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"bucket"}]}`},
-		{"open variable", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::${x"}]}`},
-		{"empty variable", policy.Identity, `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::${}"}]}`},
+		{"open variable", policy.Identity,
+			`{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::${x"}]}`},
+		{"empty variable", policy.Identity,
+			`{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::${}"}]}`},
 		{"principal in an identity policy", policy.Identity, `{"Statement":[{` + ok + `,"Principal":"*"}]}`},
 		{"no principal in a resource policy", policy.Resource, `{"Statement":[{` + ok + `}]}`},
 		{"principal of unknown kind", policy.Resource, `{"Statement":[{` + ok + `,"Principal":{"Foo":"*"}}]}`},
@@ -196,11 +216,14 @@ func TestParseRefuses(t *testing.T) {
 		{"no values", policy.Identity, `{"Statement":[{` + ok + `,"Condition":{"StringEquals":{"a":[]}}}]}`},
 		{"same Sid twice", policy.Identity, `{"Statement":[{"Sid":"a",` + ok + `},{"Sid":"a",` + ok + `}]}`},
 		{"two effects", policy.Identity, `{"Statement":[{"Effect":"Deny",` + ok + `}]}`},
-		{"same operator twice", policy.Identity, `{"Statement":[{` + ok + `,"Condition":{"StringEquals":{"a":"b"},"StringEquals":{"c":"d"}}}]}`},
-		{"same key twice", policy.Identity, `{"Statement":[{` + ok + `,"Condition":{"StringEquals":{"a":"b","a":"c"}}}]}`},
+		{"same operator twice", policy.Identity,
+			`{"Statement":[{` + ok + `,"Condition":{"StringEquals":{"a":"b"},"StringEquals":{"c":"d"}}}]}`},
+		{"same key twice", policy.Identity,
+			`{"Statement":[{` + ok + `,"Condition":{"StringEquals":{"a":"b","a":"c"}}}]}`},
 		{"two statement lists", policy.Identity, `{"Statement":[{` + ok + `}],"Statement":[{` + ok + `}]}`},
 		{"nested deeply", policy.Identity, strings.Repeat(`{"Statement":`, 50) + `1` + strings.Repeat(`}`, 50)},
-		{"too large", policy.Identity, `{"Id":"` + strings.Repeat("x", policy.MaxDocument) + `","Statement":[{` + ok + `}]}`},
+		{"too large", policy.Identity,
+			`{"Id":"` + strings.Repeat("x", policy.MaxDocument) + `","Statement":[{` + ok + `}]}`},
 	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
@@ -213,7 +236,8 @@ func TestParseRefuses(t *testing.T) {
 
 // TestParseAccepts covers the short forms that IAM accepts, including numbers and booleans in conditions.
 func TestParseAccepts(t *testing.T) {
-	doc := parse(t, policy.Resource, `{"Version":"2012-10-17","Id":"x","Statement":{"Sid":"s","Effect":"Deny","Principal":{"AWS":["*"]},
+	doc := parse(t, policy.Resource,
+		`{"Version":"2012-10-17","Id":"x","Statement":{"Sid":"s","Effect":"Deny","Principal":{"AWS":["*"]},
 		"Action":["s3:*"],"Resource":["*"],"Condition":{"Bool":{"aws:SecureTransport":false},"NumericLessThan":{"s3:max-keys":[10,20]}}}}`)
 	r := policy.Request{Action: "s3:ListBucket", Resource: "arn:aws:s3:::b",
 		Context: map[string][]string{"aws:securetransport": {"false"}, "s3:max-keys": {"15"}}}
@@ -230,7 +254,8 @@ func TestParseAccepts(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(identity("Allow")), "s3:GetObject", "arn:aws:s3:::b/k")
 	f.Add([]byte(resource("Deny", `{"AWS":["*"]}`)), "s3:GetObject", "arn:aws:s3:::b/k")
-	f.Add([]byte(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"a":"${b,'*'}*"}}}}`), "a:b", "")
+	f.Add([]byte(
+		`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"a":"${b,'*'}*"}}}}`), "a:b", "")
 	f.Fuzz(func(t *testing.T, data []byte, action, arn string) {
 		for _, kind := range []policy.Kind{policy.Identity, policy.Resource} {
 			doc, err := policy.Parse(data, kind)
@@ -242,7 +267,9 @@ func FuzzParse(f *testing.F) {
 			}
 			r := policy.Request{Principal: alice, Action: action, Resource: arn, ResourceAccount: owner,
 				Context: map[string][]string{"a": {"x", action}, "b": {arn}}}
-			policy.Decide(&r, &policy.Documents{Identity: []*policy.Document{doc}, Resource: doc, Boundary: doc, Session: []*policy.Document{doc}})
+			policy.Decide(&r, &policy.Documents{
+				Identity: []*policy.Document{doc}, Resource: doc, Boundary: doc, Session: []*policy.Document{doc},
+			})
 		}
 	})
 }
@@ -253,7 +280,9 @@ func TestDecisionAllocatesLittle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := policy.Request{Principal: alice, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/some/longer/key", ResourceAccount: owner}
+	r := policy.Request{
+		Principal: alice, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/some/longer/key", ResourceAccount: owner,
+	}
 	d := policy.Documents{Resource: doc}
 	if n := testing.AllocsPerRun(100, func() { policy.Decide(&r, &d) }); n > 2 {
 		t.Errorf("%v allocations, want 2 at most", n)
@@ -265,7 +294,9 @@ func BenchmarkDecide(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	r := policy.Request{Principal: alice, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/some/longer/key", ResourceAccount: owner}
+	r := policy.Request{
+		Principal: alice, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/some/longer/key", ResourceAccount: owner,
+	}
 	d := policy.Documents{Resource: doc}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -288,13 +319,19 @@ func TestParseLeniently(t *testing.T) {
 		may  policy.Lenience
 		want policy.Decision // of an account 111122223333 with that and no name
 	}{
-		"tenant":            {doc(st("Allow", `{"AWS":"arn:aws:iam::tenant:root"}`, res)), policy.Lenience{Tenants: true}, policy.ImplicitDeny},
-		"no tenant":         {doc(st("Allow", `{"AWS":"arn:aws:iam:::root"}`, res)), policy.Lenience{Tenants: true}, policy.ImplicitDeny},
-		"bare tenant":       {doc(st("Allow", `{"AWS":"tenant"}`, res)), policy.Lenience{Tenants: true}, policy.ImplicitDeny},
-		"allow of nothing":  {doc(st("Allow", `"*"`, "")), policy.Lenience{NoResource: true}, policy.ImplicitDeny},
-		"denial of nothing": {doc(st("Deny", `"*"`, "") + "," + st("Allow", `"*"`, res)), policy.Lenience{NoResource: true, SameSids: true}, policy.Allowed},
-		"the last effect":   {doc(st("Deny", `"*"`, res+`,"Effect":"Allow"`)), policy.Lenience{Repeats: true}, policy.Allowed},
-		"the second counts": {doc(st("Allow", `"*"`, res) + "," + st("Deny", `"*"`, res)), policy.Lenience{SameSids: true}, policy.ExplicitDeny},
+		"tenant": {doc(st("Allow", `{"AWS":"arn:aws:iam::tenant:root"}`, res)),
+			policy.Lenience{Tenants: true}, policy.ImplicitDeny},
+		"no tenant": {doc(st("Allow", `{"AWS":"arn:aws:iam:::root"}`, res)), policy.Lenience{Tenants: true},
+			policy.ImplicitDeny},
+		"bare tenant": {doc(st("Allow", `{"AWS":"tenant"}`, res)), policy.Lenience{Tenants: true},
+			policy.ImplicitDeny},
+		"allow of nothing": {doc(st("Allow", `"*"`, "")), policy.Lenience{NoResource: true}, policy.ImplicitDeny},
+		"denial of nothing": {doc(st("Deny", `"*"`, "") + "," + st("Allow", `"*"`, res)),
+			policy.Lenience{NoResource: true, SameSids: true}, policy.Allowed},
+		"the last effect": {doc(st("Deny", `"*"`, res+`,"Effect":"Allow"`)), policy.Lenience{Repeats: true},
+			policy.Allowed},
+		"the second counts": {doc(st("Allow", `"*"`, res) + "," + st("Deny", `"*"`, res)),
+			policy.Lenience{SameSids: true}, policy.ExplicitDeny},
 	} {
 		if _, err := policy.Parse(tc.doc, policy.Resource); !errors.Is(err, policy.ErrMalformed) {
 			t.Errorf("%s: IAM takes it: %v", name, err)
@@ -304,13 +341,17 @@ func TestParseLeniently(t *testing.T) {
 			t.Errorf("ParseLeniently, case %s: %v, want success", name, err)
 			continue
 		}
-		r := policy.Request{Principal: policy.Principal{AccountID: "111122223333"}, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k"}
+		r := policy.Request{
+			Principal: policy.Principal{AccountID: "111122223333"}, Action: "s3:GetObject",
+			Resource: "arn:aws:s3:::b/k",
+		}
 		if got := d.Evaluate(&r); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}
 	for _, wild := range []string{"*x", "arn:aws:iam::*:root", "arn:aws:iam::1?:root"} {
-		if _, err := policy.ParseLeniently(doc(st("Allow", `{"AWS":"`+wild+`"}`, res)), policy.Resource, policy.Lenience{Tenants: true}); err == nil {
+		if _, err := policy.ParseLeniently(doc(st("Allow", `{"AWS":"`+wild+`"}`, res)), policy.Resource,
+			policy.Lenience{Tenants: true}); err == nil {
 			t.Errorf("%q is taken for a tenant", wild)
 		}
 	}
@@ -323,14 +364,19 @@ func TestDenyForEverybodyAppliesToServices(t *testing.T) {
 		`"Effect":"Allow","Principal":{"Service":"logs.example"}`:            {policy.Allowed, policy.Allowed},
 		`"Effect":"Allow","Principal":{"Service":"*"}`:                       {policy.Allowed, policy.ImplicitDeny},
 		`"Effect":"Allow","Principal":{"Service":"other.example","AWS":"*"}`: {policy.Allowed, policy.ImplicitDeny},
-		`"Effect":"Deny","Principal":"*"`:                                    {policy.ExplicitDeny, policy.ExplicitDeny},
+		`"Effect":"Deny","Principal":"*"`: {policy.ExplicitDeny,
+			policy.ExplicitDeny},
 	} {
-		d, err := policy.Parse([]byte(`{"Version":"2012-10-17","Statement":{`+doc+`,"Action":"s3:PutObject","Resource":"*"}}`), policy.Resource)
+		d, err := policy.Parse([]byte(`{"Version":"2012-10-17","Statement":{`+doc+
+			`,"Action":"s3:PutObject","Resource":"*"}}`), policy.Resource)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, byName := range []bool{false, true} {
-			r := policy.Request{Principal: policy.Principal{Service: "logs.example", ByName: byName}, Action: "s3:PutObject", Resource: "arn:aws:s3:::b/k"}
+			r := policy.Request{
+				Principal: policy.Principal{Service: "logs.example", ByName: byName}, Action: "s3:PutObject",
+				Resource: "arn:aws:s3:::b/k",
+			}
 			if got := d.Evaluate(&r); got != want[i] {
 				t.Errorf("%s, by name %v: %v, want %v", doc, byName, got, want[i])
 			}

@@ -42,10 +42,11 @@ func (ps *PrincipalSet) everybody() bool {
 
 // fixingKeys are the condition keys that make a statement not public if their values are fixed.
 var fixingKeys = map[string]bool{
-	"aws:sourcearn": true, "aws:sourcevpc": true, "aws:sourcevpce": true, "aws:sourceowner": true, "aws:sourceaccount": true,
-	"aws:principalorgid": true, "aws:principalorgpaths": true, "aws:principalarn": true, "aws:principalaccount": true,
-	"aws:userid": true, "aws:sourceip": true, "s3:x-amz-server-side-encryption-aws-kms-key-id": true,
-	"s3:dataaccesspointarn": true, "s3:dataaccesspointaccount": true,
+	"aws:sourcearn": true, "aws:sourcevpc": true, "aws:sourcevpce": true, "aws:sourceowner": true,
+	"aws:sourceaccount": true, "aws:principalorgid": true, "aws:principalorgpaths": true, "aws:principalarn": true,
+	"aws:principalaccount": true, "aws:userid": true, "aws:sourceip": true,
+	"s3:x-amz-server-side-encryption-aws-kms-key-id": true, "s3:dataaccesspointarn": true,
+	"s3:dataaccesspointaccount": true,
 }
 
 // fixes reports whether the condition limits the caller or the origin of requests to fixed values.
@@ -64,8 +65,8 @@ func (c *Condition) fixes() bool {
 	return false
 }
 
-// narrow reports whether a range of addresses is small enough not to count as public. S3's limits are /8 for IPv4 and /32
-// for IPv6.
+// narrow reports whether a range of addresses is small enough not to count as public. S3's limits are /8 for IPv4 and
+// /32 for IPv6.
 func narrow(v string) bool {
 	p, err := netip.ParsePrefix(v)
 	if err != nil {

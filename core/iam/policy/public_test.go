@@ -55,7 +55,10 @@ func TestACLGrantCountsAsResourceAllow(t *testing.T) {
 		{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"*"}]}`)
 	user := policy.Principal{AccountID: "111111111111", ARN: "arn:aws:iam::111111111111:user/u"}
 	root := policy.Principal{AccountID: "111111111111", ARN: "arn:aws:iam::111111111111:root", Root: true}
-	session := policy.Principal{AccountID: "111111111111", ARN: "arn:aws:sts::111111111111:assumed-role/r/s", RoleARN: "arn:aws:iam::111111111111:role/r"}
+	session := policy.Principal{
+		AccountID: "111111111111", ARN: "arn:aws:sts::111111111111:assumed-role/r/s",
+		RoleARN: "arn:aws:iam::111111111111:role/r",
+	}
 	nobody := policy.Principal{Anonymous: true}
 	for name, tc := range map[string]struct {
 		who    policy.Principal
@@ -64,22 +67,43 @@ func TestACLGrantCountsAsResourceAllow(t *testing.T) {
 		docs   policy.Documents
 		want   policy.Decision
 	}{
-		"nobody":                          {nobody, "111111111111", "s3:GetObject", policy.Documents{Granted: true}, policy.Allowed},
-		"nobody, not granted":             {nobody, "111111111111", "s3:GetObject", policy.Documents{}, policy.ImplicitDeny},
-		"a user of the owner":             {user, "111111111111", "s3:GetObject", policy.Documents{Granted: true}, policy.Allowed},
-		"a user of another account":       {user, "222222222222", "s3:GetObject", policy.Documents{Granted: true}, policy.ImplicitDeny},
-		"one who may by itself":           {user, "222222222222", "s3:GetObject", policy.Documents{Granted: true, Identity: []*policy.Document{mine}}, policy.Allowed},
-		"one who is denied by itself":     {user, "222222222222", "s3:GetObject", policy.Documents{Granted: true, Identity: []*policy.Document{mine, notMine}}, policy.ExplicitDeny},
-		"the root of another account":     {root, "222222222222", "s3:GetObject", policy.Documents{Granted: true}, policy.Allowed},
-		"denied by the resource's policy": {root, "111111111111", "s3:PutObject", policy.Documents{Granted: true, Resource: mixed}, policy.ExplicitDeny},
-		"denials alone deny":              {root, "111111111111", "s3:PutObject", policy.Documents{Granted: true, Resource: mixed.Denials()}, policy.ExplicitDeny},
-		"denials alone allow nothing":     {nobody, "111111111111", "s3:GetObject", policy.Documents{Resource: mixed.Denials()}, policy.ImplicitDeny},
-		"a role inside its boundary":      {session, "111111111111", "s3:GetObject", policy.Documents{Granted: true, Boundary: mine}, policy.Allowed},
-		"a role outside its boundary":     {session, "111111111111", "kms:Decrypt", policy.Documents{Granted: true, Boundary: mine}, policy.ImplicitDeny},
-		"a boundary leaves grants alone":  {user, "111111111111", "s3:GetObject", policy.Documents{Granted: true, Boundary: doc(policy.Identity, `{"Statement":{"Effect":"Allow","Action":"ec2:*","Resource":"*"}}`)}, policy.Allowed},
-		"a session policy does not":       {user, "111111111111", "s3:GetObject", policy.Documents{Granted: true, Session: []*policy.Document{doc(policy.Identity, `{"Statement":{"Effect":"Allow","Action":"ec2:*","Resource":"*"}}`)}}, policy.ImplicitDeny},
+		"nobody": {nobody, "111111111111", "s3:GetObject", policy.Documents{Granted: true},
+			policy.Allowed},
+		"nobody, not granted": {nobody, "111111111111", "s3:GetObject", policy.Documents{},
+			policy.ImplicitDeny},
+		"a user of the owner": {user, "111111111111", "s3:GetObject", policy.Documents{Granted: true},
+			policy.Allowed},
+		"a user of another account": {user, "222222222222", "s3:GetObject", policy.Documents{Granted: true},
+			policy.ImplicitDeny},
+		"one who may by itself": {user, "222222222222", "s3:GetObject",
+			policy.Documents{Granted: true, Identity: []*policy.Document{mine}}, policy.Allowed},
+		"one who is denied by itself": {user, "222222222222", "s3:GetObject",
+			policy.Documents{Granted: true, Identity: []*policy.Document{mine, notMine}}, policy.ExplicitDeny},
+		"the root of another account": {root, "222222222222", "s3:GetObject", policy.Documents{Granted: true},
+			policy.Allowed},
+		"denied by the resource's policy": {root, "111111111111", "s3:PutObject",
+			policy.Documents{Granted: true, Resource: mixed}, policy.ExplicitDeny},
+		"denials alone deny": {root, "111111111111", "s3:PutObject",
+			policy.Documents{Granted: true, Resource: mixed.Denials()}, policy.ExplicitDeny},
+		"denials alone allow nothing": {nobody, "111111111111", "s3:GetObject",
+			policy.Documents{Resource: mixed.Denials()}, policy.ImplicitDeny},
+		"a role inside its boundary": {session, "111111111111", "s3:GetObject",
+			policy.Documents{Granted: true, Boundary: mine}, policy.Allowed},
+		"a role outside its boundary": {session, "111111111111", "kms:Decrypt",
+			policy.Documents{Granted: true, Boundary: mine}, policy.ImplicitDeny},
+		"a boundary leaves grants alone": {user, "111111111111", "s3:GetObject", policy.Documents{
+			Granted:  true,
+			Boundary: doc(policy.Identity, `{"Statement":{"Effect":"Allow","Action":"ec2:*","Resource":"*"}}`),
+		}, policy.Allowed},
+		"a session policy does not": {user, "111111111111", "s3:GetObject", policy.Documents{
+			Granted: true, Session: []*policy.Document{
+				doc(policy.Identity, `{"Statement":{"Effect":"Allow","Action":"ec2:*","Resource":"*"}}`),
+			},
+		}, policy.ImplicitDeny},
 	} {
-		r := policy.Request{Principal: tc.who, Action: tc.action, Resource: "arn:aws:s3:::b/k", ResourceAccount: tc.owner}
+		r := policy.Request{
+			Principal: tc.who, Action: tc.action, Resource: "arn:aws:s3:::b/k", ResourceAccount: tc.owner,
+		}
 		if got := policy.Decide(&r, &tc.docs); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}

@@ -50,8 +50,8 @@ func expand(s, subject string, r *Request, variables bool) (pattern, bool) {
 	return p, true
 }
 
-// variable returns the value of ${name}: one of the escapes *, ? and $, the value of a condition key with a single value,
-// or the default.
+// variable returns the value of ${name}: one of the escapes *, ? and $, the value of a condition key with a single
+// value, or the default.
 func variable(name string, r *Request) (string, bool) {
 	switch name {
 	case "*", "?", "$":

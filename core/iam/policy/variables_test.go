@@ -8,15 +8,20 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// TestRepeatedVariable checks that the memory for a decision is not the product of the sizes of the policy and the request.
+// TestRepeatedVariable checks that the memory for a decision is not the product of the sizes of the policy and the
+// request.
 func TestRepeatedVariable(t *testing.T) {
 	const repeats = 1000
 	resource := "arn:aws:s3:::" + strings.Repeat("${aws:UserAgent}", repeats)
-	doc, err := policy.Parse([]byte(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"`+resource+`"}}`), policy.Identity)
+	doc, err := policy.Parse(
+		[]byte(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"`+resource+`"}}`),
+		policy.Identity)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for size, want := range map[int]policy.Decision{1: policy.Allowed, 2: policy.ImplicitDeny, 20000: policy.ImplicitDeny} {
+	for size, want := range map[int]policy.Decision{
+		1: policy.Allowed, 2: policy.ImplicitDeny, 20000: policy.ImplicitDeny,
+	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		got := doc.Evaluate(&policy.Request{

@@ -217,7 +217,8 @@ func (t *Table) Load(ctx context.Context) (Snapshot, error) {
 		}
 		row, err := rows.Open(it.Value())
 		if err != nil || len(row)%len(lease{}) != 8 {
-			return snap, errors.Join(fmt.Errorf("bloblease: row %q: %w", it.Key(), cmp.Or(err, rows.ErrMalformed)), it.Close())
+			return snap, errors.Join(fmt.Errorf("bloblease: row %q: %w", it.Key(), cmp.Or(err, rows.ErrMalformed)),
+				it.Close())
 		}
 		renewed := time.UnixMilli(int64(binary.BigEndian.Uint64(row)))
 		if renewed.Before(snap.AsOf) {

@@ -8,8 +8,8 @@ import (
 // MaxCORSRules is how many CORS rules a bucket may have.
 const MaxCORSRules = 100
 
-// CORSRule allows pages of some origins to send some cross-origin requests, and lists the response headers that they can
-// read. An origin or a header may contain one *.
+// CORSRule allows pages of some origins to send some cross-origin requests, and lists the response headers that they
+// can read. An origin or a header may contain one *.
 type CORSRule struct {
 	ID            string   `json:",omitempty"`
 	Origins       []string // allowed origins

@@ -48,7 +48,8 @@ var eventNames = [eventsEnd]string{
 
 // otherEvents are names of S3 events that this server accepts but never sends.
 var otherEvents = []string{"s3:ReducedRedundancyLostObject", "s3:IntelligentTiering", "s3:ObjectRestore:Delete",
-	"s3:Replication:OperationNotTracked", "s3:Replication:OperationMissedThreshold", "s3:Replication:OperationReplicatedAfterThreshold"}
+	"s3:Replication:OperationNotTracked", "s3:Replication:OperationMissedThreshold",
+	"s3:Replication:OperationReplicatedAfterThreshold"}
 
 // Name returns the name of the event in S3, without the prefix "s3:".
 func (e Event) Name() string { return eventNames[e] }

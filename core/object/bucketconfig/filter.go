@@ -95,9 +95,11 @@ func (f *Filter) validate() error {
 	case !f.And && n > 1, f.And && n < 2:
 		return Malformed()
 	case f.GreaterThan != nil && (*f.GreaterThan < 0 || *f.GreaterThan > maxObjectSize):
-		return Argument("ObjectSizeGreaterThan", *f.GreaterThan, "'ObjectSizeGreaterThan' should be between 0 and %d", int64(maxObjectSize))
+		return Argument("ObjectSizeGreaterThan", *f.GreaterThan, "'ObjectSizeGreaterThan' should be between 0 and %d",
+			int64(maxObjectSize))
 	case f.LessThan != nil && (*f.LessThan < 1 || *f.LessThan > maxObjectSize):
-		return Argument("ObjectSizeLessThan", *f.LessThan, "'ObjectSizeLessThan' should be between 1 and %d", int64(maxObjectSize))
+		return Argument("ObjectSizeLessThan", *f.LessThan, "'ObjectSizeLessThan' should be between 1 and %d",
+			int64(maxObjectSize))
 	case f.GreaterThan != nil && f.LessThan != nil && *f.GreaterThan >= *f.LessThan:
 		return invalidRequest("'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'")
 	}

@@ -18,8 +18,8 @@ const (
 	TransitionVaries  = "varies_by_storage_class"  // 128 KiB, but no minimum for transitions to archive classes
 )
 
-// Lifecycle is a lifecycle configuration: it says when versions expire or change their storage class, and when uploads are
-// aborted.
+// Lifecycle is a lifecycle configuration: it says when versions expire or change their storage class, and when uploads
+// are aborted.
 type Lifecycle struct {
 	Rules       []LifecycleRule
 	MinimumSize string // TransitionAll128K or TransitionVaries
@@ -59,8 +59,8 @@ type Transition struct {
 	Class string
 }
 
-// NoncurrentTransition changes the storage class of versions that have been noncurrent for Days, except for the newest Keep
-// noncurrent ones.
+// NoncurrentTransition changes the storage class of versions that have been noncurrent for Days, except for the newest
+// Keep noncurrent ones.
 type NoncurrentTransition struct {
 	Days  int
 	Keep  *int `json:",omitempty"`
@@ -141,8 +141,8 @@ func (e *Expiration) ends(d Day, modified time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// Expiry returns when and by which rule a current version expires, as responses show it; nil if it never does. It always
-// counts in calendar days.
+// Expiry returns when and by which rule a current version expires, as responses show it; nil if it never does. It
+// always counts in calendar days.
 func (c *Lifecycle) Expiry(v Version) *Expiry {
 	if c == nil || v.Marker {
 		return nil
@@ -219,8 +219,8 @@ func (c *Lifecycle) Evaluate(d Day, now time.Time, v Version) Action {
 	return a
 }
 
-// EvaluateNoncurrent applies the rules to a noncurrent version. since is when it became noncurrent, and rank is the number
-// of newer noncurrent versions.
+// EvaluateNoncurrent applies the rules to a noncurrent version. since is when it became noncurrent, and rank is the
+// number of newer noncurrent versions.
 func (c *Lifecycle) EvaluateNoncurrent(d Day, now time.Time, v Version, rank int, since time.Time) Action {
 	var a Action
 	for i := range c.Rules {
@@ -243,8 +243,8 @@ func (c *Lifecycle) EvaluateNoncurrent(d Day, now time.Time, v Version, rank int
 	return a
 }
 
-// consider chooses a transition that is due, unless a colder class was already chosen. So if several are due, the coldest
-// class wins.
+// consider chooses a transition that is due, unless a colder class was already chosen. So if several are due, the
+// coldest class wins.
 func (a *Action) consider(c *Lifecycle, r *LifecycleRule, v *Version, name string) {
 	class, err := storageclass.Parse(name)
 	if err != nil {

@@ -61,7 +61,8 @@ func (r *LifecycleRule) validate() error {
 	if len(r.prefix()) > maxPrefix {
 		return invalidRequest("The maximum size of a prefix is %d", maxPrefix)
 	}
-	if r.Expiration == nil && r.Noncurrent == nil && r.AbortDays == nil && len(r.Transitions)+len(r.NoncurrentTransitions) == 0 {
+	if r.Expiration == nil && r.Noncurrent == nil && r.AbortDays == nil &&
+		len(r.Transitions)+len(r.NoncurrentTransitions) == 0 {
 		return invalidRequest("At least one action needs to be specified in a rule")
 	}
 	tagged := r.Filter != nil && len(r.Filter.Tags) > 0
@@ -72,7 +73,8 @@ func (r *LifecycleRule) validate() error {
 	}
 	if n := r.Noncurrent; n != nil {
 		if n.Days < 1 {
-			return Argument("NoncurrentDays", n.Days, "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
+			return Argument("NoncurrentDays", n.Days,
+				"'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer")
 		}
 		if err := checkKeep(n.Keep); err != nil {
 			return err
@@ -86,7 +88,8 @@ func (r *LifecycleRule) validate() error {
 			return invalidRequest("AbortIncompleteMultipartUpload cannot be specified with ObjectSize.")
 		}
 		if *r.AbortDays < 1 {
-			return Argument("DaysAfterInitiation", *r.AbortDays, "'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
+			return Argument("DaysAfterInitiation", *r.AbortDays,
+				"'DaysAfterInitiation' for AbortIncompleteMultipartUpload action must be a positive integer")
 		}
 	}
 	if err := r.validateTransitions(); err != nil {
@@ -122,7 +125,8 @@ func checkMidnight(t *time.Time) error {
 
 func checkKeep(n *int) error {
 	if n != nil && (*n < 1 || *n > maxKeep) {
-		return Argument("NewerNoncurrentVersions", *n, "'NewerNoncurrentVersions' must be a positive integer and at most %d", maxKeep)
+		return Argument("NewerNoncurrentVersions", *n,
+			"'NewerNoncurrentVersions' must be a positive integer and at most %d", maxKeep)
 	}
 	return nil
 }
@@ -134,13 +138,14 @@ func checkTarget(action, class string, days int) error {
 		return Malformed()
 	}
 	if (class == "STANDARD_IA" || class == "ONEZONE_IA") && days >= 0 && days < minIADays {
-		return Argument("Days", days, "'Days' in %s action must be greater than or equal to %d for storageClass '%s'", action, minIADays, class)
+		return Argument("Days", days, "'Days' in %s action must be greater than or equal to %d for storageClass '%s'",
+			action, minIADays, class)
 	}
 	return nil
 }
 
-// minStay returns the minimum number of days that a version must stay in a class before a rule may move it to a colder one.
-// Source: S3 User Guide, "Transitioning objects using Amazon S3 Lifecycle", considerations.
+// minStay returns the minimum number of days that a version must stay in a class before a rule may move it to a colder
+// one. Source: S3 User Guide, "Transitioning objects using Amazon S3 Lifecycle", considerations.
 func minStay(class string) int {
 	switch class {
 	case "STANDARD_IA", "ONEZONE_IA":
@@ -151,9 +156,9 @@ func minStay(class string) int {
 	return 0
 }
 
-// checkStay returns an error if two transitions of a rule leave a version in the warmer class for too short a time. Both
-// classes must be valid. The message is the one that users of Terraform report from Amazon. For noncurrent versions no such
-// error has been reported.
+// checkStay returns an error if two transitions of a rule leave a version in the warmer class for too short a time.
+// Both classes must be valid. The message is the one that users of Terraform report from Amazon. For noncurrent
+// versions no such error has been reported.
 func (r *LifecycleRule) checkStay(t, u Transition) error {
 	warm, _ := storageclass.Parse(t.Class)
 	cold, _ := storageclass.Parse(u.Class)
@@ -169,8 +174,10 @@ func (r *LifecycleRule) checkStay(t, u Transition) error {
 		days, field, value = *u.Days-*t.Days, "Days", *u.Days
 	}
 	if n := minStay(t.Class); n > 0 && days < n {
-		return Argument(field, value, "'%[1]s' in the 'Transition' action for StorageClass '%[2]s' for filter '(prefix=%[3]s)' must be %[4]d days more than "+
-			"'filter '(prefix=%[3]s)'' in the 'Transition' action for StorageClass '%[5]s'", field, u.Class, r.prefix(), n, t.Class)
+		return Argument(field, value, "'%[1]s' in the 'Transition' action for StorageClass '%[2]s' for filter "+
+			"'(prefix=%[3]s)' must be %[4]d days more than "+
+			"'filter '(prefix=%[3]s)'' in the 'Transition' action for StorageClass '%[5]s'", field, u.Class, r.prefix(),
+			n, t.Class)
 	}
 	return nil
 }
@@ -197,7 +204,8 @@ func (r *LifecycleRule) validateTransitions() error {
 		}
 		for _, u := range r.Transitions[:i] {
 			if u.Class == t.Class {
-				return invalidRequest("'StorageClass' must be different for 'Transition' actions in same 'Rule' with prefix '%s'", r.prefix())
+				return invalidRequest("'StorageClass' must be different for 'Transition' actions in same 'Rule' with "+
+					"prefix '%s'", r.prefix())
 			}
 			if (u.Days == nil) != (t.Days == nil) {
 				return r.mixed()
@@ -212,16 +220,19 @@ func (r *LifecycleRule) validateTransitions() error {
 		case (e.Days == nil) != (t.Days == nil):
 			return r.mixed()
 		case e.Days != nil && *e.Days <= age:
-			return Argument("Days", *e.Days, "'Days' in the Expiration action for filter '(prefix=%s)' must be greater than 'Days' in the Transition action", r.prefix())
+			return Argument("Days", *e.Days, "'Days' in the Expiration action for filter '(prefix=%s)' must be "+
+				"greater than 'Days' in the Transition action", r.prefix())
 		case e.Date != nil && !t.Date.Before(*e.Date):
-			return Argument("Date", e.Date.UTC().Format(time.RFC3339), "'Date' in the Expiration action for filter '(prefix=%s)' must be later than 'Date' in the Transition action", r.prefix())
+			return Argument("Date", e.Date.UTC().Format(time.RFC3339), "'Date' in the Expiration action for filter "+
+				"'(prefix=%s)' must be later than 'Date' in the Transition action", r.prefix())
 		}
 	}
 	return nil
 }
 
 func (r *LifecycleRule) mixed() error {
-	return invalidRequest("Found mixed 'Date' and 'Days' based Expiration and Transition actions in lifecycle rule for prefix '%s'", r.prefix())
+	return invalidRequest("Found mixed 'Date' and 'Days' based Expiration and Transition actions in lifecycle rule "+
+		"for prefix '%s'", r.prefix())
 }
 
 func (r *LifecycleRule) validateNoncurrentTransitions() error {
@@ -230,7 +241,8 @@ func (r *LifecycleRule) validateNoncurrentTransitions() error {
 	}
 	for i, t := range r.NoncurrentTransitions {
 		if t.Days < 0 {
-			return Argument("NoncurrentDays", t.Days, "'NoncurrentDays' in NoncurrentVersionTransition action must be nonnegative")
+			return Argument("NoncurrentDays", t.Days,
+				"'NoncurrentDays' in NoncurrentVersionTransition action must be nonnegative")
 		}
 		if err := checkKeep(t.Keep); err != nil {
 			return err
@@ -240,11 +252,14 @@ func (r *LifecycleRule) validateNoncurrentTransitions() error {
 		}
 		for _, u := range r.NoncurrentTransitions[:i] {
 			if u.Class == t.Class {
-				return invalidRequest("'StorageClass' must be different for 'NoncurrentVersionTransition' actions in same 'Rule' with prefix '%s'", r.prefix())
+				return invalidRequest("'StorageClass' must be different for 'NoncurrentVersionTransition' actions in "+
+					"same 'Rule' with prefix '%s'", r.prefix())
 			}
 		}
 		if r.Noncurrent != nil && r.Noncurrent.Days <= t.Days {
-			return Argument("NoncurrentDays", r.Noncurrent.Days, "'NoncurrentDays' in the NoncurrentVersionExpiration action for filter '(prefix=%s)' must be greater than 'NoncurrentDays' in the NoncurrentVersionTransition action", r.prefix())
+			return Argument("NoncurrentDays", r.Noncurrent.Days, "'NoncurrentDays' in the "+
+				"NoncurrentVersionExpiration action for filter '(prefix=%s)' must be greater than 'NoncurrentDays' "+
+				"in the NoncurrentVersionTransition action", r.prefix())
 		}
 	}
 	return nil

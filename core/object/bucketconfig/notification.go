@@ -37,7 +37,8 @@ type NotificationTarget struct {
 
 // Covers reports whether the target receives an event of a key.
 func (t *NotificationTarget) Covers(e Event, key string) bool {
-	return t.events.has(e) && (t.Prefix == nil || strings.HasPrefix(key, *t.Prefix)) && (t.Suffix == nil || strings.HasSuffix(key, *t.Suffix))
+	return t.events.has(e) && (t.Prefix == nil || strings.HasPrefix(key, *t.Prefix)) &&
+		(t.Suffix == nil || strings.HasSuffix(key, *t.Suffix))
 }
 
 // overlaps reports whether there can be a key that both targets cover.
@@ -74,7 +75,8 @@ func ParseNotifications(data []byte) (*Notifications, error) {
 // Validate checks a configuration. It sets missing IDs of targets.
 func (n *Notifications) Validate() error {
 	if len(n.Targets) > maxNotifications {
-		return errs.New(errs.Invalid, InvalidArgument, "A bucket can have %d notification configurations at most", maxNotifications)
+		return errs.New(errs.Invalid, InvalidArgument, "A bucket can have %d notification configurations at most",
+			maxNotifications)
 	}
 	ids := map[string]bool{}
 	for i := range n.Targets {
@@ -105,7 +107,9 @@ func (n *Notifications) Validate() error {
 		}
 		for j := range n.Targets[:i] {
 			if u := &n.Targets[j]; u.events&t.events != 0 && u.overlaps(t) {
-				return errs.New(errs.Invalid, InvalidArgument, "Configurations overlap. Configurations on the same bucket cannot share a common event type with overlapping prefixes and suffixes.")
+				return errs.New(errs.Invalid, InvalidArgument, "Configurations overlap. "+
+					"Configurations on the same bucket cannot share a common event type with overlapping prefixes "+
+					"and suffixes.")
 			}
 		}
 	}

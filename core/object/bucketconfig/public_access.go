@@ -2,10 +2,12 @@ package bucketconfig
 
 // PublicAccessBlock limits the public access that policies and access control lists of a bucket can grant.
 type PublicAccessBlock struct {
-	BlockPublicACLs       bool `json:"BlockPublicAcls,omitempty"`       // requests that would set a public ACL are refused
-	IgnorePublicACLs      bool `json:"IgnorePublicAcls,omitempty"`      // public ACLs grant nothing
-	BlockPublicPolicy     bool `json:"BlockPublicPolicy,omitempty"`     // public policies are refused
-	RestrictPublicBuckets bool `json:"RestrictPublicBuckets,omitempty"` // a public policy grants nothing to other accounts
+	// requests that would set a public ACL are refused
+	BlockPublicACLs   bool `json:"BlockPublicAcls,omitempty"`
+	IgnorePublicACLs  bool `json:"IgnorePublicAcls,omitempty"`  // public ACLs grant nothing
+	BlockPublicPolicy bool `json:"BlockPublicPolicy,omitempty"` // public policies are refused
+	// a public policy grants nothing to other accounts
+	RestrictPublicBuckets bool `json:"RestrictPublicBuckets,omitempty"`
 }
 
 // With returns the combination of p and q: it blocks whatever p or q blocks.

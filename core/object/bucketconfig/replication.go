@@ -19,7 +19,8 @@ type Replication struct {
 	Document []byte // as the client sent it, to return it to clients
 }
 
-// ReplicationRule is a rule of a replication configuration. In the old form it has a Prefix, but no Filter and no Priority.
+// ReplicationRule is a rule of a replication configuration. In the old form it has a Prefix, but no Filter and no
+// Priority.
 type ReplicationRule struct {
 	ID       string
 	Enabled  bool
@@ -76,7 +77,8 @@ func (r *Replication) Validate(check func(*ReplicationRule) error) error {
 			return err
 		}
 		for _, other := range r.Rules[:i] {
-			if other.Bucket == rule.Bucket && other.Priority != nil && rule.Priority != nil && *other.Priority == *rule.Priority {
+			if other.Bucket == rule.Bucket && other.Priority != nil && rule.Priority != nil &&
+				*other.Priority == *rule.Priority {
 				return invalidRequest("Found duplicate priority %d for one destination bucket", *rule.Priority)
 			}
 		}
@@ -97,11 +99,14 @@ func (r *ReplicationRule) validate() error {
 		}
 		switch {
 		case r.Priority == nil:
-			return invalidRequest("Priority must be specified for this version of Cross Region Replication configuration schema. Please refer to S3 Developer Guide for more information.")
+			return invalidRequest("Priority must be specified for this version of Cross Region Replication " +
+				"configuration schema. Please refer to S3 Developer Guide for more information.")
 		case r.Markers == nil:
-			return invalidRequest("DeleteMarkerReplication must be specified for this version of Cross Region Replication configuration schema. Please refer to S3 Developer Guide for more information.")
+			return invalidRequest("DeleteMarkerReplication must be specified for this version of Cross Region " +
+				"Replication configuration schema. Please refer to S3 Developer Guide for more information.")
 		case *r.Markers && len(r.Filter.Tags) > 0:
-			return invalidRequest("Delete marker replication is not supported if any Tag filter is specified. Please refer to S3 Developer Guide for more information.")
+			return invalidRequest("Delete marker replication is not supported if any Tag filter is specified. " +
+				"Please refer to S3 Developer Guide for more information.")
 		}
 	}
 	if r.Priority != nil && *r.Priority < 0 {

@@ -5,7 +5,8 @@ const MaxRoutingRules = 50
 
 // Website is the website configuration of a bucket.
 type Website struct {
-	Index       string        `json:",omitempty"` // index document: suffix that is appended to keys that name a directory
+	// index document: suffix that is appended to keys that name a directory
+	Index       string        `json:",omitempty"`
 	Error       string        `json:",omitempty"` // key of the error document
 	RedirectAll *Redirect     `json:",omitempty"`
 	Rules       []RoutingRule `json:",omitempty"`

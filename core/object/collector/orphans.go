@@ -35,7 +35,9 @@ func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref
 		}
 		return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
 	}
-	for _, look := range [...]func() (bool, error){search.inCurrent, search.inParts, search.inItsVersion, search.inVersions, search.inRenamed} {
+	for _, look := range [...]func() (bool, error){
+		search.inCurrent, search.inParts, search.inItsVersion, search.inVersions, search.inRenamed,
+	} {
 		if live, err := look(); live || err != nil {
 			return live, err
 		}

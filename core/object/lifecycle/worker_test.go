@@ -66,7 +66,9 @@ func newBucket(t *testing.T, n int) (lifecycle.Config, *objects) {
 	control.Put(rows.LifecycleKey("bucket"), rows.Encode(&rows.Lifecycle{Bucket: uint64(bucketID)}))
 	testutil.MustGet(store.Commit(t.Context(), o.bucket.Shards.Home(), &index))(t)
 	testutil.MustGet(store.Commit(t.Context(), kv.Control, &control))(t)
-	return lifecycle.Config{Store: store, Objects: o, Day: bucketconfig.CalendarDay, Logger: slog.New(slog.DiscardHandler)}, o
+	return lifecycle.Config{
+		Store: store, Objects: o, Day: bucketconfig.CalendarDay, Logger: slog.New(slog.DiscardHandler),
+	}, o
 }
 
 func TestWorkerMakesOnePassAfterEachMidnight(t *testing.T) {

@@ -87,13 +87,16 @@ func eventKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key
 func eventOf(b *Bucket, id string, r *rows.Outbox) eventRecord {
 	e := bucketconfig.Event(r.Event)
 	out := eventRecord{
-		EventVersion: "2.1", EventSource: "aws:s3", AWSRegion: b.Region, EventTime: time.UnixMilli(r.Time).UTC().Format(eventTime),
-		EventName: e.Name(), UserIdentity: principalID{r.Principal},
+		EventVersion: "2.1", EventSource: "aws:s3", AWSRegion: b.Region,
+		EventTime: time.UnixMilli(r.Time).UTC().Format(eventTime), EventName: e.Name(),
+		UserIdentity:      principalID{r.Principal},
 		RequestParameters: map[string]string{"sourceIPAddress": r.Address},
 		ResponseElements:  map[string]string{"x-amz-request-id": r.Request, "x-amz-id-2": r.Host},
 		S3: eventS3{Version: "1.0", ConfigurationID: id,
 			Bucket: eventBucket{Name: b.Name, Owner: principalID{b.CanonicalID}, ARN: "arn:aws:s3:::" + b.Name},
-			Object: eventObject{Key: eventKey(r.Key), ETag: r.ETag, VersionID: r.VersionID, Sequencer: fmt.Sprintf("%016X", r.ID[:8])}},
+			Object: eventObject{
+				Key: eventKey(r.Key), ETag: r.ETag, VersionID: r.VersionID, Sequencer: fmt.Sprintf("%016X", r.ID[:8]),
+			}},
 	}
 	if r.Principal == "" {
 		out.UserIdentity.PrincipalID = "AmazonCustomer:" + b.CanonicalID

@@ -112,7 +112,10 @@ func (s *Sender) TestTargets(
 	}
 	for i := range n.Targets {
 		t := &n.Targets[i]
-		what := map[string]string{bucketconfig.NotifyQueue: "queue", bucketconfig.NotifyTopic: "topic", bucketconfig.NotifyFunction: "Lambda function"}[t.Kind]
+		what := map[string]string{
+			bucketconfig.NotifyQueue: "queue", bucketconfig.NotifyTopic: "topic",
+			bucketconfig.NotifyFunction: "Lambda function",
+		}[t.Kind]
 		if s.publisher == nil || s.publisher.Find(ctx, b.Account, t.ARN) != nil {
 			refuse(t.ARN, "The destination "+what+" does not exist")
 			continue
@@ -128,7 +131,8 @@ func (s *Sender) TestTargets(
 	if len(detail) == 0 {
 		return nil
 	}
-	e := errs.New(errs.Invalid, bucketconfig.InvalidArgument, "Unable to validate the following destination configurations")
+	e := errs.New(errs.Invalid, bucketconfig.InvalidArgument,
+		"Unable to validate the following destination configurations")
 	e.Detail = detail
 	return e
 }

@@ -39,14 +39,16 @@ func entry(bucket rows.BucketID, receiver string, age time.Duration) *outbox.Ent
 	return &outbox.Entry{
 		Queue: outbox.Queue{Bucket: bucket, Kind: outbox.Notify, Receiver: receiver},
 		Outbox: rows.Outbox{
-			Event: uint8(bucketconfig.EventPut), Key: "a b/c", ID: make([]byte, 16), Time: time.Now().Add(-age).UnixMilli(),
+			Event: uint8(bucketconfig.EventPut), Key: "a b/c", ID: make([]byte, 16),
+			Time: time.Now().Add(-age).UnixMilli(),
 		},
 	}
 }
 
 func TestEventIsPublishedOnBehalfOfTheBucketOwner(t *testing.T) {
 	p := &target{}
-	testutil.Must(t, notify.New(p, p, slog.New(slog.DiscardHandler)).Deliver(t.Context(), entry(1, "hook", 23*time.Hour)))
+	testutil.Must(t,
+		notify.New(p, p, slog.New(slog.DiscardHandler)).Deliver(t.Context(), entry(1, "hook", 23*time.Hour)))
 	for _, want := range []string{
 		"111111111111 arn:hook ", `"awsRegion":"eu-west-1"`, `"eventName":"ObjectCreated:Put"`, `"key":"a+b/c"`,
 	} {

@@ -79,7 +79,8 @@ func (f *fixture) enqueue(receiver string, keys ...string) {
 	f.t.Helper()
 	var b kv.Batch
 	for _, key := range keys {
-		f.outbox.Enqueue(&b, outbox.Queue{Bucket: bucket, Kind: outbox.Replicate, Receiver: receiver}, &rows.Outbox{Key: key})
+		f.outbox.Enqueue(&b, outbox.Queue{Bucket: bucket, Kind: outbox.Replicate, Receiver: receiver},
+			&rows.Outbox{Key: key})
 	}
 	_, err := f.store.Commit(f.t.Context(), 1, &b)
 	testutil.Must(f.t, err)

@@ -12,7 +12,8 @@ import (
 type StoredConfig struct {
 	bucketconfig.Replication
 	RequestedBy *iam.PrincipalRef `json:",omitempty"` // whose permissions apply; nil in old configurations
-	ByRole      bool              `json:",omitempty"` // the permissions of the role apply instead; false only in old configurations
+	// the permissions of the role apply instead; false only in old configurations
+	ByRole bool `json:",omitempty"`
 }
 
 // Prepare checks a configuration that a principal wants to put into a bucket, and returns the form to store. The caller

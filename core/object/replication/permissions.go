@@ -20,12 +20,14 @@ const replicationService = "s3.amazonaws.com"
 // later.
 func (w *Worker) passRole(ctx context.Context, who iam.Principal, b *Bucket, arn string) error {
 	if account, _ := iam.SplitARN(arn); account == b.Owner.AccountID { // no other role is ever assumed
-		if err := w.cfg.IAM.PassRole(ctx, who, arn, replicationService, map[string][]string{"iam:associatedresourcearn": {arnPrefix + b.Name}}); err != nil {
+		if err := w.cfg.IAM.PassRole(ctx, who, arn, replicationService,
+			map[string][]string{"iam:associatedresourcearn": {arnPrefix + b.Name}}); err != nil {
 			return err
 		}
 	}
 	if _, err := w.assumeRole(ctx, b, arn); err != nil {
-		w.cfg.Logger.Warn("replication will fail: the bucket's account has no such role that trusts "+replicationService, "bucket", b.Name, "role", arn)
+		w.cfg.Logger.Warn("replication will fail: the bucket's account has no such role that trusts "+
+			replicationService, "bucket", b.Name, "role", arn)
 	}
 	return nil
 }
@@ -123,8 +125,9 @@ func (w *Worker) allowAtDestination(
 		return allowEach(ctx, who, to, Access{Action: action, Key: key})
 	}
 	for i := range who {
-		if err := w.cfg.IAM.Authorize(ctx, iam.Request{Principal: who[i], Action: action, ResourceAccount: b.Owner.AccountID,
-			Resource: arnPrefix + rule.Destination() + "/" + key}); err != nil {
+		if err := w.cfg.IAM.Authorize(ctx,
+			iam.Request{Principal: who[i], Action: action, ResourceAccount: b.Owner.AccountID,
+				Resource: arnPrefix + rule.Destination() + "/" + key}); err != nil {
 			return err
 		}
 	}

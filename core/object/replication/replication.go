@@ -39,7 +39,9 @@ type Objects interface {
 	// Open describes v for another store, without tags and key ID. The caller must close the body.
 	Open(ctx context.Context, who *iam.Principal, b *Bucket, v *Version) (*Replica, error)
 	// OpenAnnotation returns a payload and its size. It returns outbox.ErrDrop if the annotation is gone.
-	OpenAnnotation(ctx context.Context, who *iam.Principal, b *Bucket, v *Version, name string) (io.ReadCloser, int64, error)
+	OpenAnnotation(
+		ctx context.Context, who *iam.Principal, b *Bucket, v *Version, name string,
+	) (io.ReadCloser, int64, error)
 
 	// RecordResult stores in the version or annotation of e whether the destination has the replica. The same commit
 	// deletes e, so that each entry counts once.

@@ -141,7 +141,8 @@ func (w *Worker) replicateAnnotation(
 	}
 	defer payload.Close()
 	if !v.Latest {
-		return fmt.Errorf("%w: another store has other version IDs, so only the current version can be annotated", ErrRefused)
+		return fmt.Errorf("%w: another store has other version IDs, so only the current version can be annotated",
+			ErrRefused)
 	}
 	remote := RemoteBucket{rule.Destination(), b.Owner.AccountID}
 	return w.cfg.Remote.AnnotateReplica(ctx, remote, v.Key, name, payload, size)

@@ -93,7 +93,9 @@ func TestDeliverWritesOnlyWhatIsAllowedAndRecordsFinalResults(t *testing.T) {
 		s := newStore()
 		c.change(s)
 		w := replication.New(replication.Config{Objects: s, IAM: s, Logger: slog.New(slog.DiscardHandler)})
-		err := w.Deliver(t.Context(), &outbox.Entry{Queue: outbox.Queue{Receiver: "dst"}, Outbox: rows.Outbox{Key: "k"}})
+		err := w.Deliver(t.Context(), &outbox.Entry{
+			Queue: outbox.Queue{Receiver: "dst"}, Outbox: rows.Outbox{Key: "k"},
+		})
 		if got := strings.Join(s.calls, ", "); got != c.want || !errors.Is(err, c.wantErr) {
 			t.Errorf("%s: Deliver did %q and returned %v, want %q and %v", c.name, got, err, c.want, c.wantErr)
 		}

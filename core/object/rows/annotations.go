@@ -27,8 +27,8 @@ func (t *AnnotationSet) Renamed(from, to string) *AnnotationSet {
 	return &n
 }
 
-// AnnotationSet returns the annotation set of a version. If the version never had annotations, it returns the empty set that
-// the first one would be added to.
+// AnnotationSet returns the annotation set of a version. If the version never had annotations, it returns the empty set
+// that the first one would be added to.
 func (r *Version) AnnotationSet() AnnotationSet {
 	if r.Detail.Annotations != nil {
 		return *r.Detail.Annotations

@@ -103,8 +103,8 @@ func (r *Decoder) size() int64 {
 	return int64(v)
 }
 
-// Count reads the number of following items, each of which has at least min bytes. So a damaged count cannot cause a huge
-// allocation.
+// Count reads the number of following items, each of which has at least min bytes. So a damaged count cannot cause a
+// huge allocation.
 func (r *Decoder) Count(min int) int {
 	v := r.uvarint()
 	if v > uint64(len(r.Rest)/min) {

@@ -67,8 +67,8 @@ type BackRef struct {
 	Key        string
 }
 
-// annotationSchema is the schema byte of back references of annotations. A program that does not know it returns an error, and
-// so keeps the blob.
+// annotationSchema is the schema byte of back references of annotations. A program that does not know it returns an
+// error, and so keeps the blob.
 const annotationSchema = 2
 
 func (n *BackRef) Encode() blobref.BackRef {

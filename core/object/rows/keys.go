@@ -8,10 +8,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/keys"
 )
 
-// The families of rows in an index shard. The rows of a family are contiguous and sorted by bucket, then by key. So all rows
-// of a (bucket, key) are in one shard, and a listing is one scan. DESIGN.md lists the families.
+// The families of rows in an index shard. The rows of a family are contiguous and sorted by bucket, then by key. So all
+// rows of a (bucket, key) are in one shard, and a listing is one scan. DESIGN.md lists the families.
 const (
-	FamAnnotation  = 'A' // (bucket, key, set, 0, name) -> annotation; (bucket, key, set, 1, version ID) -> its payload or blobs
+	// (bucket, key, set, 0, name) -> annotation; (bucket, key, set, 1, version ID) -> its payload or blobs
+	FamAnnotation  = 'A'
 	FamBody        = 'B' // (bucket, key, version ID[, chunk]) -> inline body, or a chunk of the manifest
 	FamCounter     = 'C' // (bucket, counter) -> counter
 	FamDone        = 'D' // (bucket, key, upload) -> version ID of the completed object
@@ -77,8 +78,8 @@ func CounterKey(b BucketID, counter byte) []byte {
 	return keys.AppendByte(BucketPrefix(FamCounter, b), counter)
 }
 
-// ObjectKey returns the key of the current version's row. The object key is at the end and needs no terminator, so rows are
-// sorted like the keys in a listing.
+// ObjectKey returns the key of the current version's row. The object key is at the end and needs no terminator, so rows
+// are sorted like the keys in a listing.
 func ObjectKey(b BucketID, key string) []byte {
 	k := make([]byte, 0, 9+len(key))
 	k = keys.AppendUint64(keys.AppendByte(k, FamObject), uint64(b))

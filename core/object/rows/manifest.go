@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// A manifest lists the blobs of a large body. It is split into chunks, so that the manifest of an object with 10,000 parts
-// is not a row of many megabytes, and a range reads only the chunks it needs:
+// A manifest lists the blobs of a large body. It is split into chunks, so that the manifest of an object with 10,000
+// parts is not a row of many megabytes, and a range reads only the chunks it needs:
 //
 //	chunk 0   schema | number of chunks | for each: offset, ordinal and number of its first part
 //	chunk i   schema | number of parts | parts
@@ -121,7 +121,9 @@ func decodeTable(data []byte) ([]chunkStart, error) {
 	r := Decoder{Rest: body}
 	starts := make([]chunkStart, r.Count(3))
 	for i := range starts {
-		starts[i] = chunkStart{offset: r.size(), ordinal: int(r.uvarint() & 0xFFFFFF), number: int(r.uvarint() & 0xFFFF)}
+		starts[i] = chunkStart{
+			offset: r.size(), ordinal: int(r.uvarint() & 0xFFFFFF), number: int(r.uvarint() & 0xFFFF),
+		}
 	}
 	if r.Err == nil && (len(r.Rest) != 0 || len(starts) == 0) {
 		r.Fail("odd manifest table")
@@ -218,8 +220,8 @@ func (m *Manifest) Find(number int) (p *Part, offset int64, ok bool, err error) 
 	return p, offset, ok, err
 }
 
-// OrdinalAt returns the ordinal of a part that is not after the one that contains offset off of the body. A search can begin
-// there.
+// OrdinalAt returns the ordinal of a part that is not after the one that contains offset off of the body. A search can
+// begin there.
 func (m *Manifest) OrdinalAt(off int64) int {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].offset > off })
 	if i == 0 {
@@ -228,8 +230,8 @@ func (m *Manifest) OrdinalAt(off int64) int {
 	return m.Starts[i-1].ordinal
 }
 
-// OrdinalAfter returns the ordinal of a part that is not after the first one with a number above number. A search can begin
-// there.
+// OrdinalAfter returns the ordinal of a part that is not after the first one with a number above number. A search can
+// begin there.
 func (m *Manifest) OrdinalAfter(number int) int {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].number > number })
 	if i == 0 {

@@ -4,8 +4,8 @@ package rows
 
 //msgp:limit arrays:65536 maps:1024
 
-// The records below are stored as MessagePack maps with short names. Programs that do not know a new field skip it. If they
-// must not do that, the change needs a new schema byte, which is in front of the record.
+// The records below are stored as MessagePack maps with short names. Programs that do not know a new field skip it. If
+// they must not do that, the change needs a new schema byte, which is in front of the record.
 
 // Detail is the part of a version's record that listings do not need.
 type Detail struct {
@@ -20,11 +20,12 @@ type Detail struct {
 	LockUntil int64 `msg:"lu,omitempty"` // Unix time in milliseconds
 	Hold      uint8 `msg:"lh,omitempty"` // a LegalHold
 
-	RestoreAt    int64  `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived body becomes readable
-	RestoreUntil int64  `msg:"ru,omitempty"` // Unix time in milliseconds at which it stops being readable
-	ACL          []byte `msg:"ac,omitempty"` // encoded grants; empty if the owner has full control and nobody else has access
-	OriginalKey  string `msg:"h,omitempty"`  // the key that the blobs were written for, if the object was renamed since
-	Renamed      string `msg:"rn,omitempty"` // token and source of the rename
+	RestoreAt    int64 `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived body becomes readable
+	RestoreUntil int64 `msg:"ru,omitempty"` // Unix time in milliseconds at which it stops being readable
+	// encoded grants; empty if the owner has full control and nobody else has access
+	ACL         []byte `msg:"ac,omitempty"`
+	OriginalKey string `msg:"h,omitempty"`  // the key that the blobs were written for, if the object was renamed since
+	Renamed     string `msg:"rn,omitempty"` // token and source of the rename
 
 	Enc          uint8  `msg:"e,omitempty"`  // an EncryptionMethod
 	EncKey       []byte `msg:"ek,omitempty"` // encrypted data key
@@ -68,8 +69,8 @@ type Bucket struct {
 	Tags        []string `msg:"g,omitempty"`
 }
 
-// BucketState is the row in a bucket's own shard that every write is conditioned on. It holds the settings that determine
-// how objects are written, so a write can never succeed with outdated settings.
+// BucketState is the row in a bucket's own shard that every write is conditioned on. It holds the settings that
+// determine how objects are written, so a write can never succeed with outdated settings.
 type BucketState struct {
 	Name       string `msg:"n"`
 	Versioning uint8  `msg:"v,omitempty"`
@@ -144,8 +145,9 @@ type Outbox struct {
 
 // Lifecycle stores the progress of a bucket's lifecycle rules. It exists while the bucket has rules.
 type Lifecycle struct {
-	Bucket  uint64 `msg:"b"`
-	Started int64  `msg:"s,omitempty"` // start of the last pass, Unix time in milliseconds; 0 if there was none with these rules
+	Bucket uint64 `msg:"b"`
+	// start of the last pass, Unix time in milliseconds; 0 if there was none with these rules
+	Started int64  `msg:"s,omitempty"`
 	Ended   int64  `msg:"e,omitempty"` // 0 during a pass
 	Phase   uint8  `msg:"p,omitempty"`
 	Row     []byte `msg:"r,omitempty"` // the pass has processed all rows of the current phase before this one

@@ -15,8 +15,13 @@ import (
 
 func someRecord(r *rand.Rand) *Version {
 	rec := &Version{
-		Flags: r.Uint64N(flagsKnown+1) &^ (flagOwner | flagNullBelow), Size: r.Int64N(1 << 50), Modified: r.Int64N(1 << 45), Class: uint8(r.IntN(9)),
-		Sums: []checksum.Value{{Algorithm: checksum.CRC32, Type: checksum.Composite, Sum: []byte("abcd")}, {Algorithm: checksum.SHA256, Type: checksum.FullObject, Sum: bytes.Repeat([]byte{7}, 32)}}[:r.IntN(3)],
+		Flags: r.Uint64N(flagsKnown+1) &^ (flagOwner | flagNullBelow), Size: r.Int64N(1 << 50),
+		Modified: r.Int64N(1 << 45), Class: uint8(r.IntN(9)),
+		Sums: []checksum.Value{
+			{Algorithm: checksum.CRC32, Type: checksum.Composite, Sum: []byte("abcd")}, {
+				Algorithm: checksum.SHA256, Type: checksum.FullObject, Sum: bytes.Repeat([]byte{7}, 32),
+			},
+		}[:r.IntN(3)],
 	}
 	rec.ID[0], rec.ID[15] = byte(r.IntN(256)), 1
 	if !rec.Is(FlagMarker) {
@@ -35,7 +40,10 @@ func someRecord(r *rand.Rand) *Version {
 		rec.NullBelow[1] = 8
 	}
 	if r.IntN(2) == 0 {
-		rec.Detail = Detail{Headers: Headers{ContentType: "text/plain", Expires: "x"}, Meta: []string{"a", "b"}, Tags: []string{"k", ""}, Blobs: []byte{1, 2, 3}}
+		rec.Detail = Detail{
+			Headers: Headers{ContentType: "text/plain", Expires: "x"}, Meta: []string{"a", "b"},
+			Tags: []string{"k", ""}, Blobs: []byte{1, 2, 3},
+		}
 	}
 	if len(rec.Sums) == 0 {
 		rec.Sums = nil
@@ -94,7 +102,13 @@ func normal(r Version) string {
 }
 
 func FuzzStoredForms(f *testing.F) {
-	p := UploadedPart{Part: Part{Number: 3, Size: 5, Pieces: []blobref.Ref{{Size: 5, Partition: 9}}, Sums: []checksum.Value{{Algorithm: checksum.CRC32, Type: checksum.FullObject, Sum: []byte("abcd")}}}, Modified: 7}
+	p := UploadedPart{
+		Part: Part{
+			Number: 3, Size: 5, Pieces: []blobref.Ref{{Size: 5, Partition: 9}}, Sums: []checksum.Value{
+				{Algorithm: checksum.CRC32, Type: checksum.FullObject, Sum: []byte("abcd")},
+			},
+		}, Modified: 7,
+	}
 	f.Add(p.Encode())
 	for _, c := range EncodeManifest([]Part{p.Part, p.Part}) {
 		f.Add(c)
@@ -171,7 +185,8 @@ func TestManifestOfManyParts(t *testing.T) {
 	n := 0
 	err = m.Each(0, func(ordinal int, at int64, p *Part) bool {
 		if ordinal != n || p.Number != n+1 || at != offsets[p.Number] {
-			t.Fatalf("entry %d has ordinal %d, number %d and offset %d, want the parts in order at their offsets", n, ordinal, p.Number, at)
+			t.Fatalf("entry %d has ordinal %d, number %d and offset %d, want the parts in order at their offsets", n,
+				ordinal, p.Number, at)
 		}
 		n++
 		return true
@@ -183,7 +198,8 @@ func TestManifestOfManyParts(t *testing.T) {
 		reads = 0
 		p, at, ok, err := m.Find(number)
 		if err != nil || !ok || p.Number != number || at != offsets[number] || reads > 1 {
-			t.Errorf("part %d: %+v at %d, %d reads, %v, want its number and offset after at most 1 read", number, p, at, reads, err)
+			t.Errorf("part %d: %+v at %d, %d reads, %v, want its number and offset after at most 1 read", number, p, at,
+				reads, err)
 		}
 		if o := m.OrdinalAt(at); o > number-1 {
 			t.Errorf("part %d lies before ordinal %d", number, o)

@@ -23,16 +23,18 @@ func NewShardMap(shards int) *ShardMap {
 	return m
 }
 
-// BucketShards says where the rows of one bucket are. It is the only way from a bucket or a key to a shard, and its methods
-// distinguish the reasons for which a caller needs a shard.
+// BucketShards says where the rows of one bucket are. It is the only way from a bucket or a key to a shard, and its
+// methods distinguish the reasons for which a caller needs a shard.
 //
-// Today all rows of a bucket are in one shard, so all methods lead to that shard. Splitting a bucket by key changes this
-// type; DESIGN.md lists the commits that would then span shards.
+// Today all rows of a bucket are in one shard, so all methods lead to that shard. Splitting a bucket by key changes
+// this type; DESIGN.md lists the commits that would then span shards.
 type BucketShards struct{ shard kv.Shard }
 
 // Bucket returns the shards of a bucket.
 func (m *ShardMap) Bucket(b BucketID) BucketShards {
-	next := sort.Search(len(m.Ranges), func(i int) bool { return binary.BigEndian.Uint64(m.Ranges[i].From) > uint64(b) })
+	next := sort.Search(len(m.Ranges), func(i int) bool {
+		return binary.BigEndian.Uint64(m.Ranges[i].From) > uint64(b)
+	})
 	return BucketShards{kv.Shard(m.Ranges[max(next-1, 0)].Shard)}
 }
 

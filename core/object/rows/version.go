@@ -25,8 +25,8 @@ const (
 	flagsKnown = 1<<iota - 1
 )
 
-// Version describes one version of an object. Its encoding begins with what listings show, so that listings need not decode
-// the rest:
+// Version describes one version of an object. Its encoding begins with what listings show, so that listings need not
+// decode the rest:
 //
 //	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | null below | upload | detail
 //
@@ -84,7 +84,8 @@ func (r *Version) Encode() []byte {
 	}
 	b, err := r.Detail.MarshalMsg(b)
 	if err != nil {
-		panic(fmt.Sprintf("object: encoding a record: %v", err)) // never happens: slices are shorter than the limits in records.go
+		// never happens: slices are shorter than the limits in records.go
+		panic(fmt.Sprintf("object: encoding a record: %v", err))
 	}
 	return b
 }
@@ -194,8 +195,8 @@ func (r *Decoder) sums(dst []checksum.Value) []checksum.Value {
 	return dst
 }
 
-// AppendETag appends the ETag without quotes to b: the MD5 in hex, followed by a dash and the number of parts if there are
-// any.
+// AppendETag appends the ETag without quotes to b: the MD5 in hex, followed by a dash and the number of parts if there
+// are any.
 func (r *Version) AppendETag(b []byte) []byte {
 	if r.Is(FlagMarker) {
 		return b
@@ -215,9 +216,9 @@ func (r *Version) ETag() string {
 
 func (r *Version) ModifiedTime() time.Time { return time.UnixMilli(r.Modified).UTC() }
 
-// MovedRow returns the key of the row that leads from the original key of a renamed object's blobs to its current key. The
-// blobs are identified by their upload, or else by the ID of their write. That is the version ID, unless the version got a
-// new one.
+// MovedRow returns the key of the row that leads from the original key of a renamed object's blobs to its current key.
+// The blobs are identified by their upload, or else by the ID of their write. That is the version ID, unless the
+// version got a new one.
 func (r *Version) MovedRow(b BucketID) []byte {
 	id := r.Upload
 	if id.IsZero() {

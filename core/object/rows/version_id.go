@@ -9,8 +9,8 @@ import (
 )
 
 // VersionID identifies a version of an object, an upload, or the write of a part. It consists of the Unix time in
-// nanoseconds (8 bytes) and 8 random bytes. The version IDs of a key are in the order in which its versions were committed,
-// because a new one is always greater than that of the version it replaces.
+// nanoseconds (8 bytes) and 8 random bytes. The version IDs of a key are in the order in which its versions were
+// committed, because a new one is always greater than that of the version it replaces.
 type VersionID [16]byte
 
 // NewVersionID returns a version ID whose time is not before now, and which is greater than after.

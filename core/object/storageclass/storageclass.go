@@ -1,5 +1,5 @@
-// Package storageclass has the storage classes of S3: their names, the numbers that records store, and the order in which
-// objects may move between them. It is pure.
+// Package storageclass has the storage classes of S3: their names, the numbers that records store, and the order in
+// which objects may move between them. It is pure.
 package storageclass
 
 import (

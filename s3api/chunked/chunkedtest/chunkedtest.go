@@ -1,5 +1,5 @@
-// Package chunkedtest encodes aws-chunked bodies like clients do, for tests of package chunked and of servers. It can also
-// generate invalid ones. It signs with core/sigv4 and is not meant for production.
+// Package chunkedtest encodes aws-chunked bodies like clients do, for tests of package chunked and of servers. It can
+// also generate invalid ones. It signs with core/sigv4 and is not meant for production.
 package chunkedtest
 
 import (
@@ -46,8 +46,9 @@ func (b Body) Encode() []byte {
 		fmt.Fprintf(&out, "%x", len(data))
 		if b.Signature != nil {
 			sum := sha256.Sum256(data)
-			prev = sign(b.Signature, "AWS4-HMAC-SHA256-PAYLOAD\n"+b.Signature.Timestamp+"\n"+b.Signature.Scope()+"\n"+prev+"\n"+
-				sigv4.EmptySHA256+"\n"+hex.EncodeToString(sum[:]))
+			prev = sign(b.Signature,
+				"AWS4-HMAC-SHA256-PAYLOAD\n"+b.Signature.Timestamp+"\n"+b.Signature.Scope()+"\n"+prev+"\n"+
+					sigv4.EmptySHA256+"\n"+hex.EncodeToString(sum[:]))
 			out.WriteString(";chunk-signature=" + prev)
 		}
 		out.WriteString("\r\n")
@@ -80,8 +81,9 @@ func (b Body) Encode() []byte {
 	}
 	if b.Signature != nil && (b.Trailing || len(b.Trailers) > 0) {
 		sum := sha256.Sum256([]byte(canonical))
-		out.WriteString("x-amz-trailer-signature:" + sign(b.Signature, "AWS4-HMAC-SHA256-TRAILER\n"+b.Signature.Timestamp+"\n"+
-			b.Signature.Scope()+"\n"+prev+"\n"+hex.EncodeToString(sum[:])) + "\r\n")
+		out.WriteString("x-amz-trailer-signature:" +
+			sign(b.Signature, "AWS4-HMAC-SHA256-TRAILER\n"+b.Signature.Timestamp+"\n"+
+				b.Signature.Scope()+"\n"+prev+"\n"+hex.EncodeToString(sum[:])) + "\r\n")
 	}
 	out.WriteString("\r\n")
 	return out.Bytes()

@@ -20,7 +20,9 @@ import (
 
 // Run runs all tests. connect returns the implementation under test for a new local device, which Run closes.
 func Run(t *testing.T, connect func(*testing.T, blobpool.Device) blobpool.Device) {
-	for name, test := range map[string]func(*fixture){"read": testRead, "write": testWrite, "list and delete": testList, "damage": testDamage} {
+	for name, test := range map[string]func(*fixture){
+		"read": testRead, "write": testWrite, "list and delete": testList, "damage": testDamage,
+	} {
 		t.Run(name, func(t *testing.T) {
 			f := &fixture{T: t, ctx: t.Context(), dir: t.TempDir()}
 			local, err := blobpool.OpenLocal(f.ctx, blob.Options{Dir: f.dir, Device: 7, Reserve: -1})
@@ -89,13 +91,15 @@ func (f *fixture) wantAbsent(ref blobref.Ref) {
 func testRead(f *fixture) {
 	for _, size := range []int64{0, 1, 64 << 10, 3<<20 + 1} {
 		ref, body := f.put(1, size)
-		if in, err := f.dev.Stat(f.ctx, ref); err != nil || in.Ref != ref || string(in.Owner) != "row" || in.Created.IsZero() {
+		if in, err := f.dev.Stat(f.ctx, ref); err != nil || in.Ref != ref || string(in.Owner) != "row" ||
+			in.Created.IsZero() {
 			f.Errorf("Stat = %+v, %v; want %v with its back reference and time", in, err, ref)
 		}
 		r := f.open(ref)
 		for _, off := range []int64{0, size / 3, size} {
 			var got bytes.Buffer
-			if n, err := r.WriteRange(f.ctx, &got, off, size-off); err != nil || n != size-off || !bytes.Equal(got.Bytes(), body[off:]) {
+			if n, err := r.WriteRange(f.ctx, &got, off, size-off); err != nil || n != size-off ||
+				!bytes.Equal(got.Bytes(), body[off:]) {
 				f.Errorf("WriteRange from %d of %d = %d, %v; want the rest of the body", off, size, n, err)
 			}
 			p := make([]byte, size+1)
@@ -138,7 +142,8 @@ func testList(f *fixture) {
 		}
 	}
 	list(1, 3, refs[1:3])
-	f.want("Each that is stopped", f.dev.Each(f.ctx, 0, 0, func(blob.Info) error { return io.ErrNoProgress }), io.ErrNoProgress)
+	f.want("Each that is stopped", f.dev.Each(f.ctx, 0, 0, func(blob.Info) error { return io.ErrNoProgress }),
+		io.ErrNoProgress)
 	for range 2 {
 		f.want("Delete", f.dev.Delete(f.ctx, refs[:2]...), nil)
 	}

@@ -235,8 +235,8 @@ func (r reader) ReadAt(p []byte, off int64) (int, error) {
 	return int(n), err
 }
 
-// Create implements blobpool.Device. It sends nothing, so that the pool reaches its devices in parallel. A small blob is
-// one call at Commit.
+// Create implements blobpool.Device. It sends nothing, so that the pool reaches its devices in parallel. A small blob
+// is one call at Commit.
 func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef) (blobpool.DeviceWriter, error) {
 	if !d.node.Up(d.nodeID) {
 		return nil, fmt.Errorf("%w: %s", peer.ErrUnreachable, d.nodeID)

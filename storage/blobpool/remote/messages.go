@@ -55,7 +55,9 @@ const (
 )
 
 func sentinels() []error {
-	return []error{blob.ErrNotFound, blob.ErrExists, blob.ErrBusy, blob.ErrNoSpace, blob.ErrTooLarge, blob.ErrSize, blob.ErrFailed}
+	return []error{
+		blob.ErrNotFound, blob.ErrExists, blob.ErrBusy, blob.ErrNoSpace, blob.ErrTooLarge, blob.ErrSize, blob.ErrFailed,
+	}
 }
 
 func status(err error) peer.Message {
@@ -63,7 +65,8 @@ func status(err error) peer.Message {
 		return peer.Message{statusOK}
 	}
 	if ce, ok := errors.AsType[*blob.CorruptError](err); ok {
-		return appendRef(peer.Message{statusCorrupt}.Bytes([]byte(ce.Reason)), ce.Ref).Uint(uint64(ce.Device), uint64(ce.Offset))
+		return appendRef(peer.Message{statusCorrupt}.Bytes([]byte(ce.Reason)), ce.Ref).Uint(uint64(ce.Device),
+			uint64(ce.Offset))
 	}
 	code := statusOther
 	if i := slices.IndexFunc(sentinels(), func(s error) bool { return errors.Is(err, s) }); i >= 0 {
@@ -79,7 +82,9 @@ func decodeStatus(d *peer.Decoder) error {
 	}
 	switch text := string(d.Bytes()); {
 	case code == statusCorrupt:
-		return &blob.CorruptError{Reason: text, Ref: decodeRef(d), Device: blobref.DeviceID(d.Uint()), Offset: int64(d.Uint())}
+		return &blob.CorruptError{
+			Reason: text, Ref: decodeRef(d), Device: blobref.DeviceID(d.Uint()), Offset: int64(d.Uint()),
+		}
 	case code >= statusSentinels && code-statusSentinels < uint64(len(sentinels())):
 		return sentinels()[code-statusSentinels]
 	default:
@@ -103,7 +108,9 @@ func appendInfo(m peer.Message, in blob.Info) peer.Message {
 }
 
 func decodeInfo(d *peer.Decoder) blob.Info {
-	return blob.Info{Ref: decodeRef(d), Owner: append([]byte(nil), d.Bytes()...), Created: time.Unix(0, int64(d.Uint()))}
+	return blob.Info{
+		Ref: decodeRef(d), Owner: append([]byte(nil), d.Bytes()...), Created: time.Unix(0, int64(d.Uint())),
+	}
 }
 
 func appendUsage(m peer.Message, u blob.Usage) peer.Message {
@@ -113,5 +120,7 @@ func appendUsage(m peer.Message, u blob.Usage) peer.Message {
 
 func decodeUsage(d *peer.Decoder) blob.Usage {
 	next := func() int64 { return int64(d.Uint()) }
-	return blob.Usage{Live: next(), Dead: next(), Disk: next(), Free: next(), Total: next(), Blobs: next(), Failed: decodeStatus(d)}
+	return blob.Usage{
+		Live: next(), Dead: next(), Disk: next(), Free: next(), Total: next(), Blobs: next(), Failed: decodeStatus(d),
+	}
 }

@@ -97,7 +97,9 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 }
 
 // write takes the body from the request or from further frames. An empty frame commits the blob.
-func (s *server) write(ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Ref, d *peer.Decoder) ([]byte, error) {
+func (s *server) write(
+	ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Ref, d *peer.Decoder,
+) ([]byte, error) {
 	back, more := d.Bytes(), d.Bool()
 	if d.Err != nil {
 		return nil, d.Err

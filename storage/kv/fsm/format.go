@@ -28,8 +28,8 @@ type Format struct {
 	Shards  int `json:"shards"`  // including the control shard; never changes
 }
 
-// Migration converts a store from one version of the format to the next. It may be interrupted by a crash and must then work
-// again from the beginning. The new version is recorded only after Run has returned and its changes are synced.
+// Migration converts a store from one version of the format to the next. It may be interrupted by a crash and must then
+// work again from the beginning. The new version is recorded only after Run has returned and its changes are synced.
 type Migration struct {
 	From int // converts to From+1
 	Run  func(*pebble.DB) error
@@ -59,9 +59,9 @@ func ReadFormat(r Reader) (Format, bool, error) {
 	return f, true, nil
 }
 
-// EnsureFormat makes sure that db has the format want.Version. It initializes a new store, runs the migrations for an older
-// one, and returns an error for a newer one. want.Shards is the number of shards for a new store. An existing one must have
-// the same number, unless want.Shards is 0. It returns the resulting format.
+// EnsureFormat makes sure that db has the format want.Version. It initializes a new store, runs the migrations for an
+// older one, and returns an error for a newer one. want.Shards is the number of shards for a new store. An existing one
+// must have the same number, unless want.Shards is 0. It returns the resulting format.
 func EnsureFormat(db *pebble.DB, want Format, migrations []Migration) (Format, error) {
 	have, exists, err := ReadFormat(db)
 	if err != nil {
@@ -104,8 +104,8 @@ func migrateOne(db *pebble.DB, f *Format, migrations []Migration) error {
 	return fmt.Errorf("fsm: no migration from format %d", f.Version)
 }
 
-// writeFormat writes the format with a sync. This also makes all earlier writes durable, because they come before it in the
-// log.
+// writeFormat writes the format with a sync. This also makes all earlier writes durable, because they come before it in
+// the log.
 func writeFormat(db *pebble.DB, f Format) error {
 	v, err := json.Marshal(f)
 	if err != nil {

@@ -85,8 +85,8 @@ func randomLog(rng *rand.Rand, n int) []entry {
 	return log
 }
 
-// apply applies log entries to Pebble in batches of the given size. first is the position of the first entry, counted from
-// 1.
+// apply applies log entries to Pebble in batches of the given size. first is the position of the first entry, counted
+// from 1.
 func apply(t *testing.T, db *pebble.DB, log []entry, first, size int) (results []string) {
 	t.Helper()
 	machines := map[kv.Shard]*fsm.Machine{}
@@ -112,8 +112,8 @@ func apply(t *testing.T, db *pebble.DB, log []entry, first, size int) (results [
 	return results
 }
 
-// TestReplicasAgree applies the same log to two stores with different batch sizes. One of them applies some entries twice.
-// Afterwards all bytes must be equal.
+// TestReplicasAgree applies the same log to two stores with different batch sizes. One of them applies some entries
+// twice. Afterwards all bytes must be equal.
 func TestReplicasAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	log := randomLog(rng, 2000)
@@ -141,8 +141,8 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestRefusedEntryIsNotAppliedLater checks that a refused entry only changes the position in the log. So it is not applied later, when
-// its conditions might hold.
+// TestRefusedEntryIsNotAppliedLater checks that a refused entry only changes the position in the log. So it is not
+// applied later, when its conditions might hold.
 func TestRefusedEntryIsNotAppliedLater(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	m, err := fsm.NewMachine(db, 5)
@@ -164,7 +164,8 @@ func TestRefusedEntryIsNotAppliedLater(t *testing.T) {
 	}
 	needsB := func(b *kv.Batch) { b.IfExists([]byte("b")); b.Delete([]byte("a")) }
 	var refusal *fsm.Refusal
-	if _, err := step(4, needsB); !errors.As(err, &refusal) || !errors.Is(err, kv.ErrConditionFailed) || refusal.Cond != 0 {
+	if _, err := step(4, needsB); !errors.As(err, &refusal) || !errors.Is(err, kv.ErrConditionFailed) ||
+		refusal.Cond != 0 {
 		t.Fatalf("applying entry 4 returned %v, want a Refusal of condition 0", err)
 	}
 	if i, err := step(9, func(b *kv.Batch) { b.Put([]byte("b"), nil) }); i != 2 || err != nil {
@@ -320,13 +321,15 @@ func TestEnsureFormat(t *testing.T) {
 		}
 	}
 	broken := errors.New("broken")
-	if _, err := ensure(3, 5, fsm.Migration{From: 1, Run: step("1", nil)}, fsm.Migration{From: 2, Run: step("2", broken)}); !errors.Is(err, broken) {
+	if _, err := ensure(3, 5, fsm.Migration{From: 1, Run: step("1", nil)},
+		fsm.Migration{From: 2, Run: step("2", broken)}); !errors.Is(err, broken) {
 		t.Errorf("failing migration: %v", err)
 	}
 	if f, _, err := fsm.ReadFormat(db); err != nil || f.Version != 2 {
 		t.Errorf("after a failure in the second step the version is %d, %v", f.Version, err)
 	}
-	if f, err := ensure(3, 5, fsm.Migration{From: 1, Run: step("1", nil)}, fsm.Migration{From: 2, Run: step("2", nil)}); err != nil || f.Version != 3 {
+	if f, err := ensure(3, 5, fsm.Migration{From: 1, Run: step("1", nil)},
+		fsm.Migration{From: 2, Run: step("2", nil)}); err != nil || f.Version != 3 {
 		t.Errorf("resumed migration: %+v, %v", f, err)
 	}
 	if got := fmt.Sprint(ran); got != "[1 2 2]" {

@@ -3,10 +3,10 @@
 //
 // # Guarantees
 //
-//   - The same batches in the same order result in the same bytes. Apply depends on neither time, chance, nor the order of
-//     maps.
-//   - The record of a shard (its index and log position) is written in the same Pebble batch as the changes of a commit, so
-//     a crash cannot separate them.
+//   - The same batches in the same order result in the same bytes. Apply depends on neither time, chance, nor the order
+//     of maps.
+//   - The record of a shard (its index and log position) is written in the same Pebble batch as the changes of a
+//     commit, so a crash cannot separate them.
 //   - Log entries that were already applied are skipped, so a log can be replayed safely.
 //   - All data of a shard is in one range of keys ([Span]), which can be scanned, copied and removed separately.
 //
@@ -14,15 +14,15 @@
 //
 //	shard (2 bytes, big endian) | class (1 byte) | key
 //
-// Class 0 is for records of the shard itself, class 1 for the keys of users. The shard number 0xFFFF is for data about the
-// whole store: its [Format]. A value in Pebble is
+// Class 0 is for records of the shard itself, class 1 for the keys of users. The shard number 0xFFFF is for data about
+// the whole store: its [Format]. A value in Pebble is
 //
 //	revision (8 bytes, big endian) | data
 //
 // # Dependencies
 //
-// The package does not handle durability, locks, logs or elections: the engine decides when a Pebble batch is written and
-// synced. Apply must not be called concurrently for one shard. Different shards are independent.
+// The package does not handle durability, locks, logs or elections: the engine decides when a Pebble batch is written
+// and synced. Apply must not be called concurrently for one shard. Different shards are independent.
 package fsm
 
 import (
@@ -66,8 +66,8 @@ func AppendKey(dst []byte, s kv.Shard, key []byte) []byte {
 	return keys.AppendBytesFixed(dst, key)
 }
 
-// UserBounds returns the Pebble keys that are the bounds of the user's keys in [lower, upper). A nil bound is the beginning
-// or the end of the shard.
+// UserBounds returns the Pebble keys that are the bounds of the user's keys in [lower, upper). A nil bound is the
+// beginning or the end of the shard.
 func UserBounds(s kv.Shard, lower, upper []byte) (lo, hi []byte) {
 	lo = AppendKey(nil, s, lower)
 	if upper == nil {
@@ -133,7 +133,8 @@ func SplitKey(physical []byte) (s kv.Shard, key []byte, ok bool) {
 	return kv.Shard(binary.BigEndian.Uint16(physical)), physical[PrefixLen:], true
 }
 
-// RaiseIndex makes sure that the next commit of a shard gets an index above least. It is for a shard whose record was lost.
+// RaiseIndex makes sure that the next commit of a shard gets an index above least. It is for a shard whose record was
+// lost.
 func RaiseIndex(db *pebble.DB, s kv.Shard, least kv.Index) error {
 	rec, err := ReadRecord(db, s)
 	if err != nil || rec.Index >= least {

@@ -16,8 +16,8 @@ import (
 // ErrSkipped means that a log entry was already applied. Nothing was changed.
 var ErrSkipped = errors.New("fsm: entry already applied")
 
-// Refusal says why a batch was not applied. The engine must not return this error before the data that the decision depends
-// on is durable; see Seen.
+// Refusal says why a batch was not applied. The engine must not return this error before the data that the decision
+// depends on is durable; see Seen.
 type Refusal struct {
 	kv.ConditionError
 	// Seen is the highest revision of the keys in the conditions up to the failed one. Keys that do not exist have no
@@ -49,8 +49,8 @@ func NewMachine(r Reader, s kv.Shard) (*Machine, error) {
 // Record returns the record of the shard after the last call of Apply.
 func (m *Machine) Record() Record { return m.rec }
 
-// Counters returns the new values of the counters after a successful Apply, in the order of the additions. They are valid
-// until the next call.
+// Counters returns the new values of the counters after a successful Apply, in the order of the additions. They are
+// valid until the next call.
 func (m *Machine) Counters() []int64 { return m.adds }
 
 // Check checks the conditions of b. For the first one that does not hold it returns a *Refusal.
@@ -123,14 +123,14 @@ func add(a, b int64) (int64, bool) {
 	return a + b, true
 }
 
-// Apply checks the conditions of b against r. If all hold, it writes the operations and the new record of the shard to w,
-// and returns the index of the commit. b must be valid ([kv.Batch.Validate]). w must not have changes of the shard that r
-// does not include.
+// Apply checks the conditions of b against r. If all hold, it writes the operations and the new record of the shard to
+// w, and returns the index of the commit. b must be valid ([kv.Batch.Validate]). w must not have changes of the shard
+// that r does not include.
 //
-// position is the position of b in the engine's log. It must be greater than 0 and increase with every entry. For an entry
-// that was already applied, the error is ErrSkipped. An engine without a log passes 0. If b is refused (a *Refusal, or an
-// error that is kv.ErrInvalid), w has no changes of it, but if there is a position, w has the record with it, because the
-// entry is done. After any other error the caller must discard w and create a new machine.
+// position is the position of b in the engine's log. It must be greater than 0 and increase with every entry. For an
+// entry that was already applied, the error is ErrSkipped. An engine without a log passes 0. If b is refused (a
+// *Refusal, or an error that is kv.ErrInvalid), w has no changes of it, but if there is a position, w has the record
+// with it, because the entry is done. After any other error the caller must discard w and create a new machine.
 func (m *Machine) Apply(w *pebble.Batch, r Reader, b *kv.Batch, position uint64) (kv.Index, error) {
 	if position != 0 && position <= m.rec.Position {
 		return 0, ErrSkipped
@@ -158,7 +158,8 @@ func (m *Machine) Apply(w *pebble.Batch, r Reader, b *kv.Batch, position uint64)
 	return next.Index, nil
 }
 
-// Skip writes the record for a log entry that changes no key. For an entry that was already applied, the error is ErrSkipped.
+// Skip writes the record for a log entry that changes no key. For an entry that was already applied, the error is
+// ErrSkipped.
 func (m *Machine) Skip(w *pebble.Batch, position uint64) error {
 	if position <= m.rec.Position {
 		return ErrSkipped
@@ -171,8 +172,8 @@ func refused(err error) bool {
 	return errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrInvalid)
 }
 
-// prepare makes all checks that can refuse b: it checks the conditions and computes the new values of counters. Nothing is
-// written before that.
+// prepare makes all checks that can refuse b: it checks the conditions and computes the new values of counters. Nothing
+// is written before that.
 func (m *Machine) prepare(r Reader, b *kv.Batch) error {
 	if err := m.Check(r, b); err != nil {
 		return err

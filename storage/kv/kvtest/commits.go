@@ -38,9 +38,17 @@ func testConditions(t *testing.T, f *fixture) {
 		{"at most, over", func(b *kv.Batch) { b.IfCounterAtMost(counter, 9) }, false},
 		{"at most of absent", func(b *kv.Batch) { b.IfCounterAtMost(gone, 0) }, true},
 		{"at most below zero of absent", func(b *kv.Batch) { b.IfCounterAtMost(gone, -1) }, false},
-		{"at most with own add", func(b *kv.Batch) { b.IfCounterAtMost(gone, 5); b.Add(gone, 5); b.Delete([]byte("x")) }, true},
+		{"at most with own add", func(b *kv.Batch) {
+			b.IfCounterAtMost(gone, 5)
+			b.Add(gone, 5)
+			b.Delete([]byte("x"))
+		}, true},
 		{"at most over by own add", func(b *kv.Batch) { b.IfCounterAtMost(counter, 12); b.Add(counter, 3) }, false},
-		{"all hold", func(b *kv.Batch) { b.IfExists(there); b.IfAbsent([]byte("none")); b.IfRevision(counter, count) }, true},
+		{"all hold", func(b *kv.Batch) {
+			b.IfExists(there)
+			b.IfAbsent([]byte("none"))
+			b.IfRevision(counter, count)
+		}, true},
 		{"last fails", func(b *kv.Batch) { b.IfExists(there); b.IfExists(counter); b.IfAbsent(there) }, false},
 	} {
 		// Every case deletes what it has added, so that the state stays the same.

@@ -115,8 +115,8 @@ func testOneWinner(t *testing.T, f *fixture) {
 	}
 }
 
-// testAdds adds to a counter with a limit concurrently. Every successful addition must count, and the limit must hold at all
-// times.
+// testAdds adds to a counter with a limit concurrently. Every successful addition must count, and the limit must hold
+// at all times.
 func testAdds(t *testing.T, f *fixture) {
 	const clients, each, limit = 8, 30, 100
 	var added atomic.Int64

@@ -21,8 +21,8 @@ const (
 	crashKeys    = 4 // keys that each commit of a writer writes together
 )
 
-// witness is what the clients of a writer know: the number of its last commit that must survive a crash. Odd commits write
-// their number to the keys, and even ones delete the keys.
+// witness is what the clients of a writer know: the number of its last commit that must survive a crash. Odd commits
+// write their number to the keys, and even ones delete the keys.
 type witness struct {
 	tried atomic.Uint64 // last commit that was begun
 	known atomic.Uint64 // last commit that has returned or was seen by a reader
@@ -57,11 +57,12 @@ func crashShard(writer int) kv.Shard { return kv.Shard(writer % 2) }
 
 func crashKey(writer, k int) []byte { return key("w", writer, "/", k) }
 
-// RunCrash simulates power failures while writers and readers are running. Then it opens what the device could have: none,
-// some or all of the data that was not synced. It checks that
+// RunCrash simulates power failures while writers and readers are running. Then it opens what the device could have:
+// none, some or all of the data that was not synced. It checks that
 //
 //   - every successful commit exists, and no commit exists in part;
-//   - nothing is lost that a reader has seen, by Get, by a missing key, by a view, by a failed condition or by a watcher;
+//   - nothing is lost that a reader has seen, by Get, by a missing key, by a view, by a failed condition or by a
+//     watcher;
 //   - counters are between the successful and the attempted additions;
 //   - indexes have no gaps.
 //
@@ -275,8 +276,8 @@ func (r *crashRun) read(rng *rand.Rand) {
 	}
 }
 
-// saw records what a writer's key reveals: the number of the commit if the key exists. If it does not, the last commit was
-// an even one, which is not before the one that was known.
+// saw records what a writer's key reveals: the number of the commit if the key exists. If it does not, the last commit
+// was an even one, which is not before the one that was known.
 func (r *crashRun) saw(w int, before uint64, v kv.Value, err error) {
 	switch {
 	case err == nil:

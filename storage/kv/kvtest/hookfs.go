@@ -19,8 +19,8 @@ const (
 	fsClose             // close a file
 )
 
-// hookFS calls before in front of every operation that changes something. If it returns an error, the operation fails with
-// it. Unlike Pebble's errorfs, it also does this for files from ReuseForWrite, which are recycled logs.
+// hookFS calls before in front of every operation that changes something. If it returns an error, the operation fails
+// with it. Unlike Pebble's errorfs, it also does this for files from ReuseForWrite, which are recycled logs.
 type hookFS struct {
 	vfs.FS
 	before func(op fsOp, path string) error
@@ -109,8 +109,8 @@ func isDir(path string) bool {
 }
 func isAny(string) bool { return true }
 
-// slowSyncs delays the syncs of logs. So there is enough time in which commits are already in the engine, but not durable
-// yet. Otherwise a test would hardly notice an engine that returns them too early.
+// slowSyncs delays the syncs of logs. So there is enough time in which commits are already in the engine, but not
+// durable yet. Otherwise a test would hardly notice an engine that returns them too early.
 func slowSyncs(inner vfs.FS, seed uint64, longest time.Duration) vfs.FS {
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(seed, 77))

@@ -1,15 +1,16 @@
 // Package kvtest has the tests that every engine of the store must pass. They check the guarantees of package kv.
 //
-//   - [Run]: conditions, atomicity, revisions, scans, counters, ranges, views, watches, limits, cancellation and closing.
-//   - [RunModel]: random programs, compared with a simple model in memory, with the store being closed and opened again in
-//     between.
+//   - [Run]: conditions, atomicity, revisions, scans, counters, ranges, views, watches, limits, cancellation and
+//     closing.
+//   - [RunModel]: random programs, compared with a simple model in memory, with the store being closed and opened again
+//     in between.
 //   - [RunLinear]: concurrent histories that must be linearizable.
 //   - [RunCrash]: power failures under load. Nothing may be lost that was committed successfully or seen by a reader.
-//   - [RunFaults]: errors of the device and full devices. They must not cause a panic, an exit, or a commit that succeeds
-//     without being durable.
+//   - [RunFaults]: errors of the device and full devices. They must not cause a panic, an exit, or a commit that
+//     succeeds without being durable.
 //
-// The tests of an engine pass a function that opens it on a given file system. The tests use file systems in memory. If a
-// random test fails, it prints the seed with which it can be repeated.
+// The tests of an engine pass a function that opens it on a given file system. The tests use file systems in memory. If
+// a random test fails, it prints the seed with which it can be repeated.
 package kvtest
 
 import (

@@ -15,7 +15,8 @@ func testCancelled(t *testing.T, f *fixture) {
 	f.put(1, "a", "1")
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := f.st.Commit(ctx, 1, batch(func(b *kv.Batch) { b.Put([]byte("a"), []byte("2")) })); !errors.Is(err, context.Canceled) {
+	if _, err := f.st.Commit(ctx, 1, batch(func(b *kv.Batch) { b.Put([]byte("a"), []byte("2")) })); !errors.Is(err,
+		context.Canceled) {
 		t.Errorf("commit: %v, want context.Canceled", err)
 	}
 	if _, err := f.st.Get(ctx, 1, []byte("a")); !errors.Is(err, context.Canceled) {
@@ -69,7 +70,8 @@ func testClosed(t *testing.T, f *fixture) {
 	if err := f.st.Close(); err != nil {
 		t.Errorf("second close: %v", err)
 	}
-	if _, err := f.st.Commit(f.ctx(), 1, batch(func(b *kv.Batch) { b.Put([]byte("a"), nil) })); !errors.Is(err, kv.ErrClosed) {
+	if _, err := f.st.Commit(f.ctx(), 1, batch(func(b *kv.Batch) { b.Put([]byte("a"), nil) })); !errors.Is(err,
+		kv.ErrClosed) {
 		t.Errorf("commit: %v, want ErrClosed", err)
 	}
 	if _, err := f.st.Get(f.ctx(), 1, []byte("a")); !errors.Is(err, kv.ErrClosed) {
@@ -86,8 +88,8 @@ func testClosed(t *testing.T, f *fixture) {
 	}
 }
 
-// testCloseUnderLoad closes a store while commits are running. Every commit must return, and the successful ones must be
-// durable.
+// testCloseUnderLoad closes a store while commits are running. Every commit must return, and the successful ones must
+// be durable.
 func testCloseUnderLoad(t *testing.T, f *fixture) {
 	const clients = 8
 	var acked [clients]int
@@ -95,7 +97,8 @@ func testCloseUnderLoad(t *testing.T, f *fixture) {
 	for c := range clients {
 		wg.Go(func() {
 			for n := 1; ; n++ {
-				_, err := f.st.Commit(context.Background(), kv.Shard(c%Shards), batch(func(b *kv.Batch) { b.Put(key("k", c), key(n)) }))
+				_, err := f.st.Commit(context.Background(), kv.Shard(c%Shards),
+					batch(func(b *kv.Batch) { b.Put(key("k", c), key(n)) }))
 				if errors.Is(err, kv.ErrClosed) || errors.Is(err, kv.ErrUnknownOutcome) {
 					return
 				}
@@ -171,7 +174,8 @@ func testUsage(t *testing.T, f *fixture) {
 
 func testDryRun(t *testing.T, f *fixture) {
 	f.put(1, "a", "1")
-	if _, err := f.st.Commit(kv.WithDryRun(t.Context()), 1, batch(func(b *kv.Batch) { b.Delete([]byte("a")) })); !errors.Is(err, kv.ErrDryRun) {
+	if _, err := f.st.Commit(kv.WithDryRun(t.Context()), 1,
+		batch(func(b *kv.Batch) { b.Delete([]byte("a")) })); !errors.Is(err, kv.ErrDryRun) {
 		t.Errorf("commit of a dry run: %v, want ErrDryRun", err)
 	}
 	f.want(1, "a", "1", 1)

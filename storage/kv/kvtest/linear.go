@@ -140,7 +140,9 @@ func record(t *testing.T, st kv.Store, seed uint64) []porcupine.Operation {
 					seen[in.key] = out.value
 				}
 				mu.Lock()
-				history = append(history, porcupine.Operation{ClientId: c, Input: in, Call: call, Output: out, Return: ret})
+				history = append(history, porcupine.Operation{
+					ClientId: c, Input: in, Call: call, Output: out, Return: ret,
+				})
 				mu.Unlock()
 			}
 		})

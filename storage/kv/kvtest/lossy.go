@@ -14,7 +14,8 @@ type Lossy struct {
 	left atomic.Int64 // reads up to and including the one that fails
 }
 
-// LoseAfter lets some reads of views succeed. The next one fails with kv.ErrUnavailable, and so do all later ones of its view.
+// LoseAfter lets some reads of views succeed. The next one fails with kv.ErrUnavailable, and so do all later ones of
+// its view.
 func (l *Lossy) LoseAfter(reads int) { l.left.Store(int64(reads) + 1) }
 
 // Lost reports whether a read has failed as LoseAfter arranged. If none has, the failure is canceled.

@@ -220,7 +220,9 @@ func (ms *modelShard) apply(b *kv.Batch) (modelShard, error) {
 		case kv.OpDelete:
 			delete(after.rows, string(o.Key))
 		case kv.OpAdd:
-			after.rows[string(o.Key)] = kv.Value{Data: kv.EncodeCounter(counter(o.Key) + o.Delta), Revision: after.index}
+			after.rows[string(o.Key)] = kv.Value{
+				Data: kv.EncodeCounter(counter(o.Key) + o.Delta), Revision: after.index,
+			}
 		case kv.OpDeleteRange:
 			maps.DeleteFunc(after.rows, func(k string, _ kv.Value) bool {
 				return k >= string(o.Key) && k < string(o.Value)

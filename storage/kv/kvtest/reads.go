@@ -213,8 +213,8 @@ func testViewIsSnapshot(t *testing.T, f *fixture) {
 	}
 }
 
-// testViewConcurrentReads reads a view from many goroutines while writers are running. Every commit keeps the sum of two
-// keys, so it must be the same in all reads.
+// testViewConcurrentReads reads a view from many goroutines while writers are running. Every commit keeps the sum of
+// two keys, so it must be the same in all reads.
 func testViewConcurrentReads(t *testing.T, f *fixture) {
 	pair := func(n int) func(b *kv.Batch) {
 		return func(b *kv.Batch) {

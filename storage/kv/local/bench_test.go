@@ -63,39 +63,40 @@ func BenchmarkCommit(b *testing.B) {
 	for _, clients := range []int{1, 32} {
 		for _, cancellable := range []bool{false, true} {
 			for _, shards := range []int{1, 15} {
-				b.Run(fmt.Sprintf("clients=%d/cancellable=%v/shards=%d", clients, cancellable, shards), func(b *testing.B) {
-					st := openDisk(b, nil)
-					ctx := context.Background()
-					if cancellable {
-						c, cancel := context.WithCancel(ctx)
-						defer cancel()
-						ctx = c
-					}
-					value := random(4 << 10)
-					var next, failed atomic.Uint64
-					b.SetParallelism(clients) // multiplied by GOMAXPROCS, so it is limited below
-					b.ReportAllocs()
-					sem := make(chan struct{}, clients)
-					b.ResetTimer()
-					start := time.Now()
-					b.RunParallel(func(pb *testing.PB) {
-						for pb.Next() {
-							sem <- struct{}{}
-							n := next.Add(1)
-							var batch kv.Batch
-							batch.IfAbsent(benchKey(n))
-							batch.Put(benchKey(n), value)
-							if _, err := st.Commit(ctx, kv.Shard(1+n%uint64(shards)), &batch); err != nil {
-								failed.Add(1)
+				b.Run(fmt.Sprintf("clients=%d/cancellable=%v/shards=%d", clients, cancellable, shards),
+					func(b *testing.B) {
+						st := openDisk(b, nil)
+						ctx := context.Background()
+						if cancellable {
+							c, cancel := context.WithCancel(ctx)
+							defer cancel()
+							ctx = c
+						}
+						value := random(4 << 10)
+						var next, failed atomic.Uint64
+						b.SetParallelism(clients) // multiplied by GOMAXPROCS, so it is limited below
+						b.ReportAllocs()
+						sem := make(chan struct{}, clients)
+						b.ResetTimer()
+						start := time.Now()
+						b.RunParallel(func(pb *testing.PB) {
+							for pb.Next() {
+								sem <- struct{}{}
+								n := next.Add(1)
+								var batch kv.Batch
+								batch.IfAbsent(benchKey(n))
+								batch.Put(benchKey(n), value)
+								if _, err := st.Commit(ctx, kv.Shard(1+n%uint64(shards)), &batch); err != nil {
+									failed.Add(1)
+								}
+								<-sem
 							}
-							<-sem
+						})
+						b.ReportMetric(float64(b.N)/time.Since(start).Seconds(), "commits/s")
+						if failed.Load() > 0 {
+							b.Fatalf("%d commits failed", failed.Load())
 						}
 					})
-					b.ReportMetric(float64(b.N)/time.Since(start).Seconds(), "commits/s")
-					if failed.Load() > 0 {
-						b.Fatalf("%d commits failed", failed.Load())
-					}
-				})
 			}
 		}
 	}

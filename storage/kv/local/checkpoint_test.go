@@ -32,8 +32,8 @@ func (f hookedLog) Read(p []byte) (int, error) {
 	return f.File.Read(p)
 }
 
-// Pebble v2.1.7 copies the whole file of a log while it is written. If the file is reused and commits overtake the copy,
-// that has old bytes between new records, and Pebble refuses to open it.
+// Pebble v2.1.7 copies the whole file of a log while it is written. If the file is reused and commits overtake the
+// copy, that has old bytes between new records, and Pebble refuses to open it.
 func TestCommitsOvertakeCheckpoint(t *testing.T) {
 	overtake, value := func() {}, strings.Repeat("x", 10<<10)
 	cfg := testConfig(logReadHook{vfs.Default, func() { overtake() }})

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 )
 
-// batchOverhead is the maximum number of bytes that Pebble's encoding adds per operation: the kind, two lengths, the key's
-// prefix and the revision.
+// batchOverhead is the maximum number of bytes that Pebble's encoding adds per operation: the kind, two lengths, the
+// key's prefix and the revision.
 const batchOverhead = 1 + 5 + 5 + fsm.PrefixLen + fsm.RevisionLen
 
 // Commit applies b to a shard and returns when the changes are durable.
@@ -98,7 +98,8 @@ func (sh *shard) waitSynced(pb *pebble.Batch, index kv.Index) (kv.Result, error)
 	return kv.Result{Index: index}, nil
 }
 
-// waitSyncedContext is like waitSynced, but returns ErrUnknownOutcome when ctx is done. A goroutine then continues to wait for the sync.
+// waitSyncedContext is like waitSynced, but returns ErrUnknownOutcome when ctx is done. A goroutine then continues to
+// wait for the sync.
 func (sh *shard) waitSyncedContext(ctx context.Context, pb *pebble.Batch, index kv.Index) (kv.Result, error) {
 	if !sh.st.gate.enter() { // the store is closing, and Close waits for the caller
 		return sh.waitSynced(pb, index)
@@ -121,8 +122,9 @@ func (sh *shard) waitSyncedContext(ctx context.Context, pb *pebble.Batch, index 
 	}
 }
 
-// refuse returns the error for a batch that was refused. Before that, it waits until the data that was compared with the
-// conditions is durable. This includes the conditions before the failed one, because the error implies that they held.
+// refuse returns the error for a batch that was refused. Before that, it waits until the data that was compared with
+// the conditions is durable. This includes the conditions before the failed one, because the error implies that they
+// held.
 func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 	var refusal *fsm.Refusal
 	if !errors.As(err, &refusal) {

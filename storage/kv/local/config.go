@@ -27,8 +27,8 @@ type Config struct {
 	CacheBytes    int64
 	MemTableBytes uint64 // size of a memtable; commits wait if four are full and not flushed yet
 
-	// ReserveBytes is the free space on the device to keep for flushes, compactions and deletes. If less is free, batches
-	// that only put are refused. 0 disables the check.
+	// ReserveBytes is the free space on the device to keep for flushes, compactions and deletes. If less is free,
+	// batches that only put are refused. 0 disables the check.
 	ReserveBytes  uint64
 	SpaceInterval time.Duration // interval at which the free space is checked
 

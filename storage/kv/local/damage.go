@@ -30,12 +30,14 @@ func (l *damageLog) add(e *pebbledb.DamageError) (first bool) {
 	return !known
 }
 
-// Damaged returns the files that were found damaged since the store was opened. Their undamaged parts can still be read;
-// reads of other parts return an error. Compactions do not use these files.
+// Damaged returns the files that were found damaged since the store was opened. Their undamaged parts can still be
+// read; reads of other parts return an error. Compactions do not use these files.
 func (st *Store) Damaged() []*pebbledb.DamageError {
 	st.damage.mu.Lock()
 	defer st.damage.mu.Unlock()
-	return slices.SortedFunc(maps.Values(st.damage.files), func(a, b *pebbledb.DamageError) int { return cmp.Compare(a.Path, b.Path) })
+	return slices.SortedFunc(maps.Values(st.damage.files), func(a, b *pebbledb.DamageError) int {
+		return cmp.Compare(a.Path, b.Path)
+	})
 }
 
 // tableDamage returns the damage that Pebble reports in err; nil if err is another error.

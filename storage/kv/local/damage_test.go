@@ -26,7 +26,8 @@ const damageDir = "data/kv"
 
 var damagePlaces = flag.Int("damage.places", 3, "places at which each file is damaged in each way")
 
-// damagedStore creates a store with a log and with tables on several levels. It returns the files that remain after a kill.
+// damagedStore creates a store with a log and with tables on several levels. It returns the files that remain after a
+// kill.
 func damagedStore(t *testing.T, closed bool) (disk *vfs.MemFS, rows map[string]string) {
 	t.Helper()
 	disk = vfs.NewCrashableMem()
@@ -75,8 +76,8 @@ var damages = map[string]func(p []byte, at int) []byte{
 	"zeros": func(p []byte, at int) []byte { clear(p[at:min(at+600, len(p))]); return p },
 }
 
-// TestDamageNeverLosesRowsSilently damages each file of a store at many positions. The store must return all acknowledged rows or an error, but
-// never fewer rows. If it does not open, the files must be unchanged.
+// TestDamageNeverLosesRowsSilently damages each file of a store at many positions. The store must return all
+// acknowledged rows or an error, but never fewer rows. If it does not open, the files must be unchanged.
 func TestDamageNeverLosesRowsSilently(t *testing.T) {
 	for _, closed := range []bool{true, false} {
 		disk, rows := damagedStore(t, closed)

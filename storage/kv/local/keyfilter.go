@@ -49,12 +49,13 @@ func (f *keyFilter) lacks(key []byte) bool {
 	return word.Load()&bits != bits
 }
 
-// renewFilter begins to make a filter if there is a need for one, or if the last one is full of keys that may be deleted by now. The
-// caller must hold the shard's lock.
+// renewFilter begins to make a filter if there is a need for one, or if the last one is full of keys that may be
+// deleted by now. The caller must hold the shard's lock.
 func (sh *shard) renewFilter() {
 	r := &sh.rows
 	old := r.filter.Load()
-	if sh.id != kv.Control || old != nil && (!old.ready.Load() || old.keys.Load() < filterKeys) || r.absent.Load() < filterAfter || !sh.st.gate.enter() {
+	if sh.id != kv.Control || old != nil && (!old.ready.Load() || old.keys.Load() < filterKeys) ||
+		r.absent.Load() < filterAfter || !sh.st.gate.enter() {
 		return
 	}
 	f := &keyFilter{seed: maphash.MakeSeed(), words: make([]atomic.Uint64, filterWords)}
@@ -65,7 +66,8 @@ func (sh *shard) renewFilter() {
 	}()
 }
 
-// addKeys adds the keys that exist, and reports whether it has added all. It gives up on a shard that would fill the filter.
+// addKeys adds the keys that exist, and reports whether it has added all. It gives up on a shard that would fill the
+// filter.
 func (sh *shard) addKeys(f *keyFilter) bool {
 	lower, upper := fsm.UserBounds(sh.id, nil, nil)
 	it, err := sh.st.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})

@@ -184,7 +184,9 @@ func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 	ctx := context.Background()
 	put(t, st, "a", "1")
 	space(7 << 20)
-	testutil.Eventually(t, "puts are refused", func() bool { return errors.Is(tryPut(ctx, st, "b", "1"), kv.ErrNoSpace) })
+	testutil.Eventually(t, "puts are refused", func() bool {
+		return errors.Is(tryPut(ctx, st, "b", "1"), kv.ErrNoSpace)
+	})
 	want(t, st, "a", "1")
 	commit := func(build func(*kv.Batch)) error {
 		var b kv.Batch
@@ -192,13 +194,22 @@ func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 		_, err := st.Commit(ctx, 0, &b)
 		return err
 	}
-	if err := commit(func(b *kv.Batch) { b.Delete([]byte("a")); b.Put([]byte("gc/a"), []byte("collect")) }); err != nil {
+	if err := commit(func(b *kv.Batch) {
+		b.Delete([]byte("a"))
+		b.Put([]byte("gc/a"), []byte("collect"))
+	}); err != nil {
 		t.Errorf("a delete with a small put: %v", err)
 	}
-	if err := commit(func(b *kv.Batch) { b.DeleteRange([]byte("x"), []byte("y")); b.Add([]byte("n"), -1) }); err != nil {
+	if err := commit(func(b *kv.Batch) {
+		b.DeleteRange([]byte("x"), []byte("y"))
+		b.Add([]byte("n"), -1)
+	}); err != nil {
 		t.Errorf("a range delete: %v", err)
 	}
-	if err := commit(func(b *kv.Batch) { b.Delete([]byte("a")); b.Put([]byte("big"), make([]byte, 1<<20)) }); !errors.Is(err, kv.ErrNoSpace) {
+	if err := commit(func(b *kv.Batch) {
+		b.Delete([]byte("a"))
+		b.Put([]byte("big"), make([]byte, 1<<20))
+	}); !errors.Is(err, kv.ErrNoSpace) {
 		t.Errorf("a delete with a large put: %v", err)
 	}
 	if u := st.Usage(); u.Refused == 0 || u.FreeBytes != 7<<20 {
@@ -238,8 +249,8 @@ func TestCheckpoint(t *testing.T) {
 	}
 }
 
-// TestCheckpointOfDamagedStore damages files while the store is open. Only a copy can notice this. Rows that a damaged log
-// has lost are still in memory. For a damaged manifest, the error contains its name.
+// TestCheckpointOfDamagedStore damages files while the store is open. Only a copy can notice this. Rows that a damaged
+// log has lost are still in memory. For a damaged manifest, the error contains its name.
 func TestCheckpointOfDamagedStore(t *testing.T) {
 	fsys := vfs.NewMem()
 	cfg := testConfig(fsys)
@@ -295,8 +306,8 @@ func (s *stubborn) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error
 	return s.FS.Create(name, c)
 }
 
-// TestCommitsWaitWhileFlushesFail checks commits while flushes fail. They must wait without filling the memory, stop when their context is
-// done, and continue after flushes succeed again. Close must not block.
+// TestCommitsWaitWhileFlushesFail checks commits while flushes fail. They must wait without filling the memory, stop
+// when their context is done, and continue after flushes succeed again. Close must not block.
 func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 	fsys := &stubborn{FS: vfs.NewMem()}
 	cfg := testConfig(fsys)
@@ -372,8 +383,8 @@ func TestCloseKeepsTheFilesOfAnOpenView(t *testing.T) {
 	want(t, open(t, cfg), "a", "1")
 }
 
-// unsyncedCopy copies a store as a killed process leaves it. All files exist, but the data of logs and manifests was not
-// synced.
+// unsyncedCopy copies a store as a killed process leaves it. All files exist, but the data of logs and manifests was
+// not synced.
 func unsyncedCopy(t *testing.T, from vfs.FS, dir string) *vfs.MemFS {
 	t.Helper()
 	to := vfs.NewCrashableMem()
@@ -428,8 +439,8 @@ func unsyncedCopy(t *testing.T, from vfs.FS, dir string) *vfs.MemFS {
 	}
 }
 
-// TestOpenMakesReplayedRowsDurable kills a process, reads rows from its log with a new one, and then cuts the power. The rows that were read
-// must still exist.
+// TestOpenMakesReplayedRowsDurable kills a process, reads rows from its log with a new one, and then cuts the power.
+// The rows that were read must still exist.
 func TestOpenMakesReplayedRowsDurable(t *testing.T) {
 	first := vfs.NewMem()
 	st := open(t, testConfig(first))

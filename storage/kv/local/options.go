@@ -12,10 +12,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// pebbleOptions returns the options for Pebble. They are for small rows next to inline bodies of some KiB, few CPU cores and
-// little memory. The caller must call Unref of the cache after it has opened the store. DESIGN.md, section 1, has
-// measurements.
-func pebbleOptions(cfg *Config, g *pebbledb.Guard, changed func(), damage *damageLog) (*pebble.Options, interface{ Unref() }) {
+// pebbleOptions returns the options for Pebble. They are for small rows next to inline bodies of some KiB, few CPU
+// cores and little memory. The caller must call Unref of the cache after it has opened the store. DESIGN.md, section 1,
+// has measurements.
+func pebbleOptions(
+	cfg *Config, g *pebbledb.Guard, changed func(), damage *damageLog,
+) (*pebble.Options, interface{ Unref() }) {
 	cache := pebble.NewCache(cfg.CacheBytes)
 	o := &pebble.Options{
 		Cache:              cache,
@@ -36,7 +38,8 @@ func pebbleOptions(cfg *Config, g *pebbledb.Guard, changed func(), damage *damag
 		// compacted.
 		CompactionConcurrencyRange: func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)/2) },
 	}
-	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // pebbledb knows only the tables of the manifest
+	// pebbledb knows only the tables of the manifest
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.Experimental.L0CompactionConcurrency = 4
 	o.Experimental.CompactionDebtConcurrency = 256 << 20
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
@@ -50,8 +53,8 @@ func pebbleOptions(cfg *Config, g *pebbledb.Guard, changed func(), damage *damag
 	return o, cache
 }
 
-// eventListener logs the events of Pebble at level debug, and problems at higher levels. It calls changed after events that
-// may change the pressure.
+// eventListener logs the events of Pebble at level debug, and problems at higher levels. It calls changed after events
+// that may change the pressure.
 func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.EventListener {
 	debug := func(what string, args ...any) {
 		if log.Enabled(context.Background(), slog.LevelDebug) {
@@ -69,7 +72,8 @@ func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			reason := firstLine(i.Details)
 			if damage.add(&pebbledb.DamageError{Path: i.Path, Offset: -1, Reason: reason}) {
-				log.Error("store file is damaged: what lies in its damaged part cannot be read; see \"aureole repair\"", "file", i.Path, "err", reason)
+				log.Error("store file is damaged: what lies in its damaged part cannot be read; see \"aureole repair\"",
+					"file", i.Path, "err", reason)
 			}
 		},
 	}

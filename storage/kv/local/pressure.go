@@ -8,16 +8,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The limits beyond which commits wait. Pebble has its own limits, but while it stalls a commit, it holds its commit lock
-// and ignores the context. After a failure of the store, flushes cannot end, so the commit would wait forever. So the limits
-// of Pebble are set much higher.
+// The limits beyond which commits wait. Pebble has its own limits, but while it stalls a commit, it holds its commit
+// lock and ignores the context. After a failure of the store, flushes cannot end, so the commit would wait forever. So
+// the limits of Pebble are set much higher.
 const (
 	maxMemTables = 4  // full memtables, including the current one
 	maxSublevels = 24 // of level 0, each of which a read must search
 	neverStall   = 16 // Pebble's own limits are higher by this factor
 )
 
-const pressurePoll = 20 * time.Millisecond // interval of measurements while commits wait, in addition to those after events
+// interval of measurements while commits wait, in addition to those after events
+const pressurePoll = 20 * time.Millisecond
 
 // pressure makes commits wait while flushes or compactions are too slow.
 type pressure struct {
@@ -35,7 +36,8 @@ func (p *pressure) notify() {
 	}
 }
 
-// throttle waits while the pressure is too high. It returns an error if ctx is done or the store has failed or was closed.
+// throttle waits while the pressure is too high. It returns an error if ctx is done or the store has failed or was
+// closed.
 func (st *Store) throttle(ctx context.Context) error {
 	for {
 		wait := st.pressure.wait.Load()

@@ -44,7 +44,8 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 func get(r fsm.Reader, s kv.Shard, key []byte) (kv.Value, error) {
 	buf := make([]byte, 0, fsm.PrefixLen+len(key))
 	stored, closer, err := r.Get(fsm.AppendKey(buf, s, key))
-	if err == pebble.ErrNotFound { // a comparison is enough, because Pebble never wraps this error, and this path must be fast
+	if err == pebble.ErrNotFound {
+		// a comparison is enough, because Pebble never wraps this error, and this path must be fast
 		return kv.Value{}, kv.ErrNotFound
 	}
 	if err != nil {

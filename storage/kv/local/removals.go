@@ -10,9 +10,9 @@ import (
 )
 
 // removals remembers the keys that were deleted by commits that are not durable yet. If a key has a value, its revision
-// shows whether the commit is durable. A deleted key has no revision. With removals, a read that finds no value waits only
-// if the key was deleted by such a commit, and not for all commits of the shard. It stores hashes of keys. A collision only
-// causes an unnecessary wait.
+// shows whether the commit is durable. A deleted key has no revision. With removals, a read that finds no value waits
+// only if the key was deleted by such a commit, and not for all commits of the shard. It stores hashes of keys. A
+// collision only causes an unnecessary wait.
 type removals struct {
 	seed maphash.Seed
 	last atomic.Uint64 // index of the last deletion; if it is durable, mu is not needed
@@ -35,8 +35,8 @@ type removedRange struct {
 
 func (r *removals) init() { r.seed = maphash.MakeSeed() }
 
-// add records the deletions of b, which is going to be the commit with the index. It must be called before Pebble applies
-// the batch, and in the order of the indexes. It forgets deletions that are durable.
+// add records the deletions of b, which is going to be the commit with the index. It must be called before Pebble
+// applies the batch, and in the order of the indexes. It forgets deletions that are durable.
 func (r *removals) add(b *kv.Batch, index, durable kv.Index) {
 	any := false
 	for i := range b.Ops {
@@ -78,8 +78,8 @@ func (r *removals) forget(durable kv.Index) {
 	r.mu.ranges = rest
 }
 
-// newest returns the index of the last commit that deleted key and is not durable; 0 if there is none. It must be called
-// after the key was not found.
+// newest returns the index of the last commit that deleted key and is not durable; 0 if there is none. It must be
+// called after the key was not found.
 func (r *removals) newest(key []byte, durable kv.Index) kv.Index {
 	if kv.Index(r.last.Load()) <= durable {
 		return 0

@@ -23,8 +23,8 @@ type RepairOptions struct {
 	Row func(s kv.Shard, key, value []byte)
 }
 
-// LostRange is a range of keys in a shard that cannot be read, from Lower up to but not including Upper. A nil bound is the
-// beginning or the end of the shard.
+// LostRange is a range of keys in a shard that cannot be read, from Lower up to but not including Upper. A nil bound is
+// the beginning or the end of the shard.
 type LostRange struct {
 	Shard        kv.Shard
 	Lower, Upper []byte
@@ -43,9 +43,10 @@ type RepairReport struct {
 // Lossy reports whether data is lost.
 func (r *RepairReport) Lossy() bool { return len(r.Logs)+len(r.Lost) > 0 }
 
-// Repair checks a store that is not open. It repairs what can be repaired without loss, and reports what is lost. If data is
-// lost and Accept is set, it rewrites damaged logs without the lost commits, and copies the readable rows of a store with
-// damaged tables to a new store. A key in a lost range is deleted, even if another table has an older value for it.
+// Repair checks a store that is not open. It repairs what can be repaired without loss, and reports what is lost. If
+// data is lost and Accept is set, it rewrites damaged logs without the lost commits, and copies the readable rows of a
+// store with damaged tables to a new store. A key in a lost range is deleted, even if another table has an older value
+// for it.
 func Repair(cfg Config, o RepairOptions) (*RepairReport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

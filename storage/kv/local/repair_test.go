@@ -35,11 +35,13 @@ func TestRepair(t *testing.T) {
 		for what, damage := range damages {
 			t.Run(what+" "+name, func(t *testing.T) {
 				clone := disk.CrashClone(vfs.CrashCloneCfg{})
-				if err := rewrite(clone, clone.PathJoin(damageDir, name), damage(slices.Clone(p), len(p)/3)); err != nil {
+				if err := rewrite(clone, clone.PathJoin(damageDir, name),
+					damage(slices.Clone(p), len(p)/3)); err != nil {
 					t.Fatal(err)
 				}
 				if log && what == "flip" {
-					if r, err := local.Repair(testConfig(clone), local.RepairOptions{}); err != nil || r.Lossy() || len(r.Repaired) != 1 {
+					if r, err := local.Repair(testConfig(clone), local.RepairOptions{}); err != nil || r.Lossy() ||
+						len(r.Repaired) != 1 {
 						t.Fatalf("report %+v, %v", r, err)
 					}
 					if err := readBack(clone, rows); err != nil {

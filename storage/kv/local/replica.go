@@ -90,8 +90,8 @@ func (st *Store) Sync() error {
 	return errors.Join(st.db.LogData(nil, pebble.Sync), st.Err())
 }
 
-// Export calls begin with the log position of a snapshot of a shard, and then row with each of its keys and values as they
-// are stored, in order.
+// Export calls begin with the log position of a snapshot of a shard, and then row with each of its keys and values as
+// they are stored, in order.
 func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(key, value []byte) error) error {
 	if _, err := st.enter(s); err != nil {
 		return err
@@ -120,10 +120,12 @@ func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(
 	return readError(errors.Join(err, it.Close()))
 }
 
-// Import replaces a shard with the rows of an Export, atomically and durably, unless the shard has reached their position
-// by then. next returns io.EOF after the last row. Open views keep what they show; watchers get kv.ErrCompacted. A shard
-// must have only one Import at a time.
-func (st *Store) Import(ctx context.Context, s kv.Shard, position uint64, next func() (key, value []byte, err error)) error {
+// Import replaces a shard with the rows of an Export, atomically and durably, unless the shard has reached their
+// position by then. next returns io.EOF after the last row. Open views keep what they show; watchers get
+// kv.ErrCompacted. A shard must have only one Import at a time.
+func (st *Store) Import(
+	ctx context.Context, s kv.Shard, position uint64, next func() (key, value []byte, err error),
+) error {
 	sh, err := st.enter(s)
 	if err != nil {
 		return err
@@ -159,9 +161,11 @@ func (st *Store) Import(ctx context.Context, s kv.Shard, position uint64, next f
 	return nil
 }
 
-// writeTable writes rows to a table until it has the size of a memtable, and returns the key at which the next one begins.
-// The table deletes all older rows of its range. Unlike an excise, that takes nothing away from open snapshots.
-func (st *Store) writeTable(name string, from, end []byte, next func() (key, value []byte, err error)) (_ []byte, err error) {
+// writeTable writes rows to a table until it has the size of a memtable, and returns the key at which the next one
+// begins. The table deletes all older rows of its range. Unlike an excise, that takes nothing away from open snapshots.
+func (st *Store) writeTable(
+	name string, from, end []byte, next func() (key, value []byte, err error),
+) (_ []byte, err error) {
 	f, err := st.cfg.FS.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, err

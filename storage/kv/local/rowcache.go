@@ -170,13 +170,17 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 	}
 	before := r.writes.Load()
 	stored, closer, err := r.fromPebble(key)
-	if known := err == pebble.ErrNotFound || err == nil && len(stored) > 0; known && len(key)+len(stored) <= maxCachedRow {
-		r.add(set, key, cachedRow{data: slices.Concat(key, stored), hash: hash, keyLen: uint16(len(key)), readAt: before})
+	if known := err == pebble.ErrNotFound ||
+		err == nil && len(stored) > 0; known && len(key)+len(stored) <= maxCachedRow {
+		r.add(set, key, cachedRow{
+			data: slices.Concat(key, stored), hash: hash, keyLen: uint16(len(key)), readAt: before,
+		})
 	}
 	return stored, closer, err
 }
 
-// fromPebble reads a key from Pebble. If the last key was absent, it expects the same of this one, as during many uploads.
+// fromPebble reads a key from Pebble. If the last key was absent, it expects the same of this one, as during many
+// uploads.
 func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, err error) {
 	expectAbsent := r.lastAbsent.Load()
 	if expectAbsent {
@@ -213,8 +217,8 @@ func (r *cachedReader) add(set *rowSet, key []byte, row cachedRow) {
 	}
 }
 
-// write calls apply, which applies the operations of b to Pebble. If b is nil, apply may change any key of the shard. The
-// caller must hold the shard's lock.
+// write calls apply, which applies the operations of b to Pebble. If b is nil, apply may change any key of the shard.
+// The caller must hold the shard's lock.
 func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 	now := r.writes.Add(1)
 	defer r.writes.Add(1)
@@ -240,8 +244,8 @@ func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 	return apply()
 }
 
-// keepCounters adds the counters that b has just changed, since the next addition reads them again. The caller must still
-// hold the shard's lock.
+// keepCounters adds the counters that b has just changed, since the next addition reads them again. The caller must
+// still hold the shard's lock.
 func (r *cachedReader) keepCounters(b *kv.Batch, index kv.Index, values []int64) {
 	for i := range b.Ops {
 		o := &b.Ops[i]

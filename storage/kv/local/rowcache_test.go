@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 )
 
-// A read that comes after a write has begun, and before Pebble shows it, must not leave the old value in the cache. That
-// moment is too short for a test of the whole store.
+// A read that comes after a write has begun, and before Pebble shows it, must not leave the old value in the cache.
+// That moment is too short for a test of the whole store.
 func TestReadDuringWriteCachesNoOldValue(t *testing.T) {
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
 	if err != nil {

@@ -20,8 +20,8 @@ type shard struct {
 		machine *fsm.Machine
 	}
 
-	// issued is the highest index that was passed to Pebble. It is set before Pebble makes the commit visible. So a reader
-	// that loads it after its read knows that it has seen no later commit.
+	// issued is the highest index that was passed to Pebble. It is set before Pebble makes the commit visible. So a
+	// reader that loads it after its read knows that it has seen no later commit.
 	issued atomic.Uint64
 
 	rows     cachedReader

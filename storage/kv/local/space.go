@@ -26,8 +26,8 @@ func (st *Store) watchSpace() {
 	}
 }
 
-// measureSpace sets low if less than the reserve is free. It clears low only when an eighth more is free, so that it does
-// not change all the time.
+// measureSpace sets low if less than the reserve is free. It clears low only when an eighth more is free, so that it
+// does not change all the time.
 func (st *Store) measureSpace() {
 	usage, err := st.cfg.FS.GetDiskUsage(st.cfg.Dir)
 	if err != nil {

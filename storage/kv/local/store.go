@@ -5,18 +5,20 @@
 // It has the guarantees of package kv and of the state machine in package fsm. In particular:
 //
 //   - Commit returns nil only after its log record is synced. Concurrent commits share syncs.
-//   - No data is visible before it is durable. This applies to Get, to views, to watchers, and to the conditions of batches.
+//   - No data is visible before it is durable. This applies to Get, to views, to watchers, and to the conditions of
+//     batches.
 //   - After an error of a write or sync of the log or the manifest, the store refuses all commits and changes no files,
-//     because the state of the data in the kernel is unknown. [Store.Err] returns the cause. Durable data can still be read.
-//     The process must be restarted; the store never exits it.
-//   - A full device is not a failure. Commits that need space are refused early with kv.ErrNoSpace. If a write of the log
-//     finds the device full, it waits until there is space.
+//     because the state of the data in the kernel is unknown. [Store.Err] returns the cause. Durable data can still be
+//     read. The process must be restarted; the store never exits it.
+//   - A full device is not a failure. Commits that need space are refused early with kv.ErrNoSpace. If a write of the
+//     log finds the device full, it waits until there is space.
 //
 // # Commits
 //
-// While the shard is locked, a commit checks the conditions, takes the next index, and passes the batch to Pebble, which
-// adds it to its log and its memtable. Then it unlocks the shard, waits for the sync, and updates the shard's durable index.
-// Readers compare the revision of what they have found with that index, and wait if the commit is not durable yet.
+// While the shard is locked, a commit checks the conditions, takes the next index, and passes the batch to Pebble,
+// which adds it to its log and its memtable. Then it unlocks the shard, waits for the sync, and updates the shard's
+// durable index. Readers compare the revision of what they have found with that index, and wait if the commit is not
+// durable yet.
 //
 // # Lock order
 //
@@ -43,8 +45,8 @@ import (
 var (
 	// ErrLocked means that the directory is open, in this process or in another one.
 	ErrLocked = errors.New("local: store is in use by another process")
-	// ErrDamaged means that a file of the store has lost durable data. The error is a *pebbledb.DamageError. Nothing was
-	// changed.
+	// ErrDamaged means that a file of the store has lost durable data. The error is a *pebbledb.DamageError. Nothing
+	// was changed.
 	ErrDamaged = pebbledb.ErrDamaged
 	// ErrEmpty means that there is no store, but Config.MustExist requires one.
 	ErrEmpty = errors.New("local: the store is missing")
@@ -125,7 +127,8 @@ func (st *Store) open() error {
 	if err := pebbledb.SyncFiles(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
-	if st.mark, err = pebbledb.OpenMarked(cfg.FS, cfg.Dir, pebbledb.MarkOptions{Copy: true, Logger: st.log}); err != nil {
+	if st.mark, err = pebbledb.OpenMarked(cfg.FS, cfg.Dir,
+		pebbledb.MarkOptions{Copy: true, Logger: st.log}); err != nil {
 		return err
 	}
 	if cfg.MustExist && !st.mark.Exists() {
@@ -222,7 +225,8 @@ func (st *Store) Close() error {
 	return st.closeErr
 }
 
-// flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has everything.
+// flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has
+// everything.
 func (st *Store) flushLongLog() {
 	const longLog = 512 << 10
 	if st.guard.Err() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {

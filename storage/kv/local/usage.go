@@ -37,8 +37,9 @@ func (st *Store) Usage() kv.Usage {
 	}
 }
 
-// Checkpoint creates a consistent copy of the store in dir, which must not exist. The copy can be opened as a store, and has
-// every commit that has returned before the call. dir should be on the same device, because tables are hard links then.
+// Checkpoint creates a consistent copy of the store in dir, which must not exist. The copy can be opened as a store,
+// and has every commit that has returned before the call. dir should be on the same device, because tables are hard
+// links then.
 func (st *Store) Checkpoint(dir string) error {
 	if !st.gate.enter() {
 		return kv.ErrClosed
@@ -49,7 +50,8 @@ func (st *Store) Checkpoint(dir string) error {
 	}
 	err := st.checkpoint(dir)
 	if errors.Is(err, ErrDamaged) {
-		// Everything in the log is also in memory. After it was written to tables, the damaged log is not needed any more.
+		// Everything in the log is also in memory. After it was written to tables, the damaged log is not needed any
+		// more.
 		st.log.Error("store is damaged on its device, what is in memory is written to tables", "err", err)
 		if err = errors.Join(st.cfg.FS.RemoveAll(dir), st.db.Flush()); err == nil {
 			err = st.checkpoint(dir)

@@ -32,7 +32,8 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	filter := sh.rows.filter.Load()
 	ready := filter != nil && filter.ready.Load()
 	v := &view{st: st, shard: s, rows: &sh.rows, snap: st.db.NewSnapshot()}
-	if ready && filter == sh.rows.filter.Load() { // a filter that was finished later may lack keys that were deleted since
+	if ready && filter == sh.rows.filter.Load() {
+		// a filter that was finished later may lack keys that were deleted since
 		v.filter = filter
 	}
 	st.views.Add(1)
@@ -130,8 +131,8 @@ func (i *iterator) Valid() bool { return i.it != nil && i.err == nil && i.it.Val
 
 func (i *iterator) Key() []byte { return i.it.Key()[fsm.PrefixLen:] }
 
-// stored returns the current value with its revision. It reads the value only when it is called, so a listing that needs
-// only keys does not read the blocks with values.
+// stored returns the current value with its revision. It reads the value only when it is called, so a listing that
+// needs only keys does not read the blocks with values.
 func (i *iterator) stored() []byte {
 	if i.value != nil {
 		return i.value

@@ -15,8 +15,8 @@ import (
 )
 
 // tail keeps the last events of a shard for its watchers. It begins with the first call of Watch, so a shard without
-// watchers needs no copies of its batches. Events are appended while the shard is locked. They may not be durable yet, so a
-// watcher checks progress before it returns one.
+// watchers needs no copies of its batches. Events are appended while the shard is locked. They may not be durable yet,
+// so a watcher checks progress before it returns one.
 type tail struct {
 	on         atomic.Bool
 	maxBatches int
@@ -90,8 +90,8 @@ func (t *tail) covers(index kv.Index) bool {
 	return t.on.Load() && index >= t.mu.floor
 }
 
-// event returns the event for b, with the keys and values that clone returns. The caller must hold the shard's lock, and must not
-// have applied b yet.
+// event returns the event for b, with the keys and values that clone returns. The caller must hold the shard's lock,
+// and must not have applied b yet.
 func (sh *shard) event(b *kv.Batch, clone func([]byte) []byte) (heldEvent, error) {
 	var e heldEvent
 	if !sh.tail.on.Load() {

@@ -92,7 +92,8 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 		}
 		d := &peer.Decoder{Rest: response}
 		got.Value, got.err = decodeValue(d, decodeStatus(d))
-		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] { // an older version responds only for the first key
+		// an older version responds only for the first key
+		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] {
 			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
 				others[0].response <- gotten{v, err}
 			}

@@ -39,7 +39,8 @@ func TestConcurrentGetsShareCalls(t *testing.T) {
 			for n := range keys {
 				all.Go(func() {
 					v, err := c.Get(t.Context(), kv.Control, fmt.Append(nil, n))
-					if n%3 == 0 && !errors.Is(err, kv.ErrNotFound) || n%3 > 0 && (err != nil || !bytes.Equal(v.Data, value(n))) {
+					if n%3 == 0 && !errors.Is(err, kv.ErrNotFound) ||
+						n%3 > 0 && (err != nil || !bytes.Equal(v.Data, value(n))) {
 						t.Errorf("key %d has %v (%d bytes), %v", n, v.Data[:min(len(v.Data), 4)], len(v.Data), err)
 					}
 				})

@@ -38,7 +38,8 @@ var (
 // 0 is success.
 func statuses() []error {
 	return []error{
-		kv.ErrUnknownOutcome, errTryAnother, kv.ErrNotFound, kv.ErrCompacted, kv.ErrTooLarge, kv.ErrNoShard, kv.ErrNoSpace, kv.ErrInvalid,
+		kv.ErrUnknownOutcome, errTryAnother, kv.ErrNotFound, kv.ErrCompacted, kv.ErrTooLarge, kv.ErrNoShard,
+		kv.ErrNoSpace, kv.ErrInvalid,
 		errOther,
 	}
 }
@@ -149,7 +150,8 @@ type scan struct {
 }
 
 func (s scan) encode() peer.Message {
-	return peer.Message{}.Uint(opScan).Bytes(s.Lower).Bytes(s.Upper).Bool(s.Upper != nil).Bytes(s.from).Bool(s.backward).Uint(s.rows)
+	return peer.Message{}.Uint(opScan).Bytes(s.Lower).Bytes(s.Upper).Bool(s.Upper != nil).Bytes(s.from).
+		Bool(s.backward).Uint(s.rows)
 }
 
 func decodeScan(d *peer.Decoder) (s scan) {

@@ -62,7 +62,8 @@ func (c *cluster) node(id string, timeout time.Duration, others []string) (*peer
 func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Config) (err error) {
 	for dir, to := range map[string]**local.Store{"state": &cfg.State, "log": &cfg.Log} {
 		lc := local.Default(id + "/" + dir)
-		lc.FS, lc.Shards, lc.CacheBytes, lc.MemTableBytes, lc.WatchBatches = fsys, kvtest.Shards, 2<<20, 256<<10, kvtest.KeptEvents
+		lc.FS, lc.Shards, lc.CacheBytes, lc.MemTableBytes, lc.WatchBatches =
+			fsys, kvtest.Shards, 2<<20, 256<<10, kvtest.KeptEvents
 		if *to, err = local.Open(lc); err != nil {
 			return err
 		}
@@ -182,7 +183,8 @@ func TestLargeEventsReachAllWatchers(t *testing.T) {
 	defer late.Close()
 	for _, e := range want {
 		if got, err := late.Next(t.Context()); err != nil || !reflect.DeepEqual(got, e) {
-			t.Fatalf("got event %d with %d rows (%v), want %d with %d", got.Index, len(got.Puts), err, e.Index, len(e.Puts))
+			t.Fatalf("got event %d with %d rows (%v), want %d with %d", got.Index, len(got.Puts), err, e.Index,
+				len(e.Puts))
 		}
 	}
 }
@@ -265,7 +267,8 @@ func TestLostServerRepeatsNoCommitAndEndsViews(t *testing.T) {
 		if _, err := c.Commit(t.Context(), kv.Control, b); !errors.Is(err, kv.ErrUnknownOutcome) {
 			t.Fatalf("commit: %v", err)
 		}
-		if n, err := c.Get(t.Context(), kv.Control, []byte("n")); err != nil || !slices.Equal(n.Data, kv.EncodeCounter(1)) {
+		if n, err := c.Get(t.Context(), kv.Control, []byte("n")); err != nil ||
+			!slices.Equal(n.Data, kv.EncodeCounter(1)) {
 			t.Fatalf("counter: %+v, %v", n, err)
 		}
 		if _, err := v.Get([]byte("n")); !errors.Is(err, kv.ErrUnavailable) {

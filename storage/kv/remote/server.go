@@ -57,7 +57,9 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 
 // unable turns the errors that are about this node into errTryAnother.
 func unable(err error) error {
-	for _, e := range []error{kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded} {
+	for _, e := range []error{
+		kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded,
+	} {
 		if errors.Is(err, e) {
 			return fmt.Errorf("%w: %w", errTryAnother, err)
 		}
@@ -79,11 +81,15 @@ func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Mess
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
 		return success().Uint(0, uint64(failed.Cond)), nil
 	}
-	return success().Uint(uint64(res.Index), 0), unable(err) // ErrUnknownOutcome has the first status, whatever its cause
+	// ErrUnknownOutcome has the first status, whatever its cause
+	return success().Uint(uint64(res.Index), 0), unable(err)
 }
 
-// events returns the events after an index, and waits for the first one. Without a time to wait it only checks the index.
-func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool) (peer.Message, error) {
+// events returns the events after an index, and waits for the first one. Without a time to wait it only checks the
+// index.
+func (sv server) events(
+	ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool,
+) (peer.Message, error) {
 	if after > sv.store.Index(s) { // the caller has the index from another server
 		if err := sv.catchUp(ctx, s); err != nil {
 			return nil, err

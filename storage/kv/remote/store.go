@@ -5,7 +5,8 @@
 //
 // The store has the guarantees of package kv. In particular:
 //
-//   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is unknown.
+//   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is
+//     unknown.
 //   - Reads and watches go on with another server when one is lost or has no majority. A view ends with its server.
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
@@ -134,7 +135,8 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
 		response, err := st.cfg.Node.Call(ctx, server, method, m)
-		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused && !errors.Is(err, peer.ErrUnreachable) {
+		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused &&
+			!errors.Is(err, peer.ErrUnreachable) {
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
 		}
 		d, err := decodeResponse(response, err)
@@ -160,7 +162,8 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	return res, err
 }
 
-// Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it without delay.
+// Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it
+// without delay.
 func (st *Store) Index(ctx context.Context, s kv.Shard) (kv.Index, error) {
 	d, err := st.read(ctx, s, request(opIndex, s))
 	if err != nil {
@@ -179,7 +182,10 @@ func (st *Store) Usage() kv.Usage {
 	if st.life.Err() != nil {
 		return kv.Usage{}
 	}
-	return kv.Usage{Commits: st.commits.Load(), Conflicts: st.conflicts.Load(), Views: int(st.views.Load()), Watchers: int(st.watchers.Load())}
+	return kv.Usage{
+		Commits: st.commits.Load(), Conflicts: st.conflicts.Load(), Views: int(st.views.Load()),
+		Watchers: int(st.watchers.Load()),
+	}
 }
 
 // Close implements kv.Store.

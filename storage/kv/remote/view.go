@@ -29,7 +29,8 @@ type view struct {
 // View implements kv.Store.
 func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	v := &view{st: st}
-	if err := st.retry(ctx, s, func(ctx context.Context, server string) error { return v.open(ctx, server, s) }); err != nil {
+	if err := st.retry(ctx, s,
+		func(ctx context.Context, server string) error { return v.open(ctx, server, s) }); err != nil {
 		return nil, err
 	}
 	st.views.Add(1)
@@ -182,7 +183,8 @@ func (it *iterator) seekBefore(key []byte) bool {
 		}
 		return it.search(key)
 	}
-	has := it.fetched && (len(it.upper) == 0 || len(key) > 0 && bytes.Compare(key, it.upper) <= 0) && (len(it.lower) == 0 || before() > 0)
+	has := it.fetched && (len(it.upper) == 0 || len(key) > 0 && bytes.Compare(key, it.upper) <= 0) &&
+		(len(it.lower) == 0 || before() > 0)
 	if it.err != nil || !has && !it.fetch(key, true) {
 		return false
 	}

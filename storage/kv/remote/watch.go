@@ -33,7 +33,9 @@ type feed struct {
 }
 
 func newFeed(st *Store, s kv.Shard) *feed {
-	return &feed{st: st, shard: s, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1), grown: make(chan struct{})}
+	return &feed{
+		st: st, shard: s, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1), grown: make(chan struct{}),
+	}
 }
 
 func (f *feed) expect(index kv.Index) {

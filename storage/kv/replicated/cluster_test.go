@@ -85,7 +85,8 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 			testutil.Must(c.t, put(c.testNode(leader), kv.Control, "k", n))
 			time.Sleep(100 * time.Millisecond)
 			for _, id := range others {
-				if got, want := c.testNode(id).Status()[kv.Control].Position, c.testNode(leader).Status()[kv.Control].Position; got != want {
+				if got, want := c.testNode(id).Status()[kv.Control].Position,
+					c.testNode(leader).Status()[kv.Control].Position; got != want {
 					t.Fatalf("%s is at %d of %d", id, got, want)
 				}
 			}
@@ -157,7 +158,8 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 					}
 					between(c)
 					testutil.Must(c.t, put(c.testNode("b"), 0, "k", "new"))
-					if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); err == nil && string(v.Data) != "new" {
+					if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); err == nil &&
+						string(v.Data) != "new" {
 						t.Fatalf("read %q after the next write", v.Data)
 					}
 				}
@@ -176,7 +178,8 @@ func TestNodeWithALaterTermRejoinsAQuietShard(t *testing.T) {
 		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		time.Sleep(5 * time.Second)
 		const opVote, shard = 2, 0
-		request := peer.Message{opVote, shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
+		request := peer.Message{opVote,
+			shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
 		_, err := c.testNode("c").cfg.Node.Call(t.Context(), "b", replicated.Method, request)
 		testutil.Must(c.t, err)
 		time.Sleep(5 * time.Second)
@@ -237,7 +240,8 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 	for s := range kv.Shard(16) {
 		voters := replicated.Voters(nodes, s)
 		for _, zone := range []string{"x", "y", "z"} {
-			if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 || (len(voters) == 5) != (s == kv.Control) {
+			if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 ||
+				(len(voters) == 5) != (s == kv.Control) {
 				t.Errorf("shard %d has the voters %v", s, voters)
 			}
 		}

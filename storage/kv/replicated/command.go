@@ -127,7 +127,10 @@ func DecodeBatch(d *peer.Decoder, b *kv.Batch) {
 	n := d.Len()
 	conds := slices.Grow(b.Conds[:0], n)[:n]
 	for i := range conds {
-		conds[i] = kv.Cond{Kind: kv.CondKind(d.Uint()), Revision: kv.Index(d.Uint()), Limit: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
+		conds[i] = kv.Cond{
+			Kind: kv.CondKind(d.Uint()), Revision: kv.Index(d.Uint()), Limit: int64(d.Uint()), Key: d.Bytes(),
+			Value: d.Bytes(),
+		}
 	}
 	n = d.Len()
 	ops := slices.Grow(b.Ops[:0], n)[:n]

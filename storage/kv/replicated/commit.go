@@ -159,12 +159,14 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	}
 	data, done := g.pack(data)
 	defer done()
-	err := g.await(ctx, func() error { // no lease may be granted while the entry can be committed, even if the caller has left
+	// no lease may be granted while the entry can be committed, even if the caller has left
+	err := g.await(ctx, func() error {
 		l.beginWrite()
 		defer l.endWrite()
 		return g.raft.Apply(data, g.st.cfg.Election).Error()
 	})
-	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) ||
+		errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return errNotLeader
 	}
 	return err

@@ -107,7 +107,8 @@ func (g *group) grants(req *raft.RequestPreVoteRequest) bool {
 	c := &g.campaign
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !g.giveWay(string(req.ID)) || time.Since(c.requested) < g.st.cfg.Election/2 && compareCandidates(c.own, req) > 0 {
+	if !g.giveWay(string(req.ID)) ||
+		time.Since(c.requested) < g.st.cfg.Election/2 && compareCandidates(c.own, req) > 0 {
 		return false
 	}
 	c.favored, c.granted = string(req.ID), time.Now()
@@ -115,6 +116,7 @@ func (g *group) grants(req *raft.RequestPreVoteRequest) bool {
 }
 
 func compareCandidates(a, b *raft.RequestPreVoteRequest) int {
-	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.LastLogTerm, b.LastLogTerm), cmp.Compare(a.LastLogIndex, b.LastLogIndex),
+	return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.LastLogTerm, b.LastLogTerm),
+		cmp.Compare(a.LastLogIndex, b.LastLogIndex),
 		bytes.Compare(a.ID, b.ID))
 }

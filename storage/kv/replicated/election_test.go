@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// The clock is that of synctest, so the times do not depend on the machine. Silence takes longer to notice than a closed
-// connection.
+// The clock is that of synctest, so the times do not depend on the machine. Silence takes longer to notice than a
+// closed connection.
 func TestFailover(t *testing.T) {
 	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}} {
 		t.Run(fmt.Sprint(len(ids)), func(t *testing.T) {
@@ -26,7 +26,8 @@ func TestFailover(t *testing.T) {
 				for name, took := range map[string][]time.Duration{"reads": reads, "writes": writes} {
 					slices.Sort(took)
 					p99 := took[(*kills-1)*99/100]
-					t.Logf("%s after %d lost leaders: median %v, p99 %v, longest %v", name, *kills, took[*kills/2], p99, took[*kills-1])
+					t.Logf("%s after %d lost leaders: median %v, p99 %v, longest %v", name, *kills, took[*kills/2], p99,
+						took[*kills-1])
 					if p99 > time.Second {
 						t.Errorf("%s went on after %v", name, p99)
 					}

@@ -88,7 +88,10 @@ func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []po
 		m := c.testNode(ids[rand.N(len(ids))])
 		for i := 0; m != nil && i < 8; i++ {
 			call := clock.Add(1)
-			a := &access{key: rand.N(faultKeys), write: rand.N(12+time.Now().Unix()%2*400) == 0, cond: rand.N(2) == 0, value: fmt.Sprint(call)}
+			a := &access{
+				key: rand.N(faultKeys), write: rand.N(12+time.Now().Unix()%2*400) == 0, cond: rand.N(2) == 0,
+				value: fmt.Sprint(call),
+			}
 			a.old = seen[a.key]
 			if a.perform(m); m.off.Load() {
 				a.err = kv.ErrUnknownOutcome
@@ -121,7 +124,9 @@ func (c *cluster) fault() string {
 		{"restart", func() { c.testNode(leader).Resign(c.t.Context()); outage(c.stop, leader) }},
 		{"broken disk", func() { c.testNode(ids[0]).broken.Store(true); last(); outage(c.cutPower, ids[0]) }},
 		{"leader alone", func() { c.isolate(leader); last() }},
-		{"halves", func() { cut(func(a, b string) bool { return slices.Contains(half, a) != slices.Contains(half, b) }) }},
+		{"halves", func() {
+			cut(func(a, b string) bool { return slices.Contains(half, a) != slices.Contains(half, b) })
+		}},
 		{"one way out", func() { cut(func(_, to string) bool { return to == ids[0] }) }},
 		{"one way in", func() { cut(func(from, _ string) bool { return from == ids[0] }) }},
 		{"one link", func() {
@@ -133,7 +138,8 @@ func (c *cluster) fault() string {
 				time.Sleep(time.Duration(c.rng.Int64N(int64(800 * time.Millisecond))))
 			}
 		}},
-		{"older copy", func() { // the restored node meets a node that has missed the same writes, while a third is unreachable
+		// the restored node meets a node that has missed the same writes, while a third is unreachable
+		{"older copy", func() {
 			c.awaitConvergence()
 			c.isolate(ids[1])
 			older := c.disks[ids[0]].CrashClone(vfs.CrashCloneCfg{})
@@ -217,7 +223,8 @@ func TestFaults(t *testing.T) {
 			byKey = c.judge(slices.Concat(recorded[:]...))
 		})
 		for key, history := range byKey {
-			if res := porcupine.CheckOperationsTimeout(register(), history, 5*time.Minute); res != porcupine.Ok || len(history) < 100 {
+			if res := porcupine.CheckOperationsTimeout(register(), history, 5*time.Minute); res != porcupine.Ok ||
+				len(history) < 100 {
 				t.Fatalf("seed %d, key %d: the history of %d operations is %v", seed+n, key, len(history), res)
 			}
 			judged += len(history)

@@ -54,7 +54,8 @@ type group struct {
 
 func openGroup(st *Store, s kv.Shard) (*group, error) {
 	g := &group{
-		st: st, shard: s, started: make(chan struct{}), inbox: make(chan raft.RPC, 64), importing: make(contextMutex, 1),
+		st: st, shard: s, started: make(chan struct{}), inbox: make(chan raft.RPC, 64),
+		importing: make(contextMutex, 1),
 		proposals: make(map[proposalID]*proposal),
 	}
 	g.reading.requesting = make(contextMutex, 1)

@@ -196,7 +196,8 @@ func (l *leadership) requestTerms(id string) {
 	defer cancel()
 	b := new(heartbeatBatch)
 	l.g.exchange(ctx, id, b)
-	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) { // the node runs an older version
+	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) {
+		// the node runs an older version
 		if p, err := l.g.progress(id); err == nil && p.term <= l.term {
 			l.recordTerm(id, b.sent)
 		}

@@ -151,7 +151,8 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	b := new(kv.Batch)
 	for _, e := range entries {
 		data := appendEntry(make(peer.Message, 0, len(e.Data)+16), e)
-		for n := len(data) / pieceLen; n >= 0; n-- { // the first piece is written last, because it makes the entry exist
+		// the first piece is written last, because it makes the entry exist
+		for n := len(data) / pieceLen; n >= 0; n-- {
 			if b.Len() >= pieceLen {
 				if err := l.commit(b); err != nil {
 					return err
@@ -217,8 +218,8 @@ func (l *logStore) GetUint64(key []byte) (uint64, error) {
 	return uint64(n), err
 }
 
-// Set writes the term and the candidate of a vote together. A crash between the two would give the vote of the new term to
-// the candidate of an old one.
+// Set writes the term and the candidate of a vote together. A crash between the two would give the vote of the new term
+// to the candidate of an old one.
 func (l *logStore) Set(key, value []byte) error {
 	if string(key) == keyVoteTerm {
 		l.voteTerm = slices.Clone(value)

@@ -39,7 +39,8 @@ func (r *reading) leased(p *readPoint) bool {
 // expiring reports whether a lease is in use, and is about to end or has just ended.
 func (r *reading) expiring() bool {
 	p := r.last.Load()
-	return p != nil && p.granted && p.revoked == r.revoked.Load() && r.used.Load() && time.Until(p.until).Abs() < leaseTime/2
+	return p != nil && p.granted && p.revoked == r.revoked.Load() && r.used.Load() &&
+		time.Until(p.until).Abs() < leaseTime/2
 }
 
 // current reports whether the state is known to be current without a request to another node.
@@ -185,7 +186,8 @@ func (g *group) followCommits() {
 			p := g.committed.Load()
 			return g.raft.CommitIndex() >= last || p != nil && p.position >= last
 		}
-		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.life, pause) && !known(); pause *= 2 {
+		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.life, pause) &&
+			!known(); pause *= 2 {
 			_, _ = g.readPoint(g.st.life) // the loop retries after an error
 		}
 		select {
@@ -213,7 +215,8 @@ func (g *group) deliverCommit() {
 	p := g.committed.Load()
 	if p != nil && p.position > g.raft.CommitIndex() && p.position <= g.raft.LastIndex() {
 		g.offer(&raft.AppendEntriesRequest{
-			RPCHeader: header(p.leader), Term: p.term, PrevLogEntry: p.position, PrevLogTerm: p.term, LeaderCommitIndex: p.position,
+			RPCHeader: header(p.leader), Term: p.term, PrevLogEntry: p.position, PrevLogTerm: p.term,
+			LeaderCommitIndex: p.position,
 		})
 	}
 }

@@ -68,7 +68,8 @@ func (g *group) deliver(rpc raft.RPC) (any, error) {
 	}
 	select {
 	case r := <-response:
-		return r.Response, errors.Join(r.Error, g.st.Err()) // after a failure, what the response promises may not be stored
+		// after a failure, what the response promises may not be stored
+		return r.Response, errors.Join(r.Error, g.st.Err())
 	case <-g.st.life.Done():
 		return nil, g.st.Err()
 	}
@@ -89,7 +90,8 @@ func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 	// The Raft library refuses candidates until its own timer has declared the leader lost, so the first candidate
 	// would always lose. Leases do not rely on that refusal. The library does not refuse the leader's own address, or a
 	// leadership transfer.
-	if leader := g.leader(); leader != "" && leader != g.st.id && time.Since(g.raft.LastContact()) > g.st.cfg.Election*2/3 {
+	if leader := g.leader(); leader != "" && leader != g.st.id &&
+		time.Since(g.raft.LastContact()) > g.st.cfg.Election*2/3 {
 		switch r := req.(type) {
 		case *raft.RequestPreVoteRequest:
 			r.Addr = []byte(leader)
@@ -109,7 +111,8 @@ func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 
 func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 	req := &raft.AppendEntriesRequest{
-		RPCHeader: header(leader), Term: d.Uint(), PrevLogEntry: d.Uint(), PrevLogTerm: d.Uint(), LeaderCommitIndex: d.Uint(),
+		RPCHeader: header(leader), Term: d.Uint(), PrevLogEntry: d.Uint(), PrevLogTerm: d.Uint(),
+		LeaderCommitIndex: d.Uint(),
 	}
 	last := req.PrevLogEntry
 	for range d.Len() {

@@ -88,7 +88,8 @@ func (m *testNode) converged(nodes []replicated.NodeInfo) bool {
 		want := replicated.Voters(nodes, kv.Shard(s))
 		slices.Sort(want)
 		slices.Sort(status.Voters)
-		if status.Outdated || !slices.Equal(status.Voters, want) || m.CatchUp(context.Background(), kv.Shard(s)) != nil {
+		if status.Outdated || !slices.Equal(status.Voters, want) ||
+			m.CatchUp(context.Background(), kv.Shard(s)) != nil {
 			return false
 		}
 	}
@@ -123,7 +124,10 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
-	c := &cluster{t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{}, running: map[string]*testNode{}}
+	c := &cluster{
+		t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{},
+		running: map[string]*testNode{},
+	}
 	c.compress.Store(true)
 	c.net.Delay = func() time.Duration {
 		if rand.N(50) == 0 {
@@ -225,7 +229,9 @@ func (c *cluster) cutPower(ids ...string) {
 	for _, id := range ids {
 		c.net.Unplug(id)
 		c.testNode(id).off.Store(true)
-		c.disks[id] = c.disks[id].CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: []int{0, 0, 50, 100}[c.rng.IntN(4)], RNG: c.rng})
+		c.disks[id] = c.disks[id].CrashClone(vfs.CrashCloneCfg{
+			UnsyncedDataPercent: []int{0, 0, 50, 100}[c.rng.IntN(4)], RNG: c.rng,
+		})
 	}
 	c.stop(ids...)
 }
@@ -263,7 +269,8 @@ func put(st kv.Store, s kv.Shard, key string, value any) error {
 
 func (c *cluster) want(id string, s kv.Shard, key string, value any) {
 	c.t.Helper()
-	if v, err := c.testNode(id).Get(context.Background(), s, []byte(key)); err != nil || string(v.Data) != fmt.Sprint(value) {
+	if v, err := c.testNode(id).Get(context.Background(), s, []byte(key)); err != nil ||
+		string(v.Data) != fmt.Sprint(value) {
 		c.t.Fatalf("node %s has %.20q for %s (%v), want %.20v", id, v.Data, key, err, value)
 	}
 }

@@ -53,10 +53,14 @@ func placeholder(term uint64) []byte {
 }
 
 func snapshotMeta(index, term uint64, c raft.Configuration, since uint64) *raft.SnapshotMeta {
-	return &raft.SnapshotMeta{Version: 1, ID: fmt.Sprint(index), Index: index, Term: term, Configuration: c, ConfigurationIndex: since}
+	return &raft.SnapshotMeta{
+		Version: 1, ID: fmt.Sprint(index), Index: index, Term: term, Configuration: c, ConfigurationIndex: since,
+	}
 }
 
-func (l *logStore) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, since uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (l *logStore) Create(
+	_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, since uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	return sink{io.Discard, l, snapshotMeta(index, term, c, since)}, nil
 }
 
@@ -108,7 +112,10 @@ func (s sink) Close() error {
 	return nil
 }
 
-func (t transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, _ io.Reader) error {
+func (t transport) InstallSnapshot(
+	id raft.ServerID, _ raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	_ io.Reader,
+) error {
 	<-t.started
 	return t.retry(id, req.Term, func() error {
 		text, err := json.Marshal(req)

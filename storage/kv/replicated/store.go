@@ -86,7 +86,8 @@ var _ kv.Store = (*Store)(nil)
 
 // Open starts a node. A node with empty stores waits until the leaders add it; see [Found] for the first node.
 func Open(cfg Config) (*Store, error) {
-	if cfg.State == nil || cfg.Log == nil || cfg.Node == nil || cfg.Log.Shards() != cfg.State.Shards() || cfg.Timeout <= 0 {
+	if cfg.State == nil || cfg.Log == nil || cfg.Node == nil || cfg.Log.Shards() != cfg.State.Shards() ||
+		cfg.Timeout <= 0 {
 		return nil, errors.New("replicated: a node, a timeout, and two stores with the same shards are needed")
 	}
 	if cfg.Logger == nil {

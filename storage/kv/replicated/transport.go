@@ -76,12 +76,15 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t transport) AppendEntries(
+	id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	<-t.started
 	l := t.leadership(req.Term)
 	if !isHeartbeat(req) {
 		if !t.stalled() && t.knows(string(id), req) {
-			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true} // a response without entries counts towards no commit
+			// a response without entries counts towards no commit
+			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 			return nil
 		}
 		l.awaitOldLeases()
@@ -112,7 +115,8 @@ func (t transport) retry(id raft.ServerID, term uint64, send func() error) error
 		if t.st.cfg.Node.Up(string(id)) && !t.stalled() {
 			err = send()
 		}
-		if err == nil || !t.leads(term) || !slices.ContainsFunc(t.servers(), func(s raft.Server) bool { return s.ID == id }) {
+		if err == nil || !t.leads(term) ||
+			!slices.ContainsFunc(t.servers(), func(s raft.Server) bool { return s.ID == id }) {
 			return err
 		}
 		peer.Sleep(t.st.life, t.st.cfg.Election/5)
@@ -140,11 +144,15 @@ func (t transport) sendEntries(to string, req *raft.AppendEntriesRequest, resp *
 	}
 }
 
-func (t transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t transport) RequestVote(
+	id raft.ServerID, _ raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return t.callJSON(id, opVote, req, resp)
 }
 
-func (t transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t transport) RequestPreVote(
+	id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if err := t.mayAsk(string(id)); errors.Is(err, errOutdated) {
 		return t.requestAllPreVotes(req, resp)
 	} else if err != nil {
@@ -154,7 +162,9 @@ func (t transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *r
 	return t.callJSON(id, opPreVote, req, resp)
 }
 
-func (t transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t transport) TimeoutNow(
+	id raft.ServerID, _ raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return t.callJSON(id, opTimeoutNow, req, resp)
 }
 

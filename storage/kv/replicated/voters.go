@@ -68,7 +68,8 @@ func (g *group) reconfigure(l *leadership) bool {
 	timeout := g.st.cfg.Election
 	for _, m := range nodes {
 		id, address := raft.ServerID(m.ID), raft.ServerAddress(m.ID)
-		in, votes := slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id }), slices.Contains(voters, m.ID)
+		in, votes := slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id }),
+			slices.Contains(voters, m.ID)
 		switch {
 		case !in && m.Role != Leaving:
 			return g.succeeds(g.raft.AddNonvoter(id, address, 0, timeout))
@@ -79,7 +80,8 @@ func (g *group) reconfigure(l *leadership) bool {
 		}
 	}
 	for _, m := range nodes {
-		if m.ID != g.st.id && slices.Contains(voters, m.ID) && !slices.Contains(want, m.ID) && len(voters) > len(want) && g.canRemoveVoter(voters, m.ID) {
+		if m.ID != g.st.id && slices.Contains(voters, m.ID) && !slices.Contains(want, m.ID) &&
+			len(voters) > len(want) && g.canRemoveVoter(voters, m.ID) {
 			return g.succeeds(g.raft.DemoteVoter(raft.ServerID(m.ID), 0, timeout))
 		}
 	}

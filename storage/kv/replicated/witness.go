@@ -59,7 +59,8 @@ func (st *Store) recall(witness string, seen positions) {
 		st.recalling.Lock()
 		g.owed.Store(max(g.owed.Load(), seen[s]))
 		if !st.marked {
-			st.cfg.Logger.Error("this node was started from an older copy of its data directory; it does not vote until it has caught up",
+			st.cfg.Logger.Error("this node was started from an older copy of its data directory; "+
+				"it does not vote until it has caught up",
 				"shard", s, "entries", have, "before", seen[s], "witness", witness)
 			st.markOutdated() // it may also have lost entries of other shards that no node witnessed
 		}
@@ -72,7 +73,8 @@ func (st *Store) recall(witness string, seen positions) {
 func (st *Store) loadOutdated() error {
 	mark, err := st.groups[kv.Control].log.Get([]byte(keyOutdated))
 	if mark != nil || st.cfg.Copied {
-		st.cfg.Logger.Warn("the data directory of this node is a copy; the node does not vote until it has caught up, unless all nodes agree")
+		st.cfg.Logger.Warn("the data directory of this node is a copy; the node does not vote until it has caught " +
+			"up, unless all nodes agree")
 		st.markOutdated()
 	}
 	return errors.Join(err, st.Err())

@@ -271,7 +271,8 @@ func (f *file) Write(p []byte) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	if err := f.all(false, func(c vfs.File) error { _, err := c.WriteAt(bytes.Clone(p), off); return err }); err != nil {
+	if err := f.all(false,
+		func(c vfs.File) error { _, err := c.WriteAt(bytes.Clone(p), off); return err }); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -89,7 +89,8 @@ func Dissolve(cfg Config) error {
 		if m.state.Load()[i] != nil {
 			continue
 		}
-		if err = errors.Join(m.FS.RemoveAll(EpochFile(m.dirs[i])), m.syncDir(m.PathDir(m.dirs[i]))); err == nil && i > 0 {
+		if err = errors.Join(m.FS.RemoveAll(EpochFile(m.dirs[i])), m.syncDir(m.PathDir(m.dirs[i]))); err == nil &&
+			i > 0 {
 			err = m.FS.RemoveAll(m.dirs[i])
 		}
 	}
@@ -117,7 +118,8 @@ func align(cfg Config, needed int) (*FS, error) {
 	}
 	if _, err := m.FS.Stat(EpochFile(m.dirs[0])); m.epoch > 1 && errors.Is(err, fs.ErrNotExist) {
 		if names, _ := m.FS.List(m.dirs[0]); len(names) > 0 {
-			return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have older replicas; remove one or the other", m.dirs[0])
+			return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have older replicas; "+
+				"remove one or the other", m.dirs[0])
 		}
 	}
 	source, failure := -1, error(nil)

@@ -25,7 +25,8 @@ var flags = kvtest.AddFlags(flag.CommandLine)
 
 func openLocal(fsys vfs.FS, dir string) (*local.Store, error) {
 	c := local.Default(dir)
-	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes, c.WatchBatches = fsys, kvtest.Shards, 2<<20, 256<<10, kvtest.KeptEvents
+	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes, c.WatchBatches =
+		fsys, kvtest.Shards, 2<<20, 256<<10, kvtest.KeptEvents
 	_, err := fsys.Stat(mirrorfs.EpochFile(dir))
 	c.MustExist = err == nil
 	return local.Open(c)
@@ -34,13 +35,14 @@ func openLocal(fsys vfs.FS, dir string) (*local.Store, error) {
 // open opens a store on the disks whose names are the letters of disks.
 func open(fsys vfs.FS, disks string) (kv.Store, error) {
 	dirs := strings.Split(disks, "")
-	m, err := mirrorfs.Open(mirrorfs.Config{Dirs: dirs, FS: fsys, Logger: slog.New(slog.DiscardHandler), Verify: func(dir string) error {
-		st, err := openLocal(fsys, dir)
-		if err != nil {
-			return err
-		}
-		return st.Close()
-	}})
+	m, err := mirrorfs.Open(mirrorfs.Config{Dirs: dirs, FS: fsys, Logger: slog.New(slog.DiscardHandler),
+		Verify: func(dir string) error {
+			st, err := openLocal(fsys, dir)
+			if err != nil {
+				return err
+			}
+			return st.Close()
+		}})
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,8 @@ func open(n int) int     { return must(syscall.Open(os.Args[n], syscall.O_RDWR|s
 func number(n int) int64 { return must(strconv.ParseInt(os.Args[n], 10, 64)) }
 
 func buffer(size int64) []byte {
-	p := must(syscall.Mmap(-1, 0, int(size), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE))
+	p := must(
+		syscall.Mmap(-1, 0, int(size), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE))
 	must(rand.NewChaCha8([32]byte{}).Read(p))
 	return p
 }

@@ -1,4 +1,5 @@
-// Command greedy runs in a guest and takes all that it can get of its resolver, its metadata service and DHCP, for some seconds.
+// Command greedy runs in a guest and takes all that it can get of its resolver, its metadata service and DHCP, for some
+// seconds.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Command packer-ebs runs Packer's amazon-ebs builder, as Packer's plugin has it, with the template that stands on its standard input.
+// Command packer-ebs runs Packer's amazon-ebs builder, as Packer's plugin has it, with the template that stands on its
+// standard input.
 package main
 
 import (

@@ -1,7 +1,7 @@
 // Package localtest opens small stores in memory for tests.
 //
-// It closes a store when its test ends. The test fails if a view or another resource of the store is still open. Tests of
-// engines use package kvtest instead.
+// It closes a store when its test ends. The test fails if a view or another resource of the store is still open. Tests
+// of engines use package kvtest instead.
 package localtest
 
 import (
