@@ -5,9 +5,11 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	mrand "math/rand/v2"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -158,27 +160,26 @@ func TestEncryptedMultipart(t *testing.T) {
 	}
 }
 
-// find reports whether any file of fs holds needle.
+// find reports whether any file of fs holds needle. An open Pebble store deletes obsolete files at any time.
 func find(t *testing.T, fs vfs.FS, dir string, needle []byte) bool {
 	t.Helper()
 	names, err := fs.List(dir)
 	testutil.Must(t, err)
 	for _, n := range names {
 		path := fs.PathJoin(dir, n)
-		info, err := fs.Stat(path)
-		testutil.Must(t, err)
-		if info.IsDir() {
-			if find(t, fs, path, needle) {
-				return true
-			}
+		f, err := fs.Open(path)
+		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
-		f, err := fs.Open(path)
 		testutil.Must(t, err)
-		data, err := io.ReadAll(f)
-		testutil.Must(t, err)
+		var found bool
+		if testutil.MustGet(f.Stat())(t).IsDir() {
+			found = find(t, fs, path, needle)
+		} else {
+			found = bytes.Contains(testutil.MustGet(io.ReadAll(f))(t), needle)
+		}
 		testutil.Must(t, f.Close())
-		if bytes.Contains(data, needle) {
+		if found {
 			return true
 		}
 	}

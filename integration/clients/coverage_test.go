@@ -43,7 +43,7 @@ func TestCoverage(t *testing.T) {
 		refused = append(refused, nameOf(in))
 	}
 
-	rows := regexp.MustCompile(`(?m)^\t\t\{name: "(\w+)".*\},$`).FindAllStringSubmatch(string(table), -1)
+	rows := regexp.MustCompile(`(?ms)^\t\t\{name: "(\w+)".*?\},$`).FindAllStringSubmatch(string(table), -1)
 	if len(rows) < 100 {
 		t.Fatalf("the table has an unexpected number of operations: %d", len(rows))
 	}

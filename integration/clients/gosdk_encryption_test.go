@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -277,10 +278,12 @@ func filesBelow(t *testing.T, s *harness.Server) []byte {
 	for _, dir := range s.Data {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" {
-				// the root user's keys, for "aureole env"
 				return err
 			}
 			data, err := os.ReadFile(path)
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil // a running server deletes obsolete files
+			}
 			all = append(all, data...)
 			return err
 		})
