@@ -21,7 +21,8 @@ DAMAGES  ?= 3000
 
 # Every go command gets the flags of "make build", so that all targets share the compiled packages.
 export CGO_ENABLED := 0
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# The compiler and the linker are faster with fewer garbage collections; -toolexec keeps that setting from the tests.
+export GOFLAGS := '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' $(shell $(GO) env GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
 .PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean

@@ -92,6 +92,9 @@ func command(step tier.Step, tests []tier.Test, flags []string) (*exec.Cmd, erro
 	if err != nil {
 		return nil, err
 	}
+	for _, p := range step.First {
+		args = append(args, "./"+p)
+	}
 	cmd := exec.Command("go", slices.Concat(args, selection, flags)...)
 	// By default every process with the race detector sleeps for a second before it exits.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED="+cgo, "AUREOLE_TEST_BINARY="+server, "GORACE=atexit_sleep_ms=0")

@@ -21,6 +21,7 @@ type Step struct {
 
 	Packages   []string        // import paths relative to the module, or "..." for all
 	Except     []string        // packages to leave out
+	First      []string        // slow packages; they start first, so that no core is idle at the end
 	Only       func(Test) bool // selects tests; nil selects all
 	Tags       string
 	Race       bool // build the tests with the race detector
@@ -39,10 +40,14 @@ func All() []Tier {
 	guests := []string{"integration/hosts", "integration/ec2", "integration/cloudinit", "hypervisor/libvirt"}
 	goSDK := []string{"integration/clients", "integration/ec2api", "integration/iamapi", "integration/networks"}
 	kills := []string{"integration/backup", "integration/crash", "integration/linear"}
+	slow := []string{
+		"integration/ec2api", "storage/kv/replicated", "integration/clients", "s3api", "integration/iamapi",
+		"storage/kv/local", "storage/kv/remote", "storage/blob",
+	}
 	return []Tier{
 		{Target: "test", About: "all that needs only Go", Steps: []Step{
 			// Many tests wait for a disk or a server, so one package for each core would leave the cores idle.
-			{Packages: all, PerCore: 2, Timeout: "20m"},
+			{Packages: all, First: slow, PerCore: 3, Timeout: "20m"},
 		}},
 		{Target: "test-race", About: "tests and a server under the race detector; needs a C compiler", Steps: []Step{
 			{Packages: all, Only: goroutinesMeet, Race: true, Timeout: "20m"},
