@@ -8,8 +8,10 @@ import (
 	"io"
 	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -372,23 +374,27 @@ func TestRemoveDeviceWaitsForReaders(t *testing.T) {
 
 // A device that hangs blocks neither the write nor the commit.
 func TestStalledDeviceDoesNotBlockWrites(t *testing.T) {
-	s := newSetupStall(t, 3, 3, 500*time.Millisecond)
-	hang := make(chan struct{})
-	data := body(3, 16<<20)
-	w, err := s.pool.Create(context.Background(), 0, int64(len(data)), nil)
-	testutil.Must(t, err)
-	s.disks[2].stall.Store(&hang)
-	for rest := data; len(rest) > 0; rest = rest[1<<20:] {
-		_, err := w.Write(rest[:1<<20])
+	synctest.Test(t, func(t *testing.T) {
+		s := newSetup(t, 3, 3)
+		hang := make(chan struct{})
+		resume := sync.OnceFunc(func() { close(hang) })
+		defer resume()
+		data := body(3, 16<<20)
+		w, err := s.pool.Create(context.Background(), 0, int64(len(data)), nil)
 		testutil.Must(t, err)
-	}
-	testutil.Must(t, w.Commit(context.Background()))
-	s.check(w.Ref(), data)
-	close(hang)
-	testutil.Eventually(s.t, "the stalled copy ends", func() bool { return s.pool.Writing(2) == 0 })
-	if h := s.holders(w.Ref()); slices.Contains(h, 2) {
-		t.Errorf("incomplete copy on the stalled device: %v", h)
-	}
+		s.disks[2].stall.Store(&hang)
+		for rest := data; len(rest) > 0; rest = rest[1<<20:] {
+			_, err := w.Write(rest[:1<<20])
+			testutil.Must(t, err)
+		}
+		testutil.Must(t, w.Commit(context.Background()))
+		s.check(w.Ref(), data)
+		resume()
+		testutil.Eventually(s.t, "the stalled copy ends", func() bool { return s.pool.Writing(2) == 0 })
+		if h := s.holders(w.Ref()); slices.Contains(h, 2) {
+			t.Errorf("incomplete copy on the stalled device: %v", h)
+		}
+	})
 }
 
 // With one replica the pool adds nothing to a write: no goroutine, no allocation, no buffer.

@@ -73,11 +73,6 @@ type setup struct {
 
 func newSetup(t testing.TB, n, replicas int) *setup {
 	t.Helper()
-	return newSetupStall(t, n, replicas, 0)
-}
-
-func newSetupStall(t testing.TB, n, replicas int, stall time.Duration) *setup {
-	t.Helper()
 	s := &setup{t: t, disks: make(map[blobref.DeviceID]*disk)}
 	b, err := ring.New(ring.Config{Power: 6, Replicas: replicas, Window: time.Hour})
 	testutil.Must(t, err)
@@ -96,11 +91,7 @@ func newSetupStall(t testing.TB, n, replicas int, stall time.Duration) *setup {
 	}
 	r, _, err := b.Build(time.Now(), 1)
 	testutil.Must(t, err)
-	cfg := blobpool.DefaultConfig()
-	if stall > 0 {
-		cfg.StallTimeout = stall
-	}
-	s.pool, err = blobpool.New(cfg, r, devs)
+	s.pool, err = blobpool.New(blobpool.DefaultConfig(), r, devs)
 	testutil.Must(t, err)
 	s.pool.OnDamage(func(d blobpool.Damage) {
 		s.mu.Lock()
