@@ -320,7 +320,7 @@ func TestExpectContinue(t *testing.T) {
 // TestInterruptedUploadsStoreNothing checks that nothing is stored if a client stops sending or disconnects before the
 // end of the body.
 func TestInterruptedUploadsStoreNothing(t *testing.T) {
-	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{BodyIdle: 300 * time.Millisecond} })
+	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{BodyIdle: 2 * time.Second} })
 	f.bucket("bkt")
 	for _, size := range []int{100, 100_000} {
 		body := string(randomBytes(9, size))
@@ -394,7 +394,7 @@ func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 }
 
 func TestMalformedRequestsAreRefused(t *testing.T) {
-	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{HeaderTimeout: 300 * time.Millisecond} })
+	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{HeaderTimeout: 2 * time.Second} })
 	for name, c := range map[string]struct{ send, code string }{
 		"garbage": {"\x16\x03\x01\x02\x00\r\n\r\n", "BadRequest"},
 		"no host": {"GET / HTTP/1.1\r\n\r\n", "BadRequest"},

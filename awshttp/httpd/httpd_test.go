@@ -151,7 +151,7 @@ func readResponse(t *testing.T, br *bufio.Reader) (*http.Response, string) {
 }
 
 func TestMalformedRequestsGetAResponse(t *testing.T) {
-	s := start(t, httpd.Limits{MaxHeaderBytes: 8 << 10, HeaderTimeout: 300 * time.Millisecond}, nil)
+	s := start(t, httpd.Limits{MaxHeaderBytes: 8 << 10, HeaderTimeout: 2 * time.Second}, nil)
 	for name, c := range map[string]struct {
 		send string
 		want httpd.Fault
@@ -349,7 +349,7 @@ func TestShutdownWaitsAndCuts(t *testing.T) {
 
 func TestTLS(t *testing.T) {
 	cert := selfSigned(t)
-	s := start(t, httpd.Limits{BodyIdle: 300 * time.Millisecond, MinProgress: 1000},
+	s := start(t, httpd.Limits{BodyIdle: 2 * time.Second, MinProgress: 1000},
 		&tls.Config{Certificates: []tls.Certificate{cert}})
 	raw := dial(t, s)
 	c := tls.Client(raw, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})

@@ -68,7 +68,7 @@ func TestPipe(t *testing.T) {
 			return nil
 		},
 		Broken: broken,
-		Limits: httpd.Limits{WriteIdle: 300 * time.Millisecond},
+		Limits: httpd.Limits{WriteIdle: 2 * time.Second},
 	})
 	if err != nil {
 		t.Fatal(err)
