@@ -11,9 +11,11 @@ const (
 	FirstVersion Version = 1
 	// SecondVersion reports its version to other nodes, and reads compressed log entries.
 	SecondVersion Version = 2
+	// ThirdVersion has what keeps tenants apart and what recovers from a second failure; docs/cluster.md lists it.
+	ThirdVersion Version = 3
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = SecondVersion
+	ProgramVersion = ThirdVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
