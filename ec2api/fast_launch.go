@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -72,22 +73,18 @@ func (s *Server) disableFastLaunch(
 func (s *Server) describeFastLaunchImages(
 	ctx context.Context, c *Call, in *model.DescribeFastLaunchImagesRequest,
 ) (*model.DescribeFastLaunchImagesResult, error) {
-	images, _, err := s.cfg.Images.Images(ctx, c.Account())
-	if err != nil {
-		return nil, err
+	show := func(img *records.Image, _ tags.Set) (fastLaunch, bool) {
+		if img.FastLaunch == nil {
+			return fastLaunch{ImageId: &img.ID}, !img.Recycled && img.Deregistered == 0
+		}
+		return *encodeFastLaunch(img), true
 	}
 	l := listing[fastLaunch]{
-		items: []fastLaunch{}, kind: ids.Image, asked: in.ImageIds, filters: fastLaunchFilters,
+		source: recordSource(ctx, c, []string{"self"}, s.cfg.Images.Each, show),
+		kind:   ids.Image, asked: in.ImageIds, filters: fastLaunchFilters,
 		id: func(f *fastLaunch) string { return *f.ImageId }, hidden: func(f *fastLaunch) bool {
 			return f.State == nil
 		},
-	}
-	for _, img := range images {
-		item := &fastLaunch{ImageId: &img.ID}
-		if img.FastLaunch != nil {
-			item = encodeFastLaunch(img)
-		}
-		l.items = append(l.items, *item)
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeFastLaunchImagesResult{FastLaunchImages: page, NextToken: next}, err

@@ -256,31 +256,15 @@ func (s *Server) describeImages(
 			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
 		}
 	}
-	all, tagged, err := s.cfg.Images.Images(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	items := make([]imageView, 0, len(all))
-	for _, img := range all {
-		named := slices.Contains(in.ImageIds, img.ID)
-		if named || ownedBy(img, in.Owners, c.Account()) && executableBy(img, in.ExecutableUsers, c.Account()) {
-			items = append(items, encodeImage(img, tagged[img.ID]))
-		}
-	}
-	if len(in.ImageIds) > 0 { // for a while EC2 returns an empty list for these IDs, which Ansible's ec2_ami waits for
-		gone, err := s.cfg.Images.Deregistered(ctx, c.Account())
-		if err != nil {
-			return nil, err
-		}
-		for _, img := range gone {
-			items = append(items, encodeImage(img, nil))
-		}
-	}
+	show := func(img *records.Image, tagged tags.Set) (imageView, bool) { return encodeImage(img, tagged), true }
 	page, next, err := listing[imageView]{
-		items: items, id: func(i *imageView) string { return i.core.ID }, kind: ids.Image, asked: in.ImageIds,
+		source: recordSource(ctx, c, in.Owners, s.cfg.Images.Each, show),
+		id:     func(i *imageView) string { return i.core.ID }, kind: ids.Image, asked: in.ImageIds,
 		filters:   imageFilters,
 		exclusive: "imagesSet", hidden: func(i *imageView) bool {
-			if i.core.Recycled || i.core.Deregistered != 0 {
+			// For a while EC2 returns an empty list for a deregistered image, which Ansible's ec2_ami waits for.
+			if i.core.Recycled || i.core.Deregistered != 0 || !ownedBy(i.core, in.Owners, c.Account()) ||
+				!executableBy(i.core, in.ExecutableUsers, c.Account()) {
 				return true
 			}
 			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) &&
@@ -295,10 +279,7 @@ func (s *Server) describeImages(
 	}
 	out := &model.DescribeImagesResult{Images: []model.Image{}, NextToken: next}
 	for n := range page {
-		i := &page[n]
-		if ownedBy(i.core, in.Owners, c.Account()) && executableBy(i.core, in.ExecutableUsers, c.Account()) {
-			out.Images = append(out.Images, i.Image)
-		}
+		out.Images = append(out.Images, page[n].Image)
 	}
 	return out, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
@@ -130,7 +131,7 @@ func (s *Server) createLaunchTemplateVersion(
 		if err != nil {
 			return nil, err
 		}
-		v.Parameters = launch.Parameters(source[0].Parameters).Override(v.Parameters)
+		v.Parameters = launch.Parameters(source.Parameters).Override(v.Parameters)
 	}
 	t, err := s.cfg.Templates.AddVersion(ctx, r, &v, c.Token())
 	if err != nil {
@@ -227,54 +228,64 @@ func (s *Server) deleteLaunchTemplateVersions(
 func (s *Server) describeLaunchTemplates(
 	ctx context.Context, c *Call, in *model.DescribeLaunchTemplatesRequest,
 ) (*model.DescribeLaunchTemplatesResult, error) {
+	walk := func(after string, yield func(model.LaunchTemplate) bool) error {
+		return s.cfg.Templates.Each(ctx, c.Account(), after+"\x00", func(t launchtemplate.Template) bool {
+			return yield(*encodeTemplate(t))
+		})
+	}
+	find := func(ids []string, yield func(model.LaunchTemplate) bool) error {
+		for _, id := range ids {
+			t, err := s.cfg.Templates.Find(ctx, launchtemplate.Ref{Account: c.Account(), ID: id})
+			if errs.KindOf(err) != errs.NotFound && (err != nil || !yield(*encodeTemplate(t))) {
+				return err
+			}
+		}
+		return nil
+	}
 	l := listing[model.LaunchTemplate]{
-		items: []model.LaunchTemplate{}, kind: ids.LaunchTemplate, asked: in.LaunchTemplateIds,
-		filters: templateFilters,
-		id:      func(t *model.LaunchTemplate) string { return *t.LaunchTemplateId },
-	}
-	all, err := s.cfg.Templates.List(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	byName := map[string]string{}
-	for _, t := range all {
-		l.items, byName[t.Name] = append(l.items, *encodeTemplate(t)), t.ID
+		source: &source[model.LaunchTemplate]{walk: walk, find: find}, kind: ids.LaunchTemplate,
+		asked: in.LaunchTemplateIds, filters: templateFilters,
+		id: func(t *model.LaunchTemplate) string { return *t.LaunchTemplateId },
 	}
 	for _, name := range in.LaunchTemplateNames {
-		if byName[name] == "" {
+		t, err := s.cfg.Templates.Find(ctx, launchtemplate.Ref{Account: c.Account(), Name: name})
+		if errs.KindOf(err) == errs.NotFound {
 			return nil, queryerr.New(string(launchtemplate.NameNotFound),
 				"At least one of the launch templates specified in the request does not exist.")
+		} else if err != nil {
+			return nil, err
 		}
-		l.asked = append(l.asked, byName[name])
+		l.asked = append(l.asked, t.ID)
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeLaunchTemplatesResult{LaunchTemplates: page, NextToken: next}, err
 }
 
-// describedTemplates returns the template that a request names. If the request names none and asks only for $Latest or
-// $Default, it returns all templates.
-func (s *Server) describedTemplates(
-	ctx context.Context, c *Call, versions []string,
-) (refs []launchtemplate.Ref, _ error) {
+// describedTemplate returns the template that a request names. A request may name none if it asks only for $Latest or
+// $Default, and then means all templates.
+func describedTemplate(c *Call, versions []string) (launchtemplate.Ref, error) {
 	r, err := c.params().TemplateRef(c.Account())
 	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, " +
 		"$Default, or both. " +
 		"For other versions, specify the ID or the name of a launch template."
 	switch {
 	case r.ID+r.Name != "":
-		return []launchtemplate.Ref{r}, err
+		return r, err
 	case len(versions) == 0:
-		return nil, queryerr.New(queryerr.MissingParameter, how)
+		return r, queryerr.New(queryerr.MissingParameter, how)
 	case len(versions) > 2 ||
 		slices.ContainsFunc(versions, func(v string) bool { return v != "$Latest" && v != "$Default" }):
-		return nil, queryerr.New(queryerr.InvalidParameterValue, how)
+		return r, queryerr.New(queryerr.InvalidParameterValue, how)
 	}
-	all, err := s.cfg.Templates.List(ctx, c.Account())
-	for _, t := range all {
-		refs = append(refs, launchtemplate.Ref{Account: c.Account(), ID: t.ID})
-	}
-	return refs, err
+	return launchtemplate.Ref{Account: c.Account()}, nil
 }
+
+// versionID sorts the versions of a template with the newest first. Its number always has versionDigits digits.
+func versionID(template string, number int64) string {
+	return fmt.Sprint(template, math.MaxInt64-number)
+}
+
+const versionDigits = 19
 
 func (s *Server) describeLaunchTemplateVersions(
 	ctx context.Context, c *Call, in *model.DescribeLaunchTemplateVersionsRequest,
@@ -282,7 +293,8 @@ func (s *Server) describeLaunchTemplateVersions(
 	if n := model.Val(in.MaxResults); n > maxVersionsAsked {
 		return nil, queryerr.High("maxResults", n, maxVersionsAsked)
 	}
-	refs, err := s.describedTemplates(ctx, c, in.Versions)
+	c.common.MaxResults = cmp.Or(c.common.MaxResults, new(maxVersionsAsked)) // a template may have 48 MB of versions
+	ref, err := describedTemplate(c, in.Versions)
 	if err != nil {
 		return nil, err
 	}
@@ -290,29 +302,23 @@ func (s *Server) describeLaunchTemplateVersions(
 	if err != nil {
 		return nil, err
 	}
-	l := listing[model.LaunchTemplateVersion]{
-		items: []model.LaunchTemplateVersion{}, filters: templateVersionFilters,
-		id: func(v *model.LaunchTemplateVersion) string { // the newest first
-			return fmt.Sprint(*v.LaunchTemplateId, math.MaxInt64-*v.VersionNumber)
-		},
-	}
-	for _, r := range refs {
-		t, versions, err := s.cfg.Templates.Get(ctx, r, in.Versions...)
-		if err != nil {
-			return nil, err
+	walk := func(after string, yield func(model.LaunchTemplateVersion) bool) error {
+		sel := launchtemplate.Versions{
+			Ref: ref, From: after[:max(0, len(after)-versionDigits)], Names: in.Versions,
+			Wanted: func(template string, n int64) bool {
+				return n >= bounds[0] && (in.MaxVersion == nil || n <= bounds[1]) && versionID(template, n) > after
+			},
 		}
-		for _, v := range versions {
-			if v.Number < bounds[0] || in.MaxVersion != nil && v.Number > bounds[1] {
-				continue
-			}
-			shown, err := encodeTemplateVersion(t, v)
-			if err != nil {
-				return nil, err
-			}
-			l.items = append(l.items, *shown)
-		}
+		return s.cfg.Templates.EachVersion(ctx, sel,
+			func(t launchtemplate.Template, v launchtemplate.Version) (bool, error) {
+				shown, err := encodeTemplateVersion(t, v)
+				return err == nil && yield(*shown), err
+			})
 	}
-	page, next, err := l.page(c)
+	page, next, err := listing[model.LaunchTemplateVersion]{
+		source: &source[model.LaunchTemplateVersion]{walk: walk}, filters: templateVersionFilters,
+		id: func(v *model.LaunchTemplateVersion) string { return versionID(*v.LaunchTemplateId, *v.VersionNumber) },
+	}.page(c)
 	return &model.DescribeLaunchTemplateVersionsResult{LaunchTemplateVersions: page, NextToken: next}, err
 }
 
@@ -346,10 +352,13 @@ func (s *Server) getLaunchTemplateData(
 				DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,
 			})
 	}
-	volumes, err := s.volumes(ctx, c)
 	for _, d := range i.Disks {
-		if n := slices.IndexFunc(volumes, func(v model.Volume) bool { return *v.VolumeId == d.Volume }); n >= 0 {
-			v := &volumes[n]
+		found, err := s.cfg.Compute.Volumes(ctx, c.Account(), d.Volume)
+		if err != nil {
+			return nil, err
+		}
+		if len(found) > 0 {
+			v := s.encodeVolume(&found[0])
 			data.BlockDeviceMappings = append(data.BlockDeviceMappings,
 				model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{
 					DeleteOnTermination: &d.Delete, VolumeSize: v.Size, VolumeType: v.VolumeType,
@@ -360,6 +369,6 @@ func (s *Server) getLaunchTemplateData(
 	options := *encodeMetadataOptions(i)
 	options.State = nil // a template has none
 	return &model.GetLaunchTemplateDataResult{LaunchTemplateData: data},
-		errors.Join(err, copyMembers(&data.MetadataOptions, options),
+		errors.Join(copyMembers(&data.MetadataOptions, options),
 			copyMembers(&data.IamInstanceProfile, encodeProfile(i)))
 }

@@ -51,28 +51,27 @@ func (s *Server) describeSnapshots(
 		}
 	}
 	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
-	all, tagged, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
 	names := func(asked []string, accounts ...string) bool {
 		return len(asked) == 0 || slices.ContainsFunc(asked, func(a string) bool {
 			return slices.Contains(accounts, a) || a == "self" && slices.Contains(accounts, c.Account())
 		})
 	}
-	items, wanted := make([]model.Snapshot, len(all)), map[string]bool{}
-	for n, p := range all {
+	unwanted := map[string]bool{}
+	show := func(p *records.Snapshot, tagged tags.Set) (model.Snapshot, bool) {
 		users := append(p.Shared, p.Account)
 		if p.Public {
 			users = append(users, "all")
 		}
-		items[n], wanted[p.ID] = encodeSnapshot(p, tagged[p.ID], c.Time),
-			names(in.OwnerIds, p.Account) && names(in.RestorableByUserIds, users...)
+		if !names(in.OwnerIds, p.Account) || !names(in.RestorableByUserIds, users...) {
+			unwanted[p.ID] = true
+		}
+		return encodeSnapshot(p, tagged, c.Time), true
 	}
 	page, next, err := listing[model.Snapshot]{
-		items: items, id: func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot,
+		source: recordSource(ctx, c, in.OwnerIds, s.cfg.Snapshots.Each, show),
+		id:     func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot,
 		asked: in.SnapshotIds, filters: snapshotFilters, hidden: func(p *model.Snapshot) bool {
-			return !wanted[*p.SnapshotId]
+			return unwanted[*p.SnapshotId]
 		}, exclusive: "snapshotSet",
 	}.page(c)
 	return &model.DescribeSnapshotsResult{Snapshots: page, NextToken: next}, err

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -148,16 +149,12 @@ var lockFilters = filter.Set[model.LockedSnapshotsInfo]{
 func (s *Server) describeLockedSnapshots(
 	ctx context.Context, c *Call, in *model.DescribeLockedSnapshotsRequest,
 ) (*model.DescribeLockedSnapshotsResult, error) {
-	all, _, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	items := make([]model.LockedSnapshotsInfo, len(all))
-	for n, p := range all {
-		items[n] = encodeLock(p, c.Time)
+	show := func(p *records.Snapshot, _ tags.Set) (model.LockedSnapshotsInfo, bool) {
+		return encodeLock(p, c.Time), true
 	}
 	page, next, err := listing[model.LockedSnapshotsInfo]{
-		items: items, id: func(l *model.LockedSnapshotsInfo) string { return *l.SnapshotId }, kind: ids.Snapshot,
+		source: recordSource(ctx, c, []string{"self"}, s.cfg.Snapshots.Each, show),
+		id:     func(l *model.LockedSnapshotsInfo) string { return *l.SnapshotId }, kind: ids.Snapshot,
 		asked: in.SnapshotIds, filters: lockFilters,
 		hidden: func(l *model.LockedSnapshotsInfo) bool { return l.LockCreatedOn == nil || *l.OwnerId != c.Account() },
 	}.page(c)
@@ -209,14 +206,9 @@ var tierFilters = filter.Set[model.SnapshotTierStatus]{Fields: filter.Fields[mod
 func (s *Server) describeSnapshotTierStatus(
 	ctx context.Context, c *Call, _ *model.DescribeSnapshotTierStatusRequest,
 ) (*model.DescribeSnapshotTierStatusResult, error) {
-	all, tagged, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	items := make([]model.SnapshotTierStatus, len(all))
-	for n, p := range all {
-		shown := encodeSnapshot(p, tagged[p.ID], c.Time)
-		items[n] = model.SnapshotTierStatus{
+	show := func(p *records.Snapshot, tagged tags.Set) (model.SnapshotTierStatus, bool) {
+		shown := encodeSnapshot(p, tagged, c.Time)
+		status := model.SnapshotTierStatus{
 			SnapshotId: shown.SnapshotId, VolumeId: shown.VolumeId, Status: shown.State, OwnerId: shown.OwnerId,
 			Tags: shown.Tags, StorageTier: shown.StorageTier, RestoreExpiryTime: shown.RestoreExpiryTime,
 			LastTieringStartTime: timeOrNil(p.Tier.Changed), ArchivalCompleteTime: timeOrNil(p.Tier.Archived),
@@ -224,17 +216,18 @@ func (s *Server) describeSnapshotTierStatus(
 		last := "archival-completed"
 		switch {
 		case p.Tier.Changed == 0:
-			continue
+			return status, true
 		case p.Tier.Archived == 0:
 			last = "permanent-restore-completed"
 		case p.Tier.Restored != 0:
 			last = "temporary-restore-completed"
 		}
-		items[n].LastTieringOperationStatus, items[n].LastTieringProgress = &last, new(100)
+		status.LastTieringOperationStatus, status.LastTieringProgress = &last, new(100)
+		return status, true
 	}
 	page, next, err := listing[model.SnapshotTierStatus]{
-		items: items, id: func(t *model.SnapshotTierStatus) string { return *t.SnapshotId }, filters: tierFilters,
-		hidden: func(t *model.SnapshotTierStatus) bool { return *t.OwnerId != c.Account() },
+		source: recordSource(ctx, c, []string{"self"}, s.cfg.Snapshots.Each, show),
+		id:     func(t *model.SnapshotTierStatus) string { return *t.SnapshotId }, filters: tierFilters,
 	}.page(c)
 	return &model.DescribeSnapshotTierStatusResult{SnapshotTierStatuses: page, NextToken: next}, err
 }

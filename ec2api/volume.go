@@ -13,22 +13,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
-
-// volumes returns the volumes of the account.
-func (s *Server) volumes(ctx context.Context, c *Call) ([]model.Volume, error) {
-	all, err := s.cfg.Compute.Volumes(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	out := make([]model.Volume, 0, len(all))
-	for n := range all {
-		out = append(out, s.encodeVolume(&all[n]))
-	}
-	return out, nil
-}
 
 // encodeVolume returns the form of a volume in responses.
 func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
@@ -76,12 +64,10 @@ func (s *Server) deleteVolume(ctx context.Context, c *Call, in *model.DeleteVolu
 func (s *Server) describeVolumes(
 	ctx context.Context, c *Call, in *model.DescribeVolumesRequest,
 ) (*model.DescribeVolumesResult, error) {
-	all, err := s.volumes(ctx, c)
-	if err != nil {
-		return nil, err
-	}
+	show := func(v *compute.VolumeDescription, _ tags.Set) (model.Volume, bool) { return s.encodeVolume(v), true }
 	page, next, err := listing[model.Volume]{
-		items: all, id: func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
+		source: recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show),
+		id:     func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
 		filters:   volumeFilters,
 		exclusive: "volumeSet",
 	}.page(c)
@@ -162,16 +148,12 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 func (s *Server) describeVolumeStatus(
 	ctx context.Context, c *Call, in *model.DescribeVolumeStatusRequest,
 ) (*model.DescribeVolumeStatusResult, error) {
-	all, err := s.cfg.Compute.Volumes(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	items := make([]model.VolumeStatusItem, len(all))
-	for i := range all {
-		items[i] = s.encodeVolumeStatus(all[i].Volume)
+	show := func(v *compute.VolumeDescription, _ tags.Set) (model.VolumeStatusItem, bool) {
+		return s.encodeVolumeStatus(v.Volume), true
 	}
 	page, next, err := listing[model.VolumeStatusItem]{
-		items: items, id: func(v *model.VolumeStatusItem) string { return *v.VolumeId }, kind: ids.Volume,
+		source: recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show),
+		id:     func(v *model.VolumeStatusItem) string { return *v.VolumeId }, kind: ids.Volume,
 		asked: in.VolumeIds, filters: volumeStatusFilters, exclusive: "volumeSet",
 	}.page(c)
 	if err != nil {
@@ -338,18 +320,15 @@ var modificationFilters = filter.Set[model.VolumeModification]{
 func (s *Server) describeVolumesModifications(
 	ctx context.Context, c *Call, in *model.DescribeVolumesModificationsRequest,
 ) (*model.DescribeVolumesModificationsResult, error) {
-	all, err := s.cfg.Compute.Volumes(ctx, c.Account())
-	if err != nil {
-		return nil, err
-	}
-	items := []model.VolumeModification{}
-	for _, v := range all {
-		if v.Modification.Number > 0 {
-			items = append(items, encodeModification(v.Volume))
+	show := func(v *compute.VolumeDescription, _ tags.Set) (m model.VolumeModification, modified bool) {
+		if modified = v.Modification.Number > 0; modified {
+			m = encodeModification(v.Volume)
 		}
+		return m, modified
 	}
 	page, next, err := listing[model.VolumeModification]{
-		items: items, id: func(m *model.VolumeModification) string { return *m.VolumeId }, kind: ids.Volume,
+		source: recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show),
+		id:     func(m *model.VolumeModification) string { return *m.VolumeId }, kind: ids.Volume,
 		asked: in.VolumeIds, filters: modificationFilters,
 		absent: func(id string) error {
 			return queryerr.New("InvalidVolumeModification.NotFound", "Modification for volume '%s' does not exist.",

@@ -190,7 +190,7 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 		_, _, err = records.FindVolume(v, account, id)
 	case ids.Snapshot:
 		var p *records.Snapshot
-		if p, _, err = records.FindSnapshot(v, account, id); err == nil {
+		if p, _, err = s.store.FindSnapshot(v, account, id); err == nil {
 			row = p.Row()
 		}
 	case ids.PlacementGroup:

@@ -3,9 +3,9 @@ package compute
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -45,38 +45,56 @@ type VolumeDescription struct {
 	Tags  tags.Set
 }
 
-// Volumes returns all volumes of an account, from one snapshot.
-func (s *Service) Volumes(ctx context.Context, account string) ([]VolumeDescription, error) {
-	var all []VolumeDescription
-	err := s.store.View(ctx, func(v kv.View) error {
-		all = nil
-		disks := map[string]map[string]*records.Disk{} // by volume
-		err := records.Scan(v, records.InstancePrefix+account, func(_ []byte, i *records.Instance) error {
-			for n := range i.Disks {
-				if d := &i.Disks[n]; i.State != records.Terminated {
-					if disks[d.Volume] == nil {
-						disks[d.Volume] = map[string]*records.Disk{}
-					}
-					disks[d.Volume][i.ID] = d
+// EachVolume calls f with the selected volumes of an account and their tags, in the order of their ids, until f returns
+// false. All volumes come from one snapshot. f must not change the disks: they are shared.
+func (s *Service) EachVolume(
+	ctx context.Context, sel records.Selection, f func(*VolumeDescription, tags.Set) bool,
+) error {
+	return s.store.EachVolume(ctx, sel, func(v kv.View, d *records.Volume, tagged tags.Set) (bool, error) {
+		described := &VolumeDescription{Volume: d, Tags: tagged}
+		for _, id := range d.Instances() {
+			disk, err := s.attachedDisk(v, d, id)
+			if err != nil {
+				return false, err
+			}
+			if disk != nil {
+				if described.Disks == nil {
+					described.Disks = map[string]*records.Disk{}
 				}
+				described.Disks[id] = disk
 			}
-			return nil
-		})
-		if err != nil {
-			return err
 		}
-		tagged, err := tags.All(v, account, "vol-")
-		if err != nil {
-			return err
-		}
-		return records.Scan(v, records.VolumePrefix+account, func(_ []byte, d *records.Volume) error {
-			if !d.Recycled {
-				all = append(all, VolumeDescription{d, disks[d.ID], tagged[d.ID]})
-			}
-			return nil
-		})
+		return f(described, tagged), nil
 	})
-	return all, controlstore.Failed("compute.Volumes", err)
+}
+
+// attachedDisk returns the disk as which an instance has a volume, or nil.
+func (s *Service) attachedDisk(v kv.View, d *records.Volume, instance string) (*records.Disk, error) {
+	row := records.InstanceRow(d.Account, instance)
+	value, err := v.Get(row)
+	if err != nil {
+		return nil, records.IgnoreNotFound(err)
+	}
+	i, err := s.store.DecodeInstance(row, value.Data, value.Revision)
+	if err != nil || i.State == records.Terminated {
+		return nil, err
+	}
+	for n := range i.Disks {
+		if i.Disks[n].Volume == d.ID {
+			return &i.Disks[n], nil
+		}
+	}
+	return nil, nil
+}
+
+// Volumes returns those volumes of an account that have the given ids, or all without ids, from one snapshot.
+func (s *Service) Volumes(ctx context.Context, account string, ids ...string) (all []VolumeDescription, err error) {
+	sel := records.Selection{Account: account, IDs: slices.Sorted(slices.Values(ids))}
+	err = s.EachVolume(ctx, sel, func(d *VolumeDescription, _ tags.Set) bool {
+		all = append(all, *d)
+		return true
+	})
+	return all, err
 }
 
 // DeleteVolume marks a volume for deletion. Its host completes its snapshots and then deletes the files. It fails if

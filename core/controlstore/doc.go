@@ -10,6 +10,7 @@
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
 //     until then the old copy stays readable.
 //   - [Follower.Await] returns only once the copy includes the given commit, so that a caller reads its own writes.
+//   - An [Index] lists every row of a snapshot under its terms, unless a later commit has taken a term away.
 //   - [Invalidate] reports every changed row, or that it does not know which rows have changed.
 //
 // It knows nothing of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can

@@ -13,7 +13,7 @@ import (
 
 // Memory is a copy of rows that a Follower keeps up to date. The Follower calls one function at a time.
 type Memory struct {
-	Prefix string // prefix of the rows
+	Prefix string // prefix of the rows; empty means all
 	What   string // what the rows hold, for logs: "accounts"
 	// Load replaces the copy with the rows of a snapshot, whose last commit is index. If Load fails, the copy must stay
 	// unchanged. So Load must close the iterator before it replaces the copy, because only closing distinguishes an
@@ -21,6 +21,9 @@ type Memory struct {
 	Load func(rows kv.Iterator, index kv.Index) error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
 	Apply func(kv.Event)
+	// Awaited says that whoever needs a current copy calls [Follower.Await]. Otherwise every request to a node of a
+	// cluster waits for the copy.
+	Awaited bool
 }
 
 // Follower applies the commits of the control shard to a Memory. It is safe for concurrent use.
@@ -44,7 +47,9 @@ type Follower struct {
 func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (*Follower, error) {
 	f := &Follower{store: store, mem: mem, stopped: make(chan struct{})}
 	f.mu.moved = make(chan struct{})
-	sub := kv.Subscription{Store: store, Logger: log.With("rows", mem.What), List: f.list, Apply: f.apply, Cache: true}
+	sub := kv.Subscription{
+		Store: store, Logger: log.With("rows", mem.What), List: f.list, Apply: f.apply, Cache: !mem.Awaited,
+	}
 	if err := sub.Start(ctx); err != nil {
 		return nil, err
 	}

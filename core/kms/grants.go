@@ -112,13 +112,3 @@ func (s *Service) DeleteGrant(ctx context.Context, of Key, id string) error {
 		return nil
 	})
 }
-
-// KeysWithGrant returns the keys of all accounts that have a wanted grant.
-func (s *Service) KeysWithGrant(ctx context.Context, wanted func(Grant) bool) ([]Key, error) {
-	var all []Key
-	err := s.rows(ctx, func(r *keyRecord) bool { return slices.ContainsFunc(r.Grants, wanted) }, func(k *key) error {
-		all = append(all, s.describe(k))
-		return nil
-	})
-	return all, err
-}

@@ -222,17 +222,6 @@ func (s *Service) newMaterial(id string, version int) materialRecord {
 	}
 }
 
-// ListKeys returns the keys of an account. If account is empty, it returns those of all accounts and the store's own.
-func (s *Service) ListKeys(ctx context.Context, account string) ([]Key, error) {
-	var all []Key
-	err := s.rows(ctx, func(r *keyRecord) bool { return account == "" || r.Account == account }, func(k *key) error {
-		all = append(all, s.describe(k))
-		return nil
-	})
-	slices.SortStableFunc(all, func(a, b Key) int { return a.Created.Compare(b.Created) })
-	return all, err
-}
-
 // SetEnabled enables or disables a key. The store's own key cannot be disabled.
 func (s *Service) SetEnabled(ctx context.Context, account, name string, enabled bool) (Key, error) {
 	return s.change(ctx, account, name, func(k *key) error {

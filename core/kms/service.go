@@ -33,6 +33,12 @@ func aliasRow(account, name string) []byte { return []byte(rowAlias + account + 
 func countRow(account string) []byte       { return []byte(rowCount + account) }
 func sharedRow(name string) []byte         { return []byte(rowShared + name) }
 
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	return append(controlstore.Unowned(rowShared), // only the operator creates shared keys
+		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
+}
+
 // sealContext returns the context that a version of the material is encrypted with.
 func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
 
@@ -55,6 +61,7 @@ type Service struct {
 	sealer *iam.Sealer
 	region string
 	log    *slog.Logger
+	index  *controlstore.Index
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
@@ -84,6 +91,12 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{store: c.Store, sealer: c.Sealer, region: c.Region, log: c.Logger}
+	var err error
+	s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "keys",
+		map[string]controlstore.Indexer{rowKey: indexKey})
+	if err != nil {
+		return nil, fmt.Errorf("kms: %w", err)
+	}
 	// The follower runs until Close, so it must not end with the ctx of Open.
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
@@ -96,6 +109,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 func (s *Service) Close() error {
 	s.cancel()
 	s.done.Wait()
+	s.index.Close()
 	return nil
 }
 
@@ -198,7 +212,7 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 	return k, nil
 }
 
-// rows calls fn for every key whose record is wanted.
+// rows calls fn for every key whose record is wanted. It reads the keys of all accounts, so it is not for their calls.
 func (s *Service) rows(ctx context.Context, wanted func(*keyRecord) bool, fn func(*key) error) error {
 	view, err := s.store.View(ctx, kv.Control)
 	if err != nil {

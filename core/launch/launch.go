@@ -132,11 +132,11 @@ func (s *Service) TemplateVersion(
 	if err != nil {
 		return "", nil, err
 	}
-	t, versions, err := s.cfg.Templates.Get(ctx, ref, spec["Version"])
+	t, version, err := s.cfg.Templates.Get(ctx, ref, spec["Version"])
 	if err != nil {
 		return "", nil, err
 	}
-	return t.ID, &versions[0], nil
+	return t.ID, &version, nil
 }
 
 // TemplateID returns the ID of the template with a name, or the name if there is no such template.

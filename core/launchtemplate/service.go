@@ -136,45 +136,102 @@ func (t *Template) number(name string) (int64, error) {
 		"Could not find the specified version %.32s for the launch template with ID %s.", name, t.ID)
 }
 
-// Get returns a template without its tags, and the versions with the given names; all if there are no names.
-func (s *Service) Get(ctx context.Context, r Ref, names ...string) (t Template, versions []Version, err error) {
+// Get returns a template without its tags, and the version with the given name.
+func (s *Service) Get(ctx context.Context, r Ref, name string) (t Template, version Version, err error) {
 	err = s.view(ctx, func(v kv.View) (err error) {
 		if t, err = find(v, r); err != nil {
 			return err
 		}
-		wanted := map[int64]bool{}
-		for _, name := range names {
-			n, err := t.number(name)
-			if err != nil {
-				return err
-			}
-			wanted[n] = true
-		}
-		for _, n := range t.Versions {
-			if err == nil && (wanted[n] || len(names) == 0) {
-				versions = append(versions, Version{})
-				_, err = read(v, versionRow(r.Account, t.ID, n), &versions[len(versions)-1])
-			}
+		n, err := t.number(name)
+		if err == nil {
+			_, err = read(v, versionRow(r.Account, t.ID, n), &version)
 		}
 		return err
 	})
-	return t, versions, err
+	return t, version, err
 }
 
-// List returns the templates of an account with their tags.
-func (s *Service) List(ctx context.Context, account string) (all []Template, err error) {
-	err = s.view(ctx, func(v kv.View) error {
-		tagged, err := tags.All(v, account, string(ids.LaunchTemplate)+"-")
-		it := v.Scan(kv.ScanOptions{Lower: templateRow(account, ""), Upper: keys.PrefixEnd(templateRow(account, ""))})
-		for ok := it.First(); ok && err == nil; ok = it.Next() {
-			var t Template
-			err = decode(it.Value(), &t)
-			t.Tags = tagged[t.ID]
-			all = append(all, t)
+// Find returns a template with its tags.
+func (s *Service) Find(ctx context.Context, r Ref) (t Template, err error) {
+	err = s.view(ctx, func(v kv.View) (err error) {
+		if t, err = find(v, r); err == nil {
+			t.Tags, err = tags.Of(v, r.Account, t.ID)
 		}
-		return errors.Join(err, it.Close())
+		return err
 	})
-	return all, err
+	return t, err
+}
+
+// Each calls f with the templates of an account and their tags, in the order of their ids, beginning with the id from,
+// until f returns false.
+func (s *Service) Each(ctx context.Context, account, from string, f func(Template) bool) error {
+	return s.view(ctx, func(v kv.View) error {
+		tagged := tags.NewCursor(v, account)
+		err := eachTemplate(v, account, from, func(t Template) (_ bool, err error) {
+			t.Tags, err = tagged.Of(t.ID)
+			return err == nil && f(t), err
+		})
+		return errors.Join(err, tagged.Close())
+	})
+}
+
+func eachTemplate(v kv.View, account, from string, f func(Template) (bool, error)) (err error) {
+	it := v.Scan(kv.ScanOptions{Lower: templateRow(account, from), Upper: keys.PrefixEnd(templateRow(account, ""))})
+	for more := it.First(); more; {
+		var t Template
+		if err = decode(it.Value(), &t); err == nil {
+			more, err = f(t)
+		}
+		more = more && err == nil && it.Next()
+	}
+	return errors.Join(err, it.Close())
+}
+
+// Versions selects versions of templates.
+type Versions struct {
+	Ref   Ref      // the template; without an id and a name, all templates of the account
+	From  string   // without a template in Ref: the id of the first template
+	Names []string // numbers, $Latest or $Default; none means all
+	// Wanted is asked before a version is read.
+	Wanted func(template string, number int64) bool
+}
+
+// EachVersion calls f with the selected versions, by the ids of their templates and the newest first, until f returns
+// false or an error. The templates have no tags.
+func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template, Version) (bool, error)) error {
+	return s.view(ctx, func(v kv.View) error {
+		visit := func(t Template) (bool, error) {
+			named := map[int64]bool{}
+			for _, name := range sel.Names {
+				n, err := t.number(name)
+				if err != nil {
+					return false, err
+				}
+				named[n] = true
+			}
+			for _, n := range slices.Backward(t.Versions) {
+				if len(named) > 0 && !named[n] || !sel.Wanted(t.ID, n) {
+					continue
+				}
+				var version Version
+				if _, err := read(v, versionRow(sel.Ref.Account, t.ID, n), &version); err != nil {
+					return false, err
+				}
+				if more, err := f(t, version); !more || err != nil {
+					return false, err
+				}
+			}
+			return true, nil
+		}
+		if sel.Ref.ID+sel.Ref.Name == "" {
+			return eachTemplate(v, sel.Ref.Account, sel.From, visit)
+		}
+		t, err := find(v, sel.Ref)
+		if err == nil {
+			_, err = visit(t)
+		}
+		return err
+	})
 }
 
 // TagRow implements tags.Owner.

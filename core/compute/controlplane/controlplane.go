@@ -88,6 +88,14 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	s.Records = records.NewStore(records.Config{
 		Store: c.Store, Network: c.Network, Quotas: quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
 	})
+	if err := s.Records.OpenIndex(ctx, log); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			s.Records.Close()
+		}
+	}()
 	if s.Chunks, err = chunk.New(c.Store, c.Objects); err != nil {
 		return nil, err
 	}
@@ -127,4 +135,5 @@ func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
 func (s *Services) Close() {
 	s.stop()
 	s.running.Wait()
+	s.Records.Close()
 }

@@ -65,7 +65,7 @@ func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error
 		return records.InvalidCombinationf("A RAM disk needs a kernel, and a kernel is booted without UEFI.")
 	}
 	src := &img.Source
-	err := records.Scan(tx.View, records.ImagePrefix, func(_ []byte, other *records.Image) error {
+	take := func(other *records.Image) error {
 		if !other.VisibleTo(tx.Account) || other.State != records.ImageAvailable {
 			return nil
 		}
@@ -78,7 +78,8 @@ func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error
 			tx.Batch.IfExists(records.ImageRow(other.ID))
 		}
 		return nil
-	})
+	}
+	err := cmp.Or(tx.EachImageUsing(kernel, take), tx.EachImageUsing(ramDisk, take))
 	switch {
 	case err != nil:
 	case src.KernelID() != kernel:

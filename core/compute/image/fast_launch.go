@@ -3,6 +3,7 @@ package image
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
@@ -34,17 +35,11 @@ func (s *Service) EnableFastLaunch(
 		if err != nil {
 			return err
 		}
-		others := 0
-		err = records.Scan(v, records.ImagePrefix, func(_ []byte, o *records.Image) error {
-			if o.Account == account && o.ID != id && o.FastLaunch != nil {
-				others++
-			}
-			return nil
-		})
+		warm, err := s.store.WarmImages(v, account)
 		switch disks := img.Mappings(); {
 		case err != nil:
 			return err
-		case others >= maxWarmImages:
+		case len(warm) >= maxWarmImages && !slices.Contains(warm, id):
 			return errs.New(errs.Limit, "ResourceLimitExceeded",
 				"An account has at most %d images with fast launch.", maxWarmImages)
 		case i.MemoryMiB > maxWarmMiB:

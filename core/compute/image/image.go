@@ -19,25 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Images returns the images that an account may see, and the tags that this account gave them.
-func (s *Service) Images(ctx context.Context, account string) ([]*records.Image, map[string]tags.Set, error) {
-	var all []*records.Image
-	var tagged map[string]tags.Set
-	err := s.store.View(ctx, func(v kv.View) error {
-		all = nil
-		err := records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-			if img.VisibleTo(account) {
-				all = append(all, img)
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		tagged, err = tags.All(v, account, string(ids.Image)+"-")
-		return err
-	})
-	return all, tagged, controlstore.Failed("compute.Images", err)
+// Each calls f with images that an account may see, as [records.Store.EachImage] describes.
+func (s *Service) Each(ctx context.Context, sel records.Selection, f func(*records.Image, tags.Set) bool) error {
+	return s.store.EachImage(ctx, sel, f)
 }
 
 // Image returns an image if the account may see it.
@@ -51,21 +35,6 @@ func (s *Service) Image(ctx context.Context, account, id string) (*records.Image
 		return nil, ids.NotFound(ids.Image, id)
 	}
 	return img, controlstore.Failed("compute.Image", err)
-}
-
-// Deregistered returns the images of an account that were deregistered a short while ago, or are still in use or
-// retained.
-func (s *Service) Deregistered(ctx context.Context, account string) (all []*records.Image, err error) {
-	add := func(_ []byte, img *records.Image) error {
-		if img.Account == account && (img.Recycled || img.Deregistered != 0) {
-			all = append(all, img)
-		}
-		return nil
-	}
-	err = s.store.View(ctx, func(v kv.View) error {
-		return errors.Join(records.Scan(v, records.UnusedImagePrefix, add), records.Scan(v, records.ImagePrefix, add))
-	})
-	return all, controlstore.Failed("compute.Deregistered", err)
 }
 
 // changeImage changes an image of an account.
@@ -140,13 +109,13 @@ func (s *Service) Remove(v kv.View, b *kv.Batch, img *records.Image) error {
 	if len(img.Disks) == 0 {
 		tags.Delete(b, img.Account, img.Snapshot)
 	}
-	return s.dropImports(v, b, img.ID)
+	return s.dropImports(v, b, img)
 }
 
 // dropImports cancels the import tasks of an image that is being deregistered.
-func (s *Service) dropImports(v kv.View, b *kv.Batch, image string) error {
-	return records.Scan(v, records.ImportPrefix, func(row []byte, t *records.Import) error {
-		if t.Image == image && t.Status == records.ImportActive {
+func (s *Service) dropImports(v kv.View, b *kv.Batch, img *records.Image) error {
+	return records.Scan(v, records.ImportPrefix+img.Account, func(row []byte, t *records.Import) error {
+		if t.Image == img.ID && t.Status == records.ImportActive {
 			t.End(records.ImportDeleted, "The image was deregistered.", time.Now())
 			b.Put(append([]byte(nil), row...), records.Schema.Encode(t))
 			return s.dropImported(v, b, t)
@@ -296,7 +265,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 		return err
 	}
 	for _, img := range deregistered {
-		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Deregistered
+		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Each
 		for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
 			switch {
 			case !strings.HasPrefix(blob.Key, img.ID+"/"): // none, or the kernel of the image that it was made from

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 // ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a
@@ -12,18 +13,18 @@ import (
 // counts.
 func (s *Service) ImageParameters(ctx context.Context) (map[string]*records.Image, error) {
 	_, root := s.iam.Root()
-	images, tagged, err := s.Images(ctx, root.Principal.AccountID)
-	named := map[string]*records.Image{}
-	for _, img := range images {
-		if img.Account != root.Principal.AccountID || !img.Public || img.State != records.ImageAvailable {
-			continue
+	account, named := root.Principal.AccountID, map[string]*records.Image{}
+	sel := records.Selection{Account: account, Owners: []string{account}}
+	return named, s.Each(ctx, sel, func(img *records.Image, tagged tags.Set) bool {
+		if img.Account != account || !img.Public || img.State != records.ImageAvailable {
+			return true
 		}
-		for _, t := range tagged[img.ID] {
+		for _, t := range tagged {
 			if old := named[t.Key]; strings.HasPrefix(t.Key, "/aws/service/") &&
 				(old == nil || old.Created < img.Created) {
 				named[t.Key] = img
 			}
 		}
-	}
-	return named, err
+		return true
+	})
 }

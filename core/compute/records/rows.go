@@ -45,6 +45,18 @@ const (
 	ObsoleteVolumePrefix = "compute.z" // <host>/<volume>: the host has to remove its files
 )
 
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
+	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
+		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix)
+	for _, prefix := range []string{ImagePrefix, UnusedImagePrefix, SnapshotPrefix} {
+		all = append(all,
+			controlstore.Family{Prefix: prefix, Weight: controlstore.Indexed, Owner: controlstore.Field("ac")})
+	}
+	return all
+}
+
 // AccountIDLength is the length of account ids.
 const AccountIDLength = 12
 

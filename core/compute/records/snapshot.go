@@ -1,7 +1,6 @@
 package records
 
 import (
-	"errors"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -32,22 +31,9 @@ func GetSnapshot(r Reader, id string) (*Snapshot, kv.Index, error) {
 }
 
 // FindSnapshot returns a snapshot that an account may see, and the revision of its row.
-func FindSnapshot(v kv.View, account, id string) (*Snapshot, kv.Index, error) {
-	p, rev, err := GetSnapshot(v, id)
-	if errors.Is(err, kv.ErrNotFound) {
-		err = Scan(v, ImagePrefix, func(_ []byte, img *Image) (err error) {
-			if img.Snapshot == id {
-				p = img.ImportedSnapshot()
-				_, rev, err = GetImage(v, img.ID)
-			}
-			return err
-		})
-	}
-	visible := false
-	if err == nil && p != nil {
-		visible, err = p.VisibleTo(v, account)
-	}
-	if err == nil && !visible {
+func (s *Store) FindSnapshot(v kv.View, account, id string) (*Snapshot, kv.Index, error) {
+	p, rev, err := s.visibleSnapshot(v, account, id)
+	if err == nil && p == nil {
 		err = errs.New(errs.NotFound, SnapshotNotFound, "The snapshot '%s' does not exist.", id).On(id)
 	}
 	return p, rev, err
@@ -129,7 +115,7 @@ func (tx *Tx) SourceSnapshot(id string, img *Image) (p *Snapshot, err error) {
 	var rev kv.Index
 	switch {
 	case img == nil || !img.HasSnapshot(id):
-		p, rev, err = FindSnapshot(tx.View, tx.Account, id)
+		p, rev, err = tx.store.FindSnapshot(tx.View, tx.Account, id)
 	case len(img.Disks) > 0:
 		p, rev, err = GetSnapshot(tx.View, id)
 	default:
@@ -174,7 +160,7 @@ func (tx *Tx) HoldSnapshot(p *Snapshot, rev kv.Index) {
 
 // OwnSnapshot returns a snapshot that the account may change.
 func (tx *Tx) OwnSnapshot(id string) (*Snapshot, kv.Index, error) {
-	p, rev, err := FindSnapshot(tx.View, tx.Account, id)
+	p, rev, err := tx.store.FindSnapshot(tx.View, tx.Account, id)
 	switch {
 	case err != nil:
 	case p.Account != tx.Account:

@@ -29,9 +29,10 @@ type Store struct {
 	kv            kv.Store
 	instanceCache recordCache[*Instance] // decoded instances, for listings
 	hostCache     recordCache[*Host]
+	index         *controlstore.Index
 }
 
-// NewStore returns a Store.
+// NewStore returns a Store. Call [Store.OpenIndex] next.
 func NewStore(c Config) *Store { return &Store{cfg: c, kv: c.Store} }
 
 // Network returns the service whose interfaces and addresses change in the same commits as the instances.

@@ -58,7 +58,7 @@ func (s *Service) StartSnapshot(
 			return err
 		}
 		if repeated {
-			p, _, err = records.FindSnapshot(v, who.AccountID, createdIDs[0])
+			p, _, err = s.store.FindSnapshot(v, who.AccountID, createdIDs[0])
 			return err
 		}
 		tx := s.store.Begin(v, b, who.AccountID)

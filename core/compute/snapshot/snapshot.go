@@ -2,11 +2,9 @@ package snapshot
 
 import (
 	"context"
-	"errors"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
-	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -14,41 +12,21 @@ import (
 // Snapshot returns a snapshot if the account may see it.
 func (s *Service) Snapshot(ctx context.Context, account, id string) (p *records.Snapshot, err error) {
 	err = s.store.View(ctx, func(v kv.View) (err error) {
-		p, _, err = records.FindSnapshot(v, account, id)
+		p, _, err = s.store.FindSnapshot(v, account, id)
 		return err
 	})
 	return p, controlstore.Failed("compute.Snapshot", err)
 }
 
-// Snapshots returns the snapshots that an account may see, and the tags that this account gave them.
-func (s *Service) Snapshots(
-	ctx context.Context, account string,
-) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
-	err = s.store.View(ctx, func(v kv.View) (err error) {
-		add := func(_ []byte, p *records.Snapshot) error {
-			if p == nil {
-				return nil
-			}
-			visible, err := p.VisibleTo(v, account)
-			if visible {
-				all = append(all, p)
-			}
-			return err
-		}
-		tagged, err = tags.All(v, account, string(ids.Snapshot)+"-")
-		return errors.Join(err, records.Scan(v, records.SnapshotPrefix, add), records.Scan(v, records.ImagePrefix, func(
-			_ []byte, img *records.Image,
-		) error {
-			return add(nil, img.ImportedSnapshot())
-		}))
-	})
-	return all, tagged, controlstore.Failed("compute.Snapshots", err)
+// Each calls f with snapshots that an account may see, as [records.Store.EachSnapshot] describes.
+func (s *Service) Each(ctx context.Context, sel records.Selection, f func(*records.Snapshot, tags.Set) bool) error {
+	return s.store.EachSnapshot(ctx, sel, f)
 }
 
 // checkUnused returns an error if an image for which counts is true has the snapshot.
 func checkUnused(tx *records.Tx, id string, counts func(*records.Image) bool) error {
-	return records.Scan(tx.View, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-		if img.HasSnapshot(id) && !img.Recycled && counts(img) {
+	return tx.EachImageUsing(id, func(img *records.Image) error {
+		if counts(img) {
 			return records.SnapshotInUseError(id, img.ID)
 		}
 		return nil

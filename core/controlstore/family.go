@@ -1,0 +1,75 @@
+package controlstore
+
+import (
+	"strings"
+
+	"github.com/tinylib/msgp/msgp"
+)
+
+// Family says whose budget the rows with a prefix count for (see package budget). Of several families, the one with the
+// longest prefix applies. A package need not declare rows that only the store holds and whose keys have the usual form
+// that [AccountInKey] reads.
+type Family struct {
+	Prefix string
+	// Weight is about how many bytes of memory the server keeps for each stored byte. 0 means 1.
+	Weight int
+	// Unowned rows count for no account, so something else must limit their number and size.
+	Unowned bool
+	// Owner returns the account of a row. If nil, [AccountInKey] applies.
+	Owner func(key, value []byte) string
+	// Parent is for rows that do not name their account. It returns the key of a row with the same owner, which sorts
+	// before the row and has no Parent itself.
+	Parent func(key, value []byte) []byte
+}
+
+// Weights of families.
+const (
+	Indexed = 4 // the server keeps the decoded record, or its terms in an [Index]
+	Parsed  = 8 // the server keeps the record and the parsed policies in it
+)
+
+// Unowned returns the families of rows that count for no account.
+func Unowned(prefixes ...string) (all []Family) {
+	for _, prefix := range prefixes {
+		all = append(all, Family{Prefix: prefix, Unowned: true})
+	}
+	return all
+}
+
+const accountLength = 12
+
+// AccountInKey returns the account of a key of the form <package>.<letter><account>…, or "" for other keys.
+func AccountInKey(key []byte) string {
+	for i, c := range key {
+		if start := i + 2; c == '.' && start+accountLength <= len(key) {
+			if account := string(key[start : start+accountLength]); strings.Trim(account, "0123456789") == "" {
+				return account
+			}
+			break
+		}
+	}
+	return ""
+}
+
+// Field returns a function that reads a string field of a record of any [Schema], without decoding the other fields.
+// The function returns "" if the record has no such field.
+func Field(name string) func(key, value []byte) string {
+	return func(_, value []byte) string {
+		if len(value) == 0 {
+			return ""
+		}
+		fields, rest, err := msgp.ReadMapHeaderBytes(value[1:])
+		for ; err == nil && fields > 0; fields-- {
+			var field []byte
+			if field, rest, err = msgp.ReadMapKeyZC(rest); err != nil {
+				break
+			}
+			if string(field) == name {
+				text, _, _ := msgp.ReadStringBytes(rest) // empty for another type
+				return text
+			}
+			rest, err = msgp.Skip(rest)
+		}
+		return ""
+	}
+}

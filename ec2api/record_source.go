@@ -1,0 +1,36 @@
+package ec2api
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/tags"
+)
+
+// recordSource returns the records that each finds in the store as a source for a listing. owners are those of the
+// request, where "self" is the caller's account; nil means all. show returns the form of a record in responses, or
+// false to treat the record as absent.
+func recordSource[R, T any](
+	ctx context.Context, c *Call, owners []string,
+	each func(context.Context, records.Selection, func(R, tags.Set) bool) error, show func(R, tags.Set) (T, bool),
+) *source[T] {
+	read := func(sel records.Selection, yield func(T) bool) error {
+		sel.Account = c.Account()
+		for _, owner := range owners {
+			if owner == "self" {
+				owner = c.Account()
+			}
+			sel.Owners = append(sel.Owners, owner)
+		}
+		return each(ctx, sel, func(r R, tagged tags.Set) bool {
+			item, ok := show(r, tagged)
+			return !ok || yield(item)
+		})
+	}
+	return &source[T]{
+		walk: func(after string, yield func(T) bool) error { return read(records.Selection{After: after}, yield) },
+		find: func(ids []string, yield func(T) bool) error {
+			return read(records.Selection{IDs: append([]string{}, ids...)}, yield)
+		},
+	}
+}
