@@ -24,6 +24,11 @@ const (
 	rowPageRefs = "chunk.r"
 )
 
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	return controlstore.Unowned("chunk.") // they grow with the stored bytes, and are not kept in memory
+}
+
 // The states of a map.
 const (
 	open     = "open"

@@ -33,3 +33,11 @@ func policyRow(h Holder, name string) []byte {
 
 // schema is the version of every record of this package. Version 2 has paths and permissions boundaries.
 const schema controlstore.Schema = 2
+
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	// A user or a key has at most one row of each of the unowned kinds.
+	return append(controlstore.Unowned(rowCanonical, rowOwner, rowRoot, rowUsage, rowVersion),
+		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Parsed},
+		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
+}

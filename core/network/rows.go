@@ -35,6 +35,21 @@ func rowKey(tag byte, id string) []byte {
 	return append(append(append(make([]byte, 0, len(rowPrefix)+1+len(id)), rowPrefix...), tag), id...)
 }
 
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
+	heldBy := func(tag, holder byte) controlstore.Family {
+		return controlstore.Family{Prefix: prefix(tag), Weight: controlstore.Indexed,
+			Parent: func(key, value []byte) []byte {
+				return rowKey(holder, controlstore.Field("i")(key, value))
+			}}
+	}
+	// The pool limits the public addresses, and an account has one row of defaults.
+	return append(controlstore.Unowned(prefix(tagPublic), prefix(tagDefaults), prefix(tagCounter)),
+		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
+		heldBy(tagPrivate, tagInterface), heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
+}
+
 // splitRow is the inverse of rowKey.
 func splitRow(key []byte) (tag byte, id string, ok bool) {
 	if len(key) <= len(rowPrefix) || string(key[:len(rowPrefix)]) != rowPrefix {

@@ -16,7 +16,7 @@ var layers = map[string][]string{
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
-	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4"},
+	"awshttp": {"awshttp/...", "core/budget", "core/errs", "core/iam", "core/sigv4"},
 
 	"core/errs":         {},
 	"core/ids":          {"core/errs"},
@@ -25,6 +25,7 @@ var layers = map[string][]string{
 	"core/idempotency":  {"core/controller", "core/errs", "storage/kv", "storage/keys"},
 	"core/tags":         {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
+	"core/budget":       {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
 	"core/audit":        {"core/controller", "core/iam", "core/object"},
 	"core/controller":   {"storage/kv"},
 	"core/checksum":     {"core/checksum/md5batch"},

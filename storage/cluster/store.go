@@ -37,6 +37,8 @@ import (
 type Store struct {
 	*local.Store
 
+	guard atomic.Pointer[Guard]
+
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]
 	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only node
@@ -78,8 +80,21 @@ func (s *Store) current() kv.Store {
 // Alone implements kv.Shared.
 func (s *Store) Alone() bool { return s.Engine() == nil && s.remote.Load() == nil }
 
+// Guard decides whether a batch may be committed. It either returns an error, or calls commit and returns the result.
+type Guard func(ctx context.Context, b *kv.Batch, commit func() (kv.Result, error)) (kv.Result, error)
+
+// SetGuard makes all later commits of this node to the control shard pass g.
+func (s *Store) SetGuard(g Guard) { s.guard.Store(&g) }
+
 // Commit implements kv.Store.
 func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	if guard := s.guard.Load(); shard == kv.Control && guard != nil {
+		return (*guard)(ctx, b, func() (kv.Result, error) { return s.commit(ctx, shard, b) })
+	}
+	return s.commit(ctx, shard, b)
+}
+
+func (s *Store) commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
 	if err := s.checkVersion(); err != nil {
 		return kv.Result{}, fmt.Errorf("%w: %w", kv.ErrFailed, err)
 	}

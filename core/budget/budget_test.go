@@ -1,0 +1,120 @@
+package budget_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/core/budget"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+)
+
+const (
+	ann, bob = "111111111111", "222222222222"
+	limit    = 100_000
+)
+
+type world struct {
+	*budget.Ledger
+	store kv.Store
+}
+
+func open(t *testing.T, store kv.Store) world {
+	l := testutil.MustGet(budget.Open(t.Context(), budget.Config{
+		Store: store, Limit: func(string) int64 { return limit }, Logger: slog.New(slog.DiscardHandler),
+		Families: append(controlstore.Unowned("bulk.", "app."),
+			controlstore.Family{Prefix: "app.a", Weight: 4, Owner: controlstore.Field("owner")},
+			controlstore.Family{Prefix: "app.b", Parent: func(key, _ []byte) []byte { return []byte("app.a1") }}),
+	}))(t)
+	t.Cleanup(func() { testutil.Must(t, l.Close()) })
+	return world{l, store}
+}
+
+func (w world) commit(ctx context.Context, b *kv.Batch) error {
+	_, err := w.Admit(ctx, b, func() (kv.Result, error) { return w.store.Commit(ctx, kv.Control, b) })
+	return err
+}
+
+// put writes a row of a service that has declared nothing.
+func (w world) put(ctx context.Context, account string, n, size int) error {
+	var b kv.Batch
+	b.Put(fmt.Append(nil, "new.r", account, n), make([]byte, size))
+	return w.commit(ctx, &b)
+}
+
+func TestCallsCannotExceedTheBudgetButCanMakeRoom(t *testing.T) {
+	w := open(t, localtest.Open(t, vfs.NewMem()))
+	call := func() context.Context { return budget.For(t.Context(), "CreateThing") }
+	var fitted atomic.Int64
+	var calls sync.WaitGroup
+	for n := range 32 {
+		calls.Go(func() {
+			if err := w.put(call(), ann, n, 30_000); err == nil {
+				fitted.Add(1)
+			} else if errs.ReasonOf(err) != budget.Exceeded || errs.KindOf(err) != errs.Limit {
+				t.Errorf("a row beyond the budget: %v, want %s", err, budget.Exceeded)
+			}
+		})
+	}
+	calls.Wait()
+	if n := fitted.Load(); n < 1 || n > 3 {
+		t.Errorf("%d of 32 concurrent rows of 30 kB were stored in a budget of 100 kB, want 1 to 3", n)
+	}
+	testutil.Must(t, w.put(call(), bob, 0, 30_000))
+	testutil.Must(t, w.put(t.Context(), ann, 100, 200_000)) // as the server itself, or an older version
+	testutil.Must(t, w.put(budget.For(t.Context(), "TerminateThing"), ann, 100, 200_010))
+	testutil.Must(t, w.put(call(), ann, 100, 150_000))
+	if err := w.put(call(), ann, 100, 150_001); errs.ReasonOf(err) != budget.Exceeded {
+		t.Errorf("one more byte beyond the budget: %v, want %s", err, budget.Exceeded)
+	}
+	var b kv.Batch
+	b.DeleteRange([]byte("new.r"+ann), []byte("new.r"+bob))
+	testutil.Must(t, w.commit(call(), &b))
+	testutil.Must(t, w.put(call(), ann, 0, 90_000))
+}
+
+func TestCallThatHasBegunMayFinish(t *testing.T) {
+	w, call := open(t, localtest.Open(t, vfs.NewMem())), budget.For(t.Context(), "CreateThing")
+	testutil.Must(t, w.put(call, ann, 0, limit-1000))
+	testutil.Must(t, w.put(call, ann, 1, budget.FollowUp/2))
+	if err := w.put(call, ann, 2, budget.FollowUp/2); errs.ReasonOf(err) != budget.Exceeded {
+		t.Errorf("more than a follow-up beyond the budget: %v, want %s", err, budget.Exceeded)
+	}
+}
+
+func TestCallCannotWriteARowWithoutAnOwner(t *testing.T) {
+	w := open(t, localtest.Open(t, vfs.NewMem()))
+	if err := w.put(budget.For(t.Context(), "CreateThing"), "thing-", 0, 1); err == nil {
+		t.Error("a call stored a row that counts for nobody and is not declared")
+	}
+}
+
+func TestUsageIsTheSameAfterARestart(t *testing.T) {
+	w := open(t, localtest.Open(t, vfs.NewMem()))
+	record := msgp.AppendMapStrStr([]byte{1}, map[string]string{"name": bob, "owner": ann})
+	var b kv.Batch
+	b.Put([]byte("app.b1"), make([]byte, 10))
+	b.Put([]byte("app.a1"), record)
+	b.Put([]byte("app.0"+ann), make([]byte, 1000))
+	b.Put([]byte("bulk.x"+ann), make([]byte, 1000))
+	b.Put([]byte("new.r"+ann), make([]byte, 100))
+	b.Add([]byte("new.c"+ann), 1)
+	testutil.Must(t, w.commit(budget.For(t.Context(), "CreateThing"), &b))
+	want := int64(3*budget.RowOverhead + (6 + 10) + 4*(6+len(record)) + (17 + 100))
+	for when, w := range map[string]world{"before": w, "after": open(t, w.store)} {
+		if got := testutil.MustGet(w.Used(t.Context(), ann))(t); got != want {
+			t.Errorf("%s a restart the rows count for %d bytes, want %d", when, got, want)
+		}
+	}
+}
