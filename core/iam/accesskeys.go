@@ -70,9 +70,16 @@ func (s *Service) CreateAccessKey(
 	return key, err
 }
 
+// accountOfKey returns the account of an access key, or "".
+func (s *Service) accountOfKey(id string) string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.dir.keys[id].Account
+}
+
 // DeleteAccessKey deletes an access key. Requests that it signs are refused from then on.
 func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
-	return s.update(ctx, "iam.DeleteAccessKey", func(b *kv.Batch) error {
+	return s.updateFor(ctx, s.accountOfKey(id), "iam.DeleteAccessKey", func(b *kv.Batch) error {
 		d := s.mu.dir
 		u, ok := d.lookup(Holder{KindUser, d.keys[id].Account, d.keys[id].User}).(*userRecord)
 		switch {
@@ -93,7 +100,7 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 // SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key
 // did not exist.
 func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
-	return s.update(ctx, "iam.SetAccessKey", func(b *kv.Batch) error {
+	return s.updateFor(ctx, s.accountOfKey(id), "iam.SetAccessKey", func(b *kv.Batch) error {
 		k, ok := s.mu.dir.keys[id]
 		switch {
 		case !ok:

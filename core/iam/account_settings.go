@@ -32,7 +32,7 @@ func (a accountRecord) public() Account {
 
 // updateAccount applies f to an account and commits the result.
 func (s *Service) updateAccount(ctx context.Context, op, id string, f func(*directory, *accountRecord) error) error {
-	return s.update(ctx, op, func(b *kv.Batch) error {
+	return s.updateFor(ctx, id, op, func(b *kv.Batch) error {
 		a, ok := s.mu.dir.accounts[id]
 		if !ok {
 			return noAccount(id)

@@ -227,7 +227,7 @@ func update[R record](ctx context.Context, s *Service, h Holder, f func(*directo
 
 // change calls plan with a copy of an entity and commits the resulting batch.
 func change[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
-	return s.update(ctx, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
+	return s.updateFor(ctx, h.Account, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
 		r, err := find[R](s.mu.dir, h)
 		if err != nil {
 			return err
@@ -241,7 +241,7 @@ func change[R record](ctx context.Context, s *Service, h Holder, plan func(*dire
 
 // create sets the common fields of r and commits it as a new entity.
 func (s *Service) create(ctx context.Context, h Holder, o Options, r record) error {
-	return s.update(ctx, "iam.Create"+h.Kind.Title(), func(b *kv.Batch) error {
+	return s.updateFor(ctx, h.Account, "iam.Create"+h.Kind.Title(), func(b *kv.Batch) error {
 		if _, ok := s.mu.dir.accounts[h.Account]; !ok {
 			return noAccount(h.Account)
 		}

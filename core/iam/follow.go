@@ -2,6 +2,7 @@ package iam
 
 import (
 	"context"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -68,4 +69,18 @@ func (s *Service) update(ctx context.Context, op string, plan func(*kv.Batch) er
 		b.Put([]byte(rowVersion), nil)
 		return nil
 	}, s.rows)
+}
+
+// updateFor is like update, for a change that an account has asked for. Only one change of each account waits for the
+// writer at a time, so the accounts take turns however many changes they ask for.
+func (s *Service) updateFor(ctx context.Context, account, op string, plan func(*kv.Batch) error) error {
+	entry, _ := s.writers.LoadOrStore(strings.Clone(account), make(chan struct{}, 1))
+	turn := entry.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return controlstore.Failed(op, ctx.Err())
+	}
+	return s.update(ctx, op, plan)
 }

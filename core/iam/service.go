@@ -71,9 +71,11 @@ type Service struct {
 	log    *slog.Logger
 	make   maker
 
-	rows       *controlstore.Follower
-	writer     chan struct{} // held during a change
-	hashing    sync.Mutex    // held while a password is hashed, which takes much memory
+	rows   *controlstore.Follower
+	writer chan struct{} // held during a change
+	// account -> chan struct{}, held while a change of the account waits for writer or holds it
+	writers    sync.Map
+	hashing    sync.Mutex // held while a password is hashed, which takes much memory
 	sessions   sessionCache
 	generation atomic.Uint64 // counts the changes of the directory; written under mu
 	stop       func()        // stops the writing of usage and waits for it

@@ -56,7 +56,7 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 	if err := o.validate(name); err != nil {
 		return u, key, err
 	}
-	err = s.update(ctx, "iam.CreateUser", func(b *kv.Batch) (err error) {
+	err = s.updateFor(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
 		u, key, err = s.planUser(b, name, o)
 		return err
 	})
