@@ -40,7 +40,7 @@ func postObject(r *request) (*response, error) {
 	}
 	r.form = form.fields
 	policy, err := r.authenticateForm(form)
-	if err != nil {
+	if err := cmp.Or(r.awaitTurn(), err); err != nil {
 		return nil, err
 	}
 	httpd.Release(r.fctx)

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
@@ -205,8 +208,26 @@ func (s *Server) recovered(r *request, err *error) {
 	}
 }
 
-// admit reads a request, determines its operation and authenticates it. The request is never nil.
+// admit returns a request once its caller is known and the limits of the caller's account let it begin. The request is
+// never nil.
 func (s *Server) admit(fctx *fasthttp.RequestCtx) (*request, error) {
+	r, err := s.recognize(fctx)
+	if err == nil && r.op.auth == byForm {
+		return r, nil // the form names the caller
+	}
+	return r, cmp.Or(r.awaitTurn(), err)
+}
+
+// awaitTurn returns SlowDown if the limits of the caller's account refuse the request.
+func (r *request) awaitTurn() error {
+	if !httpd.Admit(r.fctx, r.who.AccountID, throttle.Streamed) {
+		return s3err.New(s3err.SlowDown)
+	}
+	return nil
+}
+
+// recognize reads a request, determines its operation and authenticates it. The request is never nil.
+func (s *Server) recognize(fctx *fasthttp.RequestCtx) (*request, error) {
 	r, err := s.receive(fctx)
 	if err != nil {
 		return r, err
@@ -238,6 +259,9 @@ func (s *Server) serve(r *request) (*response, error) {
 	}
 	if v, ok := r.query.lookup("versionId"); ok && v == "" && r.key != "" {
 		return nil, s3err.Argument("versionId", v, "Version id cannot be the empty string")
+	}
+	if r.key == "" && r.op.auth != byForm && (r.method == http.MethodPut || r.method == http.MethodPost) {
+		r.ctx = budget.For(r.ctx, r.op.name) // other requests add no control records
 	}
 	r.recordEncryption()
 	if err := s.checkExpectedOwner(r, r.bucket, "x-amz-expected-bucket-owner"); err != nil {

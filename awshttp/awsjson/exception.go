@@ -36,6 +36,19 @@ func (x *exception) write(fctx *fasthttp.RequestCtx) []byte {
 	return body
 }
 
+// throttled returns the exception on which the SDKs back off.
+func throttled() *exception {
+	return &exception{status: 400, code: "ThrottlingException", message: "Rate exceeded"}
+}
+
+// quotaException returns the name of the service's exception for an exceeded quota.
+func (m *Model) quotaException() string {
+	if m.Target == "" { // the services of the REST protocol are newer
+		return "ServiceQuotaExceededException"
+	}
+	return "LimitExceededException"
+}
+
 // exceptionOf returns the response for an error. In this protocol all faults of the caller have the status 400.
 func exceptionOf(err error) *exception {
 	if x, ok := errors.AsType[*exception](err); ok {

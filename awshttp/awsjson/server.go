@@ -25,7 +25,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
@@ -97,6 +100,9 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	}
 	if err != nil {
 		x := exceptionOf(err)
+		if x.code == string(budget.Exceeded) {
+			x.code = s.api.quotaException()
+		}
 		x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
 		e.Output = x.write(fctx)
@@ -119,7 +125,7 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 
 // Throttle implements awshttp.Service.
 func (s *Server) Throttle(fctx *fasthttp.RequestCtx) {
-	x := exception{status: 400, code: "ThrottlingException", message: "Rate exceeded"}
+	x := throttled()
 	respond(fctx, uuid.NewString(), x.status, x.write(fctx))
 }
 
@@ -158,7 +164,11 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		}
 	}
 	ctx := context.Background() // a change is committed even if the client disconnects
-	if r.Who, e.Scheme, err = s.auth.Who(ctx, r.fctx, e.Input, r.Start); err != nil {
+	r.Who, e.Scheme, err = s.auth.Who(ctx, r.fctx, e.Input, r.Start)
+	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered) {
+		return nil, throttled()
+	}
+	if err != nil {
 		return nil, unauthenticated(err)
 	}
 	if action == nil {
@@ -167,7 +177,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}
 	r.Who.Facts = r
 	r.Who.MarkUsed(s.api.SigningName, r.Start)
-	return action(ctx, r, e.Input)
+	return action(budget.For(ctx, name), r, e.Input)
 }
 
 // actionName returns the name of the action that a request asks for, or an empty string.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 )
 
 // Clients limits how many connections and how much memory each client address can use. The memory is what requests hold
@@ -17,6 +19,9 @@ import (
 // each one less if there are more of them. This way a proxy or a gateway with many clients works normally, and no
 // address can keep the others out. The addresses in shared have no limit of their own.
 type Clients struct {
+	// Accounts limits the calls of each account; nil means no limits. Set it before the first connection.
+	Accounts *throttle.Gate
+
 	conns, memory share
 	shared        []netip.Prefix
 }
@@ -115,6 +120,21 @@ func Release(ctx *fasthttp.RequestCtx) {
 		c.release()
 		c.limitBody(time.Time{})
 	}
+}
+
+// Admit waits until the limits of an account let a request begin. If it returns false, the front end must respond with
+// its throttling error. Call Admit once the signature is checked, with throttle.Anonymous unless the signature is
+// valid. The connection tells the limits when the request waits for its client and when the response has been sent.
+func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
+	c := connOf(ctx)
+	if c == nil || c.l.clients.Accounts == nil {
+		return true
+	}
+	admitted := c.call.Begin(c.l.clients.Accounts, account, kind)
+	if c.closed.Load() { // by another goroutine, which may have called End before Begin
+		c.call.End()
+	}
+	return admitted
 }
 
 // Listener returns a listener for a server that does not use this package. It closes connections that exceed the limit

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 )
 
 // conn is a connection whose deadlines are extended as long as the client makes progress.
@@ -22,6 +24,7 @@ type conn struct {
 	l      *listener
 	client netip.Addr // the address to which it is counted
 	held   atomic.Int64
+	call   throttle.Call // see Admit
 
 	readLimit, readArmed time.Time
 	writeArmed           time.Time
@@ -48,6 +51,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.bodyEnd = time.Time{}
 	c.unread.Store(false)
 	c.release()
+	c.call.End()
 	return c.limitRead(t)
 }
 
@@ -102,6 +106,8 @@ func (c *conn) release() {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
+	c.call.Pause()
+	defer c.call.Resume()
 	for {
 		n, err := c.Conn.Read(p)
 		if n > 0 && c.inBody {
@@ -132,6 +138,8 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 func (c *conn) Write(p []byte) (int, error) {
+	c.call.Pause()
+	defer c.call.Resume()
 	if err := c.armWrite(); err != nil {
 		return 0, err
 	}
@@ -173,6 +181,7 @@ func (c *conn) Close() error {
 	}
 	defer c.l.forget(c)
 	c.release()
+	c.call.End()
 	if c.unread.Load() {
 		if half, ok := c.Conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 			_ = c.Conn.SetReadDeadline(time.Now().Add(c.l.limits.LingerTime))

@@ -62,6 +62,8 @@ func (c *conn) ReadFrom(r io.Reader) (int64, error) {
 
 // splice moves n bytes from the pipe to the socket. As with Write, the client must accept some bytes within WriteIdle.
 func (c *conn) splice(fd, n int) (int, error) {
+	c.call.Pause()
+	defer c.call.Resume()
 	raw, err := c.Conn.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return 0, err

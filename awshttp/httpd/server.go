@@ -206,9 +206,13 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 	return status
 }
 
-// afterHandler marks a connection if fasthttp may close it because too much of the request's body is unread.
+// afterHandler ends the turn of a call whose response is complete. It also marks a connection if fasthttp may close it
+// because too much of the request's body is unread.
 func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c := connOf(ctx)
+	if c != nil && !ctx.Response.IsBodyStream() {
+		c.call.Complete()
+	}
 	if c == nil || ctx.RequestBodyStream() == nil {
 		return
 	}

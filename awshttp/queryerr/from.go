@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
@@ -64,7 +65,9 @@ func From(err error) *Error {
 		return &Error{Code: InternalError, Message: internal, Status: StatusOf(InternalError), Cause: err}
 	}
 	code, translated := signatureCodes[e.Reason]
-	if !translated {
+	if e.Reason == budget.Exceeded {
+		code = ResourceLimitExceeded
+	} else if !translated {
 		code = cmp.Or(string(e.Reason), kindCodes[e.Kind], InternalError)
 	}
 	a := &Error{Code: code, Message: e.Msg, Status: StatusOf(code)}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
@@ -72,6 +73,9 @@ func actionError(err error) *queryerr.Error {
 		return e
 	}
 	var e *errs.E
+	if errors.As(err, &e) && e.Reason == budget.Exceeded {
+		return failure(409, "LimitExceeded", e.Msg, nil)
+	}
 	if errors.As(err, &e) && e.Reason != "" && statuses[e.Kind] != 0 {
 		return failure(statuses[e.Kind], string(e.Reason), e.Msg, e.Err)
 	}

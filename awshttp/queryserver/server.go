@@ -17,10 +17,13 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
@@ -95,8 +98,14 @@ func New(c awshttp.Config, s Service) (*Server, error) {
 func (s *Server) Route() awshttp.Route { return s.route }
 
 // Throttle implements awshttp.Service.
-func (s *Server) Throttle(fctx *fasthttp.RequestCtx) {
-	s.refuse(fctx, queryerr.New(queryerr.RequestLimitExceeded, "Too many requests are being read. Try again later."))
+func (s *Server) Throttle(fctx *fasthttp.RequestCtx) { s.refuse(fctx, s.throttled()) }
+
+// throttled returns the error on which the SDKs of the service back off.
+func (s *Server) throttled() *queryerr.Error {
+	if s.isEC2() {
+		return queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")
+	}
+	return failure(fasthttp.StatusBadRequest, "Throttling", "Rate exceeded", nil)
 }
 
 // Unavailable implements awshttp.Service.
@@ -195,6 +204,8 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		r.Who.MarkUsed(r.route.SigningName, r.Time)
 	}
 	switch {
+	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered):
+		return nil, r.throttled()
 	case err != nil && r.isEC2():
 		return nil, ec2AuthError(err)
 	case err != nil:
@@ -205,7 +216,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.",
 			errs.Clip(form.Action))
 	}
-	return r.service.Run(ctx, &r.Request, form)
+	return r.service.Run(budget.For(ctx, r.Action), &r.Request, form)
 }
 
 func (s *Server) isEC2() bool { return s.service.Dialect == query.EC2 }

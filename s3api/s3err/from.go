@@ -6,6 +6,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/sigv4"
@@ -13,6 +14,7 @@ import (
 
 // byReason has the reasons of core whose S3 code has another name. All other reasons have the name of their code.
 var byReason = map[errs.Reason]Code{
+	budget.Exceeded:       QuotaExceeded,
 	object.MarkerNotFound: NoSuchKey,
 	object.PolicyOfOthers: MethodNotAllowed,
 }

@@ -148,7 +148,8 @@ func (s *Server) open(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.resumeNode,
 		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
-		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.openFront, s.activateNode,
+		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
+		s.activateNode,
 	} {
 		if err := step(ctx); err != nil {
 			return err

@@ -1,0 +1,158 @@
+package throttle
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait.
+const MaxBuffered = 32
+
+// How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
+// at once may call again at once.
+const (
+	turnPatience   = 5 * time.Second
+	bufferPatience = 30 * time.Second
+	// A client may begin its next call before the server has noticed the end of the last one.
+	concurrentPatience = 100 * time.Millisecond
+	// A call that has begun goes on without a turn after this time, because other calls may wait for what it holds.
+	resumePatience = time.Second
+	// refusalPause delays a refusal by a hard limit while accounts compete.
+	refusalPause = time.Second
+)
+
+// Kind says how much memory a call needs.
+type Kind bool
+
+// The kinds.
+const (
+	Streamed Kind = false // a fixed amount, whatever the sizes of the request and the response
+	Buffered Kind = true  // enough for the whole response
+)
+
+// Call is the current call of one connection. The zero value stands for no call, and is used again for each call of the
+// connection. It is safe for concurrent use.
+type Call struct {
+	mu      sync.Mutex
+	gate    *Gate
+	account *account // kept after the end, because the next call usually has the same account
+	working bool     // the server has work left to do, for which the call needs turns
+
+	hasTurn, isConcurrent, isBuffered bool // which semaphores of the account the call holds
+}
+
+// Begin waits until a call of an account may begin, and returns false if the call is refused. [Call.End] must follow in
+// both cases.
+func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.end()
+	if c.gate != g || c.account.id != account {
+		c.gate, c.account = g, g.account(account)
+	}
+	g.notice(c.account)
+	refusals, waited := c.begin(kind)
+	if waited {
+		g.Counts.Delayed.Add(1)
+	}
+	if c.working = refusals == nil; c.working {
+		return true
+	}
+	refusals.Add(1)
+	c.end()
+	if refusals != &g.Counts.RefusedCompetition && g.Counts.Turns.Load() > 0 {
+		time.Sleep(refusalPause)
+	}
+	return false
+}
+
+// begin passes the limits one after the other. If a limit refuses the call, begin returns the counter of that limit.
+func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
+	a, counts := c.account, &c.gate.Counts
+	acquire := func(s *semaphore, held *bool, patience time.Duration) bool {
+		admitted, late := s.acquire(patience)
+		*held, waited = admitted, waited || late
+		return admitted
+	}
+	limits := c.gate.cfg.Limits(a.id)
+	a.concurrent.resize(limits.Concurrent)
+	switch {
+	case limits.Rate != Unlimited && !a.limiter(limits.Rate).Allow():
+		refusals = &counts.RefusedRate
+	case limits.Concurrent == 0,
+		limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentPatience):
+		refusals = &counts.RefusedConcurrency
+	// Anonymous callers get only small responses, and must not be able to keep each other out.
+	case kind == Buffered && a.id != Anonymous && !acquire(&a.buffered, &c.isBuffered, bufferPatience):
+		refusals = &counts.RefusedConcurrency
+	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasTurn, turnPatience):
+		refusals = &counts.RefusedCompetition
+	}
+	return refusals, waited
+}
+
+// limiter returns the token bucket of the account. The bucket begins full whenever the operator has changed the rate.
+func (a *account) limiter(perSecond int64) *rate.Limiter {
+	l := a.rate.Load()
+	if l == nil || l.Limit() != rate.Limit(perSecond) {
+		a.rate.CompareAndSwap(l, rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, endless))))
+		return a.rate.Load()
+	}
+	return l
+}
+
+// Pause gives up the call's turn before the server waits for the client. [Call.Resume] must follow.
+func (c *Call) Pause() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pause()
+}
+
+func (c *Call) pause() {
+	if c.hasTurn {
+		c.account.turns.release()
+		c.hasTurn = false
+	}
+}
+
+// Resume waits for another turn, if accounts compete. So long transfers take turns with other calls.
+func (c *Call) Resume() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.working || c.hasTurn {
+		return
+	}
+	c.gate.notice(c.account)
+	if c.account.turns.size.Load() > 0 {
+		c.hasTurn, _ = c.account.turns.acquire(resumePatience)
+	}
+}
+
+// Complete says that the response is complete and only has to be sent, which needs no turn.
+func (c *Call) Complete() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pause()
+	c.working = false
+}
+
+// End ends the call, if there is one.
+func (c *Call) End() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.end()
+}
+
+func (c *Call) end() {
+	c.pause()
+	if c.isBuffered {
+		c.account.buffered.release()
+	}
+	if c.isConcurrent {
+		c.account.concurrent.release()
+	}
+	c.working, c.isBuffered, c.isConcurrent = false, false, false
+}

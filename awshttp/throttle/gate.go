@@ -1,0 +1,210 @@
+package throttle
+
+import (
+	"context"
+	"math"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// Anonymous is the account of all callers without a valid signature.
+const Anonymous = ""
+
+const (
+	// interval is the time between two adjustments of the turns.
+	interval = 50 * time.Millisecond
+	// memory is the number of intervals for which a call makes its account a competitor, and for which turns stay in
+	// force after the last call has waited.
+	memory = int64(5 * time.Second / interval)
+	// extraTurns is how many more turns an account has that asks for less than a quarter of what the busiest one does.
+	extraTurns = 8
+	// outsideTurn is about how long the server works on a call outside of its turn: on the socket, the header and the
+	// signature. Without it, a flood of the cheapest calls would seem to ask for little.
+	outsideTurn = 100 * time.Microsecond
+	// endless is a number of turns that is never used up. Unlike no limit, it has the account's demand measured.
+	endless = math.MaxInt32
+)
+
+// Unlimited is a limit that refuses nothing.
+const Unlimited int64 = math.MaxInt64
+
+// Limits are the hard limits of an account on one node. A limit of 0 refuses all calls.
+type Limits struct {
+	Rate       int64 // calls per second, with bursts of as many calls
+	Concurrent int64 // calls that have begun and whose responses have not been sent completely
+}
+
+// Config holds what a Gate needs. The zero value is valid.
+type Config struct {
+	// Limits is called for each call, so it must be fast. nil means that no account has hard limits.
+	Limits func(account string) Limits
+	// Load returns the load since its last call, where 1 and more means saturated. nil measures the processors.
+	Load func() float64
+}
+
+// Counts are the figures of a Gate for metrics. They name no account.
+type Counts struct {
+	Delayed            atomic.Int64 // calls that have waited before they began or were refused
+	RefusedRate        atomic.Int64 // by Limits.Rate
+	RefusedConcurrency atomic.Int64 // by Limits.Concurrent or MaxBuffered
+	RefusedCompetition atomic.Int64 // after waiting for a turn
+	Turns              atomic.Int64 // of each busy account at the moment; 0 while accounts do not compete
+}
+
+// Gate decides when the calls of accounts may begin. It is safe for concurrent use.
+type Gate struct {
+	Counts Counts
+
+	cfg  Config
+	tick atomic.Int64  // number of the current interval
+	wake chan struct{} // tells Run that an account has become active
+
+	mu       sync.Mutex
+	accounts map[string]*account // all that have made a call; IAM limits their number
+	active   map[string]*account // those with a call in the last seconds
+	measured int64               // the last interval whose load was measured
+	pressed  int64               // the last interval in which the server was saturated or a call waited for a turn
+}
+
+// account is the state of one account's calls.
+type account struct {
+	id   string
+	seen atomic.Int64 // the last interval with a call
+
+	rate                        atomic.Pointer[rate.Limiter]
+	concurrent, buffered, turns semaphore
+
+	demand float64 // moving average of the number of calls that have or want a turn; guarded by Gate.mu
+}
+
+// New returns a Gate. It applies only hard limits unless [Gate.Run] is running.
+func New(c Config) *Gate {
+	if c.Limits == nil {
+		c.Limits = func(string) Limits { return Limits{Unlimited, Unlimited} }
+	}
+	if c.Load == nil {
+		c.Load = new(processors).load
+	}
+	g := &Gate{cfg: c, wake: make(chan struct{}, 1), accounts: map[string]*account{}, active: map[string]*account{}}
+	g.tick.Store(2) // 0 stands for never, so it must not be the previous interval
+	return g
+}
+
+func (g *Gate) account(id string) *account {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a := g.accounts[id]
+	if a == nil {
+		a = &account{id: strings.Clone(id)}
+		a.buffered.resize(MaxBuffered)
+		g.accounts[a.id] = a
+	}
+	return a
+}
+
+// notice records that an account is active.
+func (g *Gate) notice(a *account) {
+	if a.seen.Load() == g.tick.Load() {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a.seen.Store(g.tick.Load())
+	if g.active[a.id] != nil {
+		return
+	}
+	g.active[a.id] = a
+	if turns := g.Counts.Turns.Load(); turns > 0 {
+		a.turns.resize(turns + extraTurns)
+	}
+	select {
+	case g.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run adjusts the turns of the accounts until ctx is done. It sleeps while there are no calls.
+func (g *Gate) Run(ctx context.Context) {
+	for {
+		var next <-chan time.Time
+		wake := g.wake
+		if g.adjust() {
+			next, wake = time.After(interval), nil
+		}
+		select {
+		case <-next:
+		case <-wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// adjust ends an interval, and reports whether any account is active.
+func (g *Gate) adjust() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := g.tick.Add(1)
+	signed, busiest, waited := 0, 0.0, false
+	for id, a := range g.active {
+		used := a.turns.takeUse()
+		if now-a.seen.Load() > memory {
+			delete(g.active, id)
+			a.demand = 0
+			a.turns.resize(0)
+			continue
+		}
+		demand := float64(used.time+time.Duration(used.calls)*outsideTurn) / float64(interval)
+		a.demand += (demand - a.demand) / 4
+		busiest, waited = max(busiest, a.demand), waited || used.waited
+		if id != Anonymous {
+			signed++
+		}
+	}
+	var turns int64
+	if len(g.active) > 1 {
+		turns = g.nextTurns(now, waited)
+	}
+	g.Counts.Turns.Store(turns)
+	for id, a := range g.active {
+		switch {
+		case turns == 0:
+			a.turns.resize(0)
+		case signed == 1 && id != Anonymous:
+			a.turns.resize(endless)
+		case a.demand < busiest/4:
+			a.turns.resize(turns + extraTurns)
+		default:
+			a.turns.resize(turns)
+		}
+	}
+	return len(g.active) > 0
+}
+
+// nextTurns returns how many calls of a busy account the server works on at once in the next interval, or 0 for all.
+func (g *Gate) nextTurns(now int64, waited bool) int64 {
+	load, turns := g.cfg.Load(), g.Counts.Turns.Load()
+	if g.measured != now-1 {
+		load = 0 // it is the mean of a longer time
+	}
+	if g.measured = now; load >= 1 || waited {
+		g.pressed = now
+	}
+	switch {
+	case load >= 1 && turns == 0:
+		return 2 * int64(runtime.GOMAXPROCS(0))
+	case load >= 1:
+		return max(1, min(turns-1, int64(float64(turns)/load)))
+	case turns == 0, now-g.pressed > memory:
+		return 0
+	case waited:
+		// Give only the turns for which there is room. Trying more would delay the other accounts again and again.
+		return int64(float64(turns) / max(load, 0.5))
+	}
+	return turns
+}

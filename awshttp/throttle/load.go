@@ -1,0 +1,52 @@
+package throttle
+
+import (
+	"math"
+	"runtime"
+	"runtime/metrics"
+	"syscall"
+	"time"
+)
+
+const (
+	// saturatedUse is the part of its processors that the process uses when it is saturated.
+	saturatedUse = 0.8
+	// leastUse is the part below which the process is not saturated even if goroutines wait. Other programs keep them
+	// waiting then, and fewer calls would not help.
+	leastUse = 0.3
+	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
+	sampledGoroutines = 8
+)
+
+// processors measures the load of this process.
+type processors struct {
+	sample      [1]metrics.Sample
+	at          time.Time
+	busy, ready float64 // seconds that goroutines have run, and have waited for a processor
+}
+
+// load implements Config.Load. Processor time alone would miss the saturation of a machine that the server shares with
+// guests, so the time that goroutines wait for a processor counts too.
+func (p *processors) load() float64 {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for wrong arguments
+	busy := time.Duration(usage.Utime.Nano() + usage.Stime.Nano()).Seconds()
+
+	p.sample[0].Name = "/sched/latencies:seconds"
+	metrics.Read(p.sample[:])
+	ready, waits := 0.0, p.sample[0].Value.Float64Histogram()
+	for i, n := range waits.Counts {
+		if least := waits.Buckets[i]; !math.IsInf(least, 0) {
+			ready += least * float64(n) * sampledGoroutines
+		}
+	}
+
+	now := time.Now()
+	available := now.Sub(p.at).Seconds() * float64(runtime.GOMAXPROCS(0))
+	used, queued := (busy-p.busy)/available, (ready-p.ready)/available
+	p.at, p.busy, p.ready = now, busy, ready
+	if available <= 0 {
+		return 0
+	}
+	return max(used/saturatedUse, min(queued, used/leastUse))
+}

@@ -1,0 +1,234 @@
+package throttle_test
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
+)
+
+// machine is a simulated server. It is saturated while it works on capacity calls or more.
+type machine struct {
+	*throttle.Gate
+	working atomic.Int64
+	ctx     context.Context
+	clients sync.WaitGroup
+}
+
+// simulate runs test with a machine, in simulated time.
+func simulate(t *testing.T, capacity float64, limits map[string]throttle.Limits, test func(*testing.T, *machine)) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		m := &machine{ctx: ctx}
+		m.Gate = throttle.New(throttle.Config{
+			Load: func() float64 { return float64(m.working.Load()) / capacity },
+			Limits: func(account string) throttle.Limits {
+				return throttle.Limits{
+					Rate:       cmp.Or(limits[account].Rate, throttle.Unlimited),
+					Concurrent: cmp.Or(limits[account].Concurrent, throttle.Unlimited),
+				}
+			},
+		})
+		m.clients.Go(func() { m.Run(ctx) })
+		test(t, m)
+		cancel()
+		m.clients.Wait()
+	})
+}
+
+// tally counts the calls of some clients.
+type tally struct{ served, waited, refused atomic.Int64 }
+
+// call starts n clients. Each makes calls that take work, with a pause after each call.
+func (m *machine) call(account string, n int, work, pause time.Duration) *tally {
+	calls := new(tally)
+	for range n {
+		m.clients.Go(func() {
+			var c throttle.Call
+			for ; m.ctx.Err() == nil; time.Sleep(pause) {
+				start := time.Now()
+				if !c.Begin(m.Gate, account, throttle.Streamed) {
+					calls.refused.Add(1)
+					continue
+				}
+				if time.Since(start) > 0 {
+					calls.waited.Add(1)
+				}
+				m.working.Add(1)
+				time.Sleep(work)
+				m.working.Add(-1)
+				c.End()
+				calls.served.Add(1)
+			}
+		})
+	}
+	return calls
+}
+
+func (c *tally) wantUndisturbed(t *testing.T, who string) {
+	t.Helper()
+	if c.served.Load() == 0 || c.waited.Load() != 0 || c.refused.Load() != 0 {
+		t.Errorf("%s: %d calls were served, %d waited and %d were refused; want none to wait or to be refused",
+			who, c.served.Load(), c.waited.Load(), c.refused.Load())
+	}
+}
+
+const work = 37 * time.Millisecond // does not keep step with the gate's intervals
+
+func TestLoneTenantIsNeverThrottled(t *testing.T) {
+	simulate(t, 4, nil, func(t *testing.T, m *machine) {
+		lone := m.call("A", 64, work, 0)
+		m.call(throttle.Anonymous, 1, work, time.Second) // a health check
+		time.Sleep(10 * time.Second)
+		lone.wantUndisturbed(t, "the only account of a saturated server")
+	})
+}
+
+func TestTenantsOfAnUnsaturatedServerAreNeverThrottled(t *testing.T) {
+	simulate(t, 1000, nil, func(t *testing.T, m *machine) {
+		a, b := m.call("A", 64, work, 0), m.call("B", 64, work, 0)
+		time.Sleep(3 * time.Second)
+		a.wantUndisturbed(t, "A")
+		b.wantUndisturbed(t, "B")
+	})
+}
+
+func TestFloodLeavesRoomForAnotherTenant(t *testing.T) {
+	for _, flooder := range []string{"A", throttle.Anonymous} {
+		simulate(t, 12, nil, func(t *testing.T, m *machine) {
+			flood := m.call(flooder, 200, work, 0)
+			m.call("B", 1, work, time.Second)
+			time.Sleep(2 * time.Second)
+			modest := m.call("B", 4, work, 0)
+			time.Sleep(time.Second)
+			before := flood.served.Load()
+			for range 100 {
+				time.Sleep(work)
+				if n := m.working.Load(); n > 14 {
+					t.Fatalf("during a flood of %q the server works on %d calls at once, want about 12", flooder, n)
+				}
+			}
+			modest.wantUndisturbed(t, "the modest account")
+			if n := flood.served.Load() - before; n < 400 {
+				t.Errorf("%d calls of the flood were served, want most of the 800 for which there was room", n)
+			}
+		})
+	}
+}
+
+func TestFloodsGetEqualShares(t *testing.T) {
+	simulate(t, 9, nil, func(t *testing.T, m *machine) {
+		a, b := m.call("A", 150, work, 0), m.call("B", 50, work, 0)
+		time.Sleep(3 * time.Second)
+		a.served.Store(0)
+		b.served.Store(0)
+		time.Sleep(5 * time.Second)
+		if a, b := a.served.Load(), b.served.Load(); a > b*11/10 || b > a*11/10 {
+			t.Errorf("150 clients of A made %d calls and 50 clients of B made %d, want equal numbers", a, b)
+		}
+	})
+}
+
+func TestCallsThatWaitTooLongAreRefusedUntilTheCompetitionEnds(t *testing.T) {
+	simulate(t, 2, nil, func(t *testing.T, m *machine) {
+		flood := m.call("A", 50, time.Second, 0)
+		var c throttle.Call
+		for range 10 {
+			if !c.Begin(m.Gate, "B", throttle.Streamed) {
+				t.Error("a call of the modest account was refused")
+			}
+			c.End()
+			time.Sleep(time.Second)
+		}
+		if got, counted := flood.refused.Load(), m.Counts.RefusedCompetition.Load(); got == 0 || counted == 0 {
+			t.Errorf("%d calls of the flood were refused and %d counted, want some", got, counted)
+		}
+		time.Sleep(7*time.Second + work)
+		if n, turns := m.working.Load(), m.Counts.Turns.Load(); n != 50 || turns != 0 {
+			t.Errorf("after B has left, the server works on %d calls with %d turns, want all 50 and no turns", n, turns)
+		}
+	})
+}
+
+func TestCallThatWaitsForItsClientHoldsNoTurn(t *testing.T) {
+	simulate(t, 2, nil, func(t *testing.T, m *machine) {
+		m.call("A", 20, work, 0)
+		m.call("B", 1, work, time.Second)
+		time.Sleep(time.Second)
+		transfers := make([]throttle.Call, 30)
+		for i := range transfers {
+			if !transfers[i].Begin(m.Gate, "B", throttle.Streamed) {
+				t.Fatalf("a call was refused beside %d transfers that wait for their clients", i)
+			}
+			transfers[i].Pause()
+		}
+		start := time.Now()
+		for i := range transfers {
+			transfers[i].Resume()
+		}
+		if time.Since(start) == 0 {
+			t.Error("30 transfers went on at once on a saturated server, want them to take turns")
+		}
+		for i := range transfers {
+			transfers[i].End()
+		}
+	})
+}
+
+func TestHardLimitsApplyWithoutCompetition(t *testing.T) {
+	limits := map[string]throttle.Limits{"A": {Rate: 10}, "B": {Concurrent: 3}}
+	simulate(t, 1000, limits, func(t *testing.T, m *machine) {
+		a, b := m.call("A", 4, time.Millisecond, work), m.call("B", 8, time.Minute, work)
+		other := m.call("C", 8, work, 0)
+		time.Sleep(5*time.Second + work)
+		if n := a.served.Load(); n < 58 || n > 61 || m.Counts.RefusedRate.Load() == 0 {
+			t.Errorf("%d calls in 5 s at a rate of 10, want a burst of 10 and 50 more, and counted refusals", n)
+		}
+		time.Sleep(time.Minute)
+		if n := b.served.Load(); n != 3 || b.refused.Load() == 0 || m.Counts.RefusedConcurrency.Load() == 0 {
+			t.Errorf("%d calls ran at once and %d were refused, want 3 and counted refusals", n, b.refused.Load())
+		}
+		other.wantUndisturbed(t, "an account without limits")
+	})
+}
+
+func TestBufferedCallsOfAnAccountWaitForEachOther(t *testing.T) {
+	simulate(t, 1000, nil, func(t *testing.T, m *machine) {
+		var begun atomic.Int64
+		for range throttle.MaxBuffered + 5 {
+			m.clients.Go(func() {
+				var c throttle.Call
+				defer c.End()
+				if c.Begin(m.Gate, "A", throttle.Buffered) {
+					begun.Add(1)
+					c.Complete() // the response is still in memory
+					time.Sleep(time.Second)
+				}
+			})
+		}
+		for _, want := range []int64{throttle.MaxBuffered, throttle.MaxBuffered + 5} {
+			time.Sleep(700 * time.Millisecond)
+			if got := begun.Load(); got != want {
+				t.Errorf("%d calls have begun, want %d", got, want)
+			}
+		}
+	})
+}
+
+func TestUnlimitedCallAllocatesNothing(t *testing.T) {
+	g := throttle.New(throttle.Config{})
+	var c throttle.Call
+	if n := testing.AllocsPerRun(100, func() {
+		c.Begin(g, "A", throttle.Streamed)
+		c.Pause()
+		c.Resume()
+		c.End()
+	}); n != 0 {
+		t.Errorf("a call makes %v allocations, want 0", n)
+	}
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
+	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/budget"
+	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/object/rows"
+)
+
+// limitAccounts puts the limits on the calls and on the control records of each account into force.
+func (s *Server) limitAccounts(ctx context.Context) error {
+	ledger, err := budget.Open(ctx, budget.Config{
+		Store: s.store, Logger: s.log.With("part", "budget"), Limit: func(string) int64 { return 512 << 20 },
+		Families: slices.Concat(iam.Families(), kms.Families(), rows.Families(), network.Families(), records.Families(),
+			chunk.Families()),
+	})
+	if err != nil {
+		return err
+	}
+	s.onClose("budget", ledger.Close)
+	s.store.SetGuard(ledger.Admit)
+	s.clients.Accounts = throttle.New(throttle.Config{})
+	s.background("limits of calls", s.clients.Accounts.Run)
+	return s.registry.Register(observe.Accounts{Calls: &s.clients.Accounts.Counts, RecordBytes: ledger.Total})
+}
