@@ -18,6 +18,7 @@
 //	go run ./integration/bench -lifecycle          LIST of 1,000,000 versions, a lifecycle pass over them beside requests
 //	go run ./integration/bench -session            a session of a role against the root's key
 //	go run ./integration/bench -backup             requests beside a backup
+//	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
 package main
 
@@ -46,6 +47,8 @@ type config struct {
 	backup   bool
 	session  bool
 	ceiling  bool
+	tenants  bool
+	percent  int  // for -tenants: how full the first tenant is
 	fill     bool // for -lifecycle: only create the versions
 	objects  int  // number of objects for listings
 	million  int  // number of objects for -scale
@@ -70,6 +73,8 @@ func main() {
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
+	flag.BoolVar(&c.tenants, "tenants", false, "measure what one tenant does to another instead")
+	flag.IntVar(&c.percent, "percent", 100, "with -tenants: the part of the default quotas that the first tenant fills")
 	flag.BoolVar(&c.session, "session", false,
 		"compare a session of a role with the root's key, instead of our server with a peer")
 	flag.BoolVar(&c.ceiling, "ceiling", false,
@@ -97,7 +102,7 @@ func main() {
 	c.args = flag.Args()
 	if c.quick {
 		c.rounds, c.duration = 1, time.Second
-		c.objects = min(c.objects, 10_000)
+		c.objects, c.percent = min(c.objects, 10_000), min(c.percent, 2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -123,6 +128,9 @@ func run(ctx context.Context, c config) error {
 			return err
 		}
 		opts.Args = append(opts.Args, "--pprof")
+	}
+	if c.tenants {
+		return runTenants(ctx, c, opts)
 	}
 	server, err := harness.New(opts)
 	if err != nil {
