@@ -2,10 +2,12 @@ package kms
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 )
@@ -57,32 +59,54 @@ func (s *service) listAliases(
 	if err != nil {
 		return nil, err
 	}
-	of := make([]kms.Key, 1)
-	if in.KeyId == "" {
-		of, err = s.keys.ListKeys(ctx, r.Who.AccountID)
-	} else if of[0], err = s.find(ctx, r, in.KeyId); err == nil && of[0].Account != r.Who.AccountID {
-		err = hidden(r, nil)
-	}
+	keyOf, err := s.keys.AliasTargets(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err
 	}
-	var all []model.AliasListEntry
-	for _, k := range of {
-		for _, a := range s.keys.Aliases(k) {
-			all = append(all, model.AliasListEntry{
-				AliasName: &a.Name, AliasArn: &a.ARN, TargetKeyId: &a.KeyID,
-				CreationDate: awsjson.Seconds(a.Created), LastUpdatedDate: awsjson.Seconds(a.Updated),
-			})
+	if in.KeyId == "" {
+		for _, name := range []string{kms.DefaultAlias, kms.VolumeAlias} {
+			if _, made := keyOf[name]; !made { // listed before their keys are made, as at AWS
+				keyOf[name] = ""
+			}
+		}
+	} else if k, err := s.find(ctx, r, in.KeyId); err != nil {
+		return nil, err
+	} else if k.Account != r.Who.AccountID {
+		return nil, hidden(r, nil)
+	} else {
+		maps.DeleteFunc(keyOf, func(_, id string) bool { return id != k.ID })
+	}
+	names, next, err := page(slices.Collect(maps.Keys(keyOf)), func(name string) string { return name }, in.Marker,
+		in.Limit)
+	if err != nil {
+		return nil, err
+	}
+	out := &model.ListAliasesResponse{Aliases: []model.AliasListEntry{}, NextMarker: next, Truncated: new(next != nil)}
+	for _, name := range names {
+		entry, err := s.aliasEntry(ctx, r.Who.AccountID, name, keyOf[name])
+		if err != nil {
+			return nil, err
+		}
+		out.Aliases = append(out.Aliases, entry)
+	}
+	return out, nil
+}
+
+// aliasEntry describes an alias. id is that of its key, or empty if the key has not been made yet.
+func (s *service) aliasEntry(ctx context.Context, account, name, id string) (model.AliasListEntry, error) {
+	entry := model.AliasListEntry{AliasName: &name, AliasArn: new(s.keys.AliasARN(account, name))}
+	if id == "" {
+		return entry, nil
+	}
+	entry.TargetKeyId = &id
+	k, err := s.keys.Resolve(ctx, account, id)
+	if errs.ReasonOf(err) == kms.NotFound { // deleted since the aliases were read
+		return entry, nil
+	}
+	for _, a := range s.keys.Aliases(k) {
+		if a.Name == name {
+			entry.CreationDate, entry.LastUpdatedDate = awsjson.Seconds(a.Created), awsjson.Seconds(a.Updated)
 		}
 	}
-	for _, name := range []string{kms.DefaultAlias, kms.VolumeAlias} { // listed before their keys are made, as at AWS
-		if in.KeyId == "" &&
-			!slices.ContainsFunc(all, func(a model.AliasListEntry) bool { return *a.AliasName == name }) {
-			all = append(all, model.AliasListEntry{
-				AliasName: &name, AliasArn: new(s.keys.AliasARN(r.Who.AccountID, name)),
-			})
-		}
-	}
-	items, next, err := page(all, func(a model.AliasListEntry) string { return *a.AliasName }, in.Marker, in.Limit)
-	return &model.ListAliasesResponse{Aliases: items, NextMarker: next, Truncated: new(next != nil)}, err
+	return entry, err
 }

@@ -125,7 +125,7 @@ func (s *service) listRetirableGrants(
 			"The retiring principal must be the ARN of a principal in your account.")
 	}
 	wanted := func(g kms.Grant) bool { return g.Retiring.ARN == in.RetiringPrincipal }
-	of, err := s.keys.KeysWithGrant(ctx, wanted)
+	of, err := s.keys.KeysRetirableBy(ctx, in.RetiringPrincipal)
 	if err != nil {
 		return nil, err
 	}

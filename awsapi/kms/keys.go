@@ -84,13 +84,13 @@ func (s *service) listKeys(
 	if err := r.Authorize(ctx, iam.Request{}); err != nil {
 		return nil, err
 	}
-	all, err := s.keys.ListKeys(ctx, r.Who.AccountID)
+	all, err := s.keys.KeyIDs(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err
 	}
 	var entries []model.KeyListEntry
-	for _, k := range all {
-		entries = append(entries, model.KeyListEntry{KeyId: &k.ID, KeyArn: &k.ARN})
+	for _, id := range all {
+		entries = append(entries, model.KeyListEntry{KeyId: &id, KeyArn: new(s.keys.ARN(r.Who.AccountID, id))})
 	}
 	items, next, err := page(entries, func(e model.KeyListEntry) string { return *e.KeyId }, in.Marker, in.Limit)
 	return &model.ListKeysResponse{Keys: items, NextMarker: next, Truncated: new(next != nil)}, err
