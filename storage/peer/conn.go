@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -34,6 +35,7 @@ type Conn struct {
 	buffers  *sync.Pool
 	link     *link // nil at the serving end
 	nodeID   string
+	verdict  atomic.Pointer[verdict] // nil if the other end has presented no certificate
 	limit    int
 	header   [headerLen]byte
 	ctx      context.Context

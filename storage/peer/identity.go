@@ -8,7 +8,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -16,46 +15,69 @@ import (
 // protocol names the version of frames and messages. TLS refuses a connection whose ends have none in common.
 const protocol = "aureole/1"
 
-// identity is the certificate of a node. The key of the authority is derived from the secret of the cluster, so a node
-// creates a new certificate at each start, and there is nothing to store or renew. Validity periods are not checked, so
-// a wrong clock cuts no node off.
+// maxEndorsements is the number of endorsements that a node presents, and that another node examines.
+const maxEndorsements = 32
+
+// identity is the certificate of a node, followed by its endorsements. A node creates the certificate at each start,
+// so there is nothing to renew. Validity periods are not checked, so a wrong clock cuts no node off.
+//
+// The certificate is signed by the authority, whose key is derived from the secret of the cluster, because nodes
+// without keys of their own recognize each other by that signature. A node without the secret signs for itself.
 type identity struct {
+	key          ed25519.PrivateKey
 	authority    ed25519.PublicKey
 	certificates []tls.Certificate
 }
 
-func newIdentity(id string, secret []byte) (*identity, error) {
-	seed, err := hkdf.Key(sha256.New, secret, nil, "aureole cluster authority", ed25519.SeedSize)
-	if err != nil {
-		return nil, err
+func newIdentity(cfg *Config) (*identity, error) {
+	key := cfg.Key
+	if key == (Key{}) {
+		key = NewKey()
 	}
-	authority := ed25519.NewKeyFromSeed(seed)
-	public, private, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return nil, err
+	i := &identity{key: key.signing()}
+	signer := i.key
+	if cfg.Secret != nil {
+		seed, err := hkdf.Key(sha256.New, cfg.Secret, nil, "aureole cluster authority", ed25519.SeedSize)
+		if err != nil {
+			return nil, err
+		}
+		signer = ed25519.NewKeyFromSeed(seed)
+		i.authority = signer.Public().(ed25519.PublicKey)
 	}
-	leaf := &x509.Certificate{
-		Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, leaf, &x509.Certificate{Subject: pkix.Name{CommonName: "aureole"}},
-		public, authority)
-	if err != nil {
-		return nil, err
-	}
-	return &identity{
-		authority.Public().(ed25519.PublicKey), []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
-	}, nil
+	leaf, err := certify(cfg.ID, key.Public(), false, "aureole", signer)
+	i.certificates = []tls.Certificate{{Certificate: append([][]byte{leaf}, cfg.Endorsements...), PrivateKey: i.key}}
+	return i, err
 }
 
-// verify returns an error unless the authority has signed c for the node id. "" stands for any node.
-func (i *identity) verify(c *x509.Certificate, id string) error {
-	if len(i.authority) != ed25519.PublicKeySize || !ed25519.Verify(i.authority, c.RawTBSCertificate, c.Signature) {
-		return errors.New("its certificate is not of this cluster")
+// certify returns a certificate in DER, by which issuer says that the node id has a key.
+func certify(id string, key PublicKey, mayEndorse bool, issuer string, signer ed25519.PrivateKey) ([]byte, error) {
+	c := &x509.Certificate{
+		Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
+		BasicConstraintsValid: true, IsCA: mayEndorse,
 	}
-	if id != "" && c.Subject.CommonName != id {
-		return fmt.Errorf("node %s responds at that address", c.Subject.CommonName)
+	parent := &x509.Certificate{Subject: pkix.Name{CommonName: issuer}}
+	return x509.CreateCertificate(rand.Reader, c, parent, key.Signing(), signer)
+}
+
+// Endorse returns the Config.Endorsements of a node that this node has admitted: a certificate that this node has
+// signed, followed by this node's own endorsements.
+func (n *Node) Endorse(id string, as Trusted) ([][]byte, error) {
+	c, err := certify(id, as.Key, as.Stores, n.ID(), n.identity.key)
+	if err != nil {
+		return nil, fmt.Errorf("peer: endorse node %s: %w", id, err)
 	}
-	return nil
+	all := append([][]byte{c}, n.cfg.Endorsements...)
+	return all[:min(len(all), maxEndorsements)], nil
+}
+
+// keyOf returns the Ed25519 key in a certificate, or nil if the certificate has another kind of key.
+func keyOf(c *x509.Certificate) ed25519.PublicKey {
+	key, _ := c.PublicKey.(ed25519.PublicKey)
+	return key
+}
+
+func signedBy(c *x509.Certificate, key ed25519.PublicKey) bool {
+	return len(key) == ed25519.PublicKeySize && ed25519.Verify(key, c.RawTBSCertificate, c.Signature)
 }
 
 func (i *identity) config() *tls.Config {
@@ -65,21 +87,18 @@ func (i *identity) config() *tls.Config {
 	}
 }
 
+// server accepts any client. Node.serve examines the certificates afterwards, so that it can tell the client why its
+// calls are refused.
 func (i *identity) server() *tls.Config {
 	c := i.config()
 	c.ClientAuth = tls.RequestClientCert
-	c.VerifyConnection = func(s tls.ConnectionState) error {
-		if len(s.PeerCertificates) == 0 {
-			return nil // a client without a certificate may only ask to join
-		}
-		return i.verify(s.PeerCertificates[0], "")
-	}
 	return c
 }
 
-func (i *identity) client(id string) *tls.Config {
+// client accepts a server if verify accepts its certificates, of which there is at least one.
+func (i *identity) client(verify func([]*x509.Certificate) error) *tls.Config {
 	c := i.config()
 	c.InsecureSkipVerify = true // VerifyConnection replaces the check of host names and times
-	c.VerifyConnection = func(s tls.ConnectionState) error { return i.verify(s.PeerCertificates[0], id) }
+	c.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
 	return c
 }

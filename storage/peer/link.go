@@ -3,9 +3,11 @@ package peer
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,6 +30,7 @@ const (
 type link struct {
 	n           *Node
 	id, address string
+	ip          atomic.Pointer[netip.Addr] // of address; if that has a host name, it is known after the first dial
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
@@ -47,6 +50,7 @@ func (n *Node) newLink(id, address string) *link {
 		n: n, id: id, address: address, all: make(map[*Conn]bool),
 		wake: make(chan struct{}, 1), dials: make(chan struct{}, maxDials), freed: make(chan *Conn),
 	}
+	l.ip.Store(new(ipOf(address)))
 	l.life, l.cancel = context.WithCancel(n.life)
 	n.tasks.Go(l.watch)
 	return l
@@ -73,7 +77,7 @@ func (l *link) watch() {
 		case err == nil && was:
 			l.n.cfg.Logger.Info("node responds", "node", l.id, "address", l.address)
 		}
-		if errors.Is(err, ErrRemoved) {
+		if known, listed := l.n.trust.Load().Nodes[l.id]; errors.Is(err, ErrRemoved) && (known.Stores || !listed) {
 			l.n.selfRemoved.Store(true)
 		}
 		if err != nil {
@@ -213,7 +217,11 @@ func (l *link) dial(deadline time.Time) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := newConn(raw, &l.n.buffers, tls.Client, l.n.identity.client(l.id))
+	l.ip.Store(new(ipOf(raw.RemoteAddr().String())))
+	var c *Conn
+	c = newConn(raw, &l.n.buffers, tls.Client, l.n.identity.client(func(certs []*x509.Certificate) error {
+		return l.n.examineServer(c, certs)
+	}))
 	c.link, c.nodeID = l, l.id
 	l.mu.Lock()
 	l.all[c] = true
@@ -238,7 +246,13 @@ func (l *link) release(c *Conn, reuse bool) {
 		}
 		return
 	}
+	l.close(c)
+}
+
+// close closes a connection. The caller holds l.mu.
+func (l *link) close(c *Conn) {
 	delete(l.all, c)
+	l.n.forget(c)
 	_ = c.raw.Close()
 }
 
@@ -248,8 +262,7 @@ func (l *link) closeIdle(d time.Duration) {
 	defer l.mu.Unlock()
 	n := 0
 	for ; n < len(l.idle) && time.Since(l.idle[n].idleSince) >= d; n++ {
-		delete(l.all, l.idle[n])
-		_ = l.idle[n].raw.Close()
+		l.close(l.idle[n])
 	}
 	l.idle = slices.Delete(l.idle, 0, n)
 }
@@ -258,8 +271,7 @@ func (l *link) closeAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.all {
-		_ = c.raw.Close()
+		l.close(c)
 	}
-	clear(l.all)
 	l.idle = nil
 }

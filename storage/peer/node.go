@@ -2,20 +2,24 @@
 //
 // # Guarantees
 //
-//   - Both ends prove that they know the secret of the cluster, and a call reaches only the node that it names. Without
-//     that proof a client can only call [Join], once per connection.
+//   - Both ends prove who they are, as [Trust] describes, and a call reaches only the node that it names. Without that
+//     proof a client can only call [Join], once per connection.
+//   - Clients without that proof cannot keep a node from connecting, unless they flood from that node's address.
 //   - A call is sent at most once. After [ErrUnreachable] it was not sent; after any other error it may have been.
 //   - No call waits long for an unreachable node: when a node responds to no ping for Config.Timeout, the calls to it
 //     end, and new calls fail at once until the node responds again.
 //
 // # Dependencies
 //
-// The package does not know what calls mean, or who the nodes are until [Node.SetNodes] says so.
+// The package does not know what calls mean, or who the nodes are until [Node.SetNodes] and [Node.SetTrust] say
+// so.
 package peer
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -34,7 +38,7 @@ type Method byte
 // The methods of this package. The numbers 0 and 1 are the kinds of frames within a call.
 const (
 	ping Method = 2
-	// Join is the only method that a client may call without the secret of the cluster.
+	// Join is the only method that a client may call without being a node of the cluster.
 	Join Method = 3
 )
 
@@ -48,13 +52,6 @@ const (
 	WhileUsed              // like Often, but only while there are calls or the node does not respond
 )
 
-// Limits for connections that have not proved to come from a node of the cluster.
-const (
-	maxUnauthenticated     = 256
-	unauthenticatedTimeout = 30 * time.Second
-	unauthenticatedFrame   = 64 << 10
-)
-
 // ErrUnreachable means that a call was not sent.
 var ErrUnreachable = errors.New("peer: node is unreachable")
 
@@ -63,8 +60,8 @@ type RemoteError string
 
 func (e RemoteError) Error() string { return string(e) }
 
-// ErrRemoved is the response to all calls of a node that was removed. Nodes of all versions recognize it by its text,
-// so the text must not change.
+// ErrRemoved is the response to all calls of a node that was removed, or that the cluster has never admitted. Nodes of
+// all versions recognize it by its text, so the text must not change.
 const ErrRemoved RemoteError = "this member was removed from the cluster"
 
 // Handler serves a call. It may exchange further frames on c before it returns the last frame. It owns request.
@@ -72,8 +69,12 @@ type Handler func(ctx context.Context, c *Conn, request []byte) ([]byte, error)
 
 // Config configures a Node.
 type Config struct {
-	ID       string
-	Secret   []byte                                                      // of the cluster
+	ID           string
+	Key          Key      // zero stands for a new key, which no roster lists
+	Endorsements [][]byte // see Node.Endorse
+	Secret       []byte   // of the cluster; may be nil if all nodes have keys
+	Trust        Trust    // until SetTrust is called
+
 	Listener net.Listener                                                // nil for a node that only calls
 	Timeout  time.Duration                                               // timeout of pings and of dialing
 	Dial     func(ctx context.Context, address string) (net.Conn, error) // nil is TCP
@@ -82,14 +83,19 @@ type Config struct {
 
 // Node is the local end of all connections. It is safe for concurrent use.
 type Node struct {
-	cfg             Config
-	identity        *identity
-	handlers        [math.MaxUint8 + 1]atomic.Pointer[Handler]
-	removed         atomic.Pointer[[]string]
-	pings           atomic.Pointer[map[string]Pings]
-	selfRemoved     atomic.Bool
-	unauthenticated atomic.Int32
-	buffers         sync.Pool
+	cfg         Config
+	identity    *identity
+	handlers    [math.MaxUint8 + 1]atomic.Pointer[Handler]
+	removed     atomic.Pointer[[]string]
+	pings       atomic.Pointer[map[string]Pings]
+	selfRemoved atomic.Bool
+	buffers     sync.Pool
+
+	pendingOfNodes, pendingOfStrangers pending
+
+	trust    atomic.Pointer[Trust]
+	trusting sync.Mutex                    // guards examined and changes of trust; no other lock is taken under it
+	examined map[*Conn][]*x509.Certificate // the connections that were accepted, in both directions
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -101,8 +107,8 @@ type Node struct {
 
 // New returns a node that serves calls on cfg.Listener. The caller must call Close.
 func New(cfg Config) (*Node, error) {
-	if cfg.ID == "" || len(cfg.Secret) < 16 || cfg.Timeout <= 0 {
-		return nil, errors.New("peer: ID, Secret and Timeout are needed")
+	if cfg.ID == "" || len(cfg.Secret) < 16 && (cfg.Secret != nil || cfg.Key == Key{}) || cfg.Timeout <= 0 {
+		return nil, errors.New("peer: ID, Timeout, and Secret or Key are needed")
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = dialTCP
@@ -110,11 +116,13 @@ func New(cfg Config) (*Node, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	id, err := newIdentity(cfg.ID, cfg.Secret)
+	id, err := newIdentity(&cfg)
 	if err != nil {
 		return nil, fmt.Errorf("peer: certificate: %w", err)
 	}
-	n := &Node{cfg: cfg, identity: id, links: make(map[string]*link)}
+	n := &Node{cfg: cfg, identity: id, links: make(map[string]*link), examined: make(map[*Conn][]*x509.Certificate)}
+	n.pendingOfNodes.limit, n.pendingOfStrangers.limit = maxPendingOfNodes, maxPendingOfStrangers
+	n.SetTrust(cfg.Trust)
 	n.removed.Store(new([]string))
 	n.SetPings(nil)
 	n.life, n.cancel = context.WithCancel(context.Background())
@@ -132,10 +140,10 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 // ID returns the id of this node.
 func (n *Node) ID() string { return n.cfg.ID }
 
-// Authority returns the public key by which a new node recognizes the cluster.
+// Authority returns the public key that is derived from the secret of the cluster, or nil without the secret.
 func (n *Node) Authority() []byte { return n.identity.authority }
 
-// Removed reports whether another node has reported that this node was removed.
+// Removed reports whether a node with the store has reported that this node was removed.
 func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 
 // Handle sets the handler of a method.
@@ -221,21 +229,17 @@ func (n *Node) Close() {
 func (n *Node) accept() {
 	for n.life.Err() == nil {
 		raw, err := n.cfg.Listener.Accept()
-		switch {
-		case err != nil:
+		if err != nil {
 			Sleep(n.life, 50*time.Millisecond) // out of file descriptors, or closed
-		case n.unauthenticated.Add(1) > maxUnauthenticated:
-			n.unauthenticated.Add(-1)
-			_ = raw.Close()
-		default:
-			n.tasks.Go(func() { n.serve(raw) })
+			continue
 		}
+		known := n.addPending(raw)
+		n.tasks.Go(func() { n.serve(raw, known) })
 	}
 }
 
-// serve serves the calls of one connection.
-func (n *Node) serve(raw net.Conn) {
-	known := sync.OnceFunc(func() { n.unauthenticated.Add(-1) })
+// serve serves the calls of one connection. It calls known when the connection is no longer pending.
+func (n *Node) serve(raw net.Conn, known func()) {
 	defer known()
 	defer raw.Close()
 	defer context.AfterFunc(n.life, func() { _ = raw.Close() })()
@@ -244,12 +248,14 @@ func (n *Node) serve(raw net.Conn) {
 	if c.tls.Handshake() != nil {
 		return
 	}
-	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 {
+	_ = raw.SetDeadline(time.Time{}) // before examine, after which SetTrust may set a deadline
+	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 && n.examine(c, certs) == nil {
+		defer n.forget(c)
 		c.nodeID = certs[0].Subject.CommonName
-		_ = raw.SetDeadline(time.Time{})
 		known()
 	} else {
 		c.limit = unauthenticatedFrame
+		_ = raw.SetDeadline(time.Now().Add(unauthenticatedTimeout))
 	}
 	for {
 		kind, request, err := c.read(nil)
@@ -272,7 +278,11 @@ func (n *Node) serve(raw net.Conn) {
 }
 
 func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
-	switch {
+	switch v := c.verdict.Load(); {
+	case v != nil && v.refusal == ErrRemoved:
+		return nil, ErrRemoved
+	case v != nil && v.refusal != nil:
+		return nil, fmt.Errorf("the caller is refused: %w", v.refusal)
 	case c.nodeID == "" && m != Join:
 		return nil, errors.New("only nodes of the cluster may call this method")
 	case slices.Contains(*n.removed.Load(), c.nodeID):
@@ -283,14 +293,21 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	return (*n.handlers[m].Load())(n.life, c, request)
 }
 
-// CallJoin calls Join at an address, for a node that has not been admitted yet. It sends the request only to a node of
-// the cluster with that authority.
-func CallJoin(ctx context.Context, address string, authority, request []byte) ([]byte, error) {
+// CallJoin calls Join at an address, for a node that has not been admitted yet. It sends the request only to a node
+// that has one of the keys (see PublicKey.Signing) or, if there are no keys, whose certificate the authority has
+// signed.
+func CallJoin(ctx context.Context, address string, authority, request []byte, keys ...[]byte) ([]byte, error) {
 	raw, err := dialTCP(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	c := newConn(raw, new(sync.Pool), tls.Client, (&identity{authority: authority}).client(""))
+	c := newConn(raw, new(sync.Pool), tls.Client, new(identity).client(func(certs []*x509.Certificate) error {
+		if len(keys) == 0 && signedBy(certs[0], authority) || keyOf(certs[0]) != nil &&
+			slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, keyOf(certs[0])) }) {
+			return nil
+		}
+		return errForeign
+	}))
 	c.bind(ctx)
 	defer c.Close()
 	if err := c.tls.Handshake(); err != nil {

@@ -4,6 +4,7 @@ package peertest
 
 import (
 	"context"
+	"crypto/sha256"
 	"net"
 	"sync"
 	"syscall"
@@ -34,8 +35,17 @@ func (n *Network) Cut(cut func(from, to string) bool) {
 	n.cut, n.changed = cut, make(chan struct{})
 }
 
+// Key returns the key of the node with an id.
+func Key(id string) peer.Key { return sha256.Sum256([]byte(id)) }
+
 // Node starts a node. It replaces an earlier one with the same id.
 func (n *Network) Node(id string, timeout time.Duration) (*peer.Node, error) {
+	return n.NodeWith(peer.Config{ID: id, Key: Key(id), Secret: []byte("the secret of a test"), Timeout: timeout})
+}
+
+// NodeWith is like Node, for any configuration. It sets the listener and the dialer.
+func (n *Network) NodeWith(cfg peer.Config) (*peer.Node, error) {
+	id := cfg.ID
 	l := &listener{conns: make(chan net.Conn)}
 	l.life, l.cancel = context.WithCancel(context.Background())
 	n.mu.Lock()
@@ -44,10 +54,9 @@ func (n *Network) Node(id string, timeout time.Duration) (*peer.Node, error) {
 	}
 	n.listeners[id] = l
 	n.mu.Unlock()
-	return peer.New(peer.Config{
-		ID: id, Secret: []byte("the secret of a test"), Listener: l, Timeout: timeout,
-		Dial: func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, l, id, to) },
-	})
+	cfg.Listener = l
+	cfg.Dial = func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, l, id, to) }
+	return peer.New(cfg)
 }
 
 // Unplug makes a node lose all that it sends from now on.

@@ -1,0 +1,108 @@
+package peer
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Limits for connections that have not proved to come from a node of the cluster.
+const (
+	maxPendingOfStrangers  = 256
+	maxPendingOfNodes      = 1024 // from the addresses of nodes, all of which may dial maxDials times at once
+	unauthenticatedTimeout = 30 * time.Second
+	unauthenticatedFrame   = 64 << 10
+)
+
+// pending holds connections that have not proved to come from a node. When it is full, a new connection displaces the
+// oldest connection of the source that has the most. So idle connections keep nobody out, and a flood from one source
+// displaces only its own connections.
+type pending struct {
+	limit int
+
+	mu       sync.Mutex
+	count    int
+	added    uint64
+	bySource map[netip.Addr][]pendingConn // the oldest first
+}
+
+type pendingConn struct {
+	net.Conn
+	number uint64 // in the order of arrival
+}
+
+// sourceOf returns the IPv4 address of the other end, or the /64 of its IPv6 address, because one machine can use all
+// of that.
+func sourceOf(a netip.Addr) netip.Addr {
+	if a = a.Unmap(); a.Is6() {
+		return netip.PrefixFrom(a, 64).Masked().Addr()
+	}
+	return a
+}
+
+// ipOf returns the IP address in host:port, or the zero value if there is none.
+func ipOf(address string) netip.Addr {
+	a, _ := netip.ParseAddrPort(address)
+	return a.Addr().Unmap()
+}
+
+// add adds a connection. The caller must call remove, and may call it several times.
+func (p *pending) add(source netip.Addr, c net.Conn) (remove func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.bySource == nil {
+		p.bySource = make(map[netip.Addr][]pendingConn)
+	}
+	p.added++
+	number := p.added
+	p.bySource[source] = append(p.bySource[source], pendingConn{c, number})
+	if p.count++; p.count > p.limit {
+		most := source
+		for s, conns := range p.bySource {
+			if have := p.bySource[most]; len(conns) > len(have) ||
+				len(conns) == len(have) && conns[0].number < have[0].number {
+				most = s
+			}
+		}
+		oldest := p.bySource[most][0]
+		_ = oldest.Close()
+		p.drop(most, oldest.number)
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.drop(source, number)
+	}
+}
+
+func (p *pending) drop(source netip.Addr, number uint64) {
+	conns := p.bySource[source]
+	rest := slices.DeleteFunc(conns, func(c pendingConn) bool { return c.number == number })
+	p.count -= len(conns) - len(rest)
+	if p.bySource[source] = rest; len(rest) == 0 {
+		delete(p.bySource, source)
+	}
+}
+
+// addPending counts a new connection. Connections from the addresses of nodes have a limit of their own, so that
+// strangers cannot displace them, however many addresses the strangers have.
+func (n *Node) addPending(raw net.Conn) (remove func()) {
+	ip := ipOf(raw.RemoteAddr().String())
+	if n.isNodeAddress(ip) {
+		return n.pendingOfNodes.add(ip, raw)
+	}
+	return n.pendingOfStrangers.add(sourceOf(ip), raw)
+}
+
+func (n *Node) isNodeAddress(ip netip.Addr) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for _, l := range n.links {
+		if *l.ip.Load() == ip {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,146 @@
+package peer
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Trust says who belongs to the cluster. With the zero value, everybody who knows the secret of the cluster does.
+//
+// A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch
+// up. So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that
+// are not listed. An endorsement counts only if the endorser has the store and was not removed.
+type Trust struct {
+	Nodes map[string]Trusted // by id
+	// KeysOnly says that the secret of the cluster admits no node, except a listed node without a key.
+	KeysOnly bool
+}
+
+// Trusted is what a node knows about another node.
+type Trusted struct {
+	Key     PublicKey // zero if the node proves who it is with the secret of the cluster
+	Stores  bool      // it has a replica of the store
+	Removed bool
+}
+
+// The reasons to refuse a node, besides ErrRemoved. Unlike that error, they do not make the node give up.
+var (
+	errForeign  = errors.New("its certificate is not of this cluster")
+	errOtherKey = errors.New("its key is not the key that the roster lists for it")
+)
+
+// verdict is the result of examining the certificates of the other end.
+type verdict struct {
+	stores  bool
+	refusal error
+}
+
+// examine decides about the owner of the first certificate. TLS has proved that the owner has the private key.
+func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) verdict {
+	leaf := certs[0]
+	switch known, listed := t.Nodes[leaf.Subject.CommonName]; {
+	case leaf.Subject.CommonName == "":
+		return verdict{refusal: errForeign}
+	case known.Removed:
+		return verdict{refusal: ErrRemoved}
+	case !known.Key.IsZero() && !known.Key.Signing().Equal(keyOf(leaf)):
+		return verdict{refusal: errOtherKey}
+	case !known.Key.IsZero():
+		return verdict{stores: known.Stores}
+	case (listed || !t.KeysOnly) && signedBy(leaf, authority):
+		return verdict{stores: known.Stores || !listed}
+	case listed || !t.KeysOnly:
+		return verdict{refusal: errForeign}
+	}
+	return t.examineEndorsements(leaf, certs[1:min(len(certs), 1+maxEndorsements)])
+}
+
+// examineEndorsements decides about a node that is not listed. Each endorsement is signed with the key in the next.
+func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certificate) verdict {
+	refused := verdict{refusal: ErrRemoved}
+	if len(chain) == 0 || chain[0].Subject.CommonName != leaf.Subject.CommonName || keyOf(leaf) == nil ||
+		!keyOf(leaf).Equal(keyOf(chain[0])) {
+		return refused
+	}
+	for i, c := range chain {
+		if endorser, listed := t.Nodes[c.Issuer.CommonName]; listed {
+			if endorser.Removed || !endorser.Stores || endorser.Key.IsZero() || !signedBy(c, endorser.Key.Signing()) {
+				return refused
+			}
+			return verdict{stores: chain[0].IsCA}
+		}
+		if i+1 == len(chain) {
+			break
+		}
+		if next := chain[i+1]; next.Subject.CommonName != c.Issuer.CommonName || !next.IsCA ||
+			!signedBy(c, keyOf(next)) {
+			return refused
+		}
+	}
+	return verdict{refusal: errForeign} // the endorsements that were cut off might have led to a listed node
+}
+
+// SetTrust says who belongs to the cluster, and retains the map. Connections that were made before are examined again:
+// a node that is refused now can begin no call, and its running calls end within Config.Timeout.
+func (n *Node) SetTrust(t Trust) {
+	n.trusting.Lock()
+	defer n.trusting.Unlock()
+	n.trust.Store(&t)
+	for c, certs := range n.examined {
+		v := t.examine(certs, n.identity.authority)
+		switch was := c.verdict.Swap(&v); {
+		case v.refusal == nil || was.refusal != nil:
+		case c.link != nil:
+			_ = c.raw.Close()
+		default:
+			_ = c.raw.SetDeadline(time.Now().Add(n.cfg.Timeout))
+		}
+	}
+}
+
+// examine decides about the other end of c. If the other end is accepted, SetTrust examines it again until forget is
+// called.
+func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
+	for {
+		t := n.trust.Load()
+		v := t.examine(certs, n.identity.authority) // without the lock, because anybody can cause this work
+		if c.verdict.Store(&v); v.refusal != nil {
+			return v.refusal
+		}
+		n.trusting.Lock()
+		current := n.trust.Load() == t
+		if current {
+			n.examined[c] = certs
+		}
+		n.trusting.Unlock()
+		if current {
+			return nil
+		}
+	}
+}
+
+func (n *Node) forget(c *Conn) {
+	n.trusting.Lock()
+	defer n.trusting.Unlock()
+	delete(n.examined, c)
+}
+
+// examineServer returns an error unless the other end of c is the node that was dialed.
+func (n *Node) examineServer(c *Conn, certs []*x509.Certificate) error {
+	if err := n.examine(c, certs); err != nil {
+		return fmt.Errorf("the server is refused: %s", err.Error()) // not ErrRemoved, which is about this node
+	}
+	if id := certs[0].Subject.CommonName; id != c.nodeID {
+		return fmt.Errorf("node %s responds at that address", id)
+	}
+	return nil
+}
+
+// Stores reports whether the other end is a node with a replica of the store.
+func (c *Conn) Stores() bool {
+	v := c.verdict.Load()
+	return v != nil && v.stores
+}
