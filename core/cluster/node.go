@@ -12,6 +12,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -57,6 +58,7 @@ type Node struct {
 	cfg         NodeConfig
 	joined      bool // another server founded the cluster
 	computeOnly bool
+	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
 	peer        atomic.Pointer[membership.Node]
 
@@ -122,6 +124,9 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 		}
 		address = net.JoinHostPort(ip.String(), defaultPort)
 	}
+	if err := n.readIdentity(); err != nil {
+		return err
+	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
 		return fmt.Errorf("cluster-address: %w", err)
@@ -135,8 +140,19 @@ func (n *Node) self() membership.NodeInfo {
 	host, _ := os.Hostname()
 	return membership.NodeInfo{
 		ID: n.ID(), Name: cmp.Or(n.cfg.Name, host, "member"), Address: n.address, Zone: n.cfg.Zone,
-		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly,
+		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly, Key: n.identity.PublicKey(),
 	}
+}
+
+// readIdentity reads the key of this node, or creates it. A node must start on a full disk, even with a program that
+// is its first to need a key. The cluster version then waits until the node has been started with a key.
+func (n *Node) readIdentity() (err error) {
+	n.identity, err = n.cfg.Dir.Identity()
+	if errors.Is(err, syscall.ENOSPC) && n.cfg.Dir.Membership() != nil {
+		n.cfg.Logger.Warn("this node has no key of its own yet; restart it when its disk has space", "err", err)
+		return nil
+	}
+	return err
 }
 
 func (n *Node) requestAdmission(ctx context.Context) error {
@@ -158,6 +174,10 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 		return fmt.Errorf("join: %w", err)
 	}
 	n.cfg.Logger.Info("admitted to the cluster; waiting for its store", "address", n.address)
+	n.identity.Endorsements, n.identity.Nodes = a.Endorsements, a.Nodes
+	if err := n.cfg.Dir.SetIdentity(n.identity); err != nil {
+		return err
+	}
 	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
 	return n.cfg.Dir.Join(m, a.Secret, a.Files)
 }
@@ -310,7 +330,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	p, err := membership.Listen(n.store.KV, membership.Config{
 		Self: n.self(), Region: n.cfg.Region, Secret: secret, Files: files, Listener: n.listener,
 		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
-		Copied: dir.Membership() != nil && dir.Copied(),
+		Identity: n.identity, Copied: dir.Membership() != nil && dir.Copied(),
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server

@@ -2,83 +2,21 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-const (
-	tokenPrefix    = "aureole1-"
-	maxInvitations = 64
-	maxNameLen     = 300
-)
+const maxNameLen = 300
 
 // errBadName is recognized by its text when a node of an older version returns it, so the text must not change.
 var errBadName = fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
-
-// Token is what a new node needs to join.
-type Token struct {
-	Addresses []string // of nodes
-	Authority []byte   // public key by which the new node recognizes the cluster
-	secret    []byte
-}
-
-// invitation is what the cluster keeps of a token.
-type invitation struct {
-	Hash    string    `json:"hash"`
-	Expires time.Time `json:"expires"`
-	UsedBy  string    `json:"usedBy,omitempty"` // that node may ask again, because it may have missed the response
-}
-
-func hashOf(secret []byte) string { return fmt.Sprintf("%x", sha256.Sum256(secret)) }
-
-// ParseToken parses what Invite returns.
-func ParseToken(text string) (Token, error) {
-	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
-	data, err := base64.RawURLEncoding.DecodeString(rest)
-	d := peer.Decoder{Rest: data, Err: err}
-	t := Token{Authority: d.Bytes(), secret: d.Bytes(), Addresses: strings.Fields(string(d.Bytes()))}
-	if !ok || d.Err != nil || len(t.Addresses) == 0 {
-		return Token{}, errors.New(
-			"the token is incomplete; \"aureole cluster token\" on a node of the cluster prints a new one")
-	}
-	return t, nil
-}
-
-// Invite returns a token that admits one node within the duration valid.
-func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) {
-	n.Handle(peer.Join, n.serveJoin)
-	secret := make([]byte, 24)
-	rand.Read(secret) // never fails
-	var addresses string
-	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
-		r.Invitations = slices.DeleteFunc(r.Invitations, func(i invitation) bool { return time.Now().After(i.Expires) })
-		r.Invitations = append(r.Invitations, invitation{Hash: hashOf(secret), Expires: time.Now().Add(valid).UTC()})
-		r.Invitations = r.Invitations[max(0, len(r.Invitations)-maxInvitations):]
-		addresses = n.cfg.Self.Address
-		for _, m := range r.Storing() {
-			if m.ID != n.ID() && m.State == Active {
-				addresses += " " + m.Address
-			}
-		}
-		return r.put(n.cfg.Self)
-	})
-	if err != nil {
-		return "", err
-	}
-	return tokenPrefix + base64.RawURLEncoding.EncodeToString(
-		peer.Message{}.Bytes(n.Authority()).Bytes(secret).Bytes([]byte(addresses))), nil
-}
 
 type joinRequest struct {
 	Secret []byte   `json:"secret"`
@@ -105,6 +43,10 @@ type Admission struct {
 	Secret []byte            `json:"secret"`
 	Files  map[string][]byte `json:"files"`
 	Seeds  map[string]string `json:"seeds"`
+
+	// From kv.ThirdVersion on; see Identity.
+	Endorsements [][]byte   `json:"endorsements,omitempty"`
+	Nodes        []NodeInfo `json:"members,omitempty"`
 }
 
 // Join asks the nodes named in a token to admit this node, which must be listening at its address.
@@ -112,7 +54,7 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
 	for _, address := range t.Addresses {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		response, err := peer.CallJoin(ctx, address, t.Authority, request)
+		response, err := peer.CallJoin(ctx, address, t.Authority, request, t.keys...)
 		cancel()
 		if err == nil {
 			err = json.Unmarshal(response, &a)
@@ -159,7 +101,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	}
 	defer n.Refresh()
 	if c.NodeID() == m.ID {
-		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.put(*m) })
+		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.update(*m, false) })
 	}
 	// Try the change on a copy of the roster first: a node that is refused must not turn a single server into a
 	// cluster.
@@ -178,13 +120,19 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if err := errors.Join(probe.Close(), n.found()); err != nil {
 		return nil, err
 	}
-	if err := ChangeRoster(ctx, n.store, func(r *Roster) error { return n.admit(r, &a) }); err != nil {
+	if err := ChangeRoster(ctx, n.store, func(now *Roster) error { r = now; return n.admit(r, &a) }); err != nil {
 		return nil, err
 	}
 	n.cfg.Logger.Info("node admitted", "node", m.ID, "address", m.Address)
 	response := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
 	for _, m := range r.Storing() {
 		response.Seeds[m.ID] = m.Address
+	}
+	if r.Version >= kv.ThirdVersion {
+		response.Nodes = r.Nodes
+		if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
+			return nil, err
+		}
 	}
 	return json.Marshal(response)
 }
@@ -195,14 +143,19 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 	})
 	switch have := r.Find(a.Node.ID); {
 	case at < 0:
-		return fmt.Errorf("%w: the token has expired or is not known; create a new one", ErrRefused)
-	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Node.ID, have != nil && have.State != Joining:
+		return fmt.Errorf("%w: the token has expired, was revoked or is not known; create a new one", ErrRefused)
+	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Node.ID,
+		have != nil && (have.State != Joining || !have.Key.IsZero() && have.Key != a.Node.Key):
 		return fmt.Errorf("%w: the token was used already; create one for each node", ErrRefused)
 	case a.Region != n.cfg.Region:
 		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
 	case max(a.Version, kv.FirstVersion) < r.Version:
 		return fmt.Errorf("%w: the cluster has version %d, and this program only version %d; upgrade the program",
 			ErrRefused, r.Version, max(a.Version, kv.FirstVersion))
+	case r.Version >= kv.ThirdVersion && a.Node.Key.IsZero():
+		return fmt.Errorf("%w: this node has no key of its own; is its disk full?", ErrRefused)
+	case r.Version >= kv.ThirdVersion && n.cfg.Self.ComputeOnly:
+		return fmt.Errorf("%w: a compute-only node admits no nodes", ErrRefused)
 	}
 	r.Invitations[at].UsedBy = a.Node.ID
 	return r.put(a.Node)

@@ -24,6 +24,7 @@ import (
 type Config struct {
 	Self     NodeInfo
 	Region   string
+	Identity Identity
 	Secret   []byte            // of the cluster
 	Files    map[string][]byte // further secrets that new nodes get
 	Listener net.Listener
@@ -56,9 +57,11 @@ type Node struct {
 // Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
 // belongs to a cluster must call Resume. The caller must call Close before it closes the store.
 func Listen(store *Store, cfg Config) (*Node, error) {
-	p, err := peer.New(peer.Config{
-		ID: cfg.Self.ID, Secret: cfg.Secret, Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
-	})
+	c, err := cfg.peerConfig(store)
+	if err != nil {
+		return nil, err
+	}
+	p, err := peer.New(c)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +138,7 @@ func (n *Node) Activate(ctx context.Context) error {
 		if m := r.Find(n.ID()); m != nil && m.State == Joining {
 			m.State = Active
 		}
-		return r.put(n.cfg.Self)
+		return r.update(n.cfg.Self, n.store.Alone())
 	})
 }
 
@@ -226,6 +229,7 @@ func (n *Node) adopt(r *Roster) {
 			addresses[m.ID] = m.Address
 		}
 	}
+	n.updateTrust(r)
 	n.SetPings(r.pings(n.cfg.Self))
 	n.SetNodes(addresses, removed)
 	if e := n.store.Engine(); e != nil {

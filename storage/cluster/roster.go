@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 const (
@@ -51,6 +52,9 @@ type NodeInfo struct {
 	State   State  `json:"state"`
 
 	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
+
+	// Key is the node's own key, by which the other nodes recognize it. It is stored from kv.ThirdVersion on.
+	Key peer.PublicKey `json:"key,omitzero"`
 }
 
 // Roster is the list of nodes, in the order in which they joined; compute-only nodes come last. The roster is stored in
@@ -173,7 +177,7 @@ func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) 
 // rows returns the values of rosterRow and computeRow.
 func (r *Roster) rows() (roster, compute []byte) {
 	only := func(computeOnly bool) []NodeInfo {
-		return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.ComputeOnly != computeOnly })
+		return slices.DeleteFunc(r.storedNodes(), func(m NodeInfo) bool { return m.ComputeOnly != computeOnly })
 	}
 	roster, _ = json.Marshal(Roster{Nodes: only(false), Invitations: r.Invitations}) // cannot fail
 	compute, _ = json.Marshal(only(true))

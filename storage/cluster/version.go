@@ -21,7 +21,11 @@ import (
 // The new version is committed on the condition that the roster is the one whose nodes were asked. An admission has
 // the same condition and compares the version of the new node, so no older node can join in between.
 
-// methodVersion asks a node for the version of its program. A program of kv.FirstVersion does not serve it.
+// The commit that raises the version to kv.ThirdVersion also lists the keys of all nodes, which they send with their
+// versions. From that commit on, the secret of the cluster admits no node.
+
+// methodVersion asks a node for the version of its program, and for its key. A program of kv.FirstVersion does not
+// serve it.
 const methodVersion peer.Method = 15
 
 // versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
@@ -71,7 +75,7 @@ func (s *Store) checkVersion() error {
 }
 
 func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error) {
-	return peer.Message{}.Uint(uint64(n.store.program)), nil
+	return peer.Message{}.Uint(uint64(n.store.program)).Bytes(n.cfg.Self.Key[:]), nil
 }
 
 // followVersions is the coordinator's part. It returns when the cluster has the version of this program.
@@ -90,12 +94,17 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
 		lowest = n.store.program
 		for _, m := range r.Current() {
-			v, err := n.askVersion(ctx, m.ID)
+			v, key, err := n.askVersion(ctx, m.ID)
 			if err != nil {
 				return fmt.Errorf("node %s reports no version: %w", m.Name, err)
 			}
 			if lowest = min(lowest, v); lowest <= r.Version {
 				return fmt.Errorf("node %s runs version %d", m.Name, v)
+			}
+			if v >= kv.ThirdVersion && m.Key.IsZero() {
+				if r.Find(m.ID).Key = key; key.IsZero() {
+					return fmt.Errorf("node %s has no key; is its disk full?", m.Name)
+				}
 			}
 		}
 		r.Version = lowest
@@ -108,14 +117,16 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	return err
 }
 
-func (n *Node) askVersion(ctx context.Context, id string) (kv.Version, error) {
+func (n *Node) askVersion(ctx context.Context, id string) (v kv.Version, key peer.PublicKey, err error) {
 	if id == n.ID() {
-		return n.store.program, nil
+		return n.store.program, n.cfg.Self.Key, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	response, err := n.Call(ctx, id, methodVersion, nil)
 	d := peer.Decoder{Rest: response, Err: err}
-	v := kv.Version(d.Uint())
-	return v, d.Err
+	if v = kv.Version(d.Uint()); v >= kv.ThirdVersion {
+		copy(key[:], d.Bytes())
+	}
+	return v, key, d.Err
 }

@@ -57,7 +57,9 @@ func (c *testCluster) load(s *Store, single bool) error {
 
 // describe returns the entry of a node in the roster. The node "host" is compute-only.
 func describe(id string) NodeInfo {
-	return NodeInfo{ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host"}
+	return NodeInfo{
+		ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host", Key: peertest.Key(id).Public(),
+	}
 }
 
 // listen opens a node as a program of some version.

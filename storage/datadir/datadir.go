@@ -2,14 +2,15 @@
 // schema.
 //
 //	DATA/aureole.json   identity and schema number of the directory
-//	DATA/NAME.copy      copies of aureole.json, aureole-device.json and node.key, which restore a damaged one
+//	DATA/NAME.copy      copies of aureole.json, aureole-device.json and *.key, which restore a damaged one
 //	DATA/LOCK           locked by the process that uses the directory
 //	DATA/store/         the transactional store (Pebble)
 //	DATA/store-log/     its replicated logs, on a node of a cluster
 //	DATA/original       distinguishes the directory of a node from its copies
 //	DATA/blobs/         the device of this directory
 //	DATA/aureole-device.json  which device that is; other data directories have only this file and blobs/
-//	DATA/node.key       encrypts stored secrets (mode 0600)
+//	DATA/node.key       the master key, which encrypts stored secrets (mode 0600)
+//	DATA/identity.key   the key by which the other nodes of a cluster recognize this node (0600)
 //	DATA/credentials    the root account's keys, an AWS shared credentials file (0600)
 //	DATA/admin.sock     socket of the running server's admin API (0600)
 //	DATA/instance-identity.pem  signs identity documents of instances: key and certificate (0600)

@@ -15,7 +15,8 @@ func StoreDir(path string) string { return filepath.Join(path, "store") }
 // identityFiles returns the files that another directory needs, in addition to a replica of the store, to take the
 // place of the first directory. The manifest is last.
 func identityFiles() []string {
-	return append(sharedFiles(), "node.key.copy", "node.key", "aureole.json.copy", "aureole.json")
+	return append(sharedFiles(), copyName(identityFile), identityFile, "node.key.copy", "node.key", "aureole.json.copy",
+		"aureole.json")
 }
 
 // StoreReplicas returns the directories that have or had a replica of the store; none if it has only one.

@@ -45,6 +45,8 @@ type SnapshotDevice struct {
 	Node    string `json:"member,omitempty"`
 	Address string `json:"address,omitempty"`
 	Number  uint64 `json:"number,omitempty"`
+
+	Key peer.PublicKey `json:"key,omitzero"` // of that node, if the roster lists one
 }
 
 // maxSnapshots is the number of snapshots that may exist at a time. Each keeps the data that was deleted since it was
@@ -146,7 +148,7 @@ func take(
 		if h, m := remoteHolds[d.ID], roster.Find(d.Node); h != nil && m != nil {
 			if number, err := h.Snapshot(); err == nil {
 				others = append(others, SnapshotDevice{
-					ID: uint16(d.ID), Node: m.ID, Address: m.Address, Number: number,
+					ID: uint16(d.ID), Node: m.ID, Address: m.Address, Number: number, Key: m.Key,
 				})
 			} else {
 				s.Down = append(s.Down, err.Error())
@@ -189,7 +191,10 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 		}
 		return err
 	}
-	addresses := make(map[string]string)
+	addresses, trust := make(map[string]string), peer.Trust{Nodes: make(map[string]peer.Trusted)}
+	for _, d := range s.Devices {
+		trust.Nodes[d.Node] = peer.Trusted{Key: d.Key, Stores: true}
+	}
 	for _, d := range s.Devices {
 		if d.Node == "" {
 			dev, err := blob.OpenSnapshot(blob.Options{Dir: d.Path, Device: blobref.DeviceID(d.ID), Logger: o.Log})
@@ -200,11 +205,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 			continue
 		}
 		if node == nil {
-			secret, err := datadir.ReadNodeKey(o.DataDir)
-			if err == nil {
-				node, err = peer.New(peer.Config{ID: self, Secret: secret, Timeout: 30 * time.Second})
-			}
-			if err != nil {
+			if node, err = callAs(o.DataDir, self, trust); err != nil {
 				return devices, closeAll, err
 			}
 		}
@@ -213,6 +214,22 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 		devices = append(devices, remote.OpenSnapshot(node, d.Node, blobref.DeviceID(d.ID), d.Number))
 	}
 	return devices, closeAll, nil
+}
+
+// callAs returns a node that calls other nodes in the name of the server of a data directory, whose id is self.
+func callAs(dataDir, self string, trust peer.Trust) (*peer.Node, error) {
+	secret, err := datadir.ReadNodeKey(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	identity, err := datadir.ReadIdentity(dataDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may run an older program
+		return nil, err
+	}
+	return peer.New(peer.Config{
+		ID: self, Key: identity.Key, Endorsements: identity.Endorsements, Secret: secret, Trust: trust,
+		Timeout: 30 * time.Second,
+	})
 }
 
 // TakeStopped takes a snapshot of a stopped server. dataDir is its first data directory; the store knows the others. It

@@ -24,6 +24,8 @@ func (h *handler) routes() http.Handler {
 	for pattern, f := range map[string]func(*http.Request) (any, error){
 		"GET /admin/v1/cluster":                   h.clusterStatus,
 		"POST /admin/v1/cluster/tokens":           h.invite,
+		"GET /admin/v1/cluster/tokens":            h.listTokens,
+		"DELETE /admin/v1/cluster/tokens/{id}":    h.revokeToken,
 		"POST /admin/v1/cluster/changes":          h.changeNode,
 		"GET /admin/v1/ring":                      h.ring,
 		"POST /admin/v1/ring/devices":             h.addDevice,

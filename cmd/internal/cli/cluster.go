@@ -89,6 +89,7 @@ A server that is alone begins to listen for nodes, until it is restarted. It bec
 		}
 		return nil
 	}
+	c.AddCommand(p.clusterTokenList(), p.clusterTokenRevoke())
 	return c
 }
 

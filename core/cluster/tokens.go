@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+)
+
+// AllTokens stands for every token in RevokeTokens.
+const AllTokens = "all"
+
+// Tokens returns the tokens that have not expired, the oldest first.
+func (n *Node) Tokens(ctx context.Context) ([]membership.TokenInfo, error) {
+	r, err := membership.ReadRoster(ctx, n.store.KV)
+	if err != nil {
+		return nil, controlstore.Failed("admin.cluster", err)
+	}
+	return r.Tokens(), nil
+}
+
+// RevokeTokens makes the token with an id, or AllTokens, useless, and returns what it has revoked. Nodes that have
+// joined with these tokens stay in the cluster.
+func (n *Node) RevokeTokens(ctx context.Context, id string) (revoked []membership.TokenInfo, err error) {
+	err = membership.ChangeRoster(ctx, n.store.KV, func(r *membership.Roster) error {
+		revoked = slices.DeleteFunc(r.Tokens(), func(t membership.TokenInfo) bool {
+			return id != AllTokens && t.ID != id
+		})
+		if len(revoked) == 0 && id != AllTokens {
+			return errs.New(errs.NotFound, "", "there is no such token, or it has expired")
+		}
+		for _, t := range revoked {
+			r.RevokeToken(t.ID)
+		}
+		return nil
+	})
+	return revoked, controlstore.Failed("admin.cluster", err)
+}

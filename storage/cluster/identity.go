@@ -1,0 +1,100 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// ErrOtherKey means that the key of this node was lost or replaced, so that the other nodes do not recognize the node.
+var ErrOtherKey = errors.New("the key of this node is not the key that the roster lists for it")
+
+// Identity is what a node needs to prove who it is, and to recognize the other nodes before it has the roster.
+type Identity struct {
+	Key peer.Key `json:"key"`
+
+	// A node that was admitted to a cluster of kv.ThirdVersion or later has these fields.
+	Endorsements [][]byte   `json:"endorsements,omitempty"` // see peer.Trust
+	Nodes        []NodeInfo `json:"members,omitempty"`      // the roster at the admission
+}
+
+// NewIdentity returns an identity with a new key.
+func NewIdentity() Identity { return Identity{Key: peer.NewKey()} }
+
+// PublicKey returns the key for the roster; zero if the identity has no key.
+func (i *Identity) PublicKey() peer.PublicKey {
+	if i.Key == (peer.Key{}) {
+		return peer.PublicKey{}
+	}
+	return i.Key.Public()
+}
+
+func (m *NodeInfo) trusted() peer.Trusted {
+	return peer.Trusted{Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed}
+}
+
+// Trust returns who belongs to the cluster according to the roster.
+func (r *Roster) Trust() peer.Trust {
+	t := peer.Trust{Nodes: make(map[string]peer.Trusted), KeysOnly: r.Version >= kv.ThirdVersion}
+	for _, m := range r.Nodes {
+		t.Nodes[m.ID] = m.trusted()
+	}
+	return t
+}
+
+// trust is like r.Trust. A new node replays the rosters from before its admission, and ignores them here.
+func (cfg *Config) trust(r *Roster, version kv.Version) peer.Trust {
+	if len(cfg.Identity.Nodes) > 0 &&
+		!slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == cfg.Self.ID }) {
+		return (&Roster{Nodes: cfg.Identity.Nodes, Version: kv.ThirdVersion}).Trust()
+	}
+	return (&Roster{Nodes: r.Nodes, Version: max(version, r.Version)}).Trust()
+}
+
+func (n *Node) updateTrust(r *Roster) { n.SetTrust(n.cfg.trust(r, n.store.Version())) }
+
+// peerConfig reads the roster in this node's own state, so that no connection is accepted without it.
+func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
+	r, err := ReadRoster(context.Background(), store.Store)
+	if err != nil {
+		return peer.Config{}, err
+	}
+	if m := r.Find(cfg.Self.ID); m != nil && !m.Key.IsZero() && m.Key != cfg.Self.Key && len(r.Current()) > 1 {
+		return peer.Config{}, fmt.Errorf("%w; put back the file identity.key, or remove the node and join again "+
+			"with an empty directory", ErrOtherKey)
+	}
+	return peer.Config{
+		ID: cfg.Self.ID, Key: cfg.Identity.Key, Endorsements: cfg.Identity.Endorsements, Secret: cfg.Secret,
+		Trust: cfg.trust(r, store.Version()), Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
+	}, nil
+}
+
+// update records what a node says about itself. Only a server that is alone may add itself. Only the single node of a
+// roster may change its key, as a server does that was restored from a backup.
+func (r *Roster) update(self NodeInfo, alone bool) error {
+	if !alone && !slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == self.ID }) {
+		return fmt.Errorf("%w: the cluster has never admitted this node; join with an empty directory", ErrRefused)
+	}
+	if err := r.put(self); err != nil {
+		return err
+	}
+	if len(r.Current()) == 1 {
+		r.Find(self.ID).Key = self.Key
+	}
+	return nil
+}
+
+// storedNodes returns a copy of the nodes, without the fields that the version of the cluster does not allow.
+func (r *Roster) storedNodes() []NodeInfo {
+	nodes := slices.Clone(r.Nodes)
+	for i := range nodes {
+		if r.Version < kv.ThirdVersion {
+			nodes[i].Key = peer.PublicKey{}
+		}
+	}
+	return nodes
+}

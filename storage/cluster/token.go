@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const (
+	tokenPrefix    = "aureole1-"
+	maxInvitations = 64
+	tokenIDLen     = 12
+	// maxTokenNodes is the number of nodes that a token names.
+	maxTokenNodes = 7
+)
+
+// Token is what a new node needs to join.
+type Token struct {
+	Addresses []string // of nodes
+	Authority []byte   // public key that identifies the cluster
+	secret    []byte
+	// keys are those of the nodes at Addresses, from kv.ThirdVersion on. Without them, the new node recognizes the
+	// cluster by Authority.
+	keys [][]byte
+}
+
+// invitation is what the cluster keeps of a token.
+type invitation struct {
+	Hash    string    `json:"hash"`
+	Expires time.Time `json:"expires"`
+	UsedBy  string    `json:"usedBy,omitempty"` // that node may ask again, because it may have missed the response
+}
+
+func hashOf(secret []byte) string { return fmt.Sprintf("%x", sha256.Sum256(secret)) }
+
+func (i invitation) id() string    { return i.Hash[:min(len(i.Hash), tokenIDLen)] }
+func (i invitation) expired() bool { return time.Now().After(i.Expires) }
+
+// ID returns the id by which the token is listed and revoked. The id does not reveal the token.
+func (t Token) ID() string { return invitation{Hash: hashOf(t.secret)}.id() }
+
+// ParseToken parses what Invite returns.
+func ParseToken(text string) (Token, error) {
+	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
+	data, err := base64.RawURLEncoding.DecodeString(rest)
+	d := peer.Decoder{Rest: data, Err: err}
+	t := Token{Authority: d.Bytes(), secret: d.Bytes(), Addresses: strings.Fields(string(d.Bytes()))}
+	for len(d.Rest) > 0 {
+		t.keys = append(t.keys, d.Bytes())
+	}
+	if !ok || d.Err != nil || len(t.Addresses) == 0 {
+		return Token{}, errors.New(
+			"the token is incomplete; \"aureole cluster token\" on a node of the cluster prints a new one")
+	}
+	return t, nil
+}
+
+func (t Token) encode() string {
+	m := peer.Message{}.Bytes(t.Authority).Bytes(t.secret).Bytes([]byte(strings.Join(t.Addresses, " ")))
+	for _, key := range t.keys {
+		m = m.Bytes(key)
+	}
+	return tokenPrefix + base64.RawURLEncoding.EncodeToString(m)
+}
+
+// Invite returns a token that admits one node within the duration valid.
+func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) {
+	n.Handle(peer.Join, n.serveJoin)
+	t := Token{Authority: n.Authority(), secret: make([]byte, 24)}
+	rand.Read(t.secret) // never fails
+	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
+		r.Invitations = slices.DeleteFunc(r.Invitations, invitation.expired)
+		r.Invitations = append(r.Invitations, invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()})
+		r.Invitations = r.Invitations[max(0, len(r.Invitations)-maxInvitations):]
+		nodes := slices.DeleteFunc(r.Storing(), func(m NodeInfo) bool { return m.ID == n.ID() || m.State != Active })
+		if !n.cfg.Self.ComputeOnly || len(nodes) == 0 {
+			nodes = slices.Insert(nodes, 0, n.cfg.Self)
+		}
+		t.Addresses, t.keys = nil, nil
+		for _, m := range nodes[:min(len(nodes), maxTokenNodes)] {
+			if t.Addresses = append(t.Addresses, m.Address); r.Version >= kv.ThirdVersion {
+				t.keys = append(t.keys, m.Key.Signing())
+			}
+		}
+		return r.update(n.cfg.Self, n.store.Alone())
+	})
+	if err != nil {
+		return "", err
+	}
+	return t.encode(), nil
+}
+
+// TokenInfo describes a token that has not expired.
+type TokenInfo struct {
+	ID      string    `json:"id"`
+	Expires time.Time `json:"expires"`
+	UsedBy  string    `json:"usedBy,omitempty"` // name of the node that the token has admitted
+}
+
+// Tokens returns the tokens that have not expired, the oldest first.
+func (r *Roster) Tokens() []TokenInfo {
+	all := []TokenInfo{}
+	for _, i := range slices.DeleteFunc(slices.Clone(r.Invitations), invitation.expired) {
+		t := TokenInfo{ID: i.id(), Expires: i.Expires, UsedBy: i.UsedBy}
+		if at := slices.IndexFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == i.UsedBy }); at >= 0 {
+			t.UsedBy = r.Nodes[at].Name
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// RevokeToken makes the token with an id useless. A node that the token has admitted stays in the roster.
+func (r *Roster) RevokeToken(id string) {
+	r.Invitations = slices.DeleteFunc(r.Invitations, func(i invitation) bool { return i.id() == id })
+}
