@@ -179,7 +179,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 		return err
 	}
 	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
-	return n.cfg.Dir.Join(m, a.Secret, a.Files)
+	return n.cfg.Dir.Join(m, [][]byte{a.Secret}, a.Files)
 }
 
 // Resume gives the node its store. On a node of a cluster, it switches the store to the replicated engine and waits for

@@ -7,6 +7,7 @@
 //     that do not count as a backup, and damage no other backup.
 //   - Every file is named after the SHA-256 of its content. Content that does not match its name is never returned, and
 //     a file never changes after it was written.
+//   - A signature of the manifest covers every byte of the backup. The caller chooses the secrets that sign.
 //   - Data that an earlier backup has is not written again. Files of the store are recognized by name, size and time,
 //     and bodies by the ID of their blob.
 //   - [Repository.Prune] removes a file only when no backup that stays refers to it.

@@ -38,7 +38,9 @@ type Manifest struct {
 	Bytes    int64 `json:"bytes"`    // of the store's files and the bodies
 	NewBytes int64 `json:"newBytes"` // the part of Bytes that no earlier backup had
 
-	id string
+	id         string
+	signed     []byte // see signedPrefix
+	signatures map[string]Hash
 }
 
 // File is a file of the store.
@@ -123,7 +125,7 @@ func (r *Repository) manifest(ctx context.Context, name string) (*Manifest, erro
 			formatVersion)
 	}
 	m := &Manifest{id: idOf(name)}
-	if err := json.Unmarshal(data, m); err != nil || m.Format < 1 {
+	if err := m.decode(data); err != nil || m.Format < 1 {
 		return nil, damaged(name, "it is no manifest: %v", err)
 	}
 	if manifestName(m.Created, data) != name {

@@ -24,6 +24,12 @@ type Options struct {
 	Server  json.RawMessage // stored unchanged in the manifest
 	Source  string          // see Manifest
 
+	// Signers sign the manifest.
+	Signers Signers
+	// Trusted reports whether an earlier backup is authentic; nil trusts all. The new backup takes over what a trusted
+	// backup says about tables and blobs without reading them, and signs that.
+	Trusted func(*Manifest) bool
+
 	// Pace is called before n bytes are read; nil is no limit.
 	Pace func(ctx context.Context, n int) error
 }
@@ -36,7 +42,7 @@ const uploads = 2
 type Writer struct {
 	repo   *Repository
 	opts   Options
-	prev   *Manifest // the newest backup that can be read; nil if there is none
+	prev   *Manifest // the newest trusted backup that can be read; nil if there is none
 	have   map[Hash]int64
 	m      Manifest
 	tables map[string]File // tables of the store in prev, by name
@@ -71,7 +77,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 		if errors.Is(l.Err, ErrNewerFormat) {
 			return nil, l.Err // otherwise this backup would be skipped, and everything written again
 		}
-		if l.Err == nil {
+		if l.Err == nil && (o.Trusted == nil || o.Trusted(l.Manifest)) {
 			w.prev = l.Manifest
 		}
 	}
@@ -222,6 +228,7 @@ func (w *Writer) Finish(missing []string) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup: manifest: %w", err)
 	}
+	data = w.opts.Signers.sign(data)
 	name := manifestName(w.m.Created, data)
 	if err := w.repo.target.Put(w.held, name, data); err != nil {
 		return nil, fmt.Errorf("backup: write to %s: %w", w.repo.target, err)

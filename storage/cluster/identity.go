@@ -41,7 +41,7 @@ func (m *NodeInfo) trusted() peer.Trusted {
 func (r *Roster) Trust() peer.Trust {
 	t := peer.Trust{Nodes: make(map[string]peer.Trusted), KeysOnly: r.Version >= kv.ThirdVersion}
 	for _, m := range r.Nodes {
-		t.Nodes[m.ID] = m.trusted()
+		t.Nodes[m.ID], t.KeysOnly = m.trusted(), t.KeysOnly || !m.Key.IsZero()
 	}
 	return t
 }

@@ -30,8 +30,6 @@
 package datadir
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -193,15 +191,6 @@ func TLSDir(path string) string { return filepath.Join(path, "tls") }
 // DeviceDir returns the directory of the device in a data directory, which may be the first or any other.
 func DeviceDir(path string) string { return filepath.Join(path, "blobs") }
 
-// NodeKey returns the key that encrypts stored secrets. It generates one on the first start.
-func (d *Dir) NodeKey() ([]byte, error) {
-	key, err := secret(filepath.Join(d.path, "node.key"), d.hasStore())
-	if err != nil {
-		return nil, err
-	}
-	return hex.DecodeString(key)
-}
-
 // hasStore reports whether there may be encrypted secrets. If so, a missing key must not be replaced with a new one.
 func (d *Dir) hasStore() bool {
 	_, err := os.Stat(filepath.Join(d.Store(), "CURRENT"))
@@ -301,36 +290,4 @@ func lockFile(name string) (*os.File, error) {
 		return nil, fmt.Errorf("lock: %w", err)
 	}
 	return f, nil
-}
-
-// secret reads 32 random bytes in hex from a file. If the file is missing, it generates them, or returns an error if
-// mustExist is true.
-func secret(name string, mustExist bool) (string, error) {
-	s, err := readSecret(name)
-	if !errors.Is(err, fs.ErrNotExist) || mustExist {
-		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, "+
-				"restore it from a backup", name)
-		}
-		return s, err
-	}
-	var b [32]byte
-	rand.Read(b[:])
-	s = hex.EncodeToString(b[:])
-	return s, writeWithCopy(name, []byte(s+"\n"), 0o600)
-}
-
-func readSecret(name string) (string, error) {
-	data, err := readWithCopy(name, true)
-	if err != nil {
-		return "", err
-	}
-	s := string(data)
-	for len(s) > 0 && (s[len(s)-1] == '\n' || s[len(s)-1] == '\r') {
-		s = s[:len(s)-1]
-	}
-	if b, err := hex.DecodeString(s); err != nil || len(b) != 32 {
-		return "", fmt.Errorf("%s does not hold 32 bytes in hex; restore it from a backup", name)
-	}
-	return s, nil
 }

@@ -1,13 +1,11 @@
 package datadir
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // nodeSchema is the schema of a node's directory. Versions that know no clusters refuse it: they would write to the
@@ -62,7 +60,7 @@ func (d *Dir) SharedFiles() (map[string][]byte, error) {
 }
 
 // Join writes the secrets of a cluster to an unused directory, and makes it the directory of a node.
-func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error {
+func (d *Dir) Join(m *Membership, masterKeys [][]byte, files map[string][]byte) error {
 	if d.Used() {
 		return fmt.Errorf("%s: %w", d.path, fs.ErrExist)
 	}
@@ -74,18 +72,8 @@ func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error
 			}
 		}
 	}
-	if err := writeWithCopy(filepath.Join(d.path, "node.key"), []byte(hex.EncodeToString(nodeKey)+"\n"),
-		0o600); err != nil {
+	if err := writeMasterKeys(d.path, masterKeys); err != nil {
 		return err
 	}
 	return d.SetMembership(m)
-}
-
-// ReadNodeKey returns the key of a directory that may be in use.
-func ReadNodeKey(path string) ([]byte, error) {
-	text, err := readWithCopy(filepath.Join(path, "node.key"), false)
-	if err != nil {
-		return nil, err
-	}
-	return hex.DecodeString(strings.TrimSpace(string(text)))
 }

@@ -52,8 +52,13 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	if err != nil {
 		return nil, err
 	}
+	keys, err := newBackupKeys(o.DataDir, o.Keys)
+	if err != nil {
+		return nil, err
+	}
 	w, err := repo.Begin(ctx, backup.Options{
 		Created: s.Taken, Program: o.Program, Server: server, Source: manifest.ID, Pace: Pace(o.Rate),
+		Signers: keys.signers, Trusted: keys.signed,
 	})
 	if err != nil {
 		return nil, err
@@ -71,7 +76,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 			return nil, err
 		}
 	}
-	if err := addKeys(w, o.DataDir, o.Keys, o.Passphrase); err != nil {
+	if err := keys.addTo(w, o.Keys, o.Passphrase); err != nil {
 		return nil, err
 	}
 	files, err := os.ReadDir(s.Store)

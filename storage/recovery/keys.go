@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -11,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -23,18 +23,19 @@ var keyFiles = []string{nodeKey, "instance-identity.pem", "tls/ca.pem", "tls/ca.
 
 const nodeKey = "node.key"
 
-// checkOf returns a value that identifies a node key. It reveals nothing about the key, which is random.
+// checkOf returns a value that identifies a version of the master key. It reveals nothing about the key, which is
+// random.
 func checkOf(key []byte) string {
-	sum := sha256.Sum256(append([]byte("aureole backup node key check\x00"), strings.TrimSpace(string(key))...))
+	sum := sha256.Sum256(append([]byte("aureole backup node key check\x00"), hex.EncodeToString(key)...))
 	return hex.EncodeToString(sum[:8])
 }
 
-// readKeys reads the secrets of a data directory.
-func readKeys(dataDir string) (map[string][]byte, error) {
-	keys := make(map[string][]byte)
-	for _, name := range keyFiles {
+// readKeys reads the other secrets of a data directory.
+func readKeys(dataDir string, masterKeys [][]byte) (map[string][]byte, error) {
+	keys := map[string][]byte{nodeKey: datadir.FormatMasterKeys(masterKeys)}
+	for _, name := range keyFiles[1:] {
 		data, err := os.ReadFile(filepath.Join(dataDir, filepath.FromSlash(name)))
-		if errors.Is(err, fs.ErrNotExist) && name != nodeKey {
+		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
@@ -45,15 +46,36 @@ func readKeys(dataDir string) (map[string][]byte, error) {
 	return keys, nil
 }
 
-// addKeys adds the keys to a backup, as method says.
-func addKeys(w *backup.Writer, dataDir, method, passphrase string) error {
-	keys, err := readKeys(dataDir)
+// backupKeys are the keys of a server that is being backed up.
+type backupKeys struct {
+	files   map[string][]byte
+	signers backup.Signers
+}
+
+func newBackupKeys(dataDir, method string) (backupKeys, error) {
+	masterKeys, err := datadir.ReadMasterKeys(dataDir)
 	if err != nil {
-		return err
+		return backupKeys{}, fmt.Errorf("keys: %w", err)
 	}
-	k := backup.Keys{Method: method, Check: checkOf(keys[nodeKey])}
+	k := backupKeys{signers: backup.Signers{byMasterKey: masterKeys[len(masterKeys)-1]}}
+	if k.files, err = readKeys(dataDir, masterKeys); err == nil && method == backup.KeysSealed {
+		k.files[signingKey] = []byte(rand.Text())
+		k.signers[byPassphrase] = k.files[signingKey]
+	}
+	return k, err
+}
+
+// signed reports whether the newest master key has signed a backup. An older key may have been replaced because it
+// has leaked.
+func (b backupKeys) signed(m *backup.Manifest) bool {
+	return m.SignedBy(byMasterKey, b.signers[byMasterKey])
+}
+
+// addTo adds the keys to a backup, as method says.
+func (b backupKeys) addTo(w *backup.Writer, method, passphrase string) error {
+	k := backup.Keys{Method: method, Check: checkOf(b.signers[byMasterKey])}
 	if method != backup.KeysNone {
-		data, err := json.Marshal(keys)
+		data, err := json.Marshal(b.files)
 		if err == nil && method == backup.KeysSealed {
 			data, err = backup.Seal(passphrase, data)
 		}

@@ -25,8 +25,8 @@ var (
 	ErrNoKeys = errors.New("the backup holds no keys")
 	// ErrNoPassphrase means that the keys are sealed and no passphrase was given.
 	ErrNoPassphrase = errors.New("a passphrase seals the keys of the backup, and none was given")
-	// ErrOtherKey means that the given node key belongs to another server.
-	ErrOtherKey = errors.New("this node.key is not the one of the server that was backed up")
+	// ErrOtherKey means that the given node key belongs to another server, or is from before a rotation.
+	ErrOtherKey = errors.New("this node.key is not the one of the server that was backed up, or is older")
 	// ErrIncomplete means that the backup lacks the bodies of some objects.
 	ErrIncomplete = errors.New("the backup is incomplete")
 )
@@ -34,8 +34,8 @@ var (
 // RestoreOptions are the options of a restore.
 type RestoreOptions struct {
 	Data       []string // missing or empty directories; each becomes a device, and the first also gets the store
-	Passphrase string   // for sealed keys
-	NodeKey    []byte   // content of node.key, for a backup without keys
+	Secrets             // if one is given, the backup must be signed with it
+	Unsigned   bool     // restore even after ErrUnsigned
 	NoKeys     bool     // do not restore keys; a server can start only after node.key has been added
 	Incomplete bool     // restore even if bodies of objects are missing
 	Log        *slog.Logger
@@ -73,37 +73,25 @@ func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o
 	return r.Finish(manifest)
 }
 
-// restoreKeys returns the keys. It is called before anything is written.
+// restoreKeys authenticates the backup and returns its keys. It is called before anything is written.
 func restoreKeys(
 	ctx context.Context, repo *backup.Repository, m *backup.Manifest, o *RestoreOptions,
 ) (map[string][]byte, error) {
-	if o.NoKeys {
-		return nil, nil
-	}
-	keys := make(map[string][]byte)
-	if m.Keys.Method == backup.KeysSealed && o.NodeKey == nil && o.Passphrase == "" {
+	switch {
+	case o.NoKeys || o.NodeKey != nil:
+	case m.Keys.Method == backup.KeysNone:
+		return nil, ErrNoKeys
+	case m.Keys.Method == backup.KeysSealed && o.Passphrase == "":
 		return nil, ErrNoPassphrase
 	}
-	if m.Keys.Method != backup.KeysNone && o.NodeKey == nil {
-		data, err := repo.Content(ctx, m.Keys.Pieces)
-		if err == nil && m.Keys.Method == backup.KeysSealed {
-			data, err = backup.Unseal(o.Passphrase, data)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := json.Unmarshal(data, &keys); err != nil {
-			return nil, fmt.Errorf("%w: keys of %s: %w", backup.ErrDamaged, m.ID(), err)
-		}
-	} else if o.NodeKey == nil {
-		return nil, ErrNoKeys
-	} else {
-		keys[nodeKey] = o.NodeKey
+	keys, err := openKeys(ctx, repo, m, o.Secrets)
+	if errors.Is(err, ErrUnsigned) && (o.Unsigned || !o.Given()) {
+		err = nil
 	}
-	if checkOf(keys[nodeKey]) != m.Keys.Check {
-		return nil, ErrOtherKey
+	if o.NoKeys {
+		keys = nil
 	}
-	return keys, nil
+	return keys, err
 }
 
 // restoreDevices creates a device in each directory, replaces the ring's devices with them, and writes the blobs.

@@ -218,7 +218,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 
 // callAs returns a node that calls other nodes in the name of the server of a data directory, whose id is self.
 func callAs(dataDir, self string, trust peer.Trust) (*peer.Node, error) {
-	secret, err := datadir.ReadNodeKey(dataDir)
+	keys, err := datadir.ReadMasterKeys(dataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +227,7 @@ func callAs(dataDir, self string, trust peer.Trust) (*peer.Node, error) {
 		return nil, err
 	}
 	return peer.New(peer.Config{
-		ID: self, Key: identity.Key, Endorsements: identity.Endorsements, Secret: secret, Trust: trust,
+		ID: self, Key: identity.Key, Endorsements: identity.Endorsements, Secret: keys[0], Trust: trust,
 		Timeout: 30 * time.Second,
 	})
 }

@@ -36,6 +36,8 @@ type placeFlags struct {
 	endpoint   string
 	passphrase string // name of a file
 	rate       string
+	nodeKey    string // name of a file
+	unsigned   bool
 }
 
 func (f *placeFlags) define(c *cobra.Command, rate string) {
@@ -320,9 +322,10 @@ func (p *program) backupVerify() *cobra.Command {
 	}
 	f.define(c, "0")
 	c.Flags().StringVar(&f.passphrase, "passphrase-file", "",
-		"`file` with a passphrase to try on the keys of the newest of them ("+passphraseEnv+")")
+		"`file` with the passphrase, which authenticates the backups ("+passphraseEnv+")")
+	f.defineAuthentication(c)
 	c.RunE = func(c *cobra.Command, a []string) error {
-		passphrase, err := p.readPassphrase(&f)
+		secrets, err := p.readSecrets(&f)
 		if err != nil {
 			return err
 		}
@@ -350,19 +353,7 @@ func (p *program) backupVerify() *cobra.Command {
 			return fmt.Errorf("%w: remove the damaged files and back up again: "+
 				"what the server still has is written again", backup.ErrDamaged)
 		}
-		if passphrase == "" {
-			return nil
-		}
-		sealed, err := recovery.CheckPassphrase(ctx, repo, passphrase, func(m *backup.Manifest) bool {
-			return strings.HasPrefix(m.ID(), id)
-		})
-		if err != nil {
-			return fmt.Errorf("%w %s", err, sealed)
-		}
-		if sealed != "" {
-			fmt.Fprintf(p.out, "the passphrase opens the keys of %s\n", sealed)
-		}
-		return nil
+		return p.authenticate(ctx, repo, id, secrets, f.unsigned)
 	}
 	return c
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,7 @@ import (
 
 func (p *program) restore() *cobra.Command {
 	var f placeFlags
-	var id, keyFile string
+	var id string
 	o := recovery.RestoreOptions{}
 	c := &cobra.Command{
 		Use:   "restore DIRECTORY|s3://BUCKET/PREFIX --data DIR",
@@ -23,7 +22,10 @@ func (p *program) restore() *cobra.Command {
 device; there may be more or fewer than the server had. A restore that was cut off is simply run again.
 
 A backup without keys needs the node.key of the server that was backed up (--node-key). Without it (--keys none) everything is
-restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.`,
+restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.
+
+The passphrase, or the file of --node-key, also proves that nobody has changed the backup. Backups of 865d021 and earlier
+versions have no signature, and need --unsigned.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}
 	config.AddFlags(c.Flags(), "data")
@@ -31,7 +33,7 @@ restored but no server starts on the directories before the file is there: it op
 	f.definePassphrase(c)
 	keys := ""
 	c.Flags().StringVar(&id, "id", "", "`backup` to restore, as list shows it; the newest when not given")
-	c.Flags().StringVar(&keyFile, "node-key", "", "`file` with the server's node.key, for a backup without keys")
+	f.defineAuthentication(c)
 	c.Flags().StringVar(&keys, "keys", "", "none: restore without `keys`")
 	c.Flags().BoolVar(&o.Incomplete, "incomplete", false, "restore a backup although some objects lack their bodies")
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -42,14 +44,9 @@ restored but no server starts on the directories before the file is there: it op
 		if keys != "" && keys != "none" {
 			return fmt.Errorf("%w: --keys %q: only none is of use here", errUsage, keys)
 		}
-		o.Data, o.NoKeys, o.Log = cfg.Data, keys == "none", p.quiet()
-		if o.Passphrase, err = p.readPassphrase(&f); err != nil {
+		o.Data, o.NoKeys, o.Unsigned, o.Log = cfg.Data, keys == "none", f.unsigned, p.quiet()
+		if o.Secrets, err = p.readSecrets(&f); err != nil {
 			return err
-		}
-		if keyFile != "" {
-			if o.NodeKey, err = os.ReadFile(keyFile); err != nil {
-				return fmt.Errorf("node key: %w", err)
-			}
 		}
 		repo, err := p.repository(a[0], &f)
 		if err != nil {
@@ -70,10 +67,13 @@ restored but no server starts on the directories before the file is there: it op
 			if errors.Is(err, recovery.ErrNoPassphrase) {
 				err = fmt.Errorf("%w: give it by %s or --passphrase-file", err, passphraseEnv)
 			}
-			return err
+			return explainUnsigned(err)
 		}
 		fmt.Fprintf(p.out, "%s restored into %s: %d bodies, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs,
 			bytesText(m.Bytes))
+		if !o.Given() {
+			fmt.Fprintln(p.out, notAuthenticated)
+		}
 		if o.NoKeys {
 			fmt.Fprintf(p.out, "No server starts there before %s/node.key is in its place.\n", o.Data[0])
 		}

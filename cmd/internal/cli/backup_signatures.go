@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/recovery"
+)
+
+const notAuthenticated = "No signature was checked: that takes the passphrase or --node-key."
+
+func (f *placeFlags) defineAuthentication(c *cobra.Command) {
+	c.Flags().StringVar(&f.nodeKey, "node-key", "", "`file` with the server's node.key, instead of a passphrase")
+	c.Flags().BoolVar(&f.unsigned, "unsigned", false, "accept a backup without a signature, as 865d021 wrote them")
+}
+
+func (p *program) readSecrets(f *placeFlags) (s recovery.Secrets, err error) {
+	if s.Passphrase, err = p.readPassphrase(f); err != nil || f.nodeKey == "" {
+		return s, err
+	}
+	if s.NodeKey, err = os.ReadFile(f.nodeKey); err != nil {
+		return s, fmt.Errorf("node key: %w", err)
+	}
+	return s, nil
+}
+
+// explainUnsigned adds to recovery.ErrUnsigned what the operator can do.
+func explainUnsigned(err error) error {
+	if !errors.Is(err, recovery.ErrUnsigned) {
+		return err
+	}
+	return fmt.Errorf("%w; if you made it with 865d021 or without a passphrase, and trust its place, add --unsigned; "+
+		"otherwise somebody has changed it", err)
+}
+
+// authenticate prints whether each backup whose ID begins with id is signed with the secret. It fails if any is forged,
+// or if a restore would refuse the newest. Older backups may have other passphrases.
+func (p *program) authenticate(
+	ctx context.Context, repo *backup.Repository, id string, s recovery.Secrets, unsigned bool,
+) error {
+	if !s.Given() {
+		fmt.Fprintln(p.out, notAuthenticated)
+		return nil
+	}
+	all, err := repo.List(ctx)
+	if err != nil {
+		return err
+	}
+	var forged, wrongSecret, newest error
+	for _, l := range all {
+		if l.Err != nil || !strings.HasPrefix(l.ID, id) {
+			continue
+		}
+		newest = recovery.Authenticate(ctx, repo, l.Manifest, s)
+		if s.NodeKey != nil || l.Manifest.Keys.Method == backup.KeysSealed {
+			wrongSecret = nil
+		}
+		switch {
+		case newest == nil && s.NodeKey == nil:
+			fmt.Fprintf(p.out, "the passphrase opens the keys of %s, and signs that backup\n", l.ID)
+		case newest == nil:
+			fmt.Fprintf(p.out, "node.key signs the backup %s\n", l.ID)
+		case errors.Is(newest, recovery.ErrForged):
+			forged = newest
+			fmt.Fprintln(p.out, forged)
+		case errors.Is(newest, recovery.ErrUnsigned):
+			fmt.Fprintln(p.out, newest)
+		default:
+			wrongSecret = fmt.Errorf("%w %s", newest, l.ID)
+			fmt.Fprintln(p.out, wrongSecret)
+		}
+	}
+	if unsigned {
+		newest = nil
+	}
+	return cmp.Or(forged, wrongSecret, explainUnsigned(newest))
+}

@@ -1,0 +1,118 @@
+package datadir
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+)
+
+// masterKeyFile has every version of the master key that this node has seen, one in hex on each line, the oldest
+// first. Lines are only ever added, so the newest file opens every backup. The store says which key is in use.
+const masterKeyFile = "node.key"
+
+const masterKeySize = 32
+
+// ParseMasterKeys returns the keys in the content of a node.key. There is at least one.
+func ParseMasterKeys(text []byte) (keys [][]byte, err error) {
+	for line := range bytes.FieldsSeq(text) {
+		key, err := hex.AppendDecode(nil, line)
+		if err != nil || len(key) != masterKeySize {
+			keys = nil
+			break
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("node.key does not hold keys of 32 bytes in hex; restore it from a backup")
+	}
+	return keys, nil
+}
+
+// FormatMasterKeys returns the content of a node.key.
+func FormatMasterKeys(keys [][]byte) (text []byte) {
+	for _, key := range keys {
+		text = append(hex.AppendEncode(text, key), '\n')
+	}
+	return text
+}
+
+// ReadMasterKeys returns the versions of the master key in a directory that may be in use.
+func ReadMasterKeys(path string) ([][]byte, error) { return readMasterKeys(path, false) }
+
+func readMasterKeys(path string, repair bool) ([][]byte, error) {
+	text, err := readWithCopy(filepath.Join(path, masterKeyFile), repair)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := ParseMasterKeys(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return keys, nil
+}
+
+func writeMasterKeys(path string, keys [][]byte) error {
+	return writeWithCopy(filepath.Join(path, masterKeyFile), FormatMasterKeys(keys), 0o600)
+}
+
+// NodeKey returns the first version of the master key. It generates that key on the first start.
+func (d *Dir) NodeKey() ([]byte, error) {
+	keys, err := readMasterKeys(d.path, true)
+	switch {
+	case err == nil:
+		return keys[0], nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case d.hasStore():
+		return nil, fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, "+
+			"restore it from a backup", filepath.Join(d.path, masterKeyFile))
+	}
+	key := make([]byte, masterKeySize)
+	rand.Read(key) // never fails
+	return key, writeMasterKeys(d.path, [][]byte{key})
+}
+
+// MasterKeys returns the versions of the master key. It includes those beside the other replicas of the store, because
+// the first directory may have been unmounted during a rotation.
+func (s *Store) MasterKeys() ([][]byte, error) {
+	keys, err := ReadMasterKeys(s.dir.path)
+	if err != nil {
+		return nil, err
+	}
+	own := len(keys)
+	for _, path := range s.otherDirs {
+		others, _ := ReadMasterKeys(path) // a disk may have failed
+		for _, key := range others {
+			if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	if len(keys) > own {
+		err = writeMasterKeys(s.dir.path, keys)
+	}
+	return keys, err
+}
+
+// SaveMasterKeys replaces the versions of the master key. If the store has three replicas, the keys are durable beside
+// at least two of them.
+func (s *Store) SaveMasterKeys(keys [][]byte) error {
+	if err := writeMasterKeys(s.dir.path, keys); err != nil {
+		return err
+	}
+	var failures []error
+	for _, path := range s.otherDirs {
+		if err := writeMasterKeys(path, keys); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) == len(s.otherDirs) {
+		return errors.Join(failures...)
+	}
+	return nil
+}
