@@ -52,6 +52,7 @@ type cluster struct {
 	closed       []netip.Addr
 	public       *link.Overlay  // nil until the host has joined
 	tunnel       *tunnel.Tunnel // nil without encryption
+	rekeying     sync.WaitGroup
 }
 
 // ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a
@@ -122,14 +123,17 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(nic.MTU, maxMTU) - link.VXLANOverhead}
 	if h.cfg.TunnelSecret != nil {
 		u.MTU -= tunnel.Overhead
+		secret, changed := h.cfg.TunnelSecret()
 		cfg := tunnel.Config{
 			Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort,
-			Secret: h.cfg.TunnelSecret, Log: h.log,
+			Secret: secret, Log: h.log,
 		}
 		c.tunnel, err = tunnel.Open(cfg, func() error { return link.EnsureTunnel(cfg.Name, mark, OverlayPort) })
 		if err != nil {
 			return err
 		}
+		t := c.tunnel
+		c.rekeying.Go(func() { h.followSecret(t, changed) })
 	}
 	if c.public, err = link.EnsureOverlay(nil, publicOverlayName(h.cfg.Prefix), mark, publicVNI, u); err != nil {
 		c.closeTunnel()
@@ -169,6 +173,7 @@ func (c *cluster) closeTunnel() {
 
 // closeCluster stops encrypting and announcing.
 func (h *Host) closeCluster() error {
+	defer h.cluster.rekeying.Wait()
 	h.cluster.Lock()
 	defer h.cluster.Unlock()
 	h.cluster.closeTunnel()

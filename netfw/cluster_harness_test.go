@@ -27,7 +27,15 @@ import (
 const roleHost = "host" // serves HostRPC at descriptor 3
 
 // HostRPC exposes a Host that runs in its own process, in the namespace of a simulated host.
-type HostRPC struct{ host *netfw.Host }
+type HostRPC struct {
+	host   *netfw.Host
+	secret atomic.Pointer[tunnelSecret]
+}
+
+type tunnelSecret struct {
+	value   []byte
+	changed chan struct{}
+}
 
 // Call holds the arguments of all methods of HostRPC.
 type Call struct {
@@ -49,9 +57,20 @@ func playHost() error {
 	return m.host.Close()
 }
 
+func (m *HostRPC) SetSecret(c Call, _ *Call) error {
+	if old := m.secret.Swap(&tunnelSecret{c.Secret, make(chan struct{})}); old != nil {
+		close(old.changed)
+	}
+	return nil
+}
+
 func (m *HostRPC) Open(c Call, _ *Call) (err error) {
+	var secret func() ([]byte, <-chan struct{})
+	if _ = m.SetSecret(c, nil); c.Secret != nil {
+		secret = func() ([]byte, <-chan struct{}) { s := m.secret.Load(); return s.value, s.changed }
+	}
 	m.host, err = netfw.Open(context.Background(),
-		netfw.Config{Prefix: c.Prefix, TunnelSecret: c.Secret, Masquerade: c.Masquerade,
+		netfw.Config{Prefix: c.Prefix, TunnelSecret: secret, Masquerade: c.Masquerade,
 			Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
 	return err
 }

@@ -319,6 +319,13 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	}
 	ends := connection(t, a.ns, b.ns, b.ip(), 90)
 	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
+
+	// The secret is replaced while the hosts run, and the connection outlasts that.
+	a.host.settings.Secret = []byte("two")
+	a.host.call("SetSecret", a.host.settings)
+	b.mustNotReach("10.0.0.10:80")
+	b.host.call("SetSecret", a.host.settings)
+	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	a.host.kill()
 	if r.overhears(a, b) {
 		t.Error("packets can be read while the server is dead")

@@ -54,9 +54,9 @@ type Config struct {
 	Services []Service
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
-	// TunnelSecret turns on the encryption of packets between hosts. All hosts need the same secret; nil means no
-	// encryption.
-	TunnelSecret []byte
+	// TunnelSecret turns on the encryption of packets between hosts. It returns the secret, which all hosts must
+	// share, and a channel that is closed when there is a newer secret. nil means no encryption.
+	TunnelSecret func() ([]byte, <-chan struct{})
 	// Sockets is the maximum number of connections of all guests, including the sockets that are used to serve their
 	// requests. Zero means 4096.
 	Sockets int

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -60,6 +61,7 @@ type Node struct {
 	computeOnly bool
 	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
+	keyring     *masterkey.Keyring
 	peer        atomic.Pointer[membership.Node]
 
 	mu        sync.Mutex // serializes connecting
@@ -179,12 +181,13 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 		return err
 	}
 	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
-	return n.cfg.Dir.Join(m, [][]byte{a.Secret}, a.Files)
+	if a.MasterKeys == nil {
+		a.MasterKeys = [][]byte{a.Secret}
+	}
+	return n.cfg.Dir.Join(m, a.MasterKeys, a.Files)
 }
 
-// Resume gives the node its store. On a node of a cluster, it switches the store to the replicated engine and waits for
-// a majority. The caller must call Disconnect before it closes the store, also after an error.
-func (n *Node) Resume(ctx context.Context, store *datadir.Store) error {
+func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	n.store = store
 	m := n.cfg.Dir.Membership()
 	if m == nil {
@@ -226,6 +229,9 @@ func (n *Node) Activate(ctx context.Context) error {
 
 // Disconnect disconnects the node from the cluster until the next start.
 func (n *Node) Disconnect() error {
+	if n.keyring != nil {
+		n.keyring.Close()
+	}
 	if p := n.Peer(); p != nil {
 		return p.Close()
 	}
@@ -330,7 +336,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	p, err := membership.Listen(n.store.KV, membership.Config{
 		Self: n.self(), Region: n.cfg.Region, Secret: secret, Files: files, Listener: n.listener,
 		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
-		Identity: n.identity, Copied: dir.Membership() != nil && dir.Copied(),
+		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server

@@ -1,8 +1,6 @@
 package host
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"errors"
 	"io/fs"
 	"os"
@@ -12,23 +10,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Keys provides the keys of the metadata service. The keys survive a restart, and are the same on all hosts of a
-// cluster.
+// Keys provides the key that signs for the metadata service. The key survives a restart, and is the same on all hosts
+// of a cluster.
 type Keys struct {
 	Dir *datadir.Dir
 
 	mu sync.Mutex // the identity is created once
-}
-
-// TokenKey returns the key for guests' tokens. It is derived from the node key, so tokens stay valid after a restart.
-func (k *Keys) TokenKey() ([]byte, error) {
-	key, err := k.Dir.NodeKey()
-	if err != nil {
-		return nil, err
-	}
-	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte("tokens of the metadata service"))
-	return mac.Sum(nil), nil
 }
 
 // Identity returns the key and the certificate for identity documents of instances. They are created once and then

@@ -60,7 +60,7 @@ func (s *Service) OpenMessage(message string) ([]byte, error) {
 	if err != nil {
 		return nil, invalid(err)
 	}
-	packed, err := s.sealer.Open(messagePlace, sealed)
+	packed, err := s.sealer.open(messagePlace, sealed)
 	if err != nil {
 		return nil, invalid(err)
 	}

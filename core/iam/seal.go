@@ -4,69 +4,180 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 )
 
-// KeySize is the length of a node key in bytes.
+// KeySize is the length of a master key in bytes.
 const KeySize = 32
 
 var (
-	// ErrNodeKey means that the secret was encrypted with another node key: the key file does not belong to this data.
+	// ErrNodeKey means that the secret was encrypted with another master key: node.key does not belong to this data.
 	ErrNodeKey = errors.New("iam: secret was sealed with another node key")
 	// ErrSealed means that the encrypted secret is damaged, or was encrypted with another context.
 	ErrSealed = errors.New("iam: sealed secret is damaged")
 )
 
-// Sealer encrypts stored secrets with AES-256-GCM.
+// Sealer encrypts stored secrets with AES-256-GCM, under the newest version of the master key. It is safe for
+// concurrent use.
 //
 // A sealed secret is format (1 byte, 1) | key check (4 bytes of a hash of the key) | nonce | ciphertext | tag. It can
 // be opened only with the context that it was sealed with, which names its row. So it cannot be copied to another row.
+//
+// A package that stores sealed secrets must describe its rows by [SealedRows], so that a rotation seals them again.
 type Sealer struct {
-	aead  cipher.AEAD
-	check [4]byte
+	// Reload, if set, is called when a stored secret was sealed with an unknown key, which another node may have
+	// introduced just now. It may call SetKeys. It must be set before the Sealer is used.
+	Reload func()
+
+	keys atomic.Pointer[sealKeys]
 }
 
-const sealFormat = 1
+// MasterKey is a version of the master key.
+type MasterKey struct {
+	Key []byte // of KeySize bytes
+	// SessionsUntil is when the session tokens end that this version has sealed, unless it is the newest version.
+	SessionsUntil time.Time
+}
 
-// NewSealer returns a Sealer for a node key of KeySize bytes. The caller stores the key, in a file of mode 0600.
+// keyCheck identifies a version of the master key.
+type keyCheck [4]byte
+
+type sealKeys struct {
+	newest  keyCheck
+	byCheck map[keyCheck]sealKey
+}
+
+type sealKey struct {
+	aead          cipher.AEAD
+	sessionsUntil time.Time
+}
+
+const (
+	sealFormat = 1
+	sealHead   = 1 + len(keyCheck{})
+)
+
+// NewSealer returns a Sealer for a master key of KeySize bytes. The caller stores the key, in a file of mode 0600.
 func NewSealer(key []byte) (*Sealer, error) {
-	if len(key) != KeySize {
-		return nil, fmt.Errorf("iam: node key of %d bytes, need %d", len(key), KeySize)
+	s := new(Sealer)
+	return s, s.SetKeys([]MasterKey{{Key: key}})
+}
+
+// SetKeys sets the versions of the master key, the oldest first. All versions open stored secrets, so that a rotation
+// can never make a row unreadable. After an error the keys are unchanged.
+func (s *Sealer) SetKeys(versions []MasterKey) error {
+	keys := &sealKeys{byCheck: make(map[keyCheck]sealKey)}
+	for _, v := range versions {
+		if len(v.Key) != KeySize {
+			return fmt.Errorf("iam: node key of %d bytes, need %d", len(v.Key), KeySize)
+		}
+		block, err := aes.NewCipher(v.Key)
+		if err != nil {
+			return fmt.Errorf("iam: node key: %w", err)
+		}
+		aead, err := cipher.NewGCMWithRandomNonce(block)
+		if err != nil {
+			return fmt.Errorf("iam: node key: %w", err)
+		}
+		sum := sha256.Sum256(append([]byte("aureole node key check\x00"), v.Key...))
+		keys.newest = keyCheck(sum[:])
+		keys.byCheck[keys.newest] = sealKey{aead, v.SessionsUntil}
 	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, fmt.Errorf("iam: node key: %w", err)
+	if len(versions) == 0 || len(keys.byCheck) < len(versions) {
+		return errors.New("iam: there is no master key, or two versions cannot be told apart")
 	}
-	aead, err := cipher.NewGCMWithRandomNonce(block)
-	if err != nil {
-		return nil, fmt.Errorf("iam: node key: %w", err)
-	}
-	s := &Sealer{aead: aead}
-	sum := sha256.Sum256(append([]byte("aureole node key check\x00"), key...))
-	copy(s.check[:], sum[:])
-	return s, nil
+	s.keys.Store(keys)
+	return nil
 }
 
 // Seal encrypts a secret. Open needs the same context.
 func (s *Sealer) Seal(context string, secret Secret) []byte {
-	out := append([]byte{sealFormat}, s.check[:]...)
-	return s.aead.Seal(out, nil, []byte(secret.Reveal()), []byte(context))
+	keys := s.keys.Load()
+	out := append([]byte{sealFormat}, keys.newest[:]...)
+	return keys.byCheck[keys.newest].aead.Seal(out, nil, []byte(secret.Reveal()), []byte(context))
 }
 
-// Open decrypts what Seal returned for the same context. The error is ErrNodeKey or ErrSealed.
+// Open decrypts a stored secret that Seal returned for the same context. The error is ErrNodeKey or ErrSealed.
 func (s *Sealer) Open(context string, sealed []byte) (Secret, error) {
-	head := 1 + len(s.check)
-	if len(sealed) < head || sealed[0] != sealFormat {
+	secret, err := s.open(context, sealed)
+	if errors.Is(err, ErrNodeKey) && s.Reload != nil {
+		s.Reload()
+		return s.open(context, sealed)
+	}
+	return secret, err
+}
+
+// open is Open for what clients send, which must not cause a Reload.
+func (s *Sealer) open(context string, sealed []byte) (Secret, error) {
+	if len(sealed) < sealHead || sealed[0] != sealFormat {
 		return Secret{}, fmt.Errorf("%w: unknown format", ErrSealed)
 	}
-	if subtle.ConstantTimeCompare(sealed[1:head], s.check[:]) != 1 {
+	key, ok := s.keys.Load().byCheck[keyCheck(sealed[1:])]
+	if !ok {
 		return Secret{}, ErrNodeKey
 	}
-	plain, err := s.aead.Open(nil, nil, sealed[head:], []byte(context))
+	plain, err := key.aead.Open(nil, nil, sealed[sealHead:], []byte(context))
 	if err != nil {
 		return Secret{}, fmt.Errorf("%w: %w", ErrSealed, err)
 	}
 	return NewSecret(string(plain)), nil
+}
+
+// retired reports whether the sessions have ended that a version of the master key has sealed.
+func (s *Sealer) retired(version keyCheck, now time.Time) bool {
+	keys := s.keys.Load()
+	return version != keys.newest && !now.Before(keys.byCheck[version].sessionsUntil)
+}
+
+// Reseal seals *sealed again with the newest key, and reports whether an older key had sealed it. An empty value stays.
+func (s *Sealer) Reseal(context string, sealed *[]byte) (bool, error) {
+	if b := *sealed; len(b) == 0 || len(b) >= sealHead && keyCheck(b[1:]) == s.keys.Load().newest {
+		return false, nil
+	}
+	secret, err := s.Open(context, *sealed)
+	if err != nil {
+		return false, err
+	}
+	*sealed = s.Seal(context, secret)
+	return true, nil
+}
+
+// SealedRows describes rows of the control shard that contain sealed secrets.
+type SealedRows struct {
+	Prefix string
+	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with what visit has left
+	// there. It may return nil if it has not called visit.
+	Rewrite func(row, value []byte, visit func(context string, sealed *[]byte)) ([]byte, error)
+	// Guard, if not empty, is a row without a value whose revision the package's own changes depend on, instead of the
+	// revisions of the rows that they write.
+	Guard string
+}
+
+// Sealed describes the rows of this package that contain sealed secrets.
+func Sealed() []SealedRows {
+	return []SealedRows{{
+		Prefix: rowKey, Guard: rowVersion,
+		Rewrite: func(_, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			var k keyRecord
+			if err := schema.Decode(value, &k); err != nil {
+				return nil, err
+			}
+			visit(rowKey+k.ID, &k.Sealed)
+			return schema.Encode(&k), nil
+		},
+	}, {
+		Prefix: kinds[KindCertificate].row, Guard: rowVersion,
+		Rewrite: func(row, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			var c certificateRecord
+			if err := schema.Decode(value, &c); err != nil {
+				return nil, err
+			}
+			prefix, _, h := splitRow(row)
+			visit(prefix+h.Account, &c.Sealed)
+			return schema.Encode(&c), nil
+		},
+	}}
 }

@@ -59,6 +59,8 @@ type session struct {
 	inline      []*policy.Document
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
+
+	sealedBy keyCheck // the version of the master key
 }
 
 // resolvedSession is a session resolved against one generation of the directory. Requests share it until the directory
@@ -98,7 +100,7 @@ func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now
 		}
 		return Credential{}, ErrToken
 	}
-	if now.Unix() >= ses.Expires {
+	if now.Unix() >= ses.Expires || s.sealer.retired(ses.sealedBy, now) {
 		return Credential{}, ErrExpired
 	}
 	if r := s.resolved(ses); r != nil {
@@ -143,7 +145,7 @@ func (s *Service) openToken(token string) *session {
 	if err != nil {
 		return nil
 	}
-	content, err := s.sealer.Open(sessionPlace, sealed)
+	content, err := s.sealer.open(sessionPlace, sealed)
 	text := []byte(content.Reveal())
 	if packed, ok := strings.CutPrefix(content.Reveal(), packedMark); ok {
 		text, err = decompress(packed)
@@ -151,6 +153,7 @@ func (s *Service) openToken(token string) *session {
 	if ses = s.parseSession(text); err != nil || ses == nil {
 		return nil
 	}
+	ses.sealedBy = keyCheck(sealed[1:])
 	c.Lock()
 	defer c.Unlock()
 	if c.byToken == nil || len(c.byToken) >= maxCachedSessions {

@@ -43,6 +43,8 @@ var layers = map[string][]string{
 	"core/object": {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat",
 		"core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref",
 		"storage/blobpool", "storage/keys", "storage/kv"},
+	"core/masterkey": {"core/controller", "core/controlstore", "core/errs", "core/iam", "storage/cluster",
+		"storage/keys", "storage/kv", "storage/peer"},
 	"core/chunk":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 	"core/schedule": {},
 
@@ -98,7 +100,7 @@ var layers = map[string][]string{
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
 		"hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
 	"core/cluster": {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs",
-		"core/host", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir",
+		"core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir",
 		"storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
 	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
 	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",

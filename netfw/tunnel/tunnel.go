@@ -33,7 +33,7 @@ type Config struct {
 	MTU    int    // of the device
 	Self   netip.Addr
 	Port   uint16 // UDP; the same on all hosts
-	Secret []byte // the same on all hosts; the key of each is derived from it and the host's address
+	Secret []byte // random, and the same on all hosts; the key of each is derived from it and the host's address
 	Log    *slog.Logger
 }
 
@@ -82,7 +82,7 @@ func persist(dev tun.Device) error {
 }
 
 func (t *Tunnel) key(host netip.Addr) (*ecdh.PrivateKey, error) {
-	seed, err := hkdf.Key(sha256.New, t.cfg.Secret, nil, "tunnel of host "+host.String(), 32)
+	seed, err := hkdf.Expand(sha256.New, t.cfg.Secret, "tunnel of host "+host.String(), 32)
 	if err != nil {
 		return nil, fmt.Errorf("key of host %s: %w", host, err)
 	}
@@ -116,6 +116,21 @@ func (t *Tunnel) SetPeers(hosts []netip.Addr) error {
 	}
 	t.peers = slices.Clone(hosts)
 	return nil
+}
+
+// SetSecret replaces the secret. Packets between two hosts are lost while only one of them has the new secret.
+func (t *Tunnel) SetSecret(secret []byte) error {
+	t.cfg.Secret = secret
+	key, err := t.key(t.cfg.Self)
+	if err == nil {
+		err = t.device.IpcSet(fmt.Sprintf("private_key=%x\nreplace_peers=true\n", key.Bytes()))
+	}
+	if err != nil {
+		return fmt.Errorf("key of the tunnel: %w", err)
+	}
+	peers := t.peers
+	t.peers = nil
+	return t.SetPeers(peers)
 }
 
 // Close stops serving the device, which stays.

@@ -98,3 +98,10 @@ func (r *Roster) storedNodes() []NodeInfo {
 	}
 	return nodes
 }
+
+// DependOnRoster returns the roster, and adds the condition to b that the roster does not change.
+func DependOnRoster(ctx context.Context, store kv.Store, b *kv.Batch) (*Roster, error) {
+	r, revision, err := readRoster(ctx, store)
+	b.IfRevision([]byte(rosterRow), revision)
+	return r, err
+}

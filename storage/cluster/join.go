@@ -47,6 +47,7 @@ type Admission struct {
 	// From kv.ThirdVersion on; see Identity.
 	Endorsements [][]byte   `json:"endorsements,omitempty"`
 	Nodes        []NodeInfo `json:"members,omitempty"`
+	MasterKeys   [][]byte   `json:"masterKeys,omitempty"` // all versions; the first is Secret
 }
 
 // Join asks the nodes named in a token to admit this node, which must be listening at its address.
@@ -131,6 +132,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if r.Version >= kv.ThirdVersion {
 		response.Nodes = r.Nodes
 		if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
+			return nil, err
+		}
+		if response.MasterKeys, err = n.cfg.MasterKeys(ctx); err != nil {
 			return nil, err
 		}
 	}

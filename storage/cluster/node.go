@@ -32,6 +32,8 @@ type Config struct {
 	Copied   bool          // see replicated.Config; Resume records it in the log
 	Logger   *slog.Logger
 
+	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
+	MasterKeys func(context.Context) ([][]byte, error)
 	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
 	// Founded records durably that this server is a node of a cluster from now on.

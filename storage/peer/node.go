@@ -248,14 +248,13 @@ func (n *Node) serve(raw net.Conn, known func()) {
 	if c.tls.Handshake() != nil {
 		return
 	}
-	_ = raw.SetDeadline(time.Time{}) // before examine, after which SetTrust may set a deadline
 	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 && n.examine(c, certs) == nil {
 		defer n.forget(c)
 		c.nodeID = certs[0].Subject.CommonName
+		_ = raw.SetDeadline(time.Time{})
 		known()
 	} else {
 		c.limit = unauthenticatedFrame
-		_ = raw.SetDeadline(time.Now().Add(unauthenticatedTimeout))
 	}
 	for {
 		kind, request, err := c.read(nil)

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"time"
 )
 
 // Trust says who belongs to the cluster. With the zero value, everybody who knows the secret of the cluster does.
@@ -96,7 +95,7 @@ func (n *Node) SetTrust(t Trust) {
 		case c.link != nil:
 			_ = c.raw.Close()
 		default:
-			_ = c.raw.SetDeadline(time.Now().Add(n.cfg.Timeout))
+			c.Expect(n.cfg.Timeout) // meanwhile its next call learns the reason
 		}
 	}
 }

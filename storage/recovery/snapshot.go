@@ -61,6 +61,8 @@ type Snapshotter struct {
 	Store *cluster.Store
 	Pool  *blobpool.Pool
 	Dir   string // for the store's part of the snapshots, on the same file system as the store
+	// SyncKeys makes node.key have every version of the master key that the store has used so far.
+	SyncKeys func(context.Context) ([][]byte, error)
 
 	inUse atomic.Int32
 }
@@ -72,6 +74,11 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 		return s, nil, fmt.Errorf("%w: the limit is %d", ErrTooManySnapshots, maxSnapshots)
 	}
 	s, remove, err := take(ctx, t.Store, t.Pool, t.Dir)
+	if err == nil {
+		if _, err = t.SyncKeys(ctx); err != nil {
+			remove()
+		}
+	}
 	if err != nil {
 		t.inUse.Add(-1)
 		return s, nil, err

@@ -21,6 +21,10 @@
 //	GET    /admin/v1/keys                      list keys of the key service
 //	POST   /admin/v1/keys                      create a key
 //	POST   /admin/v1/keys/{verb}               rotate, disable or enable a key
+//	GET    /admin/v1/master-key                the state of the master key
+//	POST   /admin/v1/master-key/versions       rotate the master key
+//	GET    /admin/v1/cluster/tokens            list join tokens
+//	DELETE /admin/v1/cluster/tokens/{id}       revoke a join token, or all
 //	POST   /admin/v1/iam/{account}             IAM's protocol, as the root of the account
 //	GET    /admin/v1/denials/{id}              why a request was denied
 //	POST   /admin/v1/authorization-messages    decode an authorization failure message of EC2
@@ -52,6 +56,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/core/object"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -68,6 +73,8 @@ type Services struct {
 	Targets *delivery.Targets
 	Compute *compute.Service
 	Images  *image.Service
+
+	MasterKey *masterkey.Rotator
 
 	Node     *cluster.Node
 	Cluster  *cluster.Service

@@ -27,6 +27,8 @@ func (h *handler) routes() http.Handler {
 		"GET /admin/v1/cluster/tokens":            h.listTokens,
 		"DELETE /admin/v1/cluster/tokens/{id}":    h.revokeToken,
 		"POST /admin/v1/cluster/changes":          h.changeNode,
+		"GET /admin/v1/master-key":                h.masterKey,
+		"POST /admin/v1/master-key/versions":      h.rotateMasterKey,
 		"GET /admin/v1/ring":                      h.ring,
 		"POST /admin/v1/ring/devices":             h.addDevice,
 		"POST /admin/v1/ring/devices/{id}/{verb}": h.changeDevice,

@@ -50,8 +50,9 @@ func (s *Server) openAdmin(ctx context.Context) error {
 // enableAdmin gives the admin API its services, once all of them are open.
 func (s *Server) enableAdmin() {
 	snapshots := &recovery.Snapshotter{Store: s.store, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
+	snapshots.SyncKeys = s.node.Keyring().Sync
 	s.admin.Enable(adminapi.Services{
-		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets,
+		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
 		Compute: s.compute.Instances, Images: s.compute.Images,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why,

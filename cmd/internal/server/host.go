@@ -107,24 +107,17 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 // openHostNetwork returns a function that opens the host's network for the agent.
 func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet.Driver, error) {
 	return func(metadata imds.Source) (hostnet.Driver, error) {
-		key, err := s.dir.NodeKey()
-		if err != nil {
-			return nil, err
-		}
-		tokenKey, err := s.hostKeys.TokenKey()
-		if err != nil {
-			return nil, err
-		}
+		keys, _ := s.node.Keyring().HostKeys()
 		signer, err := s.hostKeys.Identity()
 		if err != nil {
 			return nil, fmt.Errorf("the key that signs instance identity documents: %w", err)
 		}
-		var secret []byte
+		var secret func() ([]byte, <-chan struct{})
 		if s.cfg.EncryptOverlay {
-			secret = key // the same on all nodes
+			secret = s.node.Keyring().TunnelSecret
 		}
 		return netfw.Open(ctx, netfw.Config{
-			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokenKey,
+			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: keys.Tokens,
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
 			TunnelSecret: secret, Log: s.log.With("part", "netfw"),
 		})

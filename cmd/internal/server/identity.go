@@ -2,24 +2,24 @@ package server
 
 import (
 	"context"
+	"slices"
 
+	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/masterkey"
 )
 
-func (s *Server) openSealer(context.Context) error {
-	// Create the key before the store. Then a store without a key means that the key was lost, not that this is the
-	// first start.
-	key, err := s.dir.NodeKey()
-	if err != nil {
-		return err
-	}
-	s.sealer, err = iam.NewSealer(key)
+// createMasterKey runs before the store is created. Then a store without a key means that the key was lost, not that
+// this is the first start.
+func (s *Server) createMasterKey(context.Context) error {
+	_, err := s.dir.NodeKey()
 	return err
 }
 
 func (s *Server) openIAM(ctx context.Context) error {
 	var err error
+	s.sealer = s.node.Keyring().Sealer()
 	s.iam, err = iam.Open(ctx, iam.Config{
 		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
 		ProviderAddresses: prefixes(s.cfg.OIDCAddresses),
@@ -44,5 +44,9 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("keys", s.keys.Close)
+	s.masterKey = &masterkey.Rotator{
+		Keyring: s.node.Keyring(), Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed()),
+	}
+	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil
 }

@@ -42,6 +42,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/systembucket"
@@ -63,6 +64,7 @@ type Server struct {
 
 	dir        *datadir.Dir
 	sealer     *iam.Sealer
+	masterKey  *masterkey.Rotator
 	storeFiles *datadir.Store
 	store      *membership.Store
 	node       *cluster.Node
@@ -146,7 +148,7 @@ func (s *Server) open(ctx context.Context) error {
 	s.log.Debug("limits", "limits", s.limits)
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses))
 	for _, step := range []func(context.Context) error{
-		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.resumeNode,
+		s.openDir, s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,
 		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,

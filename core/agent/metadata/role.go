@@ -54,7 +54,9 @@ func (src *Source) credentialsOf(
 	given.Lock()
 	defer given.Unlock()
 	if c := given.byAssociation[name]; !due(name, c) {
-		return c, nil
+		if _, err := src.cfg.IAM.Credential(ctx, c.AccessKeyID, c.Token, time.Now()); err == nil {
+			return c, nil // unless a rotation of the master key has ended the session
+		}
 	}
 	arn := []string{"arn:aws:ec2:" + src.cfg.Region + ":" + i.Account + ":instance/" + i.ID}
 	c, err := src.cfg.IAM.AssumeServiceRole(ctx, iam.ServiceRole{

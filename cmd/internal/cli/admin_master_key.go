@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+)
+
+func (p *program) adminMasterKey() *cobra.Command {
+	c := &cobra.Command{
+		Use: "master-key", Short: "The key in node.key, which seals all stored secrets", Args: args(0, ""),
+		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
+	status := &cobra.Command{
+		Use: "status", Short: "Show the version of the key, and the rows that an older version has sealed",
+		Args: args(0, ""),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.MasterKey(ctx) })
+		},
+	}
+	var in adminapi.Rotation
+	rotate := &cobra.Command{
+		Use: "rotate", Short: "Replace the key on all nodes, and seal all secrets again", Args: args(0, ""),
+		Long: `Replace the master key on all nodes while they serve, and seal all stored secrets with the new key. If the command is
+interrupted, the server finishes the work. Nodes that are unreachable get the key when they return.
+
+All temporary credentials end at once, those of instances too. For a rotation that is not caused by a leak, let them
+run out with --keep-sessions 36h.`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			err := p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.RotateMasterKey(ctx, in)
+			})
+			if err == nil {
+				fmt.Fprintln(p.err, "If you keep a copy of node.key for your backups, copy the file again.")
+			}
+			return err
+		},
+	}
+	rotate.Flags().DurationVar(&in.KeepSessions, "keep-sessions", 0,
+		"`time` for which temporary credentials from before the rotation stay valid")
+	c.AddCommand(status, rotate)
+	return c
+}
