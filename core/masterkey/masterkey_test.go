@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -119,7 +120,7 @@ func (s *shared) fill(sealer *iam.Sealer) (check func(*iam.Sealer)) {
 		accessKeys = append(accessKeys, key)
 	}
 	private := ed25519.NewKeyFromSeed(firstKey)
-	body := testutil.MustGet(x509.CreateCertificate(nil, &x509.Certificate{}, &x509.Certificate{}, private.Public(),
+	body := testutil.MustGet(x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, private.Public(),
 		private))(t)
 	text := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))

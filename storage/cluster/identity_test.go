@@ -50,8 +50,8 @@ func TestUnknownNodeDoesNotAddItself(t *testing.T) {
 			n, err := c.listen("ghost", version, false)
 			c.check("open the node", err)
 			n.cfg.Self.ComputeOnly = true
-			if err = n.Resume(t.Context(), map[string]string{"a": "a"}); err == nil {
-				err = n.Activate(t.Context())
+			if err = n.Resume(c.t.Context(), map[string]string{"a": "a"}); err == nil {
+				err = n.Activate(c.t.Context())
 			}
 			c.running["a"].Refresh()
 			if listed := c.running["a"].Roster().Find("ghost"); !errors.Is(err, want) || listed != nil {

@@ -11,7 +11,8 @@ import (
 // Limits for connections that have not proved to come from a node of the cluster.
 const (
 	maxPendingOfStrangers  = 256
-	maxPendingOfNodes      = 1024 // from the addresses of nodes, all of which may dial maxDials times at once
+	maxPendingOfNodes      = 1024         // from the addresses of nodes, all of which may dial maxDials times at once
+	usualPending           = 2 * maxDials // from one source; up to here, sources count as having equally many
 	unauthenticatedTimeout = 30 * time.Second
 	unauthenticatedFrame   = 64 << 10
 )
@@ -61,8 +62,9 @@ func (p *pending) add(source netip.Addr, c net.Conn) (remove func()) {
 	if p.count++; p.count > p.limit {
 		most := source
 		for s, conns := range p.bySource {
-			if have := p.bySource[most]; len(conns) > len(have) ||
-				len(conns) == len(have) && conns[0].number < have[0].number {
+			have := p.bySource[most]
+			if more := max(len(conns), usualPending) - max(len(have), usualPending); more > 0 ||
+				more == 0 && conns[0].number < have[0].number {
 				most = s
 			}
 		}
