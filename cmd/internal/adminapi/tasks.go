@@ -52,7 +52,10 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 	case "compact":
 		before := h.Repairer.Counters().CompactReclaimed.Load()
 		err := h.Repairer.CompactOnce(ctx)
-		return map[string]int64{"reclaimedBytes": h.Repairer.Counters().CompactReclaimed.Load() - before}, err
+		freed, serr := h.Store.Compact(ctx)
+		return map[string]int64{
+			"reclaimedBytes": h.Repairer.Counters().CompactReclaimed.Load() - before, "storeReclaimedBytes": int64(freed),
+		}, errors.Join(err, serr)
 	case "gc":
 		c, err := h.Repairer.CollectOnce(ctx, time.Now())
 		if err != nil {

@@ -70,6 +70,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		_ = pb.Close()
 		return 0, err
 	}
+	sh.sampleDeletes(b)
 	sh.removals.add(b, index, kv.Index(sh.durable.index.Load()))
 	sh.issued.Store(uint64(index))
 	if err := sh.rows.write(b, func() error { return sh.st.db.ApplyNoSyncWait(pb, pebble.Sync) }); err != nil {

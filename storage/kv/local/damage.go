@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -67,4 +68,26 @@ func readError(err error) error {
 		return errors.Join(ErrDamaged, err)
 	}
 	return err
+}
+
+// OnDamage makes f the function that is called when a read meets damage, or a device that cannot read. The reader gets
+// the error that f returns. f must not block.
+func (st *Store) OnDamage(f func(error) error) { st.onDamage.Store(&f) }
+
+// readError is like the function of that name, and also reports the damage.
+func (st *Store) readError(err error) error {
+	if err == nil {
+		return nil
+	}
+	err = readError(err)
+	f := st.onDamage.Load()
+	if f == nil || !errors.Is(err, ErrDamaged) && !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	d, ok := errors.AsType[*pebbledb.DamageError](err)
+	if !ok {
+		d = &pebbledb.DamageError{Path: st.cfg.Dir, Offset: -1, Reason: firstLine(err)}
+	}
+	st.damage.add(d)
+	return (*f)(d)
 }

@@ -33,6 +33,8 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 				err = werr
 			}
 		}
+	default:
+		err = st.readError(err)
 	}
 	if err != nil {
 		return kv.Value{}, err
@@ -49,7 +51,7 @@ func get(r fsm.Reader, s kv.Shard, key []byte) (kv.Value, error) {
 		return kv.Value{}, kv.ErrNotFound
 	}
 	if err != nil {
-		return kv.Value{}, readError(err)
+		return kv.Value{}, err
 	}
 	rev, data, err := fsm.Split(stored)
 	data = bytes.Clone(data)

@@ -43,11 +43,14 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 	}
 	event, err := sh.event(b, slices.Clip)
 	if err != nil {
-		return 0, err
+		return 0, st.readError(err)
 	}
 	index, refusal := sh.mu.machine.Apply(pb, &sh.rows, b, position)
 	if refusal != nil && !errors.Is(refusal, kv.ErrConditionFailed) && !errors.Is(refusal, kv.ErrInvalid) {
-		return 0, readError(refusal)
+		return 0, st.readError(refusal)
+	}
+	if refusal == nil {
+		sh.sampleDeletes(b)
 	}
 	if err := sh.rows.write(b, func() error { return st.db.Apply(pb, pebble.NoSync) }); err != nil {
 		return 0, st.guard.Fail("apply", "store", err)
@@ -104,7 +107,7 @@ func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(
 		err = begin(rec.Position)
 	}
 	if err != nil {
-		return err
+		return st.readError(err)
 	}
 	lower, upper := fsm.Span(s)
 	it, err := snap.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
@@ -117,7 +120,7 @@ func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(
 			err = row(it.Key(), value)
 		}
 	}
-	return readError(errors.Join(err, it.Close()))
+	return st.readError(errors.Join(err, it.Close()))
 }
 
 // Import replaces a shard with the rows of an Export, atomically and durably, unless the shard has reached their

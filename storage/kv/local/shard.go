@@ -24,6 +24,8 @@ type shard struct {
 	// reader that loads it after its read knows that it has seen no later commit.
 	issued atomic.Uint64
 
+	deleted atomic.Uint64 // see reclaim.go
+
 	rows     cachedReader
 	durable  progress
 	removals removals

@@ -7,9 +7,13 @@ import (
 
 // spaceState is the result of the last check of the free space.
 type spaceState struct {
-	free atomic.Uint64
-	low  atomic.Bool
+	free  atomic.Uint64
+	known atomic.Bool // the file system reports its free space
+	low   atomic.Bool
 }
+
+// Free returns the free bytes of the device at the last check; false if the file system does not report them.
+func (st *Store) Free() (uint64, bool) { return st.space.free.Load(), st.space.known.Load() }
 
 // watchSpace checks the free space regularly until the store is closed.
 func (st *Store) watchSpace() {
@@ -34,6 +38,7 @@ func (st *Store) measureSpace() {
 		return // the file system does not support this; writes still wait if the device is full
 	}
 	st.space.free.Store(usage.AvailBytes)
+	st.space.known.Store(true)
 	reserve := st.cfg.ReserveBytes
 	low := st.space.low.Load()
 	switch {

@@ -76,6 +76,7 @@ type Store struct {
 	tasks    sync.WaitGroup
 
 	damage   damageLog
+	onDamage atomic.Pointer[func(error) error]
 	space    spaceState
 	pressure pressure
 	stalls   atomic.Uint64
@@ -102,7 +103,8 @@ func Open(cfg Config) (*Store, error) {
 		st.abandon()
 		return nil, fmt.Errorf("local: open %s: %w", cfg.Dir, readError(err))
 	}
-	st.tasks.Add(2)
+	st.tasks.Add(3)
+	go st.reclaim()
 	go st.watchSpace()
 	go st.watchPressure()
 	return st, nil

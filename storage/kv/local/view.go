@@ -2,7 +2,9 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -46,7 +48,7 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	}
 	if err != nil {
 		_ = v.Close()
-		return nil, err
+		return nil, st.readError(err)
 	}
 	v.index = rec.Index
 	return v, nil
@@ -65,7 +67,11 @@ func (v *view) Get(key []byte) (kv.Value, error) {
 	if value, ok := v.rows.unchangedSince(v.index, stored); ok {
 		return value, nil
 	}
-	return get(v.snap, v.shard, key)
+	value, err := get(v.snap, v.shard, key)
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		err = v.st.readError(err)
+	}
+	return value, err
 }
 
 func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
@@ -75,7 +81,7 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	if o.Upper != nil && bytes.Compare(o.Lower, o.Upper) > 0 {
 		o.Upper = o.Lower
 	}
-	it := &iterator{shard: v.shard}
+	it := &iterator{st: v.st, shard: v.shard}
 	lower, upper := fsm.UserBounds(v.shard, o.Lower, o.Upper)
 	it.it, it.err = v.snap.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	return it
@@ -94,6 +100,7 @@ func (v *view) Close() error {
 
 // iterator iterates over the user's keys of a shard.
 type iterator struct {
+	st    *Store
 	it    *pebble.Iterator
 	shard kv.Shard
 	seek  []byte // scratch: a Pebble key
@@ -162,10 +169,7 @@ func (i *iterator) Close() error {
 	if i.it == nil {
 		return i.err
 	}
-	err := readError(i.it.Close())
+	i.err = i.st.readError(cmp.Or(i.err, i.it.Close()))
 	i.it = nil
-	if i.err == nil {
-		i.err = err
-	}
 	return i.err
 }

@@ -1,0 +1,110 @@
+package local
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/fsm"
+)
+
+// A deletion is a small record, and Pebble compacts when enough bytes were written. So the space of large rows that are
+// deleted would stay in use until the store has been written for a long time. Each shard therefore estimates how many
+// bytes it has deleted, and is compacted when they are a quarter of its size. That rewrites at most three bytes for each
+// byte that it frees. The estimate is not stored: after a restart only Compact frees what was deleted before.
+
+const (
+	sampledDeletes  = 32 // one deletion in so many reads the size of its row
+	reclaimInterval = 10 * time.Second
+)
+
+// sampleDeletes adds to the estimate of the deleted bytes. The caller must hold the shard's lock, and must not have
+// applied b yet.
+func (sh *shard) sampleDeletes(b *kv.Batch) {
+	for i := range b.Ops {
+		if o := &b.Ops[i]; o.Kind == kv.OpDelete && rand.N(sampledDeletes) == 0 {
+			if stored, closer, err := sh.st.db.Get(fsm.AppendKey(nil, sh.id, o.Key)); err == nil {
+				sh.deleted.Add(sampledDeletes * uint64(len(o.Key)+len(stored)))
+				_ = closer.Close()
+			}
+		}
+	}
+}
+
+// Freed tells the store how many bytes a deletion of a range has removed from a shard, which must exist.
+func (st *Store) Freed(s kv.Shard, bytes uint64) { st.shards[s].deleted.Add(bytes) }
+
+// Size estimates the bytes on the disk that the keys in [lower, upper) of a shard take. A nil bound is the beginning or
+// the end of the shard. The latest commits, up to some times Config.MemTableBytes, are not counted.
+func (st *Store) Size(s kv.Shard, lower, upper []byte) uint64 {
+	if !st.gate.enter() {
+		return 0
+	}
+	defer st.leave()
+	size, _ := st.db.EstimateDiskUsage(fsm.UserBounds(s, lower, upper)) // reads report a damaged table
+	return size
+}
+
+// reclaim compacts the shards that have deleted much, until the store is closed.
+func (st *Store) reclaim() {
+	defer st.tasks.Done()
+	t := time.NewTicker(reclaimInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-st.closed:
+			return
+		case <-t.C:
+		}
+		for _, sh := range st.shards {
+			deleted := sh.deleted.Load()
+			if deleted < st.cfg.MemTableBytes {
+				continue
+			}
+			size := st.Size(sh.id, nil, nil)
+			if free, known := st.Free(); deleted < size/4 || known && free+deleted < size {
+				continue // too little to gain, or no space for the rows that remain
+			}
+			if err := st.compact(context.Background(), sh); err != nil && !st.gate.isShut() {
+				st.log.Warn("the space of deleted rows was not freed", "shard", sh.id, "err", err)
+			}
+		}
+	}
+}
+
+// Compact rewrites the tables of all shards without the rows that were deleted or replaced, and returns the number of
+// bytes by which the tables have shrunk. Rows that an open view shows are kept.
+func (st *Store) Compact(ctx context.Context) (freed uint64, err error) {
+	if !st.gate.enter() {
+		return 0, kv.ErrClosed
+	}
+	defer st.leave()
+	before := st.db.Metrics().Total().TablesSize
+	for _, sh := range st.shards {
+		if err := st.compact(ctx, sh); err != nil {
+			return 0, fmt.Errorf("local: compact shard %d: %w", sh.id, err)
+		}
+	}
+	return uint64(max(0, before-st.db.Metrics().Total().TablesSize)), nil
+}
+
+func (st *Store) compact(ctx context.Context, sh *shard) error {
+	if err := st.Err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // Pebble would wait forever for a flush that cannot end
+		defer cancel()
+		select {
+		case <-ctx.Done():
+		case <-st.closed:
+		case <-st.guard.Failed():
+		}
+	}()
+	sh.deleted.Store(0)
+	lower, upper := fsm.UserBounds(sh.id, nil, nil)
+	return st.readError(st.db.Compact(ctx, lower, upper, true))
+}
