@@ -42,7 +42,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	}
 	var id string
 	err = membership.ChangeRoster(ctx, s.store, func(r *membership.Roster) error {
-		m, before := r.Find(c.Node), membership.Roster{Nodes: slices.Clone(r.Nodes)}
+		m, before := r.Find(c.Node), membership.Roster{Nodes: slices.Clone(r.Nodes), Version: r.Version}
 		if m == nil {
 			return errs.New(errs.NotFound, "", "there is no node %q; see aureole cluster status", c.Node)
 		}
@@ -136,6 +136,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	}
 	const id = "new"
 	after := membership.Roster{
+		Version: before.Version,
 		Nodes: append(slices.Clone(before.Nodes), membership.NodeInfo{
 			ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active,
 		}),

@@ -235,7 +235,7 @@ func (n *Node) adopt(r *Roster) {
 	n.SetPings(r.pings(n.cfg.Self))
 	n.SetNodes(addresses, removed)
 	if e := n.store.Engine(); e != nil {
-		e.SetNodes(r.roles())
+		e.SetNodes(r.roles(), r.Version)
 	} else {
 		n.store.remote.Load().SetServers(r.storingIDs())
 	}

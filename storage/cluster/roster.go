@@ -93,7 +93,7 @@ func (r *Roster) Find(what string) *NodeInfo {
 }
 
 // Voters returns the ids of the nodes that are to vote for a shard.
-func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s) }
+func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s, r.Version) }
 
 func (r *Roster) roles() (all []replicated.NodeInfo) {
 	for _, m := range r.Nodes {

@@ -54,7 +54,8 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 		err := h.Repairer.CompactOnce(ctx)
 		freed, serr := h.Store.Compact(ctx)
 		return map[string]int64{
-			"reclaimedBytes": h.Repairer.Counters().CompactReclaimed.Load() - before, "storeReclaimedBytes": int64(freed),
+			"reclaimedBytes":      h.Repairer.Counters().CompactReclaimed.Load() - before,
+			"storeReclaimedBytes": int64(freed),
 		}, errors.Join(err, serr)
 	case "gc":
 		c, err := h.Repairer.CollectOnce(ctx, time.Now())

@@ -30,6 +30,10 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels),
 			prometheus.GaugeValue, float64(v))
 	}
+	count := func(name, help string, v uint64) {
+		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels),
+			prometheus.CounterValue, float64(v))
+	}
 	flag := func(name, help string, is bool) { number(name, help, map[bool]uint64{true: 1}[is]) }
 	number("differing_shards", "Shards whose replicas differed when this node last compared them.",
 		uint64(c.Differing()))
@@ -47,5 +51,8 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 		number("term", "Term of Raft, which grows with each election.", s.Term)
 		number("logged_position", "Last entry in this node's log.", s.Logged)
 		number("applied_position", "Last entry that this node has applied.", s.Position)
+		count("received_entry_bytes_total", "Bytes of log entries that this node has received.", s.EntryBytes)
+		count("received_snapshot_bytes_total", "Bytes of whole shards that this node has received.", s.SnapshotBytes)
+		count("received_snapshots_total", "Times that this node has received the whole shard.", s.Snapshots)
 	}
 }

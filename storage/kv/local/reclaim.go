@@ -12,8 +12,8 @@ import (
 
 // A deletion is a small record, and Pebble compacts when enough bytes were written. So the space of large rows that are
 // deleted would stay in use until the store has been written for a long time. Each shard therefore estimates how many
-// bytes it has deleted, and is compacted when they are a quarter of its size. That rewrites at most three bytes for each
-// byte that it frees. The estimate is not stored: after a restart only Compact frees what was deleted before.
+// bytes it has deleted, and is compacted when they are a quarter of its size. That rewrites at most three bytes for
+// each byte that it frees. The estimate is not stored: after a restart only Compact frees what was deleted before.
 
 const (
 	sampledDeletes  = 32 // one deletion in so many reads the size of its row

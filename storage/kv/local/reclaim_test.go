@@ -41,7 +41,8 @@ func TestSpaceOfDeletedRowsIsFreedByItself(t *testing.T) {
 		st, before := mostlyDeleted(t)
 		time.Sleep(25 * time.Second)
 		if size := st.Size(0, nil, nil); size > before/5 {
-			t.Errorf("25 s after nine of ten rows were deleted the shard has %d of %d bytes, want a tenth", size, before)
+			t.Errorf("25 s after nine of ten rows were deleted the shard has %d of %d bytes, want a tenth", size,
+				before)
 		}
 	})
 }

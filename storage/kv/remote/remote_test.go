@@ -86,7 +86,7 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 	for _, id := range ids {
 		nodes = append(nodes, replicated.NodeInfo{ID: id})
 	}
-	st.SetNodes(nodes)
+	st.SetNodes(nodes, kv.ProgramVersion)
 	remote.Serve(cfg.Node, st, cfg.Timeout/6)
 	return nil
 }

@@ -238,11 +238,13 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 		nodes = append(nodes, replicated.NodeInfo{ID: id, Zone: id[:1]})
 	}
 	for s := range kv.Shard(16) {
-		voters := replicated.Voters(nodes, s)
-		for _, zone := range []string{"x", "y", "z"} {
-			if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 ||
-				(len(voters) == 5) != (s == kv.Control) {
-				t.Errorf("shard %d has the voters %v", s, voters)
+		for _, v := range []kv.Version{kv.SecondVersion, kv.ThirdVersion} {
+			voters := replicated.Voters(nodes, s, v)
+			for _, zone := range []string{"x", "y", "z"} {
+				if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 ||
+					(len(voters) == 5) != (s == kv.Control || v == kv.ThirdVersion) {
+					t.Errorf("shard %d has the voters %v in version %d", s, voters, v)
+				}
 			}
 		}
 	}
@@ -359,7 +361,7 @@ func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
 			testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
-			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}})
+			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}}, kv.ProgramVersion)
 			time.Sleep(8 * time.Second)
 			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
 			c.testNode("a").introduce(c.nodes)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,7 @@ type group struct {
 	campaign  campaign
 	packer    packer
 	importing contextMutex
+	received  received
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
 	owed      atomic.Uint64             // while outdated: the position that another node saw this node apply
@@ -76,7 +78,8 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(st.id), hclog.NewNullLogger(), true
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = st.cfg.Election, st.cfg.Election, st.cfg.Election
 	c.LeaderLeaseTimeout = st.cfg.Election - 1 // see checkLeader
-	c.TrailingLogs, c.SnapshotThreshold, c.SnapshotInterval = st.cfg.Kept, st.cfg.Kept, 4*st.cfg.Election
+	c.SnapshotThreshold, c.SnapshotInterval = st.cfg.Kept, 4*st.cfg.Election
+	c.TrailingLogs = math.MaxUint64 // see trimLogs
 	c.NoSnapshotRestoreOnStart, c.ShutdownOnRemove = true, false
 	if g.raft, err = raft.NewRaft(c, machine{g}, g.log, g.log, g.log, transport{g}); err != nil {
 		return nil, err

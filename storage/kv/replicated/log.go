@@ -179,17 +179,25 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange keeps the entry of the snapshot, with which the library compares the leader's log.
+// DeleteRange removes entries that conflict with the leader's. The beginning of the log is removed by trim.
 func (l *logStore) DeleteRange(first, last uint64) error {
-	if at := l.snapshot.Load().Index; first <= at {
-		last = min(last, at-1)
-	}
-	if first > last {
-		return nil
-	}
 	b := new(kv.Batch)
 	l.drop(b, first, last+1)
 	return l.commit(b)
+}
+
+// trim removes the entries before an index, which must not be above that of the snapshot: the library compares the
+// leader's log with the entry of the snapshot.
+func (l *logStore) trim(first, before uint64) error {
+	b := new(kv.Batch)
+	l.drop(b, first, before)
+	return l.commit(b)
+}
+
+// size estimates the bytes on the disk of the entries in [from, to).
+func (l *logStore) size(from, to uint64) uint64 {
+	log := l.st.cfg.Log
+	return log.Size(l.shard, entryKey(from), entryKey(to)) + log.Size(l.shard, pieceKey(from, 0), pieceKey(to, 0))
 }
 
 // drop adds the deletion of the entries in [from, to) to b.

@@ -48,6 +48,8 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return nil, nil
 	case opProgress:
 		return g.serveProgress(c.NodeID(), d)
+	case opSurvey:
+		return json.Marshal(st.report())
 	case opPause:
 		g.pause(time.Duration(d.Uint()))
 		return nil, d.Err
@@ -114,13 +116,16 @@ func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 		RPCHeader: header(leader), Term: d.Uint(), PrevLogEntry: d.Uint(), PrevLogTerm: d.Uint(),
 		LeaderCommitIndex: d.Uint(),
 	}
-	last := req.PrevLogEntry
+	last, size := req.PrevLogEntry, len(d.Rest)
 	for range d.Len() {
 		last++
 		req.Entries = append(req.Entries, decodeEntry(d, last))
 	}
 	if d.Err != nil {
 		return nil, d.Err
+	}
+	if len(req.Entries) > 0 {
+		g.received.entryBytes.Add(uint64(size))
 	}
 	resp := &raft.AppendEntriesResponse{Term: req.Term, Success: true}
 	if isHeartbeat(req) && req.Term == g.raft.CurrentTerm() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -79,13 +80,13 @@ func (m *testNode) introduce(nodes []replicated.NodeInfo) {
 		}
 	}
 	m.cfg.Node.SetNodes(addresses, nil)
-	m.SetNodes(slices.Clone(nodes))
+	m.SetNodes(slices.Clone(nodes), kv.ProgramVersion)
 }
 
 // converged reports whether all shards have the voters that they should, and can be read.
 func (m *testNode) converged(nodes []replicated.NodeInfo) bool {
 	for s, status := range m.Status() {
-		want := replicated.Voters(nodes, kv.Shard(s))
+		want := replicated.Voters(nodes, kv.Shard(s), kv.ProgramVersion)
 		slices.Sort(want)
 		slices.Sort(status.Voters)
 		if status.Outdated || !slices.Equal(status.Voters, want) ||
@@ -117,7 +118,9 @@ type cluster struct {
 	copied bool         // nodes that start are told that their disks are copies
 	lag    atomic.Int64 // extra delay of most messages, in nanoseconds
 
-	compress atomic.Bool // the result of Config.Compress
+	slowImports atomic.Bool              // each table of a snapshot takes 2 s to write
+	configure   func(*replicated.Config) // changes the settings of nodes that start; may be nil
+	compress    atomic.Bool              // the result of Config.Compress
 
 	mu      sync.Mutex
 	running map[string]*testNode
@@ -183,11 +186,17 @@ func (c *cluster) setRole(id string, r replicated.Role) {
 func (c *cluster) start(ids ...string) error {
 	for _, id := range ids {
 		m := &testNode{cfg: replicated.Default()}
-		m.cfg.Kept, m.cfg.Copied = 16, c.copied
+		m.cfg.Kept, m.cfg.KeptTime, m.cfg.Copied = 16, 3*time.Second, c.copied
+		if c.configure != nil {
+			c.configure(&m.cfg)
+		}
 		m.cfg.Compress = c.compress.Load
 		disk := errorfs.Wrap(c.disks[id], errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if m.broken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 				return syscall.EIO
+			}
+			if op.Kind == errorfs.OpCreate && c.slowImports.Load() && strings.Contains(op.Path, ".import-") {
+				time.Sleep(2 * time.Second)
 			}
 			return nil
 		}))

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -112,6 +114,11 @@ func (s sink) Close() error {
 	return nil
 }
 
+// errOldSnapshot makes the Raft library choose a snapshot again.
+var errOldSnapshot = errors.New("there is a later snapshot")
+
+// InstallSnapshot sends the request and the estimated size of the state. The other end responds with whether it has the
+// state already; if it has not, the state follows. An older version sends no size, and responds with an empty frame.
 func (t transport) InstallSnapshot(
 	id raft.ServerID, _ raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 	_ io.Reader,
@@ -122,11 +129,12 @@ func (t transport) InstallSnapshot(
 		if err = errors.Join(err, t.st.Err()); err != nil {
 			return err
 		}
-		c, err := t.st.cfg.Node.Open(t.st.life, string(id), Method, t.request(opSnapshot).Bytes(text))
+		request := t.request(opSnapshot).Bytes(text).Uint(t.st.cfg.State.Size(t.shard, nil, nil))
+		c, err := t.st.cfg.Node.Open(t.st.life, string(id), Method, request)
 		if err != nil {
 			return err
 		}
-		if err := t.sendState(c); err != nil {
+		if err := t.sendSnapshot(c, string(id), req.LastLogIndex); err != nil {
 			c.Close()
 			return err
 		}
@@ -137,23 +145,33 @@ func (t transport) InstallSnapshot(
 	})
 }
 
-// sendState waits until the other end is ready. Then it sends the position of the state, its rows, and an empty frame.
-func (g *group) sendState(c *peer.Conn) error {
-	if _, err := c.Receive(nil); err != nil {
+// sendSnapshot waits until the other end is ready, and sends the state unless the other end has it.
+func (g *group) sendSnapshot(c *peer.Conn, to string, index uint64) error {
+	ready, err := c.Receive(nil)
+	if has := (&peer.Decoder{Rest: ready}).Bool(); err != nil || has {
 		return err
 	}
+	g.st.followers.await(to)
+	if index != g.log.snapshot.Load().Index {
+		return errOldSnapshot // the entries after it may have been removed while the node was unreachable
+	}
+	if err = sendState(c, g.st.cfg.State, g.shard); errors.Is(err, local.ErrDamaged) {
+		g.st.fail(err) // another node must lead
+	}
+	return err
+}
+
+// sendState sends the position of a shard, its rows, and an empty frame.
+func sendState(c *peer.Conn, state *local.Store, s kv.Shard) error {
 	var rows peer.Message
 	begin := func(position uint64) error { return c.Send(peer.Message{}.Uint(position)) }
-	err := g.st.cfg.State.Export(g.shard, begin, func(key, value []byte) (err error) {
+	err := state.Export(s, begin, func(key, value []byte) (err error) {
 		if len(rows) >= messageLen/4 {
 			rows, err = rows[:0], c.Send(rows)
 		}
 		rows = rows.Bytes(key).Bytes(value)
 		return err
 	})
-	if errors.Is(err, local.ErrDamaged) {
-		g.st.fail(err) // another node must lead
-	}
 	if err != nil {
 		return err
 	}
@@ -165,6 +183,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {
 		return nil, err
 	}
+	maySkip, size := len(d.Rest) > 0, d.Uint()
 	if err := g.importing.lock(g.st.life); err != nil {
 		return nil, err
 	}
@@ -173,8 +192,16 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, errNotLeader
 	}
 	g.abandonProposals()
-	if err := g.receiveState(c); err != nil {
+	has := maySkip && g.applied.Load() >= req.LastLogIndex
+	if err := c.Send(peer.Message{}.Bool(has)); err != nil {
 		return nil, err
+	}
+	if !has {
+		position, err := g.received.state(g.st.life, c, &g.st.cfg, g.shard, size)
+		if err != nil {
+			return nil, err
+		}
+		g.advance(position)
 	}
 	if req.LastLogIndex <= g.log.snapshot.Load().Index || g.log.has(req.LastLogIndex, req.LastLogTerm) {
 		// The request is late or repeated. The Raft library would roll back to its snapshot.
@@ -187,23 +214,33 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	return json.Marshal(resp)
 }
 
-// receiveState imports what sendState sends. A state has only committed entries, so the import is safe even if the
-// leader has changed.
-func (g *group) receiveState(c *peer.Conn) error {
-	if err := c.Send(nil); err != nil {
-		return err
-	}
+// received counts what a replica has got from other nodes.
+type received struct {
+	entryBytes, snapshotBytes, snapshots atomic.Uint64
+
+	done, size atomic.Uint64 // bytes of the snapshot that is arriving
+}
+
+// state imports what sendState sends, and returns its position. A state has only committed entries, so the import is
+// safe even if the leader has changed.
+func (r *received) state(ctx context.Context, c *peer.Conn, cfg *Config, s kv.Shard, size uint64) (uint64, error) {
+	begun := time.Now()
+	r.size.Store(size)
+	defer func() { r.size.Store(0); r.done.Store(0) }()
 	receive := func(buf []byte) ([]byte, error) {
-		defer c.Expect(g.st.cfg.Timeout)() // a leader that is cut off must not keep the next leader waiting
-		return c.Receive(buf)
+		defer c.Expect(cfg.Timeout)() // a leader that is cut off must not keep the next leader waiting
+		frame, err := c.Receive(buf)
+		r.done.Add(uint64(len(frame)))
+		r.snapshotBytes.Add(uint64(len(frame)))
+		return frame, err
 	}
 	frame, err := receive(nil)
 	d := peer.Decoder{Rest: frame, Err: err}
 	position := d.Uint()
 	if d.Err != nil {
-		return d.Err
+		return 0, d.Err
 	}
-	err = g.st.cfg.State.Import(g.st.life, g.shard, position, func() (key, value []byte, err error) {
+	err = cfg.State.Import(ctx, s, position, func() (key, value []byte, err error) {
 		if len(d.Rest) == 0 {
 			if frame, err = receive(frame); err != nil {
 				return nil, nil, err
@@ -215,8 +252,12 @@ func (g *group) receiveState(c *peer.Conn) error {
 		key, value = d.Bytes(), d.Bytes()
 		return key, value, d.Err
 	})
-	if err == nil {
-		g.advance(position)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	r.snapshots.Add(1)
+	if r.done.Load() > messageLen {
+		cfg.Logger.Info("a whole shard was received", "shard", s, "bytes", r.done.Load(), "took", time.Since(begun))
+	}
+	return position, nil
 }

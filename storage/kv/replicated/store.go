@@ -49,7 +49,11 @@ type Config struct {
 
 	Election time.Duration // how long a leader may be silent before another is elected
 	Timeout  time.Duration // how long a read or a commit waits for a majority
-	Kept     uint64        // entries that a log keeps for lagging nodes; a node further behind gets a snapshot
+
+	// What the logs keep; see retention.go. A node that needs more gets a snapshot.
+	Kept      uint64        // entries of each shard that are always kept
+	KeptBytes uint64        // bytes of each shard for an unreachable node, or the size of the shard if that is more
+	KeptTime  time.Duration // how long entries are kept for an unreachable node
 
 	Copied bool // State and Log are copies, so they may lack entries that this node has acknowledged
 
@@ -61,7 +65,10 @@ type Config struct {
 
 // Default returns the settings for nodes that are at most some milliseconds apart.
 func Default() Config {
-	return Config{Election: 500 * time.Millisecond, Timeout: 10 * time.Second, Kept: 2048}
+	return Config{
+		Election: 500 * time.Millisecond, Timeout: 10 * time.Second,
+		Kept: 2048, KeptBytes: 64 << 20, KeptTime: 24 * time.Hour,
+	}
 }
 
 // Store implements kv.Store on one node.
@@ -69,12 +76,13 @@ type Store struct {
 	cfg    Config
 	id     string
 	groups []*group
-	nodes  atomic.Pointer[[]NodeInfo]
+	nodes  atomic.Pointer[members]
 
 	opened     chan struct{} // closed when groups is complete
 	recalling  sync.Mutex
 	marked     bool // the log has keyOutdated; guarded by recalling
 	heartbeats heartbeats
+	followers  followers
 	batches    sync.Pool // of *kv.Batch, for entries while they are applied
 
 	life  context.Context // ends when the store fails or is closed
@@ -95,7 +103,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
 	st.heartbeats.next, st.heartbeats.last = make(map[string]*heartbeatBatch), make(map[string]*heartbeatBatch)
-	st.nodes.Store(new([]NodeInfo))
+	st.nodes.Store(new(members))
 	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
 	for s := range kv.Shard(cfg.State.Shards()) {
@@ -113,6 +121,7 @@ func Open(cfg Config) (*Store, error) {
 	cfg.Node.Handle(Method, st.serve)
 	st.tasks.Go(st.watchLeaders)
 	st.tasks.Go(st.witness)
+	st.tasks.Go(st.trimLogs)
 	st.tasks.Go(st.groups[kv.Control].followCommits)
 	return st, nil
 }

@@ -29,6 +29,7 @@ const (
 	opDigest     = 10
 	opPause      = 11
 	opHeartbeats = 12
+	opSurvey     = 13
 )
 
 // messageLen is the size at which no further entry or row is added to a message.
@@ -115,7 +116,7 @@ func (t transport) retry(id raft.ServerID, term uint64, send func() error) error
 		if t.st.cfg.Node.Up(string(id)) && !t.stalled() {
 			err = send()
 		}
-		if err == nil || !t.leads(term) ||
+		if err == nil || errors.Is(err, errOldSnapshot) || !t.leads(term) ||
 			!slices.ContainsFunc(t.servers(), func(s raft.Server) bool { return s.ID == id }) {
 			return err
 		}

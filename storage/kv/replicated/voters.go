@@ -31,18 +31,25 @@ type NodeInfo struct {
 
 // SetNodes sets the nodes of the cluster, which must be in the same order on every node. The leader of each shard moves
 // its group towards that list, one step at a time; any later leader can continue. A node that is not listed is left as
-// it is.
-func (st *Store) SetNodes(nodes []NodeInfo) { st.nodes.Store(&nodes) }
+// it is. v is the version of the cluster.
+func (st *Store) SetNodes(nodes []NodeInfo, v kv.Version) { st.nodes.Store(&members{nodes, v}) }
 
-// Voters returns the nodes that should vote for a shard: three, or five for the control shard if there are five, in as
-// many zones as possible. The first node should lead.
-func Voters(nodes []NodeInfo, s kv.Shard) []string {
+// members has the arguments of SetNodes.
+type members struct {
+	nodes   []NodeInfo
+	version kv.Version
+}
+
+// Voters returns the nodes that should vote for a shard: three, or five if there are five, in as many zones as
+// possible. The first node should lead. Before kv.ThirdVersion only the control shard has five, because leaders of
+// different versions would undo each other's changes.
+func Voters(nodes []NodeInfo, s kv.Shard, v kv.Version) []string {
 	left := slices.DeleteFunc(slices.Clone(nodes), func(m NodeInfo) bool { return m.Role != Eligible })
 	if len(left) == 0 {
 		return nil
 	}
 	want := min(3, len(left))
-	if s == kv.Control && len(left) >= 5 {
+	if len(left) >= 5 && (s == kv.Control || v >= kv.ThirdVersion) {
 		want = 5
 	}
 	first := int(s) % len(left)
@@ -60,8 +67,9 @@ func Voters(nodes []NodeInfo, s kv.Shard) []string {
 // reconfigure takes the next step towards the wanted configuration, and reports whether it has taken a step. Nodes are
 // added before others are removed, and an unreachable node blocks no other step.
 func (g *group) reconfigure(l *leadership) bool {
-	nodes := *g.st.nodes.Load()
-	want, voters, servers := Voters(nodes, g.shard), g.voters(), g.servers()
+	all := g.st.nodes.Load()
+	nodes := all.nodes
+	want, voters, servers := Voters(nodes, g.shard, all.version), g.voters(), g.servers()
 	if len(want) == 0 {
 		return false
 	}
@@ -162,6 +170,9 @@ type ShardStatus struct {
 	Logged   uint64 // position of the last entry in its log
 	Term     uint64 // grows with each election
 	Outdated bool   // the node was started from an older copy of its disk, and has not caught up yet
+
+	// What this node has received from others since it was started.
+	EntryBytes, SnapshotBytes, Snapshots uint64
 }
 
 // Status returns the status of all shards.
@@ -171,6 +182,8 @@ func (st *Store) Status() []ShardStatus {
 		all[i] = ShardStatus{
 			Leader: g.leader(), Voters: g.voters(), Position: g.applied.Load(),
 			Logged: g.raft.LastIndex(), Term: g.raft.CurrentTerm(), Outdated: g.outdated.Load(),
+			EntryBytes: g.received.entryBytes.Load(), SnapshotBytes: g.received.snapshotBytes.Load(),
+			Snapshots: g.received.snapshots.Load(),
 		}
 	}
 	return all

@@ -112,6 +112,11 @@ func (g *group) remind(id string) (applied positions, outdated bool, err error) 
 	if decodeProgress(d); len(d.Rest) > 0 {
 		g.st.recall(id, decodePositions(d))
 		applied, outdated = decodePositions(d), d.Bool()
+		needs := slices.Clone(applied) // an older version sends nothing more
+		if len(d.Rest) > 0 {
+			needs = decodePositions(d)
+		}
+		g.st.followers.observe(id, needs)
 	}
 	return applied, outdated, errors.Join(d.Err, g.st.Err())
 }
@@ -123,7 +128,7 @@ func (g *group) serveProgress(caller string, d *peer.Decoder) ([]byte, error) {
 	}
 	g.st.recall(caller, decodePositions(d))
 	m = g.st.witnessed(caller).append(m)
-	return g.st.applied().append(m).Bool(g.outdated.Load()), errors.Join(d.Err, g.st.Err())
+	return g.st.needs().append(g.st.applied().append(m).Bool(g.outdated.Load())), errors.Join(d.Err, g.st.Err())
 }
 
 func (st *Store) applied() (p positions) {
