@@ -3,7 +3,6 @@ package replicated
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -21,9 +20,7 @@ import (
 // that it may take three times as long to notice.
 func (st *Store) watchLeaders() {
 	for pause := time.Duration(0); peer.Sleep(st.life, pause); {
-		if err := errors.Join(st.cfg.State.Err(), st.cfg.Log.Err()); err != nil {
-			st.fail(err)
-		}
+		st.checkStores()
 		pause = peer.UntilTick(st.cfg.Election / 2)
 		for _, g := range st.groups {
 			leader, silent := g.leader(), time.Since(g.raft.LastContact())

@@ -151,6 +151,53 @@ func (c *cluster) fault() string {
 			testutil.Must(c.t, c.start(ids[2]))
 			c.awaitConvergence()
 		}},
+		{"second failure", func() {
+			c.cutPower(ids[0])
+			last()
+			c.isolate(ids[1])
+			last()
+			testutil.Must(c.t, c.start(ids[0]))
+			outage(c.cutPower, ids[2]) // while the first node catches up
+		}},
+		{"two lost", func() {
+			c.awaitConvergence()
+			c.cutPower(ids[:2]...)
+			for s := range kv.Shard(faultShards) {
+				if len(ids) < 5 {
+					last()
+					break
+				} else if err := put(c.testNode(ids[2]), s, "two lost", 1); err != nil {
+					c.t.Errorf("a write to shard %d without two of five nodes: %v, want success", s, err)
+				}
+			}
+			testutil.Must(c.t, c.start(ids[:2]...))
+		}},
+		{"long absence", func() {
+			c.cutPower(ids[0])
+			time.Sleep(6 * time.Second) // longer than some nodes keep entries
+			testutil.Must(c.t, c.start(ids[0]))
+		}},
+		{"damaged state", func() { c.awaitConvergence(); c.replace(ids[0], "state") }},
+		{"damaged state and a lost node", func() {
+			c.awaitConvergence()
+			c.damage(ids[0], "state")
+			c.cutPower(ids[1])
+			testutil.Must(c.t, c.refill(ids[0], "state"))
+			last()
+			testutil.Must(c.t, c.start(ids[1]))
+		}},
+		// the node that has lost its log meets a node that has missed the same writes
+		{"damaged log", func() {
+			c.awaitConvergence()
+			c.isolate(ids[1])
+			last()
+			c.damage(ids[0], "log")
+			c.net.Cut(func(from, _ string) bool { return from == ids[2] })
+			testutil.Must(c.t, c.refill(ids[0], [][]string{{"log"}, {"log", "state"}}[c.rng.IntN(2)]...))
+			last()
+			c.net.Cut(nil)
+			c.awaitConvergence()
+		}},
 		{"join or removal", func() {
 			if len(ids) == 3 || len(ids) == 4 && c.rng.IntN(2) == 0 {
 				c.join(fmt.Sprint("m", len(c.nodes))) // the next fault strikes while the join is in progress
@@ -203,7 +250,12 @@ func TestFaults(t *testing.T) {
 	for n := range uint64(*histories) {
 		var byKey [faultKeys][]porcupine.Operation
 		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, faultShards, seed+n, "a", "b", "c")
+			c := newCluster(t, faultShards, seed+n)
+			c.configure = func(cfg *replicated.Config) {
+				cfg.KeptTime = []time.Duration{3 * time.Second, time.Hour}[c.rng.IntN(2)]
+			}
+			c.join([]string{"a", "b", "c", "d", "e"}[:3+n%2*2]...)
+			c.awaitConvergence()
 			ctx, stop := context.WithCancel(t.Context())
 			var clients sync.WaitGroup
 			defer clients.Wait()

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -247,29 +246,4 @@ func (l *logStore) Set(key, value []byte) error {
 
 func (l *logStore) SetUint64(key []byte, v uint64) error {
 	return l.Set(key, kv.EncodeCounter(int64(v)))
-}
-
-// Replay applies the whole log of a stopped node to its state, including entries that may not be committed. It is the
-// last resort when the majority is lost permanently. The node must never rejoin its groups.
-func Replay(ctx context.Context, state, log *local.Store) error {
-	for s := range kv.Shard(state.Shards()) {
-		l := &logStore{st: &Store{cfg: Config{Log: log}}, shard: s}
-		for index := state.Position(s) + 1; ; index++ {
-			var c command
-			e, err := l.read(ctx, index)
-			if errors.Is(err, kv.ErrNotFound) {
-				break
-			}
-			if err == nil && e.Type == raft.LogCommand {
-				c, err = decodeCommand(e, new(kv.Batch))
-			}
-			if err == nil {
-				_, err = state.Apply(ctx, s, c.batch, index)
-			}
-			if err != nil && !errors.Is(err, kv.ErrConditionFailed) && !errors.Is(err, kv.ErrInvalid) {
-				return fmt.Errorf("replicated: replay shard %d, entry %d: %w", s, index, err)
-			}
-		}
-	}
-	return state.Sync()
 }

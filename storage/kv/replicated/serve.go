@@ -50,6 +50,8 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return g.serveProgress(c.NodeID(), d)
 	case opSurvey:
 		return json.Marshal(st.report())
+	case opFetch:
+		return serveFetch(c, st.cfg.State, g.shard, d)
 	case opPause:
 		g.pause(time.Duration(d.Uint()))
 		return nil, d.Err

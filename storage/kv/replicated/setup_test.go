@@ -31,6 +31,8 @@ type testNode struct {
 	cfg    replicated.Config
 	off    atomic.Bool // the power is cut: nothing that the node still sends arrives
 	broken atomic.Bool // its disk refuses writes
+
+	refill func(replicated.Config) error // is called before the engine is opened; may be nil
 }
 
 func openLocal(fsys vfs.FS, dir string, shards int) (*local.Store, error) {
@@ -46,9 +48,9 @@ func (m *testNode) start(net *peertest.Network, fsys vfs.FS, id string, shards i
 		return err
 	}
 	if c.Log, err = openLocal(fsys, id+"/log", shards); err != nil {
-		return err
+		return errors.Join(err, c.State.Close())
 	}
-	if id == "a" && c.State.Position(0) == 0 && c.Log.Index(0) == 0 {
+	if id == "a" && c.State.Position(0) == 0 && c.Log.Index(0) == 0 && m.refill == nil {
 		if err := replicated.Found(context.Background(), c.State, c.Log, id); err != nil {
 			return err
 		}
@@ -56,7 +58,13 @@ func (m *testNode) start(net *peertest.Network, fsys vfs.FS, id string, shards i
 	if c.Node, err = net.Node(id, c.Timeout/5); err != nil {
 		return err
 	}
-	if m.Store, err = replicated.Open(*c); err != nil {
+	if m.refill != nil {
+		err = m.refill(*c)
+	}
+	if err == nil {
+		m.Store, err = replicated.Open(*c)
+	}
+	if err != nil {
 		return errors.Join(err, m.stop())
 	}
 	return nil
@@ -183,9 +191,12 @@ func (c *cluster) setRole(id string, r replicated.Role) {
 	}
 }
 
-func (c *cluster) start(ids ...string) error {
+func (c *cluster) start(ids ...string) error { return c.startWith(nil, ids...) }
+
+func (c *cluster) startWith(refill func(replicated.Config) error, ids ...string) error {
 	for _, id := range ids {
-		m := &testNode{cfg: replicated.Default()}
+		m := &testNode{cfg: replicated.Default(), refill: refill}
+		m.cfg.Refillable = func() bool { return true }
 		m.cfg.Kept, m.cfg.KeptTime, m.cfg.Copied = 16, 3*time.Second, c.copied
 		if c.configure != nil {
 			c.configure(&m.cfg)

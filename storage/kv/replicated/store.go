@@ -15,7 +15,7 @@
 // # Requirements
 //
 // A node needs two stores of package local, one for the state and one for the logs. A node that has lost either store
-// must rejoin under a new id, because it has forgotten its votes and the entries that it acknowledged.
+// must call [Refill] before it starts, or rejoin under a new id.
 // storage/DESIGN.md has the reasoning.
 //
 // # Dependencies
@@ -59,6 +59,10 @@ type Config struct {
 
 	// Compress reports whether all nodes can read compressed log entries. If it is nil, no entry is compressed.
 	Compress func() bool
+
+	// Refillable reports whether the caller can replace damaged stores; see Refill. If so, the node stops as soon as it
+	// finds damage, and reads get kv.ErrUnavailable. If not, or if Refillable is nil, the node serves what it can read.
+	Refillable func() bool
 
 	Logger *slog.Logger // nil discards all messages
 }
@@ -106,6 +110,8 @@ func Open(cfg Config) (*Store, error) {
 	st.nodes.Store(new(members))
 	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
+	cfg.State.OnDamage(st.onDamage)
+	cfg.Log.OnDamage(st.onDamage)
 	for s := range kv.Shard(cfg.State.Shards()) {
 		g, err := openGroup(st, s)
 		if err != nil {

@@ -86,6 +86,8 @@ func (st *Store) report() []replicaReport {
 			Deaf: leader == "" || leader != st.id && time.Since(g.raft.LastContact()) > 2*st.cfg.Election,
 		}
 		switch {
+		case st.NeedsRefill():
+			r.State = ReplicaDamaged
 		case st.Err() != nil:
 			r.State = ReplicaUnreachable
 		case g.stalled():

@@ -30,6 +30,7 @@ const (
 	opPause      = 11
 	opHeartbeats = 12
 	opSurvey     = 13
+	opFetch      = 14
 )
 
 // messageLen is the size at which no further entry or row is added to a message.

@@ -192,7 +192,8 @@ func (st *Store) witness() {
 		}
 		for _, g := range st.groups {
 			if g.outdated.Load() {
-				all.Go(func() { g.outdated.Store(g.catchUp(st.life) != nil) })
+				// a vote depends on the log, and the state may be ahead of the log
+				all.Go(func() { g.outdated.Store(g.catchUp(st.life) != nil || g.applied.Load() > g.raft.LastIndex()) })
 			}
 		}
 		all.Wait()

@@ -1,0 +1,272 @@
+package replicated
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Replacing a damaged store.
+//
+// A node that finds damage stops like a node that has crashed. Its owner sets the damaged store aside, opens an empty
+// one, and calls Refill before Open. So to Raft the node is only unreachable for a while, and no code of a running node
+// has to cope with a hole in its state.
+//
+// The state holds no promise of Raft: votes and acknowledged entries are in the log. A state has only committed
+// entries, so a shard may come from any node, with or without a leader, if it reaches the beginning of this node's log.
+//
+// The log does hold promises, and a node that has lost its log keeps them in two ways:
+//
+//   - It has forgotten entries that it acknowledged. So it is outdated (witness.go) until a leader has filled its log.
+//   - It has forgotten its votes, and could vote twice in a term or follow a leader that it has helped to replace. So
+//     it first asks enough voters for their terms that it hears a member of every majority to which it may have
+//     belonged. It begins in the latest of those terms, with its vote already spent.
+
+const (
+	keyVoteFor = "LastVoteCand" // named by the library
+	nobody     = "-"            // not the id of a node
+)
+
+var errRefilling = errors.New("this node is replacing its damaged store")
+
+// damageError is damage that other nodes do not have, so a client can repeat its request there.
+type damageError struct{ error }
+
+func (e damageError) Unwrap() []error { return []error{e.error, kv.ErrUnavailable} }
+
+// onDamage stops the node if its stores can be replaced. It returns the error for the reader that has met the damage.
+func (st *Store) onDamage(err error) error {
+	if st.cfg.Refillable != nil && st.cfg.Refillable() {
+		err = damageError{err}
+		st.fail(err)
+	}
+	return err
+}
+
+// checkStores stops the node after a failure of a store, or after damage that a compaction or a scrub has found.
+func (st *Store) checkStores() {
+	for _, s := range []*local.Store{st.cfg.State, st.cfg.Log} {
+		if found := s.Damaged(); len(found) > 0 {
+			_ = st.onDamage(found[0])
+		}
+		if err := s.Err(); err != nil {
+			st.fail(err)
+		}
+	}
+}
+
+// NeedsRefill reports whether the node has stopped because of damage. The damaged store must then be replaced by an
+// empty one; see Refill.
+func (st *Store) NeedsRefill() bool { return errors.As(st.Err(), new(damageError)) }
+
+// Damage says what a node has set aside.
+type Damage struct {
+	State   *local.Store // the earlier state, whose intact shards are copied; nil if it was kept or cannot be opened
+	LostLog bool         // Config.Log is new
+}
+
+// refill is one call of Refill.
+type refill struct {
+	cfg      Config
+	others   []string
+	received []received // by shard
+}
+
+// Refill prepares the stores of a node for Open, after one or both were replaced by empty stores. others are the ids of
+// the other nodes, which cfg.Node must know. Refill waits for those nodes until ctx is done: for one node that has a
+// shard intact, and after the loss of the log for all voters but one of five. If Refill is interrupted, it must be
+// repeated, and keeps the shards that it has.
+func Refill(ctx context.Context, cfg Config, d Damage, others []string) error {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	r := &refill{cfg: cfg, others: others, received: make([]received, cfg.State.Shards())}
+	cfg.Node.Handle(Method, r.serve)
+	// The intact shards come first, because another damaged node may be waiting for them.
+	for s := range kv.Shard(cfg.State.Shards()) {
+		if d.State == nil {
+			break
+		}
+		if err := copyShard(ctx, cfg.State, d.State, s); err != nil { // another node has the shard
+			cfg.Logger.Warn("a shard of the damaged store cannot be copied", "shard", s, "err", err)
+		}
+	}
+	if d.LostLog {
+		if err := r.retry(ctx, "the terms of the other nodes", func() error { return r.beginLog(ctx) }); err != nil {
+			return err
+		}
+	}
+	for s := range kv.Shard(cfg.State.Shards()) {
+		l, err := openLog(&Store{cfg: cfg, life: ctx}, s)
+		if err == nil {
+			err = r.retry(ctx, fmt.Sprint("shard ", s), func() error {
+				return r.fetch(ctx, s, l.snapshot.Load().Index)
+			})
+		}
+		if err != nil {
+			return fmt.Errorf("replicated: refill shard %d: %w", s, err)
+		}
+	}
+	return ctx.Err()
+}
+
+// retry calls try until it succeeds, ctx is done or a store has failed.
+func (r *refill) retry(ctx context.Context, what string, try func() error) error {
+	for told := time.Now(); ; {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if failure := errors.Join(ctx.Err(), r.cfg.State.Err(), r.cfg.Log.Err()); failure != nil {
+			return failure
+		}
+		if time.Since(told) > r.cfg.Timeout {
+			r.cfg.Logger.Warn("the damaged store cannot be replaced yet; start the other nodes, or if they are lost "+
+				"or damaged too, see aureole cluster recover", "needed", what, "err", err)
+			told = time.Now()
+		}
+		peer.Sleep(ctx, r.cfg.Election)
+	}
+}
+
+// copyShard gives a store the shard of another store, unless it has as much already.
+func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
+	if from.Position(s) <= to.Position(s) {
+		return nil
+	}
+	var failure error
+	next, stop := iter.Pull2(func(yield func(key, value []byte) bool) {
+		failure = from.Export(s, func(uint64) error { return nil }, func(key, value []byte) error {
+			if !yield(key, value) {
+				return context.Canceled
+			}
+			return ctx.Err()
+		})
+	})
+	defer stop()
+	return to.Import(ctx, s, from.Position(s), func() ([]byte, []byte, error) {
+		key, value, ok := next()
+		if !ok {
+			return nil, nil, cmp.Or(failure, io.EOF)
+		}
+		return key, value, nil
+	})
+}
+
+// fetch gets a shard from another node, unless the state has reached a position.
+func (r *refill) fetch(ctx context.Context, s kv.Shard, least uint64) (failures error) {
+	if r.cfg.State.Position(s) >= least {
+		return nil
+	}
+	failures = errors.New("no node has sent the shard")
+	for i := range r.others {
+		id := r.others[(i+int(s))%len(r.others)]
+		err := r.fetchFrom(ctx, id, s, least)
+		if err == nil {
+			r.cfg.Logger.Info("a shard was fetched again", "shard", s, "node", id)
+			return nil
+		}
+		failures = fmt.Errorf("%w; node %s: %w", failures, id, err)
+	}
+	return failures
+}
+
+func (r *refill) fetchFrom(ctx context.Context, id string, s kv.Shard, least uint64) error {
+	c, err := r.cfg.Node.Open(ctx, id, Method, peer.Message{}.Uint(opFetch, uint64(s), least))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	done := c.Expect(r.cfg.Timeout)
+	frame, err := c.Receive(nil)
+	if done(); err == nil {
+		_, err = r.received[s].state(ctx, c, &r.cfg, s, (&peer.Decoder{Rest: frame}).Uint())
+	}
+	return err
+}
+
+// serveFetch sends the estimated size of a shard, and then the shard.
+func serveFetch(c *peer.Conn, state *local.Store, s kv.Shard, d *peer.Decoder) ([]byte, error) {
+	if least := d.Uint(); d.Err != nil || state.Position(s) < least {
+		return nil, cmp.Or(d.Err, errors.New("this node is too far behind"))
+	}
+	if err := c.Send(peer.Message{}.Uint(state.Size(s, nil, nil))); err != nil {
+		return nil, err
+	}
+	return nil, sendState(c, state, s)
+}
+
+// serve responds to surveys, and sends the shards that this node has to other damaged nodes.
+func (r *refill) serve(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+	d := &peer.Decoder{Rest: request}
+	switch op, s := d.Uint(), d.Uint(); {
+	case op == opFetch && s < uint64(len(r.received)):
+		return serveFetch(c, r.cfg.State, kv.Shard(s), d)
+	case op == opSurvey:
+		all := make([]replicaReport, len(r.received))
+		for s := range all {
+			all[s] = replicaReport{
+				State: ReplicaDamaged, Applied: r.cfg.State.Position(kv.Shard(s)), Deaf: true,
+				Received: r.received[s].done.Load(), Size: r.received[s].size.Load(),
+			}
+		}
+		return json.Marshal(all)
+	}
+	return nil, errRefilling
+}
+
+// beginLog writes the terms and the spent votes to a new log, and marks the node as outdated.
+func (r *refill) beginLog(ctx context.Context) error {
+	reports := make(map[string][]replicaReport)
+	for _, id := range r.others {
+		if all, err := requestReport(ctx, &r.cfg, id); err == nil {
+			reports[id] = all
+		}
+	}
+	for s := range kv.Shard(len(r.received)) {
+		term, err := latestTerm(reports, s)
+		if err != nil {
+			return err
+		}
+		b := new(kv.Batch)
+		b.Put([]byte(keyTerm), kv.EncodeCounter(int64(term)))
+		b.Put([]byte(keyVoteTerm), kv.EncodeCounter(int64(term)))
+		b.Put([]byte(keyVoteFor), []byte(nobody))
+		if s == kv.Control {
+			b.Put([]byte(keyOutdated), []byte{1})
+		}
+		if _, err := r.cfg.Log.Commit(ctx, s, b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// latestTerm returns the latest term of a shard in the reports, if the voters that are not heard are no majority.
+func latestTerm(reports map[string][]replicaReport, s kv.Shard) (term uint64, err error) {
+	var newest replicaReport
+	for _, all := range reports {
+		if r := all[s]; len(r.Voters) > 0 && r.Applied >= newest.Applied {
+			newest = r
+		}
+		term = max(term, all[s].Term)
+	}
+	unheard := slices.DeleteFunc(slices.Clone(newest.Voters), func(id string) bool {
+		return reports[id] != nil && reports[id][s].Term > 0
+	})
+	if len(newest.Voters) == 0 || len(unheard) > len(newest.Voters)/2 {
+		return 0, fmt.Errorf("too few voters of shard %d respond", s)
+	}
+	return term, nil
+}
