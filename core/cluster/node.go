@@ -38,8 +38,10 @@ type NodeConfig struct {
 
 	Token       string // of the cluster to join; not needed after the first start
 	ComputeOnly bool   // join without a replica of the store and without devices
-	Address     string // host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
-	EndpointIP  net.IP // where the server listens for clients
+	// host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
+	Address    string
+	Peers      []string // addresses at which other nodes are looked for if they do not respond
+	EndpointIP net.IP   // where the server listens for clients
 
 	Name, Zone, Region string
 	Host               bool // the node runs instances
@@ -62,6 +64,7 @@ type Node struct {
 	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
 	keyring     *masterkey.Keyring
+	damaged     chan struct{}
 	peer        atomic.Pointer[membership.Node]
 
 	mu        sync.Mutex // serializes connecting
@@ -73,7 +76,7 @@ type Node struct {
 // Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the
 // cluster to admit it and writes the cluster's secrets to the data directory. The caller must call CloseListener.
 func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
-	n, m := &Node{cfg: cfg}, cfg.Dir.Membership()
+	n, m := &Node{cfg: cfg, damaged: make(chan struct{})}, cfg.Dir.Membership()
 	if err := n.setRole(m); err != nil {
 		return nil, err
 	}
@@ -246,6 +249,10 @@ func (n *Node) CloseListener() error {
 	return n.listener.Close()
 }
 
+// Damaged returns a channel that is closed when the node has stopped because its store is damaged. The server must then
+// be closed and opened again.
+func (n *Node) Damaged() <-chan struct{} { return n.damaged }
+
 // ID returns the id of the node, which is also its id as a host.
 func (n *Node) ID() string { return n.cfg.Dir.ID() }
 
@@ -337,6 +344,7 @@ func (n *Node) connect() (*membership.Node, error) {
 		Self: n.self(), Region: n.cfg.Region, Secret: secret, Files: files, Listener: n.listener,
 		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
 		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
+		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server

@@ -22,7 +22,9 @@ func (n *Node) startRemote(seeds []string) {
 	r.SetServers(seeds)
 	n.store.remote.Store(r)
 	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Nodes) > 0 {
+		n.refreshing.Lock()
 		n.adopt(last)
+		n.refreshing.Unlock()
 	}
 	n.Handle(methodServers, n.serveServers)
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,9 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 	r, err := ReadRoster(context.Background(), store.Store)
 	if err != nil {
 		return peer.Config{}, err
+	}
+	if len(r.Nodes) == 0 && cfg.Disk != nil { // a damaged store may have been set aside
+		r = cmp.Or(cfg.Disk.SavedRoster(), r)
 	}
 	if m := r.Find(cfg.Self.ID); m != nil && !m.Key.IsZero() && m.Key != cfg.Self.Key && len(r.Current()) > 1 {
 		return peer.Config{}, fmt.Errorf("%w; put back the file identity.key, or remove the node and join again "+

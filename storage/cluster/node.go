@@ -34,6 +34,12 @@ type Config struct {
 
 	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
+	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
+	Disk       Disk     // if it is nil, a damaged store is not replaced
+
+	// Damaged is needed with Disk. It is called once, when the node has stopped because its store is damaged. The node
+	// and the store must then be closed and opened again, and Resume fetches the store from the other nodes.
+	Damaged func()
 	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
 	// Founded records durably that this server is a node of a cluster from now on.
@@ -49,7 +55,8 @@ type Node struct {
 	roster atomic.Pointer[Roster]
 
 	refreshing sync.Mutex
-	revision   kv.Index // of roster
+	revision   kv.Index        // of roster
+	moved      map[string]move // by id
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -71,7 +78,7 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 }
 
 func newNode(store *Store, cfg Config, p *peer.Node) *Node {
-	n := &Node{Node: p, cfg: cfg, store: store}
+	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move)}
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
 	n.Handle(methodVersion, n.serveVersion)
@@ -85,9 +92,14 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	n.store.setCoordinator(false)
 	n.SetNodes(seeds, nil)
+	if len(n.cfg.Peers) > 0 {
+		n.tasks.Go(n.findMoved)
+	}
 	if n.cfg.Self.ComputeOnly {
 		n.startRemote(slices.Sorted(maps.Keys(seeds)))
 	} else if n.log, err = n.cfg.OpenLog(false); err != nil {
+		return err
+	} else if err := n.refill(ctx); err != nil {
 		return err
 	} else if err := n.start(); err != nil {
 		return err
@@ -101,7 +113,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		case err == nil:
 			n.Refresh()
 			return nil
-		case ctx.Err() != nil || !errors.Is(err, kv.ErrUnavailable):
+		case ctx.Err() != nil || !errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrFailed):
 			return errors.Join(ctx.Err(), err)
 		case time.Since(told) > 10*time.Second:
 			n.cfg.Logger.Warn("waiting for the other nodes", "err", err)
@@ -173,12 +185,17 @@ func (n *Node) found() (err error) {
 // timeout is how long a read or a commit waits for a majority.
 func (n *Node) timeout() time.Duration { return 20 * n.cfg.Election }
 
-func (n *Node) start() error {
+func (n *Node) engineConfig() replicated.Config {
 	c := replicated.Default()
 	c.State, c.Log, c.Node, c.Logger = n.store.Store, n.log, n.Node, n.cfg.Logger
 	c.Election, c.Timeout, c.Copied = n.cfg.Election, n.timeout(), n.cfg.Copied
 	c.Compress = func() bool { return n.store.Version() >= kv.SecondVersion }
-	engine, err := replicated.Open(c)
+	c.Refillable = n.canRefill
+	return c
+}
+
+func (n *Node) start() error {
+	engine, err := replicated.Open(n.engineConfig())
 	if err != nil {
 		return err
 	}
@@ -189,6 +206,11 @@ func (n *Node) start() error {
 		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {
 			n.store.setCoordinator(engine.Leads(kv.Control))
 			n.Refresh()
+			if engine.NeedsRefill() {
+				n.store.setCoordinator(false)
+				n.cfg.Damaged()
+				return
+			}
 		}
 	})
 	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followVersions) })
@@ -217,6 +239,7 @@ func (n *Node) Refresh() {
 	if n.store.Sync() != nil {
 		return
 	}
+	n.saveRoster(r)
 	n.adopt(r)
 	n.revision = revision
 }
@@ -228,7 +251,7 @@ func (n *Node) adopt(r *Roster) {
 		if m.State == Removed {
 			removed = append(removed, m.ID)
 		} else {
-			addresses[m.ID] = m.Address
+			addresses[m.ID] = n.addressOf(m)
 		}
 	}
 	n.updateTrust(r)
@@ -236,8 +259,8 @@ func (n *Node) adopt(r *Roster) {
 	n.SetNodes(addresses, removed)
 	if e := n.store.Engine(); e != nil {
 		e.SetNodes(r.roles(), r.Version)
-	} else {
-		n.store.remote.Load().SetServers(r.storingIDs())
+	} else if store := n.store.remote.Load(); store != nil {
+		store.SetServers(r.storingIDs())
 	}
 	n.roster.Store(r)
 }

@@ -115,7 +115,8 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 
 // put adds a node under a name that is free, or updates what a node says about itself.
 func (r *Roster) put(m NodeInfo) error {
-	if other := r.Find(m.Address); other != nil && other.ID != m.ID {
+	// Nodes that have swapped their addresses report them one after the other.
+	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
 		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, remove it first", ErrRefused,
 			other.Name, m.Address)
 	}

@@ -6,6 +6,8 @@
 //	DATA/LOCK           locked by the process that uses the directory
 //	DATA/store/         the transactional store (Pebble)
 //	DATA/store-log/     its replicated logs, on a node of a cluster
+//	DATA/store.damaged/, DATA/store-log.damaged/  what a node has set aside, until it has fetched its store again
+//	DATA/roster.json    the nodes of the cluster, for a node whose store is damaged
 //	DATA/original       distinguishes the directory of a node from its copies
 //	DATA/blobs/         the device of this directory
 //	DATA/aureole-device.json  which device that is; other data directories have only this file and blobs/

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -59,15 +60,21 @@ type Store struct {
 	cfg       StoreConfig
 	mirror    *mirrorfs.FS // nil if the store has one replica
 	otherDirs []string     // the other data directories that have a replica
+
+	log    *local.Store // of a node; see OpenLog
+	roster atomic.Pointer[cluster.Roster]
 }
 
 // OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last,
-// or belongs to another server, and cluster.ErrNewerVersion if it needs a newer program. The caller must call Close.
+// or belongs to another server, and cluster.ErrNewerVersion if it needs a newer program. After ErrSetAside it can be
+// called again. The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg}
 	c := cfg.Engine
 	c.Dir, c.Logger = dir.Store(), cfg.Logger.With("part", "store")
-	c.MustExist = dir.Started() // after the first start, an empty directory means that the store was lost
+	// after the first start, an empty directory means that the store was lost
+	c.MustExist = dir.Started() && (dir.Membership() == nil || !exists(c.Dir+damagedSuffix))
+	s.roster.Store(dir.SavedRoster())
 	if err := s.mirrorStore(ctx, &c); err != nil {
 		return nil, err
 	}
@@ -75,7 +82,7 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	if errors.Is(err, local.ErrNewerFormat) {
 		return nil, fmt.Errorf("%w: %w", ErrNewerSchema, err)
 	} else if err != nil {
-		return nil, err
+		return nil, cmp.Or(s.setAside(c.Dir, err), err)
 	}
 	s.KV = cluster.NewStore(state)
 	if err = s.KV.LoadVersion(ctx); err == nil {
@@ -90,8 +97,14 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	return s, nil
 }
 
-// Close closes the store.
-func (s *Store) Close() error { return s.KV.Close() }
+// Close closes the store; the log must be closed already. If either is damaged and other nodes can replace it, the
+// error is ErrSetAside.
+func (s *Store) Close() error {
+	if err := s.KV.Close(); err != nil {
+		return err
+	}
+	return errors.Join(s.setAside(s.dir.Store(), damageOf(s.KV.Store)), s.setAside(s.dir.Log(), damageOf(s.log)))
+}
 
 // RecordStart records that the server has started successfully. From then on, the store and the devices must exist.
 func (s *Store) RecordStart(ctx context.Context) error {
@@ -109,7 +122,7 @@ func (s *Store) Warnings() []string {
 	for _, d := range s.KV.Damaged() {
 		if !s.KV.Alone() {
 			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; "+
-				"replace this node", d))
+				"a node fetches its store again by itself once the cluster has version 3 and another active node", d))
 			continue
 		}
 		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; "+
@@ -234,10 +247,13 @@ func (s *Store) OpenLog(empty bool) (*local.Store, error) {
 	c := local.Default(s.dir.Log())
 	c.Shards, c.MustExist, c.ReserveBytes, c.OpenFiles = s.KV.Shards(), !empty && s.dir.Started(), 0, 100
 	c.CacheBytes, c.Logger = 8<<20, s.cfg.Logger.With("part", "log")
+	c.MustExist = c.MustExist && !exists(c.Dir+damagedSuffix)
 	if empty {
-		if err := os.RemoveAll(c.Dir); err != nil {
+		if err := errors.Join(os.RemoveAll(c.Dir), os.RemoveAll(s.dir.ReplayedLog())); err != nil {
 			return nil, err
 		}
 	}
-	return local.Open(c)
+	log, err := local.Open(c)
+	s.log = log
+	return log, cmp.Or(s.setAside(c.Dir, err), err)
 }

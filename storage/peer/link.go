@@ -46,13 +46,19 @@ type link struct {
 }
 
 func (n *Node) newLink(id, address string) *link {
+	l := n.idleLink(id, address)
+	n.tasks.Go(l.watch)
+	return l
+}
+
+// idleLink returns a link that sends no pings by itself.
+func (n *Node) idleLink(id, address string) *link {
 	l := &link{
 		n: n, id: id, address: address, all: make(map[*Conn]bool),
 		wake: make(chan struct{}, 1), dials: make(chan struct{}, maxDials), freed: make(chan *Conn),
 	}
 	l.ip.Store(new(ipOf(address)))
 	l.life, l.cancel = context.WithCancel(n.life)
-	n.tasks.Go(l.watch)
 	return l
 }
 
@@ -274,4 +280,12 @@ func (l *link) closeAll() {
 		l.close(c)
 	}
 	l.idle = nil
+}
+
+// Reaches reports whether the node with an id responds at an address. It takes up to Config.Timeout.
+func (n *Node) Reaches(id, address string) bool {
+	l := n.idleLink(id, address)
+	defer l.closeAll()
+	defer l.cancel()
+	return l.ping() == nil
 }

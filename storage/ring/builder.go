@@ -138,6 +138,11 @@ func (b *Builder) SetHint(id blobref.DeviceID, hint string) error {
 	return b.change(id, func(d *Device) { d.Hint = hint })
 }
 
+// SetNode gives a device to another node.
+func (b *Builder) SetNode(id blobref.DeviceID, node string) error {
+	return b.change(id, func(d *Device) { d.Node = node })
+}
+
 // Drain moves all replicas off a device, one replica of a partition at a time.
 func (b *Builder) Drain(id blobref.DeviceID) error {
 	return b.change(id, func(d *Device) { d.State = Draining })

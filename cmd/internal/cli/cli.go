@@ -156,6 +156,8 @@ func hintFor(err error) string {
 		return "Stop the other server, or give this one its own --data directory."
 	case errors.Is(err, recovery.ErrUnrepairable):
 		return "Restore a backup by \"aureole restore\". Nothing was removed."
+	case errors.Is(err, datadir.ErrSetAside):
+		return "Start the server again; it fetches its store from the other nodes."
 	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
 		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, " +
 			"or restore a backup by \"aureole restore\"."

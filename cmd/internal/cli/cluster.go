@@ -13,7 +13,6 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 func (p *program) cluster() *cobra.Command {
@@ -199,33 +198,4 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 		fmt.Fprintln(p.out, `"aureole cluster status" shows the progress.`)
 	}
 	return nil
-}
-
-func (p *program) clusterRecover() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "recover",
-		Short: "Turn a stopped node into a single server, after all others are lost for good",
-		Long: `Turn a stopped node into a single server, after the majority of its cluster is lost for good.
-
-It keeps what this node has. Of a cluster of two that is everything. Of a larger one, the last writes and the bodies
-that had no replica here are lost. The other nodes can never come back; new ones can join.`,
-		Args: args(0, ""),
-	}
-	accept := c.Flags().Bool("accept-loss", false, "go on without what only other nodes have")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		dataPath, cfg, err := p.dataDir(c)
-		if err != nil {
-			return err
-		}
-		if !*accept {
-			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss",
-				errUsage, c.CommandPath())
-		}
-		if err := recovery.LeaveCluster(c.Context(), dataPath, newLogger(p.err, cfg)); err != nil {
-			return err
-		}
-		fmt.Fprintln(p.out, "This is a single server now. Start it without --join.")
-		return nil
-	}
-	return c
 }

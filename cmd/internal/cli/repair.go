@@ -42,8 +42,8 @@ restored by "aureole restore" has it still. With --accept-loss it goes on with w
 		}
 		defer func() { err = errors.Join(err, dir.Close()) }()
 		if dir.Membership() != nil {
-			return fmt.Errorf("%w, and the others have its data: run aureole cluster remove --force there, "+
-				"and join again with empty directories", datadir.ErrInCluster)
+			return fmt.Errorf("%w, and fetches a damaged store from the others when it is started; if it does not, "+
+				"run aureole cluster remove --force there, and join again with empty directories", datadir.ErrInCluster)
 		}
 		if forget {
 			return dir.SetKeepOrphans(false)

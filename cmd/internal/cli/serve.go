@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -16,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 func (p *program) serve() *cobra.Command {
@@ -42,19 +45,30 @@ the flag's name; flags win over the environment, the environment over the file.`
 		// Handle signals from here on, so that a slow start can be interrupted.
 		ctx, force, stop := signals(c.Context())
 		defer stop()
-		s, err := server.Open(ctx, cfg, log)
-		if err != nil {
-			return err
+		for {
+			err := p.runServer(ctx, force, cfg, log)
+			if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
+				return err
+			}
+			log.Error("starting again to fetch the store from the other nodes; check the disk", "err", err)
+			time.Sleep(time.Second) // the disk may damage every store
 		}
-		info := s.Info()
-		log.Info("serving", "endpoint", info.Endpoint, "admin", info.Admin, "region", info.Region,
-			"data", strings.Join(cfg.Data, ","), "version", buildinfo.Read().Version)
-		if isTerminal(p.out) {
-			banner(p.out, s)
-		}
-		return s.Run(ctx, force)
 	}
 	return c
+}
+
+func (p *program) runServer(ctx context.Context, force <-chan struct{}, cfg config.Config, log *slog.Logger) error {
+	s, err := server.Open(ctx, cfg, log)
+	if err != nil {
+		return err
+	}
+	info := s.Info()
+	log.Info("serving", "endpoint", info.Endpoint, "admin", info.Admin, "region", info.Region,
+		"data", strings.Join(cfg.Data, ","), "version", buildinfo.Read().Version)
+	if isTerminal(p.out) {
+		banner(p.out, s)
+	}
+	return s.Run(ctx, force)
 }
 
 // signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.

@@ -54,9 +54,10 @@ type Config struct {
 	PublicAddresses []string // ranges of the public addresses for instances
 	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
 
-	Join            string // token of the cluster to join
-	ComputeOnly     bool   // join without a replica of the store and without devices
-	ClusterAddress  string // host:port for other nodes
+	Join            string   // token of the cluster to join
+	ComputeOnly     bool     // join without a replica of the store and without devices
+	ClusterAddress  string   // host:port for other nodes
+	ClusterPeers    []string // host:port at which other nodes are looked for after they have moved
 	NodeName        string
 	NodeZone        string
 	ElectionTimeout time.Duration
@@ -333,6 +334,9 @@ func (c *Config) validateInstances() error {
 		return fmt.Errorf("election-timeout: %v is not between 200ms and 30s", c.ElectionTimeout)
 	case cluster.CheckAddress(c.ClusterAddress) != nil:
 		return cluster.CheckAddress(c.ClusterAddress)
+	case len(c.ClusterPeers) > 64 ||
+		slices.ContainsFunc(c.ClusterPeers, func(a string) bool { return a == "" || cluster.CheckAddress(a) != nil }):
+		return fmt.Errorf("cluster-peers: %.200q are not up to 64 addresses such as 192.0.2.1:9002", c.ClusterPeers)
 	case c.RoleRotation <= 0 || c.RoleRotation > 6*time.Hour:
 		return fmt.Errorf("role-rotation: %v is not between 0 and 6h", c.RoleRotation)
 	case c.TerminatedFor <= 0:

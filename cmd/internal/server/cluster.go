@@ -15,7 +15,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
 		Address: s.cfg.ClusterAddress, EndpointIP: s.listener.Addr().(*net.TCPAddr).IP,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
-		ElectionTimeout: s.cfg.ElectionTimeout, Logger: s.log,
+		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log,
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})
 	if err != nil {

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/storage/recovery"
+)
+
+func (p *program) clusterRecover() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "recover",
+		Short: "Turn the stopped survivors into a single server, after the majority is lost for good",
+		Long: `Turn a stopped node into a single server, after the majority of its cluster is lost for good.
+
+Stop all survivors, mount or copy their data directories on this machine, and name each with --survivor. The server gets
+the newest replica of each shard, and those directories become its devices. The last writes, and the bodies that no
+survivor has, are lost. Of a cluster of two nothing is lost. The other nodes can never come back; new ones can join.
+
+If the command is interrupted, repeat it with the same directories.`,
+		Args: args(0, ""),
+	}
+	accept := c.Flags().Bool("accept-loss", false, "go on without what only other nodes have")
+	survivors := c.Flags().StringArray("survivor", nil, "data `directory` of another stopped node; repeatable")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		dataPath, cfg, err := p.dataDir(c)
+		if err != nil {
+			return err
+		}
+		if !*accept {
+			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss",
+				errUsage, c.CommandPath())
+		}
+		r, err := recovery.LeaveCluster(c.Context(), dataPath, *survivors, newLogger(p.err, cfg))
+		if err != nil {
+			return err
+		}
+		for _, path := range r.Devices {
+			fmt.Fprintf(p.out, "%s is a device of this server now, and must stay mounted there.\n", path)
+		}
+		for _, d := range r.Lost {
+			fmt.Fprintf(p.out, "Device %d (%s on node %s) was given up.\n", d.ID, d.Hint, d.Node)
+		}
+		if r.Damaged {
+			fmt.Fprintf(p.out, "No survivor has an intact store. Run: aureole repair %s\n", dataPath)
+		}
+		fmt.Fprintln(p.out, `This is a single server now. Start it without --join, and run "aureole admin scrub".`)
+		return nil
+	}
+	return c
+}

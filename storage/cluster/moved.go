@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// A node with a new address tells the others, and they change the roster. That needs a majority that can reach each
+// other. After several nodes have moved at once there may be none, so the operator lists the new addresses
+// (Config.Peers). The list need not say who is where: a node proves its id in the handshake. What a node has found
+// stands in for the roster's address until the roster changes, which each node sees to when it has started.
+
+// move says that a node was found at another address than the roster has.
+type move struct{ from, to string }
+
+// addressOf returns the address at which a node is called. The caller holds n.refreshing.
+func (n *Node) addressOf(m NodeInfo) string {
+	if found, ok := n.moved[m.ID]; ok && found.from == m.Address {
+		return found.to
+	}
+	delete(n.moved, m.ID)
+	return m.Address
+}
+
+// findMoved looks for the nodes that do not respond at the addresses of Config.Peers, until the node is closed.
+func (n *Node) findMoved() {
+	for peer.Sleep(n.life, n.cfg.Election) {
+		lost := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return n.Node.Up(m.ID) })
+		addresses := slices.Clone(n.cfg.Peers)
+		n.refreshing.Lock()
+		for _, m := range lost {
+			if n.addressOf(m) != m.Address { // the node may have moved back
+				addresses = append(addresses, m.Address)
+			}
+		}
+		n.refreshing.Unlock()
+		var all sync.WaitGroup
+		for _, address := range addresses {
+			if address != n.cfg.Self.Address {
+				all.Go(func() { n.findAt(address, lost) })
+			}
+		}
+		all.Wait()
+	}
+}
+
+// findAt finds out which of the lost nodes is at an address.
+func (n *Node) findAt(address string, lost []NodeInfo) {
+	at := slices.IndexFunc(lost, func(m NodeInfo) bool { return n.Reaches(m.ID, address) })
+	if at < 0 {
+		return
+	}
+	n.refreshing.Lock()
+	defer n.refreshing.Unlock()
+	if m := n.Roster().Find(lost[at].ID); m != nil && n.addressOf(*m) != address {
+		n.cfg.Logger.Info("a node was found at a new address", "node", m.Name, "address", address)
+		n.moved[m.ID] = move{m.Address, address}
+		n.adopt(n.Roster())
+	}
+}

@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+)
+
+// Disk keeps what a node needs to replace a damaged store.
+type Disk interface {
+	// SaveRoster keeps a roster outside the store.
+	SaveRoster(*Roster) error
+	// SavedRoster returns the last roster that was saved; nil if there is none. It does not block.
+	SavedRoster() *Roster
+	// Refill calls fill if a damaged store was set aside, and removes that store if fill succeeds.
+	Refill(fill func(replicated.Damage) error) error
+}
+
+// CanRefill reports whether a node can fetch its store from other nodes. r may be nil.
+func (r *Roster) CanRefill(id string) bool {
+	return r != nil && r.Version >= kv.ThirdVersion && slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool {
+		return m.ID != id && m.State == Active && !m.ComputeOnly
+	})
+}
+
+func (n *Node) canRefill() bool {
+	return n.cfg.Disk != nil && n.cfg.Disk.SavedRoster().CanRefill(n.ID())
+}
+
+// saveRoster only warns about an error, because a node must work on a full disk.
+func (n *Node) saveRoster(r *Roster) {
+	if n.cfg.Disk == nil {
+		return
+	}
+	if err := n.cfg.Disk.SaveRoster(r); err != nil {
+		n.cfg.Logger.Warn("cannot keep a copy of the roster, which is needed to replace a damaged store", "err", err)
+	}
+}
+
+// refill fills the stores that have replaced damaged ones.
+func (n *Node) refill(ctx context.Context) error {
+	if n.cfg.Disk == nil {
+		return nil
+	}
+	return n.cfg.Disk.Refill(func(d replicated.Damage) error {
+		n.cfg.Logger.Warn("the store of this node was damaged, and is fetched again from the other nodes")
+		n.refreshing.Lock()
+		if r := n.cfg.Disk.SavedRoster(); r != nil {
+			n.adopt(r)
+		}
+		n.refreshing.Unlock()
+		others := slices.DeleteFunc(n.Roster().storingIDs(), func(id string) bool { return id == n.ID() })
+		return replicated.Refill(ctx, n.engineConfig(), d, others)
+	})
+}
