@@ -33,6 +33,8 @@ mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/epo
 mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyNode/keys
 mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestNodeFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
+mutant 'logs keep nothing for others' $r/retention.go 's/case from >= needed ||/case true ||/' $r 'TestRestartedNode|TestSlowNode'
+mutant 'a node that lost its log votes' $r/refill.go 's/if s == kv.Control {/if false {/' $r TestNodeThatLostItsLog
 mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestNodeWithALater
 mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
