@@ -107,6 +107,7 @@ faults: setup ## the long fault runs of a cluster, and the mutants that the test
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestCLISyncSurvivesANodeKill|TestUpgrade' ./integration/cluster \
 		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
+	$(GO) test -tags system,long -timeout 1h -v -run TestCatchUpUnderLoad ./integration/cluster -catchup.objects 80000 -catchup.ready 15s
 	sh integration/cluster/mutants.sh
 
 fuzz: ## each fuzz target for FUZZTIME seconds
