@@ -87,7 +87,7 @@ func (s *Server) describeAccountAttributes(
 		{"supported-platforms", "VPC"},
 		{"vpc-max-security-groups-per-interface", strconv.Itoa(limits.GroupsPerNIC)},
 		{"max-elastic-ips", strconv.Itoa(limits.ElasticIPs)},
-		{"max-instances", strconv.FormatInt(s.cfg.Compute.Quotas().Instances, 10)},
+		{"max-instances", strconv.FormatInt(s.cfg.Compute.MaxInstances(c.Account()), 10)},
 		{"vpc-max-elastic-ips", strconv.Itoa(limits.ElasticIPs)},
 		{"default-vpc", vpc},
 	}

@@ -38,7 +38,7 @@ func (c *cloud) snapshotState(t *testing.T, id string) string {
 // The clock stands still in this test, so a call that polled would never return.
 func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := open(t, 2, 1024, records.DefaultQuotas()), t.Context()
+		c, ctx := open(t, 2, 1024, nil), t.Context()
 		v := c.emptyVolume(t)
 		results := make(chan error, 2)
 		for range 2 { // the second call has to wait for the first freeze before it can commit
@@ -63,7 +63,7 @@ func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 
 func TestSnapshotFailsIfTheHostDoesNotFreezeTheVolume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, 2, 1024, records.DefaultQuotas())
+		c := open(t, 2, 1024, nil)
 		v := c.emptyVolume(t)
 		all, _, err := c.services.Snapshots.CreateSnapshots(t.Context(), v.Account, &snapshot.CreateInput{Volume: v.ID})
 		if errs.KindOf(err) != errs.Unavailable {
@@ -77,7 +77,7 @@ func TestSnapshotFailsIfTheHostDoesNotFreezeTheVolume(t *testing.T) {
 
 func TestSweepFailsASnapshotThatGetsNoBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, 2, 1024, records.DefaultQuotas())
+		c := open(t, 2, 1024, nil)
 		p := c.emptySnapshot(t)
 		time.Sleep(10 * time.Minute)
 		if got := c.snapshotState(t, p.ID); got != records.SnapshotPending {
@@ -92,7 +92,7 @@ func TestSweepFailsASnapshotThatGetsNoBlocks(t *testing.T) {
 
 func TestCopyOfASnapshotIsMadeWithoutWaitingForATimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := open(t, 2, 1024, records.DefaultQuotas()), t.Context()
+		c, ctx := open(t, 2, 1024, nil), t.Context()
 		p := c.emptySnapshot(t)
 		testutil.Must(t, c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 0, nil))
 		copied := testutil.MustGet(c.services.Snapshots.CopySnapshot(ctx, c.who, &snapshot.CopyInput{Source: p.ID}))(t)
@@ -104,7 +104,7 @@ func TestCopyOfASnapshotIsMadeWithoutWaitingForATimer(t *testing.T) {
 
 func TestSweepEmptiesTheRecycleBinAfterTheRetentionPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := open(t, 2, 1024, records.DefaultQuotas()), t.Context()
+		c, ctx := open(t, 2, 1024, nil), t.Context()
 		bin, v := c.services.RecycleBin, c.emptyVolume(t)
 		testutil.Must(t, bin.CreateRule(ctx, v.Account, &records.Rule{Kind: string(ids.Volume), Days: 1}))
 		testutil.Must(t, c.DeleteVolume(ctx, v.Account, v.ID))

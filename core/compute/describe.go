@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -160,8 +161,10 @@ func (s *Service) Screenshot(ctx context.Context, account, id string, wake bool)
 	return picture, nil
 }
 
-// Quotas returns the quotas, which are the same for every account.
-func (s *Service) Quotas() records.Quotas { return s.store.Quotas() }
+// MaxInstances returns how many instances an account may have.
+func (s *Service) MaxInstances(account string) int64 {
+	return s.store.Quotas().Limit(account, quota.Instances)
+}
 
 // Tags returns the tags that an account has given a resource.
 func (s *Service) Tags(ctx context.Context, account, id string) (set tags.Set, err error) {

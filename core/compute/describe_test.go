@@ -13,7 +13,7 @@ import (
 // A listing returns the account's instances with their tags, in the order of their ids, from any starting point. It
 // never shows stale data after a change.
 func TestEachListsInstancesInOrder(t *testing.T) {
-	c := open(t, 1000, 1<<20, records.DefaultQuotas())
+	c := open(t, 1000, 1<<20, nil)
 	ctx, account := t.Context(), c.who.AccountID
 	in := c.input(12, 12)
 	in.InstanceTags = tags.Set{{Key: "role", Value: "web"}}
@@ -77,7 +77,7 @@ func TestEachListsInstancesInOrder(t *testing.T) {
 // Nothing of a forgotten instance stays in memory.
 func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := open(t, 1000, 1<<20, records.DefaultQuotas())
+		c := open(t, 1000, 1<<20, nil)
 		ctx, account := t.Context(), c.who.AccountID
 		if _, err := c.Run(ctx, c.who, c.input(20, 20)); err != nil {
 			t.Fatal(err)
@@ -110,7 +110,7 @@ func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 
 // BenchmarkEach measures a listing of 2,000 instances, and a page of 100 from their middle.
 func BenchmarkEach(b *testing.B) {
-	c := open(b, 10_000, 10<<20, records.DefaultQuotas())
+	c := open(b, 10_000, 10<<20, nil)
 	for range 100 {
 		if _, err := c.Run(b.Context(), c.who, c.input(20, 20)); err != nil {
 			b.Fatal(err)

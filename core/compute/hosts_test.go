@@ -17,7 +17,7 @@ import (
 
 // openHosts returns a cloud with three hosts, each with capacity for some instances.
 func openHosts(t testing.TB, places int64) *cloud {
-	c := open(t, 0, 0, records.DefaultQuotas())
+	c := open(t, 0, 0, nil)
 	for n := range 3 {
 		_, err := c.services.Hosting.SetHost(t.Context(),
 			records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
@@ -177,7 +177,7 @@ func BenchmarkSchedule(b *testing.B) {
 		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
 			for range b.N {
 				b.StopTimer()
-				c := open(b, 0, 0, records.DefaultQuotas())
+				c := open(b, 0, 0, nil)
 				for n := range hosts {
 					_, err := c.services.Hosting.SetHost(b.Context(),
 						records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},

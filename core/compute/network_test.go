@@ -65,7 +65,7 @@ func (c *cloud) behind(t *testing.T, changes ...func() error) {
 // The network in memory lags behind the store. A caller that sees the state of an instance must also see the addresses
 // of that state.
 func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
-	c := open(t, 2, 1<<20, records.DefaultQuotas())
+	c := open(t, 2, 1<<20, nil)
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {
@@ -98,7 +98,7 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 
 // An instance may be terminated before the network in memory knows its interface. The interface must still be deleted.
 func TestInterfaceEndsWithItsInstance(t *testing.T) {
-	c := open(t, 2, 1<<20, records.DefaultQuotas())
+	c := open(t, 2, 1<<20, nil)
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
 	if err := c.nets.Ensure(ctx, account); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 
 // The Recycle Bin keeps the data of a deleted resource for the longest retention period among its rules, and no longer.
 func TestRecycleBinKeepsDataForTheLongestRetention(t *testing.T) {
-	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
+	c, ctx := open(t, 1000, 1<<20, nil), t.Context()
 	account := c.who.AccountID
 	check := func(all ...error) {
 		t.Helper()

@@ -22,6 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -79,6 +80,7 @@ type cloud struct {
 	*compute.Service
 	services *controlplane.Services
 	store    kv.Store
+	quotas   *quota.Service
 	nets     *network.Service
 	held     *heldStore // the store of nets
 	objects  *objects
@@ -90,7 +92,7 @@ const host = "host-1"
 
 // open opens the services on a real store, with one host of the given size. Tests keep the store in memory, so that it
 // also works inside a synctest bubble. Benchmarks keep it on disk.
-func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
+func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	t.Helper()
 	ctx := t.Context()
 	var store kv.Store
@@ -119,8 +121,10 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	}
 	t.Cleanup(nets.Close)
 	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
+	c.quotas = testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Defaults: defaults}))(t)
+	t.Cleanup(func() { c.quotas.Close() })
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: q,
+		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: c.quotas,
 		Inspector: rawDisks{}, Upload: c.objects.upload,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},
@@ -173,7 +177,7 @@ func (c *cloud) input(least, most int) *compute.RunInput {
 // the capacity again.
 func TestConcurrentLaunchesNeverExceedCapacity(t *testing.T) {
 	const places = 20
-	c := open(t, 2*places, 1<<20, records.DefaultQuotas())
+	c := open(t, 2*places, 1<<20, nil)
 	ctx := t.Context()
 	fill := func() (created []*records.Instance) {
 		var mu sync.Mutex
@@ -227,7 +231,7 @@ func TestConcurrentLaunchesNeverExceedCapacity(t *testing.T) {
 
 // A stopped instance releases its vCPUs, and can start again only if enough are free.
 func TestStoppedInstancesReleaseCapacity(t *testing.T) {
-	c := open(t, 2, 1<<20, records.DefaultQuotas())
+	c := open(t, 2, 1<<20, nil)
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 5))
 	if err != nil || len(res.Instances) != 1 {
@@ -267,7 +271,7 @@ func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 
 // Calls that repeat a client token, even concurrently, get the result of the first call.
 func TestClientTokenLaunchesOnce(t *testing.T) {
-	c := open(t, 1000, 1<<20, records.DefaultQuotas())
+	c := open(t, 1000, 1<<20, nil)
 	tok := idempotency.Token{Account: c.who.AccountID, Action: "RunInstances", Token: "once", Hash: [32]byte{1},
 		Time: time.Now()}
 	var mu sync.Mutex
@@ -296,7 +300,7 @@ func TestClientTokenLaunchesOnce(t *testing.T) {
 
 // The data of a deregistered image stays as long as an instance may need it.
 func TestDeregisteredImagesServeTheirInstances(t *testing.T) {
-	c := open(t, 1000, 1<<20, records.DefaultQuotas())
+	c := open(t, 1000, 1<<20, nil)
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {

@@ -11,13 +11,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 )
 
 // A deleted snapshot keeps its chunks while a volume is being filled from it, and no longer.
 func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
-	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
+	c, ctx := open(t, 1000, 1<<20, nil), t.Context()
 	before := c.objects.len()
 	p, err := c.services.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 	if err != nil {
@@ -50,7 +49,7 @@ func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
 
 // An image may use one snapshot twice, and an instance with several volumes from snapshots can be terminated.
 func TestInstanceWithSeveralSnapshotVolumesTerminates(t *testing.T) {
-	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
+	c, ctx := open(t, 1000, 1<<20, nil), t.Context()
 	p, err := c.services.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 	if err != nil {
 		t.Fatal(err)

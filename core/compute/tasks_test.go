@@ -49,7 +49,7 @@ func (o *objects) failNext(puts int) {
 // Both tasks record their progress before they fail. Those writes must not make the next attempt begin at once.
 func TestImportAndExportBackOffDuringAnOutageAndThenComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := open(t, 2, 1024, records.DefaultQuotas()), t.Context()
+		c, ctx := open(t, 2, 1024, nil), t.Context()
 		images, account := c.services.Images, c.who.AccountID
 		checkTask := func(what string, status func() string) {
 			t.Helper()

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -47,9 +48,7 @@ func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeDescription {
 
 // A volume that outlives its instance keeps its tags and counts against the quota until the host has removed it.
 func TestVolumesOutliveTheirInstance(t *testing.T) {
-	q := records.DefaultQuotas()
-	q.Volumes = 3
-	c := open(t, 1000, 1<<20, q)
+	c := open(t, 1000, 1<<20, quota.Limits{quota.Volumes: 3})
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.withDisk(true))
 	if err != nil {
@@ -103,7 +102,7 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 
 // The data of a deregistered image stays as long as it backs a root volume, with or without an instance.
 func TestVolumesKeepTheirImage(t *testing.T) {
-	c := open(t, 1000, 1<<20, records.DefaultQuotas())
+	c := open(t, 1000, 1<<20, nil)
 	ctx := t.Context()
 	in := c.input(1, 1)
 	stays := false
@@ -133,7 +132,7 @@ func TestVolumesKeepTheirImage(t *testing.T) {
 
 // Instances in a store that predates volumes get volumes when the store is opened.
 func TestDisksBecomeVolumes(t *testing.T) {
-	c := open(t, 1000, 1<<20, records.DefaultQuotas())
+	c := open(t, 1000, 1<<20, nil)
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {

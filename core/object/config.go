@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/notify"
 	"github.com/aureole-cloud/aureole/core/object/replication"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -31,10 +32,11 @@ type Authority interface {
 
 // Config configures a Service.
 type Config struct {
-	Store kv.Store       // all metadata, and small bodies
-	Blobs *blobpool.Pool // larger bodies
-	IAM   Authority      // authorizes every operation before it reads anything
-	Keys  *kms.Service   // the key service; if nil, only SSE-C is available
+	Store  kv.Store       // all metadata, and small bodies
+	Blobs  *blobpool.Pool // larger bodies
+	IAM    Authority      // authorizes every operation before it reads anything
+	Keys   *kms.Service   // the key service; if nil, only SSE-C is available
+	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
 
 	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
 

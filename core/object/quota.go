@@ -7,18 +7,19 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// QuotaService reports what buckets and accounts hold, and sets and enforces their quotas.
+// QuotaService reports what buckets hold and sets their quotas. It enforces those, and the quotas of their accounts.
 type QuotaService struct {
 	kv       kv.Store
 	catalog  *catalog
 	access   *authorizer
-	accounts accountQuotas
+	accounts *quota.Service
 }
 
-// Quota limits what a bucket, or all buckets of an account, may hold. A field that is zero sets no limit. Objects
+// Quota limits what a bucket may hold. A field that is zero sets no limit. Objects
 // counts all versions, and Bytes includes all versions and the parts of uploads that are not completed. A new quota
 // deletes nothing, and deletes are never refused: only growth beyond the quota is.
 type Quota struct {
@@ -45,12 +46,12 @@ func (g growth) grows() bool { return g.objects > 0 || g.bytes+g.parts > 0 }
 
 // reserve returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the
 // bucket to the conditions of the batch, so that concurrent writers cannot exceed it together. The buckets of an
-// account are in several shards; see accountQuotas. The caller must call done with the outcome of the commit.
+// account are in several shards; see quota.Service.Reserve. The caller must call done with the outcome of the commit.
 func (s *QuotaService) reserve(
 	ctx context.Context, b *bucket, batch *kv.Batch, g growth,
 ) (done func(ok bool), err error) {
 	if !g.grows() {
-		return nothingReserved, nil
+		return quota.NothingReserved, nil
 	}
 	if !b.Quota.IsZero() {
 		if err := s.checkBucketQuota(ctx, b, batch, g); err != nil {
@@ -59,9 +60,6 @@ func (s *QuotaService) reserve(
 	}
 	return s.reserveInAccount(ctx, b.Owner.AccountID, g)
 }
-
-// nothingReserved is returned by reserve if there is nothing to do after the commit.
-func nothingReserved(bool) {}
 
 func (s *QuotaService) checkBucketQuota(ctx context.Context, b *bucket, batch *kv.Batch, g growth) error {
 	q := b.Quota
@@ -112,11 +110,11 @@ func (s *QuotaService) counter(ctx context.Context, b *bucket, which byte) (int6
 	return kv.DecodeCounter(v.Data)
 }
 
-// QuotaUsage is a quota and its usage.
+// QuotaUsage is the quota of a bucket and its usage.
 type QuotaUsage struct {
 	Quota
-	Bucket  string // set for the quota of a bucket; otherwise the account is set
-	Account string
+	Bucket  string
+	Account string // the owner of the bucket
 	Used    Quota
 }
 
@@ -159,25 +157,14 @@ func (s *QuotaService) BucketQuota(ctx context.Context, name string) (QuotaUsage
 
 func (u Usage) quota() Quota { return Quota{Objects: u.Versions, Bytes: u.Bytes + u.UploadBytes} }
 
-// List returns all quotas of accounts and buckets.
+// List returns the quotas of all buckets that have one.
 func (s *QuotaService) List(ctx context.Context) ([]QuotaUsage, error) {
 	all, err := s.listQuotas(ctx)
 	return all, failed("object.Quotas", "", err)
 }
 
 func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUsage, error) {
-	limits, err := s.readAccountQuotas(ctx)
-	if err != nil {
-		return nil, err
-	}
 	var all []QuotaUsage
-	for account, q := range limits {
-		used, err := s.sumAccountUsage(ctx, account)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, QuotaUsage{Quota: q, Account: account, Used: used})
-	}
 	names, err := s.catalog.bucketNames(ctx, []byte(rows.CtlName))
 	if err != nil {
 		return nil, err

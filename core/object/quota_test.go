@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -85,7 +86,7 @@ func TestConcurrentWritesCannotExceedQuotas(t *testing.T) {
 				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-a", object.Quota{Bytes: 1000}))
 				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-b", object.Quota{Objects: 10}))
 			} else {
-				testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 2000, Objects: 20}))
+				testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Bytes: 2000, quota.Objects: 20}))
 			}
 			var stored atomic.Int64
 			var wg sync.WaitGroup
@@ -121,8 +122,8 @@ func TestAccountQuota(t *testing.T) {
 		return err
 	}
 	testutil.Must(t, put("bkt-a", "k", 600))
-	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 1000}))
-	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, bob.AccountID, object.Quota{Bytes: 1}))
+	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Bytes: 1000}))
+	testutil.Must(t, w.accounts.Set(ctx, bob.AccountID, quota.Limits{quota.Bytes: 1}))
 	reason(t, put("bkt-b", "k", 401), object.QuotaExceeded)
 	testutil.Must(t, put("bkt-b", "k", 400))
 	reason(t, put("bkt-b", "l", 1), object.QuotaExceeded)
@@ -133,19 +134,17 @@ func TestAccountQuota(t *testing.T) {
 	w = openWorld(t, fs)
 	defer w.close()
 	reason(t, put("bkt-a", "m", 1), object.QuotaExceeded)
-	all, err := w.Quotas.List(ctx)
-	testutil.Must(t, err)
-	if len(all) != 2 {
+	if all := w.accounts.Accounts(); len(all) != 2 {
 		t.Errorf("quotas = %+v, want 2", all)
 	}
-	u, err := w.Quotas.AccountQuota(ctx, alice.AccountID)
+	u, err := w.accounts.Status(ctx, alice.AccountID)
 	testutil.Must(t, err)
-	if u.Bytes != 1000 || u.Used.Bytes != 1000 || u.Used.Objects != 2 {
+	if u[quota.Bytes].Limit != 1000 || u[quota.Bytes].Used != 1000 || u[quota.Objects].Used != 2 {
 		t.Errorf("quota = %+v, want 2 objects that use all 1000 bytes", u)
 	}
-	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{}))
+	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, nil, quota.Bytes))
 	testutil.Must(t, put("bkt-a", "m", 1))
-	if err := w.Quotas.SetAccountQuota(ctx, "x", object.Quota{Bytes: 1}); err == nil {
+	if err := w.accounts.Set(ctx, "x", quota.Limits{quota.Bytes: 1}); err == nil {
 		t.Error("an invalid account ID was accepted")
 	}
 }
@@ -163,12 +162,9 @@ func TestNamedConfigurationIsNotReadAsQuota(t *testing.T) {
 			testutil.Must(t, w.Configs.PutConfigEntry(ctx, alice, b, k, "a", []byte("document")))
 		}
 	}
-	// makes the service read all quotas again
-	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7}))
+	testutil.Must(t, w.accounts.Set(ctx, "111122223333", quota.Limits{quota.Objects: 7}))
 	w.put("bkt", "k", []byte("x"))
-	all, err := w.Quotas.List(ctx)
-	testutil.Must(t, err)
-	if len(all) != 1 || all[0].Account != "111122223333" || all[0].Objects != 7 {
+	if all := w.accounts.Accounts(); len(all) != 1 || w.accounts.Limit("111122223333", quota.Objects) != 7 {
 		t.Errorf("account quotas = %+v, want only 7 objects for account 111122223333", all)
 	}
 	page, err := w.Configs.ListConfigEntries(ctx, alice, "bkt", object.NamedMetrics, "")

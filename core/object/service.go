@@ -1,7 +1,6 @@
 package object
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -84,7 +83,7 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	}
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.done.Go(func() { controlstore.Invalidate(ctx, s.kv, cfg.Logger, s.clearCaches, s.rowChanged) })
+	s.done.Go(func() { controlstore.Invalidate(ctx, s.kv, cfg.Logger, s.catalog.cache.clear, s.catalog.rowChanged) })
 	if cfg.Node != "" {
 		s.done.Go(func() { s.Leases.Run(ctx) })
 	}
@@ -109,8 +108,8 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 		kv: s.kv, blobs: cfg.Blobs, leases: s.Leases, log: cfg.Logger,
 		inlineLimit: cfg.InlineLimit, blobSize: cfg.BlobSize, maxUploads: cfg.MaxUploads,
 	}
-	s.Quotas = &QuotaService{kv: s.kv, catalog: s.catalog, access: s.access}
-	s.Quotas.accounts.changed() // the quotas have not been read yet
+	s.Quotas = &QuotaService{kv: s.kv, catalog: s.catalog, access: s.access, accounts: cfg.Quotas}
+	s.Quotas.meterAccounts()
 	s.reader = &reader{
 		catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies, dialect: s.dialect,
 	}
@@ -169,21 +168,6 @@ func (s *Service) Close() error {
 	s.stop()
 	s.done.Wait()
 	return nil
-}
-
-// clearCaches discards everything that was cached from the control shard.
-func (s *Service) clearCaches() {
-	s.catalog.cache.clear()
-	s.Quotas.accounts.changed()
-}
-
-// rowChanged discards what was cached from a row of the control shard.
-func (s *Service) rowChanged(row []byte) {
-	if bytes.HasPrefix(row, []byte(rows.CtlQuota)) {
-		s.Quotas.accounts.changed()
-	} else {
-		s.catalog.rowChanged(row)
-	}
 }
 
 // Background has figures about background work.

@@ -23,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -104,14 +105,15 @@ func (r *rules) set(actions ...string) {
 // world is an object store on a file system, with all services that it needs.
 type world struct {
 	*object.Service
-	t     testing.TB
-	fs    vfs.FS
-	store kv.Store
-	pool  *blobpool.Pool
-	dev   *blob.Device
-	rules *rules
-	keys  *kms.Service
-	cfg   object.Config
+	accounts *quota.Service
+	t        testing.TB
+	fs       vfs.FS
+	store    kv.Store
+	pool     *blobpool.Pool
+	dev      *blob.Device
+	rules    *rules
+	keys     *kms.Service
+	cfg      object.Config
 }
 
 var ctx = context.Background()
@@ -152,7 +154,9 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 	testutil.Must(t, err)
 	w.keys, err = kms.Open(ctx, kms.Config{Store: st, Sealer: sealer})
 	testutil.Must(t, err)
-	w.cfg = object.Config{Keys: w.keys, Store: st, Blobs: w.pool, IAM: w.rules, Grace: time.Millisecond,
+	w.accounts, err = quota.Open(ctx, quota.Config{Store: st})
+	testutil.Must(t, err)
+	w.cfg = object.Config{Quotas: w.accounts, Keys: w.keys, Store: st, Blobs: w.pool, IAM: w.rules, Grace: time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	for _, f := range change {
 		f(&w.cfg)
@@ -170,7 +174,9 @@ func (w testWriter) Write(p []byte) (int, error) {
 }
 
 func (w *world) close() {
-	for _, f := range []func() error{w.Service.Close, w.keys.Close, w.pool.Close, w.dev.Close, w.store.Close} {
+	for _, f := range []func() error{
+		w.Service.Close, w.accounts.Close, w.keys.Close, w.pool.Close, w.dev.Close, w.store.Close,
+	} {
 		if err := f(); err != nil {
 			w.t.Error(err)
 		}

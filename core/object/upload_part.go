@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -143,10 +144,10 @@ func (s *UploadService) storePart(
 	p.Modified = time.Now().UnixMilli()
 	data := p.Encode()
 	row := rows.PartKey(b.ID, key, u.id, number)
-	done := nothingReserved
+	done := quota.NothingReserved
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		done(false) // for the previous attempt, which failed
-		done = nothingReserved
+		done = quota.NothingReserved
 		if _, err := s.index.findUpload(ctx, b, key, u.id.String()); err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/quota"
 )
 
 // Buckets creates buckets.
@@ -60,7 +61,7 @@ type Bucket struct {
 var _ diskfile.Objects = (*Bucket)(nil)
 
 const (
-	systemAccount = "000000000000"
+	systemAccount = quota.SystemAccount
 	systemBucket  = "aureole-images"
 )
 

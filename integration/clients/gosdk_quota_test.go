@@ -60,3 +60,54 @@ func TestGoSDKQuota(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOperatorSetsAndListsNamedQuotasOfAnAccount(t *testing.T) {
+	s := harness.Start(t, harness.Options{Args: []string{"--quota", "volume-bytes=1TiB"}})
+	type status struct {
+		Limit, Used int64
+		Own         bool
+	}
+	type account struct {
+		Account  string
+		MaxBytes int64
+		Quotas   map[string]status
+	}
+	run := func(into any, args ...string) {
+		t.Helper()
+		out := testutil.MustGet(s.CLI(append([]string{"admin", "quota"}, args...)...))(t)
+		testutil.Must(t, json.Unmarshal([]byte(out), into))
+	}
+	var all []account
+	if run(&all, "list", "--all"); len(all) != 1 || all[0].Quotas["volume-bytes"] != (status{Limit: 1 << 40}) {
+		t.Fatalf("all accounts have the quotas %+v, want one account with the default of 1 TiB of volumes", all)
+	}
+	id := all[0].Account
+	run(new(account), "set", "--account", id, "images=3", "instances=unlimited", "volumes=9")
+	run(new(account), "set", "--account", id, "volumes=default")
+	run(new(account), "set", "--account", id, "--bytes", "1KiB")
+
+	c := goClient(t, s)
+	b := newBucket(t, c)
+	put := &s3.PutObjectInput{Bucket: &b, Key: aws.String("a"), Body: bytes.NewReader(harness.Bytes(1, 1000))}
+	testutil.MustGet(c.PutObject(t.Context(), put))(t)
+	put.Key, put.Body = aws.String("b"), bytes.NewReader(harness.Bytes(1, 25))
+	_, err := c.PutObject(t.Context(), put)
+	wantCode(t, err, "QuotaExceeded", 403)
+
+	if run(&all, "list"); len(all) != 1 || all[0].MaxBytes != 1024 {
+		t.Fatalf("the list is %+v, want one account with 1024 bytes", all)
+	}
+	for name, want := range map[string]status{
+		"bytes": {1024, 1000, true}, "objects": {-1, 1, false}, "images": {3, 0, true}, "instances": {-1, 0, true},
+		"volumes": {20_000, 0, false},
+	} {
+		if got := all[0].Quotas[name]; got != want {
+			t.Errorf("the quota %s is %+v, want %+v", name, got, want)
+		}
+	}
+	for _, bad := range []string{"such=1", "images=-1", "images=1GiB", "images", "bytes=0"} {
+		if out, err := s.CLI("admin", "quota", "set", "--account", id, bad); err == nil {
+			t.Errorf("setting %s returned %s, want an error", bad, out)
+		}
+	}
+}

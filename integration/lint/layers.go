@@ -42,11 +42,12 @@ var layers = map[string][]string{
 		"storage/kv", "storage/keys"},
 	"core/object": {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat",
 		"core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref",
-		"storage/blobpool", "storage/keys", "storage/kv"},
+		"core/quota", "storage/blobpool", "storage/keys", "storage/kv"},
 	"core/masterkey": {"core/controller", "core/controlstore", "core/errs", "core/iam", "storage/cluster",
 		"storage/keys", "storage/kv", "storage/peer"},
 	"core/chunk":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 	"core/schedule": {},
+	"core/quota":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 
 	"core/ec2policy": {"core/compute", "core/compute/...", "core/errs", "core/iam", "core/keypair", "core/network",
 		"core/tags"},
@@ -76,13 +77,13 @@ var layers = map[string][]string{
 
 	// EC2's control plane, from the bottom up.
 	"core/compute/records": {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids",
-		"core/network", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
+		"core/network", "core/quota", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
 	"core/compute/diskfile":  {"core/chunk", "core/errs", "core/iam"},
 	"core/compute/placement": {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},
 	"core/compute/volumekey": {"core/chunk", "core/compute/records", "core/errs", "core/iam", "core/kms"},
 	"core/compute": {"core/compute/placement", "core/compute/records", "core/compute/volumekey",
 		"core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/network",
-		"core/tags", "storage/keys", "storage/kv"},
+		"core/quota", "core/tags", "storage/keys", "storage/kv"},
 	"core/compute/snapshot": {"core/chunk", "core/compute/diskfile", "core/compute/placement",
 		"core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs",
 		"core/iam", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
@@ -94,7 +95,7 @@ var layers = map[string][]string{
 	"core/compute/hosting": {"core/compute/placement", "core/compute/records", "core/compute/snapshot",
 		"core/controller", "core/controlstore", "core/errs", "storage/kv"},
 	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms",
-		"core/network", "storage/kv"},
+		"core/network", "core/quota", "storage/kv"},
 
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
@@ -105,7 +106,7 @@ var layers = map[string][]string{
 	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
 	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",
 		"storage/peer"},
-	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/..."},
+	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/...", "core/quota"},
 	"core/agent/instance": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
 		"core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor",
 		"hypervisor/image", "storage/peer", "storage/volumemirror"},

@@ -28,7 +28,7 @@
 //	POST   /admin/v1/iam/{account}             IAM's protocol, as the root of the account
 //	GET    /admin/v1/denials/{id}              why a request was denied
 //	POST   /admin/v1/authorization-messages    decode an authorization failure message of EC2
-//	GET    /admin/v1/quotas                    list quotas, or show that of ?bucket= or ?account=
+//	GET    /admin/v1/quotas                    list quotas (?all=true: of every account), or show ?bucket= or ?account=
 //	PUT    /admin/v1/quotas                    set a quota
 //	POST   /admin/v1/images                    make a machine image from an upload or from an object
 //	PUT    /admin/v1/images/{id}/warm          warm an image for an instance type, and wait for that
@@ -58,6 +58,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/quota"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/recovery"
@@ -73,6 +74,7 @@ type Services struct {
 	Targets *delivery.Targets
 	Compute *compute.Service
 	Images  *image.Service
+	Quotas  *quota.Service
 
 	MasterKey *masterkey.Rotator
 

@@ -4,19 +4,37 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/quota"
 )
 
-// Quota is the quota of a bucket or an account. A limit of 0 means none.
+// Quota is the quota of a bucket or an account. For MaxObjects and MaxBytes, 0 means no limit.
 type Quota struct {
 	Bucket      string `json:"bucket,omitempty"`
 	AccountID   string `json:"account,omitempty"`
 	MaxObjects  int64  `json:"maxObjects"`
 	MaxBytes    int64  `json:"maxBytes"`
 	UsedObjects int64  `json:"usedObjects"` // number of versions, including delete markers
-	UsedBytes   int64  `json:"usedBytes"`   // including the parts of unfinished uploads
+	UsedBytes   int64  `json:"usedBytes"`   // with unfinished uploads and, for an account, snapshots and images
+
+	// Set is for requests about an account. It holds new limits by name: a number, Unlimited, or null for the default.
+	// If it is not empty, MaxObjects and MaxBytes are ignored, and the quotas that it does not name stay as they are.
+	Set map[string]*int64 `json:"set,omitempty"`
+	// Quotas is for responses about an account, and holds all of its quotas by name.
+	Quotas map[string]NamedQuota `json:"quotas,omitempty"`
+}
+
+// Unlimited stands for no limit in Quota.Set and NamedQuota.Limit.
+const Unlimited = -1
+
+// NamedQuota is one quota of an account. Quotas whose names end in "bytes" count bytes.
+type NamedQuota struct {
+	Limit int64 `json:"limit"`
+	Used  int64 `json:"used"`
+	Own   bool  `json:"own,omitempty"` // the limit was set for this account, and is not the default
 }
 
 func (h *handler) setQuota(r *http.Request) (any, error) {
@@ -28,12 +46,14 @@ func (h *handler) setQuota(r *http.Request) (any, error) {
 		return nil, err
 	}
 	ctx := r.Context()
-	limit := object.Quota{Objects: q.MaxObjects, Bytes: q.MaxBytes}
 	var err error
-	if q.Bucket != "" {
-		err = h.Objects.Quotas.SetBucketQuota(ctx, q.Bucket, limit)
-	} else if _, err = h.accountID(ctx, q.AccountID); err == nil {
-		err = h.Objects.Quotas.SetAccountQuota(ctx, q.AccountID, limit)
+	switch {
+	case q.Bucket == "":
+		err = h.setAccountQuota(ctx, &q)
+	case len(q.Set) > 0:
+		err = errs.New(errs.Invalid, "", "a bucket has no named quotas: use --bytes and --objects")
+	default:
+		err = h.Objects.Quotas.SetBucketQuota(ctx, q.Bucket, object.Quota{Objects: q.MaxObjects, Bytes: q.MaxBytes})
 	}
 	if err != nil {
 		return nil, err
@@ -41,19 +61,65 @@ func (h *handler) setQuota(r *http.Request) (any, error) {
 	return h.quotaOf(ctx, q.Bucket, q.AccountID)
 }
 
-// quotaOf returns the quota of a bucket or, if bucket is empty, of an account.
-func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, error) {
-	var u object.QuotaUsage
-	var err error
-	if bucket != "" {
-		u, err = h.Objects.Quotas.BucketQuota(ctx, bucket)
-	} else if _, err = h.accountID(ctx, account); err == nil {
-		u, err = h.Objects.Quotas.AccountQuota(ctx, account)
+func (h *handler) setAccountQuota(ctx context.Context, q *Quota) error {
+	if _, err := h.accountID(ctx, q.AccountID); err != nil {
+		return err
 	}
-	return adminQuota(&u), err
+	limits := quota.Limits{}
+	var reset []quota.Name
+	if len(q.Set) == 0 {
+		for name, limit := range (quota.Limits{quota.Objects: q.MaxObjects, quota.Bytes: q.MaxBytes}) {
+			if reset = append(reset, name); limit != 0 {
+				limits[name] = limit
+			}
+		}
+	}
+	for text, limit := range q.Set {
+		switch name, ok := quota.Parse(text); {
+		case !ok:
+			return errs.New(errs.Invalid, "", "there is no quota %q: want one of %v", errs.Clip(text), quota.Names())
+		case limit == nil:
+			reset = append(reset, name)
+		case *limit == Unlimited:
+			limits[name] = quota.Unlimited
+		default:
+			limits[name] = *limit
+		}
+	}
+	return h.Quotas.Set(ctx, q.AccountID, limits, reset...)
 }
 
-func adminQuota(u *object.QuotaUsage) Quota {
+// quotaOf returns the quota of a bucket or, if bucket is empty, of an account.
+func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, error) {
+	if bucket != "" {
+		u, err := h.Objects.Quotas.BucketQuota(ctx, bucket)
+		return bucketQuota(&u), err
+	}
+	if _, err := h.accountID(ctx, account); err != nil {
+		return Quota{}, err
+	}
+	return h.accountQuota(ctx, account)
+}
+
+func (h *handler) accountQuota(ctx context.Context, account string) (Quota, error) {
+	all, err := h.Quotas.Status(ctx, account)
+	q := Quota{AccountID: account, Quotas: map[string]NamedQuota{}}
+	for _, s := range all {
+		if s.Limit == quota.Unlimited {
+			s.Limit = Unlimited
+		}
+		q.Quotas[s.Name.String()] = NamedQuota{Limit: s.Limit, Used: s.Used, Own: s.Own}
+		switch s.Name {
+		case quota.Objects:
+			q.MaxObjects, q.UsedObjects = max(s.Limit, 0), s.Used
+		case quota.Bytes:
+			q.MaxBytes, q.UsedBytes = max(s.Limit, 0), s.Used
+		}
+	}
+	return q, err
+}
+
+func bucketQuota(u *object.QuotaUsage) Quota {
 	return Quota{
 		Bucket: u.Bucket, AccountID: u.Account, MaxObjects: u.Objects, MaxBytes: u.Bytes,
 		UsedObjects: u.Used.Objects, UsedBytes: u.Used.Bytes,
@@ -63,17 +129,36 @@ func adminQuota(u *object.QuotaUsage) Quota {
 func (h *handler) quota(r *http.Request) (any, error) {
 	bucket, account := r.URL.Query().Get("bucket"), r.URL.Query().Get("account")
 	if bucket == "" && account == "" {
-		all, err := h.Objects.Quotas.List(r.Context())
-		out := make([]Quota, len(all))
-		for i := range all {
-			out[i] = adminQuota(&all[i])
-		}
-		return out, err
+		return h.listQuotas(r.Context(), r.URL.Query().Get("all") == "true")
 	}
 	if err := oneOf(bucket, account); err != nil {
 		return nil, err
 	}
 	return h.quotaOf(r.Context(), bucket, account)
+}
+
+// listQuotas returns the quotas of the accounts and buckets that have limits of their own, or of every account.
+func (h *handler) listQuotas(ctx context.Context, everyAccount bool) ([]Quota, error) {
+	accounts := h.Quotas.Accounts()
+	if everyAccount {
+		accounts = nil
+		for _, a := range h.IAM.Accounts(ctx) {
+			accounts = append(accounts, a.ID)
+		}
+	}
+	all := []Quota{}
+	for _, account := range accounts {
+		q, err := h.accountQuota(ctx, account)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, q)
+	}
+	buckets, err := h.Objects.Quotas.List(ctx)
+	for i := range buckets {
+		all = append(all, bucketQuota(&buckets[i]))
+	}
+	return all, err
 }
 
 func oneOf(bucket, account string) error {
@@ -94,7 +179,8 @@ func (c *Client) Quota(ctx context.Context, bucket, account string) (q Quota, er
 		nil, &q)
 }
 
-// ListQuotas returns all quotas.
-func (c *Client) ListQuotas(ctx context.Context) (qs []Quota, err error) {
-	return qs, c.call(ctx, http.MethodGet, "quotas", nil, &qs)
+// ListQuotas returns the quotas of the accounts and buckets that have limits of their own. With everyAccount, it also
+// returns those of the other accounts.
+func (c *Client) ListQuotas(ctx context.Context, everyAccount bool) (qs []Quota, err error) {
+	return qs, c.call(ctx, http.MethodGet, "quotas?all="+strconv.FormatBool(everyAccount), nil, &qs)
 }

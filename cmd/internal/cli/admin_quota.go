@@ -2,17 +2,20 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/quota"
 )
 
 func (p *program) adminQuota() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "quota",
-		Short: "Manage the storage quotas of buckets and accounts",
+		Short: "Manage the quotas of buckets and accounts",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -20,17 +23,30 @@ func (p *program) adminQuota() *cobra.Command {
 	var size string
 	of := func(c *cobra.Command) *cobra.Command {
 		c.Flags().StringVar(&q.Bucket, "bucket", "", "`name` of a bucket")
-		c.Flags().StringVar(&q.AccountID, "account", "", "12-digit `id` of an account: all its buckets together")
+		c.Flags().StringVar(&q.AccountID, "account", "", "12-digit `id` of an account")
 		return c
 	}
 	set := of(&cobra.Command{
-		Use:   "set",
-		Short: "Set the quota of a bucket or an account; a limit that is not given is none",
-		Args:  args(0, ""),
-		RunE: func(c *cobra.Command, _ []string) error {
+		Use:   "set [NAME=LIMIT...]",
+		Short: "Set quotas of a bucket or an account",
+		Long: fmt.Sprintf(`Set quotas of a bucket or an account.
+
+NAME=LIMIT sets one quota of an account and leaves its others as they are. LIMIT is a number, a size such as 10GiB,
+"unlimited" or "default". The names are:
+%v
+
+Without NAME=LIMIT, the command sets both --bytes and --objects, and removes the limit that is not given.`,
+			quota.Names()),
+		RunE: func(c *cobra.Command, limits []string) error {
 			var err error
 			if q.MaxBytes, err = config.ParseSize(size); err != nil {
 				return err
+			}
+			if len(limits) > 0 && (c.Flags().Changed("bytes") || c.Flags().Changed("objects")) {
+				return fmt.Errorf("%w: beside NAME=LIMIT, write bytes=LIMIT and objects=LIMIT", errUsage)
+			}
+			if q.Set, err = parseLimits(limits); err != nil {
+				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.SetQuota(ctx, q) })
 		},
@@ -39,7 +55,7 @@ func (p *program) adminQuota() *cobra.Command {
 	set.Flags().StringVar(&size, "bytes", "0", "most bytes, as `size` (10GiB); 0 for no limit")
 	get := of(&cobra.Command{
 		Use:   "get",
-		Short: "Show the quota of a bucket or an account, and what is used",
+		Short: "Show the quotas of a bucket or an account, and what is used",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
@@ -47,14 +63,42 @@ func (p *program) adminQuota() *cobra.Command {
 			})
 		},
 	})
+	var all bool
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "List all quotas, and what is used",
+		Short: "List the accounts and buckets that have quotas of their own, and what they use",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.ListQuotas(ctx) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.ListQuotas(ctx, all)
+			})
 		},
 	}
+	list.Flags().BoolVar(&all, "all", false, "also list the accounts that have only the defaults")
 	c.AddCommand(set, get, list)
 	return c
+}
+
+// parseLimits parses arguments of the form NAME=LIMIT for adminapi.Quota.Set.
+func parseLimits(given []string) (map[string]*int64, error) {
+	all := map[string]*int64{}
+	for _, arg := range given {
+		text, value, _ := strings.Cut(arg, "=")
+		name, ok := quota.Parse(text)
+		if !ok {
+			return nil, fmt.Errorf("%q: want NAME=LIMIT with one of %v", arg, quota.Names())
+		}
+		if all[text] = nil; value == "default" {
+			continue
+		}
+		limit, err := config.ParseLimit(name, value)
+		if err != nil {
+			return nil, err
+		}
+		if limit == quota.Unlimited {
+			limit = adminapi.Unlimited
+		}
+		all[text] = &limit
+	}
+	return all, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 )
 
 // NetworkLimits returns the quotas of networks: AWS's defaults, unless the settings replace them.
@@ -26,10 +27,13 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {
 		name, value, _ := strings.Cut(q, "=")
+		if _, ok := quota.Parse(name); ok {
+			continue
+		}
 		to := names[name]
 		if to == nil {
-			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s", q,
-				strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s, or of %v", q,
+				strings.Join(slices.Sorted(maps.Keys(names)), ", "), quota.Names())
 		}
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 || n > maxQuota {
@@ -38,4 +42,40 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		*to = n
 	}
 	return l, nil
+}
+
+// QuotaDefaults returns the limits that the settings give to accounts without limits of their own.
+func (c *Config) QuotaDefaults() (quota.Limits, error) {
+	all := quota.Limits{
+		quota.Instances: int64(c.QuotaInstances), quota.VCPUs: int64(c.QuotaVCPUs), quota.Volumes: int64(c.QuotaVolumes),
+	}
+	for _, q := range c.Quotas {
+		text, value, _ := strings.Cut(q, "=")
+		if name, ok := quota.Parse(text); ok { // NetworkLimits checks the others
+			limit, err := ParseLimit(name, value)
+			if err != nil {
+				return nil, err
+			}
+			all[name] = limit
+		}
+	}
+	return all, nil
+}
+
+// ParseLimit parses the limit of a quota: "unlimited", a number, or for bytes a size such as 10GiB.
+func ParseLimit(name quota.Name, value string) (limit int64, err error) {
+	switch {
+	case value == "unlimited":
+		return quota.Unlimited, nil
+	case name.Unit() == quota.UnitBytes:
+		limit, err = parseSize(value)
+	default:
+		if limit, err = strconv.ParseInt(value, 10, 64); err != nil || limit < 0 {
+			err = fmt.Errorf("%q is neither a number from 0 nor unlimited", value)
+		}
+	}
+	if err != nil {
+		return 0, fmt.Errorf("quota %s: %w", name, err)
+	}
+	return limit, nil
 }

@@ -53,7 +53,7 @@ func (s *Server) enableAdmin() {
 	snapshots.SyncKeys = s.node.Keyring().Sync
 	s.admin.Enable(adminapi.Services{
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
-		Compute: s.compute.Instances, Images: s.compute.Images,
+		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why,
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {

@@ -129,7 +129,7 @@ func TestAdminCallsReachTheServices(t *testing.T) {
 	if err != nil || root.Name != "ann" || root.SecretAccessKey != "ann-secret" {
 		t.Errorf("CreateAccount = %+v, %v; want ann with her secret", root, err)
 	}
-	if all, err := c.ListQuotas(ctx); err != nil || all == nil || len(all) != 0 {
+	if all, err := c.ListQuotas(ctx, false); err != nil || all == nil || len(all) != 0 {
 		t.Errorf("ListQuotas = %+v, %v; want an empty list", all, err)
 	}
 	if q, err := c.SetQuota(ctx, adminapi.Quota{Bucket: "bucket", MaxBytes: 9}); err != nil || q.Bucket != "bucket" ||

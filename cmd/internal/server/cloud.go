@@ -6,11 +6,23 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
-	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/diskimage"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/systembucket"
 )
+
+// openQuotas opens the quotas of accounts.
+func (s *Server) openQuotas(ctx context.Context) (err error) {
+	c := quota.Config{Store: s.store, Logger: s.log.With("part", "quota")}
+	if c.Defaults, err = s.cfg.QuotaDefaults(); err != nil {
+		return err
+	}
+	if s.quotas, err = quota.Open(ctx, c); err == nil {
+		s.onClose("quotas", s.quotas.Close)
+	}
+	return err
+}
 
 // openNetwork opens the virtual networks and creates the default VPC of the root account.
 func (s *Server) openNetwork(ctx context.Context) (err error) {
@@ -52,9 +64,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
 		Console: s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
-		Quotas: records.Quotas{
-			Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes),
-		},
+		Quotas: s.quotas,
 	}
 	if s.compute, err = controlplane.Open(ctx, c); err != nil {
 		return err

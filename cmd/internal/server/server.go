@@ -45,6 +45,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/systembucket"
 	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -73,6 +74,7 @@ type Server struct {
 	keys       *kms.Service
 	devices    *datadir.Devices
 	objects    *object.Service
+	quotas     *quota.Service
 	repairer   *repair.Repairer
 
 	targets   *delivery.Targets
@@ -149,7 +151,7 @@ func (s *Server) open(ctx context.Context) error {
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses))
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,
-		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
+		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,
 	} {

@@ -65,7 +65,7 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 		Store: s.store, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
 		InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
 		Publisher:   s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
-		MaxUploads: s.limits.Uploads, Node: s.dir.ID(),
+		MaxUploads: s.limits.Uploads, Node: s.dir.ID(), Quotas: s.quotas,
 		MinimumTransition: s.cfg.DefaultTransition,
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
 		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),

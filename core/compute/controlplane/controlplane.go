@@ -27,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -45,7 +46,7 @@ type Config struct {
 	Visible    time.Duration // 0 means an hour
 
 	// See [records.Config].
-	Quotas       records.Quotas // the zero value means records.DefaultQuotas
+	Quotas       *quota.Service
 	Disabled     func() string
 	Unresponsive func(host string) bool
 
@@ -81,12 +82,10 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	}
 	log := cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	visible, scratch := cmp.Or(c.Visible, time.Hour), diskfile.Scratch(c.Scratch)
-	quotas := cmp.Or(c.Quotas, records.DefaultQuotas())
-	quotas.Volumes = cmp.Or(quotas.Volumes, records.DefaultQuotas().Volumes)
 
 	s := &Services{VolumeKeys: volumekey.New(volumekey.Config{IAM: c.IAM, KMS: c.KMS})}
 	s.Records = records.NewStore(records.Config{
-		Store: c.Store, Network: c.Network, Quotas: quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
+		Store: c.Store, Network: c.Network, Quotas: c.Quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
 	})
 	if err := s.Records.OpenIndex(ctx, log); err != nil {
 		return nil, err

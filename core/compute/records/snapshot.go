@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -16,9 +17,6 @@ const (
 	SnapshotCompleted = "completed"
 	SnapshotError     = "error"
 )
-
-// maxSnapshots is how many snapshots an account may have, as on EC2.
-const maxSnapshots = 100_000
 
 // GetSnapshot reads the row of a snapshot. It returns kv.ErrNotFound if there is none.
 func GetSnapshot(r Reader, id string) (*Snapshot, kv.Index, error) {
@@ -134,7 +132,7 @@ func (tx *Tx) AddSnapshot(p *Snapshot, tagged tags.Set) error {
 	if utf8.RuneCountInString(p.Description) > MaxDescription {
 		return InvalidValuef("A description has at most %d characters.", MaxDescription)
 	}
-	row := SnapshotCountRow(tx.Account)
+	row, maxSnapshots := SnapshotCountRow(tx.Account), tx.limit(quota.Snapshots)
 	have, err := GetCounter(tx.View, row)
 	if have+tx.deltas[string(row)] >= maxSnapshots {
 		return errs.New(errs.Limit, SnapshotLimit, "An account has at most %d snapshots.", maxSnapshots)

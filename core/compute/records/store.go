@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -15,7 +16,7 @@ import (
 type Config struct {
 	Store   kv.Store
 	Network *network.Service
-	Quotas  Quotas
+	Quotas  *quota.Service
 	// Disabled returns why this region cannot run VMs at the moment, or an empty string if it can. A nil function means
 	// that it always can. Without VMs, instances can be read but not created or changed.
 	Disabled func() string
@@ -33,13 +34,17 @@ type Store struct {
 }
 
 // NewStore returns a Store. Call [Store.OpenIndex] next.
-func NewStore(c Config) *Store { return &Store{cfg: c, kv: c.Store} }
+func NewStore(c Config) *Store {
+	s := &Store{cfg: c, kv: c.Store}
+	s.meterCounts()
+	return s
+}
 
 // Network returns the service whose interfaces and addresses change in the same commits as the instances.
 func (s *Store) Network() *network.Service { return s.cfg.Network }
 
-// Quotas returns the quotas, which are the same for every account.
-func (s *Store) Quotas() Quotas { return s.cfg.Quotas }
+// Quotas returns the quotas of accounts.
+func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 
 // Update calls plan with a snapshot and an empty batch, and commits the batch, as [controlstore.UpdateView] describes:
 // plan may run several times. When Update returns, the network's cache includes the commit.
@@ -70,15 +75,17 @@ func (s *Store) EvictInstance(row []byte) { s.instanceCache.drop(row) }
 // CachedInstances returns how many decoded instances the cache holds.
 func (s *Store) CachedInstances() int { return s.instanceCache.size() }
 
-// Quotas are the limits of every account.
-type Quotas struct {
-	Instances int64 // that are not terminated
-	VCPUs     int64 // of instances that are not stopped
-	Volumes   int64
+// meterCounts shows the counters that a Tx keeps as the usage of their quotas.
+func (s *Store) meterCounts() {
+	for name, row := range map[quota.Name]func(account string) []byte{
+		quota.Instances: instanceCountRow, quota.VCPUs: vcpusRow, quota.Volumes: VolumeCountRow,
+		quota.Snapshots: SnapshotCountRow,
+	} {
+		s.cfg.Quotas.AddMeter(name, func(ctx context.Context, account string) (int64, error) {
+			return GetCounter(s.Latest(ctx), row(account))
+		})
+	}
 }
-
-// DefaultQuotas returns the quotas that apply if none are configured.
-func DefaultQuotas() Quotas { return Quotas{Instances: 10_000, VCPUs: 20_000, Volumes: 20_000} }
 
 // eachHost calls f with all hosts, which it must not change.
 func (s *Store) eachHost(v kv.View, f func(*Host) error) (err error) {

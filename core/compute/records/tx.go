@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/schedule"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -52,10 +53,10 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	tx.Batch.Put(row, Schema.Encode(after))
 	wasActive := before != nil && before.Active()
 	if before == nil {
-		tx.AddToCounter(string(instanceCountRow(after.Account)), 1, tx.store.cfg.Quotas.Instances)
+		tx.AddToCounter(string(instanceCountRow(after.Account)), 1, tx.limit(quota.Instances))
 	}
 	if after.Active() && !wasActive {
-		tx.AddToCounter(string(vcpusRow(after.Account)), int64(after.VCPUs), tx.store.cfg.Quotas.VCPUs)
+		tx.AddToCounter(string(vcpusRow(after.Account)), int64(after.VCPUs), tx.limit(quota.VCPUs))
 	}
 	if wasActive && !after.Active() {
 		tx.AddToCounter(string(vcpusRow(after.Account)), -int64(after.VCPUs), 0)
@@ -82,6 +83,9 @@ func (tx *Tx) AddToCounter(row string, delta, limit int64) {
 		tx.limits[row] = limit
 	}
 }
+
+// limit returns a limit of the transaction's account.
+func (tx *Tx) limit(name quota.Name) int64 { return tx.store.cfg.Quotas.Limit(tx.Account, name) }
 
 // Finish adds the collected changes to the batch.
 func (tx *Tx) Finish() error {
@@ -118,10 +122,10 @@ func (tx *Tx) checkQuota() error {
 		if err != nil {
 			return err
 		}
-		if have+n > tx.store.cfg.Quotas.Instances {
+		if have+n > tx.limit(quota.Instances) {
 			return errs.New(errs.Limit, InstanceLimit,
 				"You have requested more instances (%d) than your current instance limit of %d allows.",
-				have+n, tx.store.cfg.Quotas.Instances)
+				have+n, tx.limit(quota.Instances))
 		}
 	}
 	row = string(VolumeCountRow(tx.Account))
@@ -130,10 +134,10 @@ func (tx *Tx) checkQuota() error {
 		if err != nil {
 			return err
 		}
-		if have+n > tx.store.cfg.Quotas.Volumes {
+		if have+n > tx.limit(quota.Volumes) {
 			return errs.New(errs.Limit, VolumeLimit,
 				"Maximum number of volumes (%d) exceeded: there are %d and %d more were asked for.",
-				tx.store.cfg.Quotas.Volumes, have, n)
+				tx.limit(quota.Volumes), have, n)
 		}
 	}
 	row = string(vcpusRow(tx.Account))
@@ -142,10 +146,10 @@ func (tx *Tx) checkQuota() error {
 		if err != nil {
 			return err
 		}
-		if have+n > tx.store.cfg.Quotas.VCPUs {
+		if have+n > tx.limit(quota.VCPUs) {
 			return errs.New(errs.Limit, VCPULimit,
 				"You have requested more vCPU capacity than your current vCPU limit of %d allows: "+
-					"%d are in use and %d more were asked for.", tx.store.cfg.Quotas.VCPUs, have, n)
+					"%d are in use and %d more were asked for.", tx.limit(quota.VCPUs), have, n)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -100,7 +101,7 @@ func (tx *Tx) DeleteVolume(d *Volume) (err error) {
 func (tx *Tx) AddVolume(d *Volume, tagged tags.Set) {
 	tx.PutVolume(d, 0)
 	tags.Put(tx.Batch, d.Account, d.ID, tagged)
-	tx.AddToCounter(string(VolumeCountRow(d.Account)), 1, tx.store.cfg.Quotas.Volumes)
+	tx.AddToCounter(string(VolumeCountRow(d.Account)), 1, tx.limit(quota.Volumes))
 }
 
 // PutVolume writes a volume, and tells its host if there is work.

@@ -36,14 +36,14 @@ const (
 	CntUploadBytes = 'p' // bytes of their parts
 )
 
-// The rows of the control shard. It also has rows of other domains, so these have a common prefix.
+// The rows of the control shard. It also has rows of other domains, so these have a common prefix. Package quota owns
+// the rows "s3.q".
 const (
 	CtlName       = "s3.n" // name -> Bucket
 	ctlAccount    = "s3.a" // (account, name) -> Bucket, for ListBuckets
 	CtlAccess     = "s3.b" // account -> public access block for all its buckets, as JSON
 	ctlCount      = "s3.c" // account -> number of its buckets
 	CtlIntent     = "s3.i" // name -> intent of a creation or deletion that is not completed
-	CtlQuota      = "s3.q" // account -> Quota
 	CtlLeases     = "s3.r" // node -> leases of its readers and writers
 	CtlShards     = "s3.m" // -> ShardMap
 	CtlConfig     = "s3.s" // (name, BucketConfig) -> bucket ID, document

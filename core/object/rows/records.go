@@ -91,12 +91,6 @@ type BucketState struct {
 	QuotaBytes   int64 `msg:"qb,omitempty"`
 }
 
-// Quota is the quota of an account.
-type Quota struct {
-	Objects int64 `msg:"o,omitempty"`
-	Bytes   int64 `msg:"b,omitempty"`
-}
-
 // Intent records that a bucket is being created or deleted, which takes commits to several shards.
 type Intent struct {
 	Kind    uint8  `msg:"k"` // intentCreate or intentDelete

@@ -1,0 +1,162 @@
+package quota_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+)
+
+const alice, bob = "111111111111", "222222222222"
+
+func open(t *testing.T, store kv.Store, defaults quota.Limits) *quota.Service {
+	t.Helper()
+	s := testutil.MustGet(quota.Open(t.Context(), quota.Config{Store: store, Defaults: defaults}))(t)
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+// cluster is a store whose nodes run a given version.
+type cluster struct {
+	kv.Store
+	version kv.Version
+}
+
+func (c *cluster) Version() kv.Version                                     { return c.version }
+func (*cluster) Alone() bool                                               { return false }
+func (*cluster) Coordinate(ctx context.Context, run func(context.Context)) { run(ctx) }
+func (*cluster) Coordinates(context.Context) bool                          { return true }
+func (*cluster) Track(*kv.Subscription, bool)                              {}
+
+func TestOwnLimitsReplaceDefaultsAndSurviveARestart(t *testing.T) {
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
+	defaults := quota.Limits{quota.VolumeBytes: 100}
+	s := open(t, store, defaults)
+	testutil.Must(t, s.Set(ctx, alice, quota.Limits{quota.VolumeBytes: quota.Unlimited, quota.Images: 0}))
+	testutil.Must(t, s.Set(ctx, alice, quota.Limits{quota.Bytes: 7, quota.Volumes: 1}))
+	testutil.Must(t, s.Set(ctx, alice, nil, quota.Volumes))
+	for _, s := range []*quota.Service{s, open(t, store, defaults)} {
+		for account, want := range map[string]quota.Limits{
+			alice: {quota.VolumeBytes: quota.Unlimited, quota.Images: 0, quota.Bytes: 7, quota.Volumes: 20_000},
+			bob:   {quota.VolumeBytes: 100, quota.Images: 50_000, quota.Bytes: quota.Unlimited},
+
+			quota.SystemAccount: {quota.VolumeBytes: quota.Unlimited},
+		} {
+			for name, limit := range want {
+				if got := s.Limit(account, name); got != limit {
+					t.Errorf("the limit %s of %s is %d, want %d", name, account, got, limit)
+				}
+			}
+		}
+	}
+	if n := testing.AllocsPerRun(10, func() { _, _ = s.Reserve(ctx, bob, quota.Bytes, 1) }); n != 0 {
+		t.Errorf("Reserve without a limit allocates %v times, want 0", n)
+	}
+	for _, bad := range []quota.Limits{{quota.Images: -1}, {quota.Bytes: 0}} {
+		if err := s.Set(ctx, alice, bad); errs.KindOf(err) != errs.Invalid {
+			t.Errorf("setting %v returned %v, want an invalid argument", bad, err)
+		}
+	}
+}
+
+func TestLimitsOfS3KeepTheRowOfTheFirstVersion(t *testing.T) {
+	store, ctx := &cluster{localtest.Open(t, vfs.NewMem()), kv.FirstVersion}, t.Context()
+	const record = "\x01\x82\xa1b\x09\xa1o\x07" // 9 bytes, 7 objects
+	var b kv.Batch
+	b.Put([]byte("s3.q"+alice), []byte(record))
+	b.Put([]byte("s3.qbucket\x00\x01a"), []byte("a configuration of an older store"))
+	testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
+	s := open(t, store, nil)
+	if bytes, objects := s.Limit(alice, quota.Bytes), s.Limit(alice, quota.Objects); bytes != 9 || objects != 7 {
+		t.Errorf("an old row was read as %d bytes and %d objects, want 9 and 7", bytes, objects)
+	}
+	testutil.Must(t, s.Set(ctx, bob, quota.Limits{quota.Bytes: 9, quota.Objects: 7}))
+	if got := testutil.MustGet(store.Get(ctx, kv.Control, []byte("s3.q"+bob)))(t).Data; string(got) != record {
+		t.Errorf("the row is %q, want %q", got, record)
+	}
+	if err := s.Set(ctx, bob, quota.Limits{quota.Images: 1}); errs.KindOf(err) != errs.Conflict {
+		t.Errorf("setting a quota that older nodes would drop returned %v, want a conflict", err)
+	}
+}
+
+// images keeps one row for each image of alice.
+type images struct {
+	store kv.Store
+	last  atomic.Int32
+}
+
+// add writes a row. A nil service stands for an older node, which does not count the row.
+func (r *images) add(ctx context.Context, s *quota.Service) error {
+	row := []byte{'i', byte(r.last.Add(1))}
+	return controlstore.UpdateView(ctx, r.store, "add", func(v kv.View, b *kv.Batch) error {
+		b.Put(row, nil)
+		return s.Charge(v, b, alice, quota.Images, 1)
+	})
+}
+
+func (*images) count(v kv.View, add func(string, quota.Name, int64)) error {
+	it := v.Scan(kv.ScanOptions{Lower: []byte("i"), Upper: []byte("j")})
+	for ok := it.First(); ok; ok = it.Next() {
+		add(alice, quota.Images, 1)
+	}
+	return it.Close()
+}
+
+var imagesOnly = []quota.Name{quota.Images}
+
+func TestConcurrentChargesOfTwoNodesFillAQuotaExactly(t *testing.T) {
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
+	rows, limits := &images{store: store}, quota.Limits{quota.Images: 10}
+	nodes := []*quota.Service{open(t, store, limits), open(t, store, limits)}
+	testutil.MustGet(nodes[0].Recount(ctx, imagesOnly, rows.count))(t)
+	var admitted atomic.Int32
+	var all sync.WaitGroup
+	for n := range 40 {
+		all.Go(func() {
+			if err := rows.add(ctx, nodes[n%2]); err == nil {
+				admitted.Add(1)
+			} else if errs.ReasonOf(err) != "ResourceLimitExceeded" {
+				t.Errorf("adding an image returned %v, want nil or ResourceLimitExceeded", err)
+			}
+		})
+	}
+	all.Wait()
+	if used := testutil.MustGet(nodes[1].Used(ctx, alice, quota.Images))(t); admitted.Load() != 10 || used != 10 {
+		t.Errorf("%d images were admitted and %d are counted, want 10", admitted.Load(), used)
+	}
+}
+
+func TestRecountFindsTheRowsOfOlderNodesWhileOthersCommit(t *testing.T) {
+	store, ctx := &cluster{localtest.Open(t, vfs.NewMem()), kv.SecondVersion}, t.Context()
+	rows, s := &images{store: store}, open(t, store, quota.Limits{quota.Images: 1})
+	for _, node := range []*quota.Service{nil, nil, s, s} { // a counter that may be wrong refuses nothing
+		testutil.Must(t, rows.add(ctx, node))
+	}
+	if testutil.MustGet(s.Recount(ctx, imagesOnly, rows.count))(t) {
+		t.Error("a recount completed while older nodes can still write")
+	}
+	store.version = kv.ThirdVersion
+	var once sync.Once
+	testutil.MustGet(s.Recount(ctx, imagesOnly, func(v kv.View, add func(string, quota.Name, int64)) error {
+		once.Do(func() { // after this recount has taken its snapshot: a request, and the recount of another node
+			testutil.Must(t, rows.add(ctx, s))
+			testutil.MustGet(s.Recount(ctx, imagesOnly, rows.count))(t)
+		})
+		return rows.count(v, add)
+	}))(t)
+	if used := testutil.MustGet(s.Used(ctx, alice, quota.Images))(t); used != 5 {
+		t.Errorf("after the recount %d images are counted, want 5", used)
+	}
+	if err := rows.add(ctx, s); errs.KindOf(err) != errs.Limit {
+		t.Errorf("adding an image beyond the quota returned %v, want a refusal", err)
+	}
+}
