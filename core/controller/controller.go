@@ -25,6 +25,10 @@ type Config[Key comparable] struct {
 	Sources []Source[Key]
 	// Workers is how many keys are reconciled at a time. The default is 1. See also [Idle] and [AcquireSlow].
 	Workers int
+	// Account returns the account that a key's work is for, or "" if there is none. Set it wherever tenants cause the
+	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] further ones. Account must be quick.
+	// An error counts as a failure of Reconcile.
+	Account func(ctx context.Context, key Key) (string, error)
 	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
 	// The defaults are 200 ms and 30 s.
 	MinBackoff, MaxBackoff time.Duration
@@ -37,9 +41,9 @@ type Controller[Key comparable] struct {
 	cfg      Config[Key]
 	log      *slog.Logger
 	counters *counters
-	// Semaphores for ordinary and for slow calls. Each element is a worker slot in use.
-	quick, slow chan struct{}
-	goroutines  sync.WaitGroup
+	// The worker slots for ordinary calls, for slow calls, and for calls of Config.Account.
+	quick, slow, lookups *Turns
+	goroutines           sync.WaitGroup
 
 	mu      sync.Mutex
 	keys    map[Key]*entry
@@ -50,7 +54,9 @@ type Controller[Key comparable] struct {
 type entry struct {
 	due    bool          // the key was added since its last call began
 	urgent bool          // and by AddNow
-	added  chan struct{} // wakes the goroutine to look at due and urgent
+	added  chan struct{} // wakes the goroutine to look at due and urgent, or While during a call
+
+	account string // the result of Config.Account; only the entry's goroutine uses it
 }
 
 // New returns a Controller that does nothing until Run is called.
@@ -58,12 +64,17 @@ func New[Key comparable](cfg Config[Key]) *Controller[Key] {
 	cfg.Workers = cmp.Or(cfg.Workers, 1)
 	cfg.MinBackoff = cmp.Or(cfg.MinBackoff, 200*time.Millisecond)
 	cfg.MaxBackoff = max(cmp.Or(cfg.MaxBackoff, 30*time.Second), cfg.MinBackoff)
+	spare := 0
+	if cfg.Account != nil {
+		spare = SpareSlots
+	}
 	return &Controller[Key]{
 		cfg:      cfg,
 		log:      cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("controller", cfg.Name),
 		counters: cfg.Metrics.countersOf(cfg.Name),
-		quick:    make(chan struct{}, cfg.Workers),
-		slow:     make(chan struct{}, cfg.Workers),
+		quick:    NewTurns(cfg.Workers, spare),
+		slow:     NewTurns(cfg.Workers, spare),
+		lookups:  NewTurns(cfg.Workers, 0),
 		keys:     map[Key]*entry{},
 	}
 }
@@ -150,8 +161,15 @@ func (c *Controller[Key]) keep(ctx context.Context, key Key, e *entry, again boo
 
 // call waits for a worker slot and calls Reconcile once.
 func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, error) {
-	w := &worker{slow: c.slow, stopped: ctx}
-	if err := w.acquire(c.quick); err != nil {
+	if c.cfg.Account != nil {
+		if err := c.findAccount(ctx, key, e); err != nil {
+			c.counters.record(0, ctx.Err() == nil)
+			return Result{}, err
+		}
+		ctx = ForAccount(ctx, e.account)
+	}
+	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx}
+	if _, err := w.acquire(c.quick); err != nil {
 		return Result{}, err
 	}
 	defer w.release()
@@ -165,6 +183,20 @@ func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, 
 	result, err := c.cfg.Reconcile(context.WithValue(ctx, workerKey{}, w), key)
 	c.counters.record(time.Since(began), err != nil && ctx.Err() == nil)
 	return result, err
+}
+
+// findAccount sets the account of an entry, unless an earlier call has.
+func (c *Controller[Key]) findAccount(ctx context.Context, key Key, e *entry) error {
+	if e.account != "" {
+		return nil
+	}
+	return c.lookups.Do(ctx, func() (err error) {
+		c.mu.Lock()
+		e.urgent = false // or a lookup that fails would never back off
+		c.mu.Unlock()
+		e.account, err = c.cfg.Account(ctx, key)
+		return err
+	})
 }
 
 // wait returns after d, when ctx is done, or when the given flag of e is set.

@@ -3,32 +3,32 @@ package controller
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
 // worker tracks the slot that one call of Reconcile holds. Only the goroutine of that call uses it.
 type worker struct {
-	held    chan struct{} // the semaphore in which the call holds a slot, or nil
-	slow    chan struct{}
+	account string
+	added   <-chan struct{} // receives when the call's key was added
+	held    *Turns          // in which the call holds a slot, or nil
+	slow    *Turns
 	stopped context.Context // done when the controller stops
 }
 
 // workerKey finds the worker in the context that Reconcile is given.
 type workerKey struct{}
 
-func (w *worker) acquire(slots chan struct{}) error {
-	select {
-	case <-w.stopped.Done():
-		return w.stopped.Err()
-	case slots <- struct{}{}:
+func (w *worker) acquire(slots *Turns) (waited bool, err error) {
+	if waited, err = slots.acquire(w.stopped, w.account); err == nil {
 		w.held = slots
-		return nil
 	}
+	return waited, err
 }
 
 func (w *worker) release() {
 	if w.held != nil {
-		<-w.held
+		w.held.release(w.account)
 		w.held = nil
 	}
 }
@@ -44,7 +44,7 @@ func Idle(ctx context.Context, f func() error) error {
 	slots := w.held
 	w.release()
 	err := f()
-	if stopped := w.acquire(slots); stopped != nil {
+	if _, stopped := w.acquire(slots); stopped != nil {
 		return errors.Join(err, stopped)
 	}
 	return err
@@ -59,13 +59,47 @@ func AcquireSlow(ctx context.Context) (waited bool, err error) {
 		return false, nil
 	}
 	w.release()
-	select {
-	case w.slow <- struct{}{}:
-		w.held = w.slow
-		return false, nil
-	default:
-		return true, w.acquire(w.slow)
+	return w.acquire(w.slow)
+}
+
+// errUnwanted is the cause with which While cancels its work.
+var errUnwanted = errors.New("controller: the work is no longer wanted")
+
+// recheckAfter is the time after which While repeats a check that has failed.
+const recheckAfter = time.Second
+
+// While runs work, which may take long, and cancels its context once the work is no longer wanted. While then returns
+// nil. It calls wanted, in another goroutine, whenever the key of the calling Reconcile has been added. A call of
+// Reconcile may have only one While at a time. With a context that comes from no controller, While just runs work.
+func While(ctx context.Context, wanted func(context.Context) (bool, error), work func(context.Context) error) error {
+	w, ok := ctx.Value(workerKey{}).(*worker)
+	if !ok {
+		return work(ctx)
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-w.added:
+			}
+			still, err := wanted(ctx)
+			for err != nil && Sleep(ctx, recheckAfter) {
+				still, err = wanted(ctx)
+			}
+			if err == nil && !still {
+				cancel(errUnwanted)
+			}
+		}
+	})
+	if err := work(ctx); !errors.Is(context.Cause(ctx), errUnwanted) {
+		return err
+	}
+	return nil
 }
 
 // Sleep waits for d. It returns false if ctx is done first.

@@ -1,0 +1,127 @@
+package controller
+
+import (
+	"container/list"
+	"context"
+	"slices"
+	"sync"
+)
+
+// SpareSlots is how many accounts can begin work at once while the long work of others holds all ordinary slots.
+const SpareSlots = 4
+
+// Turns is a semaphore whose slots are shared by account. An account that is alone may hold all ordinary slots. A slot
+// that becomes free goes to the waiting account that holds the fewest, and among those to each in turn. Spare slots are
+// only for accounts that hold no slot, so such an account need not wait until the work of another has ended. The
+// callers of one account are served in the order of their arrival. Turns is safe for concurrent use.
+type Turns struct {
+	slots, spare int
+
+	mu       sync.Mutex
+	used     int
+	accounts map[string]*share // those that hold a slot or wait for one
+	waiting  []*share          // in the order in which they are served if they hold equally many slots
+}
+
+type share struct {
+	account string
+	held    int
+	callers list.List // of chan struct{}, which is closed when the caller has a slot
+}
+
+// NewTurns returns Turns with some ordinary and some spare slots.
+func NewTurns(slots, spare int) *Turns {
+	return &Turns{slots: slots, spare: spare, accounts: map[string]*share{}}
+}
+
+type accountKey struct{}
+
+// ForAccount returns a context whose work counts as that of an account. A controller with Config.Account does this for
+// each call of Reconcile. All work without an account counts as that of one further account.
+func ForAccount(ctx context.Context, account string) context.Context {
+	return context.WithValue(ctx, accountKey{}, account)
+}
+
+// Do waits for a slot for the account of ctx, and runs f in that slot. If ctx is done first, Do returns its error.
+func (t *Turns) Do(ctx context.Context, f func() error) error {
+	account, _ := ctx.Value(accountKey{}).(string)
+	if _, err := t.acquire(ctx, account); err != nil {
+		return err
+	}
+	defer t.release(account)
+	return f()
+}
+
+func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err error) {
+	granted := make(chan struct{})
+	t.mu.Lock()
+	s := t.accounts[account]
+	if s == nil {
+		s = &share{account: account}
+		t.accounts[account] = s
+	}
+	if s.callers.Len() == 0 {
+		t.waiting = append(t.waiting, s)
+	}
+	caller := s.callers.PushBack(granted)
+	t.grant()
+	t.mu.Unlock()
+
+	select {
+	case <-granted:
+		return false, nil
+	default:
+	}
+	select {
+	case <-granted:
+		return true, nil
+	case <-ctx.Done():
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	select {
+	case <-granted:
+		t.free(s)
+	default:
+		s.callers.Remove(caller)
+		t.requeue(s)
+	}
+	return true, ctx.Err()
+}
+
+func (t *Turns) release(account string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.free(t.accounts[account])
+}
+
+func (t *Turns) free(s *share) {
+	s.held--
+	t.used--
+	t.requeue(s)
+	t.grant()
+}
+
+// requeue puts an account behind the others that wait, or forgets it if it has no callers.
+func (t *Turns) requeue(s *share) {
+	t.waiting = slices.DeleteFunc(t.waiting, func(other *share) bool { return other == s })
+	if s.callers.Len() > 0 {
+		t.waiting = append(t.waiting, s)
+	} else if s.held == 0 {
+		delete(t.accounts, s.account)
+	}
+}
+
+// grant gives the free slots to waiting callers.
+func (t *Turns) grant() {
+	for len(t.waiting) > 0 {
+		s := slices.MinFunc(t.waiting, func(a, b *share) int { return a.held - b.held })
+		if t.used >= t.slots+t.spare || t.used >= t.slots && s.held > 0 {
+			return
+		}
+		s.held++
+		t.used++
+		close(s.callers.Remove(s.callers.Front()).(chan struct{}))
+		t.requeue(s)
+	}
+}
