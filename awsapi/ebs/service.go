@@ -87,7 +87,7 @@ func exceptionOf(err error) error {
 		name, reason = awsjson.AccessDenied, "DEPENDENCY_ACCESS_DENIED"
 	case records.SnapshotNotFound:
 		name, reason = notFound, "SNAPSHOT_NOT_FOUND"
-	case records.SnapshotLimit:
+	case records.SnapshotLimit, records.ResourceLimit:
 		name, reason = overQuota, "DEPENDENCY_SERVICE_QUOTA_EXCEEDED"
 	case "IdempotentParameterMismatch":
 		name = conflict

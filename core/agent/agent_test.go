@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -106,7 +107,7 @@ func newHost(t *testing.T, parallel int) *host {
 	testutil.Must(h, err)
 	t.Cleanup(nets.Close)
 	h.compute, err = controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: t.TempDir(),
+		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 1, MemoryMiB: 512, Architectures: []string{"x86_64"}},
 				name == "t3.nano"

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
@@ -35,6 +36,8 @@ type objects struct {
 	all map[string]string
 	// outages is how many of the next calls of Put fail as unavailable.
 	outages int
+	// streams are objects of users that are read from elsewhere than all.
+	streams map[string]io.Reader
 }
 
 func (o *objects) Put(_ context.Context, key string, body io.Reader, _ int64) error {
@@ -67,6 +70,9 @@ func (o *objects) Delete(_ context.Context, key string) error {
 }
 
 func (o *objects) Open(ctx context.Context, _ iam.Principal, bucket, key string) (io.ReadCloser, int64, error) {
+	if r := o.streams[bucket+"/"+key]; r != nil {
+		return io.NopCloser(r), 1, nil
+	}
 	return o.Get(ctx, bucket+"/"+key)
 }
 
@@ -81,6 +87,7 @@ type cloud struct {
 	services *controlplane.Services
 	store    kv.Store
 	quotas   *quota.Service
+	people   *iam.Service
 	nets     *network.Service
 	held     *heldStore // the store of nets
 	objects  *objects
@@ -124,8 +131,8 @@ func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	c.quotas = testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Defaults: defaults}))(t)
 	t.Cleanup(func() { c.quotas.Close() })
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: c.quotas,
-		Inspector: rawDisks{}, Upload: c.objects.upload,
+		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
+		Quotas: c.quotas, Inspector: rawDisks{}, Upload: c.objects.upload,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},
 				name == "t3.nano"
@@ -140,7 +147,7 @@ func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	t.Cleanup(c.services.Close)
 	c.Service = c.services.Instances
 	_, root := people.Root()
-	c.who = root.Principal
+	c.who, c.people = root.Principal, people
 	if _, err := c.services.Hosting.SetHost(ctx, records.Host{ID: host, Zones: []string{"us-east-1a"},
 		Architecture: "x86_64", State: records.HostUp, VCPUs: vcpus, MemoryMiB: mib}); err != nil {
 		t.Fatal(err)

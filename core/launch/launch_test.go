@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -111,7 +112,8 @@ func newRegion(t *testing.T) *region {
 	t.Cleanup(nets.Close)
 	types := testutil.MustGet(instancetype.New())(t)
 	services := testutil.MustGet(controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: identities, Objects: discardedObjects{}, Scratch: t.TempDir(),
+		Store: store, Network: nets, IAM: identities, Objects: discardedObjects{},
+		Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Types: func(name string) (compute.InstanceType, bool) {
 			it, ok := types.Get(name)
 			return compute.InstanceType{

@@ -45,9 +45,10 @@ var layers = map[string][]string{
 		"core/quota", "storage/blobpool", "storage/keys", "storage/kv"},
 	"core/masterkey": {"core/controller", "core/controlstore", "core/errs", "core/iam", "storage/cluster",
 		"storage/keys", "storage/kv", "storage/peer"},
-	"core/chunk":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
-	"core/schedule": {},
-	"core/quota":    {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
+	"core/chunk":     {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
+	"core/schedule":  {},
+	"core/diskspace": {},
+	"core/quota":     {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 
 	"core/ec2policy": {"core/compute", "core/compute/...", "core/errs", "core/iam", "core/keypair", "core/network",
 		"core/tags"},
@@ -78,7 +79,8 @@ var layers = map[string][]string{
 	// EC2's control plane, from the bottom up.
 	"core/compute/records": {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids",
 		"core/network", "core/quota", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
-	"core/compute/diskfile":  {"core/chunk", "core/errs", "core/iam"},
+	"core/compute/diskfile": {"core/chunk", "core/controller", "core/diskspace", "core/errs", "core/iam",
+		"core/quota"},
 	"core/compute/placement": {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},
 	"core/compute/volumekey": {"core/chunk", "core/compute/records", "core/errs", "core/iam", "core/kms"},
 	"core/compute": {"core/compute/placement", "core/compute/records", "core/compute/volumekey",
@@ -95,7 +97,7 @@ var layers = map[string][]string{
 	"core/compute/hosting": {"core/compute/placement", "core/compute/records", "core/compute/snapshot",
 		"core/controller", "core/controlstore", "core/errs", "storage/kv"},
 	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms",
-		"core/network", "core/quota", "storage/kv"},
+		"core/diskspace", "core/network", "core/quota", "storage/kv"},
 
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",

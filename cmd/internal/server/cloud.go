@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/diskimage"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/systembucket"
@@ -60,11 +61,11 @@ func (s *Server) openCompute(ctx context.Context) error {
 	s.images = images
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
-		Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{}, Scratch: s.scratchDir(),
+		Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{},
 		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
 		Console: s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
-		Quotas: s.quotas,
+		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()},
 	}
 	if s.compute, err = controlplane.Open(ctx, c); err != nil {
 		return err

@@ -44,6 +44,7 @@ type Hosting interface {
 // Snapshots opens snapshots, and takes the reports of uploads. *snapshot.Service implements it.
 type Snapshots interface {
 	BeginUpload(ctx context.Context, id string) (key chunk.Key, pending bool, err error)
+	Charged(ctx context.Context, id string, from chunk.Source) chunk.Source
 	FailSnapshot(ctx context.Context, id, problem string) error
 	FinishUpload(ctx context.Context, id string, err error) error
 	OpenContent(ctx context.Context, c *records.Content) (*chunk.Reader, error)

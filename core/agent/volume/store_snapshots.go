@@ -65,7 +65,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 			requests := func() (int64, error) { return st.cfg.Hypervisor.DiskRequests(ctx, s.Instance) }
 			b.List = throttle(ctx, b.List, requests)
 		}
-		return b, err
+		return st.cfg.Compute.Snapshots.Charged(ctx, f.Snapshot, b), err
 	})
 	if errors.Is(err, syscall.EIO) && s.FillError != "" {
 		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, s.FillError)

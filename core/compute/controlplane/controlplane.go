@@ -24,6 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -54,7 +55,7 @@ type Config struct {
 	Objects   diskfile.Objects
 	Upload    image.Uploader
 	Inspector diskfile.Inspector
-	Scratch   string
+	Scratch   diskspace.Disk // its Dir is for temporary files
 
 	Logger      *slog.Logger        // nil discards the log
 	Controllers *controller.Metrics // nil counts nothing
@@ -81,7 +82,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 		return nil, errors.New("controlplane: Store, Network, IAM, Types, Keys and Objects are required")
 	}
 	log := cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	visible, scratch := cmp.Or(c.Visible, time.Hour), diskfile.Scratch(c.Scratch)
+	visible, scratch := cmp.Or(c.Visible, time.Hour), diskfile.NewScratch(c.Scratch, c.Quotas)
 
 	s := &Services{VolumeKeys: volumekey.New(volumekey.Config{IAM: c.IAM, KMS: c.KMS})}
 	s.Records = records.NewStore(records.Config{
@@ -105,6 +106,9 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
+		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
+	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
 		Scratch: scratch, Logger: log,
@@ -118,16 +122,28 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
-		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, c.Controllers) })
+		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, log, c.Controllers) })
 	})
 	return s, nil
 }
 
 // runControllers runs all controllers until ctx is done.
-func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
+func (s *Services) runControllers(ctx context.Context, log *slog.Logger, m *controller.Metrics) {
+	recount := controller.New(controller.Config[controller.Singleton]{
+		Name: "quota-recount", Reconcile: s.recount, Logger: log, Metrics: m,
+	})
+	recount.Add(controller.Singleton{})
 	controller.RunAll(ctx,
 		slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
-			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
+			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m), []func(context.Context){recount.Run})...)
+}
+
+// recount corrects the counters of quotas as soon as no older node can change records without them.
+func (s *Services) recount(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+	if done, err := s.Records.Recount(ctx); done || err != nil {
+		return controller.Result{}, err
+	}
+	return controller.Result{AgainAfter: time.Second}, nil
 }
 
 // Close stops the controllers and waits until they have ended. The instances keep running.

@@ -1,13 +1,10 @@
 package diskfile
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -41,33 +38,6 @@ type Inspector interface {
 	Pack(ctx context.Context, from, have, to, want string) error
 }
 
-// Scratch is the directory for disk images while they are converted.
-type Scratch string
-
-// Path returns the path of a temporary file. It creates the directory if necessary.
-func (s Scratch) Path(name string) (string, error) {
-	path := filepath.Join(string(s), name)
-	if err := os.MkdirAll(string(s), 0o700); err != nil {
-		return path, fmt.Errorf("diskfile: creating the scratch directory: %w", err)
-	}
-	return path, nil
-}
-
-// WriteTemp writes body to a temporary file and returns its path, also if there is an error, so that the caller can
-// remove it.
-func (s Scratch) WriteTemp(ctx context.Context, name string, body io.Reader) (string, error) {
-	path, err := s.Path(name)
-	if err != nil {
-		return path, err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
-	if err != nil {
-		return path, fmt.Errorf("diskfile: creating a temporary file: %w", err)
-	}
-	size, err := io.Copy(sparse{f}, ContextReader(ctx, body))
-	return path, errors.Join(err, f.Truncate(size), f.Close())
-}
-
 // Remove removes a file. A file that does not exist is no error.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -89,15 +59,4 @@ func (c *contextReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	return c.r.Read(p)
-}
-
-// sparse writes to a file and leaves holes for zeros. The caller sets the file's size at the end.
-type sparse struct{ f *os.File }
-
-func (s sparse) Write(p []byte) (int, error) {
-	if bytes.Count(p, []byte{0}) < len(p) {
-		return s.f.Write(p)
-	}
-	_, err := s.f.Seek(int64(len(p)), io.SeekCurrent)
-	return len(p), err
 }

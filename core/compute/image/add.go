@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -105,7 +106,9 @@ func (s *Service) AddImage(
 	if err := s.nameIsFree(ctx, account, sp.Name); err != nil {
 		return nil, err
 	}
-	err := s.storeParts(ctx, img, next)
+	err := s.scratch.Use(ctx, account, func(ctx context.Context, files *diskfile.Workspace) error {
+		return s.storeParts(ctx, &unpacked{files: files, image: img.ID, most: 1}, img, next)
+	})
 	if err == nil {
 		img.State, img.SizeGiB = records.ImageAvailable, max(img.SizeGiB, 1)
 		err = s.store.Update(ctx, "compute.AddImage", func(v kv.View, b *kv.Batch) error {
@@ -127,7 +130,7 @@ func (s *Service) AddImage(
 	return nil, err
 }
 
-func (s *Service) storeParts(ctx context.Context, img *records.Image, next func() (Part, error)) error {
+func (s *Service) storeParts(ctx context.Context, u *unpacked, img *records.Image, next func() (Part, error)) error {
 	src := &img.Source
 	for {
 		part, err := next()
@@ -137,19 +140,17 @@ func (s *Service) storeParts(ctx context.Context, img *records.Image, next func(
 		if err != nil {
 			return err
 		}
-		to := map[string]*records.Blob{"disk": &src.Disk, "kernel": &src.Kernel, "initrd": &src.Initrd}[part.Name]
+		to := partOf(src, part.Name)
 		switch {
 		case to == nil || to.Key != "":
 			return records.InvalidValuef("An image has one disk, one kernel and one initrd; '%s' is none of them or "+
 				"comes twice.", part.Name)
 		case part.Name == "disk":
-			u := &unpacked{name: img.ID, most: 1}
 			if err = s.unpack(ctx, u, part.Body); err == nil {
-				_, err = s.convertDisk(ctx, img, u.disks[0], s.storeDisk(ctx, img))
+				_, err = s.convertDisk(ctx, img, u.disks[0], s.storeDisk(ctx, u, img))
 			}
-			err = errors.Join(err, u.remove())
 		default:
-			*to, err = s.storeFile(ctx, img.ID, part)
+			*to, err = s.storeFile(ctx, u, part)
 		}
 		if err != nil {
 			return err
@@ -164,13 +165,13 @@ func (s *Service) storeParts(ctx context.Context, img *records.Image, next func(
 	return nil
 }
 
-func (s *Service) storeFile(ctx context.Context, id string, part Part) (b records.Blob, err error) {
-	path, err := s.scratch.WriteTemp(ctx, id+"."+part.Name, part.Body)
+func (s *Service) storeFile(ctx context.Context, u *unpacked, part Part) (b records.Blob, err error) {
+	path, err := u.files.WriteTemp(ctx, part.Name, part.Body)
 	defer func() { err = errors.Join(err, diskfile.Remove(path)) }()
 	if err != nil {
 		return b, err
 	}
-	return s.storeObject(ctx, id+"/"+part.Name, path)
+	return s.storeObject(ctx, u, part.Name, path)
 }
 
 // ImageNamed returns the image of an account with that name, or nil if there is none.
@@ -239,29 +240,59 @@ func (s *Service) convertDisk(
 }
 
 // storeDisk returns a function that stores a file as the disk of img.
-func (s *Service) storeDisk(ctx context.Context, img *records.Image) func(path string) error {
+func (s *Service) storeDisk(ctx context.Context, u *unpacked, img *records.Image) func(path string) error {
 	return func(path string) (err error) {
-		img.Source.Disk, err = s.storeObject(ctx, img.ID+"/disk", path)
+		img.Source.Disk, err = s.storeObject(ctx, u, "disk", path)
 		return err
 	}
 }
 
-// storeObject stores a local file as an object of the system's bucket.
-func (s *Service) storeObject(ctx context.Context, key, path string) (records.Blob, error) {
+// storeObject stores a local file in the system's bucket, as the disk, the kernel or the initrd of an image.
+func (s *Service) storeObject(ctx context.Context, u *unpacked, part, path string) (b records.Blob, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return records.Blob{}, err
+		return b, err
 	}
 	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return b, err
+	}
+	b = records.Blob{Key: u.image + "/" + part, Size: info.Size()}
+	if u.pending {
+		if err := s.announceObject(ctx, u.image, part, b); err != nil {
+			return b, err
+		}
+	}
 	h := sha256.New()
-	size, err := io.Copy(h, diskfile.ContextReader(ctx, f))
-	if err == nil {
+	if _, err = io.Copy(h, diskfile.ContextReader(ctx, f)); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
 	if err == nil {
-		err = s.objects.Put(ctx, key, f, size)
+		err = s.objects.Put(ctx, b.Key, f, b.Size)
 	}
-	return records.Blob{Key: key, Size: size, SHA256: hex.EncodeToString(h.Sum(nil))}, err
+	b.SHA256 = hex.EncodeToString(h.Sum(nil))
+	return b, err
+}
+
+// announceObject enters an object into the record of a pending image before the object is stored. That charges its
+// size to the account, and has the object deleted with the image whatever becomes of the import.
+func (s *Service) announceObject(ctx context.Context, id, part string, object records.Blob) error {
+	return s.store.Update(ctx, "compute.announceObject", func(v kv.View, b *kv.Batch) error {
+		img, rev, err := records.GetImage(v, id)
+		if err != nil || img.State != records.ImagePending {
+			return cmp.Or(records.IgnoreNotFound(err), records.InvalidValuef("The task was cancelled."))
+		}
+		*partOf(&img.Source, part) = object
+		b.IfRevision(records.ImageRow(id), rev)
+		b.Put(records.ImageRow(id), records.Schema.Encode(img))
+		return nil
+	})
+}
+
+// partOf returns the object that holds a part of an image, or nil if no part has that name.
+func partOf(src *records.Source, name string) *records.Blob {
+	return map[string]*records.Blob{"disk": &src.Disk, "kernel": &src.Kernel, "initrd": &src.Initrd}[name]
 }
 
 // splitLocation parses BUCKET/KEY or s3://BUCKET/KEY.

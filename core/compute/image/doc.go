@@ -6,6 +6,7 @@
 //   - An image becomes available only after all of its objects or snapshots are durable.
 //   - A task reads and writes a user's bucket with the permissions that its principal has when the task runs. A task
 //     that a crash interrupted starts again.
+//   - A cancelled task stops its work. The object of an import is charged to the account before it is stored.
 //   - The objects of a deregistered image are deleted only when no instance, volume, image or pending copy needs them.
 //
 // # What it may not know

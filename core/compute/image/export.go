@@ -21,7 +21,6 @@ import (
 )
 
 const (
-	maxExports                              = 20 // active ones of an account
 	maxBucketName, maxPrefix, maxObjectTags = 63, 900, 10
 	exportVisible                           = 31 * 24 * time.Hour
 	forgetBatch                             = 500 // the most rows that one commit removes
@@ -63,18 +62,14 @@ func (s *Service) Export(
 		if len(tagged) > 0 {
 			tags.Put(b, t.Account, t.ID, tagged)
 		}
-		active := 0
-		return records.Scan(v, records.ExportPrefix+t.Account, func(_ []byte, other *records.Export) error {
-			if other.Status != records.ImportActive {
-				return nil
-			}
-			if active++; active >= maxExports || other.ID == t.ID {
-				return errs.New(errs.Limit, "ResourceCountLimitExceeded",
-					"An account has at most %d active tasks that export or store images, and one that stores each.",
-					maxExports)
-			}
-			return nil
-		})
+		earlier := new(records.Export)
+		rev, err := records.Get(v, records.ExportRow(t.Account, t.ID), earlier)
+		if err == nil && earlier.Status == records.ImportActive {
+			return errs.New(errs.Limit, "ResourceCountLimitExceeded", "An active task already stores the image %s.",
+				t.ID)
+		}
+		b.IfRevision(records.ExportRow(t.Account, t.ID), rev)
+		return records.IgnoreNotFound(err)
 	})
 }
 
@@ -174,18 +169,31 @@ func (s *Service) forgetExports(ctx context.Context) error {
 	})
 }
 
-// reconcileExport runs the export task with a key of account and id, if the task is active. A task that a crash
+// reconcileExport runs the export task with a key of account and id, as long as the task is active. A task that a crash
 // interrupted starts from the beginning.
 func (s *Service) reconcileExport(ctx context.Context, key string) (controller.Result, error) {
+	read := func(ctx context.Context, t *records.Export) (active bool, err error) {
+		_, err = records.Get(s.store.Latest(ctx), []byte(records.ExportPrefix+key), t)
+		return err == nil && t.Status == records.ImportActive, records.IgnoreNotFound(err)
+	}
 	t := new(records.Export)
-	_, err := records.Get(s.store.Latest(ctx), []byte(records.ExportPrefix+key), t)
-	if err != nil || t.Status != records.ImportActive {
-		return controller.Result{}, records.IgnoreNotFound(err)
+	if active, err := read(ctx, t); !active {
+		return controller.Result{}, err
 	}
-	status, message, failure := records.ImportCompleted, "", s.runExport(ctx, t)
+	return controller.Result{}, controller.While(ctx,
+		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Export)) },
+		func(ctx context.Context) error { return s.runExport(ctx, t) })
+}
+
+// runExport runs one export and records its result. It returns an error only if the export can be tried again.
+func (s *Service) runExport(ctx context.Context, t *records.Export) error {
+	failure := s.scratch.Use(ctx, t.Account, func(ctx context.Context, files *diskfile.Workspace) error {
+		return s.writeExport(ctx, t, files.Path("export"))
+	})
 	if ctx.Err() != nil || errs.KindOf(failure) == errs.Unavailable {
-		return controller.Result{}, failure
+		return failure
 	}
+	status, message := records.ImportCompleted, ""
 	if failure != nil {
 		s.log.Warn("an image cannot be exported", "task", t.ID, "err", failure)
 		status, message = records.ImportDeleted, cmp.Or(records.Problem(failure),
@@ -194,7 +202,7 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 			message = cmp.Or(e.Msg, string(e.Reason), message)
 		}
 	}
-	err = s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) bool {
+	err := s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) bool {
 		if t.Status, t.Message = status, message; failure == nil {
 			t.Progress = 100
 		}
@@ -203,10 +211,11 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 	if errs.ReasonOf(err) == records.WrongState { // cancelled in the meantime
 		err = nil
 	}
-	return controller.Result{}, err
+	return err
 }
 
-func (s *Service) runExport(ctx context.Context, t *records.Export) (err error) {
+// writeExport packs an image into the file path, and uploads that file.
+func (s *Service) writeExport(ctx context.Context, t *records.Export, path string) error {
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	if err != nil {
 		return err
@@ -220,11 +229,6 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) (err error) 
 	if err != nil {
 		return err
 	}
-	path, err := s.scratch.Path(t.ID + ".export")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, diskfile.Remove(path)) }()
 	if t.Format == "" {
 		err = s.packImage(ctx, img, disks, path)
 	} else {
@@ -256,7 +260,7 @@ func (s *Service) packDisk(
 	have := "raw"
 	if p.Disk.Key != "" {
 		have, err = img.Source.Format, s.withBlob(ctx, p.Disk, func(body io.Reader, _ int64) error {
-			_, err := io.Copy(f, body)
+			_, err := io.Copy(f, diskfile.ContextReader(ctx, body))
 			return err
 		})
 	} else if err = f.Truncate(int64(p.SizeGiB) << 30); err == nil && !p.IsImportedDisk() {

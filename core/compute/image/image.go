@@ -266,23 +266,29 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 	}
 	for _, img := range deregistered {
 		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Each
-		for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
-			switch {
-			case !strings.HasPrefix(blob.Key, img.ID+"/"): // none, or the kernel of the image that it was made from
-			case needed[blob.Key], needed[img.ID]:
+		freed := false
+		for _, blob := range img.OwnBlobs() {
+			if needed[blob.Key] || needed[img.ID] {
 				kept = true
-			default:
-				if err := s.objects.Delete(ctx, blob.Key); err != nil {
-					return err
-				}
+				continue
 			}
+			if err := s.objects.Delete(ctx, blob.Key); err != nil {
+				return err
+			}
+			freed, blob.Size = freed || blob.Size > 0, 0 // it no longer counts against the account's quotas
 		}
-		if kept {
+		if kept && !freed {
 			continue
 		}
-		var b kv.Batch
-		b.Delete(records.UnusedImageRow(img.ID))
-		if err := s.store.Commit(ctx, &b); err != nil {
+		err := s.store.Update(ctx, "compute.DeleteUnused", func(_ kv.View, b *kv.Batch) error {
+			if kept {
+				b.Put(records.UnusedImageRow(img.ID), records.Schema.Encode(img))
+			} else {
+				b.Delete(records.UnusedImageRow(img.ID))
+			}
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}

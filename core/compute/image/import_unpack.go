@@ -35,17 +35,12 @@ func badArchive(text string) error {
 
 // unpacked holds the temporary files of the disks that were read for an image or a snapshot.
 type unpacked struct {
-	name  string // the id of the image or the task
-	most  int    // disks
-	disks []string
-	boot  map[string]*records.Blob // the files beside disks that are yet to come, and where to record them
-}
-
-func (u *unpacked) remove() (err error) {
-	for _, path := range u.disks {
-		err = errors.Join(err, diskfile.Remove(path))
-	}
-	return err
+	files   *diskfile.Workspace
+	image   string // the id of the image, if there is one
+	pending bool   // the image has a record already
+	most    int    // disks
+	disks   []string
+	boot    map[string]*records.Blob // the files beside disks that are yet to come, and where to record them
 }
 
 func (s *Service) unpackDisk(ctx context.Context, u *unpacked, body io.Reader) error {
@@ -53,7 +48,7 @@ func (s *Service) unpackDisk(ctx context.Context, u *unpacked, body io.Reader) e
 		return badArchive(fmt.Sprintf("there are several disks, more than %d; ImportImage takes up to %d", u.most,
 			compute.MaxDisks))
 	}
-	path, err := s.scratch.WriteTemp(ctx, fmt.Sprintf("%s.disk%d", u.name, len(u.disks)), body)
+	path, err := u.files.WriteTemp(ctx, fmt.Sprint("disk", len(u.disks)), body)
 	u.disks = append(u.disks, path)
 	return err
 }
@@ -93,7 +88,7 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		case entry.Size > maxUnpacked:
 			return badArchive(tooLarge)
 		case u.boot[entry.Name] != nil && entry.Size <= maxBootFile:
-			*u.boot[entry.Name], err = s.storeFile(ctx, u.name, Part{entry.Name, archive})
+			*u.boot[entry.Name], err = s.storeFile(ctx, u, Part{entry.Name, archive})
 			delete(u.boot, entry.Name)
 		case strings.HasSuffix(entry.Name, ".ovf"):
 			described, err = countDisks(archive)

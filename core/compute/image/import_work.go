@@ -7,27 +7,38 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// reconcileImport runs the import task with a key of account and id, if the task is active. A task that a crash
+// reconcileImport runs the import task with a key of account and id, as long as the task is active. A task that a crash
 // interrupted is still active, and starts from the beginning.
 func (s *Service) reconcileImport(ctx context.Context, key string) (controller.Result, error) {
-	t := new(records.Import)
-	_, err := records.Get(s.store.Latest(ctx), []byte(records.ImportPrefix+key), t)
-	if err != nil || t.Status != records.ImportActive {
-		return controller.Result{}, records.IgnoreNotFound(err)
+	read := func(ctx context.Context, t *records.Import) (active bool, err error) {
+		_, err = records.Get(s.store.Latest(ctx), []byte(records.ImportPrefix+key), t)
+		return err == nil && t.Status == records.ImportActive, records.IgnoreNotFound(err)
 	}
-	return controller.Result{}, s.runImport(ctx, t)
+	t := new(records.Import)
+	if active, err := read(ctx, t); !active {
+		return controller.Result{}, err
+	}
+	return controller.Result{}, controller.While(ctx,
+		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Import)) },
+		func(ctx context.Context) error { return s.runImport(ctx, t) })
 }
 
 // runImport runs one import. It returns an error only if the failure is not the import's own fault, so that it can be
 // tried again.
 func (s *Service) runImport(ctx context.Context, t *records.Import) error {
-	img, format, err := s.fetchImport(ctx, t)
+	var img *records.Image
+	var format string
+	err := s.scratch.Use(ctx, t.Account, func(ctx context.Context, files *diskfile.Workspace) (err error) {
+		img, format, err = s.fetchImport(ctx, t, files)
+		return err
+	})
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -106,19 +117,21 @@ func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure 
 
 // fetchImport copies and converts the object. It returns the finished image, if any, and the original format of the
 // disk.
-func (s *Service) fetchImport(ctx context.Context, t *records.Import) (img *records.Image, format string, err error) {
+func (s *Service) fetchImport(
+	ctx context.Context, t *records.Import, files *diskfile.Workspace,
+) (img *records.Image, format string, err error) {
 	// The permissions are those that the principal has now, not those at the time of the request.
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	if err != nil {
 		return nil, "", err
 	}
-	u := &unpacked{name: t.ID, most: 1}
-	defer func() { err = errors.Join(err, u.remove()) }()
+	u := &unpacked{files: files, pending: true, most: 1}
 	if t.Snapshot == "" {
 		if img, err = s.Image(ctx, t.Account, t.Image); err != nil {
 			return nil, "", err
 		}
-		u.name, u.boot = img.ID, img.Source.BootFiles()
+		img.Source.Disk = records.Blob{} // an earlier try may have announced it
+		u.image, u.boot = img.ID, img.Source.BootFiles()
 		if !t.Register || len(t.Stored) > 0 {
 			u.most = compute.MaxDisks
 		}
@@ -151,7 +164,7 @@ func (s *Service) fetchImport(ctx context.Context, t *records.Import) (img *reco
 	default:
 		format, err = s.convertDisk(ctx, img, u.disks[0], func(path string) error {
 			read.report(ImportConverted)
-			return s.storeDisk(ctx, img)(path)
+			return s.storeDisk(ctx, u, img)(path)
 		})
 	}
 	return img, format, err

@@ -25,7 +25,7 @@ type Config struct {
 	Objects   diskfile.Objects
 	Upload    Uploader
 	Inspector diskfile.Inspector
-	Scratch   diskfile.Scratch
+	Scratch   *diskfile.Scratch
 	Visible   time.Duration // how long a deregistered image stays listed
 	Logger    *slog.Logger
 }
@@ -40,7 +40,7 @@ type Service struct {
 	objects   diskfile.Objects
 	upload    Uploader
 	inspector diskfile.Inspector
-	scratch   diskfile.Scratch
+	scratch   *diskfile.Scratch
 	visible   time.Duration
 	log       *slog.Logger
 }
@@ -69,17 +69,17 @@ type Uploader func(ctx context.Context, who iam.Principal, to records.Location, 
 // sweepInterval is the time between two runs of a job that looks for things to remove.
 const sweepInterval = time.Minute
 
-// Controllers returns the background work of the package, which one node of a cluster runs for all. Imports run one
-// after the other, and so do exports, because the disk limits their speed.
+// Controllers returns the background work of the package, which one node of a cluster runs for all. The imports of an
+// account run one after the other, and so do its exports, because the disk limits their speed. Accounts take turns.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	periodically := []controller.Source[controller.Singleton]{controller.Every(sweepInterval)}
 	return []func(context.Context){
 		controller.New(controller.Config[string]{
-			Name: "image-import", Reconcile: s.reconcileImport, Logger: s.log, Metrics: metrics,
+			Name: "image-import", Reconcile: s.reconcileImport, Account: accountOfTask, Logger: s.log, Metrics: metrics,
 			Sources: []controller.Source[string]{s.store.WatchRows(records.ImportPrefix)},
 		}).Run,
 		controller.New(controller.Config[string]{
-			Name: "image-export", Reconcile: s.reconcileExport, Logger: s.log, Metrics: metrics,
+			Name: "image-export", Reconcile: s.reconcileExport, Account: accountOfTask, Logger: s.log, Metrics: metrics,
 			Sources: []controller.Source[string]{s.store.WatchRows(records.ExportPrefix)},
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
@@ -91,4 +91,9 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 			Sources: periodically,
 		}).Run,
 	}
+}
+
+// accountOfTask returns the account with which the key of an import or an export begins.
+func accountOfTask(_ context.Context, key string) (string, error) {
+	return key[:min(len(key), records.AccountIDLength)], nil
 }

@@ -8,6 +8,8 @@
 //     their work.
 //   - The commit fails if a record that was written has changed since it was read, or if a quota or the capacity of a
 //     host would be exceeded. [Store.Update] then plans the change again.
+//   - [Store.Update] charges the sizes of volumes, snapshots, images and saved memory, and the numbers of images and
+//     active tasks, to their accounts, in the commit that changes their records. See usage.go.
 //   - Records are MessagePack maps with short keys, and those keys never change. Nodes of the previous version read
 //     what this version writes, and the other way round.
 //   - The cache of decoded records is keyed by the revision of the row, so it never returns a stale record.

@@ -13,6 +13,7 @@ const (
 	VolumeNotFound        errs.Reason = "InvalidVolume.NotFound"
 	VolumeInUse           errs.Reason = "VolumeInUse"
 	VolumeLimit           errs.Reason = "VolumeLimitExceeded"
+	ResourceLimit         errs.Reason = "ResourceLimitExceeded"
 	AttachmentLimit       errs.Reason = "AttachmentLimitExceeded"
 	InvalidAttribute      errs.Reason = "InvalidInstanceAttributeValue"
 	ImageUnavailable      errs.Reason = "InvalidAMIID.Unavailable"

@@ -1,7 +1,5 @@
 package records
 
-import ()
-
 //go:generate go run github.com/tinylib/msgp@v1.6.5 -file records_disks.go -o zz_generated_records_disks.go -io=false -tests=false -unexported
 //msgp:limit arrays:4096 maps:64
 
@@ -130,7 +128,7 @@ type Snapshot struct {
 	Image       string    `msg:"im,omitempty"` // the image that it was made for
 	Description string    `msg:"de,omitempty"`
 	SizeGiB     int       `msg:"s"`
-	Bytes       int64     `msg:"by,omitempty"` // in blocks that are not zeros
+	Bytes       int64     `msg:"by,omitempty"` // in blocks that are not zeros; while pending, as many as it may store
 	Key         SealedKey `msg:"ky"`
 	State       string    `msg:"st"`
 	Message     string    `msg:"ms,omitempty"` // why it failed

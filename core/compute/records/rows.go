@@ -124,6 +124,11 @@ func VolumeCountRow(account string) []byte { return []byte(CounterPrefix + accou
 // SnapshotCountRow is the key of the counter of an account's snapshots.
 func SnapshotCountRow(account string) []byte { return []byte(CounterPrefix + account + "/snapshots") }
 
+// BlockBytesRow is the key of the counter of the bytes that a pending snapshot of StartSnapshot has taken.
+func BlockBytesRow(account, snapshot string) []byte {
+	return []byte(CounterPrefix + account + "/blocks/" + snapshot)
+}
+
 func vcpusRow(account string) []byte { return []byte(CounterPrefix + account + "/vcpus") }
 
 // Rows of a host's counters.

@@ -47,12 +47,29 @@ func (s *Store) Network() *network.Service { return s.cfg.Network }
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 
 // Update calls plan with a snapshot and an empty batch, and commits the batch, as [controlstore.UpdateView] describes:
-// plan may run several times. When Update returns, the network's cache includes the commit.
+// plan may run several times. Update charges the changes of the batch to the quotas of their accounts, and fails with
+// errs.Limit if one would be exceeded. When Update returns, the network's cache includes the commit.
 func (s *Store) Update(ctx context.Context, op string, plan func(v kv.View, b *kv.Batch) error) error {
-	return controlstore.UpdateView(ctx, s.kv, op, plan, s.cfg.Network)
+	var reserved []func(committed bool)
+	settle := func(committed bool) {
+		for _, done := range reserved {
+			done(committed)
+		}
+		reserved = nil
+	}
+	err := controlstore.UpdateView(ctx, s.kv, op, func(v kv.View, b *kv.Batch) (err error) {
+		settle(false)
+		if err = plan(v, b); err == nil {
+			reserved, err = s.charge(ctx, v, b)
+		}
+		return err
+	}, s.cfg.Network)
+	settle(err == nil || errors.Is(err, kv.ErrUnknownOutcome))
+	return err
 }
 
-// Commit commits a batch once. It is for changes that must not be planned again after a conflict.
+// Commit commits a batch once. It is for changes that must not be planned again after a conflict, and that
+// write no record which uses a quota.
 func (s *Store) Commit(ctx context.Context, b *kv.Batch) error {
 	_, err := s.kv.Commit(ctx, kv.Control, b)
 	return err

@@ -65,6 +65,10 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 		tx.AddToCounter(string(instanceCountRow(after.Account)), -1, 0)
 		tx.Batch.Put(terminatedRow(after.Changed, after.Account, after.ID), nil)
 	}
+	saved := after.savedMemory() - before.savedMemory()
+	if err := tx.store.cfg.Quotas.Charge(tx.View, tx.Batch, after.Account, quota.SavedMemoryBytes, saved); err != nil {
+		return err
+	}
 	return tx.updateHosts(before, after)
 }
 

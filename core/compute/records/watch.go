@@ -12,8 +12,9 @@ import (
 )
 
 // WatchRows returns a source for a controller with one key for each row that begins with prefix: the rest of the row's
-// key. The source adds the keys of all rows at first, and then the key of each row that is written. A write does not
-// end the backoff of its key, because a task that records its progress before it fails would then never back off.
+// key. The source adds the keys of all rows at first, and then the key of each row that is written or deleted. A write
+// does not end the backoff of its key, because a task that records its progress before it fails would then never back
+// off.
 func (s *Store) WatchRows(prefix string) controller.Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return s.View(ctx, func(v kv.View) error {
@@ -28,6 +29,11 @@ func (s *Store) WatchRows(prefix string) controller.Source[string] {
 		controller.Watch(s.kv, list, func(commit kv.Event, _ func(string)) {
 			for _, put := range commit.Puts {
 				if key, ok := bytes.CutPrefix(put.Key, []byte(prefix)); ok {
+					c.Add(string(key))
+				}
+			}
+			for _, row := range commit.Deletes {
+				if key, ok := bytes.CutPrefix(row, []byte(prefix)); ok {
 					c.Add(string(key))
 				}
 			}

@@ -83,6 +83,7 @@ func (s *Service) StartSnapshot(
 	}
 	if err == nil {
 		err = s.UpdatePending(ctx, p.ID, func(tx *records.Tx, p *records.Snapshot) error {
+			tx.Batch.Add(records.BlockBytesRow(p.Account, p.ID), p.Bytes) // those of the parent
 			p.Written, p.From, p.Disk = records.Millis(tx.Now), records.Content{}, records.Blob{}
 			return nil
 		})
@@ -105,7 +106,7 @@ func (s *Service) startSnapshot(
 				"The volume size must be at least that of the parent snapshot, %d GiB.", from.SizeGiB)
 		}
 		if p.Disk = from.Disk; !from.IsImportedDisk() {
-			p.From = *from.Content()
+			p.From, p.Bytes = *from.Content(), from.Bytes
 		}
 	}
 	if p.Key, err = s.keys.NewKey(ctx, tx.View, who, p.ID, in.Encryption, &p.From); err != nil {
@@ -166,6 +167,10 @@ func (s *Service) blockKey(
 	return s.keys.ChunkKey(ctx, p.Content())
 }
 
+func blockSumRow(id string, index int64) []byte {
+	return keys.AppendUint64([]byte(records.BlockSumPrefix+id), uint64(index))
+}
+
 // PutBlock writes a block whose SHA-256 hash is sum to a snapshot of StartSnapshot. progress is in percent.
 func (s *Service) PutBlock(
 	ctx context.Context, who iam.Principal, id string, block chunk.Block, sum []byte, progress int,
@@ -185,6 +190,9 @@ func (s *Service) PutBlock(
 	if err != nil {
 		return err
 	}
+	if err := s.chargeBlock(ctx, id, block.Index); err != nil {
+		return blockError(id, err)
+	}
 	if err := s.chunks.Write(ctx, id, key, block); err != nil {
 		return blockError(id, err)
 	}
@@ -194,7 +202,7 @@ func (s *Service) PutBlock(
 			return cmp.Or(records.IgnoreNotFound(err), errEnded)
 		}
 		b.IfRevision(records.SnapshotRow(id), rev)
-		b.Put(keys.AppendUint64([]byte(records.BlockSumPrefix+id), uint64(block.Index)), sum)
+		b.Put(blockSumRow(id, block.Index), sum)
 		// Seldom, so that writers do not conflict.
 		if progress > p.Progress || time.Since(records.Time(p.Written)) > time.Minute {
 			p.Progress, p.Written = max(p.Progress, progress), records.Millis(time.Now())

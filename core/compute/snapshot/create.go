@@ -211,7 +211,7 @@ func (s *Service) AddCopy(
 	p := &records.Snapshot{ID: ids.New(ids.Snapshot), Image: image, Description: in.Description, SizeGiB: from.SizeGiB,
 		Disk: from.Disk}
 	if !from.IsImportedDisk() {
-		p.From = *from.Content()
+		p.From, p.Bytes = *from.Content(), from.Bytes
 	}
 	if p.Key, err = s.keys.NewKey(ctx, tx.View, who, p.ID, in.Encryption, &p.From); err != nil {
 		return nil, err

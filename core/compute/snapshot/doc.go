@@ -7,6 +7,7 @@
 //     freeze the volume in time, the snapshot fails.
 //   - A snapshot is completed only after all of its blocks are durable in the chunk store. A host writes the blocks
 //     there itself; this package records the progress and the result.
+//   - A block is charged to the account's quotas before it is stored. See allowance.go.
 //   - Chunks are freed only when no snapshot, pending copy or unfilled volume needs them.
 //
 // # What it may not know

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/diskfile"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -18,7 +19,8 @@ import (
 var errEnded = errors.New("compute: the snapshot is no longer pending")
 
 // BeginUpload returns the key with which the blocks of a snapshot are written to the chunk store. pending is false if
-// the snapshot needs no blocks any more. Otherwise the caller writes the blocks, as a rule with [chunk.Store.Upload],
+// the snapshot needs no blocks any more. Otherwise the caller writes the blocks, as a rule with [chunk.Store.Upload]
+// and [Service.Charged],
 // and passes the result to [Service.FinishUpload].
 func (s *Service) BeginUpload(ctx context.Context, id string) (key chunk.Key, pending bool, err error) {
 	p, key, err := s.beginUpload(ctx, id)
@@ -61,6 +63,9 @@ func (s *Service) UploadProgress(ctx context.Context, id string) func(percent in
 func (s *Service) FinishUpload(ctx context.Context, id string, err error) error {
 	if err == nil || errors.Is(err, chunk.ErrSealed) { // sealed: an earlier attempt wrote all blocks
 		err = s.completeSnapshot(ctx, id)
+	}
+	if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Limit {
+		return s.FailSnapshot(ctx, id, e.Msg)
 	}
 	if problem := records.Problem(err); problem != "" {
 		s.log.Error("a snapshot has failed", "snapshot", id, "err", err)
@@ -130,10 +135,24 @@ func (s *Service) FailSnapshot(ctx context.Context, id, problem string) error {
 	return err
 }
 
-// reconcileCopy writes the blocks of a snapshot that is a pending copy.
+// accountOfCopy returns the account of a pending copy, or "" if the copy has ended.
+func (s *Service) accountOfCopy(ctx context.Context, id string) (string, error) {
+	var work records.Assignment
+	_, err := records.Get(s.store.Latest(ctx), records.CopyRow(id), &work)
+	return work.Account, records.IgnoreNotFound(err)
+}
+
+// reconcileCopy writes the blocks of a snapshot that is a pending copy, until the copy has ended or is deleted.
 func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Result, error) {
-	return controller.Result{}, s.Fill(ctx, id, func(p *records.Snapshot, key chunk.Key) error {
-		return s.copyBlocks(ctx, p, key)
+	pending := func(ctx context.Context) (bool, error) {
+		account, err := s.accountOfCopy(ctx, id)
+		return account != "", err
+	}
+	if wanted, err := pending(ctx); !wanted { // the row of a copy is deleted with every snapshot that ends
+		return controller.Result{}, err
+	}
+	return controller.Result{}, controller.While(ctx, pending, func(ctx context.Context) error {
+		return s.Fill(ctx, id, func(p *records.Snapshot, key chunk.Key) error { return s.copyBlocks(ctx, p, key) })
 	})
 }
 
@@ -148,15 +167,17 @@ func (s *Service) copyBlocks(ctx context.Context, p *records.Snapshot, key chunk
 	case p.Disk.Key == "": // of an image that is only a kernel
 		return s.chunks.Create(ctx, p.ID, "")
 	}
-	body, _, err := s.objects.Get(ctx, p.Disk.Key)
-	if err != nil {
-		return err
-	}
-	path, err := s.scratch.WriteTemp(ctx, p.ID, body)
-	if err = errors.Join(err, body.Close()); err == nil {
-		err = s.ImportFile(ctx, p.ID, key, path)
-	}
-	return errors.Join(err, diskfile.Remove(path))
+	return s.scratch.Use(ctx, p.Account, func(ctx context.Context, files *diskfile.Workspace) error {
+		body, _, err := s.objects.Get(ctx, p.Disk.Key)
+		if err != nil {
+			return err
+		}
+		path, err := files.WriteTemp(ctx, "disk", body)
+		if err := errors.Join(err, body.Close()); err != nil {
+			return err
+		}
+		return s.ImportFile(ctx, p.ID, key, path)
+	})
 }
 
 // ImportFile creates the map of a snapshot from a local disk image that VMs can run from.
@@ -166,7 +187,7 @@ func (s *Service) ImportFile(ctx context.Context, id string, key chunk.Key, path
 		if err != nil && ctx.Err() == nil {
 			err = diskfile.BadDiskError("read", err)
 		}
-		return blocks, err
+		return s.Charged(ctx, id, blocks), err
 	})
 }
 

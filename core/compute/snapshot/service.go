@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute/diskfile"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -19,7 +21,7 @@ type Config struct {
 	Chunks    *chunk.Store
 	Objects   diskfile.Objects
 	Inspector diskfile.Inspector
-	Scratch   diskfile.Scratch
+	Scratch   *diskfile.Scratch
 	Logger    *slog.Logger
 }
 
@@ -30,8 +32,9 @@ type Service struct {
 	chunks    *chunk.Store
 	objects   diskfile.Objects
 	inspector diskfile.Inspector
-	scratch   diskfile.Scratch
+	scratch   *diskfile.Scratch
 	log       *slog.Logger
+	raising   singleflight.Group // by snapshot; see chargeBlock
 }
 
 // New returns a Service.
@@ -54,7 +57,8 @@ const sweepInterval = time.Minute
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	return []func(context.Context){
 		controller.New(controller.Config[string]{
-			Name: "snapshot-copy", Reconcile: s.reconcileCopy, Logger: s.log, Metrics: metrics,
+			Name: "snapshot-copy", Reconcile: s.reconcileCopy, Account: s.accountOfCopy, Logger: s.log,
+			Metrics: metrics,
 			Sources: []controller.Source[string]{s.store.WatchRows(records.CopyPrefix)},
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{

@@ -102,6 +102,7 @@ func leavePending(tx *records.Tx, p *records.Snapshot) error {
 	if p.Timeout > 0 {
 		sums := records.PrefixRange(records.BlockSumPrefix + p.ID)
 		tx.Batch.DeleteRange(sums.Lower, sums.Upper)
+		tx.Batch.Delete(records.BlockBytesRow(p.Account, p.ID))
 	}
 	d, rev, err := records.GetVolume(tx.View, p.Account, p.Volume)
 	if err != nil {

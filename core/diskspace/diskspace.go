@@ -1,0 +1,125 @@
+// Package diskspace keeps the work of tenants out of a file system's reserve, which the store and the devices need in
+// order to go on accepting writes.
+//
+// Above the reserve lie three margins. Each kind of writer stops at a [Level] of its own, so the writers that take the
+// most stop first, and leave space for the others. A margin is 1% of the file system, at least 64 MiB and at most
+// 1 GiB.
+//
+// Programs such as qemu-img cannot be asked before each write. [Disk.Guard] measures the free space while they run and
+// ends them, so they pass their level by what they write between two measurements. The margins absorb that.
+//
+// The package does not know what is written, or for whom.
+package diskspace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// Reserve is the free space, in bytes, below which devices refuse new objects (blob.DefaultReserve).
+const Reserve = 256 << 20
+
+// Level is the number of margins above the reserve that a writer must leave free.
+type Level int64
+
+// The levels, from the last writers that stop to the first.
+const (
+	// Floor stops every guest and every mirror.
+	Floor Level = 1 + iota
+	// Bulk stops what the server writes for tenants: scratch files, cached images, new volumes, saved memory.
+	Bulk
+	// Shared stops the guests of the accounts that hold the most, and refuses volumes that are written in full.
+	Shared
+)
+
+// ErrFull means that a write would take a file system below a level. It wraps syscall.ENOSPC.
+var ErrFull = fmt.Errorf("the free space is kept in reserve: %w", syscall.ENOSPC)
+
+// Disk is the file system that holds a directory.
+type Disk struct {
+	Dir string
+	// Measure returns the free space and the size in bytes. If it is nil, the kernel is asked.
+	Measure func() (free, size int64, err error)
+}
+
+// Space is one measurement of a Disk, in bytes.
+type Space struct{ Free, Size int64 }
+
+// Space measures the disk.
+func (d Disk) Space() (s Space, err error) {
+	if d.Measure != nil {
+		s.Free, s.Size, err = d.Measure()
+		return s, err
+	}
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(d.Dir, &st); err != nil {
+		return s, fmt.Errorf("free space of %s: %w", d.Dir, err)
+	}
+	return Space{Free: int64(st.Bavail) * int64(st.Bsize), Size: int64(st.Blocks) * int64(st.Bsize)}, nil
+}
+
+// Above returns how many bytes may still be written at a level. It is negative below the level.
+func (s Space) Above(l Level) int64 {
+	margin := min(max(s.Size/100, 64<<20), 1<<30)
+	return s.Free - Reserve - int64(l)*margin
+}
+
+// fastest is the speed of writing, in bytes per millisecond, that measurements keep up with: about 4 GB/s.
+const fastest = 4 << 20
+
+// NextLook returns the time after which the disk has to be measured again, so that no writer is far below a level.
+func (s Space) NextLook(l Level) time.Duration {
+	return time.Duration(min(max(s.Above(l)/fastest, 5), 2000)) * time.Millisecond
+}
+
+// Check returns ErrFull unless n more bytes may be written at a level.
+func (d Disk) Check(l Level, n int64) error {
+	s, err := d.Space()
+	if err == nil && s.Above(l) < n {
+		return ErrFull
+	}
+	return err
+}
+
+// Guard runs write if the disk is above a level, and cancels its context when the disk falls below. It returns ErrFull
+// in both cases, unless write has succeeded nevertheless.
+func (d Disk) Guard(ctx context.Context, l Level, write func(context.Context) error) error {
+	if err := d.Check(l, 0); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		for {
+			s, err := d.Space()
+			if err == nil && s.Above(l) < 0 {
+				cancel(ErrFull)
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(s.NextLook(l)):
+			}
+		}
+	})
+	err := write(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), ErrFull) {
+		return ErrFull
+	}
+	return err
+}
+
+// Allocated returns the bytes that a file takes on its disk, which are fewer than its size if it has holes.
+func Allocated(info fs.FileInfo) int64 {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return st.Blocks * 512
+	}
+	return info.Size()
+}
