@@ -13,10 +13,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/metadata"
+	"github.com/aureole-cloud/aureole/core/agent/space"
 	"github.com/aureole-cloud/aureole/core/agent/statuscheck"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -31,6 +33,7 @@ type Agent struct {
 	network   *hostnet.Network
 	lease     *hostLease
 	checks    *statuscheck.Monitor
+	space     *space.Monitor // runs only if there are guests
 	// The files that calls from other hosts work on. Both are nil with Config.NoGuests.
 	instanceStore *instance.Store
 	volumeStore   *volume.Store
@@ -91,6 +94,12 @@ func (a *Agent) compose(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.space = space.New(space.Config{
+		Host: cfg.Host, Disk: diskspace.Disk{Dir: hostfs.Dir(cfg.Dir).Volumes(), Measure: cfg.MeasureDisk},
+		Records: cfg.Compute.Hosting, Pause: cfg.Hypervisor.Pause, Logger: a.log, Metrics: cfg.Controllers,
+		EndMirror: func(ctx context.Context, id string) error { return a.volumeStore.EndMirror(ctx, id) },
+		Released:  func(id string) { a.instances.Enqueue(instance.ID(id), true) },
+	})
 	p, err := open(ctx, dirs)
 	if err != nil {
 		return err
@@ -116,7 +125,7 @@ func (a *Agent) compose(ctx context.Context) error {
 		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
 		Rebooted: rebooted, Workers: cfg.Parallel, StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace,
-		TerminateGrace: cfg.TerminateGrace, Logger: a.log, Metrics: cfg.Controllers,
+		TerminateGrace: cfg.TerminateGrace, MayGrow: a.space.Check, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	return nil
 }
@@ -140,10 +149,11 @@ func (a *Agent) openWithoutFiles(context.Context, instance.Directories) (parts, 
 
 func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts, error) {
 	cfg, dir := &a.cfg, hostfs.Dir(a.cfg.Dir)
-	creator := diskfile.NewCreator(cfg.Compute.Snapshots, cfg.Parallel)
+	disk := diskspace.Disk{Dir: cfg.Dir, Measure: cfg.MeasureDisk}
+	creator := diskfile.NewCreator(cfg.Compute.Snapshots, disk, cfg.Parallel)
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
 		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting,
-		Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
+		Hypervisor: cfg.Hypervisor, Creator: creator, Disk: disk, Logger: a.log,
 		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },
 	})
 	if err != nil {
@@ -151,7 +161,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	}
 	a.volumeStore, err = volume.OpenStore(ctx, a.life, volume.StoreConfig{
 		Host: cfg.Host, Dir: dir, Compute: a.volumeServices(), Hypervisor: cfg.Hypervisor, Images: images,
-		Creator: creator, Call: cfg.Call, Logger: a.log,
+		Creator: creator, MayGrow: a.space.Check, Call: cfg.Call, Logger: a.log,
 	})
 	if err != nil {
 		return parts{}, err
@@ -160,7 +170,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	a.instanceStore = instance.NewStore(a.life, instance.StoreConfig{
 		Host: cfg.Host, Dir: dir, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call,
-		Logger: a.log,
+		Disk: disk, Logger: a.log,
 	})
 	return parts{images, a.instanceStore, newKernelFence(cfg, a.enqueueVM)}, nil
 }
@@ -178,6 +188,7 @@ func (a *Agent) start(ctx context.Context) error {
 		if err := a.volumeStore.StartExports(); err != nil {
 			return fmt.Errorf("socket for exports: %w", err)
 		}
+		a.work.Go(func() { a.space.Run(a.life) })
 	}
 	// One subscription serves all controllers, because on a compute-only node each subscription is work for another
 	// node.
@@ -204,6 +215,14 @@ func (a *Agent) Close() error {
 		a.volumeStore.Close()
 	}
 	return a.network.Close()
+}
+
+// Warnings returns messages for the operator about what the host cannot do.
+func (a *Agent) Warnings() []string {
+	if a.cfg.NoGuests {
+		return nil
+	}
+	return a.space.Warnings()
 }
 
 // Console returns the last most bytes of an instance's serial console. It also works for terminated instances.

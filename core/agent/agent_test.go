@@ -34,6 +34,7 @@ type host struct {
 	compute *controlplane.Services
 	driver  *slowStarts
 	who     iam.Principal
+	people  *iam.Service
 	image   string
 	config  agent.Config
 	agent   *agent.Agent
@@ -100,7 +101,7 @@ func newHost(t *testing.T, parallel int) *host {
 	testutil.Must(h, err)
 	t.Cleanup(people.Close)
 	_, root := people.Root()
-	h.who = root.Principal
+	h.who, h.people = root.Principal, people
 	nets, err := network.Open(ctx, network.Config{Store: store, Region: "us-east-1", Limits: network.DefaultLimits(),
 		Zones:      []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}})
@@ -224,6 +225,23 @@ func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 	if len(left) > 0 {
 		t.Errorf("machines are left: %v", left)
 	}
+}
+
+func TestSlowStartsOfOneAccountDoNotDelayAnother(t *testing.T) {
+	const parallel = 2
+	h := newHost(t, parallel)
+	testutil.Must(t,
+		h.compute.Images.ModifyImage(t.Context(), h.who.AccountID, h.image, image.Change{Public: new(true)}))
+	h.driver.set(true)
+	h.launch(3 * parallel)
+	for range parallel {
+		<-h.driver.begun
+	}
+	h.driver.set(false)
+	_, key, err := h.people.CreateUser(t.Context(), "bob", iam.CreateUserOptions{})
+	testutil.Must(t, err)
+	h.who = testutil.MustGet(h.people.Secret(t.Context(), key.ID))(t).Principal
+	h.become(records.Running, h.launch(1)...)
 }
 
 // An instance that cannot start shows the reason for as long as it is delayed.

@@ -51,6 +51,8 @@ type Config struct {
 	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
 	// to shut down before its instance is terminated.
 	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// MeasureDisk replaces the measurement of the free space in Dir, for tests; see diskspace.Disk.
+	MeasureDisk func() (free, size int64, err error)
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
 	SweepEvery time.Duration
 

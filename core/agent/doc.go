@@ -7,6 +7,7 @@
 //   - volume: the files of volumes, their snapshots and their mirrors.
 //   - imagecache: cached images, fast restores, and warm images.
 //   - hostnet: VPCs, firewall rules and the overlay on this host.
+//   - space: the free space of the disk, which accounts share.
 //   - statuscheck: the status checks of instances.
 //
 // The Agent composes them, routes the events of the store and of the hypervisor to them, and holds the host lease.
@@ -19,6 +20,7 @@
 //     agent passes that on at once, with the reason.
 //   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that
 //     no instance needs are removed at start and then periodically.
+//   - Accounts take turns for workers and transfers, and neither the agent nor a guest fills the disk's reserve.
 //   - A guest that another host may take over stops when the host lease ends.
 //
 // # What it may not know

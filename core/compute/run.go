@@ -145,6 +145,10 @@ func (s *Service) run(
 	if err != nil {
 		return nil, err
 	}
+	diskGiB := 0
+	for _, d := range disks {
+		diskGiB += *d.SizeGiB
+	}
 	res := &Reservation{ID: ids.New(ids.Reservation), Account: account}
 	created := []string{res.ID}
 	model.Reservation, model.Created, model.Launched = res.ID, records.Millis(tx.Now), records.Millis(tx.Now)
@@ -162,7 +166,7 @@ func (s *Service) run(
 		if err := placement.JoinGroup(tx, &i, in.Placement); err != nil {
 			return nil, err
 		}
-		if err := placement.PickHost(tx, &i); err != nil {
+		if err := placement.PickHost(tx, &i, diskGiB); err != nil {
 			if n >= in.Min {
 				break
 			}

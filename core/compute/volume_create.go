@@ -55,7 +55,7 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 				"Multi-Attach volume of it.", r.Snapshot)
 		}
 		d.Zone, d.Creating, d.MultiAttach = in.Zone, true, in.MultiAttach
-		if d.Host, err = placement.VolumeHost(tx, in.Zone); err != nil {
+		if d.Host, err = placement.VolumeHost(tx, in.Zone, d.SizeGiB, d.WrittenInFull()); err != nil {
 			return err
 		}
 		if err := cmp.Or(checkMultiAttach(d), useFastRestore(tx, d), chooseMirrored(tx, d, in.Tags)); err != nil {

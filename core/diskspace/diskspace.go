@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"sync"
 	"syscall"
@@ -29,7 +30,7 @@ type Level int64
 
 // The levels, from the last writers that stop to the first.
 const (
-	// Floor stops every guest and every mirror.
+	// Floor stops every guest and every mirror that takes more space.
 	Floor Level = 1 + iota
 	// Bulk stops what the server writes for tenants: scratch files, cached images, new volumes, saved memory.
 	Bulk
@@ -114,6 +115,19 @@ func (d Disk) Guard(ctx context.Context, l Level, write func(context.Context) er
 		return ErrFull
 	}
 	return err
+}
+
+// Copy is like io.Copy to a file of the disk, but returns ErrFull before the disk falls below a level.
+func (d Disk) Copy(l Level, to io.Writer, from io.Reader) error {
+	const step = 4 << 20
+	for {
+		if err := d.Check(l, step); err != nil {
+			return err
+		}
+		if n, err := io.Copy(to, io.LimitReader(from, step)); err != nil || n < step {
+			return err
+		}
+	}
 }
 
 // Allocated returns the bytes that a file takes on its disk, which are fewer than its size if it has holes.

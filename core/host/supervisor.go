@@ -37,6 +37,7 @@ type Agent interface {
 	ServeMirror(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	ServeMigration(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	ServeDirectory(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
+	Warnings() []string
 	Close() error
 }
 
@@ -142,7 +143,8 @@ func (s *Supervisor) Problem() string {
 	return "they are being opened"
 }
 
-// Warnings returns a message for the operator if the server should run instances and cannot.
+// Warnings returns a message for the operator if the server should run instances and cannot, or if their disk is
+// short of space.
 func (s *Supervisor) Warnings() []string {
 	problem := s.Problem()
 	s.mu.Lock()
@@ -152,8 +154,11 @@ func (s *Supervisor) Warnings() []string {
 			problem = err.Error()
 		}
 	}
-	if problem == "" || s.started.IsZero() {
+	switch {
+	case s.started.IsZero():
 		return nil
+	case problem == "":
+		return s.agent.Warnings()
 	}
 	return []string{"instances: " + problem}
 }

@@ -24,8 +24,9 @@ type part struct {
 	closed int
 }
 
-func (p *part) Down() error  { return p.down }
-func (p *part) Close() error { p.closed++; return nil }
+func (*part) Warnings() []string { return nil }
+func (p *part) Down() error      { return p.down }
+func (p *part) Close() error     { p.closed++; return nil }
 
 func TestSupervisorWaitsForTheHypervisor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

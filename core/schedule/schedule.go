@@ -24,7 +24,17 @@ type Host struct {
 	MemoryMiB    int64
 	UsedVCPUs    int64
 	UsedMiB      int64
+	Disk         Disk
 }
+
+// Disk is the space for volumes on a host. The zero value stands for a host that has reported none, and holds all.
+type Disk struct {
+	SizeMiB, FreeMiB int64
+	Full             bool // the host can make no further volume
+}
+
+// Holds reports whether the disk has space for volumes of a size even if they are written in full.
+func (d Disk) Holds(mib int64) bool { return d.SizeMiB == 0 || mib <= d.FreeMiB }
 
 // Request holds the requirements of an instance.
 type Request struct {
@@ -32,6 +42,7 @@ type Request struct {
 	Architecture string
 	VCPUs        int64
 	MemoryMiB    int64
+	DiskMiB      int64 // the size of the volumes that come to the host with the instance
 
 	Near, Avoid []string // hosts that its placement group prefers, and forbids
 
@@ -86,13 +97,16 @@ func (h *Host) unfit(r *Request) string {
 		return "too few free vCPUs"
 	case h.UsedMiB+r.MemoryMiB > h.MemoryMiB:
 		return "too little free memory"
+	case r.DiskMiB > 0 && h.Disk.Full && h.ID != r.Prefer:
+		return "too little free disk space"
 	}
 	return ""
 }
 
 // Pick returns the index of the best host for r, or a *Refusal. Among the hosts that fit, it prefers, in this order:
-// hosts that respond, Near, Prefer, and the host with the largest free share of its scarcest resource, which spreads
-// instances. Ties are broken by id, so that every node makes the same choice.
+// hosts that respond, Near, Prefer, hosts whose disk holds the volumes in full, and the host with the largest free
+// share of its scarcest resource, which spreads instances. Ties are broken by id, so that every node makes the same
+// choice.
 func Pick(hosts []Host, r Request) (int, error) {
 	best := -1
 	var bestLeft float64
@@ -109,6 +123,8 @@ func Pick(hosts []Host, r Request) (int, error) {
 			left += 4
 		case r.Prefer != "" && h.ID == r.Prefer:
 			left += 2
+		case !h.Disk.Holds(r.DiskMiB): // volumes take space only as they are written, so the host still fits
+			left--
 		}
 		if best < 0 || left > bestLeft || left == bestLeft && h.ID < hosts[best].ID {
 			best, bestLeft = i, left

@@ -101,7 +101,7 @@ var layers = map[string][]string{
 
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
-		"hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
+		"core/diskspace", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
 	"core/cluster": {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs",
 		"core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir",
 		"storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
@@ -111,18 +111,20 @@ var layers = map[string][]string{
 	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/...", "core/quota"},
 	"core/agent/instance": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
 		"core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor",
-		"hypervisor/image", "storage/peer", "storage/volumemirror"},
+		"core/diskspace", "hypervisor/image", "storage/peer", "storage/volumemirror"},
 	"core/agent/volume": {"core/agent/internal/...", "core/controller", "core/compute/records", "core/errs",
 		"core/chunk", "core/kms", "storage/kv", "hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/peer",
 		"storage/volumemirror"},
 	"core/agent/imagecache": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
-		"core/errs", "hypervisor", "hypervisor/image"},
+		"core/diskspace", "core/errs", "hypervisor", "hypervisor/image"},
+	"core/agent/space": {"core/compute/records", "core/controller", "core/diskspace", "hypervisor"},
 	"core/agent/hostnet": {"core/compute/...", "core/controller", "core/network", "hypervisor", "netfw",
 		"storage/kv"},
 	"core/agent/statuscheck": {"core/compute/...", "core/controller", "hypervisor"},
 	"core/agent/metadata": {"core/compute/records", "core/errs", "core/iam", "core/network", "core/tags",
 		"netfw/imds", "storage/kv"},
-	"core/agent/internal": {"core/compute/...", "hypervisor", "hypervisor/image"},
+	"core/agent/internal": {"core/compute/...", "core/controller", "core/diskspace", "core/errs", "hypervisor",
+		"hypervisor/image"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
 
 // ErrUnusable means that a file of an image is missing, or differs from the one that was stored.
@@ -25,13 +26,14 @@ var ErrUnusable = errors.New("agent: unusable image")
 // hash as the name. The files are backing files of disks, so each one must stay as long as a disk needs it.
 type cache struct {
 	dir     string
+	disk    diskspace.Disk
 	objects Objects
 	share   func(ctx context.Context, file string) error // gives the emulator, and no other user, access to the file
 	flight  singleflight.Group
 }
 
-func newCache(dir string, objects Objects, share func(ctx context.Context, file string) error) *cache {
-	return &cache{dir: dir, objects: objects, share: share}
+func newCache(disk diskspace.Disk, objects Objects, share func(ctx context.Context, file string) error) *cache {
+	return &cache{dir: disk.Dir, disk: disk, objects: objects, share: share}
 }
 
 // file returns the path of the local copy of a blob. It downloads the blob if there is no copy.
@@ -76,6 +78,9 @@ func (c *cache) has(blobs ...records.Blob) bool {
 }
 
 func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err error) {
+	if err := c.disk.Check(diskspace.Bulk, b.Size); err != nil {
+		return fmt.Errorf("fetch %s: %w", b.Key, err)
+	}
 	body, size, err := c.objects.Get(ctx, b.Key)
 	if err != nil {
 		return fmt.Errorf("fetch %s: %w", b.Key, err)
@@ -90,7 +95,7 @@ func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err err
 		return err
 	}
 	h := sha256.New()
-	_, err = io.Copy(io.MultiWriter(f, h), body)
+	err = c.disk.Copy(diskspace.Bulk, io.MultiWriter(f, h), body)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("fetch %s: %w", b.Key, err), hostfs.Remove(fetched))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
 
 type fakeObjects struct {
@@ -33,7 +34,8 @@ func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 	sum := sha256.Sum256([]byte("image"))
 	blob := records.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])}
 	objects := &fakeObjects{body: "imagE"}
-	c := newCache(t.TempDir(), objects, func(_ context.Context, file string) error { return os.Chmod(file, 0o600) })
+	c := newCache(diskspace.Disk{Dir: t.TempDir()}, objects,
+		func(_ context.Context, file string) error { return os.Chmod(file, 0o600) })
 	if _, err := c.file(t.Context(), blob); !errors.Is(err, ErrUnusable) {
 		t.Errorf("a changed image: %v", err)
 	}
@@ -76,5 +78,16 @@ func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 	}
 	if removed, err := c.prune(nil); err != nil || len(removed) != 1 {
 		t.Errorf("pruned %v: %v", removed, err)
+	}
+}
+
+func TestCacheFetchesNothingIntoTheReserve(t *testing.T) {
+	sum := sha256.Sum256([]byte("image"))
+	measure := func() (int64, int64, error) { return diskspace.Reserve + 1<<20, 1 << 30, nil }
+	c := newCache(diskspace.Disk{Dir: t.TempDir(), Measure: measure}, &fakeObjects{body: "image"},
+		func(context.Context, string) error { return nil })
+	_, err := c.file(t.Context(), records.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])})
+	if left, _ := os.ReadDir(c.dir); !errors.Is(err, diskspace.ErrFull) || len(left) > 0 {
+		t.Errorf("fetching to a disk near its reserve returned %v and left %v, want ErrFull and no file", err, left)
 	}
 }

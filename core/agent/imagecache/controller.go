@@ -59,7 +59,8 @@ type Controller struct {
 	cfg          Config
 	log          *slog.Logger
 	warmImages   *controller.Controller[ImageID]
-	fastRestores *controller.Controller[controller.Singleton]
+	fastRestores *controller.Controller[controller.Singleton] // finds the accounts for copies
+	copies       *controller.Controller[string]               // by account
 }
 
 // New returns a Controller that does nothing until Run is called.
@@ -73,14 +74,18 @@ func New(cfg Config) *Controller {
 		},
 	})
 	c.fastRestores = controller.New(controller.Config[controller.Singleton]{
-		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.Job(c.reconcileFastRestores),
+		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.Job(c.listFastRestores),
+	})
+	c.copies = controller.New(controller.Config[string]{
+		Name: "fast-restore-copy", Logger: c.log, Metrics: cfg.Metrics, Reconcile: c.reconcileFastRestores,
+		Account: func(_ context.Context, account string) (string, error) { return account, nil },
 	})
 	return c
 }
 
 // Run works until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	controller.RunAll(ctx, c.warmImages.Run, c.fastRestores.Run)
+	controller.RunAll(ctx, c.warmImages.Run, c.fastRestores.Run, c.copies.Run)
 }
 
 // Enqueue has the warm image of an image checked. An urgent call ends a backoff.
@@ -132,9 +137,20 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 	return c.cfg.Images.ImageWarmed(ctx, img, "")
 }
 
-// reconcileFastRestores makes the copies of the snapshots with fast restore.
-func (c *Controller) reconcileFastRestores(ctx context.Context) error {
-	all, failed := c.cfg.FastRestores.FastRestores(ctx, "")
+// listFastRestores enqueues the accounts that have fast restores on this host.
+func (c *Controller) listFastRestores(ctx context.Context) error {
+	all, err := c.cfg.FastRestores.FastRestores(ctx, "")
+	for _, f := range all {
+		if f.Host == c.cfg.Host {
+			c.copies.Add(f.From.Account)
+		}
+	}
+	return err
+}
+
+// reconcileFastRestores makes the copies of an account's snapshots with fast restore.
+func (c *Controller) reconcileFastRestores(ctx context.Context, account string) (controller.Result, error) {
+	all, failed := c.cfg.FastRestores.FastRestores(ctx, account)
 	for _, f := range all {
 		if f.Host != c.cfg.Host {
 			continue
@@ -149,7 +165,7 @@ func (c *Controller) reconcileFastRestores(ctx context.Context) error {
 		}
 		failed = errors.Join(failed, err)
 	}
-	return failed
+	return controller.Result{}, failed
 }
 
 // Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an

@@ -10,13 +10,13 @@ import (
 	"path/filepath"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
@@ -29,6 +29,7 @@ type Objects interface {
 // StoreConfig holds what a Store needs.
 type StoreConfig struct {
 	Dir        hostfs.Dir
+	Disk       diskspace.Disk
 	Objects    Objects
 	Images     Images
 	Volumes    Volumes
@@ -45,17 +46,18 @@ type Store struct {
 	log   *slog.Logger
 	cache *cache
 
-	warming   *semaphore.Weighted // one image is warmed at a time, because its VM may need much memory
-	verifying keylock.Locks       // by image
-	verified  sync.Map            // the warmStamp with which each warm image has last matched its checksums
+	warming   *controller.Turns // one image is warmed at a time, because its VM may need much memory
+	verifying keylock.Locks     // by image
+	verified  sync.Map          // the warmStamp with which each warm image has last matched its checksums
 }
 
 // OpenStore creates the directories of the cache, and removes the incomplete files that a crash has left.
 func OpenStore(ctx context.Context, cfg StoreConfig) (*Store, error) {
 	dir := cfg.Dir.Images()
 	s := &Store{
-		cfg: cfg, log: cfg.Logger, cache: newCache(dir, cfg.Objects, cfg.Hypervisor.Share),
-		warming: semaphore.NewWeighted(1),
+		cfg: cfg, log: cfg.Logger,
+		cache:   newCache(diskspace.Disk{Dir: dir, Measure: cfg.Disk.Measure}, cfg.Objects, cfg.Hypervisor.Share),
+		warming: controller.NewTurns(1, 0),
 	}
 	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, dir, cfg.Dir.Warm()); err != nil {
 		return nil, err

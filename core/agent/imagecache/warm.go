@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -64,12 +64,17 @@ func (s *Store) removeWarm(ctx context.Context, id string) error {
 	return cmp.Or(vm.Remove(ctx, s.cfg.Hypervisor, id), os.RemoveAll(filepath.Join(s.cfg.Dir.Warm(), id)))
 }
 
-// warm boots an image without a network and saves the VM, which has the name of the image.
 func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volume) error {
-	if err := s.warming.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer s.warming.Release(1)
+	ctx = controller.ForAccount(ctx, img.Account)
+	return s.warming.Do(ctx, func() error {
+		return s.cfg.Disk.Guard(ctx, diskspace.Bulk, func(ctx context.Context) error {
+			return s.bootAndSave(ctx, img, root)
+		})
+	})
+}
+
+// bootAndSave boots an image without a network and saves the VM, which has the name of the image.
+func (s *Store) bootAndSave(ctx context.Context, img *records.Image, root *records.Volume) error {
 	spec, err := s.makeWarmFiles(ctx, img, root)
 	if err != nil {
 		return err
@@ -158,7 +163,7 @@ func (s *Store) CopyWarmDisk(
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(to, from)
+	err = s.cfg.Disk.Copy(diskspace.Bulk, to, from)
 	if err := errors.Join(err, to.Close()); err != nil {
 		return "", errors.Join(err, hostfs.Remove(path+hostfs.Partial))
 	}

@@ -63,11 +63,14 @@ type Config struct {
 	Directories Directories
 	Files       Files
 	Fence       Fence
+	// MayGrow returns an error for volumes whose guests have to stay paused, because the disk is short of space.
+	MayGrow func(volumes ...string) error
 
 	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
 	BootID   string
 	Rebooted bool
 	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
+	// Accounts take turns.
 	Workers int
 	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
 	// to shut down before its instance is terminated.
@@ -92,6 +95,9 @@ func New(cfg Config) *Controller {
 	c.rebooted.Store(cfg.Rebooted)
 	c.queue = controller.New(controller.Config[ID]{
 		Name: "instance", Reconcile: c.reconcileAndReport, Workers: cfg.Workers, Logger: c.log, Metrics: cfg.Metrics,
+		Account: func(ctx context.Context, id ID) (string, error) {
+			return cfg.Hosting.InstanceAccount(ctx, cfg.Host, string(id))
+		},
 	})
 	return c
 }

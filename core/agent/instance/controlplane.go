@@ -12,6 +12,7 @@ type Hosting interface {
 	Delay(ctx context.Context, account, id string, boot uint32, text string) error
 	FailMove(ctx context.Context, seen *records.Instance, why string) error
 	FinishMove(ctx context.Context, seen *records.Instance) error
+	InstanceAccount(ctx context.Context, host, id string) (string, error)
 	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 	HostBooted(ctx context.Context, id, bootID string) error
 	Incoming(ctx context.Context, host, id string) (*records.Instance, error)

@@ -184,6 +184,9 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 
 // resume lets the guest of an instance run.
 func (c *Controller) resume(ctx context.Context, i *records.Instance) error {
+	if err := c.cfg.MayGrow(volumesOf(i)...); err != nil {
+		return err
+	}
 	if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 		return err
 	}

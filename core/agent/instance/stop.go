@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -73,7 +74,10 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 		return err
 	}
 	c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
-	if err := errors.Join(c.cfg.Files.dropMemory(i.ID), c.resume(ctx, i)); err != nil {
+	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+		return err
+	}
+	if err := c.resume(ctx, i); err != nil && !errors.Is(err, diskspace.ErrFull) { // a guest may run to shut down
 		return err
 	}
 	return c.stopGently(ctx, i)

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -17,6 +18,7 @@ import (
 type StoreConfig struct {
 	Host        string
 	Dir         hostfs.Dir
+	Disk        diskspace.Disk
 	Directories Directories
 	Hosting     Hosting
 	Hypervisor  hypervisor.Driver

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
@@ -59,7 +60,8 @@ func (st *Store) saveMemory(ctx context.Context, i *records.Instance) error {
 			return err
 		}
 		file := &hypervisor.Disk{Path: path + hostfs.Partial, Format: hypervisor.QCOW2, Key: root.Key}
-		if err := st.writeMemory(ctx, i, file); err != nil {
+		write := func(ctx context.Context) error { return st.writeMemory(ctx, i, file) }
+		if err := st.cfg.Disk.Guard(ctx, diskspace.Bulk, write); err != nil {
 			return err
 		}
 		if err := hostfs.RenameDurably(path+hostfs.Partial, path); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
@@ -134,7 +135,10 @@ func (st *Store) ServeMigration(ctx context.Context, cancel func(), c *peer.Conn
 
 // ServeDirectory handles MethodDirectory. It uses cancel as ServeMigration does.
 func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
-	return st.serveSource(ctx, cancel, c, request, st.receiveDirectory)
+	return st.cfg.Disk.Guard(ctx, diskspace.Bulk, func(ctx context.Context) error {
+		defer context.AfterFunc(ctx, cancel)()
+		return st.serveSource(ctx, cancel, c, request, st.receiveDirectory)
+	})
 }
 
 // receiver handles a call from the source of a migration.

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
@@ -38,9 +36,9 @@ type Controller struct {
 	log      *slog.Logger
 	reporter reporter
 
-	locks   keylock.Locks       // by volume; see Lock
-	syncing keylock.Locks       // by volume; held while its mirror is synchronized
-	uploads *semaphore.Weighted // limits how many snapshots are stored at a time
+	locks   keylock.Locks     // by volume; see Lock
+	syncing keylock.Locks     // by volume; held while its mirror is synchronized
+	uploads *controller.Turns // limits how many snapshots are stored at a time
 
 	volumes, snapshots, mirrors *controller.Controller[ID]
 	placement, departures       *controller.Controller[controller.Singleton]
@@ -50,11 +48,11 @@ type Controller struct {
 func New(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
-		uploads: semaphore.NewWeighted(diskfile.MaxTransfers),
+		uploads: diskfile.NewTransfers(),
 	}
-	c.volumes = c.newQueue("volume", c.reconcileVolume)
-	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots))
-	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror),
+	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
+	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots), nil)
+	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), nil,
 		controller.Resync(mirrorCheck, c.listStaleMirrors))
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
@@ -64,9 +62,11 @@ func New(cfg Config) *Controller {
 // step makes the next change to a volume.
 type step func(ctx context.Context, id string) error
 
-func (c *Controller) newQueue(name string, f step, sources ...controller.Source[ID]) *controller.Controller[ID] {
+func (c *Controller) newQueue(
+	name string, f step, account func(context.Context, ID) (string, error), sources ...controller.Source[ID],
+) *controller.Controller[ID] {
 	return controller.New(controller.Config[ID]{
-		Name: name, Workers: c.cfg.Workers, Sources: sources, Logger: c.log, Metrics: c.cfg.Metrics,
+		Name: name, Workers: c.cfg.Workers, Account: account, Sources: sources, Logger: c.log, Metrics: c.cfg.Metrics,
 		Reconcile: func(ctx context.Context, id ID) (controller.Result, error) {
 			err := f(ctx, string(id))
 			if errors.Is(err, ErrElsewhere) { // the work has left with the volume
@@ -77,13 +77,18 @@ func (c *Controller) newQueue(name string, f step, sources ...controller.Source[
 	})
 }
 
+// accountOf returns the account of a volume, or "" if the host has no work on the volume.
+func (c *Controller) accountOf(ctx context.Context, id ID) (string, error) {
+	return c.cfg.Compute.Hosting.VolumeAccount(ctx, c.cfg.Host, string(id))
+}
+
 func (c *Controller) newJob(name string, f func(context.Context) error) *controller.Controller[controller.Singleton] {
 	return controller.New(controller.Config[controller.Singleton]{
 		Name: name, Logger: c.log, Metrics: c.cfg.Metrics, Reconcile: controller.Job(f),
 	})
 }
 
-// mostlyWaits exempts f from the limit on workers. It is for transfers, which have limits of their own.
+// mostlyWaits exempts f from the limit on workers. It is for transfers, which take turns within limits of their own.
 func mostlyWaits(f step) step {
 	return func(ctx context.Context, id string) error {
 		return controller.Idle(ctx, func() error { return f(ctx, id) })
@@ -136,13 +141,22 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 		}
 		return c.cfg.Compute.Hosting.VolumeDeleted(ctx, c.cfg.Host, id)
 	case v.Creating:
-		return controller.Idle(ctx, func() error { return c.Create(ctx, v.Account, id) })
+		return controller.Idle(ctx, func() error { return c.createUnlessDeleted(ctx, v) })
 	case v.LayerState() == records.LayersFreezing:
 		return c.freeze(ctx, v, false)
 	case v.Modifying():
 		return c.withVolume(ctx, v.Account, id, func(s *stack) error { return c.modify(ctx, s) })
 	}
 	return nil
+}
+
+// createUnlessDeleted makes the files of a volume, which may take hours, and stops if the volume is deleted meanwhile.
+func (c *Controller) createUnlessDeleted(ctx context.Context, v *records.Volume) error {
+	wanted := func(ctx context.Context) (bool, error) {
+		now, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, v.ID)
+		return now == nil || !now.Deleting, err
+	}
+	return controller.While(ctx, wanted, func(ctx context.Context) error { return c.Create(ctx, v.Account, v.ID) })
 }
 
 // Create makes the files of a volume, unless the volume has had files before.

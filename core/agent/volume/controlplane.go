@@ -28,6 +28,7 @@ type Hosting interface {
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error)
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
+	VolumeAccount(ctx context.Context, host, id string) (string, error)
 	VolumeCreated(ctx context.Context, seen *records.Volume, problem string) error
 	VolumeDeleted(ctx context.Context, host, id string) error
 	VolumeFilled(ctx context.Context, seen *records.Volume, top, bottom uint32) error

@@ -36,9 +36,10 @@ func (c *Controller) enqueueMirrors(ctx context.Context) error {
 // reconcileMirror brings the mirror of a volume in sync, or hands over a volume that is not in use.
 func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
-	switch {
-	case err != nil, v == nil, v.MirrorState() == records.MirrorNone, v.Creating, v.Deleting, v.Error != "":
+	if err != nil || v == nil || v.MirrorState() == records.MirrorNone || v.Creating || v.Deleting || v.Error != "" {
 		return err
+	}
+	switch ctx = controller.ForAccount(ctx, v.Account); {
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report causes another call
 	case c.cfg.Files.check(v) != nil:

@@ -80,13 +80,14 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	if err != nil || v == nil || v.Unfrozen() != nil || len(v.PendingSnapshots) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
+	ctx = controller.ForAccount(ctx, v.Account)
 	if v.LayerState() == records.LayersIdle {
 		return c.fill(ctx, v)
 	}
-	if err := c.uploads.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer c.uploads.Release(1)
+	return c.uploads.Do(ctx, func() error { return c.mergeAndStore(ctx, v) })
+}
+
+func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error {
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)
 	switch {

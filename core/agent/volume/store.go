@@ -10,13 +10,12 @@ import (
 	"path/filepath"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -31,6 +30,8 @@ type StoreConfig struct {
 	Hypervisor hypervisor.Driver
 	Images     Backings
 	Creator    *diskfile.Creator
+	// MayGrow returns an error for volumes that are kept from growing, because the disk is short of space.
+	MayGrow func(volumes ...string) error
 	// Call begins a call on another host.
 	Call   func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
 	Logger *slog.Logger
@@ -54,7 +55,7 @@ type Store struct {
 	// A volume's lock in roles is held while its mirror is received or removed, and while its set is made. So a host
 	// that takes over a volume has ended the connection from the former host.
 	roles     keylock.Locks
-	transfers *semaphore.Weighted // limits how many volumes are compared with another host at a time
+	transfers *controller.Turns // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
 	sets     map[string]*volumemirror.Set // of the mirrored volumes of this host
@@ -73,7 +74,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	}
 	return &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
-		transfers: semaphore.NewWeighted(diskfile.MaxTransfers),
+		transfers: diskfile.NewTransfers(),
 		sets:      map[string]*volumemirror.Set{}, arriving: map[string]*records.Volume{},
 	}, nil
 }

@@ -19,7 +19,7 @@ import (
 // followed by the other.
 
 func (st *Store) fill(ctx context.Context, v *records.Volume) error {
-	return st.cfg.Creator.AsRestore(ctx, func() error { return st.copyMissingBlocks(ctx, v) })
+	return st.cfg.Creator.AsRestore(ctx, func(ctx context.Context) error { return st.copyMissingBlocks(ctx, v) })
 }
 
 func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error {

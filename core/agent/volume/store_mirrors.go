@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
@@ -108,18 +109,16 @@ func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
 	if err != nil || v.InSync && set.InSync() {
 		return err
 	}
-	if err := st.transfers.Acquire(ctx, 1); err != nil {
+	return st.transfers.Do(ctx, func() error {
+		c, err := st.callMirrorHost(st.life, v)
+		if err != nil {
+			return err
+		}
+		if err = set.Sync(ctx, c, nil, record); err == nil {
+			st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.MirrorHost)
+		}
 		return err
-	}
-	defer st.transfers.Release(1)
-	c, err := st.callMirrorHost(st.life, v)
-	if err != nil {
-		return err
-	}
-	if err = set.Sync(ctx, c, nil, record); err == nil {
-		st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.MirrorHost)
-	}
-	return err
+	})
 }
 
 func (st *Store) staleMirrors() (volumes []string) {
@@ -154,10 +153,22 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	if err != nil {
 		return err
 	}
+	if err := st.cfg.MayGrow(id); err != nil {
+		return err
+	}
 	if st.closeMirror(id); v.Mirrored {
-		fetch.Go(func() { st.standBy(ctx, v) })
+		fetch.Go(func() { st.standBy(controller.ForAccount(ctx, account), v) })
 	}
 	return st.mirrorFiles(id).Serve(c)
+}
+
+// EndMirror ends the call by which another host sends a volume here, if there is one.
+func (st *Store) EndMirror(ctx context.Context, id string) error {
+	release, err := st.roles.Acquire(ctx, nil, id)
+	if err == nil {
+		release()
+	}
+	return err
 }
 
 // expectedMirror returns a volume if the store says that a host is to send it here.

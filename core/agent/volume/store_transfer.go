@@ -37,11 +37,7 @@ func (st *Store) sendFinal(ctx context.Context, v *records.Volume, sent []string
 }
 
 func (st *Store) sendDetached(ctx context.Context, v *records.Volume) error {
-	if err := st.transfers.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer st.transfers.Release(1)
-	return st.sendFinal(ctx, v, nil)
+	return st.transfers.Do(ctx, func() error { return st.sendFinal(ctx, v, nil) })
 }
 
 // SendFrozen sends all of a volume in use except a small top layer, and returns the names of the files that will not

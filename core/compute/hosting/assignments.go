@@ -71,6 +71,18 @@ func (s *Service) Assigned(ctx context.Context, host, id string) (*records.Insta
 	return i, nil
 }
 
+// InstanceAccount returns the account of an instance that is on a host or moves to it, or "".
+func (s *Service) InstanceAccount(ctx context.Context, host, id string) (string, error) {
+	return s.accountIn(ctx, records.AssignmentRow(host, id))
+}
+
+// accountIn returns the account that an assignment names, or "" if there is no such row.
+func (s *Service) accountIn(ctx context.Context, row []byte) (string, error) {
+	var bound records.Assignment
+	_, err := records.Get(s.store.Latest(ctx), row, &bound)
+	return bound.Account, records.IgnoreNotFound(err)
+}
+
 // VisibleTerminated returns the ids of the terminated instances that are still visible.
 func (s *Service) VisibleTerminated(ctx context.Context) (map[string]bool, error) {
 	all := map[string]bool{}

@@ -71,6 +71,21 @@ func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.BootID = bootID })
 }
 
+// ReportDisk records the free space of a host. Every host acts on a change of a host's record, so ReportDisk leaves the
+// record as it is while the free space is within a tenth of the recorded one. It records nothing until the cluster has
+// reached kv.ThirdVersion.
+func (s *Service) ReportDisk(ctx context.Context, id string, disk records.HostDisk) error {
+	if !s.store.Reached(kv.ThirdVersion) {
+		return nil
+	}
+	return s.changeHost(ctx, id, func(h *records.Host) {
+		change := max(disk.FreeMiB-h.Disk.FreeMiB, h.Disk.FreeMiB-disk.FreeMiB)
+		if h.Disk.IsZero() || disk.Full != h.Disk.Full || change > h.Disk.FreeMiB/10 {
+			h.Disk = disk
+		}
+	})
+}
+
 // CordonHost sets whether a host is closed to further instances. It ends a drain; moves that have begun continue.
 func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.Cordoned, h.Draining = closed, false })

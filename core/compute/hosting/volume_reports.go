@@ -37,6 +37,11 @@ func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *recor
 	return d, err
 }
 
+// VolumeAccount returns the account of a volume, or "" if its host has nothing to do for it.
+func (s *Service) VolumeAccount(ctx context.Context, host, id string) (string, error) {
+	return s.accountIn(ctx, records.VolumeWorkRow(host, id))
+}
+
 func volumeWithWork(r records.Reader, host, id string) (*records.Volume, kv.Index, error) {
 	val, err := r.Get(records.VolumeWorkRow(host, id))
 	if err != nil {

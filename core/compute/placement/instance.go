@@ -24,12 +24,13 @@ func requirements(tx *records.Tx, i *records.Instance) (schedule.Request, error)
 	return r, tx.LoadHosts()
 }
 
-// PickHost chooses the best host for a new instance and reserves capacity on it.
-func PickHost(tx *records.Tx, i *records.Instance) error {
+// PickHost chooses the best host for a new instance whose volumes have diskGiB in all, and reserves capacity on it.
+func PickHost(tx *records.Tx, i *records.Instance, diskGiB int) error {
 	r, err := requirements(tx, i)
 	if err != nil {
 		return err
 	}
+	r.DiskMiB = int64(diskGiB) << 10
 	n, err := schedule.Pick(tx.Hosts, r)
 	if err != nil {
 		return records.NoCapacityError(i, err.Error())

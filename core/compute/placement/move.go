@@ -82,6 +82,9 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 	if !i.Active() {
 		r.VCPUs, r.MemoryMiB = 0, 0
 	}
+	for _, d := range i.Disks {
+		r.DiskMiB += int64(d.SizeGiB) << 10
+	}
 	n, err := schedule.Pick(tx.Hosts, r)
 	if err != nil {
 		return "no other host fits: " + err.Error(), nil

@@ -7,7 +7,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/schedule"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -27,7 +26,7 @@ func ReadHosts(v kv.View) (HostsByID, error) {
 func (all HostsByID) takes(host string, d *records.Volume) bool {
 	h, first := all[host], all[d.Host]
 	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed &&
-		slices.Contains(h.Zones, d.Zone) &&
+		slices.Contains(h.Zones, d.Zone) && (!h.Disk.Full || host == d.MirrorHost) &&
 		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
 }
 
@@ -118,20 +117,34 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 	return PlaceVolume(tx, d, i)
 }
 
-// VolumeHost returns the host for the new volumes of a zone.
-func VolumeHost(tx *records.Tx, zone string) (string, error) {
+// VolumeHost returns the host for a new volume of a zone. It prefers hosts that are not cordoned, and then those whose
+// disk holds all of the volume. inFull says that the volume takes all of its size at once.
+func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, error) {
 	if err := tx.LoadHosts(); err != nil {
 		return "", err
 	}
-	fits := func(h schedule.Host) bool {
-		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
+	best, bestRank, problem := "", 0, "is up"
+	for _, h := range tx.Hosts {
+		if !h.Up || h.Unresponsive || h.Draining || !slices.Contains(h.Zones, zone) {
+			continue
+		}
+		rank, holds := 1, h.Disk.Holds(int64(sizeGiB)<<10)
+		if h.Disk.Full || inFull && !holds {
+			problem = "has enough free disk space"
+			continue
+		}
+		if !h.Cordoned {
+			rank += 2
+		}
+		if holds {
+			rank++
+		}
+		if rank > bestRank {
+			best, bestRank = h.ID, rank
+		}
 	}
-	n := slices.IndexFunc(tx.Hosts, func(h schedule.Host) bool { return fits(h) && !h.Cordoned })
-	if n < 0 {
-		n = slices.IndexFunc(tx.Hosts, fits)
+	if best == "" {
+		return "", errs.New(errs.Unavailable, records.NoVolumeCapacity, "No host of the zone %s %s.", zone, problem)
 	}
-	if n < 0 {
-		return "", errs.New(errs.Unavailable, records.NoVolumeCapacity, "No host of the zone %s is up.", zone)
-	}
-	return tx.Hosts[n].ID, nil
+	return best, nil
 }

@@ -70,6 +70,7 @@ func (tx *Tx) LoadHosts() error {
 			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs,
 			MemoryMiB: h.MemoryMiB,
 			UsedVCPUs: vcpus, UsedMiB: mib, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned, Draining: h.Draining,
+			Disk:         schedule.Disk(h.Disk),
 			Unresponsive: tx.store.cfg.Unresponsive != nil && tx.store.cfg.Unresponsive(h.ID),
 		})
 		return errors.Join(err, err2)

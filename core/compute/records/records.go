@@ -282,6 +282,7 @@ type Host struct {
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
 	// Its other IPv4 addresses, which the other hosts close to their guests.
 	OtherAddresses []string `msg:"fa,omitempty"`
+	Disk           HostDisk `msg:"dk,omitzero"` // from cluster version 3
 
 	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
 	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances
@@ -290,6 +291,16 @@ type Host struct {
 	DrainedAt int64 `msg:"dt,omitempty"` // when the last drain was asked for
 	LostAt    int64 `msg:"lt,omitempty"` // when its lease last ended
 }
+
+// HostDisk is what a host has reported of the file system that holds its volumes.
+type HostDisk struct {
+	SizeMiB int64 `msg:"s"`
+	FreeMiB int64 `msg:"f"`           // that volumes may still take before their guests are paused
+	Full    bool  `msg:"x,omitempty"` // the host can make no further volume
+}
+
+// IsZero reports whether the host has reported nothing, as a host without guests does.
+func (d HostDisk) IsZero() bool { return d == HostDisk{} }
 
 // HostLease is the lease of a host. Each revision of its row is a renewal.
 type HostLease struct {

@@ -43,6 +43,9 @@ func NewStore(c Config) *Store {
 // Network returns the service whose interfaces and addresses change in the same commits as the instances.
 func (s *Store) Network() *network.Service { return s.cfg.Network }
 
+// Reached reports whether the cluster has reached a version; see [kv.Reached].
+func (s *Store) Reached(v kv.Version) bool { return kv.Reached(s.kv, v) }
+
 // Quotas returns the quotas of accounts.
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 

@@ -49,6 +49,10 @@ func (d *Volume) State() string {
 // Usable reports whether the volume is available or in use.
 func (d *Volume) Usable() bool { return !d.Deleting && d.Error == "" && !d.Creating }
 
+// WrittenInFull reports whether the volume takes all of its size on its host from the start. An encrypted raw file
+// cannot have holes, because they would decrypt to noise.
+func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted() }
+
 // Modifying reports whether the host has yet to put a modification in force.
 func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
 

@@ -52,7 +52,7 @@ func (s *Service) SetFastRestore(
 			return errs.New(errs.Limit, "ResourceLimitExceeded",
 				"An account has fast restore for at most %d snapshots.", maxFastRestores)
 		}
-		if f.Host, err = placement.VolumeHost(tx, zone); err != nil {
+		if f.Host, err = placement.VolumeHost(tx, zone, p.SizeGiB, false); err != nil {
 			return err
 		}
 		tx.Batch.Put(records.FastRestoreRow(account, id, zone), records.Schema.Encode(f))
