@@ -47,6 +47,7 @@ await() {
 	done
 }
 
+[ -d "$dir/1" ] || "$bin" cluster init --data "$dir/1/data" >/dev/null # only once: a wiped member1 must not found again
 start 1
 for n in 2 3; do
 	if [ -d "$dir/$n/data/store" ] || [ -d "$dir/$n/store" ]; then start $n; continue; fi

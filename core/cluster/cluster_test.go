@@ -84,6 +84,9 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	t.Helper()
 	ctx, log, paths := t.Context(), slog.New(slog.DiscardHandler), []string{t.TempDir()}
 	onCleanup := func(close func() error) { t.Cleanup(func() { _ = close() }) }
+	if token == "" {
+		testutil.Must(t, datadir.Init(paths[0]))
+	}
 	dir := testutil.MustGet(datadir.Open(paths[0]))(t)
 	onCleanup(dir.Close)
 	node := testutil.MustGet(cluster.Join(ctx, cluster.NodeConfig{

@@ -91,6 +91,8 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 		}
 	case cfg.Token != "":
 		n.joined, err = true, n.requestAdmission(ctx)
+	default:
+		err = n.checkFounding(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, n.CloseListener())

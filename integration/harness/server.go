@@ -67,7 +67,8 @@ const (
 	region    = "us-east-1"
 )
 
-// New creates the directories and ports of a server in opts.Dir and starts it.
+// New creates the directories and ports of a server in opts.Dir and starts it. If the server asks for "aureole
+// cluster init", New runs that command; Start never does.
 func New(opts Options) (*Server, error) {
 	if opts.Dir == "" {
 		return nil, errors.New("harness: Options.Dir is empty")
@@ -127,7 +128,13 @@ func New(opts Options) (*Server, error) {
 		s.Host, s.Admin = fmt.Sprintf("%s:%d", ip, port), "http://"+admin
 		s.Endpoint = scheme + s.Host
 		s.args = append([]string{"serve", "--listen", s.Host, "--admin-listen", admin}, args...)
-		if err = s.Start(); err == nil {
+		if err = s.Start(); err != nil && strings.Contains(s.LogTail(1<<10), "aureole cluster init") {
+			// The server is the first node of a cluster. Programs of the first version neither need nor know this step.
+			if _, err = s.CLI("cluster", "init"); err == nil {
+				err = s.Start()
+			}
+		}
+		if err == nil {
 			return s, nil
 		}
 		// Another process may have taken a port after freePort returned it.

@@ -66,6 +66,9 @@ type Manifest struct {
 	Created time.Time `json:"created"`
 	Started bool      `json:"started"` // a server has started successfully at least once
 
+	// Initialized says that the operator has asked for a new region in this directory; see Init.
+	Initialized bool `json:"initialized,omitempty"`
+
 	// KeepOrphans says that a repair has lost records of objects. Bodies without a record are then kept.
 	KeepOrphans bool `json:"keepOrphans,omitempty"`
 

@@ -53,6 +53,7 @@ func (p *program) cluster() *cobra.Command {
 	join.Flags().Float64Var(&joining.Weight, "weight", 0,
 		"size of its disk in `GiB`; that of the largest device if not given")
 	plan.AddCommand(join)
+	c.AddCommand(p.clusterInit())
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
 		drain, change("cordon", "Give a host no further instances"),
 		change("promote", "Give a node that was cordoned, drained or unreachable for long its share of the work again"))

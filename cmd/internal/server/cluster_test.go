@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/cli"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // logHooks is a log destination that calls a function when a line contains the function's key.
@@ -31,6 +32,9 @@ func (h logHooks) Write(line []byte) (int, error) {
 
 func nodeSettings(t *testing.T, name, ip string) config.Config {
 	c := settings(t.TempDir())
+	if err := datadir.Init(c.Data[0]); err != nil { // no effect on a node that joins
+		t.Fatal(err)
+	}
 	// a node must keep its port, or two nodes that restart would not find each other
 	l, err := net.Listen("tcp", ip+":0")
 	if err != nil {

@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+func (p *program) clusterInit() *cobra.Command {
+	return &cobra.Command{
+		Use:   "init",
+		Short: "Let an empty data directory become the first node of a new cluster",
+		Long: `Let an empty data directory become the first node of a new cluster.
+
+A server with --cluster-address, --node-name or --node-zone does not start on an empty directory without --join, because
+it may be a node that has lost its disk. Run this command once, by hand, as the user that runs the server. Do not put it
+into a unit file or a start script: there it would found a second, empty region after the loss of a disk.`,
+		Args: args(0, ""),
+		RunE: func(c *cobra.Command, _ []string) error {
+			path, _, err := p.dataDir(c)
+			if err == nil {
+				err = datadir.Init(path)
+			}
+			if err == nil {
+				fmt.Fprintf(p.out, "The next start of a server on %s founds a new region.\n", path)
+			}
+			return err
+		},
+	}
+}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// ErrNotInitialized means that an empty data directory may be that of a node which has lost its disk.
+var ErrNotInitialized = errors.New("the data directory is empty")
+
+// checkFounding keeps a node that has lost its directory from starting as a second, empty region under the address and
+// the keys of the first. No setting can permit that start, because settings outlive the directory: the permission is in
+// the directory itself.
+func (n *Node) checkFounding(ctx context.Context) error {
+	dir, sign := n.cfg.Dir, "this server has settings of a node"
+	if dir.Used() || dir.Initialized() {
+		return nil
+	}
+	if n.cfg.Address == "" && n.cfg.Name == "" && n.cfg.Zone == "" {
+		caller := n.awaitCaller(ctx)
+		if caller == nil {
+			return ctx.Err()
+		}
+		sign = fmt.Sprintf("a node of a cluster calls this machine from %s", caller)
+	}
+	return fmt.Errorf("%s: %w, but %s. If its disk is not mounted, mount it. If the node has lost its data, run "+
+		`"aureole cluster remove --force NODE" on another node, and start with --join. `+
+		`To found a new cluster, run "aureole cluster init --data %[1]s" once`, dir.Path(), ErrNotInitialized, sign)
+}
+
+// awaitCaller listens where a node without settings would. Nodes call a missing node four times in an election timeout.
+func (n *Node) awaitCaller(ctx context.Context) net.Addr {
+	if n.cfg.EndpointIP.IsLoopback() {
+		return nil // a server for this machine only starts without the delay
+	}
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
+	if err != nil {
+		return nil // another program has the port, so no node can have had it
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
+	defer cancel()
+	return peer.AwaitCaller(ctx, l)
+}
