@@ -18,8 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// ChangeNode drains, removes, promotes or cordons a node, or only plans the change. The change takes effect with the
-// commit of the roster. The coordinator and the shard leaders then carry it out.
+// ChangeNode drains, removes, promotes or cordons a node, or only plans the change. The change takes effect with one
+// commit of the roster and the ring, which fails if either has changed since the checks. So of two changes at the same
+// time, one is checked against the result of the other. The coordinator and the shard leaders then carry it out.
 func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) {
 	if c.HostOnly() {
 		return s.changeHostOnly(ctx, c)
@@ -41,20 +42,27 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 		return p, errs.New(errs.Conflict, "", "this server is not in a cluster")
 	}
 	var id string
-	err = membership.ChangeRoster(ctx, s.store, func(r *membership.Roster) error {
-		m, before := r.Find(c.Node), membership.Roster{Nodes: slices.Clone(r.Nodes), Version: r.Version}
+	err = membership.ChangeRosterWith(ctx, s.store, func(r *membership.Roster, b *kv.Batch) error {
+		m, before := r.Find(c.Node), *r
 		if m == nil {
 			return errs.New(errs.NotFound, "", "there is no node %q; see aureole cluster status", c.Node)
 		}
-		if err := s.checkChange(ctx, *m, to, c); err != nil {
+		if r.Find(s.node.ID()) == nil {
+			return errs.New(errs.Conflict, "", "this node was removed; run the command on another node")
+		}
+		was := *m
+		before.Nodes, id = slices.Clone(r.Nodes), m.ID
+		m.State = to
+		var refusal error
+		p, refusal = s.planChange(ctx, &before, r, b, ringChange(id, to))
+		if err := cmp.Or(s.checkChange(ctx, was, to, c), refusal); err != nil {
 			return err
 		}
-		id, m.State = m.ID, to
-		p, err = s.planChange(ctx, &before, r, s.ringChange(id, to))
 		if c.Plan {
-			r.Nodes = before.Nodes
+			r.Nodes, *b = before.Nodes, kv.Batch{}
+			return nil
 		}
-		return err
+		return s.checkRemaining(r, was, to)
 	})
 	if err == nil && to != membership.Active {
 		p.Instances, p.Volumes, err = s.hostLoad(ctx, id)
@@ -66,13 +74,39 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 		return p, controlstore.Failed("admin.cluster", err)
 	}
 	s.node.Peer().Refresh()
-	if change := s.ringChange(id, to); change != nil {
-		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) {
-			// the coordinator may have changed the ring already
-			return p, RingError(err)
+	_ = s.ring.Reload(ctx) // the watch of the ring does the same a moment later
+	return p, nil
+}
+
+// checkRemaining refuses to give up a node while the cluster depends on it because of other failures or changes. r is
+// the roster after the change.
+func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to membership.State) error {
+	switch {
+	case m.ComputeOnly:
+	case to == membership.Draining && m.State != membership.Draining:
+		working := 0
+		for _, u := range s.ring.Pool().Usage() {
+			if u.Device.Node != m.ID && u.Device.Takes() && u.Health != blobpool.Broken {
+				working++
+			}
+		}
+		if need := s.ring.Ring().Quorum(); working < need {
+			return errs.New(errs.Conflict, "", "a write needs %d devices, and without node %s only %d work now; "+
+				"see aureole cluster status", need, m.Name, working)
+		}
+	case to == membership.Removed:
+		// A removed node is refused at once, but keeps its votes until a majority of the others has taken them away.
+		for i, shard := range s.store.Engine().Status() {
+			left := slices.DeleteFunc(slices.Clone(shard.Voters), func(id string) bool {
+				return r.Find(id) == nil || !s.node.Peer().Up(id)
+			})
+			if slices.Contains(shard.Voters, m.ID) && len(left) <= len(shard.Voters)/2 {
+				return errs.New(errs.Conflict, "", "node %s is needed for a majority of shard %d; start the other "+
+					"nodes that are unreachable, or wait until earlier removals have ended", m.Name, i)
+			}
 		}
 	}
-	return p, nil
+	return nil
 }
 
 // checkChange refuses a change that could lose data or the majority.
@@ -144,7 +178,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	largest := slices.MaxFunc(s.ring.Ring().All(), func(a, b ring.Device) int {
 		return cmp.Compare(a.Weight, b.Weight)
 	})
-	p, err = s.planChange(ctx, before, &after, func(b *ring.Builder) error {
+	p, err = s.planChange(ctx, before, &after, new(kv.Batch), func(b *ring.Builder) error {
 		_, err := b.Add(ring.Device{
 			Node: id, Zone: c.Zone, Name: id, Hint: id, Weight: cmp.Or(c.Weight, largest.Weight),
 		})
@@ -154,8 +188,9 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	return p, err
 }
 
+// planChange adds the change of the ring to b, and returns what it moves.
 func (s *Service) planChange(
-	ctx context.Context, before, after *membership.Roster, change func(*ring.Builder) error,
+	ctx context.Context, before, after *membership.Roster, b *kv.Batch, change func(*ring.Builder) error,
 ) (p Plan, err error) {
 	if p.Voters = len(after.Voters(kv.Control)); p.Voters == 0 {
 		return p, errs.New(errs.Conflict, "", "no active node would be left")
@@ -163,18 +198,15 @@ func (s *Service) planChange(
 	for shard := range kv.Shard(s.store.Shards()) {
 		p.Shards += min(1, differences(before.Voters(shard), after.Voters(shard)))
 	}
-	now := s.ring.Ring()
-	if p.Replicas = now.Width(); change == nil {
-		return p, nil
-	}
-	next, plan, err := s.ring.Plan(ctx, change)
+	next, plan, err := s.ring.Stage(ctx, b, change)
 	if err != nil {
 		return p, RingError(err)
 	}
-	if p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending; next.Width() < next.Quorum() {
-		return p, errs.New(errs.Conflict, "",
-			"a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(),
-			next.Width())
+	now := s.ring.Ring()
+	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending
+	if len(next.All()) < len(now.All()) && next.Width() < next.Quorum() {
+		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; "+
+			"promote a draining node, or add a node or a device first", next.Quorum(), next.Width())
 	}
 	for _, u := range s.ring.Pool().Usage() {
 		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))
@@ -182,24 +214,23 @@ func (s *Service) planChange(
 	return p, nil
 }
 
-// ringChange returns the change of the ring that a node's new state requires, or nil if it requires none.
-func (s *Service) ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
-	devices := slices.DeleteFunc(slices.Clone(s.ring.Ring().All()), func(d ring.Device) bool {
-		return d.Node != nodeID || to != membership.Removed && (d.State == ring.Active) != (to == membership.Draining)
-	})
-	if len(devices) == 0 {
-		return nil
-	}
+// ringChange returns the change of the ring that a node's new state requires.
+func ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	return func(b *ring.Builder) (err error) {
-		for _, d := range devices {
-			switch to {
-			case membership.Removed:
+		before := b.Devices()
+		for _, d := range before {
+			switch {
+			case d.Node != nodeID:
+			case to == membership.Removed:
 				err = errors.Join(err, b.Remove(d.ID))
-			case membership.Draining:
-				err = errors.Join(err, b.Drain(d.ID))
-			default:
+			case to == membership.Active:
 				err = errors.Join(err, b.Activate(d.ID))
+			case d.State == ring.Active:
+				err = errors.Join(err, b.Drain(d.ID))
 			}
+		}
+		if err == nil && slices.Equal(before, b.Devices()) {
+			return repair.ErrUnchanged
 		}
 		return err
 	}
@@ -216,7 +247,8 @@ func RingError(err error) error {
 	case errors.Is(err, ring.ErrInvalid), errors.Is(err, datadir.ErrForeign), errors.Is(err, datadir.ErrUnusable):
 		kind = errs.Invalid
 	case errors.Is(err, ring.ErrNoPlace), errors.Is(err, repair.ErrNotEmpty), errors.Is(err, blob.ErrLocked),
-		errors.Is(err, datadir.ErrDeviceMissing), errors.Is(err, datadir.ErrDeviceExists):
+		errors.Is(err, datadir.ErrDeviceMissing), errors.Is(err, datadir.ErrDeviceExists),
+		errors.Is(err, repair.ErrBelowQuorum):
 		kind = errs.Conflict
 	case errors.Is(err, repair.ErrClosed), errors.Is(err, blobpool.ErrUnavailable):
 		kind = errs.Unavailable

@@ -78,6 +78,7 @@ type server struct {
 	node  *cluster.Node
 	store *membership.Store
 	calls cluster.HostCalls
+	ring  *repair.Manager
 }
 
 func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server {
@@ -115,6 +116,7 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	testutil.Must(t, devices.ApplyConfig(ctx))
 
 	s := &server{node: node, store: store.KV, calls: cluster.HostCalls{Node: node, Local: new(host.Supervisor)}}
+	s.ring = devices.Manager
 	a := namedAgent{name: name}
 	s.calls.Local.Start(ctx, func(context.Context) (host.Agent, host.Hypervisor, error) { return a, a, nil }, log)
 	onCleanup(s.calls.Local.Close)

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controller"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
 const (
@@ -70,10 +73,8 @@ func (s *Service) applyRoster(ctx context.Context) error {
 		return err
 	}
 	for _, m := range r.Nodes {
-		if change := s.ringChange(m.ID, m.State); change != nil &&
-			(m.State == membership.Draining || m.State == membership.Removed) {
-			_, cerr := s.ring.Change(ctx, change)
-			err = errors.Join(err, cerr)
+		if !m.ComputeOnly && (m.State == membership.Draining || m.State == membership.Removed) {
+			err = errors.Join(err, s.followInRing(ctx, m))
 		}
 		if m.State == membership.Removed {
 			err = errors.Join(err, s.cfg.RevokeBlobLeases(ctx, m.ID), s.hosts.RemoveHost(ctx, m.ID))
@@ -82,6 +83,20 @@ func (s *Service) applyRoster(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// followInRing drains or removes the devices of a node, unless the state of the node has changed meanwhile. There are
+// such devices only if a node of the first version has changed the roster, or if a device was added or activated since.
+func (s *Service) followInRing(ctx context.Context, m membership.NodeInfo) error {
+	if !slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool { return d.Node == m.ID }) {
+		return nil
+	}
+	return membership.ChangeRosterWith(ctx, s.store, func(r *membership.Roster, b *kv.Batch) (err error) {
+		if slices.ContainsFunc(r.Nodes, func(o membership.NodeInfo) bool { return o.ID == m.ID && o.State == m.State }) {
+			_, _, err = s.ring.Stage(ctx, b, ringChange(m.ID, m.State))
+		}
+		return err
+	})
 }
 
 // replicaMonitor starts a pass of the replicator when replicas of blobs may be missing: after a node has restarted,

@@ -10,8 +10,8 @@
 //
 //   - A single server runs no goroutine and keeps no listener here until the operator asks for a token.
 //   - An empty directory with the settings of a node founds no region unless datadir.Init was called for it.
-//   - A change of a node is decided by one commit of the roster. If the server that took the command dies after it, the
-//     coordinator drains or removes the node's devices and its host.
+//   - A change of a node is decided by one commit of the roster and the ring. If the server that took the command dies
+//     after it, the coordinator drains or removes the node's host.
 //   - Without force, a node is removed only when it has no votes, blobs, instances or volumes left.
 //   - The status needs no majority. A compute-only node forwards commands to a node that has the store.
 //

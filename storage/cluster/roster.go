@@ -187,6 +187,12 @@ func (r *Roster) rows() (roster, compute []byte) {
 
 // ChangeRoster commits a change of the roster. change may be called several times.
 func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) error) error {
+	return ChangeRosterWith(ctx, store, func(r *Roster, _ *kv.Batch) error { return change(r) })
+}
+
+// ChangeRosterWith is like ChangeRoster, and commits what change adds to the batch together with the roster. If a
+// condition of the batch fails, change is called again.
+func ChangeRosterWith(ctx context.Context, store kv.Store, change func(*Roster, *kv.Batch) error) error {
 	for {
 		r, revision, err := readRoster(ctx, store)
 		if err != nil {
@@ -194,14 +200,15 @@ func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) erro
 		}
 		oldRoster, oldCompute := r.rows()
 		oldVersion := r.Version
-		if err := change(r); err != nil {
+		b := new(kv.Batch)
+		if err := change(r, b); err != nil {
 			return err
 		}
 		roster, compute := r.rows()
-		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) && r.Version <= oldVersion {
+		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) && r.Version <= oldVersion &&
+			len(b.Ops) == 0 {
 			return nil
 		}
-		b := new(kv.Batch)
 		b.IfRevision([]byte(rosterRow), revision)
 		b.Put([]byte(rosterRow), roster)
 		b.Put([]byte(computeRow), compute)

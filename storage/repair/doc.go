@@ -5,13 +5,13 @@
 // # Guarantees
 //
 //   - Moving blobs loses nothing. The replicator copies a blob to the primaries that do not have it. It deletes a
-//     replica from another device only after all primaries have theirs.
+//     replica from another device only after all primaries have theirs, and never below the write quorum.
 //   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of
 //     that. It is never modified. The last replica is always kept, even if it is damaged, and is reported.
 //   - The collector deletes only blobs in collector entries, and blobs that nothing refers to after the grace period.
 //     After an error it deletes nothing. Pinned blobs are deleted later.
 //   - A change of the ring is a commit that is conditioned on the ring it is based on. A device is removed only if it
-//     is empty, unless it has failed or the removal is forced.
+//     is empty, unless it has failed or the removal is forced. A drain that leaves no write quorum is refused.
 //   - [Repairer.Stop] and [Manager.Close] end all goroutines. Every kind of work can also be run once, synchronously.
 //
 // # Requirements

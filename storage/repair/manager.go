@@ -24,6 +24,11 @@ const ringKey = "ring.current"
 var (
 	// ErrNotEmpty means that the device still has blobs. It must be drained first, unless the removal is forced.
 	ErrNotEmpty = errors.New("repair: device is not empty")
+	// ErrBelowQuorum means that a drain would leave fewer devices that take data than a write needs.
+	ErrBelowQuorum = errors.New("too few devices would be left")
+	// ErrUnchanged is what the function of a change returns to say that the ring needs no change. The change then
+	// succeeds with an empty plan, and commits no ring.
+	ErrUnchanged = errors.New("repair: the ring needs no change")
 	// ErrClosed means that the manager was closed.
 	ErrClosed = errors.New("repair: closed")
 )
@@ -108,7 +113,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	}
 	m.connect(rg)
 	m.markStates(nil, rg)
-	sub := kv.Subscription{Cache: true, Store: cfg.Store, Logger: m.log, List: m.reload, Apply: m.reloadIfChanged}
+	sub := kv.Subscription{Cache: true, Store: cfg.Store, Logger: m.log, List: m.Reload, Apply: m.reloadIfChanged}
 	if err := sub.Start(ctx); err != nil {
 		return nil, errors.Join(err, closeAll(devs))
 	}
@@ -201,7 +206,7 @@ func (m *Manager) loadOrCreate(ctx context.Context) (*ring.Ring, error) {
 		if err != nil {
 			return nil, fmt.Errorf("repair: first ring: %w", err)
 		}
-		if err := m.commit(ctx, rg, 0); err != nil && !errors.Is(err, kv.ErrConditionFailed) {
+		if err := m.create(ctx, rg); err != nil && !errors.Is(err, kv.ErrConditionFailed) {
 			return nil, err
 		}
 	}
@@ -220,10 +225,10 @@ func (m *Manager) load(ctx context.Context) (*ring.Ring, kv.Index, error) {
 	return rg, v.Revision, nil
 }
 
-// commit writes the ring if the current one was written by commit rev. Otherwise the error is kv.ErrConditionFailed.
-func (m *Manager) commit(ctx context.Context, rg *ring.Ring, rev kv.Index) error {
+// create writes the first ring. If there is a ring already, the error is kv.ErrConditionFailed.
+func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	b := new(kv.Batch)
-	b.IfRevision([]byte(ringKey), rev)
+	b.IfRevision([]byte(ringKey), 0)
 	b.Put([]byte(ringKey), rg.Append(nil))
 	_, err := m.cfg.Store.Commit(ctx, kv.Control, b)
 	if err != nil {
@@ -234,15 +239,45 @@ func (m *Manager) commit(ctx context.Context, rg *ring.Ring, rev kv.Index) error
 
 // Plan returns the ring that a change would result in, and the plan for it. It changes nothing.
 func (m *Manager) Plan(ctx context.Context, change func(*ring.Builder) error) (*ring.Ring, *ring.Plan, error) {
-	rg, _, err := m.load(ctx)
+	return m.Stage(ctx, new(kv.Batch), change)
+}
+
+// Stage adds a change of the ring to a batch of the control shard, with the condition that nobody else has changed the
+// ring. It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
+func (m *Manager) Stage(
+	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
+) (*ring.Ring, *ring.Plan, error) {
+	rg, rev, err := m.load(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+	m.adopt(rg) // so that what the caller checks is no older than the condition
+	batch.IfRevision([]byte(ringKey), rev)
 	b := rg.Edit()
-	if err := change(b); err != nil {
+	if err := change(b); errors.Is(err, ErrUnchanged) {
+		return rg, new(ring.Plan), nil
+	} else if err != nil {
 		return nil, nil, err
 	}
-	return b.Build(time.Now(), m.cfg.Seed())
+	next, plan, err := b.Build(time.Now(), m.cfg.Seed())
+	if err != nil {
+		return nil, nil, err
+	}
+	if next.Width() < next.Quorum() && drains(rg, next) {
+		return nil, nil, fmt.Errorf("%w: a write needs %d devices, and %d would take data; "+
+			"add a node or a device first, or keep fewer replicas by --replicas", ErrBelowQuorum, next.Quorum(),
+			next.Width())
+	}
+	batch.Put([]byte(ringKey), next.Append(nil))
+	return next, plan, nil
+}
+
+// drains reports whether a working device that takes data in old takes none in next.
+func drains(old, next *ring.Ring) bool {
+	return slices.ContainsFunc(next.All(), func(d ring.Device) bool {
+		was, _ := old.Device(d.ID)
+		return was.Takes() && !d.Takes() && d.State != ring.Failed
+	})
 }
 
 // Change changes the ring. change may be called several times, each time with the current ring, and must always do the
@@ -259,27 +294,18 @@ func (m *Manager) changeIf(
 		if m.life.Err() != nil {
 			return nil, ErrClosed
 		}
-		rg, rev, err := m.load(ctx)
-		if err != nil {
-			return nil, err
-		}
-		b := rg.Edit()
-		if err := change(b); err != nil {
-			return nil, err
-		}
-		next, plan, err := b.Build(time.Now(), m.cfg.Seed())
-		if err != nil {
-			return nil, err
+		batch := new(kv.Batch)
+		next, plan, err := m.Stage(ctx, batch, change)
+		if err != nil || len(batch.Ops) == 0 {
+			return plan, err
 		}
 		if err := approve(plan); err != nil {
 			return nil, err
 		}
-		err = m.commit(ctx, next, rev)
-		if errors.Is(err, kv.ErrConditionFailed) {
+		if _, err = m.cfg.Store.Commit(ctx, kv.Control, batch); errors.Is(err, kv.ErrConditionFailed) {
 			continue
-		}
-		if err != nil {
-			return nil, err
+		} else if err != nil {
+			return nil, fmt.Errorf("repair: write the ring: %w", err)
 		}
 		m.adopt(next)
 		m.log.Info("ring changed", "version", next.Version(), "moves", len(plan.Moves), "pending", plan.Pending)
@@ -322,8 +348,8 @@ func (m *Manager) markStates(old, rg *ring.Ring) {
 	}
 }
 
-// reload adopts the ring that is in the store.
-func (m *Manager) reload(ctx context.Context) error {
+// Reload adopts the ring that is in the store.
+func (m *Manager) Reload(ctx context.Context) error {
 	rg, _, err := m.load(ctx)
 	if err == nil {
 		m.adopt(rg)
@@ -336,5 +362,5 @@ func (m *Manager) reloadIfChanged(ctx context.Context, e kv.Event) error {
 	if !slices.ContainsFunc(e.Puts, func(p kv.KV) bool { return string(p.Key) == ringKey }) {
 		return nil
 	}
-	return m.reload(ctx)
+	return m.Reload(ctx)
 }

@@ -312,3 +312,31 @@ func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainThatLeavesNoWriteQuorumIsRefused(t *testing.T) {
+	mc := newMachine(t, 3, 3)
+	mc.change(func(b *ring.Builder) error { return b.Drain(1) })
+	for what, change := range map[string]func(*ring.Builder) error{
+		"a second drain": func(b *ring.Builder) error { return b.Drain(2) },
+		"the weight 0":   func(b *ring.Builder) error { return b.SetWeight(2, 0) },
+	} {
+		if _, err := mc.m.Change(mc.ctx, change); !errors.Is(err, repair.ErrBelowQuorum) {
+			t.Errorf("%s among three devices returned %v, want ErrBelowQuorum", what, err)
+		}
+	}
+}
+
+func TestReplicatorDeletesNothingBelowTheWriteQuorum(t *testing.T) {
+	mc := newMachine(t, 3, 3)
+	want := mc.fill(10)
+	mc.change(func(b *ring.Builder) error { return b.Drain(1) })
+	lost, _ := mc.m.Ring().Device(2)
+	mc.pull(lost)
+	mc.change(func(b *ring.Builder) error { return b.Fail(2) })
+	testutil.MustGet(mc.rep.ReplicateOnce(mc.ctx))(t)
+	for ref := range want {
+		if on := mc.replicas(ref); len(on) != 2 {
+			t.Fatalf("with one device draining and one lost, a blob is on the devices %v, want both that work", on)
+		}
+	}
+}

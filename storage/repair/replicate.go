@@ -189,7 +189,8 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	}
 	for id, refs := range surplus {
 		// Another coordinator with another ring might rely on the replicas that this node considers unnecessary.
-		if r.pool.Shared() && (!kv.Coordinates(ctx, r.store) || r.pool.Ring() != rg) {
+		// And the primaries alone are not enough while there are fewer of them than a write needs.
+		if len(primaries) < rg.Quorum() || r.pool.Shared() && (!kv.Coordinates(ctx, r.store) || r.pool.Ring() != rg) {
 			res.Left += int64(len(refs))
 			continue
 		}

@@ -24,7 +24,7 @@ func (l *layout) disperseOne(p int, row []int32) {
 	for i, a := range row {
 		for b := range l.devices {
 			b := int32(b)
-			if !l.devices[b].takes() || has(row, b) {
+			if !l.devices[b].Takes() || has(row, b) {
 				continue
 			}
 			delta := l.delta(a, b)
@@ -125,7 +125,7 @@ func (l *layout) chains(held [][]int32) {
 
 // tolerance returns by how many replicas a device may miss its target before a chain of moves is worthwhile.
 func (l *layout) tolerance(d int32) int {
-	if l.isFresh || !l.devices[d].takes() {
+	if l.isFresh || !l.devices[d].Takes() {
 		return 0
 	}
 	return max(1, l.leaf[d].target/500)
@@ -159,7 +159,7 @@ func (l *layout) augment(held [][]int32, a int32, closed []bool, take func(int32
 	queue := []int32{a}
 	var open []int32 // devices not visited yet
 	for d := range l.devices {
-		if b := int32(d); b != a && l.devices[b].takes() && !closed[b] {
+		if b := int32(d); b != a && l.devices[b].Takes() && !closed[b] {
 			open = append(open, b)
 		}
 	}
@@ -221,7 +221,7 @@ func used(came []step, a, x, p int32) bool {
 func (l *layout) evacuate(held [][]int32) {
 	for d := range l.devices {
 		a := int32(d)
-		if l.devices[d].takes() {
+		if l.devices[d].Takes() {
 			continue
 		}
 		for i := 0; i < len(held[a]) && l.over(a) > 0; i++ {
@@ -234,7 +234,7 @@ func (l *layout) evacuate(held [][]int32) {
 			best, bestDelta := int32(none), 0
 			for b := range l.devices {
 				b := int32(b)
-				if !l.devices[b].takes() || has(row, b) {
+				if !l.devices[b].Takes() || has(row, b) {
 					continue
 				}
 				delta := l.delta(a, b)

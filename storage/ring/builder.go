@@ -213,7 +213,7 @@ func (b *Builder) find(id blobref.DeviceID) (int, error) {
 // build the ring and discard it. If Plan.Pending is not zero, further steps (an Edit without changes, after the window
 // or Settle) bring the ring closer to its targets.
 func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
-	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.takes() }) {
+	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.Takes() }) {
 		return nil, nil, ErrNoPlace
 	}
 	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),

@@ -231,7 +231,7 @@ func (l *layout) squeeze(row []int32, d int32) {
 	worst, worstKey := 0, [3]int{}
 	for i, x := range all {
 		key := [3]int{0, -l.delta(x, none), l.leaf[x].current - l.leaf[x].target}
-		if !l.devices[x].takes() {
+		if !l.devices[x].Takes() {
 			key[0] = 1
 		}
 		if i == 0 || greater(key, worstKey) {
@@ -275,7 +275,7 @@ func (l *layout) replaceGone() {
 			best, bestDelta := int32(none), 0
 			for d := range l.devices {
 				d := int32(d)
-				if !l.devices[d].takes() || has(row, d) {
+				if !l.devices[d].Takes() || has(row, d) {
 					continue
 				}
 				delta := l.delta(none, d)

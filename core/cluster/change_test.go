@@ -1,0 +1,51 @@
+package cluster_test
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+)
+
+func TestOnlyOneOfTwoSimultaneousDrainsPasses(t *testing.T) {
+	ctx, h := t.Context(), &hosts{calls: map[string]bool{}}
+	a := start(t, "a", "", false, h)
+	b := start(t, "b", a.token(t), false, h)
+	start(t, "c", a.token(t), false, h)
+	nodes := map[string]*server{"a": a, "b": b}
+	change := func(verb, name string) (err error) {
+		testutil.Eventually(t, verb+" has a known outcome", func() bool {
+			_, err = nodes[name].ChangeNode(ctx, cluster.Change{Verb: verb, Node: name})
+			return err == nil || errs.KindOf(err) == errs.Conflict
+		})
+		return err
+	}
+	for round := range 3 {
+		testutil.EventuallySucceeds(t, "a drain can be planned", func() error {
+			_, err := b.ChangeNode(ctx, cluster.Change{Verb: "drain", Node: "b", Plan: true})
+			return err
+		})
+		var drains sync.WaitGroup
+		for name := range nodes {
+			drains.Go(func() { _ = change("drain", name) })
+		}
+		drains.Wait()
+		var draining []string
+		for _, m := range testutil.MustGet(membership.ReadRoster(ctx, a.store))(t).Nodes {
+			if m.State == membership.Draining {
+				draining = append(draining, m.Name)
+			}
+		}
+		testutil.Must(t, a.ring.Reload(ctx))
+		if width := a.ring.Ring().Width(); len(draining) != 1 || width != 2 {
+			t.Fatalf("in round %d the nodes %v are draining and %d devices take data, want one node and 2 devices",
+				round, draining, width)
+		}
+		if err := change("promote", draining[0]); err != nil {
+			t.Fatalf("the promotion of the draining node returned %v", err)
+		}
+	}
+}
