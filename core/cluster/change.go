@@ -227,6 +227,8 @@ func ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 				err = errors.Join(err, b.Activate(d.ID))
 			case d.State == ring.Active:
 				err = errors.Join(err, b.Drain(d.ID))
+			case d.Absent: // it must not become active when it is back
+				err = errors.Join(err, b.Fail(d.ID))
 			}
 		}
 		if err == nil && slices.Equal(before, b.Devices()) {

@@ -14,7 +14,7 @@ import (
 
 // Delete deletes all replicas of blobs on all devices. A *DeleteError has the blobs that may have a replica on a device
 // that is down. The caller must store them and try again later. Devices that have failed according to the ring are
-// ignored: if they return, their replicas are orphans, which the collector deletes.
+// ignored: if they return, their replicas are orphans, which package repair deletes.
 func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	if len(refs) == 0 {
 		return nil

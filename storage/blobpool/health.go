@@ -146,6 +146,7 @@ type DeviceUsage struct {
 	Device   ring.Device // only the ID is set if the device is not in the ring
 	Attached bool
 	Health   Health
+	Works    bool // it is attached, responds and would accept writes, even if it is marked as failed
 	IOErrors int64
 	Corrupt  int64 // damaged replicas that reads have found
 	Writing  int   // number of blobs that are being written
@@ -186,5 +187,6 @@ func (d *device) usage() DeviceUsage {
 	if u.Blob.Failed != nil {
 		u.Health = Broken
 	}
+	u.Works = u.Blob.Failed == nil && (d.remote == nil || d.remote.Up())
 	return u
 }

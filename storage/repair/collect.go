@@ -31,7 +31,10 @@ type Source interface {
 // Liveness reports whether the record that a back reference names refers to the blob. It must see all commits. An error
 // means that this is unknown.
 type Liveness interface {
+	// Live reports false only if the blob may be deleted. That may take several calls, some time apart.
 	Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error)
+	// Referenced reports whether a record or a request is known to use the blob now. False does not permit a deletion.
+	Referenced(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error)
 }
 
 // CollectResult is the result of a run of the collector.

@@ -30,7 +30,8 @@ type Config struct {
 	CompactDead     float64 // minimum fraction of dead bytes in a segment that is compacted
 	CompactMinDead  int64   // minimum number of dead bytes on a device that is compacted
 
-	// time after which a broken device is marked as failed in the ring; 0 leaves this to the operator
+	// time after which a broken device is marked as failed in the ring, until it works again; 0 leaves both to the
+	// operator
 	FailAfter time.Duration
 
 	Logger *slog.Logger // nil discards all messages

@@ -2,7 +2,7 @@ package repair
 
 import "sync/atomic"
 
-// Counters has totals since the start. Only Misplaced, PassVersion and Lost can decrease.
+// Counters has totals since the start. Only Misplaced, Short, Fewest, PassVersion and Lost can decrease.
 type Counters struct {
 	ReplicatePasses atomic.Int64
 	ReplicatedBlobs atomic.Int64 // replicas created
@@ -10,6 +10,7 @@ type Counters struct {
 	RemovedReplicas atomic.Int64 // replicas deleted because all primaries have theirs
 	ReplicateFailed atomic.Int64 // replicas that could not be created
 	Misplaced       atomic.Int64 // replicas that were missing or on a wrong device at the end of the last pass
+	Short, Fewest   atomic.Int64 // of the last pass; see PassResult
 	// version of the ring at the start of the last pass; Misplaced does not apply to a newer one
 	PassVersion      atomic.Uint64
 	AuditPasses      atomic.Int64

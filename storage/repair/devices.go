@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -245,9 +246,69 @@ func (m *Manager) failBroken(after time.Duration) func(ctx context.Context, now 
 		for _, id := range overdue {
 			m.log.Error("device has been broken for too long and is marked failed", "device", id, "for",
 				now.Sub(since[id]))
-			if _, err := m.Change(ctx, func(b *ring.Builder) error { return b.Fail(id) }); err != nil {
+			if _, err := m.Change(ctx, func(b *ring.Builder) error { return m.markAbsent(b, id) }); err != nil {
 				m.log.Error("device could not be marked failed", "device", id, "err", err)
 			}
 		}
 	}
+}
+
+// markAbsent marks a device as failed until it is back. A device that was being drained stays failed.
+func (m *Manager) markAbsent(b *ring.Builder, id blobref.DeviceID) error {
+	for _, d := range b.Devices() {
+		switch {
+		case d.ID != id || d.State == ring.Failed:
+		case d.State == ring.Active && kv.Reached(m.cfg.Store, kv.ThirdVersion):
+			return b.MarkAbsent(id)
+		default:
+			return b.Fail(id)
+		}
+	}
+	return ErrUnchanged
+}
+
+// returnAbsent activates the absent devices that work again, and gives them back the partitions whose blobs they have.
+func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
+	back := slices.DeleteFunc(m.pool.Usage(), func(u blobpool.DeviceUsage) bool { return !u.Device.Absent || !u.Works })
+	if len(back) == 0 || !kv.Coordinates(ctx, m.cfg.Store) {
+		return
+	}
+	held := make(map[blobref.DeviceID][]blobref.Partition)
+	for _, u := range back {
+		if partitions, err := m.partitionsOn(ctx, u.Device.ID); err != nil {
+			m.log.Warn("device is back, but cannot be listed", "device", u.Device.ID, "err", err)
+		} else {
+			held[u.Device.ID] = partitions
+		}
+	}
+	var returned []blobref.DeviceID
+	_, err := m.Change(ctx, func(b *ring.Builder) (err error) {
+		returned = nil
+		for _, d := range b.Devices() {
+			if partitions, ok := held[d.ID]; ok && d.Absent {
+				returned, err = append(returned, d.ID), errors.Join(err, b.Return(d.ID, partitions))
+			}
+		}
+		if len(returned) == 0 {
+			return ErrUnchanged
+		}
+		return err
+	})
+	if err != nil {
+		m.log.Error("devices that are back could not be activated", "devices", returned, "err", err)
+	} else if len(returned) > 0 {
+		m.log.Info("devices are back, and active again", "devices", returned)
+	}
+}
+
+// partitionsOn returns the partitions of which a device has blobs.
+func (m *Manager) partitionsOn(ctx context.Context, id blobref.DeviceID) ([]blobref.Partition, error) {
+	dev, release, ok := m.pool.Acquire(id)
+	if !ok {
+		return nil, blobpool.ErrUnavailable
+	}
+	defer release()
+	found := make(map[blobref.Partition]bool)
+	err := dev.Each(ctx, 0, 0, func(in blob.Info) error { found[in.Ref.Partition] = true; return nil })
+	return slices.Sorted(maps.Keys(found)), err
 }

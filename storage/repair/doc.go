@@ -6,6 +6,8 @@
 //
 //   - Moving blobs loses nothing. The replicator copies a blob to the primaries that do not have it. It deletes a
 //     replica from another device only after all primaries have theirs, and never below the write quorum.
+//   - A device that was marked as failed because it did not respond becomes active again when it works. It keeps its
+//     replicas. Those of blobs that were deleted meanwhile are not copied, but deleted; see obsolete.go.
 //   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of
 //     that. It is never modified. The last replica is always kept, even if it is damaged, and is reported.
 //   - The collector deletes only blobs in collector entries, and blobs that nothing refers to after the grace period.

@@ -156,6 +156,7 @@ func (m *Manager) Attach(r *Repairer) {
 	r.onConverged(m.converged)
 	if r.cfg.FailAfter > 0 {
 		r.onTick(m.failBroken(r.cfg.FailAfter))
+		r.onTick(m.returnAbsent)
 	}
 }
 

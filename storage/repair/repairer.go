@@ -235,12 +235,15 @@ func (r *Repairer) replicate(ctx context.Context) {
 			r.log.Error("repair round failed", "worker", "replicate", "err", err)
 		}
 		if err == nil && res.Clean() && r.pool.Ring().Version() == res.Version {
-			pause = soonest
-			again.Reset(r.cfg.ReplicateInterval)
-			continue
+			if res.Obsolete == 0 {
+				pause = soonest
+				again.Reset(r.cfg.ReplicateInterval)
+				continue
+			}
+			pause = max(pause, min(r.cfg.FailAfter/10, time.Minute)) // only space is at stake
 		}
 		again.Reset(min(pause, r.cfg.ReplicateInterval))
-		pause *= 2
+		pause = min(2*pause, r.cfg.ReplicateInterval)
 	}
 }
 

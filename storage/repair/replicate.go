@@ -27,6 +27,11 @@ type PassResult struct {
 	Copied  int64  // replicas created
 	Removed int64  // replicas deleted
 	Left    int64  // replicas that are still missing or on a wrong device
+
+	Short  int64 // blobs that have fewer replicas than the ring wants, on the devices that can be read
+	Fewest int   // nodes that have the blob with the fewest replicas; at most the width of the ring
+	// blobs of deleted objects, on devices that have missed the deletion, which a later pass will delete
+	Obsolete int64
 }
 
 // Clean reports whether all blobs are exactly on the devices that the ring assigns to them.
@@ -39,7 +44,7 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	wakes := r.wakes.Load()
 	rg := r.pool.Ring()
 	var unconverged uint64
-	res := PassResult{Version: rg.Version()}
+	res := PassResult{Version: rg.Version(), Fewest: rg.Width()}
 	for p := range rg.Partitions() {
 		if p%64 == 0 {
 			unconverged = r.unconverged(ctx, blobref.Partition(p))
@@ -53,6 +58,8 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	}
 	r.counters.ReplicatePasses.Add(1)
 	r.counters.Misplaced.Store(res.Left)
+	r.counters.Short.Store(res.Short)
+	r.counters.Fewest.Store(int64(res.Fewest))
 	r.counters.PassVersion.Store(res.Version)
 	r.served.Store(wakes)
 	if res.Clean() && r.pool.Ring().Version() == res.Version {
@@ -105,8 +112,9 @@ func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bi
 
 // holders has the devices with a replica of a blob.
 type holders struct {
-	ref blobref.Ref
-	ids []blobref.DeviceID
+	ref     blobref.Ref
+	ids     []blobref.DeviceID
+	created time.Time // of the oldest replica
 }
 
 // scan returns the blobs of a partition on all attached devices, sorted by ID. unreadable lists the devices that could
@@ -125,7 +133,9 @@ func (r *Repairer) scan(
 			if !ok {
 				i = len(found)
 				byID[in.Ref.ID] = i
-				found = append(found, holders{ref: in.Ref})
+				found = append(found, holders{ref: in.Ref, created: in.Created})
+			} else if in.Created.Before(found[i].created) {
+				found[i].created = in.Created
 			}
 			found[i].ids = append(found[i].ids, id)
 			return nil
@@ -170,13 +180,27 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	for _, h := range found {
 		res.Blobs++
 		g.Go(func() error {
+			if obsolete, waiting := r.dropObsolete(ctx, rg, h, unreadable); obsolete {
+				mu.Lock()
+				defer mu.Unlock()
+				res.Obsolete += waiting
+				return nil
+			}
 			copied, missing := r.fill(ctx, h, primaries, unreadable)
 			mu.Lock()
 			defer mu.Unlock()
-			res.Copied += int64(copied)
+			res.Copied += int64(len(copied))
 			res.Left += int64(missing)
+			if on := slices.Concat(h.ids, copied); missing > 0 {
+				res.Fewest = min(res.Fewest, rg.NodesOf(on))
+				if len(on) < len(primaries) {
+					res.Short++
+				}
+			}
 			for _, id := range h.ids {
-				if missing == 0 && !slices.Contains(primaries, id) && !isNeededHandoff(rg, p, id) {
+				// A failed device keeps its replicas, so that they need not be copied if it is activated again.
+				if d, _ := rg.Device(id); missing == 0 && d.State != ring.Failed && !slices.Contains(primaries, id) &&
+					!isNeededHandoff(rg, p, id) {
 					surplus[id] = append(surplus[id], h.ref)
 				}
 			}
@@ -223,7 +247,7 @@ func (r *Repairer) nothingToDo(rg *ring.Ring) bool {
 // afterwards, or for which this is unknown.
 func (r *Repairer) fill(
 	ctx context.Context, h holders, primaries, unreadable []blobref.DeviceID,
-) (copied, missing int) {
+) (copied []blobref.DeviceID, missing int) {
 	for _, id := range primaries {
 		if slices.Contains(h.ids, id) {
 			continue
@@ -239,7 +263,7 @@ func (r *Repairer) fill(
 		}
 		switch err := r.pushWithRetry(ctx, h.ref, h.ids, id); {
 		case err == nil:
-			copied++
+			copied = append(copied, id)
 		case errors.Is(err, errGone):
 			return copied, 0 // deleted in the meantime
 		case errors.Is(err, blob.ErrBusy): // still being written; the next pass checks it

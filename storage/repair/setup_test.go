@@ -325,6 +325,8 @@ type liveness struct {
 	dead map[blobref.ID]bool
 	err  error
 	seen []string
+
+	unconfirmed map[blobref.ID]bool // nothing refers to these blobs, but their grace period has not ended
 }
 
 func (l *liveness) Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
@@ -335,4 +337,10 @@ func (l *liveness) Live(ctx context.Context, owner blobref.BackRef, ref blobref.
 		return false, l.err
 	}
 	return !l.dead[ref.ID], nil
+}
+
+func (l *liveness) Referenced(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.dead[ref.ID] && !l.unconfirmed[ref.ID], l.err
 }

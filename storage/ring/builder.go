@@ -60,6 +60,7 @@ type Builder struct {
 	nextID  uint32
 	devices []Device
 	settled bool
+	held    map[blobref.DeviceID][]blobref.Partition // see Return
 }
 
 // New returns a builder for a ring that has no devices yet.
@@ -110,6 +111,9 @@ func checkDevice(d *Device) error {
 	if d.State > Failed {
 		return fmt.Errorf("%w: device %d: unknown state %d", ErrInvalid, d.ID, d.State)
 	}
+	if d.Absent && d.State != Failed {
+		return fmt.Errorf("%w: device %d: absent, but %v", ErrInvalid, d.ID, d.State)
+	}
 	for _, s := range []string{d.Zone, d.Node, d.Name, d.Hint} {
 		if len(s) > MaxNameLen {
 			return fmt.Errorf("%w: device %d: a name of more than %d bytes", ErrInvalid, d.ID, MaxNameLen)
@@ -145,17 +149,32 @@ func (b *Builder) SetNode(id blobref.DeviceID, node string) error {
 
 // Drain moves all replicas off a device, one replica of a partition at a time.
 func (b *Builder) Drain(id blobref.DeviceID) error {
-	return b.change(id, func(d *Device) { d.State = Draining })
+	return b.change(id, func(d *Device) { d.State, d.Absent = Draining, false })
 }
 
 // Fail marks a device as failed. Its replicas are assigned to other devices at once.
 func (b *Builder) Fail(id blobref.DeviceID) error {
-	return b.change(id, func(d *Device) { d.State = Failed })
+	return b.change(id, func(d *Device) { d.State, d.Absent = Failed, false })
 }
 
 // Activate makes a draining or failed device active again.
 func (b *Builder) Activate(id blobref.DeviceID) error {
-	return b.change(id, func(d *Device) { d.State = Active })
+	return b.change(id, func(d *Device) { d.State, d.Absent = Active, false })
+}
+
+// MarkAbsent is like Fail, for a device that may come back; see Device.Absent.
+func (b *Builder) MarkAbsent(id blobref.DeviceID) error {
+	return b.change(id, func(d *Device) { d.State, d.Absent = Failed, true })
+}
+
+// Return activates a failed device that still has the blobs of some partitions. The device gets those partitions back
+// at once, as far as its share and the dispersion allow, so that their blobs need not be copied.
+func (b *Builder) Return(id blobref.DeviceID, held []blobref.Partition) error {
+	if b.held == nil {
+		b.held = make(map[blobref.DeviceID][]blobref.Partition)
+	}
+	b.held[id] = held
+	return b.Activate(id)
 }
 
 // SetReplicas changes the number of replicas of all partitions.
@@ -227,6 +246,9 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 			keepMoves(moved, b.prev.moved, nowMin, b.cfg.Window)
 		}
 		l.load(b.prev, moved)
+		for i, d := range b.devices {
+			l.giveBack(int32(i), b.held[d.ID])
+		}
 		l.replaceGone()
 		l.disperse()
 	}

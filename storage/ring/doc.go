@@ -13,6 +13,7 @@
 //     dispersion (see overload) requires otherwise.
 //   - Minimal movement: a step moves only the replicas that weights or dispersion require, and at most one replica of a
 //     partition. A partition is not moved again within the window, unless a device that held it failed or was removed.
+//     Neither limit applies to a device that returns with the blobs of a partition; see [Builder.Return].
 //   - Determinism: the same ring, changes, time and seed give the same bytes.
 //
 // # How a step works

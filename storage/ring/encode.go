@@ -58,7 +58,11 @@ func (r *Ring) Append(b []byte) []byte {
 			b = append(b, s...)
 		}
 		b = binary.LittleEndian.AppendUint64(b, math.Float64bits(d.Weight))
-		b = append(b, byte(d.State))
+		if d.Absent {
+			b = append(b, absentState)
+		} else {
+			b = append(b, byte(d.State))
+		}
 	}
 	times := moveTimes(r.moved)
 	b = binary.AppendUvarint(b, uint64(len(times)))
@@ -83,6 +87,9 @@ func (r *Ring) Append(b []byte) []byte {
 	b = w.flush()
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
+
+// absentState is the encoding of the state Failed for a device that is absent.
+const absentState = 0x82
 
 // moveTimes returns the distinct times of moves in ascending order, without 0.
 func moveTimes(moved []uint32) []uint32 {
@@ -134,7 +141,9 @@ func decodeBody(b []byte) (*Ring, error) {
 		dev := Device{ID: blobref.DeviceID(d.uvarint(math.MaxUint16))}
 		dev.Zone, dev.Node, dev.Name, dev.Hint = d.string(), d.string(), d.string(), d.string()
 		dev.Weight = math.Float64frombits(d.fixed64())
-		dev.State = State(d.byte())
+		if dev.State = State(d.byte()); dev.State == absentState {
+			dev.State, dev.Absent = Failed, true
+		}
 		r.devices = append(r.devices, dev)
 	}
 	parts := r.Partitions()

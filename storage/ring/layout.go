@@ -262,6 +262,33 @@ func slotOf(row []int32, d int32) int {
 	return -1
 }
 
+// giveBack puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
+// else that of the device which is furthest above its target. The window does not apply, because few blobs move.
+func (l *layout) giveBack(d int32, held []blobref.Partition) {
+	for _, p := range held {
+		if l.over(d) >= 0 || int(p) >= l.parts || has(l.row(int(p)), d) {
+			continue
+		}
+		row := l.row(int(p))
+		l.look(row)
+		slot := slotOf(row, none)
+		if slot >= 0 && l.delta(none, d) > 0 {
+			slot = -1
+		} else if slot < 0 {
+			for i, a := range row {
+				if l.delta(a, d) <= 0 && l.over(a) > 0 && (slot < 0 || l.over(a) > l.over(row[slot])) {
+					slot = i
+				}
+			}
+		}
+		l.unlook(row)
+		if slot >= 0 {
+			l.set(row, slot, d)
+			l.frozen[p] = true
+		}
+	}
+}
+
 // replaceGone fills each empty slot with the device that gives the best dispersion; among equal devices, with the one
 // that is furthest below its target. A partition that was filled is frozen for this step.
 func (l *layout) replaceGone() {

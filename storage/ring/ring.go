@@ -59,6 +59,9 @@ type Device struct {
 	Hint   string           // path at which the node finds the device
 	Weight float64          // share of the data it should hold, relative to the others; usually its size in GiB
 	State  State
+	// Absent is set for a failed device that has only stopped responding, and is to become active again when it is
+	// back. Programs before kv.ThirdVersion cannot decode a ring with such a device.
+	Absent bool
 }
 
 // Takes reports whether replicas may be placed on the device.
@@ -208,6 +211,17 @@ func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
+}
+
+// NodesOf returns the number of different nodes that have the devices.
+func (r *Ring) NodesOf(ids []blobref.DeviceID) (nodes int) {
+	node := func(id blobref.DeviceID) string { d, _ := r.Device(id); return d.Node }
+	for i, id := range ids {
+		if !slices.ContainsFunc(ids[:i], func(earlier blobref.DeviceID) bool { return node(earlier) == node(id) }) {
+			nodes++
+		}
+	}
+	return nodes
 }
 
 // OnOneNode reports whether all replicas of a partition are on one node. This can happen in a ring with several nodes:

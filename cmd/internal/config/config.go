@@ -106,6 +106,8 @@ type Config struct {
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
 
+	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
+
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
 	// which small objects lifecycle rules move: all_storage_classes_128K or varies_by_storage_class
@@ -147,6 +149,7 @@ func Default() Config {
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,
 		OrphanGrace:       24 * time.Hour,
+		DeviceTimeout:     10 * time.Minute,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
 		ElectionTimeout: 500 * time.Millisecond,
@@ -259,6 +262,9 @@ func (c *Config) Validate() error {
 	}
 	if c.ShutdownTimeout <= 0 {
 		return fmt.Errorf("shutdown-timeout: %v is not positive", c.ShutdownTimeout)
+	}
+	if c.DeviceTimeout < time.Second {
+		return fmt.Errorf("device-timeout %v: want at least 1s", c.DeviceTimeout)
 	}
 	if c.DeleteGrace <= 0 || c.OrphanGrace <= 0 {
 		return fmt.Errorf("delete-grace %v and orphan-grace %v: both must be positive", c.DeleteGrace, c.OrphanGrace)

@@ -187,6 +187,9 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.DeleteGrace }},
 		{Name: "orphan-grace", Usage: "minimum `age` at which an unreferenced blob is removed",
 			field: func(c *Config) any { return &c.OrphanGrace }},
+		{Name: "device-timeout",
+			Usage: "`time` after which the replicas of an unreachable device are created again on other devices",
+			field: func(c *Config) any { return &c.DeviceTimeout }},
 		{Name: "default-object-ownership",
 			Usage: "`ownership` of new buckets: BucketOwnerEnforced (no access control lists), " +
 				"BucketOwnerPreferred or ObjectWriter",

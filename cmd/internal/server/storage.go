@@ -94,7 +94,7 @@ func (s *Server) defaultEncryption() object.EncryptionMethod {
 
 func (s *Server) openRepair(context.Context) (err error) {
 	c := repair.DefaultConfig()
-	c.OrphanGrace = s.cfg.OrphanGrace
+	c.OrphanGrace, c.FailAfter = s.cfg.OrphanGrace, s.cfg.DeviceTimeout
 	c.Logger = s.log.With("part", "repair")
 	var owners repair.Liveness = s.objects.Collector
 	if s.dir.KeepOrphans() {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -14,14 +15,35 @@ import (
 // Live reports whether a blob is in use: a version or a part refers to it, a request may be reading it, or a write
 // under way may still commit it. It reports false only if it found the blob unused before, at least a grace period ago.
 func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
+	leases, err := c.leases.Load(ctx) // first: a write releases its lease only after its rows are committed
+	if err != nil {
+		return true, err
+	}
+	if used, err := c.referenced(ctx, leases, owner, ref); used || err != nil {
+		return used, err
+	}
+	return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
+}
+
+// Referenced reports whether a record or a known lease refers to a blob now. A write that has just begun on another
+// node is not known yet.
+func (c *Collector) Referenced(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
+	leases, err := c.leases.Load(ctx)
+	if err != nil {
+		return true, err
+	}
+	return c.referenced(ctx, leases, owner, ref)
+}
+
+func (c *Collector) referenced(
+	ctx context.Context, leases bloblease.Snapshot, owner blobref.BackRef, ref blobref.Ref,
+) (bool, error) {
 	n, err := rows.DecodeBackRef(owner)
 	if err != nil {
 		return false, err
 	}
-	// Check this first: a write releases its lease only after its rows are committed.
-	leases, err := c.leases.Load(ctx)
-	if err != nil || leases.Writes(n.WriteID) || leases.ReadsKey(n.Bucket, n.Key) {
-		return true, err
+	if leases.Writes(n.WriteID) || leases.ReadsKey(n.Bucket, n.Key) {
+		return true, nil
 	}
 	view, err := c.store.View(ctx, c.shards.Bucket(n.Bucket).Of(n.Key))
 	if err != nil {
@@ -30,10 +52,7 @@ func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref
 	defer view.Close()
 	search := referenceSearch{view: view, BackRef: n, ref: ref}
 	if n.Annotation {
-		if live, err := search.inAnnotation(); live || err != nil {
-			return live, err
-		}
-		return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
+		return search.inAnnotation()
 	}
 	for _, look := range [...]func() (bool, error){
 		search.inCurrent, search.inParts, search.inItsVersion, search.inVersions, search.inRenamed,
@@ -42,7 +61,7 @@ func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref
 			return live, err
 		}
 	}
-	return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
+	return false, nil
 }
 
 // referenceSearch searches for the record that refers to a blob.
@@ -162,10 +181,15 @@ func hasRef(refs []blobref.Ref, ref blobref.Ref) bool {
 type orphanCandidates struct {
 	mu    sync.Mutex
 	since map[blobref.ID]time.Time
+	moved time.Time // when a candidate was last added or confirmed
 }
 
-// maxOrphanCandidates limits the memory. When it is reached, all candidates are discarded and the search begins again.
+// maxOrphanCandidates limits the memory. When it is reached, further blobs wait until candidates are confirmed.
 const maxOrphanCandidates = 1 << 17
+
+// staleCandidates is the time beyond the grace period after which a full table without progress is discarded: its blobs
+// were deleted by others, or are in use. The time is longer than the interval between two searches for orphans.
+const staleCandidates = 48 * time.Hour
 
 // confirmed reports whether a blob that nothing refers to now was already found so a grace period before asOf.
 func (s *orphanCandidates) confirmed(id blobref.ID, now, asOf time.Time, grace time.Duration) bool {
@@ -174,15 +198,18 @@ func (s *orphanCandidates) confirmed(id blobref.ID, now, asOf time.Time, grace t
 	since, ok := s.since[id]
 	switch {
 	case !ok:
-		if s.since == nil || len(s.since) >= maxOrphanCandidates {
+		if s.since == nil || len(s.since) >= maxOrphanCandidates && now.Sub(s.moved) > grace+staleCandidates {
 			s.since = make(map[blobref.ID]time.Time)
 		}
-		s.since[id] = now
+		if len(s.since) < maxOrphanCandidates {
+			s.since[id], s.moved = now, now
+		}
 		return false
 	case asOf.Sub(since) < grace:
 		return false
 	}
 	delete(s.since, id)
+	s.moved = now
 	return true
 }
 
