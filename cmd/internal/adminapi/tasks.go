@@ -14,6 +14,8 @@ type TaskResult struct {
 	Task    string           `json:"task"`
 	Seconds float64          `json:"seconds"`
 	Counts  map[string]int64 `json:"counts,omitempty"`
+	// Missing has the first maxMissing bodies that a scrub has not found. The server's log has all.
+	Missing []MissingBody `json:"missing,omitempty"`
 }
 
 func (h *handler) runTask(r *http.Request) (any, error) {
@@ -21,6 +23,10 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	start := time.Now()
 	counts, err := h.countTask(ctx, name)
+	var missing []MissingBody
+	if err == nil && name == "scrub" && !h.Node.ComputeOnly() {
+		missing, err = h.findMissing(ctx, counts)
+	}
 	if err != nil {
 		var known *errs.E
 		if errors.As(err, &known) {
@@ -28,7 +34,7 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 		}
 		return nil, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
 	}
-	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts}, nil
+	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts, Missing: missing}, nil
 }
 
 // countTask runs a task and returns the counts of what it did.

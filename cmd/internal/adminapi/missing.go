@@ -1,0 +1,51 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/object/collector"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// maxMissing limits the response of a scrub to what the client accepts, whatever the length of the keys.
+const maxMissing = 5000
+
+// MissingBody names a version, an annotation or an upload whose body cannot be read.
+type MissingBody struct {
+	Bucket     string `json:"bucket"`
+	Key        string `json:"key"`
+	Version    string `json:"versionId,omitempty"`
+	Upload     string `json:"uploadId,omitempty"`
+	Annotation string `json:"annotation,omitempty"`
+	// Unreachable is set if a device that does not respond may have the body. Otherwise the body is lost.
+	Unreachable bool `json:"unreachable,omitempty"`
+}
+
+// findMissing checks all records against their bodies, and adds the counts of that to those of a scrub.
+func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (listed []MissingBody, err error) {
+	probe := func(ctx context.Context, ref blobref.Ref) error {
+		r, err := h.Devices.Manager.Pool().Open(ctx, ref)
+		if err == nil {
+			_ = r.Close() // only read
+		}
+		return err
+	}
+	var lost, unreachable int64
+	blobs, err := h.Objects.Collector.FindMissing(ctx, probe, func(r collector.Reference, why error) {
+		m := MissingBody{r.Bucket, r.Key, r.Version, r.Upload, r.Annotation, errors.Is(why, blobpool.ErrUnavailable)}
+		if m.Unreachable {
+			unreachable++
+		} else {
+			lost++
+		}
+		if len(listed) < maxMissing {
+			listed = append(listed, m)
+		}
+		h.Logger.Error("an object has no body", "bucket", m.Bucket, "key", m.Key, "version", m.Version,
+			"upload", m.Upload, "annotation", m.Annotation, "err", why)
+	})
+	counts["blobsChecked"], counts["bodiesLost"], counts["bodiesUnreachable"] = blobs, lost, unreachable
+	return listed, err
+}
