@@ -25,6 +25,11 @@ var opWebsite = operation{name: "WebsiteGet", auth: unsigned}
 // Website reports whether a host name is that of a website.
 func (s *Server) Website(host string) bool { return bucketOfHost(host, s.websites) != "" }
 
+// NamesBucket reports whether a host name is that of a bucket or of its website.
+func (s *Server) NamesBucket(host string) bool {
+	return s.Website(host) || bucketOfHost(host, s.domains) != ""
+}
+
 // WebsiteHandler returns the handler for a listener that serves only websites. The bucket is the part of the host name
 // before a website domain, or else the whole host name.
 func (s *Server) WebsiteHandler() fiber.Handler {

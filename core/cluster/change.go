@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/blob"
@@ -196,7 +197,7 @@ func (s *Service) planChange(
 		return p, errs.New(errs.Conflict, "", "no active node would be left")
 	}
 	for shard := range kv.Shard(s.store.Shards()) {
-		p.Shards += min(1, differences(before.Voters(shard), after.Voters(shard)))
+		p.Shards += min(1, health.Differences(before.Voters(shard), after.Voters(shard)))
 	}
 	next, plan, err := s.ring.Stage(ctx, b, change)
 	if err != nil {

@@ -1,8 +1,11 @@
 package cluster_test
 
 import (
+	"fmt"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -48,4 +51,28 @@ func TestOnlyOneOfTwoSimultaneousDrainsPasses(t *testing.T) {
 			t.Fatalf("the promotion of the draining node returned %v", err)
 		}
 	}
+}
+
+func TestStatusPromisesOnlyWhatWasObserved(t *testing.T) {
+	ctx, h := t.Context(), &hosts{calls: map[string]bool{}}
+	a := start(t, "a", "", false, h)
+	start(t, "b", a.token(t), false, h)
+	c := start(t, "c", a.token(t), false, h)
+	says := func(tolerates int, text string) {
+		t.Helper()
+		testutil.EventuallySucceeds(t, "the status says "+text, func() error {
+			s, err := a.Status(ctx)
+			if err != nil || s.Tolerates != tolerates || !strings.Contains(fmt.Sprint(s.Problems, s.Summary), text) {
+				time.Sleep(200 * time.Millisecond)
+				return fmt.Errorf("status %+v, error %v; want %d tolerated failures", s, err, tolerates)
+			}
+			return nil
+		})
+	}
+	says(0, "the replicas of blobs are being checked") // the fake repairer has made no pass
+	a.repairer.counters.PassVersion.Store(a.ring.Ring().Version())
+	says(1, "Any one node may fail.")
+	c.Stop()
+	testutil.Must(t, c.node.Disconnect())
+	says(0, "aureole cluster remove --force c")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/host"
@@ -75,10 +76,11 @@ func (namedAgent) Close() error { return nil }
 // server has the parts of a server that this package works with, opened in the order of a real start.
 type server struct {
 	*cluster.Service
-	node  *cluster.Node
-	store *membership.Store
-	calls cluster.HostCalls
-	ring  *repair.Manager
+	node     *cluster.Node
+	store    *membership.Store
+	calls    cluster.HostCalls
+	ring     *repair.Manager
+	repairer idleRepairer
 }
 
 func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server {
@@ -122,8 +124,9 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	onCleanup(s.calls.Local.Close)
 	s.calls.Serve()
 	s.Service = cluster.New(cluster.Config{
-		Node: node, Ring: devices.Manager, Repairer: new(idleRepairer), Hosts: h, RevokeBlobLeases: h.revoke,
+		Node: node, Ring: devices.Manager, Repairer: &s.repairer, Hosts: h, RevokeBlobLeases: h.revoke,
 		Version: "version of " + name, Logger: log,
+		Monitor: &cluster.Monitor{Process: func() health.Process { return health.Process{} }},
 	})
 	s.Start(ctx)
 	t.Cleanup(s.Stop)

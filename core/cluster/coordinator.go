@@ -52,6 +52,11 @@ func (s *Service) coordinate(ctx context.Context) {
 		})
 	})
 	monitor := replicaMonitor{self: s.node.ID(), reports: s.reports, wake: s.repairer.Wake, woken: time.Now()}
+	monitor.hasDevices = func(node string) bool {
+		return slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool {
+			return d.Node == node && d.State != ring.Failed
+		})
+	}
 	jobs.Go(func() {
 		run("cluster-reports", pollInterval, func(ctx context.Context) error {
 			s.countsCurrent.Store(monitor.poll(ctx, s.node.Peer().Roster()))
@@ -92,7 +97,9 @@ func (s *Service) followInRing(ctx context.Context, m membership.NodeInfo) error
 		return nil
 	}
 	return membership.ChangeRosterWith(ctx, s.store, func(r *membership.Roster, b *kv.Batch) (err error) {
-		if slices.ContainsFunc(r.Nodes, func(o membership.NodeInfo) bool { return o.ID == m.ID && o.State == m.State }) {
+		if slices.ContainsFunc(r.Nodes, func(o membership.NodeInfo) bool {
+			return o.ID == m.ID && o.State == m.State
+		}) {
 			_, _, err = s.ring.Stage(ctx, b, ringChange(m.ID, m.State))
 		}
 		return err
@@ -105,6 +112,8 @@ type replicaMonitor struct {
 	self    string
 	reports func(context.Context, []membership.NodeInfo) map[string]report
 	wake    func()
+	// hasDevices reports whether a node has a device that is not marked failed.
+	hasDevices func(node string) bool
 
 	round       int
 	computeOnly map[string]report // the last reports of the compute-only nodes, which write blobs too
@@ -116,7 +125,11 @@ type replicaMonitor struct {
 // valid.
 func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (current bool) {
 	now := m.reports(ctx, roster.Storing())
-	allReported := len(now) == len(roster.Storing())
+	// While a node with devices is unreachable, repairs fail all the time, and another pass cannot change that.
+	allReported := !slices.ContainsFunc(roster.Storing(), func(n membership.NodeInfo) bool {
+		_, reported := now[n.ID]
+		return !reported && m.hasDevices(n.ID)
+	})
 	if m.round%computeOnlyRounds == 0 {
 		m.computeOnly = m.reports(ctx, roster.ComputeOnly())
 		delete(m.computeOnly, m.self)
@@ -129,5 +142,5 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 		m.observed, m.woken, noErrors = now, time.Now(), true
 		m.wake()
 	}
-	return sameNodes && noErrors && allReported
+	return sameNodes && noErrors
 }

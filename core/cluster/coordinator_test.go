@@ -17,6 +17,7 @@ func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 		}}
 		reports, passes := map[string]report{"a": {Started: 1}, "b": {Started: 1}}, 0
 		m := replicaMonitor{self: "a", wake: func() { passes++ }, woken: time.Now()}
+		m.hasDevices = func(string) bool { return true }
 		m.reports = func(_ context.Context, nodes []membership.NodeInfo) map[string]report {
 			if len(nodes) == 0 {
 				return nil
@@ -36,10 +37,13 @@ func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 				false},
 			{"the pause between passes", func() { time.Sleep(2 * repairPause) }, 3, true},
 			{"the loss of a node", func() { delete(reports, "b") }, 4, false},
+			{"no change while a node is unreachable", func() {}, 4, true},
 			{"a failed repair while a node is unreachable", func() {
 				reports["a"] = report{Started: 1, RepairErrors: 1}
 				time.Sleep(2 * repairPause)
 			}, 4, false},
+			{"the failure of its devices", func() { m.hasDevices = func(id string) bool { return id == "a" } }, 5,
+				true},
 		} {
 			step.change()
 			if current := m.poll(t.Context(), roster); passes != step.passes || current != step.current {

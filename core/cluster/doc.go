@@ -3,6 +3,7 @@
 //
 //	Node         this server's membership: its role, its listener for other nodes, and its connection to them
 //	Service      the operator's commands (status, drain, remove, promote, cordon) and the reports of the nodes
+//	Monitor      observes the server and the cluster, for the verdict of package health
 //	coordinator  background work on the leader of the control shard, which finishes what those commands began
 //	HostCalls    consoles, screenshots, volume mirrors and migrations between hosts
 //

@@ -49,6 +49,8 @@ func threeNodes(t *testing.T, subnet int) (all []*storageNode) {
 		var in cluster.Invitation
 		if i > 0 {
 			in = testutil.MustGet(all[0].node.Invite(t.Context(), cluster.Invitation{Valid: time.Hour}))(t)
+		} else {
+			testutil.Must(t, datadir.Init(n.path))
 		}
 		testutil.Must(t, n.open(in.Token))
 		all = append(all, n)
@@ -92,7 +94,8 @@ func (n *storageNode) openOnce(ctx context.Context, token string) error {
 		return err
 	}
 	node := n.node
-	n.closers = append(n.closers, func() error { _ = node.CloseListener(); return nil }) // Disconnect may have closed it
+	// Disconnect may have closed it
+	n.closers = append(n.closers, func() error { _ = node.CloseListener(); return nil })
 	if _, err := dir.NodeKey(); err != nil {
 		return err
 	}

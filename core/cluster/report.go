@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
@@ -14,16 +15,19 @@ import (
 
 // report is the state that a node reports about itself.
 type report struct {
+	health.Report
+
 	Version      string `json:"version"`
-	Started      int64  `json:"started"`           // differs after a restart
-	Failure      string `json:"failure,omitempty"` // of its store
-	RepairErrors int64  `json:"unmended"`          // grows when the node fails to repair a missing replica
+	Started      int64  `json:"started"`  // differs after a restart
+	RepairErrors int64  `json:"unmended"` // grows when the node fails to repair a missing replica
 	// the node is compute-only, and a node that has the store does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
 	// Only the coordinator knows how many replicas are missing or misplaced in a version of the ring.
 	Ring    uint64 `json:"ring,omitempty"`
 	Pending int64  `json:"pending,omitempty"`
+	Short   int64  `json:"short,omitempty"` // see health.Blobs
+	Fewest  int    `json:"fewest,omitempty"`
 }
 
 func (s *Service) report() report {
@@ -31,16 +35,25 @@ func (s *Service) report() report {
 	r := report{
 		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load(),
 	}
+	r.Full, r.DamagedFiles = s.store.Full(), len(s.store.Damaged())
+	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
+	if n := s.node.Peer(); n != nil && !s.node.ComputeOnly() {
+		r.Unreachable = slices.DeleteFunc(n.Down(), func(id string) bool {
+			m := n.Roster().Find(id)
+			return m == nil || m.ComputeOnly
+		})
+	}
 	if err := s.store.Err(); err != nil {
 		r.Failure = err.Error()
 	} else if slices.ContainsFunc(s.Shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
-		r.Failure = "started from an older copy of its directory; it does not vote until it has caught up"
+		r.Failure = health.Outdated
 	}
 	if n := s.node.Peer(); s.node.ComputeOnly() {
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
 	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && s.countsCurrent.Load() {
 		r.Ring, r.Pending = c.PassVersion.Load(), c.Misplaced.Load()
+		r.Short, r.Fewest = c.Short.Load(), int(c.Fewest.Load())
 	}
 	return r
 }

@@ -39,6 +39,7 @@ type Config struct {
 	Ring     *repair.Manager
 	Repairer Repairer
 	Hosts    Hosts
+	Monitor  *Monitor // sees the service from Start on
 	// RevokeBlobLeases ends the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
 
@@ -61,6 +62,7 @@ type Service struct {
 	// countsCurrent is set on the coordinator while all nodes report, and none needs another pass of the replicator.
 	countsCurrent   atomic.Bool
 	differingShards atomic.Int64 // at the last comparison of their replicas
+	lostBodies      atomic.Int64 // at the last scrub
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -78,6 +80,7 @@ func New(c Config) *Service {
 // must call Stop.
 func (s *Service) Start(ctx context.Context) {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.cfg.Monitor.service.Store(s)
 	s.node.OnConnect(func(p *membership.Node) {
 		p.Handle(methodReport, s.serveReport)
 		if !s.node.ComputeOnly() {

@@ -3,83 +3,94 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Status returns the state of the cluster as this node sees it. It needs no majority.
 func (s *Service) Status(ctx context.Context) (c Status, err error) {
-	c.Version = s.store.Version()
-	if s.store.Alone() {
+	if !s.store.Alone() {
+		s.node.Peer().Refresh()
+	}
+	o, reports := s.cfg.Monitor.observe(ctx, true)
+	v := health.Assess(o)
+	c = Status{
+		Version: s.store.Version(), Summary: v.Summary, Problems: v.Problems, Tolerates: v.Tolerates,
+		Exposed: v.Exposed,
+	}
+	if reasons, _ := v.Messages(); len(reasons) > 0 {
+		c.Problem = reasons[0]
+	}
+	if o.Roster == nil {
 		return c, nil
 	}
-	n := s.node.Peer()
-	if err := n.Check(ctx); err != nil {
-		c.Problem = err.Error()
+	c.PendingReplicas, c.PendingMoves = pendingIn(reports, o.Ring.Version()), o.Ring.Report().Misplaced
+	c.PendingVotes = health.PendingVotes(o.Roster, o.Shards)
+	for _, m := range o.Roster.Current() {
+		c.Nodes = append(c.Nodes, describeNode(m, &o, v.Nodes[m.ID], reports[m.ID].Version))
 	}
 	if s.node.ComputeOnly() {
-		r, err := s.forward(ctx, command{})
-		r.Status.Problem = cmp.Or(c.Problem, r.Status.Problem)
-		r.Status.Version = max(c.Version, r.Status.Version)
-		return r.Status, err
+		return s.forwardStatus(ctx, c), nil
 	}
-	n.Refresh()
-	roster := n.Roster()
-	shards, reports := s.store.Engine().Status(), s.reports(ctx, roster.Current())
-	c.PendingReplicas, c.PendingMoves = pendingIn(reports, s.ring.Ring().Version()), s.ring.Ring().Report().Misplaced
-	c.Tolerates = s.ring.Ring().Width() - s.ring.Ring().Quorum()
-	for p := range s.ring.Ring().Partitions() {
-		if s.ring.Ring().OnOneNode(blobref.Partition(p)) {
-			c.Exposed, c.Tolerates = c.Exposed+1, 0
-		}
-	}
-	for i, shard := range shards {
-		c.PendingVotes += differences(shard.Voters, roster.Voters(kv.Shard(i)))
-		up := slices.DeleteFunc(slices.Clone(shard.Voters), func(id string) bool {
-			r, ok := reports[id]
-			return !ok || r.Failure != ""
-		})
-		c.Tolerates = max(0, min(c.Tolerates, len(up)-len(shard.Voters)/2-1))
-	}
-	for _, m := range roster.Current() {
-		r, up := reports[m.ID]
-		shown := NodeStatus{
-			ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host,
-			ComputeOnly: m.ComputeOnly, Up: up, Failure: r.Failure, Version: r.Version,
-			Coordinator: shards[kv.Control].Leader == m.ID,
-		}
-		for _, shard := range shards {
-			if slices.Contains(shard.Voters, m.ID) {
-				shown.Votes++
-			}
-			if shard.Leader == m.ID {
-				shown.Leads++
-			}
-		}
-		for _, u := range s.ring.Pool().Usage() {
-			if u.Device.Node == m.ID {
-				shown.Devices = append(shown.Devices, uint16(u.Device.ID))
-				shown.Blobs, shown.Bytes = shown.Blobs+u.Blob.Blobs, shown.Bytes+u.Blob.Live
-			}
-		}
-		c.Nodes = append(c.Nodes, shown)
-	}
-	if c.Problem == "" {
-		if c.Hosts, err = s.hostStatuses(ctx, roster); err != nil {
-			c.Problem = err.Error()
+	if o.Unreadable == "" {
+		if c.Hosts, err = s.hostStatuses(ctx, o.Roster); err != nil {
+			c.Problem = cmp.Or(c.Problem, err.Error())
 		}
 	}
 	return c, nil
 }
 
-// differences returns the number of ids that are in only one of two lists.
-func differences(a, b []string) int {
-	return len(slices.DeleteFunc(slices.Concat(a, b), func(id string) bool {
-		return slices.Contains(a, id) && slices.Contains(b, id)
-	}))
+// forwardStatus returns the status of a node that has the store, with what is wrong with this compute-only node. If no
+// such node responds, it returns own.
+func (s *Service) forwardStatus(ctx context.Context, own Status) Status {
+	r, err := s.forward(ctx, command{})
+	if err != nil {
+		own.Problem = cmp.Or(own.Problem, err.Error())
+		own.Summary = cmp.Or(own.Summary, "No node that has the store reports its status to this node.")
+		return own
+	}
+	c := r.Status
+	c.Version = max(c.Version, own.Version)
+	for _, p := range own.Problems {
+		known := slices.ContainsFunc(c.Problems, func(o health.Problem) bool { return o.What == p.What })
+		if !known && (p.Unready || p.Kind == health.KindOther) {
+			c.Problems = append(c.Problems, p)
+		}
+	}
+	if own.Problem != "" {
+		c.Problem, c.Summary, c.Tolerates = own.Problem, own.Summary, 0
+	}
+	return c
+}
+
+// describeNode returns the status of a node. problem is its entry in health.Verdict.Nodes.
+func describeNode(m membership.NodeInfo, o *health.Observation, problem, version string) NodeStatus {
+	shown := NodeStatus{
+		ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host,
+		ComputeOnly: m.ComputeOnly, Up: problem != health.NodeUnreachable, Version: version,
+	}
+	if shown.Up {
+		shown.Failure = problem
+	}
+	for i, shard := range o.Shards {
+		if slices.Contains(health.Voters(shard), m.ID) {
+			shown.Votes++
+		}
+		if shard.Leader == m.ID {
+			shown.Leads++
+			shown.Coordinator = shown.Coordinator || kv.Shard(i) == kv.Control
+		}
+	}
+	for _, u := range o.Devices {
+		if u.Device.Node == m.ID {
+			shown.Devices = append(shown.Devices, uint16(u.Device.ID))
+			shown.Blobs, shown.Bytes = shown.Blobs+u.Blob.Blobs, shown.Bytes+u.Blob.Live
+		}
+	}
+	return shown
 }
 
 // CompareReplicas returns the number of shards whose replicas differ.
@@ -99,23 +110,8 @@ func (s *Service) CompareReplicas(ctx context.Context) (differing int64, err err
 	return differing, nil
 }
 
-// Warnings returns messages for the operator about the cluster.
-func (s *Service) Warnings() (found []string) {
-	n := s.node.Peer()
-	if n == nil {
-		return nil
-	}
-	for _, m := range n.Roster().Current() {
-		if !n.Up(m.ID) {
-			found = append(found, fmt.Sprintf("node %s at %s does not respond; see aureole cluster status", m.Name,
-				m.Address))
-		}
-	}
-	if k := s.differingShards.Load(); k > 0 {
-		found = append(found, fmt.Sprintf("the replicas of %d shards differ; the log names the nodes", k))
-	}
-	return found
-}
+// SetLostBodies records how many objects without a body a scrub has found, for the status.
+func (s *Service) SetLostBodies(n int64) { s.lostBodies.Store(n) }
 
 // DifferingShards returns the result of the last call of CompareReplicas.
 func (s *Service) DifferingShards() int64 { return s.differingShards.Load() }

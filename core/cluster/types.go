@@ -3,6 +3,7 @@ package cluster
 import (
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -18,12 +19,16 @@ type Status struct {
 	Nodes        []NodeStatus `json:"members"`
 	Hosts        []HostStatus `json:"hosts,omitempty"`   // not known without a majority
 	Problem      string       `json:"problem,omitempty"` // why this node cannot serve requests
-	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping writes
+	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping requests
 	Exposed      int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
 	PendingVotes int          `json:"pendingVotes"`      // votes that are still to be added or removed
 	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64 `json:"pendingCopies"`
+
+	// Problems and Summary are those of health.Verdict. They are missing if an older program responds.
+	Problems []health.Problem `json:"problems,omitempty"`
+	Summary  string           `json:"summary,omitempty"`
 
 	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
 	Version kv.Version `json:"clusterVersion,omitempty"`
@@ -37,7 +42,7 @@ type NodeStatus struct {
 	Zone        string   `json:"zone,omitempty"`
 	State       string   `json:"state"` // joining, active or draining
 	Up          bool     `json:"up"`
-	Failure     string   `json:"failure,omitempty"` // of its store
+	Failure     string   `json:"failure,omitempty"` // why a node that is up cannot be relied on
 	Version     string   `json:"version,omitempty"`
 	Host        bool     `json:"host"`        // it runs instances
 	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs

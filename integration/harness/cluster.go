@@ -19,7 +19,8 @@ type Cluster struct {
 		Votes, Leads         int
 		Blobs                int64
 	} `json:"members"`
-	Problem                                              string
+	Problem, Summary                                     string
+	Problems                                             []struct{ Kind, What, Fix string }
 	Tolerates, PendingVotes, PendingMoves, PendingCopies int
 	ClusterVersion                                       int
 }

@@ -102,8 +102,11 @@ var layers = map[string][]string{
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
 		"core/diskspace", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
-	"core/cluster": {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs",
-		"core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir",
+	"core/cluster/health": {"storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv",
+		"storage/kv/replicated", "storage/ring"},
+	"core/cluster": {"core/agent", "core/cluster/health", "core/compute/...", "core/controller", "core/controlstore",
+		"core/errs", "core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref",
+		"storage/cluster", "storage/datadir",
 		"storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
 	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
 	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",

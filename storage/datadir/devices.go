@@ -102,17 +102,6 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 	return ds.checkQuorum()
 }
 
-// Err returns an error while too few devices accept writes.
-func (ds *Devices) Err() error {
-	if up, need := ds.writable(); up < need {
-		return fmt.Errorf("%d devices take writes and %d are needed", up, need)
-	}
-	return nil
-}
-
-// Warnings returns a message for the operator about each device that accepts no blobs.
-func (ds *Devices) Warnings() []string { return append(ds.unusable(), ds.full()...) }
-
 // Candidate returns the device that a directory would become, without changing anything. A weight of 0 means the size
 // of the file system. It returns ErrUnusable or ErrDeviceExists if the directory cannot become a device.
 func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, err error) {
@@ -315,27 +304,4 @@ func (ds *Devices) full() []string {
 		}
 	}
 	return full
-}
-
-// unusable returns a message for each device that accepts no bodies because it is missing, broken or marked as failed.
-func (ds *Devices) unusable() []string {
-	var found []string
-	for _, u := range ds.Manager.Pool().Usage() {
-		id, what := u.Device.ID, ""
-		switch {
-		case u.Device.State == ring.Failed:
-			what = fmt.Sprintf("is marked failed: aureole ring activate %d takes it back, "+
-				"aureole ring remove %d forgets it", id, id)
-		case u.Device.Node != ds.dir.ID():
-			continue // its node reports it
-		case !u.Attached:
-			what = fmt.Sprintf("is missing: mount its disk, then run aureole ring activate %d", id)
-		case u.Health == blobpool.Broken:
-			what = fmt.Sprintf("is broken: look at its disk, then run aureole ring activate %d", id)
-		default:
-			continue
-		}
-		found = append(found, fmt.Sprintf("device %d at %s %s", id, u.Device.Hint, what))
-	}
-	return found
 }

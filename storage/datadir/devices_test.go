@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -68,9 +67,10 @@ func TestEmptyDirectoryIsNotTakenForItsDevice(t *testing.T) {
 		t.Fatalf("a start without the second of two devices returned %v, want ErrDeviceMissing", err)
 	}
 	s := testutil.MustGet(startOn(t, first, moved))(t)
-	if all := s.devices.Manager.Ring().All(); len(all) != 2 || all[1].Hint != moved || s.devices.Err() != nil {
-		t.Errorf("after a start with the moved directory the devices are %+v (%v), want the second at %s", all,
-			s.devices.Err(), moved)
+	if all := s.devices.Manager.Ring().All(); len(all) != 2 || all[1].Hint != moved ||
+		len(s.devices.Manager.Pool().Attached()) != 2 {
+		t.Errorf("after a start with the moved directory the devices are %+v, want both open and the second at %s", all,
+			moved)
 	}
 }
 
@@ -79,8 +79,8 @@ func TestServerStartsWithoutTheFirstOfThreeDirectories(t *testing.T) {
 	testutil.MustGet(startOn(t, paths...))(t).close()
 	testutil.Must(t, os.RemoveAll(paths[0]))
 	s := testutil.MustGet(startOn(t, paths...))(t)
-	if got := s.devices.Warnings(); s.devices.Err() != nil || len(got) != 1 || !strings.Contains(got[0], paths[0]) {
-		t.Errorf("the devices report %v and warn %q, want only a warning about %s", s.devices.Err(), got, paths[0])
+	if got := s.devices.Manager.Pool().Usage(); got[0].Attached || !got[1].Works || !got[2].Works {
+		t.Errorf("the devices are %+v, want only the first missing", got)
 	}
 	if len(s.store.Warnings()) == 0 {
 		t.Error("the store does not warn about its missing replica")

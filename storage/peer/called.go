@@ -9,6 +9,9 @@ import (
 	"sync"
 )
 
+// maxCallers is the number of connections after which AwaitCaller accepts no more.
+const maxCallers = 256
+
 // AwaitCaller returns the address of the first node of any cluster that connects to l, or nil when ctx is done. It
 // closes l. The caller is recognized by the protocol that it offers, and is not authenticated.
 func AwaitCaller(ctx context.Context, l net.Listener) (caller net.Addr) {
@@ -24,7 +27,7 @@ func AwaitCaller(ctx context.Context, l net.Listener) (caller net.Addr) {
 		return nil, errors.New("peer: no node runs here")
 	}}
 	var handshakes sync.WaitGroup
-	for range maxUnauthenticated {
+	for range maxCallers {
 		raw, err := l.Accept()
 		if err != nil {
 			break

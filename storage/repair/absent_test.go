@@ -58,7 +58,8 @@ func TestAbsentDeviceReturnsWithItsReplicasAndLearnsTheDeletions(t *testing.T) {
 				mc.wantState(1, ring.Active, "a minute after its return")
 				mc.checkPlaced(want)
 				// With more devices than replicas the ring may balance a few partitions differently than before.
-				if copied, most := mc.rep.Counters().ReplicatedBlobs.Load()-before, int64(3*(devices-3)); copied > most {
+				if copied, most := mc.rep.Counters().ReplicatedBlobs.Load()-before,
+					int64(3*(devices-3)); copied > most {
 					t.Errorf("the return has copied %d replicas, want at most %d", copied, most)
 				}
 

@@ -20,11 +20,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func none() []string { return nil }
-
 func settings() adminapi.Config {
 	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "figures") })
-	return adminapi.Config{NotReady: none, Limits: none, Metrics: metrics, Logger: slog.New(slog.DiscardHandler)}
+	return adminapi.Config{
+		Readiness: func(context.Context) (_, _ []string) { return nil, nil }, Metrics: metrics,
+		WaitingFor: func(context.Context) []string { return []string{"node b does not respond"} },
+		Logger:     slog.New(slog.DiscardHandler),
+	}
 }
 
 // listen returns a starting server, with a client and the URL of its listener. serve is ServeAPI or ServeStatus.
@@ -110,7 +112,7 @@ func TestProfilesAreServedOnlyWhenEnabled(t *testing.T) {
 
 func TestReadyzReportsReasons(t *testing.T) {
 	c := settings()
-	c.NotReady = func() []string { return []string{"no quorum"} }
+	c.Readiness = func(context.Context) (_, _ []string) { return []string{"no quorum"}, nil }
 	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
 	var response struct {
@@ -129,7 +131,7 @@ func TestReadyzReportsReasons(t *testing.T) {
 // Limitations are reported in the response, but do not make the server unready.
 func TestReadyzReportsLimitations(t *testing.T) {
 	c := settings()
-	c.Limits = func() []string { return []string{"instances: no libvirt"} }
+	c.Readiness = func(context.Context) (_, _ []string) { return nil, []string{"instances: no libvirt"} }
 	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
 	if want := `{"ready":true,"limits":["instances: no libvirt"]}`; status != http.StatusOK ||
@@ -144,6 +146,9 @@ func TestStartingServerRefusesCommands(t *testing.T) {
 	var e *adminapi.Error
 	if !errors.As(err, &e) || e.Status != http.StatusServiceUnavailable {
 		t.Errorf("Ring on a starting server returned %v, want status 503", err)
+	}
+	if _, err := c.Cluster(t.Context()); err == nil || !strings.Contains(err.Error(), "node b does not respond") {
+		t.Errorf("the status of a starting server returned %v, want an error that names what it waits for", err)
 	}
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 503, "/metrics": 200} {
 		if got, _ := get(t, base+path); got != want {

@@ -47,5 +47,8 @@ func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (lis
 			"upload", m.Upload, "annotation", m.Annotation, "err", why)
 	})
 	counts["blobsChecked"], counts["bodiesLost"], counts["bodiesUnreachable"] = blobs, lost, unreachable
+	if err == nil {
+		h.Cluster.SetLostBodies(lost)
+	}
 	return listed, err
 }

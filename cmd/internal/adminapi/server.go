@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,9 +16,10 @@ import (
 
 // Config holds what a Server needs before the other parts have started.
 type Config struct {
-	// NotReady returns the reasons why requests cannot be served. Limits returns the features that do not work although
-	// requests can be served. Neither is called before Enable.
-	NotReady, Limits func() []string
+	// Readiness returns the reasons why requests cannot be served, and what else does not work.
+	Readiness func(context.Context) (reasons, limits []string)
+	// WaitingFor returns what keeps the server from finishing its start. It is called only before Enable.
+	WaitingFor func(context.Context) []string
 
 	Metrics http.Handler // for /metrics
 	Pprof   bool
@@ -49,7 +51,11 @@ func (s *Server) ServeAPI(l net.Listener) {
 		if api := s.api.Load(); api != nil {
 			(*api).ServeHTTP(w, r)
 		} else {
-			writeJSON(w, http.StatusServiceUnavailable, failure{"the server is starting"})
+			lines := []string{"the server is starting"}
+			if r.URL.Path == clusterPath {
+				lines = append(lines, s.cfg.WaitingFor(r.Context())...)
+			}
+			writeJSON(w, http.StatusServiceUnavailable, failure{strings.Join(lines, "\n* ")})
 		}
 	})
 	s.serve(mux, l)
@@ -114,10 +120,10 @@ func (s *Server) status() *http.ServeMux {
 	return mux
 }
 
-func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
-	reasons, limits := []string{"starting"}, []string(nil)
-	if s.api.Load() != nil {
-		reasons, limits = s.cfg.NotReady(), s.cfg.Limits()
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	reasons, limits := s.cfg.Readiness(r.Context())
+	if s.api.Load() == nil {
+		reasons = []string{"starting"}
 	}
 	status := http.StatusOK
 	if len(reasons) > 0 {

@@ -94,7 +94,9 @@ A server that is alone begins to listen for nodes, until it is restarted. It bec
 }
 
 func (p *program) clusterStatus() *cobra.Command {
-	c := &cobra.Command{Use: "status", Short: "Show the nodes, and whether one may fail now", Args: args(0, "")}
+	c := &cobra.Command{
+		Use: "status", Short: "Show the nodes, their problems, and how many may fail", Args: args(0, ""),
+	}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *asJSON {
@@ -127,21 +129,20 @@ func printCluster(w io.Writer, c cluster.Status) {
 	if len(c.Nodes) == 0 {
 		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another server join.`)
 		printClusterVersion(w, c.Version)
+		printVerdict(w, c)
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tADDRESS\tSTATE\tVOTES\tLEADS\tDEVICES\tBLOBS\tVERSION\tHEALTH")
-	unreachable, storing := false, len(c.Nodes)
 	for _, m := range c.Nodes {
 		health := "up"
 		if !m.Up {
-			health, unreachable = "unreachable", unreachable || !m.ComputeOnly
+			health = "unreachable"
 		} else if m.Failure != "" {
 			health = m.Failure
 		}
 		if m.ComputeOnly {
 			m.State += ", compute-only"
-			storing--
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices,
 			m.Blobs, m.Version, health)
@@ -150,28 +151,28 @@ func printCluster(w io.Writer, c cluster.Status) {
 	printHosts(w, c.Hosts)
 	fmt.Fprintln(w)
 	printClusterVersion(w, c.Version)
+	printVerdict(w, c)
+}
+
+// printVerdict prints the problems, each with its remedy, and then the summary.
+func printVerdict(w io.Writer, c cluster.Status) {
+	for _, p := range c.Problems {
+		fmt.Fprintf(w, "* %s\n", p.What)
+		if p.Fix != "" {
+			fmt.Fprintf(w, "    %s\n", p.Fix)
+		}
+	}
 	switch {
+	case c.Summary != "":
+		fmt.Fprintln(w, c.Summary)
+	case len(c.Nodes) == 0:
+	// An older program has responded, as during an upgrade.
 	case c.Problem != "":
 		fmt.Fprintf(w, "This node serves no requests: %s\n", c.Problem)
-	case unreachable:
-		fmt.Fprintln(w, "Stop no further node. Start the node that is unreachable, or if it is lost: "+
-			"aureole cluster remove --force NODE")
-	case storing == 1:
-		fmt.Fprintln(w, "One node has all data, and requests fail while that node is unreachable. "+
-			"Join two more without --compute-only to change that.")
-	case c.PendingReplicas < 0:
-		fmt.Fprintln(w, "Stop no node yet: the replicas of blobs are being checked and completed.")
-	case c.PendingVotes > 0 || c.PendingReplicas > 0:
-		fmt.Fprintf(w, "Stop no node yet: %d votes and %d replicas of blobs are still to move.\n", c.PendingVotes,
-			c.PendingReplicas)
-	case c.Exposed > 0:
-		fmt.Fprintf(w, "Stop no node: %d partitions have all replicas on one node. If that lasts, "+
-			"check replicas and zones in \"aureole ring\".\n", c.Exposed)
-	case c.Tolerates == 0:
-		fmt.Fprintln(w, "Requests fail while any node is unreachable. "+
-			"It takes three active nodes and three replicas to go on without one.")
-	default:
+	case c.Tolerates > 0 && c.PendingVotes == 0 && c.PendingReplicas == 0:
 		fmt.Fprintln(w, "Any one node may fail.")
+	default:
+		fmt.Fprintln(w, "Stop no node.")
 	}
 }
 

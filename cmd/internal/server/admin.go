@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
@@ -21,8 +21,11 @@ import (
 func (s *Server) openAdmin(ctx context.Context) error {
 	s.registry = prometheus.NewRegistry()
 	log := s.log.With("part", "admin")
+	s.health.Process = s.process
 	c := adminapi.Config{
-		NotReady: s.notReady, Limits: s.warnings, Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
+		Readiness:  func(ctx context.Context) (_, _ []string) { return s.health.Readiness(ctx).Messages() },
+		WaitingFor: func(ctx context.Context) []string { _, all := s.health.Survey(ctx).Messages(); return all },
+		Pprof:      s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
 		Metrics: promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
 			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 			// if the store is damaged, serve the metrics that are still available
@@ -65,31 +68,17 @@ func (s *Server) enableAdmin() {
 	})
 }
 
-// notReady collects the reasons why requests cannot be served.
-func (s *Server) notReady() (reasons []string) {
+// process returns the state of this server, for the verdict on its health.
+func (s *Server) process() health.Process {
 	// server.json must exist before the server counts as ready, because a user who has waited for that may run a
 	// command that reads the file.
 	if !s.announced.Load() {
-		return []string{"starting"}
+		return health.Process{Starting: true}
 	}
-	if s.host.Starting() {
-		reasons = append(reasons, "the agent of this host is starting")
-	}
-	if s.draining.Load() {
-		reasons = append(reasons, "stopping")
-	}
-	if err := s.store.Err(); err != nil {
-		reasons = append(reasons, fmt.Sprintf("the store takes no writes: %v", err))
-	}
-	for _, err := range []error{s.node.Check(context.Background()), s.devices.Err()} {
-		if err != nil {
-			reasons = append(reasons, err.Error())
-		}
-	}
-	return reasons
+	return health.Process{AgentStarting: s.host.Starting(), Stopping: s.draining.Load(), Warnings: s.warnings()}
 }
 
 // warnings collects what does not work although requests can be served.
 func (s *Server) warnings() []string {
-	return slices.Concat(s.storeFiles.Warnings(), s.cluster.Warnings(), s.devices.Warnings(), s.host.Warnings())
+	return slices.Concat(s.storeFiles.Warnings(), s.host.Warnings())
 }

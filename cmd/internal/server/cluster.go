@@ -28,12 +28,13 @@ func (s *Server) join(ctx context.Context) (err error) {
 
 func (s *Server) resumeNode(ctx context.Context) error {
 	s.onClose("node", s.node.Disconnect)
+	s.health.WatchNode(s.node)
 	return s.node.Resume(ctx, s.storeFiles)
 }
 
 func (s *Server) openCluster(ctx context.Context) error {
 	s.cluster = cluster.New(cluster.Config{
-		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting,
+		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting, Monitor: &s.health,
 		RevokeBlobLeases: s.objects.Leases.Revoke, Version: buildinfo.Read().Version,
 		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers,
 	})

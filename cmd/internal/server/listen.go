@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
@@ -88,8 +89,9 @@ func (s *Server) openFront(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	ready := func() bool { return s.health.Readiness(context.Background()).Ready() }
 	s.front, err = httpd.New(httpd.Config{
-		Handler: router.Handle, Expect: router.Expect,
+		Handler: awshttp.WithReadiness(router.Handle, s.s3.NamesBucket, ready), Expect: router.Expect,
 		Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 	})
 	if err == nil && s.websiteListener != nil {

@@ -12,6 +12,7 @@ func (s *Server) registerMetrics() error {
 	r, ring := s.registry, s.devices.Manager
 	return errors.Join(
 		r.Register(observe.Cluster{Shards: s.cluster.Shards, Node: s.node.Peer, Differing: s.cluster.DifferingShards}),
+		r.Register(observe.Health(s.health.Survey)),
 		r.Register(observe.Controllers(&s.controllers)),
 		r.Register(observe.Background(s.objects.Background)),
 		r.Register(observe.Instances{Count: s.compute.Instances.Count}),

@@ -70,6 +70,7 @@ type Server struct {
 	store      *membership.Store
 	node       *cluster.Node
 	cluster    *cluster.Service
+	health     cluster.Monitor
 	iam        *iam.Service
 	keys       *kms.Service
 	devices    *datadir.Devices

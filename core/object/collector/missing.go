@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrRowLost is the reason that FindMissing gives if the store lacks the row with a body, or with the list of its blobs.
+// ErrRowLost is the reason that FindMissing gives if the store lacks the row with a body, or with the list of its
+// blobs.
 var ErrRowLost = errors.New("the store has lost a row of the body")
 
 // FindMissing checks the records of all versions, annotations and parts of uploads against their bodies, while the

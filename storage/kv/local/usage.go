@@ -79,3 +79,6 @@ func (st *Store) checkpoint(dir string) error {
 	}
 	return st.mark.CheckCopy(dir, durable)
 }
+
+// Full reports whether the store refuses batches that free nothing, because its device is short of space.
+func (st *Store) Full() bool { return st.space.low.Load() || st.guard.WaitsForSpace() }

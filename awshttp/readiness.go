@@ -1,0 +1,53 @@
+package awshttp
+
+import (
+	"sync"
+	"time"
+
+	"github.com/gofiber/fiber/v2"
+	"github.com/valyala/fasthttp"
+)
+
+// ReadinessPath is where a load balancer asks the endpoint whether the server is ready. No bucket can have that name.
+const ReadinessPath = "/_aureole/ready"
+
+// readinessAge is how long a result is reused. Anybody may ask, and finding out may take calls to other nodes.
+const readinessAge = 250 * time.Millisecond
+
+// WithReadiness returns a handler that responds to GET and HEAD of ReadinessPath with 200 or 503, and passes all other
+// requests to next. The response needs no signature, and so gives no reasons. namesBucket reports whether a host name
+// is that of a bucket, where the path is the key of an object.
+func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready func() bool) fiber.Handler {
+	var mu sync.Mutex
+	var isReady bool
+	var asked time.Time
+	current := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(asked) > readinessAge {
+			isReady = ready()
+			asked = time.Now()
+		}
+		return isReady
+	}
+	return func(c *fiber.Ctx) error {
+		fctx := c.Context()
+		if string(fctx.Request.Header.RequestURI()) != ReadinessPath || !fctx.IsGet() && !fctx.IsHead() ||
+			fctx.Request.Header.ContentLength() > 0 || fctx.Request.Header.ContentLength() == chunked ||
+			namesBucket(string(fctx.Host())) {
+			return next(c)
+		}
+		fctx.Response.Header.Set("Cache-Control", "no-store")
+		fctx.SetContentType("text/plain")
+		if current() {
+			fctx.SetBodyString("ready\n")
+		} else {
+			fctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
+			fctx.SetBodyString("not ready\n")
+		}
+		return nil
+	}
+}
+
+// chunked is what fasthttp gives as the length of a body in chunks.
+const chunked = -1

@@ -1,0 +1,136 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+func full(u blobpool.DeviceUsage) bool { return u.Blob.Total > 0 && u.Blob.Free == 0 }
+
+// devices reports each device that accepts no bodies.
+func (a *assessment) devices() {
+	for _, u := range a.Devices {
+		d := u.Device
+		what, activate := fmt.Sprintf("device %d at %s", d.ID, d.Hint), fmt.Sprint("aureole ring activate ", d.ID)
+		if a.Roster != nil {
+			what, activate = what+" on node "+a.name(d.Node), activate+" on that node"
+		}
+		switch {
+		case d.Node == "": // it has just left the ring
+		case d.Absent && u.Works:
+			a.add(KindDevice, "wait; it becomes active by itself", "%s is back, but still marked failed", what)
+		case d.Absent:
+			a.add(KindDevice, fmt.Sprintf("start its node, or look at its disk and run %s; "+
+				"aureole ring remove %d forgets it", activate, d.ID), "%s is marked failed until it works again", what)
+		case d.State == ring.Failed:
+			a.add(KindDevice, fmt.Sprintf("%s takes it back, aureole ring remove %d forgets it", activate, d.ID),
+				"%s is marked failed", what)
+		case !u.Works && d.Node != a.Self && a.Nodes[d.Node] != "": // the problem of its node explains that
+		case !u.Attached:
+			a.add(KindDevice, "mount its disk, then run "+activate, "%s is missing", what)
+		case !u.Works:
+			a.add(KindDevice, "look at its disk, then run "+activate, "%s is broken", what)
+		case full(u):
+			a.add(KindFull, "free space there, or add a device by aureole ring add", "%s is full", what)
+		}
+	}
+}
+
+// count returns, by node, the number of working devices that are to take data and satisfy ok.
+func (a *assessment) count(ok func(blobpool.DeviceUsage) bool) map[string]int {
+	by := make(map[string]int)
+	for _, u := range a.Devices {
+		if u.Works && u.Device.Takes() && ok(u) {
+			by[u.Device.Node]++
+		}
+	}
+	return by
+}
+
+// writers returns, for the nodes that satisfy ok, the number of devices that can take a blob now.
+func (a *assessment) writers(ok func(node string) bool) map[string]int {
+	return a.count(func(u blobpool.DeviceUsage) bool { return !full(u) && ok(u.Device.Node) })
+}
+
+// spareWriters returns how many nodes may fail, beginning with the largest, before the devices of the others are too
+// few for a write. The result is -1 if they are too few already. It follows the rule of blobpool.Writer.
+func (a *assessment) spareWriters(devices map[string]int) int {
+	taking := make(map[string]bool)
+	for _, d := range a.Ring.All() {
+		if d.State != ring.Draining && d.Weight > 0 {
+			taking[d.Node] = true
+		}
+	}
+	nodes, sum := min(2, len(taking), a.Ring.Quorum()), 0
+	counts := slices.Sorted(maps.Values(devices))
+	for i, n := range counts {
+		if sum += n; sum >= a.Ring.Quorum() && i+1 >= nodes {
+			return len(counts) - (i + 1)
+		}
+	}
+	return -1
+}
+
+// writes returns the number of further nodes without which uploads go on.
+func (a *assessment) writes() int {
+	working := a.count(func(blobpool.DeviceUsage) bool { return true })
+	if a.spareWriters(working) < 0 {
+		sum := 0
+		for _, n := range working {
+			sum += n
+		}
+		what := fmt.Sprintf("%d devices take writes and %d are needed", sum, a.Ring.Quorum())
+		if sum >= a.Ring.Quorum() {
+			what = "only one node has devices that take writes, and two are needed"
+		}
+		a.add(KindWriteQuorum, "start the nodes and repair the devices that are missing; aureole ring activate DEVICE "+
+			"and aureole cluster promote NODE take back what is marked failed or draining", "%s", what)
+		a.unready(true)
+	} else if a.spareWriters(a.writers(func(string) bool { return true })) < 0 {
+		a.add(KindWriteQuorum, "delete objects, or add a device by aureole ring add",
+			"too many devices are full, so uploads are refused")
+	}
+	return a.spareWriters(a.writers(a.sound))
+}
+
+// reads returns the number of further nodes without which every blob can be read.
+func (a *assessment) reads() (spare int) {
+	if a.Shards == nil {
+		return 0
+	}
+	usable := make(map[blobref.DeviceID]bool)
+	for _, u := range a.Devices {
+		usable[u.Device.ID] = u.Works && a.sound(u.Device.Node)
+	}
+	fewest := a.Ring.Width()
+	var ids []blobref.DeviceID
+	for p := range blobref.Partition(a.Ring.Partitions()) {
+		ids = slices.DeleteFunc(append(ids[:0], a.Ring.Devices(p)...), func(id blobref.DeviceID) bool {
+			return !usable[id]
+		})
+		fewest = min(fewest, a.Ring.NodesOf(ids))
+		if a.Ring.OnOneNode(p) {
+			a.Exposed++
+		}
+	}
+	if a.Exposed > 0 && len(a.Roster.Storing()) > 1 {
+		a.add(KindReplicas, "if that lasts, check replicas and zones in aureole ring",
+			"%d partitions have all replicas on one node", a.Exposed)
+	}
+	switch b := a.Blobs; {
+	case b == nil:
+		return 0
+	case b.Short > 0:
+		a.add(KindReplicas, "the cluster copies them by itself, to the devices that work and have space",
+			"%d blobs have fewer than %d replicas", b.Short, a.Ring.Width())
+	}
+	if a.Blobs.Pending > 0 {
+		fewest = min(fewest, a.Blobs.Fewest)
+	}
+	return fewest - 1
+}

@@ -1,0 +1,275 @@
+// Package health judges what a server and its cluster can do now. [Assess] is the only place where that is decided:
+// "aureole cluster status", /readyz, the readiness on the endpoint's port and the metrics all show its [Verdict].
+//
+// It guarantees that a promise rests on observations: a node, a replica or a device that was not seen to work does not
+// count, whatever the configuration says. Every [Problem] says what is wrong and what to do.
+//
+// It needs an [Observation]. It does no I/O, reads no clock and keeps no state.
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Observation is what one server has just seen.
+type Observation struct {
+	Self string // id of the server
+	Process
+	Unreadable string // why the server cannot read all shards; empty if it can
+	Removed    bool   // another node has said that the server was removed from the cluster
+
+	Roster      *membership.Roster // nil on a single server
+	Unreachable []string           // ids of the nodes that do not respond to pings
+	Reports     map[string]Report  // by id; of this server and, after a survey, of the nodes that have responded
+
+	Ring    *ring.Ring // nil while the server starts
+	Devices []blobpool.DeviceUsage
+
+	// Shards is the result of a survey, which asks all nodes. Without it a verdict says whether this server is ready,
+	// but promises nothing.
+	Shards []replicated.ShardHealth
+	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
+}
+
+// Process is the state of the server that observes.
+type Process struct {
+	Starting, AgentStarting, Stopping bool
+
+	Warnings []string // of parts that only this server knows, each with its remedy
+}
+
+// Report is what a node says about itself. The JSON names are on the wire between nodes of different versions.
+type Report struct {
+	Failure      string   `json:"failure,omitempty"`      // of its store
+	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
+	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
+	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
+
+	// What its last scrub has found.
+	DifferingShards int64 `json:"differingShards,omitempty"`
+	LostBodies      int64 `json:"lostBodies,omitempty"`
+	Unrepairable    int64 `json:"unrepairable,omitempty"` // damaged replicas without a good one
+}
+
+// Outdated is the Report.Failure of a node that works, but whose vote does not count yet. Nodes of the first version
+// send the same text.
+const Outdated = "started from an older copy of its directory; it does not vote until it has caught up"
+
+// Blobs is the result of the replicator's last pass.
+type Blobs struct {
+	Pending int64 // replicas that are missing or misplaced
+	Short   int64 // blobs that lack a replica
+	Fewest  int   // nodes that have the blob with the fewest replicas; 0 if an older program has counted
+}
+
+// Kind classifies problems. The values are labels of a metric.
+type Kind string
+
+// The kinds.
+const (
+	KindProcess     Kind = "process"      // this server is starting or stopping
+	KindUnreachable Kind = "unreachable"  // a node does not respond, to this node or to another
+	KindBehind      Kind = "behind"       // a node is starting or catching up
+	KindStore       Kind = "store"        // a store has failed, hangs, is damaged or differs
+	KindFull        Kind = "full"         // a disk is full
+	KindMajority    Kind = "majority"     // a shard has no majority, or this server cannot reach it
+	KindDevice      Kind = "device"       // a device is missing, broken or marked failed
+	KindWriteQuorum Kind = "write_quorum" // too few devices take writes
+	KindReplicas    Kind = "replicas"     // blobs lack replicas, or have them all on one node
+	KindLoss        Kind = "loss"         // objects have no body
+	KindDraining    Kind = "draining"     // a node is giving up its share
+	KindOther       Kind = "other"        // see Process.Warnings
+)
+
+// Kinds returns all kinds.
+func Kinds() []Kind {
+	return []Kind{
+		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindDevice, KindWriteQuorum,
+		KindReplicas, KindLoss, KindDraining, KindOther,
+	}
+}
+
+// Problem is something that is wrong.
+type Problem struct {
+	Kind    Kind   `json:"kind"`
+	What    string `json:"what"`
+	Fix     string `json:"fix,omitempty"`     // what to do; empty if What says that, or if the process only needs time
+	Unready bool   `json:"unready,omitempty"` // a load balancer must not use the server that has observed it
+}
+
+func (p Problem) String() string {
+	if p.Fix == "" {
+		return p.What
+	}
+	return p.What + ": " + p.Fix
+}
+
+// Verdict is what follows from an observation.
+type Verdict struct {
+	Problems []Problem
+	Surveyed bool // the observation has the result of a survey; otherwise Tolerates and Exposed are 0
+	// Tolerates is the number of further nodes that may fail now, whichever they are, while the others go on reading
+	// and writing everything.
+	Tolerates int
+	Summary   string            // one or two sentences for the operator
+	Nodes     map[string]string // by id, in a few words, why a node cannot be relied on; only for such nodes
+	Exposed   int               // partitions whose replicas the ring puts on one node
+}
+
+// Ready reports whether clients should be sent to the server.
+func (v Verdict) Ready() bool {
+	return !slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready })
+}
+
+// Messages returns the problems as text: those that make the server unready, and the others.
+func (v Verdict) Messages() (reasons, limits []string) {
+	for _, p := range v.Problems {
+		if p.Unready {
+			reasons = append(reasons, p.String())
+		} else {
+			limits = append(limits, p.String())
+		}
+	}
+	return reasons, limits
+}
+
+// Assess returns the verdict on an observation.
+func Assess(o Observation) Verdict {
+	a := assessment{Observation: o, Verdict: Verdict{Surveyed: o.Shards != nil, Nodes: make(map[string]string)}}
+	a.process()
+	if o.Roster != nil {
+		a.nodes()
+	}
+	spare := a.shards()
+	if o.Ring != nil {
+		a.devices()
+		spare = min(spare, a.writes(), a.reads())
+		if o.Shards != nil && o.Unreadable == "" {
+			a.Tolerates = max(0, spare)
+		}
+	}
+	a.scrubs()
+	for _, text := range o.Warnings {
+		if o.Roster != nil {
+			text = "node " + a.name(o.Self) + ": " + text
+		}
+		a.add(KindOther, "", "%s", text)
+	}
+	a.Summary = a.summary()
+	return a.Verdict
+}
+
+// assessment is a verdict under construction.
+type assessment struct {
+	Observation
+	Verdict
+}
+
+func (a *assessment) add(kind Kind, fix, format string, args ...any) {
+	a.Problems = append(a.Problems, Problem{Kind: kind, What: fmt.Sprintf(format, args...), Fix: fix})
+}
+
+// unready makes the last problem a reason why the server is not ready, if is is true.
+func (a *assessment) unready(is bool) { a.Problems[len(a.Problems)-1].Unready = is }
+
+func (a *assessment) has(kinds ...Kind) bool {
+	return slices.ContainsFunc(a.Problems, func(p Problem) bool { return slices.Contains(kinds, p.Kind) })
+}
+
+func (a *assessment) name(id string) string {
+	if a.Roster != nil && a.Roster.Find(id) != nil {
+		return a.Roster.Find(id).Name
+	}
+	return id
+}
+
+// process judges what concerns only the server that observes.
+func (a *assessment) process() {
+	for _, state := range []struct {
+		is   bool
+		what string
+	}{{a.Starting, "starting"}, {a.AgentStarting, "the agent of this host is starting"}, {a.Stopping, "stopping"}} {
+		if state.is {
+			a.add(KindProcess, "", "%s", state.what)
+			a.unready(true)
+		}
+	}
+	switch own := a.Reports[a.Self]; {
+	case a.Roster != nil: // see nodes
+	case own.Failure != "":
+		a.add(KindStore, "look at its disk, then restart the server", "the store takes no writes: %s", own.Failure)
+		a.unready(true)
+	case own.Full:
+		a.add(KindFull, "delete objects, or free space there", "the disk of the store is full, so writes are refused")
+	}
+	if a.Removed {
+		a.add(KindMajority, "stop it; it can join again with empty directories",
+			"this node was removed from the cluster")
+		a.unready(true)
+	} else if a.Unreadable != "" {
+		a.add(KindMajority, "start the nodes that aureole cluster status names, or wait while this node catches up",
+			"%s",
+			a.Unreadable)
+		a.unready(true)
+	}
+}
+
+// scrubs reports what the last scrub of each node has found.
+func (a *assessment) scrubs() {
+	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
+		r, scrub := a.Reports[id], "aureole admin scrub"
+		if a.Roster != nil {
+			scrub += " on node " + a.name(id)
+		}
+		if r.DifferingShards > 0 {
+			a.add(KindStore, "replace the node that the log of node "+a.name(id)+" names, then run "+scrub,
+				"the replicas of %d shards differ", r.DifferingShards)
+		}
+		if r.LostBodies > 0 {
+			a.add(KindLoss, scrub+" lists them; upload them again or delete them", "%d objects have no body",
+				r.LostBodies)
+		}
+		if r.Unrepairable > 0 {
+			a.add(KindLoss, "upload their objects again or delete them, then run "+scrub,
+				"%d replicas of blobs are damaged, and no device has a good one", r.Unrepairable)
+		}
+	}
+}
+
+func (a *assessment) summary() string {
+	switch {
+	case a.Unreadable != "" || a.Removed:
+		return "This node serves no requests."
+	case a.has(KindMajority):
+		return "Requests fail: a shard has no majority."
+	case a.has(KindWriteQuorum):
+		return "Uploads fail: too few devices take writes."
+	case !a.Ready():
+		return "This node is not ready."
+	case a.Shards == nil:
+		return ""
+	case a.Tolerates == 1:
+		return "Any one node may fail."
+	case a.Tolerates > 1:
+		return fmt.Sprintf("Any %d nodes may fail.", a.Tolerates)
+	case len(a.Roster.Storing()) == 1:
+		return "One node has all data, and requests fail while that node is unreachable. " +
+			"Join two more without --compute-only to change that."
+	case a.unsoundStores() > 0 || a.has(KindDevice, KindFull, KindReplicas, KindDraining):
+		return "Stop no node until the problems above are solved."
+	case a.Blobs == nil:
+		return "Stop no node yet: the replicas of blobs are being checked and completed."
+	case PendingVotes(a.Roster, a.Shards) > 0 || a.Blobs.Pending > 0:
+		return fmt.Sprintf("Stop no node yet: %d votes and %d replicas of blobs are still to move.",
+			PendingVotes(a.Roster, a.Shards), a.Blobs.Pending)
+	}
+	return "Requests fail while any node is unreachable. It takes three active nodes and three replicas to go on " +
+		"without one: see aureole cluster token and --replicas."
+}

@@ -1,0 +1,178 @@
+package health
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+)
+
+// NodeUnreachable is the value in Verdict.Nodes for a node that does not respond.
+const NodeUnreachable = "unreachable"
+
+// replicas sums up the replicas of all shards on one node.
+type replicas struct {
+	states                 map[replicated.ReplicaState]int
+	outdated               bool
+	behind, received, size uint64
+}
+
+func (a *assessment) replicasOn(id string) replicas {
+	sum := replicas{states: make(map[replicated.ReplicaState]int)}
+	for _, shard := range a.Shards {
+		for _, r := range shard.Replicas {
+			if r.Node == id {
+				sum.states[r.State]++
+				sum.outdated = sum.outdated || r.Outdated
+				sum.behind, sum.received, sum.size = sum.behind+r.Behind, sum.received+r.Received, sum.size+r.Size
+			}
+		}
+	}
+	return sum
+}
+
+func (r replicas) progress() string {
+	text := fmt.Sprintf("%d entries behind", r.behind)
+	if r.size > 0 {
+		text += fmt.Sprintf(", %d of about %d MiB received", r.received>>20, r.size>>20)
+	}
+	return text
+}
+
+// nodes finds the nodes that cannot be relied on.
+func (a *assessment) nodes() {
+	for _, m := range a.Roster.Current() {
+		a.node(m)
+		if m.State == membership.Draining {
+			a.add(KindDraining, fmt.Sprintf("when it is empty, run aureole cluster remove %s; "+
+				"aureole cluster promote %[1]s undoes the drain", m.Name), "node %s is draining", m.Name)
+		}
+	}
+	a.links()
+}
+
+// node reports the gravest problem of a node.
+func (a *assessment) node(m membership.NodeInfo) {
+	report, reported := a.Reports[m.ID]
+	r, self := a.replicasOn(m.ID), m.ID == a.Self
+	askedForReport := a.Surveyed && a.Reports != nil // a server that is starting asks only for the replicas
+	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && askedForReport
+	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
+	replace := fmt.Sprintf("stop it, run aureole cluster remove --force %s, and join with empty directories", m.Name)
+	found := func(kind Kind, state, fix string) {
+		a.Nodes[m.ID] = state
+		a.add(kind, fix, "node %s is %s", m.Name, state)
+	}
+	switch {
+	case !self && !responds && silent:
+		a.Nodes[m.ID] = NodeUnreachable
+		a.add(KindUnreachable, "start it, or look at its log and the network; if it is lost for good, run "+
+			"aureole cluster remove --force "+m.Name, "node %s at %s does not respond", m.Name, m.Address)
+	case r.states[replicated.ReplicaDamaged] > 0:
+		found(KindStore, "fetching its damaged store again", "wait; look at its disk")
+		a.unready(self)
+	case r.outdated || report.Failure == Outdated:
+		found(KindBehind, "catching up from an older copy of its directory", "wait; "+r.progress())
+	case report.Failure != "":
+		a.Nodes[m.ID] = report.Failure
+		a.add(KindStore, "look at its disk, then restart it; if that does not help, "+replace,
+			"the store of node %s takes no writes: %s", m.Name, report.Failure)
+		a.unready(self)
+	case m.ComputeOnly: // its store has only a copy of the roster
+	case report.DamagedFiles > 0:
+		found(KindStore, fmt.Sprintf("using a store with %d damaged files", report.DamagedFiles),
+			"it fetches the store again when the other nodes have a majority; if that does not happen, "+replace)
+		a.unready(self && len(a.Roster.Storing()) > 1)
+	case report.Full:
+		found(KindFull, "out of space for its store", "delete objects, or free space on its first data directory")
+		// Reads and deletes still work, so the node leaves a load balancer only if other nodes can do more.
+		a.unready(self && a.Ring != nil && a.spareWriters(a.writers(func(id string) bool { return id != m.ID })) >= 0)
+	case r.states[replicated.ReplicaStalled] > 0:
+		found(KindStore, "waiting for its disk", "look whether that disk hangs or is full")
+	case r.states[replicated.ReplicaCatchingUp] > 0:
+		found(KindBehind, "catching up", "wait; "+r.progress())
+	case r.states[replicated.ReplicaUnreachable] > 0:
+		found(KindBehind, "responding to pings only", "look at its log: it may be starting, or overloaded")
+	case askedForReport && !self && (!reported || m.State == membership.Joining):
+		found(KindBehind, "starting", "wait, or look at its log")
+	}
+}
+
+// links finds nodes that respond to this node, but not to each other. They are of no use to each other when a third
+// node fails, so one of each pair is not relied on.
+func (a *assessment) links() {
+	storing := a.Roster.Storing()
+	for i, m := range storing {
+		for _, other := range storing[:i] {
+			if a.Shards == nil || a.Nodes[m.ID] != "" || a.Nodes[other.ID] != "" {
+				continue
+			}
+			if slices.Contains(a.Reports[m.ID].Unreachable, other.ID) ||
+				slices.Contains(a.Reports[other.ID].Unreachable, m.ID) {
+				a.Nodes[m.ID] = "cut off from " + other.Name
+				a.add(KindUnreachable, fmt.Sprintf("look at the network and the firewalls between %s and %s",
+					other.Address, m.Address), "the nodes %s and %s do not reach each other", other.Name, m.Name)
+			}
+		}
+	}
+}
+
+// sound reports whether a node can be relied on.
+func (a *assessment) sound(id string) bool {
+	return a.Roster == nil || a.Roster.Find(id) != nil && a.Nodes[id] == ""
+}
+
+func (a *assessment) unsoundStores() int {
+	return len(slices.DeleteFunc(a.Roster.Storing(), func(m membership.NodeInfo) bool { return a.sound(m.ID) }))
+}
+
+// shards returns the number of further nodes without which every shard keeps a majority. Votes move by themselves, so
+// the number must hold for the present voters and for the wanted voters.
+func (a *assessment) shards() (spare int) {
+	spare = math.MaxInt
+	stopped := 0
+	for i, shard := range a.Shards {
+		if shard.Tolerates() < 0 {
+			stopped++
+		}
+		spare = min(spare, shard.Tolerates())
+		for _, ids := range [][]string{Voters(shard), a.Roster.Voters(kv.Shard(i))} {
+			majority := len(ids)/2 + 1
+			spare = min(spare, len(slices.DeleteFunc(ids, func(id string) bool { return !a.sound(id) }))-majority)
+		}
+	}
+	if stopped > 0 {
+		a.add(KindMajority, "start the nodes that do not respond, with --cluster-peers if they have new addresses; "+
+			"if they are lost for good, see aureole cluster recover --help",
+			"%d of %d shards have no leader or no majority", stopped, len(a.Shards))
+	}
+	return spare
+}
+
+// Voters returns the ids of the nodes that vote for a shard.
+func Voters(shard replicated.ShardHealth) (ids []string) {
+	for _, r := range shard.Replicas {
+		if r.Voter {
+			ids = append(ids, r.Node)
+		}
+	}
+	return ids
+}
+
+// PendingVotes returns the number of votes that are still to be added or removed.
+func PendingVotes(roster *membership.Roster, shards []replicated.ShardHealth) (n int) {
+	for i, shard := range shards {
+		n += Differences(Voters(shard), roster.Voters(kv.Shard(i)))
+	}
+	return n
+}
+
+// Differences returns the number of ids that are in only one of two lists.
+func Differences(a, b []string) int {
+	return len(slices.DeleteFunc(slices.Concat(a, b), func(id string) bool {
+		return slices.Contains(a, id) && slices.Contains(b, id)
+	}))
+}
