@@ -105,6 +105,8 @@ faults: setup ## the long fault runs of a cluster, and the mutants that the test
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
 	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
+	for nodes in 3 5; do $(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.second \
+		-faults.nodes $$nodes -faults.histories 10 -faults.rounds 30 || exit; done
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestCLISyncSurvivesANodeKill|TestUpgrade' ./integration/cluster \
 		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
 	$(GO) test -tags system,long -timeout 1h -v -run TestCatchUpUnderLoad ./integration/cluster -catchup.objects 80000 -catchup.ready 15s

@@ -73,10 +73,9 @@ func faults() []fault {
 			testutil.Must(t, all[0].Launch())
 		}},
 		{"node lost and replaced", func(t *testing.T, all []*node, _ func()) {
-			all[0].Kill()
-			sh(t, `rm -rf "$1"/*`, all[0].disk)
+			all[0].wipe()
 			all[1].removeLost(all[0])
-			all[0] = all[2].add()
+			all[0] = all[2].addLike(all[0])
 			all[1].settle()
 		}},
 	}
@@ -117,12 +116,18 @@ type nemesis struct {
 	kinds    []fault // the main faults of the rounds
 	beside   []fault // faults that overlap with the main faults
 	injected map[string]int
+	nodes    int
+	rounds   int
+	promises *promises // nil unless the history has second faults
 }
 
-func newNemesis(t *testing.T, seed uint64) *nemesis {
+func newNemesis(t *testing.T, seed uint64, nodes int, second bool) *nemesis {
 	n := &nemesis{
 		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(),
-		injected: map[string]int{},
+		injected: map[string]int{}, nodes: nodes, rounds: *rounds,
+	}
+	if second {
+		n.kinds, n.promises = append(n.kinds, secondFaults()...), &promises{Rand: n.Rand, t: t}
 	}
 	if *more {
 		n.kinds, n.beside = append(n.kinds, moreFaults()...), append(n.beside, moreOverlapping()...)
@@ -155,7 +160,10 @@ func (n *nemesis) round(round int, all []*node) {
 	}
 	f := n.kinds[round%len(n.kinds)]
 	if !*overlap {
-		n.strike(f, all, func() { n.sleep(500*time.Millisecond, 3*time.Second) })
+		n.strike(f, all, func() {
+			n.sleep(500*time.Millisecond, 3*time.Second)
+			n.promises.checkDuringFault(all)
+		})
 		return
 	}
 	other := func() {
@@ -165,7 +173,7 @@ func (n *nemesis) round(round int, all []*node) {
 		})
 	}
 	other() // so that f hits nodes that are behind
-	n.strike(f, all, other)
+	n.strike(f, all, func() { other(); n.promises.checkDuringFault(all) })
 	other()
 }
 
@@ -180,22 +188,32 @@ func TestFaults(t *testing.T) {
 	for seed := first; seed < first+uint64(*histories); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			runHistory(t, newNemesis(t, seed))
+			runHistory(t, newNemesis(t, seed, *nodes, *second))
 		})
 	}
 }
 
 func runHistory(t *testing.T, n *nemesis) {
 	image := ""
-	a, b, c := three(t)
+	var args []string
+	if n.promises != nil {
+		args = []string{"--device-timeout", "8s"}
+	}
+	a := alone(t, args...)
+	all := []*node{a}
+	for len(all) < n.nodes {
+		all = append(all, a.addLike(a))
+	}
+	a.settle()
 	if *more {
 		image = a.importImage()
 	}
-	h, all := newHistory(t, a), []*node{a, b, c}
+	h := newHistory(t, a)
 	computeOnly := a.add("--compute-only") // faults do not hit this node, but they hit the nodes that it uses
+	n.promises.begin(h, a)
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for round := 0; round < *rounds && !t.Failed(); round++ {
+	for round := 0; round < n.rounds && !t.Failed(); round++ {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		for _, m := range append(slices.Repeat(all, 3), computeOnly, computeOnly) {
@@ -209,11 +227,13 @@ func runHistory(t *testing.T, n *nemesis) {
 		}
 		time.Sleep(300 * time.Millisecond)
 		n.round(round, all)
+		n.promises.check(all) // while nodes are starting and catching up
 		for _, m := range all {
 			testutil.Must(t, m.WaitReady())
 		}
 		time.Sleep(300 * time.Millisecond)
 		stop()
+		n.promises.awaitRecovery(all)
 	}
 	clients.Wait()
 	all[0].settle()
@@ -229,6 +249,7 @@ func runHistory(t *testing.T, n *nemesis) {
 	t.Logf("%d responses, %d writes acknowledged, %d with an unknown outcome, %d operations verified, %d versions; "+
 		"faults: %v",
 		h.responses.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.injected)
+	n.promises.end()
 	if len(h.versions) == 0 {
 		t.Error("no version was written")
 	}

@@ -40,7 +40,7 @@ func useShiftedClocks(t *testing.T) {
 // jumpClocks sets the clocks as far apart as signatures allow, and leaves them so.
 func jumpClocks(all []*node) {
 	for i, m := range all {
-		m.clocks.Wall = []int64{600, -600, 0}[i] + rand.Int64N(100)
+		m.clocks.Wall = []int64{600, -600, 0}[i%3] + rand.Int64N(100)
 		m.setClocks()
 	}
 }
@@ -56,7 +56,7 @@ func moreOverlapping() []fault {
 func moreFaults() []fault {
 	return []fault{
 		{"join, halves and drain", func(t *testing.T, all []*node, _ func()) {
-			old, fresh := all[0], all[1].add()
+			old, fresh := all[0], all[1].addLike(all[0])
 			split(all[1:], []*node{old, fresh})
 			time.Sleep(time.Second)
 			all[0] = fresh
