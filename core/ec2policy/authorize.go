@@ -134,15 +134,6 @@ func (a *Authorizer) Authorize(ctx context.Context, c Caller, action string, res
 	}
 	for _, r := range resources {
 		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, r.RequestTags)
-		// Each account that the request shares the resource with is authorized separately.
-		const sharedWith = "ec2:add/userid"
-		for accounts := keys[sharedWith]; len(accounts) > 1; accounts = keys[sharedWith] {
-			keys[sharedWith] = accounts[:1]
-			if err := a.decide(ctx, c, action, arn, keys); err != nil {
-				return err
-			}
-			keys[sharedWith] = accounts[1:]
-		}
 		if err := a.decide(ctx, c, action, arn, keys); err != nil {
 			return err
 		}

@@ -28,6 +28,8 @@ const AccessDenied errs.Reason = "AccessDenied"
 //   - Across accounts, both the principal's side and the resource's side must allow it.
 //   - A permissions boundary and session policies limit what the principal's side allows.
 //   - Everything else is denied.
+//
+// If a request has several values for a condition key that takes one, it must be allowed with each value alone.
 func (s *Service) Authorize(_ context.Context, r Request) error {
 	p := &r.Principal
 	r.ResourceAccount = cmp.Or(r.ResourceAccount, p.AccountID)
@@ -50,6 +52,7 @@ type evaluation struct {
 	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the keys that statements ask for
 	err   error               // of Existing
+	picks []pick              // in the order in which statements asked for their keys
 
 	organization string
 }
@@ -75,11 +78,26 @@ func (e *evaluation) decide() error {
 	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName {
 		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
 	}
-	decision, by := policy.DecideByType(&e.query, &e.docs)
-	if e.err != nil || decision == policy.Allowed {
-		return e.err
+	var refusal error // an explicit deny for a later value takes its place, because some callers accept an implicit one
+	for n, most := 1, spareDecisions; ; n++ {
+		decision, by := policy.DecideByType(&e.query, &e.docs)
+		e.noteOwner(decision)
+		switch {
+		case e.err != nil:
+			return e.err
+		case decision == policy.ExplicitDeny:
+			return e.denied(decision, by)
+		case decision != policy.Allowed && refusal == nil:
+			refusal = e.denied(decision, by)
+			e.seen = nil // belongs to the refusal
+		}
+		if !e.pickNext() {
+			return refusal
+		}
+		if most = max(most, spareDecisions+e.picks[len(e.picks)-1].values); n >= most {
+			return e.tooManyCombinations()
+		}
 	}
-	return e.denied(decision, by)
 }
 
 // policiesOf returns the policies that a principal has now.
@@ -113,7 +131,7 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents) {
 // Values implements policy.Keys. Values that the evaluation computes itself override the values in the request.
 func (e *evaluation) Values(key string) (values []string) {
 	if v, known := e.globalKey(key); !known {
-		values = e.requestKey(key)
+		values = e.pickFrom(key, e.requestKey(key))
 	} else if v != "" {
 		values = []string{v}
 	}

@@ -27,6 +27,7 @@ type Principal struct {
 	Tags        []Tag     // of the user or role, and of the session
 	Issued      time.Time // start of the session
 	Facts       Facts     // facts of the principal's request; nil for internal operations
+	Owners      *Owners   // collects the other accounts that the request reaches; may be nil
 
 	entity  *entityRecord // the user or role, as it was when the request began
 	session *session      // nil for an access key of a user
