@@ -13,38 +13,35 @@ const (
 		"X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters."
 )
 
-// parseHeaderV4 parses "Credential=…, SignedHeaders=…, Signature=…", which follows the algorithm.
-func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
-	a.Scheme = V4Header
-	var credential string
+// splitHeaderV4 splits "Credential=…, SignedHeaders=…, Signature=…", which follows the algorithm. It also returns
+// the credential with an error, if the credential comes before the fault.
+func splitHeaderV4(rest string) (credential, signedHeaders, signature string, _ *Error) {
 	for rest != "" {
 		var item string
 		item, rest, _ = strings.Cut(rest, ",")
 		item = strings.Trim(item, " \t")
-		if item == "" {
-			continue
-		}
-		name, value, found := strings.Cut(item, "=")
-		if !found {
-			return malformedHeader("the authorization component %q is malformed.", clip(item))
-		}
-		var to *string
-		switch name {
-		case "Credential":
-			to = &credential
-		case "SignedHeaders":
-			to = &a.signedHeaders
-		case "Signature":
-			to = &a.signature
+		switch name, value, found := strings.Cut(item, "="); {
+		case item == "":
+		case found && name == "Credential" && credential == "":
+			credential = value
+		case found && name == "SignedHeaders" && signedHeaders == "":
+			signedHeaders = value
+		case found && name == "Signature" && signature == "":
+			signature = value
 		default:
-			return malformedHeader("the authorization component %q is malformed.", clip(item))
+			return credential, "", "", malformedHeader("the authorization component %q is malformed.", clip(item))
 		}
-		if *to != "" {
-			return malformedHeader("the authorization component %q is malformed.", clip(item))
-		}
-		*to = value
 	}
+	return credential, signedHeaders, signature, nil
+}
+
+// parseHeaderV4 parses what follows the algorithm in the Authorization header.
+func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
+	credential, signedHeaders, signature, e := splitHeaderV4(rest)
+	a.Scheme, a.signedHeaders, a.signature = V4Header, signedHeaders, signature
 	switch {
+	case e != nil:
+		return e
 	case credential == "":
 		return malformedHeader("missing Credential.")
 	case a.signedHeaders == "":
@@ -87,13 +84,10 @@ func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
 		return refuse(InvalidRequest, "Missing required header for this request: x-amz-content-sha256")
 	}
 	a.payloadHash, a.bodyHash = hash, hash
-	if v.cfg.Protocol == Query && r.BodySHA256 != "" {
-		// The body has already been read, so a hash that the client claims must match the body.
-		if found && hash != UnsignedPayload && hash != r.BodySHA256 {
-			return refuse(SignatureDoesNotMatch,
-				"The provided 'x-amz-content-sha256' header does not match what was computed.")
-		}
-		a.bodyHash = r.BodySHA256
+	// The body has already been read, so a hash that the client claims must match the body.
+	if v.cfg.Protocol == Query && r.BodySHA256 != "" && hash != UnsignedPayload && hash != r.BodySHA256 {
+		return refuse(SignatureDoesNotMatch,
+			"The provided 'x-amz-content-sha256' header does not match what was computed.")
 	}
 	return nil
 }
@@ -187,8 +181,35 @@ func (v *Verifier) parsePresignedV4(r *Request, a *Auth) *Error {
 	return nil
 }
 
-// parseCredential splits KEY/20130524/us-east-1/s3/aws4_request. It counts from the end, since a key id
-// may contain slashes.
+// splitCredential splits KEY/20130524/us-east-1/s3/aws4_request. It counts from the end, since a key id may contain
+// slashes. All parts are empty if there are too few.
+func splitCredential(s string) (key, date, region, service, last string) {
+	var part [4]string
+	for i := range part {
+		at := strings.LastIndexByte(s, '/')
+		if at < 0 {
+			return "", "", "", "", ""
+		}
+		s, part[i] = s[:at], s[at+1:]
+	}
+	return s, part[3], part[2], part[1], part[0]
+}
+
+// ServiceOf returns the service that [Verifier.Parse] will find in the scope of a request's V4 signature, or "" if
+// there is none. It takes the Authorization header and the query as they were sent, and checks nothing.
+func ServiceOf(authorization, rawQuery string) string {
+	var credential string
+	switch name, rest, _ := strings.Cut(strings.Trim(authorization, " \t"), " "); name {
+	case algorithmV4, algorithmV4a:
+		credential, _, _, _ = splitHeaderV4(rest)
+	case "":
+		credential = FirstParam(rawQuery, "X-Amz-Credential")
+	}
+	_, _, _, service, _ := splitCredential(credential)
+	return service
+}
+
+// parseCredential reads the access key and the scope.
 func (v *Verifier) parseCredential(a *Auth, s string) *Error {
 	bad := malformedHeader
 	if a.Scheme != V4Header {
@@ -196,21 +217,13 @@ func (v *Verifier) parseCredential(a *Auth, s string) *Error {
 			return badQuery("Error parsing the X-Amz-Credential parameter; "+format, args...)
 		}
 	}
-	var part [4]string // terminal, service, region, date
-	rest := s
-	for i := range part {
-		at := strings.LastIndexByte(rest, '/')
-		if at < 0 {
-			return bad("the Credential is mal-formed; " + wantCredential)
-		}
-		rest, part[i] = rest[:at], rest[at+1:]
-	}
-	a.AccessKeyID, a.date, a.Region, a.Service = rest, part[3], part[2], part[1]
+	var last string
+	a.AccessKeyID, a.date, a.Region, a.Service, last = splitCredential(s)
 	switch {
-	case rest == "" || len(rest) > 256 || len(a.Region) > 128 || len(a.Service) > 128:
+	case a.AccessKeyID == "" || len(a.AccessKeyID) > 256 || len(a.Region) > 128 || len(a.Service) > 128:
 		return bad("the Credential is mal-formed; " + wantCredential)
-	case part[0] != terminal:
-		return bad("incorrect terminal %q. This endpoint uses \"aws4_request\".", clip(part[0]))
+	case last != terminal:
+		return bad("incorrect terminal %q. This endpoint uses \"aws4_request\".", clip(last))
 	case !isDate(a.date):
 		return bad("incorrect date format %q. This date in the credential must be in the format \"yyyyMMdd\".",
 			clip(a.date))

@@ -34,6 +34,16 @@ func ParseQuery(dst []Param, raw string, most int) ([]Param, bool) {
 	return dst, true
 }
 
+// FirstParam returns the value of the first parameter with a name that ParseQuery finds in a raw query, or "".
+func FirstParam(raw, name string) string {
+	for item := range strings.SplitSeq(raw, "&") {
+		if rawName, value, _ := strings.Cut(item, "="); Unescape(rawName, true) == name {
+			return Unescape(value, true)
+		}
+	}
+	return ""
+}
+
 // Unescape undoes percent-encoding exactly once. A percent sign that starts no escape is kept; a plus becomes a space
 // only where plus is set (queries, not paths).
 func Unescape(s string, plus bool) string {

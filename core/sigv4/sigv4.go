@@ -23,7 +23,8 @@
 // # What it does not do
 //
 // The package opens no socket, reads no body and knows no user. The reader of the body must check it against the signed
-// hash ([Verified.PayloadHash]), and the issuer of a session token ([Auth.SecurityToken]) must check the token.
+// hash ([Verified.PayloadHash]), and the issuer of a session token ([Auth.SecurityToken]) must check the token. In
+// the protocol [Query], the caller must check that [Verified.Service] is its own.
 package sigv4
 
 import (
