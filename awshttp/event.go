@@ -35,7 +35,7 @@ type Event struct {
 	Principal *iam.Principal // the caller; nil or zero if it is not known
 	Message   string         // of the error
 	Resource  string         // ARN of what the request was about, if the front end knows it
-	Input     string         // the parameters, as a form or a JSON object
+	Input     Input          // nil if the request was refused before it was decoded
 	Output    []byte         // the response, in XML or JSON; not for S3
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v2"
+	"github.com/gofiber/fiber/v2/utils"
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
@@ -19,7 +20,7 @@ import (
 // It checks, in this order: the signing name in a SigV4 signature, the path, the header X-Amz-Target, and an Action and
 // a Version in the query or in a form that is posted to /. All other requests are for S3.
 //
-// The router verifies no signature: a service refuses a request that was not meant for the service.
+// The router verifies no signature: a service refuses a signature that was made for another service.
 type Router struct {
 	s3      S3
 	catchUp func(context.Context) error
@@ -32,7 +33,7 @@ type Router struct {
 // through other nodes. If catchUp fails, the request is refused before its signature is checked, because the access
 // keys in memory may be outdated.
 func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, error) {
-	keys, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region})
+	keys, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region}, "")
 	if err != nil {
 		return nil, fmt.Errorf("awshttp: %w", err)
 	}
@@ -142,10 +143,10 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 // service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)
-	if string(name) == "s3" {
+	if name == "s3" {
 		return nil, false
 	}
-	if s := r.bySigningName[string(name)]; s != nil {
+	if s := r.bySigningName[name]; s != nil {
 		return s, false
 	}
 	// The request has no SigV4 signature, or comes from an old tool with a signing name of its own.
@@ -161,10 +162,10 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	if target := fctx.Request.Header.Peek("X-Amz-Target"); fctx.IsPost() && len(target) > 0 {
 		target = target[:max(0, bytes.LastIndexByte(target, '.'))]
 		// some clients put a namespace first
-		return lookUp(r.byTarget, target[bytes.LastIndexByte(target, '.')+1:]), false
+		return lookUp(r.byTarget, string(target[bytes.LastIndexByte(target, '.')+1:])), false
 	}
 	if raw := fctx.URI().QueryString(); bytes.Contains(raw, []byte("Action=")) && fctx.QueryArgs().Has("Action") {
-		return lookUp(r.byVersion, fctx.QueryArgs().Peek("Version")), false
+		return lookUp(r.byVersion, string(fctx.QueryArgs().Peek("Version"))), false
 	}
 	if fctx.IsPost() &&
 		bytes.HasPrefix(fctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) {
@@ -173,49 +174,20 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	return nil, false
 }
 
-func lookUp(table map[string]Service, key []byte) Service {
-	if s := table[string(key)]; s != nil {
+func lookUp(table map[string]Service, key string) Service {
+	if s := table[key]; s != nil {
 		return s
 	}
 	return table[Any]
 }
 
-// formVersion returns the parameter Version of a form, or nil.
-func formVersion(body []byte) []byte {
-	for item := range bytes.SplitSeq(body, []byte("&")) {
-		if v, ok := bytes.CutPrefix(item, []byte("Version=")); ok {
-			return v
-		}
-	}
-	return nil
-}
+// formVersion returns the parameter Version of a form, or "".
+func formVersion(body []byte) string { return sigv4.FirstParam(utils.UnsafeString(body), "Version") }
 
-// scope returns the service in the credential scope of a SigV4 signature (key/date/region/service/aws4_request), from
-// the header or the query. It returns nil if there is none.
-func scope(ctx *fasthttp.RequestCtx) []byte {
-	auth := ctx.Request.Header.Peek("Authorization")
-	if bytes.HasPrefix(auth, []byte("AWS4-")) {
-		_, cred, ok := bytes.Cut(auth, []byte("Credential="))
-		if !ok {
-			return nil
-		}
-		if i := bytes.IndexAny(cred, ", "); i >= 0 {
-			cred = cred[:i]
-		}
-		return service(cred)
-	}
-	if len(auth) > 0 || !bytes.Contains(ctx.URI().QueryString(), []byte("X-Amz-Credential")) {
-		return nil
-	}
-	return service(ctx.QueryArgs().Peek("X-Amz-Credential"))
-}
-
-// service returns the last field but one. Count from the end, because access keys of some other servers contain
-// slashes.
-func service(cred []byte) []byte {
-	rest, ok := bytes.CutSuffix(cred, []byte("/aws4_request"))
-	if !ok {
-		return nil
-	}
-	return rest[bytes.LastIndexByte(rest, '/')+1:]
+// scope returns the service in the credential scope of a SigV4 signature, or "". The result shares the memory of the
+// request.
+func scope(fctx *fasthttp.RequestCtx) string {
+	h := &fctx.Request.Header
+	_, rawQuery, _ := bytes.Cut(h.RequestURI(), []byte("?"))
+	return sigv4.ServiceOf(utils.UnsafeString(h.Peek("Authorization")), utils.UnsafeString(rawQuery))
 }

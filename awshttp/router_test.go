@@ -61,6 +61,12 @@ func TestRouterFindsTheService(t *testing.T) {
 		{"put", request("PUT", "/b/k", "Authorization", signed("s3")), "s3"},
 		{"SigV2", request("PUT", "/b/k", "Authorization", "AWS AK:sig"), "s3"},
 		{"presigned", request("GET", "/b/k?X-Amz-Credential=AK%2F20260101%2Fus-east-1%2Fs3%2Faws4_request"), "s3"},
+		{"presigned with an escaped name",
+			request("GET", "/services/compute/x?%58-Amz-Credential=AK%2F20260101%2Fus-east-1%2Fs3%2Faws4_request"),
+			"s3"},
+		{"scope in another component", request("GET", "/services/compute/x", "Authorization",
+			"AWS4-HMAC-SHA256 SignedHeaders=Credential=A/20260101/r/ec2/aws4_request,"+
+				"Credential=A/20260101/r/s3/aws4_request,Signature=0"), "s3"},
 		{"browser form", request("POST", "/b", "Content-Type", "multipart/form-data; boundary=x"), "s3"},
 		{"object with a telling name", request("GET", "/b/?Action=DescribeInstances&prefix=x"), "s3"},
 		{"bucket named services", request("GET", "/services/computer"), "s3"},

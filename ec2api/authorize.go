@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,20 +24,23 @@ func (s *Server) authorize(ctx context.Context, c *Call) error {
 }
 
 func (s *Server) decide(ctx context.Context, c *Call) error {
-	p, caller := s.permissions[c.Action], s.caller(c)
-	if p == nil || c.Who.Root {
+	caller := s.caller(c)
+	if c.Who.Root {
 		return s.cfg.Policy.Authorize(ctx, caller, c.Action)
 	}
-	resources, err := s.resourcesOf(ctx, c, p)
-	if err != nil {
-		return err
+	var resources []ec2policy.Resource
+	if p := s.permissions[c.Action]; p != nil {
+		var err error
+		if resources, err = s.resourcesOf(ctx, c, p); err != nil {
+			return err
+		}
 	}
 	requested := decodeTagSpecifications(c.common.TagSpecifications).ByType()
 	changed := changedTags(c)
 	for i := range resources {
 		resources[i].RequestTags = slices.Concat(requested[resources[i].Type], changed)
 	}
-	if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, resources...); err != nil || len(resources) == 0 {
+	if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, resources...); err != nil {
 		return err
 	}
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, c.Action, requested)
@@ -90,10 +94,7 @@ func (s *Server) encodeDenial(c *Call, err error) error {
 // changedTags returns the tags of CreateTags and DeleteTags.
 func changedTags(c *Call) (all []tags.Tag) {
 	if c.Action == "CreateTags" || c.Action == "DeleteTags" {
-		keys, values := c.form.Pairs("Tag.*.Key"), c.form.Pairs("Tag.*.Value")
-		for n, key := range keys {
-			all = append(all, tags.Tag{Key: key, Value: values[n]})
-		}
+		c.Input().Tags("Tag", func(key, value string) { all = append(all, tags.Tag{Key: key, Value: value}) })
 	}
 	return all
 }
@@ -116,7 +117,7 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 		out = append(out, ec2policy.Resource{Type: kind, ID: ec2policy.Any})
 	}
 	for _, n := range p.named {
-		for _, id := range c.form.Values(n.param) {
+		for _, id := range c.Input().Values(n.param) {
 			if strings.HasSuffix(n.param, "LaunchTemplateName") { // a name may look like the ID of another resource
 				id = s.cfg.Launch.TemplateID(ctx, c.Account(), id)
 			}
@@ -132,10 +133,12 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	if err := s.cfg.Policy.Describe(ctx, c.Account(), out); err != nil {
 		return nil, err
 	}
+	attributes := attributeKeys(c, p)
 	for _, r := range out {
 		if err := s.addRequestKeys(ctx, c, r); err != nil {
 			return nil, err
 		}
+		maps.Copy(r.Keys, attributes)
 	}
 	return out, nil
 }

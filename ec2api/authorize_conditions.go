@@ -94,7 +94,7 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 		}
 	case "placement-group":
 		if k["ec2:placementgroupstrategy"] == nil {
-			k.Set("placementgroupstrategy", c.form.Values("Strategy")...)
+			k.Set("placementgroupstrategy", c.Input().Values("Strategy")...)
 		}
 	case "key-pair":
 		if c.Action == "CreateKeyPair" {
@@ -123,42 +123,48 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	case "snapshot":
 		s.addSnapshotRequestKeys(c, r)
 	}
-	if strings.HasPrefix(c.Action, "Modify") {
-		attributeFacts(c, k.Set)
-	}
 	return nil
 }
 
-// attributeFacts sets ec2:Attribute to the attributes that a request changes, and ec2:Attribute/NAME to their new
-// values. They have the names of parameters, also in a request of the form Attribute=name&Value=value.
-func attributeFacts(c *Call, set func(string, ...string)) {
-	var names []string
-	for _, name := range c.form.Names() {
-		name, _, _ = strings.Cut(name, ".")
-		param := name
+// attributeKeys returns ec2:Attribute with the attributes that a Modify action changes, and ec2:Attribute/NAME with
+// their new values. An attribute has the name of its own parameter, in whichever form the request changes it. IAM
+// decides each attribute alone, so naming an allowed attribute does not get another past a policy.
+func attributeKeys(c *Call, p *permission) ec2policy.Keys {
+	if !strings.HasPrefix(c.Action, "Modify") {
+		return nil
+	}
+	in, keys := c.Input(), ec2policy.Keys{}
+	for _, name := range in.Names() {
+		params := []string{name, name + ".Value"}
 		switch name {
-		case "InstanceId", "ImageId", "VpcId", "SubnetId", "NetworkInterfaceId", "GroupId", "VolumeId", "SnapshotId",
-			"DryRun", "ClientToken", "Value":
+		case "DryRun", "ClientToken", "Value":
 			continue
-		case "Attribute":
-			if name, param = c.form.Get(name), "Value"; name == "" {
-				continue
-			}
-			names = append(names, name)
+		case "Attribute": // the form Attribute=name&Value=value
+			name, params = in.Get(name), []string{"Value"}
 			name = strings.ToUpper(name[:1]) + name[1:]
+		case "OperationType", "UserId", "UserGroup": // the older form of sharing
+			if name, params = "LaunchPermission", nil; c.Action == "ModifySnapshotAttribute" {
+				name = "CreateVolumePermission"
+			}
 		default:
-			if slices.Contains(names, name) {
+			// The first type of the action's resources is that of the resource which is changed.
+			if len(p.named) > 0 && slices.Contains(p.named, namedResource{p.named[0].kind, name}) {
 				continue
 			}
 		}
-		names = append(names, name)
-		value := cmp.Or(append(c.form.Values(param+".Value"), c.form.Get(param))...)
-		if lower := strings.ToLower(value); lower == "true" || lower == "false" {
-			value = lower
+		if !slices.Contains(keys["ec2:attribute"], name) {
+			keys["ec2:attribute"] = append(keys["ec2:attribute"], name)
 		}
-		if !strings.EqualFold(name, "UserData") { // the value is secret, and a denial reveals the condition keys
-			set("attribute/"+strings.ToLower(name), value)
+		for _, param := range params {
+			// User data is secret, and a denial reveals the condition keys.
+			if value, ok := in.Lookup(param); ok && !strings.EqualFold(name, "UserData") {
+				if lower := strings.ToLower(value); lower == "true" || lower == "false" {
+					value = lower
+				}
+				key := "ec2:attribute/" + strings.ToLower(name)
+				keys[key] = append(keys[key], value)
+			}
 		}
 	}
-	set("attribute", names...)
+	return keys
 }

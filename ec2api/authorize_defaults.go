@@ -39,7 +39,7 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 // first returns the first value of the parameters that is not empty. * stands for the numbers of a list.
 func (c *Call) first(params ...string) string {
 	for _, p := range params {
-		if v := cmp.Or(c.form.Values(p)...); v != "" {
+		if v := cmp.Or(c.Input().Values(p)...); v != "" {
 			return v
 		}
 	}

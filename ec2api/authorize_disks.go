@@ -21,23 +21,23 @@ func requestedVolume(c *Call) compute.DiskRequest {
 	return compute.DiskRequest{
 		Snapshot: c.first("SnapshotId"), SizeGiB: number("Size"), Type: c.first("VolumeType"),
 		IOPS: number("Iops"), Throughput: number("Throughput"),
-		Encryption: volumekey.Encryption{On: strings.EqualFold(c.first("Encrypted"), "true"), Key: c.first("KmsKeyId")},
+		Encryption: volumekey.Encryption{On: c.first("Encrypted") == "true", Key: c.first("KmsKeyId")},
 	}
 }
 
 // addSnapshotRequestKeys adds the condition keys of a snapshot that come from the request.
 func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 	set := r.Keys.Set
-	if volume := c.form.Get("VolumeId"); r.ID == ec2policy.Any && volume != "" {
+	if volume := c.Input().Get("VolumeId"); r.ID == ec2policy.Any && volume != "" {
 		set("parentvolume", s.cfg.Policy.ARN(c.Account(), "volume", volume))
 	}
-	set("snapshotlockduration", c.form.Get("LockDuration"))
-	set("snapshotcooloffperiod", c.form.Get("CoolOffPeriod"))
+	set("snapshotlockduration", c.Input().Get("LockDuration"))
+	set("snapshotcooloffperiod", c.Input().Get("CoolOffPeriod"))
 	for _, verb := range []string{"Add", "Remove"} {
 		for key, old := range map[string]string{"UserId": "UserId.*", "Group": "UserGroup.*"} {
-			values := c.form.Values("CreateVolumePermission." + verb + ".*." + key)
-			if strings.EqualFold(c.form.Get("OperationType"), verb) {
-				values = append(values, c.form.Values(old)...)
+			values := c.Input().Values("CreateVolumePermission." + verb + ".*." + key)
+			if strings.EqualFold(c.Input().Get("OperationType"), verb) {
+				values = append(values, c.Input().Values(old)...)
 			}
 			set(strings.ToLower(verb+"/"+key), values...)
 		}
@@ -46,7 +46,7 @@ func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 
 // snapshotVolumes adds the volumes of the instance that CreateSnapshots names.
 func (s *Server) snapshotVolumes(ctx context.Context, c *Call, add func(kind, id string)) error {
-	i, err := s.cfg.Compute.Instance(ctx, c.Account(), cmp.Or(c.form.Values("InstanceSpecification.InstanceId")...))
+	i, err := s.cfg.Compute.Instance(ctx, c.Account(), cmp.Or(c.Input().Values("InstanceSpecification.InstanceId")...))
 	if err != nil {
 		return unlessAbsent(err)
 	}

@@ -66,13 +66,14 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 		if !ok {
 			return nil, errs.New(errs.Internal, "", "the model does not describe the action %s", name)
 		}
-		d := query.NewDecoder(c.form)
-		c.common = q.DecodeQuery(d, d.Root())
-		if err := s.admit(ctx, c, d); err != nil {
+		if err := c.Decode(func(d *query.Decoder, n *query.Node) { c.common = q.DecodeQuery(d, n) }); err != nil {
+			return nil, err
+		}
+		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}
 		for _, param := range q.Names() {
-			for _, id := range append(c.form.Values(param), c.form.Values(param+".*")...) {
+			for _, id := range append(c.Input().Values(param), c.Input().Values(param+".*")...) {
 				if err := s.checkNamed(ctx, c, param, id); err != nil {
 					return nil, err
 				}

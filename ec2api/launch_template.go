@@ -92,7 +92,7 @@ func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
 	data := c.params().Take("LaunchTemplateData")
 	_, err := launch.DecodeUserData(data["UserData"])
 	return launchtemplate.Version{
-		Description: c.form.Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second),
+		Description: c.Input().Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second),
 		CreatedBy: c.Who.ARN, Parameters: data,
 	}, err
 }

@@ -127,7 +127,7 @@ func (s *Server) modifyInstancePlacement(
 	if err = cmp.Or(ids.Require(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
 		return nil, err
 	}
-	if p.Group == "" && len(c.form.Pairs("GroupName")) == 0 {
+	if p.Group == "" && in.GroupName == nil {
 		return nil, queryerr.Missing("GroupName")
 	}
 	return &model.ModifyInstancePlacementResult{Return: new(true)}, s.cfg.Compute.ModifyPlacement(ctx, c.Account(),

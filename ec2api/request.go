@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/idempotency"
@@ -15,7 +14,6 @@ import (
 // Call is an authenticated request to an action.
 type Call struct {
 	queryserver.Request
-	form   *query.Form
 	common model.Common
 
 	unread error // why a resource could not be read for its condition keys
@@ -25,22 +23,22 @@ type Call struct {
 func (c *Call) Token() idempotency.Token {
 	t := idempotency.Token{Account: c.Account(), Action: c.Action, Token: model.Val(c.common.ClientToken), Time: c.Time}
 	if t.Given() {
-		t.Hash = c.form.Hash()
+		t.Hash = c.Hash()
 	}
 	return t
 }
 
 // params returns the parameters of the call by their dotted names.
-func (c *Call) params() launch.Parameters { return c.form.Params() }
+func (c *Call) params() launch.Parameters { return c.Input().Params() }
 
 const defaultVersion = "2016-11-15"
 
 // run performs the action of an authenticated request.
-func (s *Server) run(ctx context.Context, r *queryserver.Request, form *query.Form) (result, error) {
+func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error) {
 	row := s.actions[r.Action]
 	if row.run == nil {
 		return nil, queryerr.Unsupported("%s",
 			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
-	return row.run(ctx, s, &Call{Request: *r, form: form})
+	return row.run(ctx, s, &Call{Request: *r})
 }

@@ -40,10 +40,11 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
 ) action {
 	return action{name: name, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
 		in := new(In)
-		d := query.NewDecoder(c.form)
-		PIn(in).DecodeQuery(d, d.Root())
+		if err := c.Decode(PIn(in).DecodeQuery); err != nil {
+			return nil, err
+		}
 		c.common = PIn(in).Common()
-		if err := s.admit(ctx, c, d); err != nil {
+		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}
 		if model.Val(c.common.DryRun) {
@@ -81,10 +82,7 @@ func (a action) authorizedByCore() action {
 }
 
 // admit returns an error if the handler must not be called: for invalid parameters or missing permissions.
-func (s *Server) admit(ctx context.Context, c *Call, d *query.Decoder) error {
-	if err := d.Err(); err != nil {
-		return err
-	}
+func (s *Server) admit(ctx context.Context, c *Call) error {
 	if err := c.checkCommon(); err != nil || s.actions[c.Action].coreAuthorizes {
 		return err
 	}

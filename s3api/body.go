@@ -325,6 +325,9 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	}
 	err = verifyDocument(data, up, spec)
 	r.document = err == nil
+	if r.key == "" && r.method == "PUT" {
+		r.bucketDocument = data
+	}
 	return data, err
 }
 

@@ -201,5 +201,6 @@ func (r *request) tagConditionKeys(c map[string][]string) {
 func (r *request) identify(who iam.Principal) {
 	who.MarkUsed("s3", r.start)
 	who.Facts = conditionKeys{r}
+	who.Owners, r.owners.Service = &r.owners, "s3"
 	r.who = who
 }

@@ -34,7 +34,7 @@ func (r *request) finish() {
 		Cut:       r.cut,
 		Err:       r.left,
 		Principal: &r.who,
-		Input:     r.rawQuery,
+		Input:     auditInput{r},
 	}
 	if r.failure != nil {
 		e.Code, e.Message = string(r.failure.Code), r.failure.Message

@@ -35,7 +35,10 @@ type request struct {
 	form     map[string]string // fields of a POST form, with names in lower case
 	formTags []tagging.Tag
 
+	bucketDocument []byte // the body of a request that configures a bucket, for the audit
+
 	who      iam.Principal
+	owners   iam.Owners
 	auth     sigv4.Auth
 	verified sigv4.Verified // zero for an anonymous request
 

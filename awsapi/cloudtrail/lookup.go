@@ -1,14 +1,12 @@
 // Package cloudtrail makes CloudTrail's records of the events of all front ends, without their secrets, and has the
-// action LookupEvents. An account finds only the calls of its own principals.
+// action LookupEvents. An account finds the calls of its own principals, and those that reached its resources.
 package cloudtrail
 
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"regexp"
 	"strconv"
-	"strings"
-	"sync"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -18,33 +16,31 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// maxScan is how many records one call looks at. Its page may be short or empty then, with a token for the rest.
-const maxScan = 20000
+type service struct{ search *audit.Search }
 
-type service struct {
-	log  *audit.Log
-	busy sync.Mutex // one look-up at a time bounds their memory
-}
-
-// New returns the front end of CloudTrail for the log of management events.
-func New(c awshttp.Config, log *audit.Log) (awshttp.Service, error) {
-	s := &service{log: log}
+// New returns the front end of CloudTrail for the management events of all nodes.
+func New(c awshttp.Config, search *audit.Search) (awshttp.Service, error) {
+	s := &service{search}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
 		"LookupEvents": awsjson.Do(s.lookupEvents),
 	}})
 }
 
+// token is the form of NextToken: whether records were missing from an earlier page, and where the next page begins.
+// Nothing comes before the key "0".
+var token = regexp.MustCompile(`^(whole|partial)-([0-9a-f-]{1,64})$`)
+
+// lookupEvents returns the records of all nodes that respond. If a node does not respond, the list ends with an error
+// instead of a last page, so that nobody takes it for complete.
 func (s *service) lookupEvents(
 	ctx context.Context, r *awsjson.Request, in *model.LookupEventsRequest,
 ) (*model.LookupEventsResponse, error) {
-	const token = "%x-%x"
 	if err := r.Authorize(ctx, iam.Request{}); err != nil {
 		return nil, err
 	}
-	var from audit.Position
-	limit := awsjson.Or(in.MaxResults, 50)
-	switch _, err := fmt.Sscanf(cmp.Or(awsjson.Value(in.NextToken), "0-0"), token, &from.File, &from.Offset); {
-	case err != nil:
+	limit, from := awsjson.Or(in.MaxResults, 50), token.FindStringSubmatch(awsjson.Value(in.NextToken))
+	switch {
+	case from == nil && awsjson.Value(in.NextToken) != "":
 		return nil, errs.New(errs.Invalid, "InvalidNextTokenException", "The token is not valid.")
 	case limit < 1 || limit > 50:
 		return nil, errs.New(errs.Invalid, "InvalidMaxResultsException", "MaxResults must be between 1 and 50.")
@@ -55,54 +51,50 @@ func (s *service) lookupEvents(
 		return nil, errs.New(errs.Invalid, "InvalidTimeRangeException",
 			"The start time must not be after the end time.")
 	}
-	s.busy.Lock()
-	defer s.busy.Unlock()
-	out, seen := &model.LookupEventsResponse{Events: []model.Event{}}, 0
-	return out, s.log.Backward(r.Who.AccountID, from, func(rec *audit.Record, text []byte, after audit.Position) bool {
-		wanted := matches(in, rec)
-		if seen++; seen > maxScan || wanted && len(out.Events) == limit {
-			out.NextToken = new(fmt.Sprintf(token, after.File, after.Offset))
-			return false
-		}
-		if wanted {
-			out.Events = append(out.Events, eventOf(rec, text))
-		}
-		return true
-	})
-}
-
-func matches(in *model.LookupEventsRequest, r *audit.Record) bool {
-	if in.StartTime != nil && r.Time.Unix() < in.StartTime.Unix() ||
-		in.EndTime != nil && r.Time.After(in.EndTime.Time) {
-		return false
+	q := audit.Query{
+		Account: r.Who.AccountID, Start: awsjson.Value(in.StartTime).Time, End: awsjson.Value(in.EndTime).Time,
+		Limit: limit,
 	}
-	if len(in.LookupAttributes) == 0 {
-		return true
+	if from != nil {
+		q.Before = from[2]
 	}
-	key, want := in.LookupAttributes[0].AttributeKey, in.LookupAttributes[0].AttributeValue
-	for _, res := range r.Resources {
-		if key == "ResourceType" && want == res.Type ||
-			key == "ResourceName" && (want == res.ARN || want == lastName(res.ARN)) {
-			return true
+	for _, a := range in.LookupAttributes {
+		q.Key, q.Value = a.AttributeKey, a.AttributeValue
+	}
+	page, missing, err := s.search.Lookup(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	out := &model.LookupEventsResponse{Events: []model.Event{}}
+	for _, e := range page.Entries {
+		if record, ok := e.Record(); ok {
+			out.Events = append(out.Events, eventOf(record, e.Text))
 		}
 	}
-	return want == map[string]string{
-		"EventId": r.ID, "EventName": r.Name, "ReadOnly": strconv.FormatBool(r.ReadOnly),
-		"Username": lastName(r.Identity.ARN), "EventSource": r.Source, "AccessKeyId": r.Identity.AccessKeyID,
-	}[key]
+	switch partial := missing > 0 || from != nil && from[1] == "partial"; {
+	case partial && page.Next == "" && len(out.Events) == 0:
+		return nil, errs.New(errs.Precondition, "OperationNotPermittedException",
+			"There are no further events on the nodes that respond, but the list is not complete: a node of the "+
+				"cluster has not responded. Look the events up again when all nodes are up.")
+	case partial:
+		out.NextToken = new("partial-" + cmp.Or(page.Next, "0"))
+	case page.Next != "":
+		out.NextToken = new("whole-" + page.Next)
+	}
+	return out, nil
 }
 
 func eventOf(r *audit.Record, text []byte) model.Event {
 	e := model.Event{
 		EventId: new(r.ID), EventName: new(r.Name), EventSource: new(r.Source), EventTime: awsjson.Seconds(r.Time),
 		ReadOnly: new(strconv.FormatBool(r.ReadOnly)), AccessKeyId: awsjson.Optional(r.Identity.AccessKeyID),
-		Username: new(lastName(r.Identity.ARN)), Resources: []model.Resource{}, CloudTrailEvent: new(string(text)),
+		Username: new(audit.LastName(r.Identity.ARN)), Resources: []model.Resource{},
+		CloudTrailEvent: new(string(text)),
 	}
 	for _, res := range r.Resources {
-		e.Resources = append(e.Resources, model.Resource{ResourceType: &res.Type, ResourceName: new(lastName(res.ARN))})
+		e.Resources = append(e.Resources, model.Resource{
+			ResourceType: &res.Type, ResourceName: new(audit.LastName(res.ARN)),
+		})
 	}
 	return e
 }
-
-// lastName returns the name or id that an ARN ends with.
-func lastName(arn string) string { return arn[strings.LastIndexAny(arn, ":/")+1:] }

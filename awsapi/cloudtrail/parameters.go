@@ -1,11 +1,11 @@
 package cloudtrail
 
 import (
-	"bytes"
-	"encoding/json"
-	"net/url"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
@@ -13,53 +13,24 @@ import (
 	"github.com/aureole-cloud/aureole/core/ids"
 )
 
+// Limits of a record, in bytes.
 const (
-	maxDocument  = 100 << 10 // bytes of a request or a response that is recorded, as at AWS
-	maxDepth     = 16        // of the names in a form
-	maxResources = 100
-	hidden       = "HIDDEN_DUE_TO_SECURITY_REASONS"
+	maxDocument = 100 << 10 // of the parameters or of the response, as at AWS
+	maxValue    = 40 << 10  // more than any policy may have
+	shortValue  = 256       // no value is clipped to less
+
+	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
+	// only their first item, and beyond refusedMembers it gets no further members.
+	refusedItems   = 2 << 10
+	refusedMembers = 6 << 10
 )
 
-// parameters returns the members of a form or of a JSON object, as far as they can be read.
-func parameters(input string) map[string]any {
-	all := map[string]any{}
-	var compact bytes.Buffer
-	isJSON := strings.HasPrefix(strings.TrimSpace(input), "{")
-	if !isJSON { // read as the front ends do: padding and semicolons must not hide parameters
-		input = strings.ReplaceAll(strings.Join(strings.FieldsFunc(input, func(r rune) bool { return r == '&' }), "&"),
-			";", "%3B")
-	} else if json.Compact(&compact, []byte(input)) == nil {
-		input = compact.String()
-	}
-	if len(input) > maxDocument {
-		return map[string]any{"omitted": true}
-	}
-	if isJSON {
-		_ = json.Unmarshal([]byte(input), &all) // a malformed request is recorded without parameters
-		return all
-	}
-	form, _ := url.ParseQuery(input) // returns the pairs that are well formed
-	if strings.EqualFold(form.Get("Attribute"), "userData") && form.Has("Value") {
-		form["UserData"] = form["Value"]
-		form.Del("Value")
-	}
-	for name, values := range form {
-		if name == "Action" || name == "Version" || strings.ContainsAny(name, `"{`) {
-			continue
-		}
-		at, path := all, strings.SplitN(name, ".", maxDepth)
-		for _, step := range path[:len(path)-1] {
-			next, ok := at[step].(map[string]any)
-			if !ok {
-				next = map[string]any{}
-				at[step] = next
-			}
-			at = next
-		}
-		at[path[len(path)-1]] = values[0]
-	}
-	return all
-}
+const (
+	maxResources     = 1000
+	refusedResources = 10
+
+	hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
+)
 
 // secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added
 // later.
@@ -70,61 +41,138 @@ func secret(name string) bool {
 	}
 	return strings.HasSuffix(name, "password") || slices.ContainsFunc([]string{
 		"secret", "token", "signature", "plaintext", "ciphertext", "userdata", "keymaterial", "privatekey", "sharedkey",
-		"customer-key", "assertion",
+		"customer-key", "assertion", "passphrase",
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
-func presigned(url string) bool { return strings.Contains(url, "Signature=") }
+var presignedURL = regexp.MustCompile(`^\w+://\S*Signature=`)
+
+// presigned reports whether a value is a URL with a signature. Other text is never hidden for its content, because a
+// caller could then hide a name or a policy.
+func presigned(text string) bool {
+	return strings.Contains(text, "Signature=") && presignedURL.MatchString(text)
+}
 
 // cleaner gives members the form that they have in a record.
 type cleaner struct {
-	record *audit.Record // gets the resources that the members name
-	hid    bool          // there was a secret
-	types  map[ids.Kind]string
+	record  *audit.Record // gets the resources that the members name
+	refused bool
+	hid     bool // there was a secret
+	longest int  // bytes of a value
+	spent   int  // about the bytes of the members so far
+	types   map[ids.Kind]string
 }
 
-// clean returns the value of a member without secrets, with names that begin in lower case, and with lists for the
-// numbered members of a form.
+// document returns the members of a request or a response as a record has them, or nil if there are none. It clips long
+// values as far as needed, and keeps all members unless the call was refused.
+func (c *cleaner) document(members map[string]any) map[string]any {
+	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
+		members["Value"] != nil {
+		members["Value"], c.hid = hidden, true
+	}
+	c.longest = maxValue
+	for c.longest > shortValue && (c.refused || sizeOf(members, c.longest) > maxDocument) {
+		c.longest = max(c.longest/4, shortValue)
+	}
+	out, _ := c.clean("", members).(map[string]any)
+	return out
+}
+
+// sizeOf returns the bytes of the strings in a value, if each is clipped to longest.
+func sizeOf(value any, longest int) (size int) {
+	switch v := value.(type) {
+	case string:
+		return min(len(v), longest)
+	case []any:
+		for _, item := range v {
+			size += sizeOf(item, longest)
+		}
+	case map[string]any:
+		for _, member := range v {
+			size += sizeOf(member, longest)
+		}
+	}
+	return size
+}
+
+// clipValue shortens a value that has more than most bytes. It removes padding first, so that white space cannot push
+// the statements of a policy out of the record.
+func clipValue(text string, most int) string {
+	size := len(text)
+	if size > most {
+		text = strings.Join(strings.Fields(text), " ")
+	}
+	if len(text) <= most {
+		return text
+	}
+	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(text[:most], ""), size)
+}
+
+// clean returns the value of a member without secrets, and with names that begin in lower case. It returns nil for a
+// value that is absent or has no members.
 func (c *cleaner) clean(name string, value any) any {
-	text, _ := value.(string)
-	if secret(name) || presigned(text) {
+	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
+		return nil
+	}
+	if text, _ := value.(string); secret(name) || presigned(text) {
 		c.hid = true
 		return hidden
 	}
 	switch v := value.(type) {
+	case []byte:
+		return c.text(base64.StdEncoding.EncodeToString(v))
 	case string:
+		v = c.text(v)
 		c.addResource(name, v)
+		return v
 	case []any:
-		for i := range v {
-			v[i] = c.clean(name, v[i])
-		}
+		return c.list(name, v)
 	case map[string]any:
-		if strings.HasSuffix(name, "EncryptionContext") { // its names are the client's, and it is not secret
-			return v
-		}
-		if len(v) == 1 && v["member"] != nil {
-			return c.clean(name, v["member"])
-		}
-		var list []any
-		for i := 1; v[strconv.Itoa(i)] != nil; i++ {
-			list = append(list, v[strconv.Itoa(i)])
-		}
-		if len(list) == len(v) {
-			return c.clean(name, list)
-		}
-		out := make(map[string]any, len(v))
-		for member, value := range v {
-			out[queryerr.Name(member)] = c.clean(member, value)
-		}
-		return out
+		return c.structure(name, v)
 	}
 	return value
+}
+
+func (c *cleaner) text(value string) string {
+	value = clipValue(value, c.longest)
+	c.spent += len(value) + len(`"",`)
+	return value
+}
+
+func (c *cleaner) list(name string, items []any) any {
+	for i := range items {
+		if c.spent++; c.refused && i > 0 && c.spent > refusedItems {
+			return append(items[:i], fmt.Sprintf("... (%d items)", len(items)))
+		}
+		items[i] = c.clean(name, items[i])
+	}
+	return items
+}
+
+func (c *cleaner) structure(name string, members map[string]any) any {
+	out := make(map[string]any, len(members))
+	for _, member := range slices.Sorted(maps.Keys(members)) {
+		if c.refused && c.spent > refusedMembers {
+			out["omitted"], c.hid = true, true // one of the rest may be a secret
+			break
+		}
+		// The names in an encryption context are the client's, and its values are not secret.
+		if text, ok := members[member].(string); ok && strings.Contains(name, "EncryptionContext") {
+			out[c.text(member)] = c.text(text)
+		} else if value := c.clean(member, members[member]); value != nil {
+			out[c.text(queryerr.Name(member))] = value
+		}
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return out
 }
 
 // addResource adds the resource that a member names, if any.
 func (c *cleaner) addResource(name, value string) {
 	r := c.record
-	if len(r.Resources) >= maxResources {
+	if len(r.Resources) >= maxResources || c.refused && len(r.Resources) >= refusedResources {
 		return
 	}
 	var res audit.Resource

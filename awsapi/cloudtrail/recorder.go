@@ -2,9 +2,12 @@ package cloudtrail
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -23,7 +26,7 @@ const maxText = 1024
 type Recorder struct {
 	Region     string
 	Account    string     // gets the calls of unknown callers
-	Management *audit.Log // calls of known callers that are not about objects
+	Management *audit.Log // calls that are not about objects, if the caller is known or has changed something
 	Data       *audit.Log // all other calls, so that they cannot displace management events; nil drops them
 	Failed     func(error)
 
@@ -32,8 +35,9 @@ type Recorder struct {
 
 // Observe implements awshttp.Observer.
 func (c *Recorder) Observe(e *awshttp.Event) {
-	log, data := c.Management, aboutObjects(e)
-	if data || e.Account == "" && !assumedByToken(e) || strings.HasSuffix(e.Operation, "Unknown") || operatorReads(e) {
+	log, data, name := c.Management, aboutObjects(e), e.Operation[strings.IndexByte(e.Operation, ':')+1:]
+	// Callers who are not known cannot fill the management log, except by changes that a policy allows them.
+	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || operatorReads(e) {
 		log = c.Data
 	}
 	if log == nil {
@@ -45,9 +49,32 @@ func (c *Recorder) Observe(e *awshttp.Event) {
 	}
 	defer c.translators.Put(t)
 	defer t.reset()
-	if err := log.Append(c.record(t, e, data)); err != nil {
+	r := c.record(t, e, name, data)
+	var owners []string
+	if e.Principal != nil {
+		owners = slices.DeleteFunc(e.Principal.Owners.Accounts(), func(id string) bool { return id == r.Account })
+	}
+	if len(owners) > 0 {
+		r.SharedID = uuid.NewString()
+	}
+	ctx := context.Background() // a call is recorded even if the client has gone
+	err := log.Append(ctx, r)
+	for _, owner := range owners {
+		err = errors.Join(err, log.Append(ctx, forOwner(*r, owner)))
+	}
+	if err != nil {
 		c.Failed(err)
 	}
+}
+
+// forOwner returns the record of a call for another account, whose resource the call has reached. As at AWS, the owner
+// learns only the IDs of the caller. All principals of the caller's account have one share of the owner's log.
+func forOwner(r audit.Record, owner string) *audit.Record {
+	r.Account, r.Caller, r.ErrorMessage = owner, r.Identity.AccountID, ""
+	r.Identity = audit.Identity{
+		Type: "AWSAccount", PrincipalID: r.Identity.PrincipalID, AccountID: cmp.Or(r.Identity.AccountID, "anonymous"),
+	}
+	return &r
 }
 
 // aboutObjects reports whether a call is what CloudTrail calls a data event.
@@ -74,13 +101,18 @@ func assumedByToken(e *awshttp.Event) bool {
 	return e.Operation == "STS:AssumeRoleWithWebIdentity" && e.Code == ""
 }
 
-func (c *Recorder) record(t *translator, e *awshttp.Event, data bool) *audit.Record {
-	name := e.Operation[strings.IndexByte(e.Operation, ':')+1:]
+func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data bool) *audit.Record {
 	r := &audit.Record{
-		Version: "1.08", Type: "AwsApiCall", ID: uuid.NewString(), RequestID: e.RequestID,
+		Version: "1.08", Type: "AwsApiCall", RequestID: e.RequestID,
 		Time: e.Start.UTC().Truncate(time.Second), Source: e.Service + ".amazonaws.com", Name: name, Region: c.Region,
 		ReadOnly: readOnly(name), ErrorCode: e.Code, Identity: identity(e.Principal),
 		Account: cmp.Or(e.Account, c.Account), UserAgent: clip(e.UserAgent), Management: !data, Category: "Management",
+	}
+	if e.Principal != nil { // all sessions of a role have one share, and the operator's commands have their own
+		r.Caller = e.Principal.Issuer() + " " + strconv.FormatBool(e.AccessKey != "")
+	}
+	if e.Service == "admin" {
+		r.Source = "admin.aureole"
 	}
 	if data {
 		r.Category = "Data"
@@ -88,25 +120,26 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, data bool) *audit.Rec
 	if from, ok := e.Remote.(*net.TCPAddr); ok {
 		r.SourceIP = from.IP.String()
 	}
+	if strings.Contains(e.Resource, ":key/") {
+		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: e.Resource}}
+	}
+	w := cleaner{record: r, refused: e.Code != "" && e.Status < 500} // after a server error the call may have an effect
 	var request map[string]any
-	if name != "Unknown" { // nobody knows which parameters of such a call are secret
-		request = parameters(e.Input)
+	if e.Input != nil && name != "Unknown" { // nobody knows which parameters of an unknown call are secret
+		request = w.document(e.Input.Members())
 	}
 	if e.Bucket != "" {
 		request = addObject(r, request, clip(e.Bucket), clip(e.Key))
-	} else if strings.Contains(e.Resource, ":key/") {
-		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: e.Resource}}
 	}
-	w := cleaner{record: r}
-	if len(request) > 0 {
-		r.Request = w.clean("", request)
+	if request != nil {
+		r.Request = request
 	}
 	if e.Code == "" && !r.ReadOnly {
 		if r.Response = w.response(t, e.Output); assumedByToken(e) {
 			addWebIdentity(r)
 		}
 	}
-	if r.ErrorMessage = clip(e.Message); e.Code != "" && e.Status != 403 && (w.hid || len(e.Input) > maxDocument) {
+	if r.ErrorMessage = clip(e.Message); e.Code != "" && e.Status != 403 && w.hid {
 		r.ErrorMessage = hidden // it may quote a secret
 	}
 	return r

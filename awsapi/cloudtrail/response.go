@@ -10,17 +10,16 @@ import (
 	"github.com/aureole-cloud/aureole/core/audit"
 )
 
-// response returns the members of a response in XML or JSON, as clean does; nil if there are none. The result may use
-// the memory of t until that is reset.
+// response returns the members of a response in XML or JSON, as document does; nil if there are none. The result may
+// use the memory of t until that is reset.
 func (c *cleaner) response(t *translator, output []byte) any {
-	if len(output) > maxDocument {
-		return map[string]any{"omitted": true}
-	}
 	if !bytes.HasPrefix(output, []byte("<")) {
-		if all := parameters(string(output)); len(all) > 0 {
-			return c.clean("", all)
+		var members map[string]any
+		_ = json.Unmarshal(output, &members) // S3 has no output
+		if members = c.document(members); members == nil {
+			return nil
 		}
-		return nil
+		return members
 	}
 	t.cleaner, t.rest, t.out = c, output, slices.Grow(t.out, len(output))
 	if bytes.HasPrefix(t.rest, []byte("<?")) {
@@ -34,6 +33,9 @@ func (c *cleaner) response(t *translator, output []byte) any {
 		return nil
 	}
 	t.content(&t.root)
+	if len(t.out) > maxDocument { // the record still has the resources that the response names
+		return map[string]any{"omitted": true}
+	}
 	return audit.Compact(t.out)
 }
 

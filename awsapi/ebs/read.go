@@ -1,12 +1,10 @@
 package ebs
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -17,8 +15,8 @@ import (
 )
 
 const (
-	minPage, maxPage = 100, 10000
-	tokenLife        = 7 * 24 * time.Hour // what EBS promises
+	maxPage   = 10000
+	tokenLife = 7 * 24 * time.Hour // what EBS promises
 )
 
 // token returns the token for a block of a snapshot, and for the page that begins with it.
@@ -26,20 +24,24 @@ func token(snapshot string, index int64) string {
 	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%s/%d", snapshot, index))
 }
 
+// pageRequest holds the members that say which page of a list a request asks for.
+type pageRequest struct {
+	size, startingIndex *int
+	token               string
+}
+
 // list returns a page of the blocks in which two snapshots differ, and the rest of the output.
 func (s *service) list(
-	ctx context.Context, r *awsjson.Request, first, second string,
+	ctx context.Context, r *awsjson.Request, first, second string, p pageRequest,
 ) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
-	p := parser{s.authorize(ctx, r, second)}
-	if first != "" && p.err == nil {
-		p.err = s.authorize(ctx, r, first)
+	if err = s.authorize(ctx, r, second); first != "" && err == nil {
+		err = s.authorize(ctx, r, first)
 	}
-	size := p.number("MaxResults", cmp.Or(r.Query("maxResults"), strconv.Itoa(maxPage)), minPage, maxPage)
-	from := int64(p.number("StartingBlockIndex", cmp.Or(r.Query("startingBlockIndex"), "0"), 0, math.MaxInt32))
-	if p.err != nil {
-		return nil, out, p.err
+	if err != nil {
+		return nil, out, err
 	}
-	if next := r.Query("pageToken"); next != "" {
+	size, from := awsjson.Or(p.size, maxPage), int64(awsjson.Value(p.startingIndex))
+	if next := p.token; next != "" {
 		text, _ := base64.StdEncoding.DecodeString(next) // any fault shows in the comparison
 		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 ||
 			token(second, from) != next {
@@ -60,9 +62,11 @@ func (s *service) list(
 	return page, out, nil
 }
 
-func (s *service) listSnapshotBlocks(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
-	id := r.Part(1)
-	page, out, err := s.list(ctx, r, "", id)
+func (s *service) listSnapshotBlocks(
+	ctx context.Context, r *awsjson.Request, in *model.ListSnapshotBlocksRequest,
+) (model.ListSnapshotBlocksResponse, error) {
+	id := in.SnapshotId
+	page, out, err := s.list(ctx, r, "", id, pageRequest{in.MaxResults, in.StartingBlockIndex, in.NextToken})
 	out.Blocks = make([]model.Block, len(page))
 	for n, c := range page {
 		out.Blocks[n] = model.Block{BlockIndex: new(int(c.Index)), BlockToken: new(token(id, c.Index))}
@@ -71,13 +75,15 @@ func (s *service) listSnapshotBlocks(ctx context.Context, r *awsjson.Request, _ 
 }
 
 // listChangedBlocks gives a second token also for a block that has become zeros, so that a backup tool overwrites it.
-func (s *service) listChangedBlocks(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
-	first, second := r.Query("firstSnapshotId"), r.Part(1)
+func (s *service) listChangedBlocks(
+	ctx context.Context, r *awsjson.Request, in *model.ListChangedBlocksRequest,
+) (*model.ListChangedBlocksResponse, error) {
+	first, second := in.FirstSnapshotId, in.SecondSnapshotId
 	if first == "" {
 		return nil, exception(validation, badValue, "FirstSnapshotId must be specified with SecondSnapshotId.")
 	}
-	page, list, err := s.list(ctx, r, first, second)
-	out := model.ListChangedBlocksResponse{
+	page, list, err := s.list(ctx, r, first, second, pageRequest{in.MaxResults, in.StartingBlockIndex, in.NextToken})
+	out := &model.ListChangedBlocksResponse{
 		ChangedBlocks: make([]model.ChangedBlock, len(page)),
 		ExpiryTime:    list.ExpiryTime, VolumeSize: list.VolumeSize, BlockSize: list.BlockSize,
 		NextToken: list.NextToken,
@@ -94,14 +100,14 @@ func (s *service) listChangedBlocks(ctx context.Context, r *awsjson.Request, _ s
 	return out, err
 }
 
-func (s *service) getSnapshotBlock(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
-	id := r.Part(1)
-	p := parser{s.authorize(ctx, r, id)}
-	index := int64(p.number("BlockIndex", r.Part(3), 0, math.MaxInt32))
-	if p.err != nil {
-		return nil, p.err
+func (s *service) getSnapshotBlock(
+	ctx context.Context, r *awsjson.Request, in *model.GetSnapshotBlockRequest,
+) (*awsjson.Reply, error) {
+	id, index := in.SnapshotId, int64(*in.BlockIndex)
+	if err := s.authorize(ctx, r, id); err != nil {
+		return nil, err
 	}
-	if r.Query("blockToken") != token(id, index) {
+	if in.BlockToken != token(id, index) {
 		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token is not that of this block.")
 	}
 	data, err := s.snapshots.GetBlock(ctx, r.Who, id, index)

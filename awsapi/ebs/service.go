@@ -11,7 +11,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
@@ -45,15 +44,15 @@ func New(cfg awshttp.Config, snapshots *snapshot.Service, c *compute.Service) (a
 	s := &service{snapshots, c, cfg.Region}
 	actions := map[string]awsjson.Action{
 		"StartSnapshot":      awsjson.Do(s.startSnapshot),
-		"PutSnapshotBlock":   s.putSnapshotBlock,
-		"CompleteSnapshot":   s.completeSnapshot,
-		"ListSnapshotBlocks": s.listSnapshotBlocks,
-		"ListChangedBlocks":  s.listChangedBlocks,
-		"GetSnapshotBlock":   s.getSnapshotBlock,
+		"PutSnapshotBlock":   awsjson.Do(s.putSnapshotBlock),
+		"CompleteSnapshot":   awsjson.Do(s.completeSnapshot),
+		"ListSnapshotBlocks": awsjson.Do(s.listSnapshotBlocks),
+		"ListChangedBlocks":  awsjson.Do(s.listChangedBlocks),
+		"GetSnapshotBlock":   awsjson.Do(s.getSnapshotBlock),
 	}
 	for name, action := range actions {
-		actions[name] = func(ctx context.Context, r *awsjson.Request, body string) (any, error) {
-			out, err := action(ctx, r, body)
+		actions[name] = func(ctx context.Context, r *awsjson.Request) (any, error) {
+			out, err := action(ctx, r)
 			return out, exceptionOf(err)
 		}
 	}
@@ -71,6 +70,9 @@ func exception(name errs.Reason, reason, format string, args ...any) error {
 // exceptionOf converts an error of package compute.
 func exceptionOf(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
+	if ok && e.Reason == validation && e.Detail == nil { // from the constraints of the model
+		return exception(validation, badValue, "%s", e.Msg)
+	}
 	if !ok || strings.HasSuffix(string(e.Reason), "Exception") {
 		return err
 	}
@@ -120,21 +122,6 @@ func (s *service) authorize(ctx context.Context, r *awsjson.Request, id string) 
 	return r.Authorize(ctx, iam.Request{Resource: s.arn(id), Context: facts})
 }
 
-// parser reads the parameters of a request and keeps the first error.
-type parser struct{ err error }
-
-func (p *parser) require(ok bool, format string, args ...any) {
-	if !ok && p.err == nil {
-		p.err = exception(validation, badValue, format, args...)
-	}
-}
-
-func (p *parser) number(name, text string, least, most int) int {
-	n, err := strconv.Atoi(text)
-	p.require(err == nil && n >= least && n <= most, "%s must be a number from %d to %d.", name, least, most)
-	return n
-}
-
 const (
 	checksumHeader  = "x-amz-Checksum"
 	algorithmHeader = "x-amz-Checksum-Algorithm"
@@ -142,11 +129,15 @@ const (
 	algorithm       = "SHA256"
 )
 
-func (p *parser) checksum(r *awsjson.Request) []byte {
-	sum, err := base64.StdEncoding.DecodeString(r.Header(checksumHeader))
-	p.require(err == nil && len(sum) == sha256.Size, "Checksum must be a SHA-256 hash in base64.")
-	p.require(r.Header(algorithmHeader) == algorithm, "ChecksumAlgorithm must be %s.", algorithm)
-	return sum
+func decodeChecksum(text, algorithmName string) ([]byte, error) {
+	sum, err := base64.StdEncoding.DecodeString(text)
+	switch {
+	case err != nil || len(sum) != sha256.Size:
+		return nil, exception(validation, badValue, "Checksum must be a SHA-256 hash in base64.")
+	case algorithmName != algorithm:
+		return nil, exception(validation, badValue, "ChecksumAlgorithm must be %s.", algorithm)
+	}
+	return sum, nil
 }
 
 func checksumHeaders(sum []byte) map[string]string {

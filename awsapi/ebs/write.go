@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"math"
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
@@ -103,32 +102,35 @@ func (s *service) authorizeStart(ctx context.Context, r *awsjson.Request, in *st
 	return r.Authorize(ctx, iam.Request{Action: "ec2:CreateTags", Resource: s.arn("*"), Context: facts})
 }
 
-func (s *service) putSnapshotBlock(ctx context.Context, r *awsjson.Request, body string) (any, error) {
-	id := r.Part(1)
-	p := parser{s.authorize(ctx, r, id)}
-	index, sum := p.number("BlockIndex", r.Part(3), 0, math.MaxInt32), p.checksum(r)
-	progress := p.number("Progress", cmp.Or(r.Header("x-amz-Progress"), "0"), 0, 100)
-	p.require(r.Header(lengthHeader) == strconv.Itoa(chunk.Size), "DataLength must be %d.", chunk.Size)
-	if p.err != nil {
-		return nil, p.err
+func (s *service) putSnapshotBlock(
+	ctx context.Context, r *awsjson.Request, in *model.PutSnapshotBlockRequest,
+) (*awsjson.Reply, error) {
+	sum, err := decodeChecksum(in.Checksum, in.ChecksumAlgorithm)
+	if err := cmp.Or(s.authorize(ctx, r, in.SnapshotId), err); err != nil {
+		return nil, err
 	}
-	err := s.snapshots.PutBlock(ctx, r.Who, id, chunk.Block{Index: int64(index), Data: []byte(body)}, sum, progress)
+	if *in.DataLength != chunk.Size {
+		return nil, exception(validation, badValue, "DataLength must be %d.", chunk.Size)
+	}
+	err = s.snapshots.PutBlock(ctx, r.Who, in.SnapshotId, chunk.Block{Index: int64(*in.BlockIndex), Data: in.BlockData},
+		sum, awsjson.Value(in.Progress))
 	return &awsjson.Reply{Header: checksumHeaders(sum), JSON: awsjson.None{}}, err
 }
 
-func (s *service) completeSnapshot(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
-	id := r.Part(2)
-	p := parser{s.authorize(ctx, r, id)}
-	count := p.number("ChangedBlocksCount", r.Header("x-amz-ChangedBlocksCount"), 0, math.MaxInt32)
+func (s *service) completeSnapshot(
+	ctx context.Context, r *awsjson.Request, in *model.CompleteSnapshotRequest,
+) (*model.CompleteSnapshotResponse, error) {
+	err := s.authorize(ctx, r, in.SnapshotId)
 	var sum []byte
-	if r.Header(checksumHeader) != "" {
-		sum = p.checksum(r)
-		p.require(r.Header("x-amz-Checksum-Aggregation-Method") == "LINEAR",
-			"ChecksumAggregationMethod must be LINEAR.")
+	if err == nil && in.Checksum != "" {
+		sum, err = decodeChecksum(in.Checksum, in.ChecksumAlgorithm)
+		if err == nil && in.ChecksumAggregationMethod != "LINEAR" {
+			err = exception(validation, badValue, "ChecksumAggregationMethod must be LINEAR.")
+		}
 	}
-	if p.err != nil {
-		return nil, p.err
+	if err != nil {
+		return nil, err
 	}
-	err := s.snapshots.CompleteSnapshot(ctx, r.Who.AccountID, id, count, sum)
+	err = s.snapshots.CompleteSnapshot(ctx, r.Who.AccountID, in.SnapshotId, *in.ChangedBlocksCount, sum)
 	return &model.CompleteSnapshotResponse{Status: new(records.SnapshotCompleted)}, err
 }

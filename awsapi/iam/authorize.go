@@ -38,7 +38,7 @@ func kindOfARN(arn string) iam.Kind {
 // admit returns an error if the caller may not perform the action. Only a caller who has the permission learns that the
 // entity is missing.
 func (on resource) admit(ctx context.Context, c *call) (err error) {
-	if c.after, err = base64.RawURLEncoding.DecodeString(c.form.Get("Marker")); err != nil {
+	if c.after, err = base64.RawURLEncoding.DecodeString(c.Input().Get("Marker")); err != nil {
 		return invalid("Invalid Marker.")
 	}
 	if err := c.checkARNs(); err != nil {
@@ -52,7 +52,7 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 		c.ask.Granted = val(a.Passwords).UsersMayChange
 	}
 	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() &&
-		c.form.Values("Tags.member.*.Key") != nil {
+		c.Input().Values("Tags.member.*.Key") != nil {
 		err = c.may(ctx, "Tag"+c.on.Kind.Title(), c.ask.Resource)
 	}
 	return cmp.Or(err, missing)
@@ -67,7 +67,7 @@ func (c *call) checkARNs() error {
 		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider},
 		{"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
 	} {
-		if arn := c.form.Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
+		if arn := c.Input().Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
 			return invalidInput("ARN %s is not valid.", errs.Clip(arn))
 		}
 	}
@@ -83,7 +83,7 @@ func (c *call) creates() bool {
 // entity, whatever the request has. The error says that there is no such entity.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
-	name, arn := c.form.Get(k.Title()+"Name"), cmp.Or(c.form.Get(k.Title()+"Arn"), c.form.Get("PolicySourceArn"))
+	name, arn := c.Input().Get(k.Title()+"Name"), cmp.Or(c.Input().Get(k.Title()+"Arn"), c.Input().Get("PolicySourceArn"))
 	mayBeRoot := false
 	switch {
 	case on == "*":
@@ -91,24 +91,24 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case on == "source":
 		k = kindOfARN(arn)
 	case on == "key":
-		key, _ := c.iam.AccessKey(ctx, c.form.Get("AccessKeyId"))
+		key, _ := c.iam.AccessKey(ctx, c.Input().Get("AccessKeyId"))
 		if key.AccountID != c.Account() {
-			return iam.NoAccessKey(c.form.Get("AccessKeyId"))
+			return iam.NoAccessKey(c.Input().Get("AccessKeyId"))
 		}
 		k, name, mayBeRoot = iam.KindUser, key.UserName, true
 	case k == 0:
 		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
-			strings.TrimPrefix(c.form.Get("PathPrefix"), "/")
+			strings.TrimPrefix(c.Input().Get("PathPrefix"), "/")
 		return nil
 	case k == iam.KindProvider:
-		name = iam.ProviderName(c.form.Get("Url"))
+		name = iam.ProviderName(c.Input().Get("Url"))
 	case k == iam.KindUser && name == "":
 		if name, mayBeRoot = c.Who.UserName, true; name == "" {
 			return invalid("Must specify userName when calling with non-User credentials")
 		}
 	}
 	c.on = iam.Holder{Kind: k, Account: c.Account(), Name: cmp.Or(arn, name)}
-	c.ask.Resource = cmp.Or(arn, k.ARN(c.Account(), c.form.Get("Path"), name))
+	c.ask.Resource = cmp.Or(arn, k.ARN(c.Account(), c.Input().Get("Path"), name))
 	c.ask.ResourceAccount, _ = iam.SplitARN(arn)
 	if c.ask.ResourceAccount == "aws" &&
 		(on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
@@ -127,16 +127,15 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 
 func (c *call) conditionKeys() map[string][]string {
 	keys := c.ConditionKeys("us-east-1") // IAM is a global service
-	keys["aws:tagkeys"] = c.form.Values("TagKeys.member.*")
-	values := c.form.Pairs("Tags.member.*.Value")
-	for n, key := range c.form.Pairs("Tags.member.*.Key") {
-		iam.AddRequestTags(keys, []iam.Tag{{Key: key, Value: values[n]}})
-	}
+	keys["aws:tagkeys"] = c.Input().Values("TagKeys.member.*")
+	c.Input().Tags("Tags.member", func(key, value string) {
+		iam.AddRequestTags(keys, []iam.Tag{{Key: key, Value: value}})
+	})
 	iam.AddResourceTags(keys, c.entity.Tags)
 	if c.on.Kind != iam.KindPolicy {
-		keys["iam:policyarn"] = c.form.Values("PolicyArn")
+		keys["iam:policyarn"] = c.Input().Values("PolicyArn")
 	}
-	if arn := cmp.Or(c.form.Get("PermissionsBoundary"), c.entity.Boundary); arn != "" {
+	if arn := cmp.Or(c.Input().Get("PermissionsBoundary"), c.entity.Boundary); arn != "" {
 		keys["iam:permissionsboundary"] = []string{arn}
 	}
 	return keys

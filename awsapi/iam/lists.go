@@ -31,7 +31,7 @@ func page[T, M any](
 		}
 	}
 	keys := slices.Sorted(maps.Keys(byKey))
-	most, _ := strconv.Atoi(c.form.Get("MaxItems")) // the decoder has checked it
+	most, _ := strconv.Atoi(c.Input().Get("MaxItems")) // the decoder has checked it
 	if most = cmp.Or(most, defaultItems); len(keys) > most {
 		keys, marker = keys[:most], new(base64.RawURLEncoding.EncodeToString([]byte(keys[most-1])))
 	}
@@ -40,7 +40,7 @@ func page[T, M any](
 
 // below removes the entities whose path does not begin with the request's prefix.
 func below[T interface{ HasPathPrefix(string) bool }](c *call, all []T) []T {
-	return slices.DeleteFunc(all, func(e T) bool { return !e.HasPathPrefix(c.form.Get("PathPrefix")) })
+	return slices.DeleteFunc(all, func(e T) bool { return !e.HasPathPrefix(c.Input().Get("PathPrefix")) })
 }
 
 // byName is the key of lists of entities. IAM sorts them without regard to case.
@@ -73,6 +73,11 @@ type emptyList string
 func (e *emptyList) EncodeXML(w *queryxml.Writer) {
 	w.Empty(string(*e))
 	w.Text("IsTruncated", "false")
+}
+
+// MarshalJSON implements json.Marshaler.
+func (e emptyList) MarshalJSON() ([]byte, error) {
+	return fmt.Appendf(nil, `{%q:[],"IsTruncated":false}`, string(e)), nil
 }
 
 // none returns a handler that lists nothing.

@@ -26,7 +26,7 @@ type server struct {
 func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	s := &server{iam: cfg.IAM, region: cfg.Region}
 	actions := s.actions()
-	run := func(ctx context.Context, r *queryserver.Request, form *query.Form) (queryserver.Result, error) {
+	run := func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 		a, ok := actions[r.Action]
 		if !ok {
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
@@ -35,7 +35,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}
-		return a(ctx, &call{Request: r, iam: s.iam, form: form}, form)
+		return a(ctx, &call{Request: r, iam: s.iam})
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), Run: run,
@@ -46,14 +46,13 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 type call struct {
 	*queryserver.Request
 	iam    *iam.Service
-	form   *query.Form
 	on     iam.Holder  // the entity that the action is about
 	entity iam.Entity  // the same, as it was when the request was authorized
 	ask    iam.Request // what was authorized
 	after  []byte      // the decoded marker
 }
 
-type action = func(context.Context, *call, *query.Form) (queryserver.Result, error)
+type action = func(context.Context, *call) (queryserver.Result, error)
 
 // handle returns an action that policies must allow on the given resource.
 func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](

@@ -107,9 +107,9 @@ func (s *service) createRule(
 }
 
 func (s *service) getRule(
-	ctx context.Context, r *awsjson.Request, _ *model.GetRuleRequest,
+	ctx context.Context, r *awsjson.Request, in *model.GetRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	rule, err := s.find(ctx, r)
+	rule, err := s.find(ctx, r, in.Identifier)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (s *service) getRule(
 func (s *service) updateRule(
 	ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, func(rule *records.Rule) error {
+	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error {
 		if in.ResourceType != "" && in.ResourceType != typeOf(rule) {
 			return invalid("The resource type of a rule cannot be changed.")
 		}
@@ -135,21 +135,21 @@ func (s *service) updateRule(
 func (s *service) lockRule(
 	ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, func(rule *records.Rule) error {
+	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error {
 		return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue)
 	})
 }
 
 func (s *service) unlockRule(
-	ctx context.Context, r *awsjson.Request, _ *model.UnlockRuleRequest,
+	ctx context.Context, r *awsjson.Request, in *model.UnlockRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, (*records.Rule).Unlock)
+	return s.change(ctx, r, in.Identifier, (*records.Rule).Unlock)
 }
 
 func (s *service) deleteRule(
-	ctx context.Context, r *awsjson.Request, _ *model.DeleteRuleRequest,
+	ctx context.Context, r *awsjson.Request, in *model.DeleteRuleRequest,
 ) (*model.DeleteRuleResponse, error) {
-	rule, err := s.find(ctx, r)
+	rule, err := s.find(ctx, r, in.Identifier)
 	if err != nil {
 		return nil, err
 	}

@@ -48,12 +48,15 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 	return "arn:aws:rbin:" + s.region + ":" + r.Who.AccountID + ":rule/" + id
 }
 
-// find returns the rule in the path of a request, if the caller may perform the action on it with the given tags.
-func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Tag) (*records.Rule, error) {
-	id := r.Part(1)
-	if r.Part(0) == "tags" {
-		id = strings.TrimPrefix(id+"/"+r.Part(2), s.arn(r, ""))
-	}
+// idIn returns the ID of the caller's rule with an ARN. For any other ARN it returns an ID that no rule has.
+func (s *service) idIn(r *awsjson.Request, arn string) string {
+	return strings.TrimPrefix(arn, s.arn(r, ""))
+}
+
+// find returns the rule with an ID if the caller may perform the action on it with the given tags.
+func (s *service) find(
+	ctx context.Context, r *awsjson.Request, id string, given ...tags.Tag,
+) (*records.Rule, error) {
 	facts := requestFacts(given)
 	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)
 	if err == nil {
@@ -67,9 +70,9 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Ta
 
 // change is like find, and changes the rule.
 func (s *service) change(
-	ctx context.Context, r *awsjson.Request, f func(*records.Rule) error, given ...tags.Tag,
+	ctx context.Context, r *awsjson.Request, id string, f func(*records.Rule) error, given ...tags.Tag,
 ) (*model.GetRuleResponse, error) {
-	rule, err := s.find(ctx, r, given...)
+	rule, err := s.find(ctx, r, id, given...)
 	if err == nil {
 		rule, err = s.recycleBin.ChangeRule(ctx, r.Who.AccountID, rule.ID, f)
 	}
@@ -111,9 +114,9 @@ func addTags(rule *records.Rule, given []tags.Tag) error {
 }
 
 func (s *service) listTagsForResource(
-	ctx context.Context, r *awsjson.Request, _ *model.ListTagsForResourceRequest,
+	ctx context.Context, r *awsjson.Request, in *model.ListTagsForResourceRequest,
 ) (*model.ListTagsForResourceResponse, error) {
-	rule, err := s.find(ctx, r)
+	rule, err := s.find(ctx, r, s.idIn(r, in.ResourceArn))
 	if err != nil {
 		return nil, err
 	}
@@ -135,18 +138,20 @@ func (s *service) tagResource(
 	ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest,
 ) (*model.TagResourceResponse, error) {
 	given := decodeTags(in.Tags)
-	_, err := s.change(ctx, r, func(rule *records.Rule) error { return addTags(rule, given) }, given...)
+	_, err := s.change(ctx, r, s.idIn(r, in.ResourceArn), func(rule *records.Rule) error {
+		return addTags(rule, given)
+	}, given...)
 	return &model.TagResourceResponse{}, err
 }
 
 func (s *service) untagResource(
-	ctx context.Context, r *awsjson.Request, _ *model.UntagResourceRequest,
+	ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest,
 ) (*model.UntagResourceResponse, error) {
 	var given []tags.Tag
-	for _, key := range r.QueryAll("tagKeys") {
+	for _, key := range in.TagKeys {
 		given = append(given, tags.Tag{Key: key})
 	}
-	_, err := s.change(ctx, r, func(rule *records.Rule) error {
+	_, err := s.change(ctx, r, s.idIn(r, in.ResourceArn), func(rule *records.Rule) error {
 		removeTags(rule, given)
 		return nil
 	}, given...)

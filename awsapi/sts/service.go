@@ -8,7 +8,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/sts/model"
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -26,7 +25,7 @@ type call = queryserver.Request
 func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	s := &server{iam: cfg.IAM, region: cfg.Region}
 	anybody := func(context.Context, *call) error { return nil }
-	actions := map[string]func(context.Context, *call, *query.Form) (queryserver.Result, error){
+	actions := map[string]func(context.Context, *call) (queryserver.Result, error){
 		"AssumeRole":                 queryserver.Handler(anybody, s.assumeRole),
 		"AssumeRoleWithWebIdentity":  queryserver.Handler(anybody, s.assumeRoleWithWebIdentity),
 		"GetSessionToken":            queryserver.Handler(anybody, s.getSessionToken),
@@ -35,14 +34,14 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		"GetAccessKeyInfo":           queryserver.Handler(s.authorize, s.getAccessKeyInfo),
 		"GetCallerIdentity":          queryserver.Handler(anybody, s.getCallerIdentity),
 	}
-	run := func(ctx context.Context, c *call, form *query.Form) (queryserver.Result, error) {
+	run := func(ctx context.Context, c *call) (queryserver.Result, error) {
 		if c.Who.Temporary() && c.Who.RoleName == "" && c.Action != "GetCallerIdentity" &&
 			(c.Action != "AssumeRole" || c.Who.UserName == "") {
 			// Federated users may only ask who they are. Sessions of users may also assume roles.
 			return nil, errs.New(errs.Denied, iam.AccessDenied, "Cannot call %s with session credentials", c.Action)
 		}
 		if a, ok := actions[c.Action]; ok {
-			return a(ctx, c, form)
+			return a(ctx, c)
 		}
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", c.Action)
 	}

@@ -6,18 +6,20 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// Action decodes the body of a request and performs it.
-type Action func(ctx context.Context, r *Request, body string) (any, error)
+// Action decodes a request and performs it. [Do] makes an Action.
+type Action func(ctx context.Context, r *Request) (any, error)
 
 // Do makes an Action of a function. The fields of In are the members of the input. A member that In does not have is
 // refused, because it would have no effect. The generated tag "check" of a field lists its constraints, with commas
@@ -27,31 +29,63 @@ type Action func(ctx context.Context, r *Request, body string) (any, error)
 //	min=N max=N  bounds of a number, or of the length of anything else
 //	enum=A|B     the allowed values of a string, or of the strings in a list
 //
-// A zero value counts as absent; a pointer tells the two apart.
+// A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
+// characters or bytes, and a list query.MaxList members. All keys and values of a map together may have query.MaxText
+// bytes.
+//
+// In the REST protocol, the tag "in" says where a member is that is not in the JSON body:
+//
+//	path=N       the part of the path after its Nth slash
+//	rest=N       all of the path after its Nth slash
+//	query=NAME   a parameter of the query
+//	header=NAME  a header, which must be signed
+//	body         the whole body
 func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action {
-	return func(ctx context.Context, r *Request, body string) (any, error) {
+	return func(ctx context.Context, r *Request) (any, error) {
 		invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
 		in := new(In)
-		if err := json.Unmarshal([]byte(cmp.Or(body, "{}")), in); err != nil {
-			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-				return nil, errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.",
-					errs.Clip(wrong.Field))
+		if !r.data {
+			if err := decodeJSON(cmp.Or(r.body, "{}"), in, invalid); err != nil {
+				return nil, err
 			}
-			return nil, errs.New(errs.Invalid, "SerializationException",
-				"The request is not valid JSON, or a blob is not valid base64.")
 		}
-		strict := json.NewDecoder(strings.NewReader(cmp.Or(body, "{}")))
-		strict.DisallowUnknownFields()
-		if err := strict.Decode(new(In)); err != nil {
-			return nil, errs.New(errs.Invalid, invalid, "This server does not support the parameter %s.",
-				errs.Clip(strings.TrimPrefix(err.Error(), "json: unknown field ")))
+		r.input = in
+		var at, must string
+		if r.server.api.Target == "" {
+			at, must = r.decodeLocated(reflect.ValueOf(in).Elem())
+			at = "." + queryerr.Name(at)
 		}
-		if at, must := check(reflect.ValueOf(in), ""); must != "" { // the value is not shown: it may be a secret
+		if must == "" {
+			at, must = check(reflect.ValueOf(in), "")
+		}
+		if must != "" { // the value is not shown: it may be a secret
 			return nil, errs.New(errs.Invalid, invalid,
 				"1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)
 		}
 		return f(ctx, r, in)
 	}
+}
+
+// decodeJSON decodes a body that has only members of in. invalid is the exception for any other member.
+func decodeJSON(body string, in any, invalid errs.Reason) error {
+	d := json.NewDecoder(strings.NewReader(body))
+	d.DisallowUnknownFields()
+	refusal := d.Decode(in)
+	if refusal == nil && strings.Trim(body[d.InputOffset():], " \t\r\n") == "" {
+		return nil
+	}
+	// Only a decoder that allows unknown members can tell them from other faults.
+	err := json.Unmarshal([]byte(body), in)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.",
+			errs.Clip(wrong.Field))
+	}
+	if err != nil || refusal == nil {
+		return errs.New(errs.Invalid, "SerializationException",
+			"The request is not valid JSON, or a blob is not valid base64.")
+	}
+	return errs.New(errs.Invalid, invalid, "This server does not support the parameter %s.",
+		errs.Clip(strings.TrimPrefix(refusal.Error(), "json: unknown field ")))
 }
 
 // check returns the first constraint that v or a value in it violates, and the path to that value.
@@ -68,6 +102,9 @@ func check(v reflect.Value, tag string) (at, must string) {
 			return "", must
 		}
 	}
+	if must = exceedsDefault(v, strings.Contains(tag, "max=")); must != "" {
+		return "", must
+	}
 	switch {
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[Time]():
 		for f, member := range v.Fields() {
@@ -76,7 +113,7 @@ func check(v reflect.Value, tag string) (at, must string) {
 			}
 			return "." + queryerr.Name(f.Name) + at, must
 		}
-	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8:
 		for i := range v.Len() {
 			if at, must = check(v.Index(i), ""); must != "" {
 				return fmt.Sprintf(".%d.member%s", i+1, at), must
@@ -84,6 +121,30 @@ func check(v reflect.Value, tag string) (at, must string) {
 		}
 	}
 	return "", ""
+}
+
+// exceedsDefault returns AWS's words for a limit that the API model does not have, if v exceeds that limit.
+func exceedsDefault(v reflect.Value, hasMax bool) string {
+	switch kind := v.Kind(); {
+	case kind == reflect.Map:
+		size := 0
+		for key, value := range v.Seq2() {
+			if size += key.Len(); value.Kind() == reflect.String {
+				size += value.Len()
+			}
+		}
+		if size > query.MaxText {
+			return fmt.Sprintf("have keys and values of a total length less than or equal to %d", query.MaxText)
+		}
+	case hasMax:
+	case kind == reflect.Int: // the model's integer has 32 bits
+		return violated(v, "max="+strconv.Itoa(math.MaxInt32))
+	case kind == reflect.String, kind == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
+		return violated(v, "max="+strconv.Itoa(query.MaxText))
+	case kind == reflect.Slice:
+		return violated(v, "max="+strconv.Itoa(query.MaxList))
+	}
+	return ""
 }
 
 // violated returns AWS's words for a constraint if v violates it.

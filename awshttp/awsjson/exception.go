@@ -71,6 +71,9 @@ func exceptionOf(err error) *exception {
 
 // unauthenticated converts an error of package queryauth.
 func unauthenticated(err error) error {
+	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok {
+		return &exception{status: 400, code: "InvalidSignatureException", message: m.Message}
+	}
 	x := &exception{status: 400}
 	e, ok := errors.AsType[*errs.E](err)
 	switch {

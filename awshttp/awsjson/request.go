@@ -29,6 +29,10 @@ type Request struct {
 
 	server   *Server
 	fctx     *fasthttp.RequestCtx
+	body     string
+	data     bool // the body is data, not JSON
+	signed   func(header string) bool
+	input    any    // the decoded structure
 	resource string // ARN of what the request was allowed to act on
 }
 

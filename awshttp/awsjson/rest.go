@@ -1,10 +1,18 @@
 package awsjson
 
 import (
+	"encoding/json"
+	"math"
 	"path"
+	"reflect"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryauth"
+	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
 // route returns the name of the REST action that a request asks for, or an empty string.
@@ -35,26 +43,60 @@ func (r *Reply) write(fctx *fasthttp.RequestCtx) {
 	}
 }
 
-// Part returns a part of the path that the action's route has; the first is 0.
-func (r *Request) Part(n int) string { return strings.Split(string(r.fctx.Path()), "/")[n+1] }
-
-// Query returns a parameter of the query.
-func (r *Request) Query(name string) string { return string(r.fctx.QueryArgs().Peek(name)) }
-
-// QueryAll returns all values of a parameter of the query.
-func (r *Request) QueryAll(name string) (all []string) {
-	for _, value := range r.fctx.QueryArgs().PeekMulti(name) {
-		all = append(all, string(value))
+// decodeLocated sets the fields of the structure in that have the tag "in". It returns the name of the first field that
+// is invalid, and what its member must do.
+func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
+	for f, member := range in.Fields() {
+		var values []string
+		switch where, arg, _ := strings.Cut(f.Tag.Get("in"), "="); where {
+		case "body":
+			member.SetBytes([]byte(r.body))
+		case "path", "rest":
+			i, _ := strconv.Atoi(arg) // a constant of the program, which the route of the action has
+			if values = strings.Split(string(r.fctx.Path()), "/")[i:]; where == "rest" {
+				values[0] = strings.Join(values, "/")
+			}
+			values = values[:1]
+		case "query":
+			_, rawQuery := queryauth.Parts(r.fctx)
+			params, _ := sigv4.ParseQuery(nil, rawQuery, math.MaxInt) // the size of the headers is limited
+			for _, p := range params {
+				if p.Name == arg {
+					values = append(values, p.Value)
+				}
+			}
+		case "header":
+			for key, value := range r.fctx.Request.Header.All() {
+				if strings.EqualFold(string(key), arg) {
+					values = append(values, string(value))
+				}
+			}
+			if values != nil && !r.signed(arg) {
+				return f.Name, "be in a signed header"
+			}
+		}
+		if must = setText(member, values); must != "" {
+			return f.Name, must
+		}
 	}
-	return all
+	return "", ""
 }
 
-// Header returns a header of the request.
-func (r *Request) Header(name string) string {
-	for key, value := range r.fctx.Request.Header.All() {
-		if strings.EqualFold(string(key), name) {
-			return string(value)
-		}
+// setText sets a member from the values of a parameter, or returns what the member must do. An empty value counts as
+// absent, except in a list.
+func setText(member reflect.Value, values []string) (must string) {
+	if list, ok := member.Addr().Interface().(*[]string); ok && values != nil {
+		*list = values
+		return ""
+	}
+	switch values = slices.Compact(slices.DeleteFunc(values, func(s string) bool { return s == "" })); {
+	case len(values) == 0:
+	case len(values) > 1:
+		return "have only one value"
+	case member.Kind() == reflect.String:
+		member.SetString(values[0])
+	case json.Unmarshal([]byte(values[0]), member.Addr().Interface()) != nil:
+		return "have a value of its type"
 	}
 	return ""
 }

@@ -6,6 +6,8 @@
 // constraints of the model (see [Do]). The function must ask for permission itself. The reason of an *errs.E that the
 // function returns is the name of the exception.
 //
+// A request has one reading: the function and the audit get the decoded input, and neither can reach the raw request.
+//
 // The package must not know a service.
 package awsjson
 
@@ -30,6 +32,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
@@ -45,6 +48,7 @@ type Model struct {
 type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
 	Status int    // of a successful response; 0 means 200
+	Data   bool   // the body of the request is data, not parameters
 }
 
 // API is a service.
@@ -68,7 +72,8 @@ func New(c awshttp.Config, api API) (*Server, error) {
 		return nil, fmt.Errorf("awsjson: %s has the actions %v, but its model has %v", api.SigningName, have, want)
 	}
 	// SigV2 signs neither the body nor the header that names the action.
-	auth, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: true})
+	auth, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: true},
+		api.SigningName)
 	if err != nil {
 		return nil, fmt.Errorf("awsjson: %w", err)
 	}
@@ -88,8 +93,8 @@ func (s *Server) Route() awshttp.Route {
 
 // Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
-	r := &Request{ID: uuid.NewString(), Start: time.Now(), server: s, fctx: fctx}
-	e := awshttp.Event{Service: cmp.Or(s.api.SigningName, "json"), Operation: "Unknown", Input: string(body)}
+	r := &Request{ID: uuid.NewString(), Start: time.Now(), server: s, fctx: fctx, body: string(body)}
+	e := awshttp.Event{Service: cmp.Or(s.api.SigningName, "json"), Operation: "Unknown"}
 	out, err := s.run(r, &e, tooLarge)
 	reply, ok := out.(*Reply)
 	if ok && err == nil {
@@ -111,8 +116,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if ok && err == nil {
 		reply.write(fctx)
 	}
-	if fctx.IsPut() { // the body is data, which observers must not record
-		e.Input = ""
+	if r.input != nil {
+		e.Input = awshttp.Struct{Value: r.input}
 	}
 	awshttp.DelayResponse(fctx, r.Start)
 	e.RequestID, e.Method, e.UserAgent, e.Remote =
@@ -164,20 +169,26 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		}
 	}
 	ctx := context.Background() // a change is committed even if the client disconnects
-	r.Who, e.Scheme, err = s.auth.Who(ctx, r.fctx, e.Input, r.Start)
+	body := queryauth.Body{Text: r.body}
+	if r.data = s.api.Operations[name].Data; r.data {
+		body.Kind = queryauth.Data
+	}
+	caller, err := s.auth.Who(ctx, r.fctx, body, r.Start)
+	r.Who, e.Scheme, r.signed = caller.Principal, caller.Scheme, caller.Signed
 	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered) {
 		return nil, throttled()
 	}
-	if err != nil {
+	// The client of a service that this server lacks learns more from UnknownOperationException.
+	if m, ok := errors.AsType[*queryauth.Mismatch](err); err != nil && !(ok && m.OtherService && action == nil) {
 		return nil, unauthenticated(err)
 	}
 	if action == nil {
 		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.",
 			errs.Clip(target))
 	}
-	r.Who.Facts = r
+	r.Who.Facts, r.Who.Owners = r, &iam.Owners{Service: s.api.SigningName}
 	r.Who.MarkUsed(s.api.SigningName, r.Start)
-	return action(budget.For(ctx, name), r, e.Input)
+	return action(budget.For(ctx, name), r)
 }
 
 // actionName returns the name of the action that a request asks for, or an empty string.

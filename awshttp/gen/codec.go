@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"strings"
 )
 
@@ -36,8 +37,19 @@ func (g *generator) constraint(name string) string {
 	case "accountAliasType": // Go's expressions cannot look ahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
 	}
-	text := fmt.Sprintf("Type: %q, Min: %.0f, Max: %.0f, Sensitive: %t", s.Type, *cmp.Or(s.Min, new(0.0)),
-		*cmp.Or(s.Max, new(1<<31-1.0)), s.Sensitive)
+	most := fmt.Sprint(math.MaxInt32)
+	switch {
+	case s.Max != nil:
+		most = fmt.Sprintf("%.0f", *s.Max)
+	case s.Type == "list":
+		most = "query.MaxList"
+	case s.Type == "blob", s.Type == "string" && strings.HasSuffix(name, "DocumentType"):
+		most = "query.MaxBlob"
+	case s.Type == "string":
+		most = "query.MaxText"
+	}
+	text := fmt.Sprintf("Type: %q, Min: %.0f, Max: %s, Sensitive: %t", s.Type, *cmp.Or(s.Min, new(0.0)), most,
+		s.Sensitive)
 	switch {
 	case s.Pattern != "":
 		text += fmt.Sprintf(", Pattern: query.NewPattern(%#q)", s.Pattern)
@@ -91,6 +103,8 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 			fmt.Fprintf(b, "%s = d.Enum(n, %q, is%s)\n", field, q, m.Shape)
 		case t.Max != nil && t.Min != nil && !checkedByHandler[name+"."+m.name]:
 			fmt.Fprintf(b, "%s = d.Sized(n, %q, %d, %d)\n", field, q, int(*t.Min), int(*t.Max))
+		case g.isEC2() && (longStrings[m.name] || longStrings[name+"."+m.name]):
+			fmt.Fprintf(b, "%s = d.Sized(n, %q, 0, query.MaxBlob)\n", field, q)
 		default:
 			fmt.Fprintf(b, "%s = d.String(n, %q)\n", field, q)
 		}

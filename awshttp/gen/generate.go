@@ -26,6 +26,9 @@ var checkedByHandler = map[string]bool{
 	"RegisterImageRequest.Name": true,
 }
 
+// longStrings are members of EC2's requests that may be longer than query.MaxText, although the model does not say so.
+var longStrings = map[string]bool{"UserData": true, "PresignedUrl": true, "ModifyInstanceAttributeRequest.Value": true}
+
 // anyCase are enumerations whose values EC2 accepts in upper and lower case.
 var anyCase = map[string]bool{"RuleAction": true}
 

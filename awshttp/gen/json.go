@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -13,8 +14,8 @@ const (
 )
 
 // jsonTypes generates the structures of a JSON service, with the tags that awsjson.Do checks. Members that the REST
-// protocol puts outside of the JSON body are left out. Each line of overrides is "Structure.Member CONSTRAINTS", and
-// replaces the constraints of the model; the member has none if the line ends after its name.
+// protocol puts outside of a response's JSON body are left out. Each line of overrides is "Structure.Member
+// CONSTRAINTS", and replaces the constraints of the model; the member has none if the line ends after its name.
 func (g *generator) jsonTypes(overrides []string) (string, error) {
 	replaced := map[string]string{}
 	for _, line := range overrides {
@@ -27,10 +28,14 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 		fmt.Fprintf(&b, "// %s is the structure of that name in the API model.\ntype %s struct {\n", name, name)
 		for i := range s.Members {
 			m := &s.Members[i]
-			if m.Location != "" || m.name == s.Payload || g.unread(name, m) {
+			located := m.Location != "" || m.name == s.Payload
+			if located && !g.in[name] || g.unread(name, m) {
 				continue
 			}
 			tag := fmt.Sprintf(`json:"%s,omitzero"`, m.element())
+			if located {
+				tag = fmt.Sprintf(`json:"-" in:"%s"`, g.location(name, m))
+			}
 			constraints, ok := replaced[name+"."+m.name]
 			if delete(replaced, name+"."+m.name); !ok {
 				constraints = g.jsonConstraints(s, m)
@@ -48,6 +53,28 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 	return withImports(b.String(), awsjsonPackage), nil
 }
 
+// location returns where the REST protocol puts a member of a request, in the syntax of awsjson.Do.
+func (g *generator) location(structure string, m *member) string {
+	switch m.Location {
+	case "querystring":
+		return "query=" + m.LocationName
+	case "header":
+		return "header=" + m.LocationName
+	case "uri":
+		for _, name := range g.built {
+			op := g.Operations[name]
+			if i := slices.Index(strings.Split(op.HTTP.RequestURI, "/"), "{"+m.LocationName+"}"); i > 0 &&
+				op.Input.Shape == structure {
+				if m.LocationName == arnLabel {
+					return fmt.Sprintf("rest=%d", i)
+				}
+				return fmt.Sprintf("path=%d", i)
+			}
+		}
+	}
+	return "body"
+}
+
 // jsonType returns the Go type of a member of a structure. In a request, a string that cannot be empty is not a
 // pointer.
 func (g *generator) jsonType(structure string, m *member) string {
@@ -55,7 +82,7 @@ func (g *generator) jsonType(structure string, m *member) string {
 	switch {
 	case s.Type == "timestamp":
 		return "*awsjson.Time"
-	case s.Type == "string" && g.in[structure] && (s.Enum != nil || s.Min != nil && *s.Min > 0):
+	case s.Type == "string" && g.in[structure] && (m.Location != "" || s.Enum != nil || s.Min != nil && *s.Min > 0):
 		return "string"
 	}
 	return g.goType(m.Shape)
@@ -68,7 +95,7 @@ func (g *generator) jsonConstraints(s *shape, m *member) string {
 		all = append(all, "required")
 	}
 	t := g.Shapes[m.Shape]
-	if t.Min != nil && *t.Min != 0 {
+	if t.Min != nil && (*t.Min != 0 || t.Type == "integer" || t.Type == "long") {
 		all = append(all, fmt.Sprintf("min=%.0f", *t.Min))
 	}
 	if t.Max != nil {
@@ -82,6 +109,9 @@ func (g *generator) jsonConstraints(s *shape, m *member) string {
 	}
 	return strings.Join(all, ",")
 }
+
+// arnLabel is the last part of a path that holds the ARN of a resource, which has a slash.
+const arnLabel = "resourceArn"
 
 var pathLabel = regexp.MustCompile(`\{[^}]*\}`)
 
@@ -98,9 +128,12 @@ func (g *generator) jsonService() string {
 			fmt.Fprintf(&b, "%q: {},\n", name)
 			continue
 		}
-		path := strings.ReplaceAll(call.RequestURI, "{resourceArn}", "*/*") // the ARN of a resource has a slash
-		fmt.Fprintf(&b, "%q: {Route: %q, Status: %d},\n", name, call.Method+" "+pathLabel.ReplaceAllString(path, "*"),
-			call.ResponseCode)
+		path := pathLabel.ReplaceAllString(strings.ReplaceAll(call.RequestURI, "{"+arnLabel+"}", "*/*"), "*")
+		fmt.Fprintf(&b, "%q: {Route: %q, Status: %d", name, call.Method+" "+path, call.ResponseCode)
+		if g.Shapes[g.Operations[name].Input.Shape].Payload != "" {
+			b.WriteString(", Data: true")
+		}
+		b.WriteString("},\n")
 	}
 	b.WriteString("},\n")
 	if g.Metadata.Protocol == "rest-json" {

@@ -19,7 +19,9 @@ import (
 type Decoder struct {
 	form   *Form
 	err    *queryerr.Error
-	broken []string // what Check has found
+	long   *queryerr.Error // about a list that is too long to be read
+	broken []string        // what Check has found
+	input  Input
 }
 
 // NewDecoder returns a decoder for f.
@@ -28,9 +30,15 @@ func NewDecoder(f *Form) *Decoder { return &Decoder{form: f} }
 // Root returns the root of the parameter names.
 func (d *Decoder) Root() *Node { return &d.form.root }
 
+// Input returns the values that have been read. After an error it includes invalid values, as they were sent.
+func (d *Decoder) Input() Input { return d.input }
+
 // Err returns an error if there is a parameter that was not read, because the action does not have it. Otherwise it
 // returns the first error of a value.
 func (d *Decoder) Err() error {
+	if d.long != nil {
+		return d.long
+	}
 	if u := d.form.root.unread(); u != nil {
 		return queryerr.New(queryerr.UnknownParameter, "The parameter %s is not recognized", errs.Clip(u.path()))
 	}
@@ -56,9 +64,18 @@ func (d *Decoder) take(n *Node, name string) (*Node, bool) {
 	if kid == nil || !kid.set {
 		return nil, false
 	}
-	kid.read = true
+	d.read(kid)
 	return kid, true
 }
+
+// read marks a parameter as read, and adds it to the input.
+func (d *Decoder) read(n *Node) {
+	n.read = true
+	d.input.params = append(d.input.params, param{n.as, n.value})
+}
+
+// spell sets the spelling that the parameter which was read last has in the input.
+func (d *Decoder) spell(value string) { d.input.params[len(d.input.params)-1].value = value }
 
 // String reads a string.
 func (d *Decoder) String(n *Node, name string) *string {
@@ -70,6 +87,20 @@ func (d *Decoder) String(n *Node, name string) *string {
 }
 
 func (d *Decoder) text(kid *Node) *string {
+	if d.form.dialect == EC2 { // in the other dialect, Check knows the limit of every string
+		d.limit(kid, MaxText)
+	}
+	return d.validText(kid)
+}
+
+func (d *Decoder) limit(kid *Node, most int) {
+	if len(kid.value) > most && utf8.RuneCountInString(kid.value) > most {
+		d.fail(queryerr.New(queryerr.InvalidParameterValue,
+			"The value of parameter %s is too long. It may have at most %d characters.", kid.path(), most))
+	}
+}
+
+func (d *Decoder) validText(kid *Node) *string {
 	if !utf8.ValidString(kid.value) {
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid UTF-8.",
 			kid.path()))
@@ -95,13 +126,15 @@ func (d *Decoder) enum(kid *Node, valid func(string) bool) *string {
 
 // Sized reads a string that has least to most characters.
 func (d *Decoder) Sized(n *Node, name string, least, most int) *string {
-	s := d.String(n, name)
-	if s != nil {
-		if l := utf8.RuneCountInString(*s); l < least || l > most {
-			d.fail(queryerr.New(queryerr.InvalidParameterValue,
-				"Value (%s) for parameter %s is invalid. It must have between %d and %d characters.",
-				errs.Clip(*s), queryerr.Name(n.kids[name].path()), least, most))
-		}
+	kid, ok := d.take(n, name)
+	if !ok {
+		return nil
+	}
+	s := d.validText(kid)
+	if l := utf8.RuneCountInString(*s); l < least || l > most {
+		d.fail(queryerr.New(queryerr.InvalidParameterValue,
+			"Value (%s) for parameter %s is invalid. It must have between %d and %d characters.",
+			errs.Clip(*s), queryerr.Name(kid.path()), least, most))
 	}
 	return s
 }
@@ -114,8 +147,10 @@ func (d *Decoder) Bool(n *Node, name string) *bool {
 	}
 	switch {
 	case strings.EqualFold(kid.value, "true"):
+		d.spell("true")
 		return new(true)
 	case strings.EqualFold(kid.value, "false"):
+		d.spell("false")
 		return new(false)
 	}
 	d.fail(queryerr.New(queryerr.InvalidParameterValue,
@@ -151,6 +186,7 @@ func (d *Decoder) integer(kid *Node, least, most int) *int {
 	case int(v) > most:
 		d.fail(queryerr.High(kid.path(), int(v), most))
 	}
+	d.spell(strconv.FormatInt(v, 10))
 	return new(int(v))
 }
 
@@ -167,6 +203,7 @@ func (d *Decoder) Long(n *Node, name string) *int64 {
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
+	d.spell(strconv.FormatInt(v, 10))
 	return &v
 }
 
@@ -183,6 +220,7 @@ func (d *Decoder) Float(n *Node, name string) *float64 {
 			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
+	d.spell(strconv.FormatFloat(v, 'f', -1, 64))
 	return &v
 }
 
@@ -199,6 +237,7 @@ func (d *Decoder) Time(n *Node, name string) *time.Time {
 	}
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, kid.value); err == nil {
+			d.spell(t.UTC().Format(time.RFC3339Nano))
 			return new(t.UTC())
 		}
 	}
@@ -214,12 +253,14 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 	if !ok {
 		return nil
 	}
+	d.limit(kid, MaxBlob)
 	b, err := base64.StdEncoding.DecodeString(kid.value) // line breaks are ignored
 	if err != nil {
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid base64.",
 			kid.path()))
 		return nil
 	}
+	d.spell(base64.StdEncoding.EncodeToString(b))
 	return b
 }
 
@@ -236,6 +277,15 @@ func (d *Decoder) List(n *Node, name string) []*Node {
 		kid = cmp.Or(kid.kids["member"], &Node{})
 	}
 	list, _ := kid.members() // a member without a number stays unread, so Err reports it
+	if len(list) > MaxList && d.form.dialect == EC2 {
+		d.long = cmp.Or(d.long, tooMany(kid.path(), len(list), MaxList))
+		return nil
+	}
+	for i, member := range list {
+		if number := strconv.Itoa(i + 1); member.name != number {
+			member.rename(kid.as + "." + number)
+		}
+	}
 	return list
 }
 
@@ -255,7 +305,7 @@ func (d *Decoder) strings(n *Node, name string, read func(*Node) *string) []stri
 	out := make([]string, 0, len(list))
 	for _, kid := range list {
 		if kid.set {
-			kid.read = true
+			d.read(kid)
 			out = append(out, *read(kid))
 		}
 	}
@@ -267,7 +317,7 @@ func (d *Decoder) Ints(n *Node, name string) []int {
 	var out []int
 	for _, kid := range d.List(n, name) {
 		if kid.set {
-			kid.read = true
+			d.read(kid)
 			if v := d.integer(kid, math.MinInt32, math.MaxInt32); v != nil {
 				out = append(out, *v)
 			}
@@ -305,9 +355,13 @@ func (d *Decoder) Required(n *Node, name string, there bool) {
 // AtMost records an error if a list has too many members.
 func (d *Decoder) AtMost(n *Node, name string, have, most int) {
 	if have > most {
-		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The parameter %s has %d values; it may have at most %d.",
-			name, have, most))
+		d.fail(tooMany(name, have, most))
 	}
+}
+
+func tooMany(name string, have, most int) *queryerr.Error {
+	return queryerr.New(queryerr.InvalidParameterValue, "The parameter %s has %d values; it may have at most %d.",
+		name, have, most)
 }
 
 // Unsupported reads a parameter that this server does not support. The values in harmless are accepted, since they
@@ -320,8 +374,9 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 
 func (d *Decoder) unsupported(n *Node, harmless []string) {
 	n.read = true
-	if n.set && n.value != "" &&
+	if d.err == nil && n.set && n.value != "" &&
 		!slices.ContainsFunc(harmless, func(v string) bool { return strings.EqualFold(v, n.value) }) {
+		d.read(n) // the message quotes the value, so the audit must know whether the value is a secret
 		d.fail(queryerr.Unsupported("The value %s of the parameter %s is not supported.", errs.Clip(n.value), n.path()))
 	}
 	for _, kid := range n.order {

@@ -7,6 +7,8 @@
 //   - The size, number and depth of parameters are limited, and parsing takes linear time.
 //   - In EC2, a parameter with an empty value counts as missing, unless an empty value has a meaning.
 //   - No other parameter is ignored: [Decoder.Err] reports those that the action's decoder has not read.
+//   - A request has one reading. Only a [Decoder] can read the parameters of a [Form]. Code that needs them by name, as
+//     authorization and the audit do, gets the decoder's [Input].
 //
 // The package knows nothing of actions. All errors are of type *queryerr.Error.
 package query
@@ -14,6 +16,7 @@ package query
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -26,6 +29,13 @@ const (
 	MaxParams = 20000
 	MaxDepth  = 12
 	MaxName   = 256 // bytes
+)
+
+// Limits of the values for which the API model has none.
+const (
+	MaxText = 8 << 10  // characters of a string
+	MaxBlob = 64 << 10 // characters of base64, and of the strings that hold user data or a document
+	MaxList = 1000     // members
 )
 
 // Dialect is a variant of the protocol.
@@ -60,7 +70,7 @@ func (d Dialect) Parse(rawQuery, body string) (*Form, error) {
 		if f.Action == "GetConsoleOutput" && f.params[i].name == "InstanceId.1" {
 			f.params[i].name = "InstanceId" // boto 2 sends the single id as a list, and EC2 accepts that
 		}
-		if d == EC2 && f.params[i].value == "" && !keepsEmpty(f.params[i].name) {
+		if d == EC2 && f.params[i].value == "" && !keepsEmpty(f.Action, f.params[i].name) {
 			continue
 		}
 		if err := f.root.add(f.params[i].name, f.params[i].value); err != nil {
@@ -70,14 +80,24 @@ func (d Dialect) Parse(rawQuery, body string) (*Form, error) {
 	return f, nil
 }
 
+// Form returns the form of a request with the given parameters.
+func (d Dialect) Form(action string, p map[string]string) (*Form, error) {
+	values := url.Values{"Action": {action}}
+	for name, value := range p {
+		values.Set(name, value)
+	}
+	return d.Parse("", values.Encode())
+}
+
 // keepsEmpty reports whether an empty value of a parameter has a meaning. Other parameters with an empty value count as
 // missing: Packer, for example, sends SubnetId= if its template names no subnet, and EC2 then uses the default subnet.
 // Empty values have a meaning for Value (of a tag, a filter or a description that is removed), for members of lists,
 // and for NoDevice, for which AWS's reference requires an empty string. Terraform makes a launch template without
-// settings by empty user data.
-func keepsEmpty(name string) bool {
+// settings by empty user data. An empty GroupName takes an instance out of its placement group.
+func keepsEmpty(action, name string) bool {
 	last := name[strings.LastIndexByte(name, '.')+1:]
 	return last == "Value" || last == "NoDevice" || name == "LaunchTemplateData.UserData" ||
+		action == "ModifyInstancePlacement" && name == "GroupName" ||
 		last != "" && last[0] >= '0' && last[0] <= '9'
 }
 
@@ -106,6 +126,9 @@ func (f *Form) parse(raw string) error {
 			}
 			f.Action = value
 		case name == "Version":
+			if f.Version != "" && f.Version != value {
+				return malformed("two versions")
+			}
 			f.Version = value
 		case ofSignature(name):
 		default:
@@ -137,7 +160,7 @@ func ofSignature(name string) bool {
 }
 
 // Hash returns a hash that is equal for requests with the same parameters. The order of the parameters, the signature,
-// ClientToken and DryRun are ignored.
+// ClientToken and DryRun are ignored. The hash is stored with client tokens, so its definition must not change.
 func (f *Form) Hash() [32]byte {
 	list := slices.Clone(f.params)
 	slices.SortFunc(list, func(a, b param) int { return strings.Compare(a.name, b.name) })

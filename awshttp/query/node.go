@@ -9,6 +9,7 @@ import (
 // Node is a parameter, or a common prefix of parameters.
 type Node struct {
 	name  string // the last part of the name; empty for the root
+	as    string // the whole name in the Input
 	up    *Node
 	value string
 	set   bool // the request has a parameter with exactly this name
@@ -32,7 +33,7 @@ func (n *Node) add(name, value string) error {
 		}
 		kid := at.kids[step]
 		if kid == nil {
-			kid = &Node{name: step, up: at}
+			kid = &Node{name: step, as: name[:len(name)-len(rest)+len(step)], up: at}
 			if at.kids == nil {
 				at.kids = make(map[string]*Node)
 			}
@@ -58,6 +59,14 @@ func (n *Node) Lower(name string) *Node {
 		kid.value = strings.ToLower(kid.value)
 	}
 	return n
+}
+
+// rename changes the names of n and of the nodes below n in the Input.
+func (n *Node) rename(as string) {
+	n.as = as
+	for _, kid := range n.order {
+		kid.rename(as + "." + kid.name)
+	}
 }
 
 // path returns the full name of the node.

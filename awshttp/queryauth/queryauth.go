@@ -1,8 +1,8 @@
-// Package queryauth authenticates requests of the Query protocol, for EC2, STS and IAM.
+// Package queryauth authenticates requests of the Query and JSON protocols, for all services but S3.
 //
-// The principal that it returns has signed the request, including the body. The signature is in the header (SigV4), or
-// in the query or the form (SigV4 and SigV2). It may name any region and service. Errors are those of core/sigv4 and
-// core/iam, and [ErrUnsigned]; the front ends convert them to error codes.
+// The principal that it returns has signed the request for this service, including every parameter. The signature is in
+// the header (SigV4), or in the query or the form (SigV4 and SigV2). Errors are those of core/sigv4 and core/iam,
+// [ErrUnsigned] and [Mismatch]; the front ends convert them to error codes.
 package queryauth
 
 import (
@@ -24,18 +24,54 @@ import (
 // ErrUnsigned means that the request is not signed.
 var ErrUnsigned = errors.New("queryauth: the request is not signed")
 
+// Mismatch is the error for a valid signature that does not hold for the request. Its message is for the client.
+type Mismatch struct {
+	Message      string
+	OtherService bool // the signature was made for another service
+}
+
+// Error returns the message.
+func (m *Mismatch) Error() string { return m.Message }
+
 // Authenticator authenticates requests.
 type Authenticator struct {
 	iam      *iam.Service
 	verifier *sigv4.Verifier
+	service  string
 }
 
-// New returns an Authenticator. It sets the protocol in c.
-func New(s *iam.Service, c sigv4.Config) (*Authenticator, error) {
+// New returns an Authenticator for the service with a signing name. It sets the protocol in c.
+func New(s *iam.Service, c sigv4.Config, service string) (*Authenticator, error) {
 	c.Protocol = sigv4.Query
 	v, err := sigv4.New(c)
-	return &Authenticator{s, v}, err
+	return &Authenticator{s, v, service}, err
 }
+
+// Body is the body of a request.
+type Body struct {
+	Text string
+	Kind BodyKind
+}
+
+// BodyKind says what a body holds.
+type BodyKind uint8
+
+// The kinds of bodies.
+const (
+	Document BodyKind = iota // parameters, which must be signed
+	Form                     // parameters, which must be signed and may include the signature
+	Data                     // no parameters; AWS's clients do not sign such a body, but a header with its checksum
+)
+
+// Caller is who has signed a request.
+type Caller struct {
+	iam.Principal
+	Scheme    string // how the request was signed; also set with an error
+	signature sigv4.Verified
+}
+
+// Signed reports whether the signature covers a header.
+func (c *Caller) Signed(header string) bool { return c.signature.Signed(strings.ToLower(header)) }
 
 // Parts returns the path and the query of the request line, still encoded.
 func Parts(fctx *fasthttp.RequestCtx) (path, rawQuery string) {
@@ -51,35 +87,53 @@ func Parts(fctx *fasthttp.RequestCtx) (path, rawQuery string) {
 	return path, rawQuery
 }
 
-// Who verifies the signature of a request with the given body and returns the caller. scheme says how the request was
-// signed, also if there is an error.
+// Who verifies the signature of a request with the given body and returns the caller.
 func (a *Authenticator) Who(
-	ctx context.Context, fctx *fasthttp.RequestCtx, body string, now time.Time,
-) (who iam.Principal, scheme string, err error) {
+	ctx context.Context, fctx *fasthttp.RequestCtx, body Body, now time.Time,
+) (who Caller, err error) {
 	path, rawQuery := Parts(fctx)
 	h := &fctx.Request.Header
-	sum := sha256.Sum256([]byte(body))
+	sum := sha256.Sum256([]byte(body.Text))
 	params, _ := sigv4.ParseQuery(nil, rawQuery, math.MaxInt) // no limit, because the size of the headers is limited
 	r := sigv4.Request{
 		Method: string(fctx.Method()), RawPath: path, Query: params, Host: string(h.Peek("Host")),
-		Headers: fields(string(h.RawHeaders())), Now: now, Form: body, BodySHA256: hex.EncodeToString(sum[:]),
+		Headers: fields(string(h.RawHeaders())), Now: now, BodySHA256: hex.EncodeToString(sum[:]),
+	}
+	if body.Kind == Form {
+		r.Form = body.Text
 	}
 	auth, err := a.verifier.Parse(&r)
 	if err != nil {
-		return who, "", err
+		return who, err
 	}
-	scheme = auth.Scheme.String()
+	who.Scheme = auth.Scheme.String()
 	if !auth.Signed() {
-		return who, scheme, ErrUnsigned
+		return who, ErrUnsigned
 	}
 	cred, err := a.iam.Credential(ctx, auth.AccessKeyID, auth.SecurityToken, now)
 	if err != nil {
-		return who, scheme, err
+		return who, err
 	}
-	if _, err := a.verifier.Verify(&r, &auth, cred.Secret.Reveal()); err != nil {
-		return who, scheme, err
+	signature, err := a.verifier.Verify(&r, &auth, cred.Secret.Reveal())
+	switch {
+	case err != nil:
+		return who, err
+	case auth.Scheme == sigv4.V2Query: // has no scope, but covers the path and all parameters, which name the service
+	case signature.Service != a.service && !(body.Kind == Form && madeUp(signature.Service, r.Host)):
+		return who, &Mismatch{"Credential should be scoped to correct service: '" + a.service + "'.", true}
+	case body.Text != "" && body.Kind != Data && signature.PayloadHash != r.BodySHA256:
+		return who, &Mismatch{Message: "The signature must cover the body of the request."}
 	}
-	return cred.Principal, scheme, nil
+	who.Principal, who.signature = cred.Principal, signature
+	return who, nil
+}
+
+// madeUp reports whether a signing name is the one that boto 2 makes up: the first label of the endpoint's host name.
+// The router has passed the names of this server's other services to those services.
+func madeUp(service, host string) bool {
+	label, _, _ := strings.Cut(host, ".")
+	withoutPort, _, _ := strings.Cut(label, ":")
+	return service != "s3" && (service == label || service == withoutPort)
 }
 
 // CheckKey returns an error if the access key in the header or the query of a request does not exist. It does not need

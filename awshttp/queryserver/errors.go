@@ -17,6 +17,9 @@ func failure(status int, code, message string, cause error) *queryerr.Error {
 
 // ec2AuthError returns EC2's error for a request that could not be authenticated.
 func ec2AuthError(err error) error {
+	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok {
+		return queryerr.New(queryerr.AuthFailure, "%s", m.Message)
+	}
 	switch {
 	case errors.Is(err, queryauth.ErrUnsigned):
 		return queryerr.New(queryerr.MissingAuthenticationToken,
@@ -32,6 +35,9 @@ func ec2AuthError(err error) error {
 // authError returns the error for a request that could not be authenticated.
 func authError(err error) *queryerr.Error {
 	const badToken = "The security token included in the request is invalid."
+	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok {
+		return failure(403, "SignatureDoesNotMatch", m.Message, nil)
+	}
 	switch {
 	case errors.Is(err, queryauth.ErrUnsigned):
 		return failure(403, "MissingAuthenticationToken", "Request is missing Authentication Token", nil)

@@ -1,6 +1,8 @@
 package queryserver
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +17,7 @@ import (
 // respond writes the response and calls the observer.
 func (r *exchange) respond(out Result, err error) {
 	res := &r.fctx.Response
-	res.Header.SetContentType("text/xml;charset=UTF-8")
+	res.Header.SetContentType(r.contentType())
 	res.Header.Set("x-amzn-requestid", r.RequestID)
 	res.Header.Set("Cache-Control", "no-cache, no-store")
 	failure := &queryerr.Error{Status: fasthttp.StatusOK}
@@ -31,6 +33,11 @@ func (r *exchange) respond(out Result, err error) {
 	}
 	res.SetStatusCode(failure.Status)
 	output := res.Body()
+	asJSON := !r.isEC2() && bytes.HasPrefix(r.fctx.Request.Header.Peek("Accept"), []byte("application/json"))
+	if asJSON { // observers get the XML nevertheless
+		res.Header.SetContentType("application/json")
+		res.SetBodyRaw(r.jsonDocument(out, failure))
+	}
 	r.compress()
 	awshttp.DelayResponse(r.fctx, r.Time)
 	e := awshttp.Event{
@@ -38,15 +45,50 @@ func (r *exchange) respond(out Result, err error) {
 		Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent, AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID,
 		Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause, BytesIn: int64(r.bytesIn),
 		BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time), Principal: &r.Who,
-		Message: failure.Message, Input: r.input, Output: output,
+		Message: failure.Message, Output: output,
+	}
+	if r.decoder != nil {
+		e.Input = r.Input()
 	}
 	if !r.isEC2() {
 		e.Operation = r.service.Name + ":" + r.Action
 	}
 	r.cfg.Observer.Observe(&e)
-	if len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // the response was not compressed
+	if !asJSON && len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // the response was not compressed
 		res.SwapBody(output) // for the next response
 	}
+}
+
+// contentType returns the type of XML responses. Vault refuses a response of STS whose type has a charset.
+func (s *Server) contentType() string {
+	if s.isEC2() {
+		return "text/xml;charset=UTF-8"
+	}
+	return "text/xml"
+}
+
+// jsonDocument returns a response of the dialect AWS for a client that accepts JSON, as aws-iam-authenticator does.
+func (r *exchange) jsonDocument(out Result, e *queryerr.Error) []byte {
+	type object = map[string]any
+	document := object{
+		"Error": object{"Code": e.Code, "Message": e.Message, "Type": faultOf(e)}, "RequestId": r.RequestID,
+	}
+	if e.Code == "" {
+		response := object{"ResponseMetadata": object{"RequestId": r.RequestID}}
+		if out != nil {
+			response[r.Action+"Result"] = awshttp.Plain(out)
+		}
+		document = object{r.Action + "Response": response}
+	}
+	text, _ := json.Marshal(document) // the types of the API models cannot fail
+	return text
+}
+
+func faultOf(e *queryerr.Error) string {
+	if e.Status >= 500 {
+		return "Receiver"
+	}
+	return "Sender"
 }
 
 // namespace returns the XML namespace of responses. EC2's contains the API version of the request.
@@ -64,7 +106,9 @@ func (r *exchange) namespace() string {
 // document returns the XML document of a successful response.
 func (r *exchange) document(buf []byte, out Result) []byte {
 	w := queryxml.NewWriter(slices.Grow(buf, 4096))
-	w.Header()
+	if r.isEC2() {
+		w.Header()
+	}
 	w.OpenRoot(r.Action+"Response", r.namespace())
 	if r.isEC2() {
 		w.Text("requestId", r.RequestID)
@@ -85,14 +129,10 @@ func (r *exchange) document(buf []byte, out Result) []byte {
 
 // errorDocument returns the XML document of an error in the dialect AWS.
 func (r *exchange) errorDocument(e *queryerr.Error) []byte {
-	kind := "Sender"
-	if e.Status >= 500 {
-		kind = "Receiver"
-	}
 	w := queryxml.NewWriter(nil)
 	w.OpenRoot("ErrorResponse", r.namespace())
 	w.Open("Error")
-	w.Text("Type", kind)
+	w.Text("Type", faultOf(e))
 	w.Text("Code", e.Code)
 	w.Text("Message", e.Message)
 	w.Close("Error")

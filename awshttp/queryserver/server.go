@@ -37,10 +37,10 @@ type Service struct {
 	Name     string // "IAM"
 	Dialect  query.Dialect
 	Version  string
-	Actions  []string // all of the API model, sorted
-	Paths    []string // see awshttp.Route
-	Unsigned string   // an action that needs no signature
-	Run      func(context.Context, *Request, *query.Form) (Result, error)
+	Actions  []string                                        // all of the API model, sorted
+	Paths    []string                                        // see awshttp.Route
+	Unsigned string                                          // an action that needs no signature
+	Run      func(context.Context, *Request) (Result, error) // must call Request.Decode
 }
 
 // Result is the content of a successful response. It is nil if the action has none.
@@ -57,7 +57,23 @@ type Request struct {
 	UserAgent string
 	Secure    bool // received over TLS
 	Operator  bool // made by [Server.Perform]
+
+	form    *query.Form
+	decoder *query.Decoder
 }
+
+// Decode calls read, which decodes the parameters into the structure of the action. It returns an error if they do not
+// conform to the API model. Call it once.
+func (r *Request) Decode(read func(*query.Decoder, *query.Node)) error {
+	read(r.decoder, r.decoder.Root())
+	return r.decoder.Err()
+}
+
+// Input returns the values that Decode has put into the structure. The audit records the same values.
+func (r *Request) Input() query.Input { return r.decoder.Input() }
+
+// Hash returns the hash of the parameters, for client tokens.
+func (r *Request) Hash() [32]byte { return r.form.Hash() }
 
 // Account returns the account of the principal. A request only sees the resources of this account.
 func (r *Request) Account() string { return r.Who.AccountID }
@@ -90,7 +106,7 @@ func New(c awshttp.Config, s Service) (*Server, error) {
 	}
 	auth, err := queryauth.New(c.IAM, sigv4.Config{
 		Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2,
-	})
+	}, route.SigningName)
 	return &Server{c.WithDefaults(), route, s, auth}, err
 }
 
@@ -121,7 +137,7 @@ func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
 func (s *Server) refuse(fctx *fasthttp.RequestCtx, e *queryerr.Error) {
 	r := exchange{Server: s, Request: Request{RequestID: uuid.NewString()}}
 	fctx.SetStatusCode(e.Status)
-	fctx.SetContentType("text/xml;charset=UTF-8")
+	fctx.SetContentType(s.contentType())
 	if s.isEC2() {
 		fctx.SetBody(e.AppendXML(nil, r.RequestID))
 	} else {
@@ -135,7 +151,6 @@ type exchange struct {
 	Request
 	fctx    *fasthttp.RequestCtx
 	scheme  string
-	input   string
 	bytesIn int
 }
 
@@ -194,14 +209,20 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	if err != nil {
 		return nil, err
 	}
-	r.Version, r.input = form.Version, strings.TrimPrefix(rawQuery+"&", "&")+body
+	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
 	i, known := slices.BinarySearch(r.service.Actions, form.Action)
 	if known {
 		r.Action = r.service.Actions[i]
 	}
 	if r.Action != r.service.Unsigned && !r.Operator {
-		r.Who, r.scheme, err = r.auth.Who(ctx, r.fctx, body, r.Time)
+		var caller queryauth.Caller
+		caller, err = r.auth.Who(ctx, r.fctx, queryauth.Body{Text: body, Kind: queryauth.Form}, r.Time)
+		r.Who, r.scheme = caller.Principal, caller.Scheme
+		r.Who.Owners = &iam.Owners{Service: r.route.SigningName}
 		r.Who.MarkUsed(r.route.SigningName, r.Time)
+	}
+	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok && m.OtherService && !known {
+		err = nil // the client of a service that this server lacks learns more from InvalidAction
 	}
 	switch {
 	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered):
@@ -216,19 +237,24 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.",
 			errs.Clip(form.Action))
 	}
-	return r.service.Run(budget.For(ctx, r.Action), &r.Request, form)
+	return r.service.Run(budget.For(ctx, r.Action), &r.Request)
 }
 
 func (s *Server) isEC2() bool { return s.service.Dialect == query.EC2 }
 
-// Handler returns a function that decodes a form, calls admit, and then h. If h returns nil, the action has no result.
-func Handler[C, In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
+// Call is a [Request], or a type that embeds one.
+type Call interface {
+	Decode(func(*query.Decoder, *query.Node)) error
+}
+
+// Handler returns a function that decodes a request, calls admit, and then h. If h returns nil, the action has no
+// result.
+func Handler[C Call, In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
 	admit func(context.Context, C) error, h func(context.Context, C, *In) (*Out, error),
-) func(context.Context, C, *query.Form) (Result, error) {
-	return func(ctx context.Context, call C, form *query.Form) (Result, error) {
-		in, d := new(In), query.NewDecoder(form)
-		PIn(in).DecodeQuery(d, d.Root())
-		if err := d.Err(); err != nil {
+) func(context.Context, C) (Result, error) {
+	return func(ctx context.Context, call C) (Result, error) {
+		in := new(In)
+		if err := call.Decode(PIn(in).DecodeQuery); err != nil {
 			return nil, err
 		}
 		if err := admit(ctx, call); err != nil {

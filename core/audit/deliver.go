@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -12,77 +13,139 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Put stores an object.
 type Put func(ctx context.Context, key string, body []byte) error
 
-// Deliver passes the records that have not been delivered yet to put, as objects with CloudTrail's keys and content.
-// After an error or a crash it begins again at the same record, and so with the same keys. Only one call may run at a
-// time.
-func (l *Log) Deliver(ctx context.Context, put Put) error {
-	l.mu.Lock()
-	accounts := slices.Sorted(maps.Keys(l.accounts))
-	l.mu.Unlock()
-	for _, account := range accounts {
-		if err := l.deliverAccount(ctx, account, put); err != nil {
-			return err
+// maxWait bounds the time for which Append delivers.
+const maxWait = 10 * time.Second
+
+// cursor is the content of the file that says which records of a directory are delivered.
+type cursor struct {
+	Bytes map[int64]int64 `json:",omitempty"` // by the number of the file
+
+	// Earlier versions delivered their files in order, up to this offset in the file with this number.
+	File, Offset int64 `json:",omitempty"`
+}
+
+const cursorName = "delivered"
+
+func readCursor(dir string) (c cursor) {
+	if text, err := os.ReadFile(filepath.Join(dir, cursorName)); err != nil || json.Unmarshal(text, &c) != nil {
+		return cursor{} // delivering twice is better than not delivering
+	}
+	return c
+}
+
+// of returns how many bytes of a file are delivered.
+func (c cursor) of(f *file) int64 {
+	n := c.Bytes[f.number]
+	if f.share.name == "" && f.number < c.File {
+		n = f.size
+	} else if f.share.name == "" && f.number == c.File {
+		n = c.Offset
+	}
+	return max(0, min(n, f.size))
+}
+
+// Deliver passes the records that have not been delivered yet to the log's Put, as objects with CloudTrail's keys and
+// content. After an error or a crash it may deliver records again.
+func (l *Log) Deliver(ctx context.Context) error {
+	if l.put == nil {
+		return nil
+	}
+	for _, files := range l.batches() {
+		if err := l.deliverFiles(ctx, files); err != nil {
+			l.failing.Store(true)
+			return fmt.Errorf("audit: %w", err)
 		}
+		l.failing.Store(false)
 	}
 	return nil
 }
 
-func (l *Log) deliverAccount(ctx context.Context, account string, put Put) error {
-	var done Position
-	cursor := filepath.Join(l.dir, account, "delivered")
-	if text, err := os.ReadFile(cursor); err != nil || json.Unmarshal(text, &done) != nil {
-		done = Position{} // delivering twice is better than not delivering
-	}
-	for _, end := range l.files(account) {
-		if end.File < done.File || end.Position == done || end.Offset == 0 {
-			continue
+// batches returns the files with records to deliver, in groups of one account and of a bounded size.
+func (l *Log) batches() (all [][]*file) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(l.accounts)) {
+		files := slices.DeleteFunc(l.accounts[name].files(), func(f *file) bool { return f.delivered == f.size })
+		slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
+		for len(files) > 0 {
+			n := 0
+			for size := int64(0); n < len(files) && size < maxFile; n++ {
+				size += files[n].size - files[n].delivered
+			}
+			all, files = append(all, files[:n]), files[n:]
 		}
-		data, err := end.read()
+	}
+	return all
+}
+
+// deliverFiles delivers the rest of some files of one account.
+func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
+	unlock, err := lock(ctx, l.delivering)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var lines []byte
+	ends := make([]int64, len(files))
+	for i, f := range files {
+		l.mu.Lock()
+		from := f.delivered
+		ends[i] = f.size
+		l.mu.Unlock()
+		data, err := f.read(from, ends[i])
 		if err != nil {
 			return err
 		}
-		if end.File == done.File {
-			data = data[max(0, min(int64(len(data)), done.Offset)):]
-		}
-		if err := deliver(ctx, data, put); err != nil {
-			return fmt.Errorf("audit: %w", err)
-		}
-		text, _ := json.Marshal(end.Position) // encoding numbers cannot fail
-		if err = os.WriteFile(cursor+".tmp", text, 0o600); err == nil {
-			err = os.Rename(cursor+".tmp", cursor)
-		}
-		if err != nil {
-			return fmt.Errorf("audit: %w", err)
+		if len(data) > 0 {
+			lines = append(append(lines, data...), '\n') // a power cut may have torn the last line
 		}
 	}
-	return nil
+	if err := deliver(ctx, lines, l.put); err != nil {
+		return err
+	}
+	name, done := files[0].share.account.name, cursor{Bytes: map[int64]int64{}}
+	l.mu.Lock()
+	for i, f := range files {
+		f.delivered = ends[i]
+	}
+	for _, f := range l.accounts[name].files() {
+		done.Bytes[f.number] = f.delivered
+	}
+	l.mu.Unlock()
+	text, _ := json.Marshal(done) // encoding numbers cannot fail
+	path := filepath.Join(l.dir, name, cursorName)
+	if err := os.WriteFile(path+".tmp", text, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".tmp", path)
 }
 
 // deliver stores lines as one object for each account and day.
 func deliver(ctx context.Context, lines []byte, put Put) error {
-	names, records := map[string]string{}, map[string][]json.RawMessage{} // by prefix
+	names, records := map[string]string{}, map[string][][]byte{} // by prefix
 	for line := range bytes.Lines(lines) {
-		var r Record
-		if json.Unmarshal(line, &r) != nil {
+		r, ok := decode(line)
+		if !ok {
 			continue
 		}
 		prefix := "AWSLogs/" + r.Account + "/CloudTrail/" + r.Region + r.Time.Format("/2006/01/02/")
-		if names[prefix] == "" {
-			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%.16s.json.gz", r.Account, r.Region,
-				r.Time.Format("20060102T1504"), strings.ReplaceAll(r.ID, "-", ""))
+		if id := strings.ReplaceAll(r.ID, "-", ""); names[prefix] == "" {
+			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%s.json.gz", r.Account, r.Region,
+				r.Time.Format("20060102T1504"), id[max(0, len(id)-16):]) // the end of an ID is random
 		}
-		records[prefix] = append(records[prefix], line)
+		records[prefix] = append(records[prefix], bytes.TrimSpace(line))
 	}
 	for prefix, name := range names {
 		var body bytes.Buffer
 		w := gzip.NewWriter(&body)
-		if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"Records": records[prefix]}),
-			w.Close()); err != nil {
+		_, err := fmt.Fprintf(w, "{\"Records\":[%s]}\n", bytes.Join(records[prefix], []byte(",")))
+		if err := errors.Join(err, w.Close()); err != nil {
 			return err
 		}
 		if err := put(ctx, prefix+name, body.Bytes()); err != nil {

@@ -1,63 +1,69 @@
 package audit
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 const (
 	maxFile = 4 << 20 // bounds a file, because it is read as a whole
-	maxOpen = 8       // files
+	maxOpen = 32      // files
 
 	maxKeptLine = 256 << 10 // size of the largest buffer that is reused
 )
 
-// Log has a directory for each account, of numbered files with one record per line. It is safe for concurrent use.
+// Log has a directory for each account, of files with one record per line. The name of a file is its number and its
+// share. A Log is safe for concurrent use.
 type Log struct {
 	dir  string
 	size int64
+	put  Put // nil if the records are not delivered
+
+	delivering, searching chan struct{} // locks that a context can interrupt
+	failing               atomic.Bool   // the last delivery has failed
+	unwritten             atomic.Int64  // records
 
 	mu       sync.Mutex
-	accounts map[string]*accountFiles // by account; "" is dir itself, where earlier versions wrote for all accounts
-	used     int64                    // bytes in all directories
-	number   int64                    // of the newest file
-	open     map[string]*os.File
+	accounts map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
+	shares   int                 // of all accounts
+	used     int64               // bytes in all directories
+	removed  int64               // records that were removed without having been delivered
+	number   int64               // of the newest file
+	open     map[*file]*os.File
 	dirty    map[string]bool // paths of files and directories that are not synced
 	line     []byte          // buffer for the next record
 }
 
-type accountFiles struct {
-	files   []file // oldest first
-	used    int64
-	growing bool // this process wrote the last file, so the file ends with a whole line
-}
-
-// file identifies a log file and the offset of its end.
+// file is a file of the log. Log.mu guards the fields that change.
 type file struct {
-	path string
-	Position
+	share  *share
+	path   string
+	number int64
+
+	size, delivered int64 // bytes
+	// The times of the oldest and the newest record, in milliseconds. For a file of an earlier process, last is 0 until
+	// a search has read the file.
+	first, last int64
 }
 
-// Position is a place between two records.
-type Position struct{ File, Offset int64 }
-
-// Open opens a log of about size bytes. The directory is created with the first record.
-func Open(dir string, size int64) (*Log, error) {
+// Open opens a log of about size bytes, or up to twice as many while put fails. put may be nil. The directory is
+// created with the first record.
+func Open(dir string, size int64, put Put) (*Log, error) {
 	l := &Log{
-		dir: dir, size: size, accounts: map[string]*accountFiles{}, open: map[string]*os.File{},
-		dirty: map[string]bool{},
+		dir: dir, size: size, put: put, delivering: make(chan struct{}, 1), searching: make(chan struct{}, 1),
+		accounts: map[string]*account{}, open: map[*file]*os.File{}, dirty: map[string]bool{},
 	}
 	if err := l.load(""); err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
@@ -66,20 +72,23 @@ func Open(dir string, size int64) (*Log, error) {
 }
 
 func (l *Log) load(account string) error {
-	entries, err := os.ReadDir(filepath.Join(l.dir, account))
+	dir := filepath.Join(l.dir, account)
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	done := readCursor(dir)
 	for _, e := range entries {
-		n, err := strconv.ParseInt(strings.TrimSuffix(e.Name(), ".jsonl"), 10, 64)
+		number, share, _ := strings.Cut(strings.TrimSuffix(e.Name(), ".jsonl"), "-") // earlier versions had no shares
+		n, err := strconv.ParseInt(number, 10, 64)
 		if err != nil {
 			continue
 		}
 		info, err := e.Info()
 		if err == nil && !e.IsDir() {
-			d := l.filesOf(account)
-			d.files = append(d.files, file{filepath.Join(l.dir, account, e.Name()), Position{n, info.Size()}})
-			d.used, l.used, l.number = d.used+info.Size(), l.used+info.Size(), max(l.number, n)
+			f := l.addFile(l.shareOf(account, share), filepath.Join(dir, e.Name()), n)
+			l.grow(f, info.Size())
+			f.delivered = done.of(f)
 		} else if err == nil && account == "" {
 			err = l.load(e.Name())
 		}
@@ -90,46 +99,58 @@ func (l *Log) load(account string) error {
 	return nil
 }
 
-func (l *Log) filesOf(account string) *accountFiles {
-	if l.accounts[account] == nil {
-		l.accounts[account] = new(accountFiles)
-	}
-	return l.accounts[account]
-}
-
-// Append adds a record.
-func (l *Log) Append(r *Record) error {
-	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
-		return fmt.Errorf("audit: account: %w", err)
-	}
-	pieces, err := r.marshal()
-	if err == nil {
-		err = l.write(r.Account, pieces)
-	}
+// Append gives a record its ID and adds the record. If the log is full of records that must be delivered first, Append
+// delivers some of them itself, which slows down a caller who floods the log.
+func (l *Log) Append(ctx context.Context, r *Record) error {
+	overdue, err := l.append(r)
 	if err != nil {
+		l.unwritten.Add(1)
 		return fmt.Errorf("audit: %w", err)
+	}
+	if overdue != nil {
+		ctx, cancel := context.WithTimeout(ctx, maxWait)
+		defer cancel()
+		l.failing.Store(l.deliverFiles(ctx, []*file{overdue}) != nil) // the next Deliver reports a lasting error
 	}
 	return nil
 }
 
-func (l *Log) write(account string, pieces [][]byte) error {
+func (l *Log) append(r *Record) (overdue *file, err error) {
+	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
+		return nil, fmt.Errorf("account: %w", err)
+	}
+	id, err := uuid.NewV7() // begins with the time, so the IDs order the records of all files and nodes
+	if err != nil {
+		return nil, err
+	}
+	r.ID = id.String()
+	pieces, err := r.marshal()
+	if err != nil {
+		return nil, err
+	}
+	name := shareName(r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.trim(); err != nil {
-		return err
+	if overdue, err = l.trim(); err != nil {
+		return nil, err
 	}
-	// A file holds a small part of what its account may keep, because files are removed as a whole. A file's number is
+	s := l.shareOf(r.Account, name)
+	if overdue != nil && (l.failing.Load() || overdue.share != s && l.used < l.size+l.size/2) {
+		overdue = nil // other callers need not wait yet
+	}
+	return overdue, l.write(s, pieces, millisOf(keyOfID(r.ID)))
+}
+
+func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
+	// A file holds a small part of what its share may keep, because files are removed as a whole. A file's number is
 	// the time in milliseconds, so numbers grow even if somebody has removed all files.
-	d := l.filesOf(account)
-	if !d.growing || d.files[len(d.files)-1].Offset >= min(maxFile, max(d.used, l.size/int64(len(l.accounts)))/8) {
-		l.number = max(l.number+1, time.Now().UnixMilli())
-		dir := filepath.Join(l.dir, account)
-		d.files = append(d.files, file{filepath.Join(dir, fmt.Sprintf("%013d.jsonl", l.number)),
-			Position{File: l.number}})
-		d.growing, l.dirty[dir], l.dirty[l.dir] = true, true, true
+	if !s.growing || s.files[len(s.files)-1].size >= min(maxFile, max(s.used, l.size/int64(l.shares))/8) {
+		number, dir := max(l.number+1, time.Now().UnixMilli()), filepath.Join(l.dir, s.account.name)
+		l.addFile(s, filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name)), number)
+		s.growing, l.dirty[dir], l.dirty[l.dir] = true, true, true
 	}
-	last := &d.files[len(d.files)-1]
-	f, err := l.openFile(last.path)
+	f := s.files[len(s.files)-1]
+	w, err := l.openFile(f)
 	if err != nil {
 		return err
 	}
@@ -140,56 +161,50 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	if line = append(line, '\n'); cap(line) <= maxKeptLine {
 		l.line = line
 	}
-	if _, err := f.WriteAt(line, last.Offset); err != nil {
+	if _, err := w.WriteAt(line, f.size); err != nil {
 		// the next record overwrites a record that a full disk has truncated
 		return err
 	}
-	n := int64(len(line))
-	last.Offset, d.used, l.used, l.dirty[last.path] = last.Offset+n, d.used+n, l.used+n, true
+	l.grow(f, int64(len(line)))
+	f.include(millis)
+	l.dirty[f.path] = true
 	return nil
 }
 
-// trim removes the oldest files of the accounts that use the most space, until the log fits its size.
-func (l *Log) trim() error {
-	for l.used > l.size {
-		d := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *accountFiles) int {
-			return cmp.Compare(a.used, b.used)
-		})
-		oldest := d.files[0]
-		if err := os.Remove(oldest.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		d.files, d.used, l.used = d.files[1:], d.used-oldest.Offset, l.used-oldest.Offset
-		d.growing = d.growing && len(d.files) > 0
-		if err := l.closeFiles(); err != nil { // an open file would keep its space
-			return err
-		}
+// include widens the times of a file to those of a record.
+func (f *file) include(millis int64) {
+	if f.last == 0 || millis < f.first {
+		f.first = millis
 	}
-	return nil
+	f.last = max(f.last, millis, 1)
 }
 
-func (l *Log) openFile(path string) (f *os.File, err error) {
-	if f = l.open[path]; f != nil {
-		return f, nil
+func (l *Log) openFile(f *file) (w *os.File, err error) {
+	if w = l.open[f]; w != nil {
+		return w, nil
 	}
-	if len(l.open) == maxOpen {
-		err = l.closeFiles()
+	for other := range l.open {
+		if len(l.open) < maxOpen {
+			break
+		}
+		err = l.closeFile(other)
 	}
-	if err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
+	if err = errors.Join(err, os.MkdirAll(filepath.Dir(f.path), 0o700)); err != nil {
 		return nil, err
 	}
-	if f, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
-		l.open[path] = f
+	if w, err = os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+		l.open[f] = w
 	}
-	return f, err
+	return w, err
 }
 
-func (l *Log) closeFiles() (err error) {
-	for _, f := range l.open {
-		err = errors.Join(err, f.Close())
+func (l *Log) closeFile(f *file) error {
+	w := l.open[f]
+	if w == nil {
+		return nil
 	}
-	clear(l.open)
-	return err
+	delete(l.open, f)
+	return w.Close()
 }
 
 // Sync makes the records durable.
@@ -217,49 +232,58 @@ func (l *Log) Close() error {
 	err := l.Sync()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Join(err, l.closeFiles())
+	for f := range l.open {
+		err = errors.Join(err, l.closeFile(f))
+	}
+	return err
 }
 
-func (l *Log) files(account string) []file {
+// Stats are the figures of a Log.
+type Stats struct {
+	Used, Undelivered int64 // bytes; Undelivered is 0 if the records are not delivered at all
+	// Records since the log was opened: those that could not be written, and those that were removed from the full log
+	// without having been delivered.
+	Unwritten, Removed int64
+}
+
+// Stats returns the current figures.
+func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(cmp.Or(l.accounts[account], new(accountFiles)).files)
-}
-
-// read returns a file up to its end. A file that is gone is empty.
-func (f file) read() ([]byte, error) {
-	data, err := os.ReadFile(f.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("audit: %w", err)
-	}
-	return data[:max(0, min(int64(len(data)), f.Offset))], nil
-}
-
-// Backward calls yield with the records of an account before a position, newest first, until it returns false. The zero
-// position means the end. yield also gets the text of the record and the position after it.
-func (l *Log) Backward(account string, before Position, yield func(r *Record, text []byte, after Position) bool) error {
-	mark := []byte(`"recipientAccountId":"` + account) // avoids decoding the records of other accounts
-	for _, end := range slices.Backward(append(l.files(""), l.files(account)...)) {
-		if end.File == before.File {
-			end.Offset = min(end.Offset, before.Offset)
-		} else if before.File != 0 && end.File > before.File {
-			continue
-		}
-		data, err := end.read()
-		if err != nil {
-			return err
-		}
-		for len(data) > 0 {
-			start := bytes.LastIndexByte(data[:len(data)-1], '\n') + 1
-			if line := bytes.TrimSpace(data[start:]); bytes.Contains(line, mark) {
-				var r Record
-				if json.Unmarshal(line, &r) == nil && r.Account == account &&
-					!yield(&r, line, Position{end.File, int64(len(data))}) {
-					return nil
-				}
+	s := Stats{Used: l.used, Unwritten: l.unwritten.Load(), Removed: l.removed}
+	for _, a := range l.accounts {
+		for _, f := range a.files() {
+			if l.put != nil {
+				s.Undelivered += f.size - f.delivered
 			}
-			data = data[:start]
 		}
 	}
-	return nil
+	return s
+}
+
+// read returns the bytes of a file between two offsets. A file that is gone is empty.
+func (f *file) read(from, to int64) ([]byte, error) {
+	r, err := os.Open(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	data := make([]byte, to-from)
+	n, err := r.ReadAt(data, from)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return data[:n], err
+}
+
+// lock takes a lock that is a channel, and returns the function that releases the lock.
+func lock(ctx context.Context, c chan struct{}) (unlock func(), err error) {
+	select {
+	case c <- struct{}{}:
+		return func() { <-c }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }

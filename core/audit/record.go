@@ -1,9 +1,14 @@
 // Package audit keeps a record of each API call, in CloudTrail's format, in rotating files. It searches these records
 // and delivers them to a bucket.
 //
-// Guarantees: a record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has
-// returned. The files stay within their size limit by dropping the oldest records of the account that uses the most
-// space. A damaged line loses only its own record.
+// Guarantees:
+//
+//   - A record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has returned.
+//     A damaged line loses only its own record.
+//   - A caller can push only its own records out of a full log, or those of callers who have more. Refused calls, calls
+//     that read and calls that change something are separate shares, and refused calls get the smallest.
+//   - While deliveries succeed, no record is removed before it is delivered, however fast records come.
+//   - Every record that is removed without having been delivered is counted.
 //
 // The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. The code that
 // creates a record must remove secrets from it.
@@ -30,13 +35,18 @@ type Record struct {
 	Request      any        `json:"requestParameters"`
 	Response     any        `json:"responseElements"`
 	RequestID    string     `json:"requestID"`
-	ID           string     `json:"eventID"`
+	ID           string     `json:"eventID"` // set by Log.Append
 	ReadOnly     bool       `json:"readOnly"`
 	Resources    []Resource `json:"resources,omitempty"`
 	Type         string     `json:"eventType"`
 	Management   bool       `json:"managementEvent"`
 	Account      string     `json:"recipientAccountId"` // who may look it up
 	Category     string     `json:"eventCategory"`      // Management or Data
+	// SharedID is the same in the records that two accounts get of one call.
+	SharedID string `json:"sharedEventID,omitempty"`
+
+	// Caller names whose share of the account's log the record uses. It is not stored.
+	Caller string `json:"-"`
 }
 
 // Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage, it is not parsed again when it is
@@ -47,12 +57,12 @@ type Compact []byte
 func (r *Record) marshal() ([][]byte, error) {
 	response, ok := r.Response.(Compact)
 	if !ok {
-		line, err := json.Marshal(r)
+		line, err := encode(r)
 		return [][]byte{line}, err
 	}
 	without := *r
 	without.Response = nil
-	line, err := json.Marshal(&without)
+	line, err := encode(&without)
 	if err != nil {
 		return nil, err
 	}
@@ -60,6 +70,32 @@ func (r *Record) marshal() ([][]byte, error) {
 	at := bytes.LastIndex(line, []byte(member)) + len(member)
 	return [][]byte{line[:at], response, line[at+len("null"):]}, nil
 }
+
+// encode is like json.Marshal, but does not turn each < into six bytes.
+func encode(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(v)
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+}
+
+// decode returns the record in a line, without its parameters and its response. It returns false for a damaged line.
+func decode(line []byte) (*Record, bool) {
+	var r struct {
+		Record
+		Request  skipped `json:"requestParameters"`
+		Response skipped `json:"responseElements"`
+	}
+	err := json.Unmarshal(line, &r)
+	return &r.Record, err == nil
+}
+
+// skipped is a member that is not decoded.
+type skipped struct{}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (skipped) UnmarshalJSON([]byte) error { return nil }
 
 // Identity identifies the caller.
 type Identity struct {

@@ -36,10 +36,10 @@ type Trail struct {
 // OpenTrail opens the logs and starts the background work. The caller must call Close.
 func OpenTrail(ctx context.Context, c TrailConfig) (_ *Trail, err error) {
 	t := &Trail{cfg: c}
-	if t.Management, err = Open(filepath.Join(c.Dir, "management"), c.Size); err != nil {
+	if t.Management, err = Open(filepath.Join(c.Dir, "management"), c.Size, c.Deliver); err != nil {
 		return nil, err
 	}
-	if t.Data, err = Open(filepath.Join(c.Dir, "data"), c.Size); err != nil {
+	if t.Data, err = Open(filepath.Join(c.Dir, "data"), c.Size, c.Deliver); err != nil {
 		return nil, err
 	}
 	flusher := controller.New(controller.Config[controller.Singleton]{
@@ -60,10 +60,7 @@ func (t *Trail) flush(ctx context.Context) (err error) {
 		t.cfg.Logger.Error("calls are missing from the audit", "err", *lost)
 	}
 	for _, l := range []*Log{t.Management, t.Data} {
-		err = errors.Join(err, l.Sync())
-		if t.cfg.Deliver != nil {
-			err = errors.Join(err, l.Deliver(ctx, t.cfg.Deliver))
-		}
+		err = errors.Join(err, l.Sync(), l.Deliver(ctx))
 	}
 	if err != nil && ctx.Err() == nil { // an error, not the controller's warning, because records may be lost
 		t.cfg.Logger.Error("the audit is not synced or not delivered; trying again later", "err", err)

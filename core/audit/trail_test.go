@@ -45,7 +45,7 @@ func TestTrailDeliversOnlyToABucketOfTheRoot(t *testing.T) {
 			Dir: t.TempDir(), Size: 1 << 20, Interval: time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 			Deliver: audit.ToBucket(b, b, iam.Principal{AccountID: "1"}, "logs/prefix/"),
 		}))(t)
-		testutil.Must(t, trail.Management.Append(&audit.Record{Account: "3"}))
+		testutil.Must(t, trail.Management.Append(t.Context(), &audit.Record{Account: "3"}))
 		trail.RecordLost(errors.New("disk full"))
 		trail.RecordLost(errors.New("disk full"))
 

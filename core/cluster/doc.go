@@ -32,4 +32,5 @@ const (
 	methodConsole    peer.Method = 7
 	methodScreenshot peer.Method = 8
 	methodCommand    peer.Method = 13
+	methodAudit      peer.Method = 30
 )

@@ -17,7 +17,7 @@ func Service() awsjson.Model {
 			"GetSnapshotBlock":   {Route: "GET /snapshots/*/blocks/*", Status: 0},
 			"ListChangedBlocks":  {Route: "GET /snapshots/*/changedblocks", Status: 0},
 			"ListSnapshotBlocks": {Route: "GET /snapshots/*/blocks", Status: 0},
-			"PutSnapshotBlock":   {Route: "PUT /snapshots/*/blocks/*", Status: 201},
+			"PutSnapshotBlock":   {Route: "PUT /snapshots/*/blocks/*", Status: 201, Data: true},
 			"StartSnapshot":      {Route: "POST /snapshots", Status: 201},
 		},
 		Status: map[errs.Reason]int{

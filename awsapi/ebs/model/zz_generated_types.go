@@ -21,6 +21,11 @@ type ChangedBlock struct {
 
 // CompleteSnapshotRequest is the structure of that name in the API model.
 type CompleteSnapshotRequest struct {
+	SnapshotId                string `json:"-" in:"path=3" check:"required,min=1,max=64"`
+	ChangedBlocksCount        *int   `json:"-" in:"header=x-amz-ChangedBlocksCount" check:"required,min=0"`
+	Checksum                  string `json:"-" in:"header=x-amz-Checksum" check:"max=64"`
+	ChecksumAlgorithm         string `json:"-" in:"header=x-amz-Checksum-Algorithm" check:"max=32,enum=SHA256"`
+	ChecksumAggregationMethod string `json:"-" in:"header=x-amz-Checksum-Aggregation-Method" check:"max=32,enum=LINEAR"`
 }
 
 // CompleteSnapshotResponse is the structure of that name in the API model.
@@ -30,6 +35,9 @@ type CompleteSnapshotResponse struct {
 
 // GetSnapshotBlockRequest is the structure of that name in the API model.
 type GetSnapshotBlockRequest struct {
+	SnapshotId string `json:"-" in:"path=2" check:"required,min=1,max=64"`
+	BlockIndex *int   `json:"-" in:"path=4" check:"required,min=0"`
+	BlockToken string `json:"-" in:"query=blockToken" check:"required,max=256"`
 }
 
 // GetSnapshotBlockResponse is the structure of that name in the API model.
@@ -38,6 +46,11 @@ type GetSnapshotBlockResponse struct {
 
 // ListChangedBlocksRequest is the structure of that name in the API model.
 type ListChangedBlocksRequest struct {
+	FirstSnapshotId    string `json:"-" in:"query=firstSnapshotId" check:"min=1,max=64"`
+	SecondSnapshotId   string `json:"-" in:"path=2" check:"required,min=1,max=64"`
+	NextToken          string `json:"-" in:"query=pageToken" check:"max=256"`
+	MaxResults         *int   `json:"-" in:"query=maxResults" check:"min=100,max=10000"`
+	StartingBlockIndex *int   `json:"-" in:"query=startingBlockIndex" check:"min=0"`
 }
 
 // ListChangedBlocksResponse is the structure of that name in the API model.
@@ -51,6 +64,10 @@ type ListChangedBlocksResponse struct {
 
 // ListSnapshotBlocksRequest is the structure of that name in the API model.
 type ListSnapshotBlocksRequest struct {
+	SnapshotId         string `json:"-" in:"path=2" check:"required,min=1,max=64"`
+	NextToken          string `json:"-" in:"query=pageToken" check:"max=256"`
+	MaxResults         *int   `json:"-" in:"query=maxResults" check:"min=100,max=10000"`
+	StartingBlockIndex *int   `json:"-" in:"query=startingBlockIndex" check:"min=0"`
 }
 
 // ListSnapshotBlocksResponse is the structure of that name in the API model.
@@ -64,6 +81,13 @@ type ListSnapshotBlocksResponse struct {
 
 // PutSnapshotBlockRequest is the structure of that name in the API model.
 type PutSnapshotBlockRequest struct {
+	SnapshotId        string `json:"-" in:"path=2" check:"required,min=1,max=64"`
+	BlockIndex        *int   `json:"-" in:"path=4" check:"required,min=0"`
+	BlockData         []byte `json:"-" in:"body" check:"required,max=524288"`
+	DataLength        *int   `json:"-" in:"header=x-amz-Data-Length" check:"required"`
+	Progress          *int   `json:"-" in:"header=x-amz-Progress" check:"min=0,max=100"`
+	Checksum          string `json:"-" in:"header=x-amz-Checksum" check:"required,max=64"`
+	ChecksumAlgorithm string `json:"-" in:"header=x-amz-Checksum-Algorithm" check:"required,max=32,enum=SHA256"`
 }
 
 // PutSnapshotBlockResponse is the structure of that name in the API model.

@@ -1435,37 +1435,37 @@ func (v *UploadSigningCertificateRequest) DecodeQuery(d *query.Decoder, n *query
 
 var validAccessKeyIdType = &query.Constraint{Type: "string", Min: 3, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w.-]+`)}
 var validAccountAliasType = &query.Constraint{Type: "string", Min: 3, Max: 63, Sensitive: false, Pattern: query.NewPattern(`[a-z0-9](-?[a-z0-9])+`)}
-var validActionNameListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validActionNameType}
+var validActionNameListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validActionNameType}
 var validActionNameType = &query.Constraint{Type: "string", Min: 3, Max: 128, Sensitive: false}
 var validAllUsers = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validArnType = &query.Constraint{Type: "string", Min: 20, Max: 2048, Sensitive: false}
-var validAssertionEncryptionModeType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"Required", "Allowed"}}
-var validAssignmentStatusType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"Assigned", "Unassigned", "Any"}}
+var validAssertionEncryptionModeType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"Required", "Allowed"}}
+var validAssignmentStatusType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"Assigned", "Unassigned", "Any"}}
 var validAuthenticationCodeType = &query.Constraint{Type: "string", Min: 6, Max: 6, Sensitive: false, Pattern: query.NewPattern(`[\d]+`)}
 var validBooleanObjectType = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validBooleanType = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validCertificateBodyType = &query.Constraint{Type: "string", Min: 1, Max: 16384, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
 var validCertificateChainType = &query.Constraint{Type: "string", Min: 1, Max: 2097152, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
 var validCertificateIdType = &query.Constraint{Type: "string", Min: 24, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w]+`)}
-var validClientIDListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validClientIDType}
+var validClientIDListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validClientIDType}
 var validClientIDType = &query.Constraint{Type: "string", Min: 1, Max: 255, Sensitive: false}
 var validContextEntry = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
-var validContextEntryListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validContextEntry}
+var validContextEntryListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validContextEntry}
 var validContextKeyNameType = &query.Constraint{Type: "string", Min: 5, Max: 256, Sensitive: false}
-var validContextKeyTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"string", "stringList", "numeric", "numericList", "boolean", "booleanList", "ip", "ipList", "binary", "binaryList", "date", "dateList"}}
-var validContextKeyValueListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validContextKeyValueType}
-var validContextKeyValueType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false}
+var validContextKeyTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"string", "stringList", "numeric", "numericList", "boolean", "booleanList", "ip", "ipList", "binary", "binaryList", "date", "dateList"}}
+var validContextKeyValueListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validContextKeyValueType}
+var validContextKeyValueType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validContextProvider = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validContextProviderKeyDefinition = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validContextProviderSourceKeyType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false}
 var validContextProviderTargetKeyType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false}
 var validCustomSuffixType = &query.Constraint{Type: "string", Min: 1, Max: 64, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
 var validDeletionTaskIdType = &query.Constraint{Type: "string", Min: 1, Max: 1000, Sensitive: false}
-var validEncodingType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"SSH", "PEM"}}
-var validEntityListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validEntityType}
-var validEntityType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"User", "Role", "Group", "LocalManagedPolicy", "AWSManagedPolicy"}}
+var validEncodingType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"SSH", "PEM"}}
+var validEntityListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validEntityType}
+var validEntityType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"User", "Role", "Group", "LocalManagedPolicy", "AWSManagedPolicy"}}
 var validExistingUserNameType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
-var validGlobalEndpointTokenVersion = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"v1Token", "v2Token"}}
+var validGlobalEndpointTokenVersion = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"v1Token", "v2Token"}}
 var validGroupNameType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
 var validIdentityCenterInstanceArnType = &query.Constraint{Type: "string", Min: 10, Max: 1224, Sensitive: false}
 var validInstanceProfileNameType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
@@ -1484,14 +1484,14 @@ var validPolicyDescriptionType = &query.Constraint{Type: "string", Min: 0, Max: 
 var validPolicyDocumentType = &query.Constraint{Type: "string", Min: 1, Max: 131072, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
 var validPolicyNameType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
 var validPolicyPathType = &query.Constraint{Type: "string", Min: 1, Max: 512, Sensitive: false, Pattern: query.NewPattern(`((/[A-Za-z0-9\.,\+@=_-]+)*)/`)}
-var validPolicyScopeType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"All", "AWS", "Local"}}
-var validPolicyUsageType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"PermissionsPolicy", "PermissionsBoundary"}}
-var validPolicyVersionIdType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Pattern: query.NewPattern(`v[1-9][0-9]*(\.[A-Za-z0-9-]*)?`)}
+var validPolicyScopeType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"All", "AWS", "Local"}}
+var validPolicyUsageType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"PermissionsPolicy", "PermissionsBoundary"}}
+var validPolicyVersionIdType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Pattern: query.NewPattern(`v[1-9][0-9]*(\.[A-Za-z0-9-]*)?`)}
 var validPrivateKeyIdType = &query.Constraint{Type: "string", Min: 22, Max: 64, Sensitive: false, Pattern: query.NewPattern(`[A-Z0-9]+`)}
 var validPrivateKeyType = &query.Constraint{Type: "string", Min: 1, Max: 16384, Sensitive: true, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
 var validPublicKeyIdType = &query.Constraint{Type: "string", Min: 20, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w]+`)}
 var validPublicKeyMaterialType = &query.Constraint{Type: "string", Min: 1, Max: 16384, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
-var validResourceNameListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validResourceNameType}
+var validResourceNameListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validResourceNameType}
 var validResourceNameType = &query.Constraint{Type: "string", Min: 1, Max: 2048, Sensitive: false}
 var validRoleDescriptionType = &query.Constraint{Type: "string", Min: 0, Max: 1000, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u007E\u00A1-\u00FF]*`)}
 var validRoleMaxSessionDurationType = &query.Constraint{Type: "integer", Min: 3600, Max: 43200, Sensitive: false}
@@ -1499,18 +1499,18 @@ var validRoleNameType = &query.Constraint{Type: "string", Min: 1, Max: 64, Sensi
 var validSAMLMetadataDocumentType = &query.Constraint{Type: "string", Min: 1000, Max: 10000000, Sensitive: false}
 var validSerialNumberType = &query.Constraint{Type: "string", Min: 9, Max: 256, Sensitive: false, Pattern: query.NewPattern(`[\w+=/:,.@-]+`)}
 var validServerCertificateNameType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}
-var validServiceName = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false}
+var validServiceName = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validServiceNamespaceListType = &query.Constraint{Type: "list", Min: 1, Max: 200, Sensitive: false, Member: validServiceNamespaceType}
 var validServiceNamespaceType = &query.Constraint{Type: "string", Min: 1, Max: 64, Sensitive: false, Pattern: query.NewPattern(`[\w-]*`)}
 var validServiceSpecificCredentialId = &query.Constraint{Type: "string", Min: 20, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\w]+`)}
-var validSimulationPolicyListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validPolicyDocumentType}
-var validStatusType = &query.Constraint{Type: "string", Min: 0, Max: 2147483647, Sensitive: false, Enum: []string{"Active", "Inactive", "Expired"}}
+var validSimulationPolicyListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validPolicyDocumentType}
+var validStatusType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"Active", "Inactive", "Expired"}}
 var validSubjectTypeValueType = &query.Constraint{Type: "string", Min: 0, Max: 128, Sensitive: false}
 var validTag = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validTagKeyListType = &query.Constraint{Type: "list", Min: 0, Max: 50, Sensitive: false, Member: validTagKeyType}
 var validTagKeyType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensitive: false, Pattern: query.NewPattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]+`)}
 var validTagListType = &query.Constraint{Type: "list", Min: 0, Max: 50, Sensitive: false, Member: validTag}
 var validTagValueType = &query.Constraint{Type: "string", Min: 0, Max: 256, Sensitive: false, Pattern: query.NewPattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]*`)}
-var validThumbprintListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validThumbprintType}
+var validThumbprintListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validThumbprintType}
 var validThumbprintType = &query.Constraint{Type: "string", Min: 40, Max: 40, Sensitive: false}
 var validUserNameType = &query.Constraint{Type: "string", Min: 1, Max: 64, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]+`)}

@@ -34,6 +34,7 @@ type CreateRuleResponse struct {
 
 // DeleteRuleRequest is the structure of that name in the API model.
 type DeleteRuleRequest struct {
+	Identifier string `json:"-" in:"path=2" check:"required"`
 }
 
 // DeleteRuleResponse is the structure of that name in the API model.
@@ -42,6 +43,7 @@ type DeleteRuleResponse struct {
 
 // GetRuleRequest is the structure of that name in the API model.
 type GetRuleRequest struct {
+	Identifier string `json:"-" in:"path=2" check:"required"`
 }
 
 // GetRuleResponse is the structure of that name in the API model.
@@ -77,6 +79,7 @@ type ListRulesResponse struct {
 
 // ListTagsForResourceRequest is the structure of that name in the API model.
 type ListTagsForResourceRequest struct {
+	ResourceArn string `json:"-" in:"rest=2" check:"required,max=1011"`
 }
 
 // ListTagsForResourceResponse is the structure of that name in the API model.
@@ -91,6 +94,7 @@ type LockConfiguration struct {
 
 // LockRuleRequest is the structure of that name in the API model.
 type LockRuleRequest struct {
+	Identifier        string             `json:"-" in:"path=2" check:"required"`
 	LockConfiguration *LockConfiguration `json:"LockConfiguration,omitzero" check:"required"`
 }
 
@@ -137,7 +141,8 @@ type Tag struct {
 
 // TagResourceRequest is the structure of that name in the API model.
 type TagResourceRequest struct {
-	Tags []Tag `json:"Tags,omitzero" check:"required,max=200"`
+	ResourceArn string `json:"-" in:"rest=2" check:"required,max=1011"`
+	Tags        []Tag  `json:"Tags,omitzero" check:"required,max=200"`
 }
 
 // TagResourceResponse is the structure of that name in the API model.
@@ -152,6 +157,7 @@ type UnlockDelay struct {
 
 // UnlockRuleRequest is the structure of that name in the API model.
 type UnlockRuleRequest struct {
+	Identifier string `json:"-" in:"path=2" check:"required"`
 }
 
 // UnlockRuleResponse is the structure of that name in the API model.
@@ -171,6 +177,8 @@ type UnlockRuleResponse struct {
 
 // UntagResourceRequest is the structure of that name in the API model.
 type UntagResourceRequest struct {
+	ResourceArn string   `json:"-" in:"rest=2" check:"required,max=1011"`
+	TagKeys     []string `json:"-" in:"query=tagKeys" check:"required,max=200"`
 }
 
 // UntagResourceResponse is the structure of that name in the API model.
@@ -179,6 +187,7 @@ type UntagResourceResponse struct {
 
 // UpdateRuleRequest is the structure of that name in the API model.
 type UpdateRuleRequest struct {
+	Identifier          string           `json:"-" in:"path=2" check:"required"`
 	RetentionPeriod     *RetentionPeriod `json:"RetentionPeriod,omitzero"`
 	Description         *string          `json:"Description,omitzero" check:"max=255"`
 	ResourceType        string           `json:"ResourceType,omitzero" check:"enum=EBS_SNAPSHOT|EC2_IMAGE|EBS_VOLUME"`

@@ -114,7 +114,7 @@ var validClientTokenType = &query.Constraint{Type: "string", Min: 4, Max: 20000,
 var validDurationSecondsType = &query.Constraint{Type: "integer", Min: 900, Max: 129600, Sensitive: false}
 var validEncodedMessageType = &query.Constraint{Type: "string", Min: 1, Max: 10240, Sensitive: false}
 var validExternalIdType = &query.Constraint{Type: "string", Min: 2, Max: 1224, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@:\/-]*`)}
-var validPolicyDescriptorListType = &query.Constraint{Type: "list", Min: 0, Max: 2147483647, Sensitive: false, Member: validPolicyDescriptorType}
+var validPolicyDescriptorListType = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validPolicyDescriptorType}
 var validPolicyDescriptorType = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validRoleDurationSecondsType = &query.Constraint{Type: "integer", Min: 900, Max: 43200, Sensitive: false}
 var validRoleSessionNameType = &query.Constraint{Type: "string", Min: 2, Max: 64, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]*`)}
@@ -127,5 +127,5 @@ var validTagKeyType = &query.Constraint{Type: "string", Min: 1, Max: 128, Sensit
 var validTagListType = &query.Constraint{Type: "list", Min: 0, Max: 50, Sensitive: false, Member: validTag}
 var validTagValueType = &query.Constraint{Type: "string", Min: 0, Max: 256, Sensitive: false, Pattern: query.NewPattern(`[\p{L}\p{Z}\p{N}_.:/=+\-@]*`)}
 var validTokenCodeType = &query.Constraint{Type: "string", Min: 6, Max: 6, Sensitive: false, Pattern: query.NewPattern(`[\d]*`)}
-var validUnrestrictedSessionPolicyDocumentType = &query.Constraint{Type: "string", Min: 1, Max: 2147483647, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
+var validUnrestrictedSessionPolicyDocumentType = &query.Constraint{Type: "string", Min: 1, Max: query.MaxBlob, Sensitive: false, Pattern: query.NewPattern(`[\u0009\u000A\u000D\u0020-\u00FF]+`)}
 var validUserNameType = &query.Constraint{Type: "string", Min: 2, Max: 32, Sensitive: false, Pattern: query.NewPattern(`[\w+=,.@-]*`)}

@@ -44,12 +44,15 @@
 //
 // Only the operator may have access to the socket, because every client that connects may do everything.
 //
+// Every call but GET and HEAD is recorded in the audit; a handler needs to do nothing for that.
+//
 // The package only translates requests; the [Services] perform them.
 package adminapi
 
 import (
 	"context"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
@@ -88,6 +91,8 @@ type Services struct {
 	CatchUp func(context.Context) error
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
 	PerformIAM func(who iam.Principal, form []byte) (status int, response []byte)
+	// Audit gets an event for every call that may change something. It may be nil.
+	Audit awshttp.Observer
 	// Why returns why policies denied a request, as JSON.
 	Why func(requestID string) ([]byte, error)
 	// TakeSnapshot takes a snapshot for a backup. The snapshot exists until release is called.

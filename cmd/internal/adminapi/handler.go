@@ -64,7 +64,7 @@ func (h *handler) routes() http.Handler {
 				return
 			}
 		}
-		admin.ServeHTTP(w, r)
+		h.serveAudited(admin, w, r)
 	})
 }
 
@@ -127,10 +127,12 @@ func readJSON(r *http.Request, v any) error {
 	if err := d.Decode(v); err != nil {
 		return errs.New(errs.Invalid, "", "the body is not the expected JSON: %v", err)
 	}
+	noteInput(r, v)
 	return nil
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
+	noteResult(w, v)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -70,6 +70,7 @@ func (h *handler) readImage(r *http.Request) (Image, error) {
 	if err := d.Decode(&n); err != nil {
 		return Image{}, errs.New(errs.Invalid, "", "the description is not the expected JSON: %v", err)
 	}
+	noteInput(r, n)
 	return h.createImage(r.Context(), n, func() (string, io.Reader, error) {
 		p, err := parts.NextPart()
 		if err != nil {

@@ -58,7 +58,7 @@ func (s *Server) enableAdmin() {
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
-		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why,
+		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {
 			if err := s.node.RequireStore("make a backup"); err != nil {
 				return recovery.Snapshot{}, nil, err

@@ -23,14 +23,17 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("audit", s.audit.Close)
-	return nil
+	return s.registry.Register(observe.Audit(s.audit))
 }
 
 // observers returns the observers of a front end's requests: its metrics, the access log and the audit.
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
-	all := observe.Tee{requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials}
+	return observe.Tee{requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials, s.recorder()}
+}
+
+func (s *Server) recorder() awshttp.Observer {
 	if s.cfg.Audit == "off" {
-		return all
+		return awshttp.NoObserver{}
 	}
 	_, root := s.iam.Root()
 	r := &cloudtrail.Recorder{
@@ -40,5 +43,5 @@ func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.
 	if s.cfg.Audit == "all" {
 		r.Data = s.audit.Data
 	}
-	return append(all, r)
+	return r
 }

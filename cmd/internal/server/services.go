@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/keypair"
@@ -41,7 +42,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
-		r.Add(cloudtrail.New(c, s.audit.Management)),
+		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit.Management, s.node))),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),

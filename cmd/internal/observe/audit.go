@@ -1,0 +1,28 @@
+package observe
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/aureole-cloud/aureole/core/audit"
+)
+
+// Audit returns a collector for the two logs of the audit.
+func Audit(t *audit.Trail) prometheus.Collector {
+	used := gauge("audit_bytes", "Size of the audit's files.", "log")
+	undelivered := gauge("audit_undelivered_bytes", "Records that the audit's bucket has not got yet.", "log")
+	lost := counter("audit_lost_records_total",
+		"Records that could not be written, or were removed from the full log without having been delivered.",
+		"log", "reason")
+	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
+		send := func(f figure, value int64, labels ...string) {
+			ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), labels...)
+		}
+		for name, l := range map[string]*audit.Log{"management": t.Management, "data": t.Data} {
+			s := l.Stats()
+			send(used, s.Used, name)
+			send(undelivered, s.Undelivered, name)
+			send(lost, s.Unwritten, name, "unwritten")
+			send(lost, s.Removed, name, "removed")
+		}
+	})
+}

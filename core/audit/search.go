@@ -1,0 +1,61 @@
+package audit
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+)
+
+// Nodes reaches the logs of the other nodes of a cluster.
+type Nodes interface {
+	// ServeAudit makes serve respond to the requests of other nodes.
+	ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error))
+	// AskAudits sends a request to all other nodes, and calls accept with one response at a time. It returns how many
+	// nodes have not responded, or have sent a response that accept refused.
+	AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
+}
+
+// Search makes the logs of all nodes one log.
+type Search struct {
+	local *Log
+	nodes Nodes
+}
+
+// NewSearch returns the search of a cluster, and lets the other nodes search the local log.
+func NewSearch(local *Log, nodes Nodes) *Search {
+	nodes.ServeAudit(func(ctx context.Context, request []byte) ([]byte, error) {
+		var q Query
+		if err := json.Unmarshal(request, &q); err != nil {
+			return nil, fmt.Errorf("audit: %w", err)
+		}
+		p, err := local.Lookup(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(p)
+	})
+	return &Search{local, nodes}
+}
+
+// Lookup returns a page of the records of all nodes that respond, and the number of the other nodes.
+func (s *Search) Lookup(ctx context.Context, q Query) (p Page, missing int, err error) {
+	request, err := json.Marshal(q)
+	if err != nil {
+		return p, 0, fmt.Errorf("audit: %w", err)
+	}
+	if p, err = s.local.Lookup(ctx, q); err != nil {
+		return p, 0, err
+	}
+	missing = s.nodes.AskAudits(ctx, request, func(response []byte) error {
+		var other Page
+		if err := json.Unmarshal(response, &other); err != nil {
+			return fmt.Errorf("audit: %w", err)
+		}
+		p.endAt(other.Next)
+		for _, e := range other.Entries {
+			p.add(e, q.Limit)
+		}
+		return nil
+	})
+	return p, missing, nil
+}

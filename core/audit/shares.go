@@ -1,0 +1,137 @@
+package audit
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+)
+
+const (
+	// refusedWeight is how much more the bytes of refused calls count, when the largest share is chosen.
+	refusedWeight = 4
+	// maxFiles bounds the number of files: each file counts as this part of the log's size, besides its content.
+	maxFiles = 32 << 10
+)
+
+// account holds the shares of the records that one account gets.
+type account struct {
+	name   string
+	shares map[string]*share
+	used   int64
+}
+
+// share holds the files with one kind of calls by one caller.
+type share struct {
+	account *account
+	name    string
+	files   []*file // oldest first
+	used    int64
+	growing bool // this process wrote the last file, so the file ends with a whole line
+}
+
+func shareName(r *Record) string {
+	kind := "changes"
+	if r.ErrorCode != "" {
+		kind = "refused"
+	} else if r.ReadOnly {
+		kind = "reads"
+	}
+	sum := sha256.Sum256([]byte(r.Caller))
+	return fmt.Sprintf("%s-%x", kind, sum[:12])
+}
+
+func (s *share) weight() int64 {
+	if strings.HasPrefix(s.name, "refused") {
+		return refusedWeight * s.used
+	}
+	return s.used
+}
+
+// files returns the files of all shares. a may be nil.
+func (a *account) files() (all []*file) {
+	if a != nil {
+		for _, s := range a.shares {
+			all = append(all, s.files...)
+		}
+	}
+	return all
+}
+
+// shareOf returns a share. If the share is new, the caller must add a file.
+func (l *Log) shareOf(accountID, name string) *share {
+	a := l.accounts[accountID]
+	if a == nil {
+		a = &account{name: accountID, shares: map[string]*share{}}
+		l.accounts[accountID] = a
+	}
+	if a.shares[name] == nil {
+		a.shares[name] = &share{account: a, name: name}
+		l.shares++
+	}
+	return a.shares[name]
+}
+
+func (l *Log) addFile(s *share, path string, number int64) *file {
+	f := &file{share: s, path: path, number: number}
+	s.files, l.number = append(s.files, f), max(l.number, number)
+	l.charge(s, l.size/maxFiles)
+	return f
+}
+
+func (l *Log) grow(f *file, n int64) {
+	f.size += n
+	l.charge(f.share, n)
+}
+
+func (l *Log) charge(s *share, n int64) {
+	s.used, s.account.used, l.used = s.used+n, s.account.used+n, l.used+n
+}
+
+// trim removes the oldest files of the largest share of the largest account, until the log fits its size. It stops at a
+// file that must be delivered first, and returns that file, unless the log has twice its size.
+func (l *Log) trim() (overdue *file, err error) {
+	for l.used > l.size {
+		a := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *account) int {
+			return cmp.Compare(a.used, b.used)
+		})
+		f := slices.MaxFunc(slices.Collect(maps.Values(a.shares)), func(a, b *share) int {
+			return cmp.Compare(a.weight(), b.weight())
+		}).files[0]
+		if l.put != nil && f.delivered < f.size && l.used/2 <= l.size {
+			return f, nil
+		}
+		if err := l.remove(f); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// remove removes the oldest file of a share.
+func (l *Log) remove(f *file) error {
+	lost, err := f.read(f.delivered, f.size)
+	if err != nil { // a file that cannot be read must not stop the log
+		lost = []byte("\n")
+	}
+	if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s := f.share
+	l.removed += int64(bytes.Count(lost, []byte("\n")))
+	l.charge(s, -f.size-l.size/maxFiles)
+	if s.files = s.files[1:]; len(s.files) == 0 {
+		delete(s.account.shares, s.name)
+		l.shares--
+	}
+	if len(s.account.shares) == 0 {
+		delete(l.accounts, s.account.name)
+	}
+	return l.closeFile(f) // an open file would keep its space
+}
