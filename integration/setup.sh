@@ -13,6 +13,7 @@ tier=${1:-}
 here=$(cd "$(dirname "$0")" && pwd)
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/aureole-test}
 conda_packages="opentofu=1.11.5 rclone=1.73.3 litestream=0.5.10"
+vault_package=vault=2.0.1
 ansible_version=12.3.0
 kopia_version=v0.22.3
 # The commit that TestUpgrade upgrades from.
@@ -76,6 +77,13 @@ conda_programs() {
 		--override-channels --channel conda-forge $conda_packages >/dev/null
 }
 
+vault_program() {
+	rm -rf "$cache/vault"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/vault" \
+		--override-channels --channel conda-forge $vault_package >/dev/null
+	ln -sf ../vault/bin/vault "$cache/bin/vault"
+}
+
 javascript_sdk() {
 	rm -rf "$cache/js"
 	mkdir -p "$cache/js"
@@ -133,6 +141,7 @@ long_tier() {
 	once py-long/bin/python "$(checksum "$requirements" "$extra")" venv py-long -r "$requirements" -r "$extra"
 	once js/node_modules/@aws-sdk/client-s3 "$(checksum "$here/clients/js/package.json")" javascript_sdk
 	once bin/aureole-previous $previous_commit previous_server
+	once bin/vault $vault_package vault_program
 	once bin/kopia $kopia_version kopia
 	lease=$here/clients/lease
 	once bin/litestream-lease "$(checksum "$lease/main.go" "$lease/go.sum")" go_build litestream-lease "$lease"

@@ -77,6 +77,8 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 	const dataDisk = "&BlockDeviceMapping.2.DeviceName=/dev/sdf&BlockDeviceMapping.2.Ebs.VolumeSize="
 	const share = "ModifySnapshotAttribute&SnapshotId=snap-0123456789abcdef0"
 	const plain = "RunInstances&ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t3.nano"
+	const modify = "ModifyInstanceAttribute&InstanceId={running}"
+	const tagVPC = "CreateTags&ResourceId.1={vpc}&Tag.1.Key="
 	all := allow("ec2:*", "*")
 	blue := `"StringEquals": {"ec2:ResourceTag/Team": "blue"}`
 	for _, tc := range []struct {
@@ -306,7 +308,27 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 		}, map[string]string{
 			"ModifyInstanceAttribute&InstanceId={running}&DisableApiStop.Value=true":        allowed,
 			"ModifyInstanceAttribute&InstanceId={running}&DisableApiTermination.Value=true": denied,
+
+			modify + "&Attribute=disableApiStop&Value=true":            allowed,
+			modify + "&UserData.Value=aGk%3D&DisableApiStop=":          denied,
+			modify + "&UserData.Value=aGk%3D&Attribute=disableApiStop": denied,
+			modify + "&GroupId.1={sg2}&Attribute=disableApiStop":       denied,
 		}},
+		{"a protected tag", []string{
+			all, deny("ec2:CreateTags", "*", `"ForAnyValue:StringEquals": {"aws:TagKeys": "team"}`),
+		}, map[string]string{
+			tagVPC + "other": allowed,
+			tagVPC + "team&Tag.1.Value=dev&Tag.1.Key=": denied,
+		}},
+		{"one value of a tag", []string{
+			allow("ec2:CreateTags", "*", `"StringEquals": {"aws:RequestTag/team": "dev"}`),
+		}, map[string]string{
+			tagVPC + "team&Tag.1.Value=dev&Tag.2.Key=Team&Tag.2.Value=dev":     allowed,
+			tagVPC + "team&Tag.1.Value=finance&Tag.2.Key=Team&Tag.2.Value=dev": denied,
+		}},
+		{"sharing in the older form", []string{
+			all, deny("ec2:*", "*", `"StringEquals": {"ec2:Attribute": "CreateVolumePermission"}`),
+		}, map[string]string{share + "&OperationType=add&UserId.1=111122223333": denied}},
 		{"another region", []string{
 			allow("ec2:*", "*", `"StringEquals": {"ec2:Region": "eu-west-1"}`),
 		}, map[string]string{"DescribeInstances": denied, run: denied}},

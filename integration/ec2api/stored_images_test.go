@@ -3,6 +3,10 @@
 package ec2api
 
 import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +80,52 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	}
 	if requests < 500 {
 		t.Errorf("only %d requests", requests)
+	}
+	for action, r := range allRefusals() {
+		if !noDryRun[action] {
+			good := f.fill(t, strings.ReplaceAll(r.good, "?", ""))
+			f.checkRights(t, action, good, cmp.Or(r.dry, "DryRunOperation"))
+			f.checkNumbers(t, action, good, types[action])
+		}
+	}
+}
+
+// checkRights checks that the rights in docs/permissions.md carry a valid request to its end. Package actions checks
+// all actions, but with resources that do not exist.
+func (f *fixture) checkRights(t *testing.T, action, good, want string) {
+	rights := "ec2:" + action + " iam:PassRole s3:* " + map[string]string{
+		"CreateFleet": "ec2:RunInstances", "DeleteFleets": "ec2:TerminateInstances",
+	}[action]
+	if strings.Contains(good, "TagSpecification") {
+		rights += " ec2:CreateTags"
+	}
+	f.policy(t, allow(rights, "*"))
+	if _, a := f.ask(t, f.nobody, "Action="+action+"&"+good+"&DryRun=true"); a.Code != want {
+		t.Errorf("%s with the rights %s returned %s %s, want %s", action, rights, a.Code, a.Message, want)
+	}
+}
+
+// checkNumbers gives each number of a valid request the least and the greatest value of its type. No such request may
+// cause a server error, and none may be granted that many things.
+func (f *fixture) checkNumbers(t *testing.T, action, good string, p *parameters) {
+	if p == nil {
+		return
+	}
+	for name, kind := range p.kinds {
+		if !strings.HasPrefix(kind, "Int") || kind == "Ints" {
+			continue
+		}
+		others := slices.DeleteFunc(strings.Split(good, "&"), func(s string) bool {
+			return strings.HasPrefix(s, name+"=")
+		})
+		for _, n := range []int{math.MinInt32, math.MaxInt32} {
+			reply, a := f.ask(t, f.owner,
+				fmt.Sprintf("Action=%s&DryRun=true&%s=%d&%s", action, name, n, strings.Join(others, "&")))
+			if reply.Status >= 500 && !strings.HasPrefix(a.Code, "Insufficient") ||
+				a.Code == "DryRunOperation" && strings.HasSuffix(name, "Count") && (name != "MaxCount" || n < 0) {
+				t.Errorf("%s with %s=%d returned %d %s, want a refusal", action, name, n, reply.Status, a.Code)
+			}
+		}
 	}
 }
 

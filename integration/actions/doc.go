@@ -1,0 +1,3 @@
+// Package actions tests what must hold for every action of every service but S3. The tests make their requests from
+// the API models in the repository, so they cover a new action or service without a change.
+package actions
