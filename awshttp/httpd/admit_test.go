@@ -24,6 +24,8 @@ func admitting(t *testing.T, gate *throttle.Gate) (s *server, admitted chan stru
 	return startWith(t, httpd.Config{Clients: clients, Handler: func(c *fiber.Ctx) error {
 		ctx := c.Context()
 		switch {
+		case string(ctx.Path()) == "/malformed":
+			ctx.SetStatusCode(400)
 		case !httpd.Admit(ctx, string(ctx.Path()[:2]), throttle.Streamed):
 			ctx.SetStatusCode(503)
 		case len(ctx.Path()) > 2:
@@ -99,5 +101,16 @@ func TestCallCountsUntilItsResponseIsSentOrItsConnectionIsClosed(t *testing.T) {
 			return call(t, other, "A") == 200
 		})
 		call(t, other, "B")
+	}
+}
+
+func TestRequestThatIsRefusedEarlyCountsAsAnonymous(t *testing.T) {
+	accounts := make(chan string, 1)
+	s, _ := admitting(t, throttle.New(throttle.Config{Limits: func(account string) throttle.Limits {
+		accounts <- account
+		return throttle.Limits{Rate: throttle.Unlimited, Concurrent: throttle.Unlimited}
+	}}))
+	if got := call(t, dialFrom(t, s, "127.0.0.1"), "malformed"); got != 400 || len(accounts) != 1 || <-accounts != "" {
+		t.Errorf("a malformed request got %d, want 400 after it has passed the limits of anonymous callers", got)
 	}
 }

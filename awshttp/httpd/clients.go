@@ -122,6 +122,13 @@ func Release(ctx *fasthttp.RequestCtx) {
 	}
 }
 
+// A large body is read, hashed and perhaps parsed before its caller is known. Unless the account's turn paid for that
+// work, a flood of such requests would never have to wait.
+const (
+	freeBytes   = 64 << 10
+	workPerByte = 20 * time.Nanosecond
+)
+
 // Admit waits until the limits of an account let a request begin. If it returns false, the front end must respond with
 // its throttling error. Call Admit once the signature is checked, with throttle.Anonymous unless the signature is
 // valid. The connection tells the limits when the request waits for its client and when the response has been sent.
@@ -130,7 +137,11 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	if c == nil || c.l.clients.Accounts == nil {
 		return true
 	}
+	c.admitted = true
 	admitted := c.call.Begin(c.l.clients.Accounts, account, kind)
+	if c.received > freeBytes {
+		c.call.Repay(time.Duration(c.received) * workPerByte)
+	}
 	if c.closed.Load() { // by another goroutine, which may have called End before Begin
 		c.call.End()
 	}

@@ -24,7 +24,10 @@ type conn struct {
 	l      *listener
 	client netip.Addr // the address to which it is counted
 	held   atomic.Int64
-	call   throttle.Call // see Admit
+
+	call     throttle.Call // see Admit
+	admitted bool          // Admit was called for the current request
+	received int           // bytes of the current request before that
 
 	readLimit, readArmed time.Time
 	writeArmed           time.Time
@@ -52,6 +55,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.unread.Store(false)
 	c.release()
 	c.call.End()
+	c.admitted, c.received = false, 0
 	return c.limitRead(t)
 }
 
@@ -110,6 +114,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	defer c.call.Resume()
 	for {
 		n, err := c.Conn.Read(p)
+		if !c.admitted {
+			c.received += n
+		}
 		if n > 0 && c.inBody {
 			if c.sinceMove += n; c.sinceMove >= c.l.limits.MinProgress {
 				c.moved()

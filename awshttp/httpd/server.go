@@ -13,6 +13,8 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 )
 
 // maxBody is larger than any body that the protocols allow. They have limits of their own.
@@ -210,6 +212,9 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 // because too much of the request's body is unread.
 func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c := connOf(ctx)
+	if c != nil && !c.admitted && ctx.Response.StatusCode()/100 == 4 {
+		Admit(ctx, throttle.Anonymous, throttle.Streamed) // refused before its signature was checked; it only waits
+	}
 	if c != nil && !ctx.Response.IsBodyStream() {
 		c.call.Complete()
 	}

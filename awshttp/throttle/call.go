@@ -14,12 +14,12 @@ const MaxBuffered = 32
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
 // at once may call again at once.
 const (
-	turnPatience   = 5 * time.Second
-	bufferPatience = 30 * time.Second
+	turnTimeout   = 5 * time.Second
+	bufferTimeout = 30 * time.Second
 	// A client may begin its next call before the server has noticed the end of the last one.
-	concurrentPatience = 100 * time.Millisecond
+	concurrentTimeout = 100 * time.Millisecond
 	// A call that has begun goes on without a turn after this time, because other calls may wait for what it holds.
-	resumePatience = time.Second
+	resumeTimeout = time.Second
 	// refusalPause delays a refusal by a hard limit while accounts compete.
 	refusalPause = time.Second
 )
@@ -72,8 +72,8 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 // begin passes the limits one after the other. If a limit refuses the call, begin returns the counter of that limit.
 func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	a, counts := c.account, &c.gate.Counts
-	acquire := func(s *semaphore, held *bool, patience time.Duration) bool {
-		admitted, late := s.acquire(patience)
+	acquire := func(s *semaphore, held *bool, timeout time.Duration) bool {
+		admitted, late := s.acquire(timeout)
 		*held, waited = admitted, waited || late
 		return admitted
 	}
@@ -83,12 +83,12 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	case limits.Rate != Unlimited && !a.limiter(limits.Rate).Allow():
 		refusals = &counts.RefusedRate
 	case limits.Concurrent == 0,
-		limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentPatience):
+		limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentTimeout):
 		refusals = &counts.RefusedConcurrency
 	// Anonymous callers get only small responses, and must not be able to keep each other out.
-	case kind == Buffered && a.id != Anonymous && !acquire(&a.buffered, &c.isBuffered, bufferPatience):
+	case kind == Buffered && a.id != Anonymous && !acquire(&a.buffered, &c.isBuffered, bufferTimeout):
 		refusals = &counts.RefusedConcurrency
-	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasTurn, turnPatience):
+	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasTurn, turnTimeout):
 		refusals = &counts.RefusedCompetition
 	}
 	return refusals, waited
@@ -102,6 +102,16 @@ func (a *account) limiter(perSecond int64) *rate.Limiter {
 		return a.rate.Load()
 	}
 	return l
+}
+
+// Repay keeps the call's turn unused for a time that the server has worked on the call before it knew the account.
+// Without a limited turn, Repay returns at once.
+func (c *Call) Repay(work time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hasTurn && c.account.turns.size.Load() != endless {
+		time.Sleep(work)
+	}
 }
 
 // Pause gives up the call's turn before the server waits for the client. [Call.Resume] must follow.
@@ -127,7 +137,7 @@ func (c *Call) Resume() {
 	}
 	c.gate.notice(c.account)
 	if c.account.turns.size.Load() > 0 {
-		c.hasTurn, _ = c.account.turns.acquire(resumePatience)
+		c.hasTurn, _ = c.account.turns.acquire(resumeTimeout)
 	}
 }
 

@@ -25,8 +25,8 @@ type use struct {
 	waited bool
 }
 
-// acquire waits for at most patience. It reports whether the caller was admitted, and whether the caller had to wait.
-func (s *semaphore) acquire(patience time.Duration) (admitted, waited bool) {
+// acquire waits for at most timeout. It reports whether the caller was admitted, and whether the caller had to wait.
+func (s *semaphore) acquire(timeout time.Duration) (admitted, waited bool) {
 	s.mu.Lock()
 	s.advance()
 	s.used.calls++
@@ -40,7 +40,7 @@ func (s *semaphore) acquire(patience time.Duration) (admitted, waited bool) {
 	s.used.waited = true
 	s.mu.Unlock()
 
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-turn:

@@ -98,7 +98,7 @@ func TestTenantsOfAnUnsaturatedServerAreNeverThrottled(t *testing.T) {
 	})
 }
 
-func TestFloodLeavesRoomForAnotherTenant(t *testing.T) {
+func TestFloodLeavesCapacityForAnotherTenant(t *testing.T) {
 	for _, flooder := range []string{"A", throttle.Anonymous} {
 		simulate(t, 12, nil, func(t *testing.T, m *machine) {
 			flood := m.call(flooder, 200, work, 0)
@@ -176,6 +176,23 @@ func TestCallThatWaitsForItsClientHoldsNoTurn(t *testing.T) {
 		}
 		for i := range transfers {
 			transfers[i].End()
+		}
+	})
+}
+
+func TestWorkBeforeACallBeginsIsRepaidOnlyWhileAccountsCompete(t *testing.T) {
+	simulate(t, 2, nil, func(t *testing.T, m *machine) {
+		for _, want := range []time.Duration{0, time.Second} {
+			var c throttle.Call
+			c.Begin(m.Gate, "B", throttle.Streamed)
+			start := time.Now()
+			c.Repay(time.Second)
+			if got := time.Since(start); got != want {
+				t.Errorf("repaying a second with %d turns took %v, want %v", m.Counts.Turns.Load(), got, want)
+			}
+			c.End()
+			m.call("A", 20, work, 0)
+			time.Sleep(time.Second)
 		}
 	})
 }

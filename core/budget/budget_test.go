@@ -53,7 +53,7 @@ func (w world) put(ctx context.Context, account string, n, size int) error {
 	return w.commit(ctx, &b)
 }
 
-func TestCallsCannotExceedTheBudgetButCanMakeRoom(t *testing.T) {
+func TestCallsCannotExceedTheBudgetButCanFreeSpace(t *testing.T) {
 	w := open(t, localtest.Open(t, vfs.NewMem()))
 	call := func() context.Context { return budget.For(t.Context(), "CreateThing") }
 	var fitted atomic.Int64

@@ -156,8 +156,8 @@ func (p *postings) first(term, id string) (found posting, ok bool) {
 	return found, false
 }
 
-// indexPatience is how long a read waits for an Index that is behind the store.
-const indexPatience = 30 * time.Second
+// indexTimeout is how long a read waits for an Index that is behind the store.
+const indexTimeout = 30 * time.Second
 
 // Each calls f with the ids that are listed under one of the paths or below them, until f returns false or an error.
 // The ids come once each, in ascending order, beginning after the id after. The work depends only on what is listed
@@ -166,7 +166,7 @@ const indexPatience = 30 * time.Second
 // The index includes all that v does, and perhaps later commits. So f must read the row from v, and skip the row if it
 // is absent or not what the term says. A row of v is missed only if a later commit has taken its term away.
 func (x *Index) Each(v kv.View, paths []string, after string, f func(id string) (bool, error)) error {
-	ctx, cancel := context.WithTimeout(context.Background(), indexPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), indexTimeout)
 	defer cancel()
 	if err := x.rows.Await(ctx, v.Index()); err != nil {
 		return Failed("controlstore.Index", err)

@@ -177,7 +177,7 @@ func runTenants(ctx context.Context, c config, opts harness.Options) error {
 // fillTenant creates A with its part of the default quotas.
 func fillTenant(ctx context.Context, c config, s *harness.Server) (*resident, error) {
 	start := time.Now()
-	a, err := newResident(ctx, s, "A", func(room int) int { return max(1, room*c.percent/100) })
+	a, err := newResident(ctx, s, "A", func(quota int) int { return max(1, quota*c.percent/100) })
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ type Holdings struct {
 
 // Fill gives an empty account resources of the kinds of which it may have hundreds or more. count gets the number that
 // the default quotas leave room for, and returns how many to create. The server must run with --hypervisor test.
-func (c *Client) Fill(ctx context.Context, count func(room int) int) (h Holdings, err error) {
+func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holdings, err error) {
 	text := func(call Call, name string) string {
 		body, failed := c.Do(call)
 		err = cmp.Or(err, failed)
@@ -52,8 +52,8 @@ func (c *Client) Fill(ctx context.Context, count func(room int) int) (h Holdings
 	}
 	same := func(call Call) func(int) Call { return func(int) Call { return call } }
 	for _, kind := range []struct {
-		room int
-		call func(n int) Call
+		quota int
+		call  func(n int) Call
 	}{
 		{10_000, func(n int) Call { return REST("s3", "PUT", fmt.Sprintf("/b%s-%d", h.Account, n), nil) }},
 		{4999, numbered("iam", "CreateUser", "UserName=u%d")},
@@ -75,7 +75,7 @@ func (c *Client) Fill(ctx context.Context, count func(room int) int) (h Holdings
 			h.Image, h.Subnet))},
 	} {
 		if err == nil {
-			err = c.Repeat(ctx, count(kind.room), kind.call)
+			err = c.Repeat(ctx, count(kind.quota), kind.call)
 		}
 	}
 	return h, err
