@@ -30,6 +30,10 @@ const (
 	ExportTasks
 	SnapshotCopies
 
+	RecordBytes     // enforced by package budget
+	CallRate        // per second on each node; enforced by package throttle
+	ConcurrentCalls // on each node; enforced by package throttle
+
 	numNames
 )
 
@@ -62,6 +66,9 @@ var definitions = [numNames]definition{
 	ImportTasks:      {"import-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	ExportTasks:      {"export-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
+	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
+	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
+	ConcurrentCalls:  {"concurrent-calls", UnitCount, Unlimited, "RequestLimitExceeded"},
 }
 
 // Names returns all quotas.

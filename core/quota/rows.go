@@ -93,3 +93,6 @@ func decodeLimits(data []byte) (Limits, error) {
 	}
 	return limits, err
 }
+
+// Families says whose budget the rows of this package count for. Only the operator causes rows that are no counters.
+func Families() []controlstore.Family { return controlstore.Unowned("quota.") }

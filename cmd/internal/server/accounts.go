@@ -13,21 +13,28 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/core/quota"
 )
 
 // limitAccounts puts the limits on the calls and on the control records of each account into force.
 func (s *Server) limitAccounts(ctx context.Context) error {
 	ledger, err := budget.Open(ctx, budget.Config{
-		Store: s.store, Logger: s.log.With("part", "budget"), Limit: func(string) int64 { return 512 << 20 },
+		Store: s.store, Logger: s.log.With("part", "budget"),
+		Limit: func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },
 		Families: slices.Concat(iam.Families(), kms.Families(), rows.Families(), network.Families(), records.Families(),
-			chunk.Families()),
+			chunk.Families(), quota.Families()),
 	})
 	if err != nil {
 		return err
 	}
 	s.onClose("budget", ledger.Close)
 	s.store.SetGuard(ledger.Admit)
-	s.clients.Accounts = throttle.New(throttle.Config{})
+	s.quotas.AddMeter(quota.RecordBytes, ledger.Used)
+	s.clients.Accounts = throttle.New(throttle.Config{Limits: func(account string) throttle.Limits {
+		return throttle.Limits{
+			Rate: s.quotas.Limit(account, quota.CallRate), Concurrent: s.quotas.Limit(account, quota.ConcurrentCalls),
+		}
+	}})
 	s.background("limits of calls", s.clients.Accounts.Run)
 	return s.registry.Register(observe.Accounts{Calls: &s.clients.Accounts.Counts, RecordBytes: ledger.Total})
 }

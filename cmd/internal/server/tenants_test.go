@@ -1,0 +1,288 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net"
+	"net/http"
+	"net/url"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
+	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
+	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
+	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
+	ssm "github.com/aureole-cloud/aureole/awsapi/ssm/model"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
+	"github.com/aureole-cloud/aureole/integration/tenant"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/integration/wire"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+// cloud is a server in this process with simulated instances.
+type cloud struct {
+	*running
+	t     *testing.T
+	admin *adminapi.Client
+	close func()
+}
+
+func startCloud(t *testing.T, c config.Config) *cloud {
+	c.Hypervisor = "test"
+	s := &cloud{running: start(t, c), t: t}
+	s.admin = adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {
+		return datadir.DialAdmin(ctx, c.Data[0])
+	})
+	s.close = func() {
+		s.close = func() {}
+		s.admin.Close()
+		s.stop()
+		testutil.Must(t, s.wait(t))
+	}
+	t.Cleanup(func() { s.close() })
+	testutil.Eventually(t, "the server is ready", func() bool {
+		status, _ := s.adminPage("/readyz")
+		return status == http.StatusOK
+	})
+	return s
+}
+
+func (s *cloud) adminPage(path string) (status int, text string) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp := testutil.MustGet(client.Get(s.Info().Admin + path))(s.t)
+	defer resp.Body.Close()
+	return resp.StatusCode, string(testutil.MustGet(io.ReadAll(resp.Body))(s.t))
+}
+
+// resident is an account with n resources of each kind.
+type resident struct {
+	*tenant.Client
+	tenant.Holdings
+	t *testing.T
+}
+
+func (s *cloud) connect(name string) *tenant.Client {
+	c := &tenant.Client{Target: wire.Target{
+		Endpoint: s.Info().Endpoint, Region: "us-east-1", Access: "AKID" + name, Secret: "secret-of-" + name,
+	}}
+	s.t.Cleanup(c.Close)
+	return c
+}
+
+func (s *cloud) newResident(name string, n int) *resident {
+	c, ctx := s.connect(name), s.t.Context()
+	testutil.MustGet(s.admin.CreateAccount(ctx, adminapi.NewAccount{
+		Name: name, AccessKeyID: c.Target.Access, SecretAccessKey: c.Target.Secret,
+	}))(s.t)
+	r := &resident{c, testutil.MustGet(c.Fill(ctx, func(int) int { return n }))(s.t), s.t}
+	testutil.Eventually(s.t, "all instances run", func() bool {
+		return r.must(tenant.Query("ec2", "DescribeInstances",
+			"Filter.1.Name=instance-state-name&Filter.1.Value.1=pending")).Text("instanceId") == ""
+	})
+	return r
+}
+
+func (s *cloud) setQuota(r *resident, name string, limit int64) {
+	testutil.MustGet(s.admin.SetQuota(s.t.Context(), adminapi.Quota{
+		AccountID: r.Account, Set: map[string]*int64{name: &limit},
+	}))(s.t)
+}
+
+func (r *resident) must(call tenant.Call) tenant.Body {
+	r.t.Helper()
+	return testutil.MustGet(r.Do(call))(r.t)
+}
+
+func (r *resident) wantError(call tenant.Call, status int, code string) {
+	r.t.Helper()
+	reply := testutil.MustGet(r.Send(call))(r.t)
+	body := tenant.Body(reply.Body)
+	if got := body.Text("Code") + body.Text("__type"); reply.Status != status || got != code {
+		r.t.Errorf("%s: got %d %.300s, want %d %s", call.Name, reply.Status, body, status, code)
+	}
+}
+
+// allocations returns how many allocations a call takes in this process, whatever its outcome. It takes the least of
+// some tries, because background work allocates too.
+func (r *resident) allocations(call tenant.Call, tries int) uint64 {
+	least := uint64(math.MaxUint64)
+	for range tries {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		testutil.MustGet(r.Send(call))(r.t)
+		runtime.ReadMemStats(&after)
+		least = min(least, after.Mallocs-before.Mallocs)
+	}
+	return least
+}
+
+// readingCalls returns a call without parameters for every action that lists or reads something.
+func readingCalls() (all []tenant.Call) {
+	reads := func(action string) bool {
+		return strings.HasPrefix(action, "Describe") || strings.HasPrefix(action, "List") ||
+			strings.HasPrefix(action, "Get")
+	}
+	for service, actions := range map[string][]string{"ec2": ec2.Actions(), "iam": iam.Actions()} {
+		for _, action := range actions {
+			if reads(action) {
+				all = append(all, tenant.Query(service, action, ""))
+			}
+		}
+	}
+	for _, m := range []awsjson.Model{cloudtrail.Service(), kms.Service(), organizations.Service(), ssm.Service()} {
+		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
+			if reads(action) {
+				all = append(all, tenant.JSON(m.SigningName, m.Target+"."+action, "{}"))
+			}
+		}
+	}
+	return append(all, tenant.REST("s3", "GET", "/", nil),
+		tenant.REST("rbin", "POST", "/list-rules", []byte(`{"ResourceType":"EBS_SNAPSHOT"}`)))
+}
+
+// Reading a row takes several allocations, so a call that reads the rows of the other account cannot stay within the
+// tolerance.
+func TestWorkOfACallDoesNotGrowWithWhatOtherAccountsHold(t *testing.T) {
+	const held, tolerance = 50, 50
+	s := startCloud(t, settings(t.TempDir()))
+	b := s.newResident("B", 1)
+	const unknown = "snap-0123456789abcdef0"
+	calls := append(readingCalls(),
+		tenant.Query("ec2", "DescribeSnapshots", "SnapshotId.1=%s", unknown),
+		tenant.Query("ec2", "DescribeImages", "ImageId.1=%s", b.Image),
+		tenant.Query("ec2", "CreateTags", "ResourceId.1=%s&Tag.1.Key=k", unknown),
+		tenant.Query("ec2", "CreateVolume", "SnapshotId=%s&AvailabilityZone=us-east-1a", unknown),
+		tenant.Query("ec2", "DeleteSnapshot", "SnapshotId=%s", b.Snapshot), // in use
+		tenant.Query("ec2", "DeregisterImage", "ImageId=%s&DryRun=true", b.Image),
+		tenant.Query("ec2", "EnableFastLaunch", "ImageId=%s&DryRun=true", b.Image),
+		tenant.Query("ec2", "RunInstances", "ImageId=%s&MinCount=1&MaxCount=1&DryRun=true", b.Image),
+		tenant.Query("ec2", "RegisterImage", "Name=other&KernelId=aki-01234567&RootDeviceName=/dev/sda1&"+
+			"BlockDeviceMapping.1.DeviceName=/dev/sda1&BlockDeviceMapping.1.Ebs.SnapshotId=%s", b.Snapshot),
+		tenant.JSON("kms", "TrentService.ListRetirableGrants", `{"RetiringPrincipal":"arn:aws:iam::%s:root"}`,
+			b.Account),
+		tenant.JSON("ssm", "AmazonSSM.GetParameter", `{"Name":"/aws/service/none"}`))
+	alone := make([]uint64, len(calls))
+	for i, call := range calls {
+		alone[i] = b.allocations(call, 2)
+	}
+	s.newResident("A", held)
+	for i, call := range calls {
+		if got := b.allocations(call, 1); got > alone[i]+tolerance {
+			if got = b.allocations(call, 20); got > alone[i]+tolerance {
+				t.Errorf("%s %s takes %d allocations beside %d resources of each kind of another account, want about "+
+					"the %d that it takes alone", call.Name, call.Request.Body, got, held, alone[i])
+			}
+		}
+	}
+}
+
+func TestPageCostsTheSameHoweverManyItemsFollow(t *testing.T) {
+	s := startCloud(t, settings(t.TempDir()))
+	few, many := s.newResident("FEW", 6), s.newResident("MANY", 40)
+	for r, n := range map[*resident]int{few: 6, many: 40} {
+		testutil.Must(t, r.Repeat(t.Context(), n, func(int) tenant.Call {
+			return tenant.Query("ec2", "CreateLaunchTemplateVersion",
+				"LaunchTemplateName=lt-n0&LaunchTemplateData.InstanceType=t3.nano")
+		}))
+	}
+	for action, params := range map[string]string{
+		"DescribeImages": "", "DescribeSnapshots": "", "DescribeVolumes": "", "DescribeVolumeStatus": "",
+		"DescribeLaunchTemplates": "", "DescribeLaunchTemplateVersions": "&LaunchTemplateName=lt-n0",
+	} {
+		call := tenant.Query("ec2", action, "MaxResults=5%s", params)
+		if short, long := few.allocations(call, 5), many.allocations(call, 5); long > short+300 {
+			t.Errorf("%s: a page takes %d allocations in a list of 40 and %d in a list of 6, want about the same",
+				action, long, short)
+		}
+	}
+}
+
+func TestHardLimitsRefuseCallsWithEachProtocolsThrottlingError(t *testing.T) {
+	s := startCloud(t, settings(t.TempDir()))
+	a, b := s.newResident("A", 1), s.newResident("B", 1)
+	for _, name := range []string{"call-rate", "concurrent-calls"} {
+		s.setQuota(a, name, 0)
+		a.wantError(tenant.REST("s3", "GET", "/", nil), 503, "SlowDown")
+		a.wantError(tenant.Query("ec2", "DescribeVpcs", ""), 503, "RequestLimitExceeded")
+		a.wantError(tenant.Query("iam", "ListUsers", ""), 400, "Throttling")
+		a.wantError(tenant.Query("sts", "GetCallerIdentity", ""), 400, "Throttling")
+		a.wantError(tenant.JSON("kms", "TrentService.ListKeys", "{}"), 400, "ThrottlingException")
+		b.must(tenant.Query("ec2", "DescribeVpcs", ""))
+		s.setQuota(a, name, adminapi.Unlimited)
+		a.must(tenant.Query("ec2", "DescribeVpcs", ""))
+	}
+	_, metrics := s.adminPage("/metrics")
+	for _, limit := range []string{"rate", "concurrency"} {
+		if want := fmt.Sprintf("aureole_calls_throttled_total{limit=%q} 5\n", limit); !strings.Contains(metrics, want) {
+			t.Errorf("the metrics lack %q", want)
+		}
+	}
+	if strings.Contains(metrics, a.Account) {
+		t.Error("the metrics name an account")
+	}
+}
+
+func TestRecordsOfAllServicesShareABudgetThatOutlastsARestart(t *testing.T) {
+	c := settings(t.TempDir())
+	s := startCloud(t, c)
+	a, b := s.newResident("A", 1), s.newResident("B", 1)
+	used := func() int64 {
+		return testutil.MustGet(s.admin.Quota(t.Context(), "", a.Account))(t).Quotas["record-bytes"].Used
+	}
+	blanks := func(n int) tenant.Call { // IAM's own quota does not count white space
+		return tenant.Query("iam", "PutRolePolicy", "RoleName=r0&PolicyName=p%d&PolicyDocument=%s", n, url.QueryEscape(
+			`{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::`+strings.Repeat(" ", 5000)+`"}}`))
+	}
+	a.must(blanks(0))
+	a.must(tenant.REST("s3", "PUT", "/"+a.Bucket+"/kept", nil))
+	full := used()
+	s.setQuota(a, "record-bytes", full/2)
+	s.close()
+	s = startCloud(t, c)
+	a.Client, b.Client = s.connect("A"), s.connect("B")
+	if got := used(); got < full-1000 || got > full+1000 { // the agent may have changed a state
+		t.Errorf("after a restart the records count for %d bytes, want about %d as before", got, full)
+	}
+
+	key := a.must(tenant.JSON("kms", "TrentService.ListKeys", "{}")).Text("KeyId")
+	a.wantError(blanks(1), 409, "LimitExceeded")
+	a.wantError(tenant.Query("iam", "CreateAccessKey", "UserName=u0"), 409, "LimitExceeded")
+	for action, params := range map[string]string{
+		"CreateTags":                    "Tag.1.Key=k&ResourceId.1=" + a.Image,
+		"CreateLaunchTemplateVersion":   "LaunchTemplateName=lt-n0&LaunchTemplateData.InstanceType=t3.nano",
+		"CreateNetworkInterface":        "SubnetId=" + a.Subnet,
+		"ModifyImageAttribute":          "LaunchPermission.Add.1.UserId=" + b.Account + "&ImageId=" + a.Image,
+		"AuthorizeSecurityGroupIngress": "GroupName=default&IpProtocol=tcp&FromPort=1&ToPort=1&CidrIp=10.0.0.0/8",
+	} {
+		a.wantError(tenant.Query("ec2", action, "%s", params), 400, "ResourceLimitExceeded")
+	}
+	a.wantError(tenant.JSON("kms", "TrentService.CreateGrant",
+		`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Decrypt"]}`, key, b.Account), 400, "LimitExceededException")
+	a.wantError(tenant.REST("ebs", "POST", "/snapshots", []byte(`{"VolumeSize":1}`)), 402,
+		"ServiceQuotaExceededException")
+	a.wantError(tenant.REST("s3", "PUT", "/another", nil), 403, "QuotaExceeded")
+	a.wantError(tenant.REST("s3", "PUT", "/"+a.Bucket+"?website", []byte(
+		"<WebsiteConfiguration><IndexDocument><Suffix>i</Suffix></IndexDocument></WebsiteConfiguration>")),
+		403, "QuotaExceeded")
+	a.must(tenant.REST("s3", "PUT", "/"+a.Bucket+"/object", nil))
+	b.must(blanks(1))
+
+	// Even far beyond its budget an account can wind down, although some of these calls add a few bytes.
+	instance := a.must(tenant.Query("ec2", "DescribeInstances", "")).Text("instanceId")
+	a.must(tenant.Query("ec2", "TerminateInstances", "InstanceId.1=%s", instance))
+	a.must(tenant.Query("ec2", "DeregisterImage", "ImageId=%s", a.Image))
+	a.must(tenant.JSON("kms", "TrentService.ScheduleKeyDeletion", `{"KeyId":%q}`, key))
+	a.must(tenant.Query("iam", "DeleteRolePolicy", "RoleName=r0&PolicyName=p0"))
+	s.setQuota(a, "record-bytes", full)
+	a.must(tenant.Query("iam", "CreateAccessKey", "UserName=u0"))
+}
