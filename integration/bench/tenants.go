@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	byteQuota    = 2 << 30 // of tenant A
+	byteQuota    = 2 << 30  // of tenant A
+	importSpace  = 64 << 20 // of that quota, left free so that A's imports are not refused
 	floodClients = 64
 	// The goals: B's CPU beside a full A against alone, B's p99 beside a flood against without, and B's import.
 	goalCPU, goalTail, goalImport = 1.2, 3.0, 2 * time.Second
@@ -185,7 +186,7 @@ func fillTenant(ctx context.Context, c config, s *harness.Server) (*resident, er
 		return nil, err
 	}
 	large := harness.Bytes(3, 1<<20)
-	if err := a.Repeat(ctx, (byteQuota>>20-1)*c.percent/100, func(n int) tenant.Call {
+	if err := a.Repeat(ctx, (byteQuota-importSpace)>>20*c.percent/100, func(n int) tenant.Call {
 		return a.object("PUT", fmt.Sprint("large", n), large)
 	}); err != nil {
 		return nil, err

@@ -15,6 +15,8 @@ type Call struct {
 	Name    string // for messages and tables
 	Service string // signing name
 	Request wire.Request
+	// Then, if set, returns a call that [Client.Do] makes after this call has succeeded.
+	Then func(Body) Call
 }
 
 // Query returns a call of the Query protocol. The parameters are formatted as by fmt.Sprintf, and must be escaped.
@@ -79,8 +81,10 @@ func (c *Client) Do(call Call) (Body, error) {
 		return nil, fmt.Errorf("%s: %w", call.Name, err)
 	case reply.Status >= 300:
 		return nil, fmt.Errorf("%s: status %d: %.500s", call.Name, reply.Status, reply.Body)
+	case call.Then != nil:
+		_, err = c.Do(call.Then(reply.Body))
 	}
-	return reply.Body, nil
+	return reply.Body, err
 }
 
 // Body is a document in XML or JSON.

@@ -28,9 +28,14 @@ func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holding
 		err = cmp.Or(err, failed)
 		return body.Text(name)
 	}
-	startSnapshot := REST("ebs", "POST", "/snapshots", []byte(`{"VolumeSize":1,"Timeout":4320}`))
+	emptySnapshot := REST("ebs", "POST", "/snapshots", []byte(`{"VolumeSize":1}`))
+	emptySnapshot.Then = func(started Body) Call {
+		complete := REST("ebs", "POST", "/snapshots/completion/"+started.Text("SnapshotId"), nil)
+		complete.Request.Set("x-amz-ChangedBlocksCount", "0")
+		return complete
+	}
 	register := func(name string) Call {
-		return Query("ec2", "RegisterImage", "Name=%s&RootDeviceName=/dev/sda1&"+
+		return Query("ec2", "RegisterImage", "Name=%s&Architecture=x86_64&RootDeviceName=/dev/sda1&"+
 			"BlockDeviceMapping.1.DeviceName=/dev/sda1&BlockDeviceMapping.1.Ebs.SnapshotId=%s", name, h.Snapshot)
 	}
 	h.Account = text(Query("sts", "GetCallerIdentity", ""), "Account")
@@ -39,10 +44,7 @@ func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holding
 	zone := c.Target.Region + "a"
 	h.Subnet = text(Query("ec2", "CreateSubnet", "VpcId=%s&CidrBlock=10.0.0.0/16&AvailabilityZone=%s", vpc, zone),
 		"subnetId")
-	h.Snapshot = text(startSnapshot, "SnapshotId")
-	complete := REST("ebs", "POST", "/snapshots/completion/"+h.Snapshot, nil)
-	complete.Request.Set("x-amz-ChangedBlocksCount", "0")
-	text(complete, "Status")
+	h.Snapshot = text(emptySnapshot, "SnapshotId")
 	h.Image = text(register("first"), "imageId")
 
 	trust := url.QueryEscape(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:AssumeRole",` +
@@ -67,7 +69,7 @@ func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holding
 			h.Image)},
 		{500, numbered("ec2", "CreatePlacementGroup", "GroupName=g%d&Strategy=cluster")},
 		{2499, numbered("ec2", "CreateSecurityGroup", "GroupName=g%d&GroupDescription=d&VpcId=%s", vpc)},
-		{99_900, same(startSnapshot)}, // imports need the rest
+		{99_900, same(emptySnapshot)}, // imports need the rest
 		{49_999, func(n int) Call { return register(fmt.Sprint("image", n)) }},
 		{10_000, same(Query("ec2", "CreateVolume", "Size=1&AvailabilityZone=%s", zone))},
 		{10_000, same(Query("ec2", "RunInstances", "ImageId=%s&InstanceType=t3.nano&MinCount=1&MaxCount=1&SubnetId=%s&"+
