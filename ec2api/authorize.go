@@ -29,19 +29,34 @@ func (s *Server) decide(ctx context.Context, c *Call) error {
 		return s.cfg.Policy.Authorize(ctx, caller, c.Action)
 	}
 	var resources []ec2policy.Resource
+	var attributes ec2policy.Keys
 	if p := s.permissions[c.Action]; p != nil {
 		var err error
 		if resources, err = s.resourcesOf(ctx, c, p); err != nil {
 			return err
 		}
+		attributes = attributeKeys(c, p)
+	}
+	if len(resources) == 0 {
+		if err := s.cfg.Policy.Authorize(ctx, caller, c.Action); err != nil {
+			return err
+		}
 	}
 	requested := decodeTagSpecifications(c.common.TagSpecifications).ByType()
 	changed := changedTags(c)
-	for i := range resources {
-		resources[i].RequestTags = slices.Concat(requested[resources[i].Type], changed)
-	}
-	if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, resources...); err != nil {
-		return err
+	for i := range resources { // one by one, so that a caller without permission cannot have them all read
+		if err := s.cfg.Policy.Describe(ctx, c.Account(), resources[i:i+1]); err != nil {
+			return err
+		}
+		r := resources[i]
+		if err := s.addRequestKeys(ctx, c, r); err != nil {
+			return err
+		}
+		maps.Copy(r.Keys, attributes)
+		r.RequestTags = slices.Concat(requested[r.Type], changed)
+		if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, r); err != nil {
+			return err
+		}
 	}
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, c.Action, requested)
 }
@@ -99,8 +114,9 @@ func changedTags(c *Call) (all []tags.Tag) {
 	return all
 }
 
-// resourcesOf returns the resources that a call affects, with their condition keys. For a resource that does not exist,
-// it returns the name in the request, so a principal without permission does not learn whether the resource exists.
+// resourcesOf returns the resources that a call affects, without their condition keys. For a resource that does not
+// exist, it returns the name in the request, so a principal without permission does not learn whether the resource
+// exists.
 func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2policy.Resource, error) {
 	var out []ec2policy.Resource
 	seen := map[[2]string]bool{}
@@ -127,18 +143,5 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	if err := s.impliedResources(ctx, c, add); err != nil {
 		return nil, err
 	}
-	if c.unread != nil {
-		return nil, c.unread
-	}
-	if err := s.cfg.Policy.Describe(ctx, c.Account(), out); err != nil {
-		return nil, err
-	}
-	attributes := attributeKeys(c, p)
-	for _, r := range out {
-		if err := s.addRequestKeys(ctx, c, r); err != nil {
-			return nil, err
-		}
-		maps.Copy(r.Keys, attributes)
-	}
-	return out, nil
+	return out, c.unread
 }
