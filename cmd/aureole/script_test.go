@@ -96,10 +96,12 @@ func term(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(syscall.Kill(info.PID, syscall.SIGTERM))
 }
 
-// get DIR s3|admin PATH STATUS prints the response of the server on the data directory. PATH may be "POST PATH".
+// get DIR s3|admin PATH STATUS [LINE...] prints the response of the server on the data directory. PATH may be
+// "POST PATH". The request is repeated until the response has the lines, because the server counts a request only
+// after it has responded.
 func get(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 4 {
-		ts.Fatalf("usage: get DIR s3|admin [POST ]PATH STATUS")
+	if neg || len(args) < 4 {
+		ts.Fatalf("usage: get DIR s3|admin [POST ]PATH STATUS [LINE...]")
 	}
 	info, err := datadir.ReadServer(ts.MkAbs(args[0]))
 	ts.Check(err)
@@ -112,6 +114,16 @@ func get(ts *testscript.TestScript, neg bool, args []string) {
 		method, path = "", args[2]
 	}
 	status, body, err := fetch(base+path, method)
+	end := time.Now().Add(timeout)
+	for _, line := range args[4:] {
+		for err == nil && !strings.Contains(body, line+"\n") {
+			if time.Now().After(end) {
+				ts.Fatalf("%s never had the line %s, but\n%s", path, line, body)
+			}
+			time.Sleep(20 * time.Millisecond)
+			status, body, err = fetch(base+path, method)
+		}
+	}
 	ts.Check(err)
 	fmt.Fprint(ts.Stdout(), body)
 	if strconv.Itoa(status) != args[3] {
