@@ -46,6 +46,9 @@ type Config struct {
 	// Uplinks is the block from which each network gets an address on the host, which Address.Egress uses. The zero
 	// value means 100.64.0.0/16.
 	Uplinks netip.Prefix
+	// Pool lists the ranges that public addresses come from. Addresses in them that no interface has are unreachable
+	// from the host.
+	Pool []netip.Prefix
 	// Masquerade replaces public addresses with the host's own address in packets that leave the host. Set it unless
 	// the public addresses are routed to this host.
 	Masquerade bool

@@ -71,6 +71,10 @@ func becomeHost() error {
 	if err := mountTmpfs("/run/netns"); err != nil {
 		return err
 	}
+	// A new namespace inherits this setting from the machine.
+	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("0"), 0o644); err != nil {
+		return err
+	}
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return err

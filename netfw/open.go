@@ -146,7 +146,7 @@ func (h *Host) Close() error {
 		n.mu.Unlock()
 	}
 	defer h.outside.Close()
-	return h.closeCluster()
+	return errors.Join(h.closeCluster(), h.releasePool())
 }
 
 // network returns an applied network. If there is none, it adds one if add is true, and returns ErrNotFound otherwise.
@@ -185,30 +185,4 @@ func (h *Host) lockNetwork(id string) (*network, error) {
 		}
 		h.mu.Unlock()
 	}
-}
-
-// prepare configures the host's own namespace, unless that is done already.
-func (h *Host) prepare() error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.mu.prepared {
-		return nil
-	}
-	err := h.outside.ApplyOutside(nft.Outside{
-		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Masquerade: h.cfg.Masquerade, Services: h.cfg.Services,
-		Cluster: h.mu.cluster,
-	})
-	if errors.Is(err, unix.ENOENT) { // the kernel returns this if it lacks the module for an expression
-		err = fmt.Errorf("%w: a module of nftables, such as nft_fib_inet: %w", ErrUnsupported, err)
-	}
-	if err != nil {
-		return fmt.Errorf("firewall of the host: %w", err)
-	}
-	if !h.cfg.Isolated {
-		if err := link.AllowForwarding(); err != nil {
-			return err
-		}
-	}
-	h.mu.prepared = true
-	return nil
 }

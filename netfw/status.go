@@ -162,7 +162,7 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 		return nil, err
 	}
 	var removed []Leftover
-	var errs []error
+	errs := []error{h.ensurePool()}
 	for _, l := range left {
 		var err error
 		switch l.Kind {
@@ -174,7 +174,9 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 			h.mu.Lock()
 			if len(h.mu.networks) == 0 && h.mu.cluster == nil {
 				h.mu.prepared = false
-				err = h.outside.Remove()
+				if err = link.ReturnForwarding(); err == nil { // the table restricts the forwarding
+					err = h.outside.Remove()
+				}
 			}
 			h.mu.Unlock()
 		default:

@@ -80,7 +80,7 @@ func (h *host) awaitEmpty(t testing.TB) {
 		}
 		if left := h.run(t, "sh", "-c",
 			`virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
-			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 | grep -v auuhosts
+			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 type unicast | grep -v auuhosts
 			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
 			find /etc/libvirt /var/lib/libvirt/qemu/nvram /run/libvirt -name 'i-*' -o -name '*-i-*' 2>/dev/null
 			for p in $(pgrep --ns $$ --nslist uts); do ls -l /proc/$p/fd; done 2>/dev/null | grep -E '/(i|vol)-'

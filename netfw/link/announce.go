@@ -96,9 +96,6 @@ func (a *Announcer) client(index int) (*arp.Client, error) {
 	if err != nil || len(l.HardwareAddr) != 6 {
 		return nil, err
 	}
-	if err := set([]Sysctl{{"ipv4/conf/" + l.Name + "/forwarding", "1"}}); err != nil {
-		return nil, err
-	}
 	c, err := arp.Dial(l)
 	if err != nil {
 		return nil, fmt.Errorf("ARP socket on %s, which needs CAP_NET_RAW: %w", l.Name, err)

@@ -168,6 +168,15 @@ func fromIP(b net.IP) netip.Addr {
 	return a.Unmap()
 }
 
+// fromIPNet converts a block. Nil means all IPv4 addresses, as in a default route.
+func fromIPNet(n *net.IPNet) netip.Prefix {
+	if n == nil {
+		return netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	}
+	ones, _ := n.Mask.Size()
+	return netip.PrefixFrom(fromIP(n.IP), ones)
+}
+
 func (n *Namespace) ensureNeighbors(l netlink.Link, guest net.HardwareAddr, hosts []Host) error {
 	index := l.Attrs().Index
 	have, err := n.Handle.NeighList(index, netlink.FAMILY_ALL)

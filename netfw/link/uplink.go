@@ -1,7 +1,6 @@
 package link
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -57,6 +56,9 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
 		if err := netlink.LinkSetAlias(out, alias); err != nil {
 			return fmt.Errorf("alias of %s: %w", outer, err)
 		}
+	}
+	if err := joinUplinks(out); err != nil {
+		return err
 	}
 	err = set([]Sysctl{
 		{"ipv4/conf/" + outer + "/forwarding", "1"},
@@ -126,7 +128,7 @@ func Public(block netip.Prefix) (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	names := map[int]string{}
 	for _, r := range routes {
-		if r.Dst == nil || !block.Contains(fromIP(r.Dst.IP)) {
+		if r.Dst == nil || r.Type != unix.RTN_UNICAST || !block.Contains(fromIP(r.Dst.IP)) {
 			continue
 		}
 		name, ok := names[r.LinkIndex]
@@ -144,20 +146,4 @@ func Public(block netip.Prefix) (map[netip.Addr]string, error) {
 		out[fromIP(r.Dst.IP)] = name
 	}
 	return out, nil
-}
-
-// AllowForwarding enables forwarding for packets from the interfaces with the host's default routes, so that replies
-// from outside reach the uplinks.
-func AllowForwarding() error {
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, r := range routes {
-		if l, err := netlink.LinkByIndex(r.LinkIndex); err == nil {
-			errs = append(errs, set([]Sysctl{{"ipv4/conf/" + l.Attrs().Name + "/forwarding", "1"}}))
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -90,7 +90,7 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 			routes := "r_" + s.ID
 			u.chains = append(u.chains, chain{object{inet, routes}, nil, compileRoutes(s.Routes)})
 			out = []rule{{text: "to the uplink, by " + routes,
-				exprs: join(oif(Uplink), one(&expr.Verdict{Kind: expr.VerdictJump, Chain: routes}))}}
+				exprs: join(oif(Uplink), one(jump(routes)))}}
 		}
 		if s.ACL != nil {
 			out = append(out, compileEntries(s.Blocks, s.ACL.Egress, false)...)

@@ -59,7 +59,7 @@ type element struct {
 }
 
 // format must change whenever the expressions of an existing text change. All chains are then filled again.
-const format = "format_4"
+const format = "format_5"
 
 // Names of the sets and maps that every table has.
 const (
@@ -69,6 +69,7 @@ const (
 	anySource    = "any_source" // the same, only for taps with AnySource
 	public       = "public"     // public address -> private address
 	sourceNAT    = "leaving"    // private address -> source address outside
+	outerSources = "outer"      // the values of sourceNAT
 	resolvers    = "resolvers"  // addresses of the DNS resolver
 	// Sets of interfaces whose elements count dropped packets.
 	spoofed   = "spoofed"
@@ -85,7 +86,7 @@ const (
 func sets(slots int) []object {
 	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource},
 		{inet, public}, {inet, sourceNAT}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn},
-		{inet, deniedOut}, {inet, aclOut}, {inet, aclIn}}
+		{inet, deniedOut}, {inet, aclOut}, {inet, aclIn}, {inet, outerSources}}
 	for k := range slots {
 		all = append(all, object{inet, slotMap(groupsOf, k)}, object{inet, slotMap(outgoing, k)},
 			object{inet, slotMap(incoming, k)})
@@ -157,37 +158,62 @@ func hostOnlyBlocks() []netip.Prefix {
 	return all
 }
 
+func verdict(text string, v expr.Any, m ...match) rule {
+	return rule{text: text, exprs: join(append(m, one(v))...)}
+}
+
+func accepts(text string, m ...match) rule { return verdict(text, accept(), m...) }
+
+func drops(text string, m ...match) rule { return verdict(text, drop(), m...) }
+
+// counted returns a rule that drops the packets of the interfaces in a set, whose elements count them.
+func counted(key expr.MetaKey, set string) rule {
+	return drops("count in @"+set, match{loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: set}})
+}
+
+// fromBound matches packets whose interface, MAC and source address belong together, or else those where they do not.
+func fromBound(v4, together bool) match {
+	set, offset, length := bound, uint32(12), uint32(4)
+	if !v4 {
+		set, offset, length = bound6, 8, 16
+	}
+	return append(family(v4), loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
+		loadTo(regAddr, expr.PayloadBaseNetworkHeader, offset, length),
+		&expr.Lookup{SourceRegister: reg, SetName: set, Invert: !together})
+}
+
+// forged is the chain that counts and drops packets whose source is not an address of their interface.
+const forged = "forged"
+
+// gatewayRules returns the rules for every packet on its way to the uplink. They ignore tracked connections, because a
+// guest without the source check can create any entry there.
+func gatewayRules() []rule {
+	rules := []rule{
+		drops("from another host", iif(Overlay)),
+		verdict("not from its own address", jump(forged), fromBound(true, false)),
+	}
+	for _, p := range hostOnlyBlocks() {
+		rules = append(rules, drops("only hosts may ask "+p.String(), within(p, false)))
+	}
+	return append(rules,
+		verdict("with an address to leave as", returnVerdict(), ipv4(), match{loadAddr(true, true), mapped(sourceNAT)}),
+		drops("all else"))
+}
+
 // compileBase returns the base of the table: everything that does not depend on individual taps and groups. slots is
 // the largest number of groups that a tap has.
 func compileBase(f Firewall, slots int) desiredObjects {
-	verdict := func(text string, v expr.Any, m ...match) rule {
-		return rule{text: text, exprs: join(append(m, one(v))...)}
-	}
-	accepts := func(text string, m ...match) rule { return verdict(text, accept(), m...) }
-	drops := func(text string, m ...match) rule { return verdict(text, drop(), m...) }
-	counted := func(key expr.MetaKey, set string) rule {
-		return drops("count in @"+set, match{loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: set}})
-	}
 	established := accepts("replies", tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED))
 
 	validMAC := match{
 		loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
 		&expr.Lookup{SourceRegister: reg, SetName: macAddresses},
 	}
-	from := func(set string, v4 bool) match {
-		offset, length := uint32(12), uint32(4)
-		if !v4 {
-			offset, length = 8, 16
-		}
-		return append(family(v4), loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
-			loadTo(regAddr, expr.PayloadBaseNetworkHeader, offset, length),
-			&expr.Lookup{SourceRegister: reg, SetName: set})
-	}
 	guard := []rule{
-		accepts("bound", from(bound, true)),
+		accepts("bound", fromBound(true, true)),
 		drops("our own broadcast", looped()),
 		accepts("loopback", iif("lo")),
-		accepts("bound IPv6", from(bound6, false)),
+		accepts("bound IPv6", fromBound(false, true)),
 		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), validMAC),
 		accepts("link-local ICMP", within(netip.MustParsePrefix("fe80::/10"), true), protocol(ICMPv6), validMAC),
 		accepts("unspecified ICMP", within(netip.MustParsePrefix("::/128"), true), protocol(ICMPv6), validMAC),
@@ -201,9 +227,16 @@ func compileBase(f Firewall, slots int) desiredObjects {
 			loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6),
 			loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
 			&expr.Lookup{SourceRegister: reg, SetName: bound}})}
-	out := append(bySender(slots), counted(expr.MetaKeyIIFNAME, deniedOut))
+	// Groups and ACLs would take the sender of such a packet for the owner of the address. And the entry that the packet
+	// creates would let "replies" pass the owner's groups.
+	var out []rule
+	for _, p := range f.Blocks {
+		out = append(out, verdict("a source in "+p.String()+" that is not its own", jump(forged), within(p, true),
+			fromBound(p.Addr().Is4(), false)))
+	}
+	out = append(append(out, bySender(slots)...), counted(expr.MetaKeyIIFNAME, deniedOut))
 	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
-		verdict("the sender first", &expr.Verdict{Kind: expr.VerdictJump, Chain: "sender"})},
+		verdict("the sender first", jump("sender"))},
 		bySlot(expr.MetaKeyOIFNAME, incoming, slots), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}
 	if f.Overlay {
@@ -216,32 +249,26 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	if f.Uplink {
 		guard = append(guard, accepts("uplink", iif(Uplink)))
 		guardARP = append(guardARP, accepts("uplink", iif(Uplink)))
-		for _, p := range f.Blocks { // groups and ACLs would take the sender for a guest
-			out = append(out, drops("from the uplink, with a source in "+p.String(), iif(Uplink), within(p, true)))
-		}
 		out = append(out, verdict("from the uplink", returnVerdict(), iif(Uplink)))
-		for _, p := range hostOnlyBlocks() {
-			in = append(in, drops("to the uplink, but only hosts may ask "+p.String(), oif(Uplink), within(p, false)))
-		}
-		in = append(in, accepts("to the uplink, with an address to leave as",
-			oif(Uplink), iifNot(Uplink), ipv4(), match{loadAddr(true, true), mapped(sourceNAT)}))
+		in = slices.Concat([]rule{verdict("to the uplink, by the gateway", jump("gateway"), oif(Uplink))}, in,
+			[]rule{accepts("to the uplink", oif(Uplink))})
 		local = append(local, drops("from the uplink", iif(Uplink)))
 	}
-	guard = append(guard, counted(expr.MetaKeyIIFNAME, spoofed), drops("all else"))
+	guard = append(guard, verdict("all else", jump(forged)))
 	guardARP = append(guardARP, counted(expr.MetaKeyIIFNAME, spoofed))
 	local = append(local,
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),
 		// These services know a guest by its address, so each packet must have its own, also with AnySource.
-		accepts("DNS by UDP, bound", from(bound, true), inSet(resolvers, true, false), toPort(UDP, 53)),
-		accepts("DNS by TCP, bound", from(bound, true), inSet(resolvers, true, false), toPort(TCP, 53)),
-		accepts("replies, bound", from(bound, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
+		accepts("DNS by UDP, bound", fromBound(true, true), inSet(resolvers, true, false), toPort(UDP, 53)),
+		accepts("DNS by TCP, bound", fromBound(true, true), inSet(resolvers, true, false), toPort(TCP, 53)),
+		accepts("replies, bound", fromBound(true, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
 		accepts("ping", ipv4(), icmp(ICMP, 8, Any)),
 		accepts("ping 6", ipv6(), icmp(ICMPv6, 128, Any)),
 		accepts("router solicitation", ipv6(), icmp(ICMPv6, 133, Any)),
 		accepts("neighbour solicitation", ipv6(), icmp(ICMPv6, 135, Any)),
 		accepts("neighbour advertisement", ipv6(), icmp(ICMPv6, 136, Any)))
 	if f.Metadata {
-		local = append(local, accepts("metadata, bound", from(bound, true),
+		local = append(local, accepts("metadata, bound", fromBound(true, true),
 			within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))
 	}
 	base := func(
@@ -255,6 +282,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		base(inet, "guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept,
 			guard),
 		base(arp, "guard", nftables.ChainTypeFilter, nftables.ChainHookRef(0), 0, nftables.ChainPolicyDrop, guardARP),
+		{object{inet, forged}, nil, []rule{counted(expr.MetaKeyIIFNAME, spoofed), drops("all else")}},
 		{object{inet, "sender"}, nil, append(out, drops("all else"))},
 		base(inet, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, in),
 		base(inet, "local", nftables.ChainTypeFilter, nftables.ChainHookInput, 0, nftables.ChainPolicyDrop, local),
@@ -264,7 +292,14 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
 	}
 	if f.Uplink {
-		u.chains = append(u.chains,
+		u.chains = append(u.chains, chain{object{inet, "gateway"}, nil, gatewayRules()},
+			// This chain runs after the translation, which the kernel skips for a connection that began inside the
+			// network. It also sees what the router itself replies to a forged source.
+			base(inet, "translated", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 200,
+				nftables.ChainPolicyAccept, []rule{
+					accepts("not to the uplink", match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(Uplink))}),
+					accepts("from @"+outerSources, inSet(outerSources, true, true)),
+					drops("all else", one(&expr.Counter{}))}),
 			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100,
 				nftables.ChainPolicyAccept, []rule{
 					{text: "to the private address",
@@ -323,6 +358,7 @@ func compileTap(t Tap, n numbers) desiredObjects {
 		}
 		if a.Source.IsValid() {
 			put(inet, sourceNAT, ip, string(a.Source.AsSlice()))
+			put(inet, outerSources, string(a.Source.AsSlice()), "")
 		}
 		for _, g := range t.Groups {
 			u.elements = append(u.elements, member(g, a.IP))

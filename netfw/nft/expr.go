@@ -149,6 +149,8 @@ func accept() expr.Any { return &expr.Verdict{Kind: expr.VerdictAccept} }
 
 func returnVerdict() expr.Any { return &expr.Verdict{Kind: expr.VerdictReturn} }
 
+func jump(chain string) expr.Any { return &expr.Verdict{Kind: expr.VerdictJump, Chain: chain} }
+
 func drop() expr.Any { return &expr.Verdict{Kind: expr.VerdictDrop} }
 
 // verdictOf returns an expression that looks up register 1 in a verdict map. If there is no element, the next rule

@@ -13,6 +13,12 @@ import (
 type Outside struct {
 	// Taps and Uplinks are the prefixes of the names of taps and uplinks.
 	Taps, Uplinks string
+	// Hosts is the name of the uplink that leads to other hosts. Its packets may have any source.
+	Hosts string
+	// Cards are the interfaces that forward only for the sake of guests. Their packets may go only to interfaces of the
+	// device group UplinkGroup, which includes the uplinks of other servers on the host.
+	Cards       []Card
+	UplinkGroup uint32
 	// Masquerade replaces the source address of packets from an uplink with the host's address, unless they leave by
 	// another uplink.
 	Masquerade bool
@@ -20,6 +26,14 @@ type Outside struct {
 	Services []Service
 	// Cluster is nil on a single host.
 	Cluster *Cluster
+}
+
+// Card is an interface of the host.
+type Card struct {
+	Name string
+	// Bridge says that packets may leave by the same interface. With br_netfilter, the frames between the ports of a
+	// bridge pass the forward hook in that way.
+	Bridge bool
 }
 
 // Service is a port of the host.
@@ -68,7 +82,13 @@ func (t *Table) ApplyOutside(o Outside) error {
 
 func compileOutside(o Outside) desiredObjects {
 	// A tap that waits for its guest has no firewall yet, so its packets are dropped.
-	guard := []rule{{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))}}
+	guard := []rule{{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))},
+		// The host routes the public addresses of a network to its uplink, so the route back decides.
+		drops("uplinks "+o.Uplinks+" except "+o.Hosts+", from an address that is routed elsewhere",
+			named(expr.MetaKeyIIFNAME, o.Uplinks), iifNot(o.Hosts), match{
+				&expr.Fib{Register: reg, FlagSADDR: true, FlagIIF: true, ResultOIF: true}, equal(native32(0)),
+				&expr.Counter{},
+			})}
 	var u desiredObjects
 	if o.Cluster != nil {
 		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)
@@ -79,17 +99,12 @@ func compileOutside(o Outside) desiredObjects {
 		}, guard},
 		chain{object{inet, "to_host"}, &hook{
 			nftables.ChainTypeFilter, nftables.ChainHookPrerouting, beforeDNAT, nftables.ChainPolicyAccept,
-		}, toHost(o)})
+		}, toHost(o)},
+		chain{object{inet, "forward"}, &hook{
+			nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept,
+		}, throughHost(o)})
 	if !o.Masquerade {
 		return u
-	}
-	mark := []expr.Any{
-		loadMeta(expr.MetaKeyMARK),
-		&expr.Bitwise{
-			SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(^uint32(masqueradeMark)),
-			Xor: native32(masqueradeMark),
-		},
-		storeMark(),
 	}
 	marked := match{
 		loadMeta(expr.MetaKeyMARK),
@@ -98,17 +113,38 @@ func compileOutside(o Outside) desiredObjects {
 		},
 		differs(make([]byte, 4)),
 	}
-	toUplink := rule{text: "to uplinks " + o.Uplinks, exprs: join(named(expr.MetaKeyOIFNAME, o.Uplinks), one(accept()))}
-	u.chains = append(u.chains,
-		chain{object{inet, "forward"}, &hook{
-			nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept,
-		}, []rule{
-			toUplink, {text: "from uplinks " + o.Uplinks, exprs: join(named(expr.MetaKeyIIFNAME, o.Uplinks), mark)}}},
-		chain{object{inet, "leave"}, &hook{
-			nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept,
-		}, []rule{
-			toUplink, {text: "masquerade", exprs: join(ipv4(), marked, one(&expr.Masq{}))}}})
+	// The kernel tries only 128 neighbouring ports for a connection whose own port is taken. If guests kept their ports
+	// where possible, the taken ports would form runs that are longer than that.
+	u.chains = append(u.chains, chain{object{inet, "leave"}, &hook{
+		nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept,
+	}, []rule{o.toUplinks(),
+		{text: "masquerade, with random ports", exprs: join(ipv4(), marked, one(&expr.Masq{FullyRandom: true}))}}})
 	return u
+}
+
+func (o Outside) toUplinks() rule {
+	return accepts("to uplinks "+o.Uplinks, named(expr.MetaKeyOIFNAME, o.Uplinks))
+}
+
+// throughHost returns the rules for the packets that the host forwards.
+func throughHost(o Outside) []rule {
+	rules := []rule{o.toUplinks()}
+	if o.Masquerade {
+		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
+			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),
+			&expr.Bitwise{
+				SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(^uint32(masqueradeMark)),
+				Xor: native32(masqueradeMark),
+			}, storeMark())})
+	}
+	for _, c := range o.Cards {
+		if c.Bridge {
+			rules = append(rules, accepts("within "+c.Name, iif(c.Name), oif(c.Name)))
+		}
+		rules = append(rules, drops(fmt.Sprintf("%s forwards only to the group %d", c.Name, o.UplinkGroup), iif(c.Name),
+			ipv4(), match{loadMeta(expr.MetaKeyOIFGROUP), differs(native32(o.UplinkGroup))}))
+	}
+	return rules
 }
 
 // beforeDNAT is the priority of a chain that runs after connection tracking and before destination NAT. So packets that

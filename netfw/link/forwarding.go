@@ -1,0 +1,160 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// UplinkGroup is the device group of the links in the host's namespace that lead to networks or to other hosts,
+// whichever process has made them.
+const UplinkGroup = protocol
+
+func joinUplinks(l netlink.Link) error {
+	if l.Attrs().Group == UplinkGroup {
+		return nil
+	}
+	if err := netlink.LinkSetGroup(l, UplinkGroup); err != nil {
+		return fmt.Errorf("group of %s: %w", l.Attrs().Name, err)
+	}
+	return nil
+}
+
+// borrowed is the value of the setting "forwarding" of a card that forwards only because guests need it. The kernel
+// treats every value but 0 alike, so the setting itself records who has switched it on, for all processes and until the
+// host restarts. An administrator or a container engine that switches forwarding on replaces the value with 1.
+const borrowed = "2"
+
+func forwardingPath(card string) string { return "ipv4/conf/" + card + "/forwarding" }
+
+// forwarding returns the setting of a card, or an empty string if the card has none.
+func forwarding(card string) (string, error) {
+	value, err := os.ReadFile("/proc/sys/net/" + forwardingPath(card))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return strings.TrimSpace(string(value)), err
+}
+
+// Card is an interface of the host that forwards only because guests need it.
+type Card struct {
+	Name   string
+	Bridge bool
+	Off    bool // BorrowForwarding has yet to be called
+}
+
+// Cards returns the cards whose forwarding is borrowed, and those that do not forward and have to. These are the cards
+// with a default route, and those in a subnet that overlaps one of the given blocks.
+func Cards(blocks []netip.Prefix) ([]Card, error) {
+	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
+	if err != nil {
+		return nil, fmt.Errorf("default routes: %w", err)
+	}
+	needed := map[int]bool{}
+	for _, r := range routes {
+		needed[r.LinkIndex] = true
+		for _, hop := range r.MultiPath {
+			needed[hop.LinkIndex] = true
+		}
+	}
+	subnets, err := Subnets()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range subnets {
+		needed[s.Index] = needed[s.Index] || slices.ContainsFunc(blocks, s.Overlaps)
+	}
+	links, err := Links(nil)
+	if err != nil {
+		return nil, err
+	}
+	var cards []Card
+	for _, l := range links {
+		a := l.Attrs()
+		if a.Group == UplinkGroup || a.Name == "lo" {
+			continue
+		}
+		value, err := forwarding(a.Name)
+		if err != nil {
+			return nil, err
+		}
+		if off := value == "0"; value == borrowed || off && needed[a.Index] {
+			cards = append(cards, Card{a.Name, l.Type() == "bridge", off})
+		}
+	}
+	return cards, nil
+}
+
+// BorrowForwarding makes a card forward. The caller has restricted where its packets may go.
+func BorrowForwarding(card string) error { return set([]Sysctl{{forwardingPath(card), borrowed}}) }
+
+// ReturnForwarding switches borrowed forwarding off, unless the host still has an uplink.
+func ReturnForwarding() error {
+	links, err := Links(nil)
+	if err != nil || slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Group == UplinkGroup }) {
+		return err
+	}
+	cards, err := Cards(nil)
+	for _, c := range cards {
+		err = errors.Join(err, set([]Sysctl{{forwardingPath(c.Name), "0"}}))
+	}
+	return err
+}
+
+// Subnet is an IPv4 address of the host, with the length of its subnet and the index of its link.
+type Subnet struct {
+	netip.Prefix
+	Index int
+}
+
+// Subnets returns the IPv4 addresses of the host.
+func Subnets() ([]Subnet, error) {
+	addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	if err != nil {
+		return nil, fmt.Errorf("addresses of the host: %w", err)
+	}
+	all := make([]Subnet, len(addrs))
+	for k, a := range addrs {
+		all[k] = Subnet{fromIPNet(a.IPNet), a.LinkIndex}
+	}
+	return all, nil
+}
+
+// EnsureUnreachable makes the given blocks, and no others, those with an unreachable route of a metric in the host's
+// namespace. It returns the blocks whose routes were missing.
+func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix, err error) {
+	have, err := netlink.RouteListFiltered(netlink.FAMILY_V4,
+		&netlink.Route{Protocol: protocol, Type: unix.RTN_UNREACHABLE},
+		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
+	if err != nil {
+		return nil, fmt.Errorf("unreachable routes: %w", err)
+	}
+	added = slices.Clone(blocks)
+	for _, r := range have {
+		switch dst := fromIPNet(r.Dst); {
+		case r.Priority != metric:
+		case slices.Contains(blocks, dst):
+			added = slices.DeleteFunc(added, func(b netip.Prefix) bool { return b == dst })
+		default:
+			if err := netlink.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
+				return nil, fmt.Errorf("remove the unreachable route to %s: %w", dst, err)
+			}
+		}
+	}
+	for _, b := range added {
+		dst := bits(b.Addr())
+		dst.Mask = prefixMask(b.Bits(), 32)
+		r := &netlink.Route{Dst: dst, Type: unix.RTN_UNREACHABLE, Protocol: protocol, Priority: metric}
+		if err := netlink.RouteReplace(r); err != nil {
+			return nil, fmt.Errorf("unreachable route to %s: %w", b, err)
+		}
+	}
+	return added, nil
+}

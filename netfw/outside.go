@@ -1,0 +1,108 @@
+package netfw
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// prepare configures the host's own namespace, unless that is done already.
+func (h *Host) prepare() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.mu.prepared {
+		return nil
+	}
+	if err := errors.Join(h.ensureOutside(), h.ensurePool()); err != nil {
+		return err
+	}
+	h.mu.prepared = true
+	return nil
+}
+
+// ensureOutside puts the host's table in force, and then lets the cards forward by which packets for guests arrive. The
+// caller holds h.mu.
+func (h *Host) ensureOutside() error {
+	cards, err := h.cards()
+	if err != nil {
+		return err
+	}
+	o := nft.Outside{
+		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Hosts: publicOverlayName(h.cfg.Prefix),
+		UplinkGroup: link.UplinkGroup, Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
+	}
+	for _, c := range cards {
+		o.Cards = append(o.Cards, nft.Card{Name: c.Name, Bridge: c.Bridge})
+	}
+	err = h.outside.ApplyOutside(o)
+	if errors.Is(err, unix.ENOENT) { // the kernel returns this if it lacks the module for an expression
+		err = fmt.Errorf("%w: a module of nftables, such as nft_fib_inet: %w", ErrUnsupported, err)
+	}
+	if err != nil {
+		return fmt.Errorf("firewall of the host: %w", err)
+	}
+	for _, c := range cards {
+		if !c.Off {
+			continue
+		}
+		if err := link.BorrowForwarding(c.Name); err != nil {
+			return err
+		}
+		h.log.Info("a card of the host now forwards packets, only to guests", "card", c.Name)
+	}
+	return nil
+}
+
+// cards returns the cards that forward for guests only. The caller holds h.mu.
+func (h *Host) cards() ([]link.Card, error) {
+	switch c := h.mu.cluster; {
+	case h.cfg.Isolated:
+		return nil, nil
+	case c != nil: // the links on which public addresses are announced
+		return link.Cards(append(slices.Clone(h.cfg.Pool), netip.PrefixFrom(c.Self, 32)))
+	}
+	return link.Cards(nil)
+}
+
+// poolMetric returns the metric of the pool's routes. It is higher than usual metrics, so that a route of the
+// administrator for the same range wins, and it differs between prefixes.
+func (h *Host) poolMetric() int {
+	n, _ := strconv.ParseInt(h.cfg.Prefix, 36, 32) // Open has checked the prefix
+	return 1<<20 + int(n)
+}
+
+// ensurePool keeps packets for public addresses that no interface has from leaving by another route. It leaves out
+// ranges that overlap a subnet of the host: their packets stay on that link.
+func (h *Host) ensurePool() error {
+	subnets, err := link.Subnets()
+	if err != nil {
+		return err
+	}
+	var blocks []netip.Prefix
+	for _, p := range h.cfg.Pool {
+		if p.Addr().Is4() && !slices.ContainsFunc(subnets, func(s link.Subnet) bool { return s.Overlaps(p) }) {
+			blocks = append(blocks, p.Masked())
+		}
+	}
+	added, err := link.EnsureUnreachable(blocks, h.poolMetric())
+	for _, p := range added {
+		h.log.Info("free addresses of the pool got an unreachable route", "range", p)
+	}
+	return err
+}
+
+// releasePool removes the routes of the pool, unless guests remain on the host.
+func (h *Host) releasePool() error {
+	names, err := link.Namespaces(h.cfg.Prefix + "-")
+	if err == nil && len(names) == 0 {
+		_, err = link.EnsureUnreachable(nil, h.poolMetric())
+	}
+	return err
+}
