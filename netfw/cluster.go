@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -82,6 +83,7 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	err := c.public.Route(want.Public)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
+	h.elsewhere = maps.Clone(want.Public)
 	return errors.Join(err, h.announce())
 }
 

@@ -147,7 +147,7 @@ func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 
 func (i *Interface) equal(o *Interface) bool {
 	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
-		i.Standby == o.Standby &&
+		i.Standby == o.Standby && i.Instance == o.Instance &&
 		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

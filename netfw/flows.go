@@ -1,6 +1,8 @@
 package netfw
 
 import (
+	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -89,6 +91,13 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 	} else {
 		err = n.ns.EndFlowsOf(append(lost, moved...), ends)
 	}
+	public := map[netip.Addr]bool{}
+	for _, b := range now {
+		if b.source.IsValid() { // an address with a public one also leaves as that
+			public[b.source] = true
+		}
+	}
+	err = errors.Join(err, n.host.hold(holder{n.id, want.account()}, public))
 	n.staleFlows = err != nil // after an error, the next change searches all connections
 	return err
 }
@@ -100,4 +109,81 @@ func (n *network) local(want *Network) []netip.Addr {
 		local = append(local, gateway(s.CIDR))
 	}
 	return local
+}
+
+// holder is the network that has a public address on this host.
+type holder struct{ network, account string }
+
+// hold records the public addresses of a network, and deletes the host's tracked connections of those that the network
+// no longer has. They would otherwise stay for up to five days, and count for nobody.
+func (h *Host) hold(of holder, public map[netip.Addr]bool) error {
+	lost := map[netip.Addr]bool{}
+	h.allocate.Lock()
+	for a, have := range h.holders {
+		if have.network == of.network && !public[a] {
+			lost[a] = true
+			delete(h.holders, a)
+		}
+	}
+	for a := range public {
+		if have, ok := h.holders[a]; ok && have.network != of.network {
+			lost[a] = true
+		}
+		h.holders[a] = of
+	}
+	h.allocate.Unlock()
+	if len(lost) == 0 {
+		return nil
+	}
+	err := h.endPublicFlows(lost)
+	if err != nil {
+		h.strayFlows.Store(true)
+	}
+	return err
+}
+
+// endPublicFlows deletes the host's tracked connections of some addresses. An address that has moved to another host
+// keeps those with this host and its guests.
+func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
+	subnets, err := link.Subnets()
+	if err != nil {
+		return err
+	}
+	local := map[netip.Addr]bool{}
+	for _, s := range subnets {
+		local[s.Addr()] = true
+	}
+	h.allocate.Lock()
+	for a := range h.holders {
+		local[a] = true
+	}
+	elsewhere := h.elsewhere
+	h.allocate.Unlock()
+	ends := func(a, other netip.Addr) bool { return lost[a] && (!elsewhere[a].IsValid() || !local[other]) }
+	var host *link.Namespace
+	return host.EndFlowsOf(slices.Collect(maps.Keys(lost)), func(f link.Flow) bool {
+		return ends(f.Src, f.Dst) || ends(f.Dst, f.Src)
+	})
+}
+
+// endStrayFlows deletes the host's tracked connections of the pool's free addresses, if there may be any.
+func (h *Host) endStrayFlows() (err error) {
+	if !h.strayFlows.Swap(false) {
+		return nil
+	}
+	defer func() { h.strayFlows.CompareAndSwap(false, err != nil) }()
+	pool, err := h.ownPool()
+	if err != nil || len(pool) == 0 {
+		return err
+	}
+	// The routes also show the addresses of other hosts, and those of other servers on this host.
+	routed, err := link.Public(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+	if err != nil {
+		return err
+	}
+	free := func(a netip.Addr) bool {
+		return routed[a] == "" && slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
+	}
+	var host *link.Namespace
+	return host.EndFlows(func(f link.Flow) bool { return free(f.Src) || free(f.Dst) })
 }

@@ -34,7 +34,7 @@ func namespaceOf(n *netfw.Network) *link.Namespace {
 	return &link.Namespace{Name: netfw.NamespaceName("au", n.ID)}
 }
 
-// tenant adds a network of an account, with an open group sg-1.
+// tenant adds a network with an open group sg-1.
 func (c *cloud) tenant(id, block string) *netfw.Network {
 	n := c.network(id, block)
 	n.Groups = []netfw.Group{openGroup("sg-1")}
@@ -185,7 +185,7 @@ func TestFreeAddressesOfThePoolAreUnreachable(t *testing.T) {
 // Two guests use the same ports towards one destination. More than half of the host's ports stay free.
 func TestMasqueradingLosesNoConnections(t *testing.T) {
 	outside(t)
-	c := newCloud(t, netfw.Config{Masquerade: true})
+	c := newCloud(t, netfw.Config{Masquerade: true, Connections: 1 << 20})
 	n := c.tenant("vpc-15", "10.0.0.0/16")
 	a, b := c.publicGuest(n, "10.0.0.10", "203.0.113.5"), c.publicGuest(n, "10.0.0.11", "203.0.113.6")
 	const first, second = 20_000, 4_000

@@ -1,6 +1,8 @@
 package netfw
 
 import (
+	"cmp"
+	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -9,99 +11,119 @@ import (
 
 // Limits on the resources of this process that guests may use: connections to the resolver and to the metadata service,
 // and the sockets with which the resolver forwards their queries. The process may have other clients, so the total for
-// all guests is limited. A guest cannot use more than it leaves free for the other guests.
+// all guests is limited. An account cannot use more than it leaves free for other accounts, and an instance no more
+// than it leaves free for the other instances of its account.
 const (
 	defaultSockets = 4096
-	guestSockets   = 256 // per guest
+	guestSockets   = 256 // per instance
 
-	// packetRate is the number of packets per second that a guest may send to the services of its network, as on EC2.
+	// packetRate is the number of packets per second that an interface may send to the services of its network, as on
+	// EC2.
 	packetRate = 1024
+
+	// forwardRate is the number of queries per second that the resolver forwards for an account. Each query leaves a
+	// tracked connection on the host, for half a minute. A query by TCP leaves one for two minutes that the kernel
+	// cannot evict, and takes a port for as long, so it counts as tcpQueryCost queries.
+	forwardRate  = 2048
+	tcpQueryCost = 16
 )
 
-// guestKey identifies a network interface, whichever of its addresses it sends from.
-type guestKey struct{ network, iface string }
+// guestKey identifies a network interface, whichever of its addresses it sends from, and its owners.
+type guestKey struct{ account, instance, iface string }
 
 // guestAt returns the key of the guest that sent a packet. The firewall lets a guest reach the services only from its
 // own addresses.
 func (n *network) guestAt(from net.Addr) guestKey {
-	id, _ := n.interfaceByAddress(guestAddr(from))
-	return guestKey{n.id, id}
+	v := n.view.Load()
+	i := v.interfaces[v.byAddr[guestAddr(from)]]
+	return guestKey{v.network.account(), i.instance(), i.ID}
 }
 
-// guestUse holds the current resource usage of one guest.
-type guestUse struct {
-	sockets int
-	packets float64 // how many packets it may send at once
-	seen    time.Time
+func (k guestKey) ofAccount() guestKey { return guestKey{account: k.account} }
+func (k guestKey) ofInstance() guestKey {
+	return guestKey{account: k.account, instance: "of " + k.instance}
+}
+
+// bucket holds how much of a second's rate has been used.
+type bucket struct {
+	used float64
+	seen time.Time
 }
 
 // guestLimits enforces the limits of all guests.
 type guestLimits struct {
-	mu    sync.Mutex
-	total int // maximum number of sockets
-	used  int
-	of    map[guestKey]*guestUse
-	sweep time.Time // when idle guests are removed from the map next
+	mu      sync.Mutex
+	free    int              // sockets
+	sockets map[guestKey]int // of accounts and of instances
+	buckets map[guestKey]bucket
+	sweep   time.Time // when unused buckets are removed next
 }
 
 func newGuestLimits(total int) *guestLimits {
-	if total == 0 {
-		total = defaultSockets
+	return &guestLimits{
+		free: cmp.Or(total, defaultSockets), sockets: map[guestKey]int{}, buckets: map[guestKey]bucket{},
 	}
-	return &guestLimits{total: total, of: map[guestKey]*guestUse{}}
 }
 
 // packet reports whether a guest may send another packet, and counts it.
-func (l *guestLimits) packet(k guestKey) bool {
+func (l *guestLimits) packet(k guestKey) bool { return l.take(k, 1, packetRate) }
+
+// forward is like open, for a query that the resolver forwards.
+func (l *guestLimits) forward(k guestKey, tcp bool) (leave func(), ok bool) {
+	cost := 1.0
+	if tcp {
+		cost = tcpQueryCost
+	}
+	if !l.take(k.ofAccount(), cost, forwardRate) {
+		return nil, false
+	}
+	return l.open(k)
+}
+
+// take takes tokens from a bucket that holds those of one second, and reports whether it had enough.
+func (l *guestLimits) take(k guestKey, tokens, rate float64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	u := l.use(k)
-	if u.packets < 1 {
+	now := time.Now()
+	if now.After(l.sweep) {
+		maps.DeleteFunc(l.buckets, func(_ guestKey, b bucket) bool { return now.Sub(b.seen) > time.Second })
+		l.sweep = now.Add(time.Minute)
+	}
+	b := l.buckets[k]
+	used := max(b.used-now.Sub(b.seen).Seconds()*rate, 0) + tokens
+	if used > rate {
 		return false
 	}
-	u.packets--
+	l.buckets[k] = bucket{used, now}
 	return true
 }
 
-// use returns the entry of a guest, with its packet allowance updated. The caller holds the lock.
-func (l *guestLimits) use(k guestKey) *guestUse {
-	now := time.Now()
-	if now.After(l.sweep) {
-		for k, u := range l.of {
-			if u.sockets == 0 && now.Sub(u.seen) > time.Second { // the same as no entry
-				delete(l.of, k)
-			}
-		}
-		l.sweep = now.Add(time.Minute)
-	}
-	u := l.of[k]
-	if u == nil {
-		u = &guestUse{packets: packetRate}
-		l.of[k] = u
-	} else {
-		u.packets = min(u.packets+now.Sub(u.seen).Seconds()*packetRate, packetRate)
-	}
-	u.seen = now
-	return u
-}
-
-// open reserves a socket for a guest. It returns false if the guest has reached its limit. The caller calls leave when
-// the socket is closed.
+// open reserves a socket for a guest. It returns false if the instance or its account has reached its limit. The caller
+// calls leave when the socket is closed.
 func (l *guestLimits) open(k guestKey) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	u := l.use(k)
-	if left := l.total - l.used - 1; u.sockets >= guestSockets || left < 0 || u.sockets+1 > max(left, 1) {
+	free, account, instance := l.free-1, l.sockets[k.ofAccount()]+1, l.sockets[k.ofInstance()]+1
+	// The account could take half of the difference before it holds more than is free.
+	if free < 0 || account > max(free, 1) || instance > max(min((free-account)/2, guestSockets), 1) {
 		return nil, false
 	}
-	u.sockets++
-	l.used++
+	l.count(k, 1)
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		u.sockets--
-		l.used--
+		l.count(k, -1)
 	}), true
+}
+
+// count changes the number of a guest's sockets. The caller holds the lock.
+func (l *guestLimits) count(k guestKey, by int) {
+	l.free -= by
+	for _, owner := range []guestKey{k.ofAccount(), k.ofInstance()} {
+		if l.sockets[owner] += by; l.sockets[owner] == 0 {
+			delete(l.sockets, owner)
+		}
+	}
 }
 
 // guestListener returns only connections that are within the guest's limits, and closes the others.

@@ -63,6 +63,9 @@ type Config struct {
 	// Sockets is the maximum number of connections of all guests, including the sockets that are used to serve their
 	// requests. Zero means 4096.
 	Sockets int
+	// Connections is the size of the tables of tracked connections, from which the limits of instances and accounts
+	// follow. Zero means the kernel's nf_conntrack_max.
+	Connections int
 	// Log receives errors that no method can return. Nil discards them.
 	Log *slog.Logger
 }

@@ -342,7 +342,9 @@ func normalRules(out []byte) (string, error) {
 				head += fmt.Sprint(" ", place[head])
 			}
 			elems, _ := m["elem"].([]any)
-			delete(m, "elem")
+			if delete(m, "elem"); m["name"] == "rates" { // the kernel fills this set
+				elems = nil
+			}
 			b, err := json.Marshal(m)
 			if err != nil {
 				return "", err

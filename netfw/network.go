@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
@@ -37,6 +38,7 @@ type network struct {
 	staleFlows   bool                      // tracked connections may remain that should have been deleted
 	bindings     map[netip.Addr]natBinding // as they were when connections were last ended
 	overlay      overlay
+	census       atomic.Pointer[census] // nil until the namespace has rules
 	services
 }
 
@@ -123,6 +125,7 @@ func (n *network) apply(want *Network) error {
 		n.uplink, n.taps = addr, nil
 	}
 	addError("firewall", n.table.Apply(n.firewall(want, desired)))
+	addError("tracked connections", beginCensus(&n.census, n.ns, "instance"))
 	addError("router", n.ensureRouter(want))
 	addError("overlay", n.ensureOverlay(want.VNI))
 	public := n.ensurePublic(desired, linksCurrent)
@@ -354,6 +357,9 @@ func (n *network) ensurePlugged(want *Network) error {
 // close stops the services and closes the namespace, which stays in the kernel.
 func (n *network) close() {
 	n.stopServices()
+	if c := n.census.Swap(nil); c != nil {
+		_ = c.counter.Close()
+	}
 	if n.ns != nil {
 		n.table.Close()
 		n.ns.Close()
@@ -392,12 +398,13 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	h.mu.Lock()
 	delete(h.mu.networks, id)
 	h.mu.Unlock()
+	ended := h.hold(holder{network: id}, nil)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
 	ofNetwork := func(_ netip.Addr, of string) bool { return of == id }
 	maps.DeleteFunc(h.reserved, ofNetwork)
 	maps.DeleteFunc(h.routed, ofNetwork)
-	return h.announce()
+	return errors.Join(ended, h.announce())
 }
 
 // removeNamespace removes a namespace. It removes the links first, while the firewall is still in force.

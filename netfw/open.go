@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"slices"
@@ -32,7 +33,10 @@ type Host struct {
 	// done is cancelled when the host is closed, which stops the services.
 	done context.Context
 	stop context.CancelFunc
-	mu   struct {
+	// watchers enforce the limits of tracked connections. census is nil until the host's table has rules.
+	watchers sync.WaitGroup
+	census   atomic.Pointer[census]
+	mu       struct {
 		sync.Mutex
 		closed   bool
 		prepared bool         // the host's own namespace is configured
@@ -46,6 +50,12 @@ type Host struct {
 	allocate sync.Mutex
 	reserved map[netip.Addr]string
 	routed   map[netip.Addr]string
+	// holders has the public addresses of all interfaces, also of those on standby. allocate guards it.
+	holders map[netip.Addr]holder
+	// elsewhere is Cluster.Public. allocate guards it, and it is replaced as a whole.
+	elsewhere map[netip.Addr]netip.Addr
+	// strayFlows says that the host may track connections of free addresses, after a crash or an error.
+	strayFlows atomic.Bool
 	// announcer is nil on a single host. It is set with both allocate and cluster locked.
 	announcer *link.Announcer
 }
@@ -84,6 +94,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
 	h.mu.networks, h.reserved, h.routed = map[string]*network{}, map[netip.Addr]string{}, map[netip.Addr]string{}
+	h.holders = map[netip.Addr]holder{}
+	h.strayFlows.Store(true)
+	h.watchers.Go(func() { h.watch(h.countAccounts) })
+	h.watchers.Go(func() { h.watch(h.countInstances) })
 	return h, nil
 }
 
@@ -140,13 +154,27 @@ func (h *Host) Close() error {
 	h.mu.networks = map[string]*network{}
 	h.mu.Unlock()
 	h.stop()
+	h.watchers.Wait()
+	// Nobody would lift the limits of connections until the next process has started.
+	errs := []error{h.outside.SetFull(nil)}
+	if c := h.census.Load(); c != nil {
+		errs = append(errs, c.counter.Close())
+	}
 	for _, n := range networks {
+		errs = append(errs, ignoreClosed(n.whileOpen(func() error { return n.table.SetFull(nil) })))
 		n.mu.Lock()
 		n.close()
 		n.mu.Unlock()
 	}
 	defer h.outside.Close()
-	return errors.Join(h.closeCluster(), h.releasePool())
+	return errors.Join(append(errs, h.closeCluster(), h.releasePool())...)
+}
+
+// networks returns the applied networks.
+func (h *Host) networks() []*network {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Values(h.mu.networks))
 }
 
 // network returns an applied network. If there is none, it adds one if add is true, and returns ErrNotFound otherwise.

@@ -57,7 +57,7 @@ func (h *Host) ensureOutside() error {
 		}
 		h.log.Info("a card of the host now forwards packets, only to guests", "card", c.Name)
 	}
-	return nil
+	return beginCensus(&h.census, nil, "account")
 }
 
 // cards returns the cards that forward for guests only. The caller holds h.mu.
@@ -78,18 +78,23 @@ func (h *Host) poolMetric() int {
 	return 1<<20 + int(n)
 }
 
-// ensurePool keeps packets for public addresses that no interface has from leaving by another route. It leaves out
-// ranges that overlap a subnet of the host: their packets stay on that link.
-func (h *Host) ensurePool() error {
+// ownPool returns the ranges of the pool, except those that overlap a subnet of the host. Packets for those stay on their
+// link, where other machines may have addresses of the range.
+func (h *Host) ownPool() (blocks []netip.Prefix, _ error) {
 	subnets, err := link.Subnets()
-	if err != nil {
-		return err
-	}
-	var blocks []netip.Prefix
 	for _, p := range h.cfg.Pool {
 		if p.Addr().Is4() && !slices.ContainsFunc(subnets, func(s link.Subnet) bool { return s.Overlaps(p) }) {
 			blocks = append(blocks, p.Masked())
 		}
+	}
+	return blocks, err
+}
+
+// ensurePool keeps packets for public addresses that no interface has from leaving by another route.
+func (h *Host) ensurePool() error {
+	blocks, err := h.ownPool()
+	if err != nil {
+		return err
 	}
 	added, err := link.EnsureUnreachable(blocks, h.poolMetric())
 	for _, p := range added {

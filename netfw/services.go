@@ -51,7 +51,9 @@ func (n *network) serve() error {
 	names.TCP = &guestListener{names.TCP, n.guestAt, n.host.guests}
 	resolver := dns.New(names, func() *dns.Zone { return n.view.Load().zone }, n.host.upstream, dns.Limits{
 		Packet: func(guest net.Addr) bool { return n.host.guests.packet(n.guestAt(guest)) },
-		Socket: func(guest net.Addr) (func(), bool) { return n.host.guests.open(n.guestAt(guest)) },
+		Socket: func(guest net.Addr) (func(), bool) {
+			return n.host.guests.forward(n.guestAt(guest), guest.Network() == "tcp")
+		},
 	})
 	n.run("DNS", resolver.Serve, resolver.Close)
 	if meta != nil {

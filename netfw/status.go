@@ -188,5 +188,5 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 		}
 		removed = append(removed, l)
 	}
-	return removed, errors.Join(errs...)
+	return removed, errors.Join(append(errs, h.endStrayFlows())...)
 }

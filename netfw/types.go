@@ -1,6 +1,7 @@
 package netfw
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 
@@ -11,6 +12,9 @@ import (
 type Network struct {
 	// ID is the resource id, such as vpc-0123456789abcdef0. The name of the namespace is derived from it.
 	ID string
+	// Account owns the network. The networks of an account have one share of what the host divides: tracked connections
+	// and sockets. Empty means that the network has a share of its own.
+	Account string
 	// CIDRs are the IPv4 and IPv6 blocks of the whole network, including its part on other hosts.
 	CIDRs []netip.Prefix
 	// Subnets must include those of the interfaces on this host. The router has the first address of each subnet.
@@ -60,6 +64,9 @@ type Subnet struct {
 type Interface struct {
 	// ID is the resource id, such as eni-0123456789abcdef0. The name of the tap is derived from it.
 	ID string
+	// Instance is the id of the guest. Its interfaces have one allowance of tracked connections and sockets. Empty means
+	// that the interface has an allowance of its own.
+	Instance string
 	// MAC is the MAC address of the guest's network card, 6 bytes.
 	MAC net.HardwareAddr
 	// Subnet is the id of one of the network's subnets.
@@ -78,6 +85,10 @@ type Interface struct {
 	// Network.Remote.
 	Standby bool
 }
+
+func (n *Network) account() string { return cmp.Or(n.Account, n.ID) }
+
+func (i Interface) instance() string { return cmp.Or(i.Instance, i.ID) }
 
 // Address is a private address of an interface and its translation.
 type Address struct {

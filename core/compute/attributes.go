@@ -87,6 +87,9 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 			return records.InvalidValuef("The architecture '%s' of the instance type %s does not match that of the "+
 				"instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
 		}
+		if err := t.checkInterfaces(len(s.store.Network().InterfacesOf(i.ID))); err != nil {
+			return err
+		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB
 		i.CPUCredits = t.Credits
 	}

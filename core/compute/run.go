@@ -275,6 +275,9 @@ func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.I
 	if !ok {
 		return nil, nil, records.InvalidValuef("Invalid value '%s' for InstanceType.", name)
 	}
+	if err := t.checkInterfaces(len(in.Interfaces)); err != nil {
+		return nil, nil, err
+	}
 	if !t.supports(img.Architecture) {
 		return nil, nil,
 			records.InvalidValuef("The architecture '%s' of the specified instance type does not match the "+

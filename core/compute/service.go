@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -64,6 +65,15 @@ type InstanceType struct {
 	MemoryMiB     int
 	Architectures []string
 	Credits       string // default CPU credit option of burstable types; empty for others
+	MaxInterfaces int    // network interfaces of an instance; 0 means that only the limit of all types applies
+}
+
+// checkInterfaces returns an error if an instance of the type cannot have that many network interfaces.
+func (t *InstanceType) checkInterfaces(count int) error {
+	if t.MaxInterfaces > 0 && count > t.MaxInterfaces {
+		return errs.New(errs.Limit, records.AttachmentLimit, "Interface count %d exceeds the limit for %s", count, t.Name)
+	}
+	return nil
 }
 
 func (t *InstanceType) supports(architecture string) bool {

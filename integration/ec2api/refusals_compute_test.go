@@ -75,6 +75,8 @@ var computeRefusals = map[string]refusals{
 			"Network interfaces and an instance-level subnet ID may not be specified on the same request"},
 		{"NetworkInterface.1.DeviceIndex=0&SecurityGroupId.1={sg}", "InvalidParameterCombination",
 			"Network interfaces and an instance-level security groups may not be specified on the same request"},
+		{"NetworkInterface.1.DeviceIndex=0&NetworkInterface.2.DeviceIndex=1&NetworkInterface.3.DeviceIndex=2",
+			"AttachmentLimitExceeded", "Interface count 3 exceeds the limit for t3.nano"},
 		{"NetworkInterface.1.DeviceIndex=1", "InvalidParameterValue", ""},
 		{"NetworkInterface.1.SubnetId={subnet2}", "MissingParameter", ""},
 		// hashicorp/terraform#12933

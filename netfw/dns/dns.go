@@ -141,11 +141,16 @@ func (s *Server) Close() {
 }
 
 func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
+	udp := w.LocalAddr().Network() == "udp"
+	if !udp && !s.limits.Packet(w.RemoteAddr()) { // limitedReader has counted a query by UDP
+		_ = w.WriteMsg(new(dns.Msg).SetRcode(q, dns.RcodeRefused))
+		return
+	}
 	m := s.Respond(q)
 	if m == nil {
 		m = s.ask(q, w)
 	}
-	if w.LocalAddr().Network() == "udp" {
+	if udp {
 		m.Truncate(maxResponseSize(q))
 	}
 	_ = w.WriteMsg(m)
@@ -169,7 +174,8 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 	m.SetReply(q)
 	m.RecursionAvailable = true
 	ask := q.Question[0]
-	if ask.Qclass != dns.ClassINET {
+	// Other servers allow zone transfers by the source address, which would be that of the host.
+	if ask.Qclass != dns.ClassINET || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR {
 		return m.SetRcode(q, dns.RcodeRefused)
 	}
 	z := s.zone()

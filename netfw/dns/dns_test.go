@@ -95,6 +95,7 @@ func TestQueriesAreResolved(t *testing.T) {
 		{"6.0.0.10.in-addr.arpa.", dns.TypePTR, dns.RcodeNameError, nil},
 		{"elsewhere.example.", dns.TypeA, dns.RcodeSuccess, []string{"192.0.2.1"}},
 		{"nowhere.example.", dns.TypeA, dns.RcodeNameError, nil},
+		{"zone.example.", dns.TypeAXFR, dns.RcodeRefused, nil},
 		{".", dns.TypeNS, dns.RcodeNameError, nil},
 	} {
 		for _, network := range []string{"udp", "tcp"} {

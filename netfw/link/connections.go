@@ -71,11 +71,11 @@ func Track(n *Namespace, all []Connection) error {
 	for _, c := range all {
 		attrs, err := c.encode()
 		if err == nil {
-			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, c.Src.Addr(), attrs))
+			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, unix.AF_INET, attrs))
 		}
 		if err == nil || errors.Is(err, unix.ENOENT) {
 			_, err = conn.Execute(
-				ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, c.Src.Addr(), attrs))
+				ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, unix.AF_INET, attrs))
 		}
 		if err != nil && !errors.Is(err, unix.EEXIST) { // a packet came in between
 			return fmt.Errorf("track %s to %s: %w", c.Src, c.Dst, err)

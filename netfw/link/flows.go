@@ -1,10 +1,16 @@
 package link
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"syscall"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -16,6 +22,7 @@ const (
 	ctDelete    = 2
 	ctaOrig     = 1 // CTA_TUPLE_ORIG
 	ctaReply    = 2 // CTA_TUPLE_REPLY
+	ctaStatus   = 3
 	ctaZone     = 18
 	ctaFilter   = 25
 	ctaID       = 12
@@ -24,7 +31,141 @@ const (
 	filterReply = 2 // CTA_FILTER_REPLY_FLAGS
 	filterSrc   = 1 // CTA_FILTER_F_CTA_IP_SRC
 	filterDst   = 2 // CTA_FILTER_F_CTA_IP_DST
+	ctAssured   = 4 // IPS_ASSURED
 )
+
+// Flow is a tracked connection: the source and destination of its first packet, and those of the replies. They differ
+// if addresses are translated.
+type Flow struct {
+	Src, Dst, ReplySrc, ReplyDst netip.Addr
+	// Assured says that both ends have taken part. When its table is full, the kernel evicts only other flows.
+	Assured bool
+}
+
+// Has reports whether an address is one of the ends of the flow, before or after translation.
+func (f Flow) Has(a netip.Addr) bool {
+	return f.Src == a || f.Dst == a || f.ReplySrc == a || f.ReplyDst == a
+}
+
+// FlowTable gives access to the tracked connections of a namespace. It needs the same memory for any number of them. It
+// stays usable when its Namespace is closed, and is not safe for concurrent use.
+type FlowTable struct {
+	dumps, deletions *netlink.Conn
+	buf              []byte
+}
+
+// OpenFlows opens the table of a namespace. A nil namespace means that of the process. The caller closes the table.
+func OpenFlows(n *Namespace) (*FlowTable, error) {
+	var cfg netlink.Config
+	if n != nil {
+		cfg.NetNS = n.FD()
+	}
+	dumps, err := netlink.Dial(unix.NETLINK_NETFILTER, &cfg)
+	if err != nil {
+		return nil, fmt.Errorf("open the tracked connections: %w", err)
+	}
+	deletions, err := netlink.Dial(unix.NETLINK_NETFILTER, &cfg)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open the tracked connections: %w", err), dumps.Close())
+	}
+	return &FlowTable{dumps, deletions, make([]byte, 32<<10)}, nil // the kernel sends no larger parts
+}
+
+// Close closes the sockets.
+func (t *FlowTable) Close() { _, _ = t.dumps.Close(), t.deletions.Close() }
+
+// Scan calls end for each flow, and deletes those for which it returns true.
+func (t *FlowTable) Scan(end func(Flow) bool) error {
+	if err := t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_UNSPEC, nil), end); err != nil {
+		return fmt.Errorf("scan the tracked connections: %w", err)
+	}
+	return nil
+}
+
+func (t *FlowTable) scan(request netlink.Message, end func(Flow) bool) error {
+	if _, err := t.dumps.Send(request); err != nil {
+		return err
+	}
+	for done := false; !done; {
+		part, err := t.receive(t.dumps, true)
+		if err != nil {
+			return err
+		}
+		var ended []netlink.Message
+		for _, m := range part {
+			if done = m.Header.Type == unix.NLMSG_DONE || m.Header.Type == unix.NLMSG_ERROR; done {
+				err = errorIn(m)
+			} else if len(m.Data) >= 4 && end(parseFlow(m.Data[4:])) {
+				ended = append(ended, ctMessage(ctDelete, 0, m.Data[0], nameOfFlow(m.Data[4:])))
+			}
+		}
+		if err := errors.Join(err, t.delete(ended)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// delete sends deletions at once. The kernel responds only to those that fail, and does so before the send returns.
+func (t *FlowTable) delete(all []netlink.Message) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if _, err := t.deletions.SendMessages(all); err != nil {
+		return err
+	}
+	for {
+		failures, err := t.receive(t.deletions, false)
+		for _, m := range failures {
+			err = errorIn(m)
+		}
+		switch {
+		case errors.Is(err, unix.EAGAIN):
+			return nil
+		case err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOBUFS): // flows end by themselves
+			return err
+		}
+	}
+}
+
+// receive returns the messages of one datagram, which are valid until the next call.
+func (t *FlowTable) receive(c *netlink.Conn, wait bool) ([]syscall.NetlinkMessage, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var n int
+	var failed error
+	err = raw.Read(func(fd uintptr) bool {
+		n, failed = unix.Read(int(fd), t.buf)
+		return !wait || !errors.Is(failed, unix.EAGAIN)
+	})
+	if err := errors.Join(err, failed); err != nil {
+		return nil, err
+	}
+	return syscall.ParseNetlinkMessage(t.buf[:n])
+}
+
+// errorIn returns the error in a message that ends a dump or reports a failure.
+func errorIn(m syscall.NetlinkMessage) error {
+	if len(m.Data) >= 4 {
+		if code := int32(binary.NativeEndian.Uint32(m.Data)); code < 0 {
+			return unix.Errno(-code)
+		}
+	}
+	return nil
+}
+
+// EndFlows deletes the tracked connections for which f returns true. Their packets then no longer pass as replies. A
+// nil namespace means that of the process.
+func (n *Namespace) EndFlows(f func(Flow) bool) error {
+	t, err := OpenFlows(n)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	return t.Scan(f)
+}
 
 // few is the maximum number of addresses for which the kernel is asked separately. It searches its whole table four
 // times for each address. For a few addresses that is still cheaper than sending the whole table to this process.
@@ -38,15 +179,19 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 	if len(addrs) == 0 {
 		return nil
 	}
-	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: n.FD()})
+	t, err := OpenFlows(n)
 	if err != nil {
-		return fmt.Errorf("end flows: %w", err)
+		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer t.Close()
 	for _, a := range addrs {
 		for _, tuple := range []uint16{ctaOrig, ctaReply} {
 			for _, end := range []uint32{filterSrc, filterDst} {
-				if err := endFlows(conn, a, tuple, end, f); err != nil {
+				request, err := flowsWith(a, tuple, end)
+				if err == nil {
+					err = t.scan(request, f)
+				}
+				if err != nil {
 					return fmt.Errorf("end flows of %s: %w", a, err)
 				}
 			}
@@ -55,11 +200,7 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 	return nil
 }
 
-func ctMessage(kind uint16, flags netlink.HeaderFlags, a netip.Addr, attrs []byte) netlink.Message {
-	family := byte(unix.AF_INET)
-	if a.Is6() {
-		family = unix.AF_INET6
-	}
+func ctMessage(kind uint16, flags netlink.HeaderFlags, family byte, attrs []byte) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{
 			Type: netlink.HeaderType(unix.NFNL_SUBSYS_CTNETLINK<<8 | kind), Flags: netlink.Request | flags,
@@ -68,13 +209,17 @@ func ctMessage(kind uint16, flags netlink.HeaderFlags, a netip.Addr, attrs []byt
 	}
 }
 
-// endFlows deletes the flows that have the address a in one place: tuple selects the direction, and end the source or
-// the destination.
-func endFlows(conn *netlink.Conn, a netip.Addr, tuple uint16, end uint32, f func(Flow) bool) error {
+// flowsWith returns the request for the flows that have the address a in one place: tuple selects the direction, and
+// end the source or the destination.
+func flowsWith(a netip.Addr, tuple uint16, end uint32) (netlink.Message, error) {
+	family, attr := byte(unix.AF_INET), uint16(end) // CTA_IP_V4_SRC or one of the following
+	if a.Is6() {
+		family, attr = unix.AF_INET6, attr+2
+	}
 	ae := netlink.NewAttributeEncoder()
 	ae.Nested(tuple, func(ae *netlink.AttributeEncoder) error {
 		ae.Nested(ctaTupleIP, func(ae *netlink.AttributeEncoder) error {
-			ae.Bytes(ipAttr(a, end), a.AsSlice())
+			ae.Bytes(attr, a.AsSlice())
 			return nil
 		})
 		return nil
@@ -90,85 +235,99 @@ func endFlows(conn *netlink.Conn, a netip.Addr, tuple uint16, end uint32, f func
 		return nil
 	})
 	attrs, err := ae.Encode()
-	if err != nil {
-		return err
-	}
-	found, err := conn.Execute(ctMessage(ctGet, netlink.Dump, a, attrs))
-	if err != nil {
-		return err
-	}
-	for _, m := range found {
-		flow, name, err := parseFlow(m.Data)
-		if err != nil {
-			return err
-		}
-		if !f(flow) {
-			continue
-		}
-		if _, err := conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, a, name)); err != nil &&
-			!errors.Is(err, unix.ENOENT) {
-			return err
-		}
-	}
-	return nil
+	return ctMessage(ctGet, netlink.Dump, family, attrs), err
 }
 
-// ipAttr returns the attribute type of an address in a tuple: CTA_IP_V4_SRC or one of the following.
-func ipAttr(a netip.Addr, end uint32) uint16 {
-	if a.Is6() {
-		return uint16(2 + end)
-	}
-	return uint16(end)
-}
-
-// parseFlow returns the flow in a message, and the attributes that identify it for deletion: its original tuple, its id
-// and its zone. With the id, a new flow with the same tuple is not deleted by mistake.
-func parseFlow(data []byte) (flow Flow, name []byte, err error) {
-	if len(data) < 4 {
-		return flow, nil, errors.New("short message")
-	}
-	ad, err := netlink.NewAttributeDecoder(data[4:])
-	if err != nil {
-		return flow, nil, err
-	}
-	ad.ByteOrder = binary.BigEndian
-	var keep []netlink.Attribute
-	for ad.Next() {
-		switch ad.Type() {
-		case ctaOrig:
-			keep = append(keep, netlink.Attribute{Type: ctaOrig | unix.NLA_F_NESTED, Data: ad.Bytes()})
-			ad.Nested(func(ad *netlink.AttributeDecoder) error { flow.Src, flow.Dst = ends(ad); return nil })
-		case ctaReply:
-			ad.Nested(func(ad *netlink.AttributeDecoder) error { flow.ReplySrc, flow.ReplyDst = ends(ad); return nil })
-		case ctaID, ctaZone:
-			keep = append(keep, netlink.Attribute{Type: ad.Type(), Data: ad.Bytes()})
+// attributes yields the type and the bytes of each attribute, with its header. The library's decoder would copy them.
+func attributes(b []byte) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		for len(b) >= unix.NLA_HDRLEN {
+			size, kind := int(binary.NativeEndian.Uint16(b)), binary.NativeEndian.Uint16(b[2:])
+			if size < unix.NLA_HDRLEN || size > len(b) || !yield(kind&^unix.NLA_F_NESTED, b[:size]) {
+				return
+			}
+			b = b[min((size+3)&^3, len(b)):]
 		}
 	}
-	if err := ad.Err(); err != nil {
-		return flow, nil, err
+}
+
+func parseFlow(attrs []byte) (f Flow) {
+	for kind, a := range attributes(attrs) {
+		switch value := a[unix.NLA_HDRLEN:]; {
+		case kind == ctaOrig:
+			f.Src, f.Dst = ends(value)
+		case kind == ctaReply:
+			f.ReplySrc, f.ReplyDst = ends(value)
+		case kind == ctaStatus && len(value) == 4:
+			f.Assured = binary.BigEndian.Uint32(value)&ctAssured != 0
+		}
 	}
-	name, err = netlink.MarshalAttributes(keep)
-	return flow, name, err
+	return f
+}
+
+// nameOfFlow returns the attributes that identify a flow for deletion: its original tuple, its id and its zone. With
+// the id, a new flow with the same tuple is not deleted by mistake.
+func nameOfFlow(attrs []byte) (name []byte) {
+	for kind, a := range attributes(attrs) {
+		if slices.Contains([]uint16{ctaOrig, ctaID, ctaZone}, kind) {
+			name = append(append(name, a...), make([]byte, -len(a)&3)...)
+		}
+	}
+	return name
 }
 
 // ends returns the source and the destination of a tuple.
-func ends(ad *netlink.AttributeDecoder) (src, dst netip.Addr) {
-	for ad.Next() {
-		if ad.Type() != ctaTupleIP {
+func ends(tuple []byte) (src, dst netip.Addr) {
+	for kind, part := range attributes(tuple) {
+		if kind != ctaTupleIP {
 			continue
 		}
-		ad.Nested(func(ad *netlink.AttributeDecoder) error {
-			for ad.Next() {
-				a, _ := netip.AddrFromSlice(ad.Bytes())
-				switch ad.Type() {
-				case 1, 3:
-					src = a
-				case 2, 4:
-					dst = a
-				}
+		for kind, a := range attributes(part[unix.NLA_HDRLEN:]) {
+			if addr, _ := netip.AddrFromSlice(a[unix.NLA_HDRLEN:]); kind%2 == filterSrc {
+				src = addr
+			} else {
+				dst = addr
 			}
-			return nil
-		})
+		}
 	}
 	return src, dst
+}
+
+// FlowCounter reads a number about the tracked connections of a namespace, at the cost of one system call. It is safe
+// for concurrent use.
+type FlowCounter struct{ *os.File }
+
+// CountFlows opens the number of tracked connections. A nil namespace means that of the process. The namespace must
+// have a rule that tracks connections. The caller closes the counter.
+func CountFlows(n *Namespace) (c FlowCounter, err error) {
+	open := func() (err error) {
+		c.File, err = os.Open("/proc/sys/net/netfilter/nf_conntrack_count")
+		return err
+	}
+	if n == nil {
+		err = open()
+	} else {
+		err = n.Do(open)
+	}
+	return c, err
+}
+
+// Value returns the present number.
+func (c FlowCounter) Value() (int, error) {
+	var text [24]byte
+	n, err := c.ReadAt(text[:], 0)
+	if n == 0 {
+		return 0, err
+	}
+	return strconv.Atoi(string(bytes.TrimSpace(text[:n])))
+}
+
+// MaxFlows returns how many connections the kernel tracks in each namespace. Zero means that there is no limit.
+func MaxFlows() (int, error) {
+	f, err := os.Open("/proc/sys/net/netfilter/nf_conntrack_max")
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return FlowCounter{f}.Value()
 }

@@ -162,31 +162,3 @@ func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
 	}
 	return nil
 }
-
-// Flow is a tracked connection: the source and destination of its first packet, and those of the replies. They differ
-// if addresses are translated.
-type Flow struct{ Src, Dst, ReplySrc, ReplyDst netip.Addr }
-
-// Has reports whether an address is one of the ends of the flow, before or after translation.
-func (f Flow) Has(a netip.Addr) bool {
-	return f.Src == a || f.Dst == a || f.ReplySrc == a || f.ReplyDst == a
-}
-
-// EndFlows deletes the tracked connections for which f returns true. Their packets then no longer pass as replies.
-func (n *Namespace) EndFlows(f func(Flow) bool) error {
-	var errs []error
-	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-		if _, err := n.Handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, flowFilter(f)); err != nil &&
-			!errors.Is(err, unix.ENOENT) {
-			errs = append(errs, fmt.Errorf("end flows: %w", err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-type flowFilter func(Flow) bool
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (f flowFilter) MatchConntrackFlow(c *netlink.ConntrackFlow) bool {
-	return f(Flow{fromIP(c.Forward.SrcIP), fromIP(c.Forward.DstIP), fromIP(c.Reverse.SrcIP), fromIP(c.Reverse.DstIP)})
-}

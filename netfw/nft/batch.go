@@ -247,7 +247,9 @@ func shape(o object) *nftables.Set {
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeVerdict
 	case groupsOf:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeMark
-	case spoofed, deniedIn, deniedOut:
+	case rates:
+		s.KeyType, s.Dynamic, s.HasTimeout, s.Size = nftables.TypeIFName, true, true, 1<<16
+	case spoofed, deniedIn, deniedOut, full:
 		s.KeyType, s.Counter = nftables.TypeIFName, true
 	case macAddresses, anySource:
 		s.KeyType = concat(nftables.TypeIFName, nftables.TypeEtherAddr)

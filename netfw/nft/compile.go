@@ -86,7 +86,7 @@ const (
 func sets(slots int) []object {
 	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource},
 		{inet, public}, {inet, sourceNAT}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn},
-		{inet, deniedOut}, {inet, aclOut}, {inet, aclIn}, {inet, outerSources}}
+		{inet, deniedOut}, {inet, aclOut}, {inet, aclIn}, {inet, outerSources}, {inet, full}, {inet, rates}}
 	for k := range slots {
 		all = append(all, object{inet, slotMap(groupsOf, k)}, object{inet, slotMap(outgoing, k)},
 			object{inet, slotMap(incoming, k)})
@@ -222,6 +222,10 @@ func compileBase(f Firewall, slots int) desiredObjects {
 			&expr.Lookup{SourceRegister: reg, SetName: anySource},
 		}),
 	}
+	if !slices.ContainsFunc(f.Blocks, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+		// Each link-local source would get an entry in the table of IPv6 neighbours, which all namespaces share.
+		guard = slices.Insert(guard, 3, drops("IPv6 in a network without", ipv6()))
+	}
 	guardARP := []rule{accepts("bound",
 		match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
 			loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6),
@@ -236,6 +240,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	}
 	out = append(append(out, bySender(slots)...), counted(expr.MetaKeyIIFNAME, deniedOut))
 	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
+		noRoom(expr.MetaKeyIIFNAME), noRoom(expr.MetaKeyOIFNAME),
 		verdict("the sender first", jump("sender"))},
 		bySlot(expr.MetaKeyOIFNAME, incoming, slots), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}
@@ -257,6 +262,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	guard = append(guard, verdict("all else", jump(forged)))
 	guardARP = append(guardARP, counted(expr.MetaKeyIIFNAME, spoofed))
 	local = append(local,
+		tooFast("UDP", protocol(UDP)), tooFast("new TCP", protocol(TCP), tracked(expr.CtStateBitNEW)),
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),
 		// These services know a guest by its address, so each packet must have its own, also with AnySource.
 		accepts("DNS by UDP, bound", fromBound(true, true), inSet(resolvers, true, false), toPort(UDP, 53)),

@@ -93,6 +93,7 @@ func compileOutside(o Outside) desiredObjects {
 	if o.Cluster != nil {
 		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)
 	}
+	u.sets = append(u.sets, object{inet, full})
 	u.chains = append(u.chains, chain{object{inet, format}, nil, nil},
 		chain{object{inet, "guard"}, &hook{
 			nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept,
@@ -128,7 +129,7 @@ func (o Outside) toUplinks() rule {
 
 // throughHost returns the rules for the packets that the host forwards.
 func throughHost(o Outside) []rule {
-	rules := []rule{o.toUplinks()}
+	rules := []rule{noRoom(expr.MetaKeyOIFNAME), o.toUplinks()}
 	if o.Masquerade {
 		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
 			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),
@@ -159,6 +160,7 @@ func toHost(o Outside) []rule {
 			loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept(),
 		}},
 		{text: "replies", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
+		noRoom(expr.MetaKeyIIFNAME),
 	}
 	if o.Cluster != nil {
 		rules = append(rules, o.Cluster.toHosts(o.Services)...)

@@ -53,6 +53,10 @@ func (t *Table) readAll() (*kernelState, error) {
 			if s.Anonymous {
 				continue // an anonymous set of a rule
 			}
+			if s.Name == rates { // its elements are the kernel's
+				m.sets[object{fam, s.Name}] = map[string]string{}
+				continue
+			}
 			s.Table = table
 			elements, err := conn.GetSetElements(s)
 			if err != nil {

@@ -52,6 +52,7 @@ type Config struct {
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 
 	PublicAddresses []string // ranges of the public addresses for instances
+	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
 	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
 
 	Join            string   // token of the cluster to join
@@ -321,6 +322,8 @@ func (c *Config) validateInstances() error {
 	switch {
 	case c.VCPUOvercommit < 1 || c.VCPUOvercommit > 1000:
 		return fmt.Errorf("vcpu-overcommit: %v is outside 1 to 1000", c.VCPUOvercommit)
+	case c.HostConnections != 0 && (c.HostConnections < 1024 || c.HostConnections > 1<<30):
+		return fmt.Errorf("host-connections: %d is outside 1024 to 2^30; 0 takes the kernel's limit", c.HostConnections)
 	case c.HostMemory < 0:
 		return fmt.Errorf("host-memory: %d bytes is negative", c.HostMemory)
 	case c.QuotaInstances < 0 || c.QuotaVCPUs < 0:

@@ -118,6 +118,10 @@ func Settings() []Setting {
 			Usage: "`port` of this host that instances may reach beside the endpoint: 3142, 123/udp, " +
 				"192.0.2.1:3142; repeatable",
 			field: func(c *Config) any { return &c.HostServices }},
+		{Name: "host-connections",
+			Usage: "`number` of tracked connections that the limits of instances and accounts follow from; " +
+				"0 for the kernel's nf_conntrack_max",
+			field: func(c *Config) any { return &c.HostConnections }},
 		{Name: "public-routed",
 			Usage: "the network delivers public addresses to the hosts: instances leave as those, not as their host",
 			field: func(c *Config) any { return &c.PublicRouted }},

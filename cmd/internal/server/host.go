@@ -119,7 +119,8 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 		return netfw.Open(ctx, netfw.Config{
 			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: keys.Tokens,
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
-			TunnelSecret: secret, Pool: prefixes(s.cfg.PublicAddresses), Log: s.log.With("part", "netfw"),
+			TunnelSecret: secret, Connections: s.cfg.HostConnections,
+			Pool: prefixes(s.cfg.PublicAddresses), Log: s.log.With("part", "netfw"),
 		})
 	}
 }

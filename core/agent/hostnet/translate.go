@@ -11,7 +11,7 @@ import (
 // translate converts the desired network of a VPC to a netfw.Network. For unchanged records it uses the results in old
 // again.
 func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
-	n := netfw.Network{ID: d.VPC.ID, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport,
+	n := netfw.Network{ID: d.VPC.ID, Account: d.VPC.Account, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport,
 		ACLs: map[string]netfw.ACL{}}
 	n.CIDRs = d.VPC.Blocks()
 	n.Routes = make(map[string]netfw.RouteTable, len(d.Subnets))
@@ -130,8 +130,10 @@ func (h *Network) translateInterface(e *network.Interface, v *network.VPC) netfw
 		h.log.Error("an interface has a bad MAC", "interface", e.ID, "mac", e.MAC) // Apply refuses it
 	}
 	i := netfw.Interface{ID: e.ID, MAC: mac, Subnet: e.Subnet, Groups: e.Groups, AnySource: !e.SourceDestCheck}
-	if e.Attachment != nil && e.Attachment.ResourceName {
-		i.Hostname = e.Attachment.Instance
+	if e.Attachment != nil {
+		if i.Instance = e.Attachment.Instance; e.Attachment.ResourceName {
+			i.Hostname = i.Instance
+		}
 	}
 	for _, ad := range e.Addresses {
 		out := netfw.Address{IP: ad.Private, Name: h.cfg.Network.PrivateName(ad.Private)}

@@ -1,0 +1,262 @@
+package netfw
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+// Sharing the tables of tracked connections
+//
+// The kernel tracks a limited number of connections in each namespace, and refuses new ones when a table is full. All
+// instances of a network share its table. All accounts share the table of the host, and the host needs it too.
+//
+// The kernel can count connections by sender (ct count), but then walks the list of a sender's connections for each new
+// one. So this process counts instead. It reads the size of each table several times a second, which costs one system
+// call. Only a table that is large enough for an owner to have reached its limit is read in full: a census.
+//
+//   - A connection counts for the guest that began it. If no guest here did, it counts for the guest that has accepted
+//     it. So packets that nobody replies to do not use up the limit of their target; the kernel evicts their entries.
+//   - An owner at its limit gets no new connections, and keeps those that it has.
+//   - An owner can pass its limit between two counts. If the guests then hold more than their budget, the census
+//     deletes what owners have above the limit.
+
+const (
+	// defaultConnections is the size of the tables if the kernel has no limit. It is the kernel's usual default.
+	defaultConnections = 262_144
+	// countInterval is the time between two readings of the size of a table.
+	countInterval = 200 * time.Millisecond
+	// A census is repeated after censusInterval at the latest, and after urgentInterval if the size of the table hides
+	// changes or an owner waits for room.
+	censusInterval, urgentInterval = 10 * time.Second, time.Second
+)
+
+// budget returns how many entries of a table all guests may hold together.
+func budget(size int) int { return size * 3 / 4 }
+
+// allowance returns how many connections an instance may have in its network's table.
+func allowance(size int) int { return size / 4 }
+
+// share returns how many connections an account may have in the host's table: as many as stay free of the budget once
+// no account has more. So one account gets half of the budget, two get a third each, and there is room for another.
+func share(size int, used map[string]int) int {
+	free, left := budget(size), len(used)
+	for _, n := range slices.Sorted(maps.Values(used)) {
+		if n*(left+1) >= free {
+			break
+		}
+		free, left = free-n, left-1
+	}
+	return free / (left + 1)
+}
+
+// census holds what is known of one table. Only the goroutine that watches the table uses it.
+type census struct {
+	counter link.FlowCounter
+	kind    string // of the owners, for the log
+	taken   time.Time
+	count   int             // the size of the table at the last census
+	lowest  int             // the lowest size since
+	full    map[string]bool // the owners that are at their limit
+	logged  time.Time
+}
+
+// due reports whether a census is needed. No owner can be at its limit in a table with fewer than floor entries.
+func (c *census) due(size, floor int) (bool, error) {
+	count, err := c.counter.Value()
+	if err != nil {
+		return false, err
+	}
+	c.lowest = min(c.lowest, count)
+	waiting, age := len(c.full) > 0, time.Since(c.taken)
+	if !waiting && count < floor {
+		return false, nil
+	}
+	urgent := count >= budget(size) || waiting && c.lowest < c.count
+	if count-c.lowest <= size/64 && age < censusInterval && (!urgent || age < urgentInterval) {
+		return false, nil
+	}
+	c.taken, c.count, c.lowest = time.Now(), count, count
+	return true, nil
+}
+
+// sharing says how the entries of a table are divided.
+type sharing struct {
+	owner   func(netip.Addr) string // returns an empty string for the addresses of others
+	limit   func(used map[string]int) int
+	setFull func(owners map[string]bool) error
+}
+
+// take counts the connections of a table by their owners, and enforces the limit.
+func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error {
+	ownerOf := func(f link.Flow) string {
+		if owner := s.owner(f.Src); owner != "" || !f.Assured {
+			return owner
+		}
+		return s.owner(f.ReplySrc)
+	}
+	used, total := map[string]int{}, 0
+	err := table.Scan(func(f link.Flow) bool {
+		if owner := ownerOf(f); owner != "" {
+			used[owner]++
+			total++
+		}
+		return false
+	})
+	if err != nil {
+		return err
+	}
+	limit, full := s.limit(used), map[string]bool{}
+	for owner, n := range used {
+		if n < limit {
+			continue
+		}
+		if full[owner] = true; !c.full[owner] && time.Since(c.logged) > censusInterval {
+			c.logged = time.Now()
+			h.log.Warn("the limit of tracked connections is reached; new ones are dropped", c.kind, owner,
+				"connections", n, "limit", limit)
+		}
+	}
+	c.full = full
+	if err := s.setFull(full); err != nil || total <= budget(size) || len(full) == 0 {
+		return err
+	}
+	return table.Scan(func(f link.Flow) bool {
+		owner := ownerOf(f)
+		used[owner]--
+		return used[owner] >= limit
+	})
+}
+
+// tableSize returns the number of entries of each table.
+func (h *Host) tableSize() int {
+	if h.cfg.Connections > 0 {
+		return h.cfg.Connections
+	}
+	size, _ := link.MaxFlows() // unreadable only until a rule tracks connections
+	return cmp.Or(size, defaultConnections)
+}
+
+// watch calls count until the host is closed, and uses at most half of a processor for that.
+func (h *Host) watch(count func(size int) error) {
+	logged := ""
+	for pause := countInterval; ; {
+		select {
+		case <-h.done.Done():
+			return
+		case <-time.After(pause):
+		}
+		began := time.Now()
+		if err := count(h.tableSize()); err != nil && err.Error() != logged {
+			logged = err.Error()
+			h.log.Error("the tracked connections cannot be counted, so their limits are not enforced", "err", err)
+		}
+		pause = max(countInterval, time.Since(began))
+	}
+}
+
+// countAccounts enforces the shares of the host's table.
+func (h *Host) countAccounts(size int) error {
+	c := h.census.Load()
+	if c == nil {
+		return nil
+	}
+	if due, err := c.due(size, budget(size)/2); !due {
+		return err
+	}
+	table, err := link.OpenFlows(nil)
+	if err != nil {
+		return err
+	}
+	defer table.Close()
+	h.allocate.Lock()
+	holders := maps.Clone(h.holders)
+	h.allocate.Unlock()
+	return h.take(c, table, size, sharing{
+		owner: func(a netip.Addr) string { return holders[a].account },
+		limit: func(used map[string]int) int { return share(size, used) },
+		setFull: func(accounts map[string]bool) error {
+			uplinks := map[string]bool{}
+			for _, of := range holders {
+				if accounts[of.account] {
+					uplinks[uplinkName(h.cfg.Prefix, of.network)] = true
+				}
+			}
+			return h.outside.SetFull(slices.Collect(maps.Keys(uplinks)))
+		},
+	})
+}
+
+// countInstances enforces the allowances in the tables of all networks.
+func (h *Host) countInstances(size int) (failed error) {
+	for _, n := range h.networks() {
+		failed = errors.Join(failed, ignoreClosed(n.countInstances(size)))
+	}
+	return failed
+}
+
+func (n *network) countInstances(size int) error {
+	c, v := n.census.Load(), n.view.Load()
+	if c == nil || v == nil {
+		return nil
+	}
+	if due, err := c.due(size, allowance(size)); !due {
+		return err
+	}
+	var table *link.FlowTable
+	if err := n.whileOpen(func() (err error) { table, err = link.OpenFlows(n.ns); return err }); err != nil {
+		return err
+	}
+	defer table.Close()
+	return n.host.take(c, table, size, sharing{
+		owner: func(a netip.Addr) string { return v.interfaces[v.byAddr[a]].instance() },
+		limit: func(map[string]int) int { return allowance(size) },
+		setFull: func(instances map[string]bool) error {
+			var taps []string
+			for id, i := range v.interfaces {
+				if instances[i.instance()] {
+					taps = append(taps, TapName(n.host.cfg.Prefix, id))
+				}
+			}
+			return n.whileOpen(func() error { return n.table.SetFull(taps) })
+		},
+	})
+}
+
+// whileOpen calls f with the network locked, or returns os.ErrClosed.
+func (n *network) whileOpen(f func() error) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ns == nil {
+		return os.ErrClosed
+	}
+	return f()
+}
+
+// ignoreClosed returns nil for the error of a network that was removed meanwhile.
+func ignoreClosed(err error) error {
+	if errors.Is(err, os.ErrClosed) {
+		return nil
+	}
+	return err
+}
+
+// beginCensus makes the watchers count the connections of a namespace, which must have its rules. A nil namespace means
+// that of the host.
+func beginCensus(c *atomic.Pointer[census], ns *link.Namespace, kind string) error {
+	if c.Load() != nil {
+		return nil
+	}
+	counter, err := link.CountFlows(ns)
+	if err == nil {
+		c.Store(&census{counter: counter, kind: kind})
+	}
+	return err
+}

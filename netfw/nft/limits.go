@@ -1,0 +1,61 @@
+package nft
+
+import (
+	"time"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// Sets that limit guests.
+const (
+	// full holds the interfaces that may have no further connections. Its elements count the dropped packets.
+	full = "full"
+	// rates is filled by the kernel: for each interface, a token bucket for its packets to the router's services.
+	rates = "rates"
+)
+
+// serviceRate is how many requests of an interface reach the sockets of its network per second. The services have lower
+// limits of their own; this one keeps a flood from using the processor of the server and the buffers of the sockets.
+const serviceRate = 2048
+
+// tooFast returns a rule that drops the packets of an interface beyond serviceRate.
+func tooFast(what string, m ...match) rule {
+	limit := &expr.Limit{
+		Type: expr.LimitTypePkts, Rate: serviceRate, Burst: serviceRate, Unit: expr.LimitTimeSecond, Over: true,
+	}
+	return drops(what+" beyond the rate in @"+rates, append(m, match{loadMeta(expr.MetaKeyIIFNAME), &expr.Dynset{
+		SrcRegKey: reg, SetName: rates, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: time.Minute,
+		Exprs: []expr.Any{limit},
+	}})...)
+}
+
+// noRoom returns a rule that drops the packets from or to a full interface that would create a tracked connection.
+func noRoom(key expr.MetaKey) rule {
+	const confirmed = 8 // IPS_CONFIRMED: the connection is in the table
+	text := "a new connection from @" + full
+	if key == expr.MetaKeyOIFNAME {
+		text = "a new connection to @" + full
+	}
+	return drops(text, match{
+		&expr.Ct{Key: expr.CtKeySTATUS, Register: reg},
+		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(confirmed), Xor: make([]byte, 4)},
+		equal(make([]byte, 4)), loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: full},
+	})
+}
+
+// SetFull lets no connection begin from or to the given interfaces, and no others: taps in a network's table, uplinks
+// in the host's. It does nothing before the table's rules are applied. The setting ends when the table is read from the
+// kernel again, as by the next process.
+func (t *Table) SetFull(interfaces []string) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.kernel == nil || len(t.mu.units) == 0 {
+		return nil
+	}
+	var u desiredObjects
+	for _, name := range interfaces {
+		u.elements = append(u.elements, element{object{inet, full}, string(ifname(name)), ""})
+	}
+	return t.transact([]change{{full, &u, func() {}}})
+}
