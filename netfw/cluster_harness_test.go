@@ -46,6 +46,7 @@ type Call struct {
 	Networks           []netfw.Network
 	Network, Interface string
 	Connections        []netfw.Connection
+	Losses             []netfw.Loss
 }
 
 func playHost() error {
@@ -104,6 +105,12 @@ func (m *HostRPC) Connections(c Call, out *Call) (err error) {
 
 func (m *HostRPC) Track(c Call, _ *Call) error {
 	return m.host.Track(context.Background(), c.Network, c.Interface, c.Connections)
+}
+
+func (m *HostRPC) Verify(_ Call, out *Call) error {
+	found, err := m.host.Verify(context.Background())
+	out.Losses = found.Losses
+	return err
 }
 
 // A region is three hosts on a bridge. The namespace of the bridge also acts as an external client, for which the

@@ -25,6 +25,8 @@ var (
 	ErrInUse = errors.New("a guest holds the tap")
 	// ErrNoTap means that there is no tap to plug. Call PrepareTap and start the guest first.
 	ErrNoTap = errors.New("the interface has no tap")
+	// ErrForeign means that another server uses the prefix, or has guests that run with it.
+	ErrForeign = errors.New("the network of this host belongs to another server")
 	// ErrClosed means that the host was closed.
 	ErrClosed = errors.New("network is closed")
 )
@@ -34,6 +36,12 @@ type Config struct {
 	// Prefix is the beginning of all names that the host uses: two or three lower case letters or digits, with a letter
 	// first. Two nodes that share a kernel need different prefixes. Empty means au.
 	Prefix string
+	// Owner is the id of the server, which its namespaces carry. Open refuses a prefix under which the guests of another
+	// owner run.
+	Owner string
+	// HasGuests says that guests of the owner are running. Only then does the Host take over the guests in namespaces
+	// that carry no owner, as older versions made them.
+	HasGuests bool
 	// Metadata returns the metadata of instances. Nil turns the metadata service off.
 	Metadata imds.Source
 	// Identity signs instance identity documents. If it is nil, the metadata service offers no signatures.

@@ -25,6 +25,7 @@ type network struct {
 	ns      *link.Namespace
 	table   *nft.Table
 	ready   bool                 // the namespace is set up, and links of an earlier process have been handled
+	damaged bool                 // Verify has found a loss, so the router is to be configured again
 	router  *Network             // the settings that the router was last configured with
 	plugged map[string]Interface // by id, with the settings that their taps were last configured with
 	desired map[string]Interface
@@ -202,6 +203,10 @@ func (n *network) open() error {
 	if err != nil {
 		return err
 	}
+	if err := ns.SetMark(n.host.ownerMark()); err != nil {
+		ns.Close()
+		return err
+	}
 	n.ns, n.table = ns, nft.New(tableName, ns.FD())
 	return nil
 }
@@ -239,7 +244,7 @@ func (n *network) unplug(desired map[string]Interface) error {
 
 // routerCurrent reports whether the router has the desired settings.
 func (n *network) routerCurrent(want *Network) bool {
-	return n.router != nil && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS &&
+	return n.router != nil && !n.damaged && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS &&
 		slices.Equal(n.router.CIDRs, want.CIDRs) &&
 		slices.Equal(n.router.Subnets, want.Subnets)
 }
@@ -249,7 +254,7 @@ func (n *network) ensureRouter(want *Network) error {
 	if n.routerCurrent(want) {
 		return nil
 	}
-	if err := n.ns.EnsureRouter(); err != nil {
+	if err := errors.Join(n.ns.EnsureName(), n.ns.EnsureRouter()); err != nil {
 		return err
 	}
 	if err := errors.Join(n.ns.EnsureLocal(n.local(want)), n.ns.EnsureBlackholes(want.CIDRs)); err != nil {
@@ -261,6 +266,7 @@ func (n *network) ensureRouter(want *Network) error {
 			return err
 		}
 	}
+	n.damaged = false
 	n.router = &Network{
 		MTU: want.MTU, NoDNS: want.NoDNS, CIDRs: slices.Clone(want.CIDRs), Subnets: slices.Clone(want.Subnets),
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -30,6 +31,7 @@ type Host struct {
 	log     *slog.Logger
 	outside *nft.Table
 	guests  *guestLimits
+	lock    io.Closer // of the prefix
 	// done is cancelled when the host is closed, which stops the services.
 	done context.Context
 	stop context.CancelFunc
@@ -60,7 +62,8 @@ type Host struct {
 	announcer *link.Announcer
 }
 
-// Open checks that the process has the necessary privileges and returns a Host. It changes nothing.
+// Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a
+// Host. It changes nothing.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Prefix == "" {
 		cfg.Prefix = "au"
@@ -91,6 +94,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 			return nil, fmt.Errorf("%w: nftables: %w", ErrPrivilege, err)
 		}
 		return nil, fmt.Errorf("%w: nftables: %w", ErrUnsupported, err)
+	}
+	if err := h.claim(); err != nil {
+		h.outside.Close()
+		return nil, err
 	}
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
 	h.mu.networks, h.reserved, h.routed = map[string]*network{}, map[netip.Addr]string{}, map[netip.Addr]string{}
@@ -167,7 +174,7 @@ func (h *Host) Close() error {
 		n.mu.Unlock()
 	}
 	defer h.outside.Close()
-	return errors.Join(append(errs, h.closeCluster(), h.releasePool())...)
+	return errors.Join(append(errs, h.closeCluster(), h.releasePool(), h.lock.Close())...)
 }
 
 // networks returns the applied networks.

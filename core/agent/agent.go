@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
@@ -19,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -48,14 +50,14 @@ type Agent struct {
 func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.setDefaults()
 	a := &Agent{cfg: cfg, log: cfg.Logger}
-	driver, err := a.openNetworkDriver()
+	driver, err := a.openNetworkDriver(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("agent: network: %w", err)
 	}
 	a.life, a.stop = context.WithCancel(context.WithoutCancel(ctx))
 	a.network = hostnet.New(a.life, driver, hostnet.Config{
 		Host: cfg.Host, Network: cfg.Network, Frozen: func(id string) bool { return frozen(cfg.Hypervisor, id) },
-		Logger: a.log, Metrics: cfg.Controllers,
+		Unplugged: func(id string) { a.enqueueVM(id, false) }, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	if err = a.compose(ctx); err == nil {
 		err = a.start(ctx)
@@ -67,14 +69,18 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 }
 
 // openNetworkDriver returns nil if VMs have no network.
-func (a *Agent) openNetworkDriver() (hostnet.Driver, error) {
+func (a *Agent) openNetworkDriver(ctx context.Context) (hostnet.Driver, error) {
 	if a.cfg.Net == nil {
 		return nil, nil
+	}
+	vms, err := a.cfg.Hypervisor.List(ctx)
+	if err != nil {
+		return nil, err
 	}
 	return a.cfg.Net(metadata.New(metadata.Config{
 		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting,
 		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation,
-	}).Instance)
+	}).Instance, slices.ContainsFunc(vms, func(m hypervisor.VM) bool { return m.State.On() }))
 }
 
 // parts are what differs between a host with guests and a host without.

@@ -30,8 +30,9 @@ type Config struct {
 	Compute    *controlplane.Services
 	Network    *network.Service
 	Hypervisor hypervisor.Driver
-	// Net opens the host's network. It is nil if VMs have no network, as test instances.
-	Net func(metadata imds.Source) (hostnet.Driver, error)
+	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests says that a VM
+	// of this host is on.
+	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)
 	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no disks, runs no
 	// qemu tool, and has no emulator to fence.
 	NoGuests    bool

@@ -63,6 +63,11 @@ func EnsureNamespace(name string) (*Namespace, error) {
 }
 
 func makeNamespace(name string) error {
+	return mountNamespace(name, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
+}
+
+// mountNamespace gives a name to the namespace that enter takes its thread to.
+func mountNamespace(name string, enter func() error) error {
 	if err := os.MkdirAll(Dir, 0o755); err != nil {
 		return err
 	}
@@ -75,8 +80,8 @@ func makeNamespace(name string) error {
 	}
 	_ = f.Close()
 	return onThread(func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("unshare: %w", err)
+		if err := enter(); err != nil {
+			return err
 		}
 		// The mount keeps the namespace alive after the thread has ended.
 		if err := unix.Mount("/proc/thread-self/ns/net", path(name), "none", unix.MS_BIND, ""); err != nil {
@@ -84,6 +89,47 @@ func makeNamespace(name string) error {
 		}
 		return nil
 	})
+}
+
+// Named reports whether the name of the namespace still leads to it. A namespace without a name ends with the process.
+func (n *Namespace) Named() bool {
+	named, err := os.Stat(path(n.Name))
+	open, openErr := n.file.Stat()
+	return err == nil && openErr == nil && os.SameFile(named, open)
+}
+
+// EnsureName gives the namespace its name again, if the name was removed or given to another namespace.
+func (n *Namespace) EnsureName() error {
+	if n.Named() {
+		return nil
+	}
+	if err := RemoveNamespace(n.Name); err != nil {
+		return err
+	}
+	return mountNamespace(n.Name, func() error {
+		return os.NewSyscallError("setns", unix.Setns(n.FD(), unix.CLONE_NEWNET))
+	})
+}
+
+// Mark returns the text that SetMark has stored in the namespace, or an empty string.
+func (n *Namespace) Mark() (string, error) {
+	lo, err := n.Handle.LinkByName("lo")
+	if err != nil {
+		return "", fmt.Errorf("loopback: %w", err)
+	}
+	return lo.Attrs().Alias, nil
+}
+
+// SetMark stores a text of up to 255 bytes in the namespace, as the alias of its loopback interface.
+func (n *Namespace) SetMark(text string) error {
+	lo, err := n.Handle.LinkByName("lo")
+	if err == nil && lo.Attrs().Alias != text {
+		err = n.Handle.LinkSetAlias(lo, text)
+	}
+	if err != nil {
+		return fmt.Errorf("mark namespace %s: %w", n.Name, err)
+	}
+	return nil
 }
 
 // shareDir makes Dir a shared mount of its own, as "ip netns add" does. Without this, the next program that adds a

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/userdata"
@@ -216,4 +218,59 @@ func (t *Table) Drops() (map[string]Drops, error) {
 		}
 	}
 	return out, nil
+}
+
+// Verify reports whether another program has changed or deleted the table. If so, the next Apply corrects the table.
+// Verify reads the table only if the namespace has had a transaction that was not the Table's own.
+func (t *Table) Verify() (changed bool, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.kernel == nil {
+		return false, nil
+	}
+	generation, err := t.readGeneration()
+	if err != nil {
+		t.closeConn()
+		return false, fmt.Errorf("generation of the rules: %w", err)
+	}
+	if generation == t.mu.generation {
+		return false, nil
+	}
+	now, err := t.read()
+	if err != nil {
+		return false, fmt.Errorf("read the firewall: %w", err)
+	}
+	t.mu.generation = generation
+	if maps.EqualFunc(now.chains, t.mu.kernel.chains, slices.Equal) &&
+		maps.EqualFunc(now.sets, t.mu.kernel.sets, maps.Equal) {
+		return false, nil
+	}
+	t.mu.kernel = nil
+	return true, nil
+}
+
+// readGeneration returns the number of transactions that the namespace has had.
+func (t *Table) readGeneration() (uint32, error) {
+	if _, err := t.dial(); err != nil {
+		return 0, err
+	}
+	replies, err := t.mu.socket.Execute(netlink.Message{
+		Header: netlink.Header{
+			Type: netlink.HeaderType(unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN), Flags: netlink.Request,
+		},
+		Data: []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, 0},
+	})
+	if err != nil {
+		return 0, err
+	}
+	if len(replies) != 1 || len(replies[0].Data) < 4 {
+		return 0, errors.New("short message")
+	}
+	attrs, err := netlink.UnmarshalAttributes(replies[0].Data[4:])
+	for _, a := range attrs {
+		if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
+			return binary.BigEndian.Uint32(a.Data), nil
+		}
+	}
+	return 0, errors.Join(errors.New("no number in the message"), err)
 }

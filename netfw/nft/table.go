@@ -35,6 +35,8 @@ type Table struct {
 		conn          *nftables.Conn
 		socket        *netlink.Conn // the socket of conn
 		lostResponses int           // number of transactions without a response
+		// generation is the number that the namespace's rules have unless another program has changed any since Verify
+		generation uint32
 
 		subnets   []Subnet
 		aclsStale bool // subnets are not those of the last Apply
@@ -371,7 +373,9 @@ func (t *Table) transact(chunk []change) error {
 		b := t.batch(chunk)
 		var err error
 		if !b.empty() {
-			err = b.send(t)
+			if err = b.send(t); err == nil {
+				t.mu.generation++
+			}
 		}
 		if err == nil {
 			b.learn(t.mu.kernel)

@@ -75,6 +75,10 @@ type Manifest struct {
 	// Starts is the number of starts of the server, which its store counts as well. 0 means unknown.
 	Starts int64 `json:"starts,omitempty"`
 
+	// Hypervisor and InstanceDir are the settings with which instances last ran; see UseHypervisor.
+	Hypervisor  string `json:"hypervisor,omitempty"`
+	InstanceDir string `json:"instanceDir,omitempty"`
+
 	// Membership is set if the server is a node of a cluster.
 	Membership *Membership `json:"member,omitempty"`
 

@@ -47,6 +47,8 @@ type Config struct {
 	WebsiteDomains []string // domains for websites: BUCKET.NAME
 	WebsiteListen  string   // host:port of a listener for websites only; "" for none
 	Hypervisor     string   // off, libvirt or test
+	// HypervisorGiven says that Hypervisor is the operator's choice and not the default.
+	HypervisorGiven bool
 
 	DefaultEncryption string // default encryption of buckets: none or AES256
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP

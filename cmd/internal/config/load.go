@@ -80,6 +80,7 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 			return Config{}, fmt.Errorf("%s: %w (from %s)", s.Name, err, origin[s.Name])
 		}
 	}
+	c.HypervisorGiven = origin["hypervisor"] != ""
 	return c, c.Validate()
 }
 

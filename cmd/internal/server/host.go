@@ -45,6 +45,15 @@ func (s *Server) Hypervisor() string {
 // when the instances are opened.
 func (s *Server) scratchDir() string { return filepath.Join(s.dir.Path(), "scratch") }
 
+// checkHypervisor refuses settings that would abandon the instances of the data directory.
+func (s *Server) checkHypervisor(context.Context) error {
+	abandons, err := s.dir.UseHypervisor(s.cfg.Hypervisor, s.cfg.InstanceDir, s.cfg.HypervisorGiven)
+	if abandons {
+		s.log.Warn("with --hypervisor off, the instances of this host have no DHCP, DNS or metadata and cannot be stopped")
+	}
+	return err
+}
+
 // startHost starts to open the agent in the background.
 func (s *Server) startHost(ctx context.Context) error {
 	if s.cfg.Hypervisor == "off" {
@@ -105,8 +114,8 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 }
 
 // openHostNetwork returns a function that opens the host's network for the agent.
-func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet.Driver, error) {
-	return func(metadata imds.Source) (hostnet.Driver, error) {
+func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source, bool) (hostnet.Driver, error) {
+	return func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error) {
 		keys, _ := s.node.Keyring().HostKeys()
 		signer, err := s.hostKeys.Identity()
 		if err != nil {
@@ -117,6 +126,7 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 			secret = s.node.Keyring().TunnelSecret
 		}
 		return netfw.Open(ctx, netfw.Config{
+			Owner: s.dir.ID(), HasGuests: hasGuests,
 			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: keys.Tokens,
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
 			TunnelSecret: secret, Connections: s.cfg.HostConnections,

@@ -151,7 +151,8 @@ func (s *Server) open(ctx context.Context) error {
 	s.log.Debug("limits", "limits", s.limits)
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses))
 	for _, step := range []func(context.Context) error{
-		s.openDir, s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,
+		s.openDir, s.checkHypervisor,
+		s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,

@@ -2,7 +2,8 @@
 // here, their firewall rules, and the overlay to other hosts.
 //
 // It guarantees that a tap is plugged in only behind its firewall; that changes which arrive together are applied
-// together; and that a failure in one VPC does not keep the instances of another VPC from starting or stopping.
+// together; and that a failure in one VPC does not keep the instances of another VPC from starting or stopping. What
+// another program removes from the kernel is logged and restored.
 //
 // It needs the desired state from core/network, the locations of instances from core/compute, and a Driver that
 // configures the kernel. It may not know why an instance joins or leaves the network, or anything about disks.

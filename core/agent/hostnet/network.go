@@ -28,6 +28,8 @@ type Driver interface {
 	ApplyCluster(ctx context.Context, c netfw.Cluster) error
 	Connections(ctx context.Context, network, iface string) ([]netfw.Connection, error)
 	Track(ctx context.Context, network, iface string, all []netfw.Connection) error
+	Verify(ctx context.Context) (netfw.Findings, error)
+	Connected(ctx context.Context, network, iface string) (bool, error)
 	Sweep(ctx context.Context) ([]netfw.Leftover, error)
 	Close() error
 }
@@ -37,9 +39,11 @@ type Config struct {
 	Host    string
 	Network *network.Service
 	// Frozen reports whether the fence has stopped the guest of an instance.
-	Frozen  func(instance string) bool
-	Logger  *slog.Logger
-	Metrics *controller.Metrics
+	Frozen func(instance string) bool
+	// Unplugged is called for each instance on the network that lacks a tap; see Replug.
+	Unplugged func(instance string)
+	Logger    *slog.Logger
+	Metrics   *controller.Metrics
 }
 
 // Network records which instances are on the host's network, and what was applied for each VPC. It is safe for
@@ -52,6 +56,7 @@ type Network struct {
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
 	life      context.Context           // for batches, which several callers wait for
 	batches   sync.WaitGroup
+	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
 
 	mu      sync.Mutex // held while changes are applied
 	on      map[string]bool
@@ -129,13 +134,14 @@ type appliedVPC struct {
 // applied together.
 const gather = 10 * time.Millisecond
 
-// Run applies changes of the cloud's network, such as those of security group rules, until ctx is done.
+// Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network, until
+// ctx is done.
 func (h *Network) Run(ctx context.Context) {
 	if h.driver == nil {
 		return
 	}
 	var applied time.Time
-	controller.New(controller.Config[controller.Singleton]{
+	changes := controller.New(controller.Config[controller.Singleton]{
 		Name: "host-network", Logger: h.log, Metrics: h.cfg.Metrics, MinBackoff: time.Second, MaxBackoff: time.Second,
 		Sources: []controller.Source[controller.Singleton]{h.watchChanges},
 		Reconcile: controller.Job(func(ctx context.Context) error {
@@ -145,7 +151,13 @@ func (h *Network) Run(ctx context.Context) {
 			defer func() { applied = time.Now() }()
 			return h.apply(ctx, nil)
 		}),
-	}).Run(ctx)
+	})
+	repairs := controller.New(controller.Config[controller.Singleton]{
+		Name: "host-network-repair", Logger: h.log, Metrics: h.cfg.Metrics, MaxBackoff: repairInterval,
+		Sources:   []controller.Source[controller.Singleton]{controller.Every(repairInterval)},
+		Reconcile: controller.Job(h.repair),
+	})
+	controller.RunAll(ctx, changes.Run, repairs.Run)
 }
 
 // watchChanges asks for an application at once, and after each change of the cloud's network or of an instance's host.

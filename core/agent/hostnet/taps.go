@@ -27,6 +27,9 @@ func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.S
 	return nil
 }
 
+// ErrNoTap is wrapped by the error of Plug if a tap of the VM is lost.
+var ErrNoTap = netfw.ErrNoTap
+
 // Plug moves the taps of a paused VM behind their firewall.
 func (h *Network) Plug(ctx context.Context, id string) error {
 	if h.driver == nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -28,6 +29,8 @@ type Network interface {
 	PrepareTaps(ctx context.Context, instance string, spec *hypervisor.Spec) error
 	Plug(ctx context.Context, instance string) error
 	Unplug(ctx context.Context, instance string) error
+	NeedsReplug(instance string) bool
+	Replug(ctx context.Context, instance string, vms hostnet.Cards) error
 	InterfaceCount(instance string) int
 	ExportFlows(ctx context.Context, instance string) ([]byte, error)
 	ImportFlows(ctx context.Context, instance string, flows []byte) error

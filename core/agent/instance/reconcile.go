@@ -137,7 +137,17 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 	if i.Reboots > i.Rebooted {
 		return c.reboot(ctx, i)
 	}
-	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDisks(ctx, i, true))
+	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDisks(ctx, i, true), c.replug(ctx, i))
+}
+
+// replug gives a running guest new cards for those whose taps are lost.
+func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
+	if !c.cfg.Network.NeedsReplug(i.ID) {
+		return nil
+	}
+	_, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
+		func(ctx context.Context) error { return c.cfg.Network.Replug(ctx, i.ID, c.cfg.Hypervisor) })
+	return err
 }
 
 // reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -61,8 +62,14 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 		}
 	}
 	// From here on the VM exists and is paused.
-	if err := c.cfg.Network.Plug(ctx, i.ID); err != nil {
+	switch err := c.cfg.Network.Plug(ctx, i.ID); {
+	case err == nil:
+	case !errors.Is(err, hostnet.ErrNoTap):
 		return err
+	case i.State == records.Pending: // the next try makes a new tap
+		return errors.Join(err, c.cfg.Hypervisor.Destroy(ctx, i.ID))
+	default: // the guest has to run to get a new card
+		c.log.Warn("a paused instance has lost a tap", "instance", i.ID, "err", err)
 	}
 	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
 		return err

@@ -1,0 +1,117 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Object is something that this package creates in a namespace.
+type Object struct {
+	Kind Kind
+	Link string       // empty for a blackhole and a routing rule
+	Dst  netip.Prefix // the zero value for a link and a routing rule
+}
+
+// Kind is the kind of an Object.
+type Kind string
+
+// The kinds of objects.
+const (
+	KindLink      Kind = "link" // a link that is up
+	KindAddress   Kind = "address"
+	KindRoute     Kind = "route"
+	KindNeighbour Kind = "neighbour"
+	KindRule      Kind = "routing rule"
+)
+
+func (o Object) String() string {
+	text := string(o.Kind)
+	if o.Dst.IsValid() {
+		text += " " + o.Dst.String()
+	}
+	if o.Link != "" {
+		text += " dev " + o.Link
+	}
+	return text
+}
+
+func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
+// RouteTo returns the route to one address.
+func RouteTo(link string, a netip.Addr) Object { return Object{KindRoute, link, single(a)} }
+
+// PathTo returns the route and the neighbour entry by which a tap or an overlay reaches an address.
+func PathTo(link string, a netip.Addr) []Object {
+	return []Object{RouteTo(link, a), {KindNeighbour, link, single(a)}}
+}
+
+// UplinkObjects returns what EnsureUplink creates in the namespace of the process and in the other one.
+func UplinkObjects(outer, inner string) (outside, inside []Object) {
+	return []Object{{Kind: KindLink, Link: outer}, {KindNeighbour, outer, single(innerEnd)}},
+		[]Object{{Kind: KindLink, Link: inner}, {KindNeighbour, inner, single(hostEnd)}, {KindRoute, inner, fromIPNet(nil)}}
+}
+
+// TunnelObjects returns what EnsureTunnel creates.
+func TunnelObjects(name string) []Object {
+	return []Object{{Kind: KindLink, Link: name}, {KindRoute, name, fromIPNet(nil)}, {Kind: KindRule}}
+}
+
+// Inventory is the content of a namespace at one time.
+type Inventory struct {
+	Links   map[string]netlink.Link
+	objects map[Object]bool
+}
+
+// TakeInventory reads a namespace, with one request for each kind of object. A nil namespace means that of the process.
+func TakeInventory(n *Namespace) (Inventory, error) {
+	h := handle(n)
+	links, linksErr := h.LinkList()
+	addrs, addrsErr := h.AddrList(nil, netlink.FAMILY_ALL)
+	routes, routesErr := h.RouteListFiltered(netlink.FAMILY_ALL,
+		&netlink.Route{Protocol: protocol, Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
+	neighbours, neighboursErr := h.NeighList(0, netlink.FAMILY_ALL)
+	rules, _ := h.RuleList(netlink.FAMILY_V4) // a kernel without policy routing has none
+	if err := errors.Join(linksErr, addrsErr, routesErr, neighboursErr); err != nil {
+		return Inventory{}, fmt.Errorf("read a namespace: %w", err)
+	}
+	inv, names := Inventory{make(map[string]netlink.Link, len(links)), map[Object]bool{}}, map[int]string{}
+	for _, l := range links {
+		a := l.Attrs()
+		inv.Links[a.Name], names[a.Index] = l, a.Name
+		inv.objects[Object{Kind: KindLink, Link: a.Name}] = a.Flags&unix.IFF_UP != 0
+	}
+	for _, a := range addrs {
+		inv.objects[Object{KindAddress, names[a.LinkIndex], single(fromIP(a.IP))}] = true
+	}
+	for _, r := range routes {
+		if r.Type == unix.RTN_BLACKHOLE {
+			r.LinkIndex = 0 // IPv6 names the loopback interface
+		}
+		inv.objects[Object{KindRoute, names[r.LinkIndex], fromIPNet(r.Dst)}] = true
+	}
+	for _, e := range neighbours {
+		if e.State&netlink.NUD_PERMANENT != 0 {
+			inv.objects[Object{KindNeighbour, names[e.LinkIndex], single(fromIP(e.IP))}] = true
+		}
+	}
+	for _, r := range rules {
+		if r.Priority == protocol {
+			inv.objects[Object{Kind: KindRule}] = true
+		}
+	}
+	return inv, nil
+}
+
+// Lacks returns the first of some objects that the namespace does not have.
+func (inv Inventory) Lacks(want []Object) (Object, bool) {
+	for _, o := range want {
+		if !inv.objects[o] {
+			return o, true
+		}
+	}
+	return Object{}, false
+}

@@ -1,0 +1,198 @@
+package netfw
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// Findings is the result of Verify.
+type Findings struct {
+	Losses []Loss
+	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
+	// stopping. A guest that runs needs a new tap.
+	Unplugged []string
+}
+
+// Loss is something that was in force and that another program has removed or changed.
+type Loss struct {
+	// Network is the id of the network whose next Apply repairs the loss. It is empty for an object of the host as a
+	// whole, which Verify repairs.
+	Network string
+	What    string
+}
+
+// Verify compares the kernel with what was applied: tables, names of namespaces, links, addresses, routes and
+// neighbours. It also follows changes of the host's cards. After an error the findings are incomplete, but valid. A
+// concurrent Apply or ApplyCluster may cause a Loss that is none.
+func (h *Host) Verify(ctx context.Context) (Findings, error) {
+	var f Findings
+	if h.done.Err() != nil {
+		return f, ErrClosed
+	}
+	errs := []error{h.verifyOutside(&f), h.ensurePool()}
+	outside, err := link.TakeInventory(nil)
+	if err != nil {
+		return f, errors.Join(append(errs, err)...)
+	}
+	errs = append(errs, h.verifyCluster(&f, outside))
+	for _, n := range h.networks() {
+		if err := ctx.Err(); err != nil {
+			return f, err
+		}
+		if err := ignoreClosed(n.whileOpen(func() error { return n.verify(&f, outside) })); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", n.id, err))
+		}
+	}
+	return f, errors.Join(errs...)
+}
+
+func (h *Host) verifyOutside(f *Findings) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.mu.prepared {
+		return nil
+	}
+	changed, err := h.outside.Verify()
+	if changed {
+		f.Losses = append(f.Losses, Loss{What: "rules of the host"})
+	}
+	return errors.Join(err, h.ensureOutside())
+}
+
+// verifyCluster checks and repairs the paths to other hosts that all networks share.
+func (h *Host) verifyCluster(f *Findings, outside link.Inventory) error {
+	c, name, mark := &h.cluster, publicOverlayName(h.cfg.Prefix), alias(h.cfg.Prefix, "hosts")
+	c.Lock()
+	defer c.Unlock()
+	if c.public == nil {
+		return nil
+	}
+	var tunnelErr error
+	if o, lost := outside.Lacks(link.TunnelObjects(tunnelName(h.cfg.Prefix))); lost && c.tunnel != nil {
+		f.Losses = append(f.Losses, Loss{What: o.String()})
+		tunnelErr = link.EnsureTunnel(tunnelName(h.cfg.Prefix), mark, OverlayPort)
+	}
+	h.allocate.Lock()
+	public := h.elsewhere
+	h.allocate.Unlock()
+	want := []link.Object{{Kind: link.KindLink, Link: name}}
+	for a := range public {
+		want = append(want, link.PathTo(name, a)...)
+	}
+	o, lost := outside.Lacks(want)
+	if !lost {
+		return tunnelErr
+	}
+	f.Losses = append(f.Losses, Loss{What: o.String()})
+	device, err := link.EnsureOverlay(nil, name, mark, publicVNI, *h.underlay.Load())
+	if err == nil {
+		c.public, err = device, device.Route(public)
+	}
+	return errors.Join(tunnelErr, err)
+}
+
+// verify checks a network, and makes its next Apply configure again what is lost.
+func (n *network) verify(f *Findings, outside link.Inventory) error {
+	if n.router == nil {
+		return nil
+	}
+	lose := func(what string) {
+		f.Losses = append(f.Losses, Loss{n.id, what})
+		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false
+	}
+	changed, tableErr := n.table.Verify()
+	if changed {
+		lose("rules")
+		n.staleFlows = true // connections may have begun that the rules forbid
+	}
+	if !n.ns.Named() {
+		lose("name of the namespace")
+	}
+	inside, err := link.TakeInventory(n.ns)
+	if err != nil {
+		return errors.Join(tableErr, err)
+	}
+	wantOutside, wantInside := n.routerObjects()
+	if o, lost := inside.Lacks(wantInside); lost {
+		lose(o.String())
+	} else if o, lost := outside.Lacks(wantOutside); lost {
+		lose(o.String())
+	}
+	for id, i := range n.plugged {
+		name := TapName(n.host.cfg.Prefix, id)
+		want := []link.Object{{Kind: link.KindLink, Link: name}}
+		for _, a := range i.Addresses {
+			if !i.Standby {
+				want = append(want, link.PathTo(name, a.IP)...)
+			}
+		}
+		o, lost := inside.Lacks(want)
+		if !lost {
+			continue
+		}
+		lose(o.String())
+		if n.plugged[id] = (Interface{ID: id}); inside.Links[name] == nil { // differs from what is desired
+			delete(n.plugged, id)
+			n.publishPlugged()
+		}
+	}
+	for id := range n.desired {
+		if !connected(inside.Links[TapName(n.host.cfg.Prefix, id)]) {
+			f.Unplugged = append(f.Unplugged, id)
+		}
+	}
+	return tableErr
+}
+
+// routerObjects returns what the network has in the host's namespace and in its own, besides its taps.
+func (n *network) routerObjects() (outside, inside []link.Object) {
+	if !n.host.cfg.Isolated {
+		name := uplinkName(n.host.cfg.Prefix, n.id)
+		outside, inside = link.UplinkObjects(name, nft.Uplink)
+		for _, a := range n.public {
+			if n.host.routedTo(a, n.id) {
+				outside = append(outside, link.RouteTo(name, a))
+			}
+		}
+	}
+	inside = append(inside, link.Object{Kind: link.KindLink, Link: "lo"})
+	for _, a := range n.local(n.router) {
+		inside = append(inside, link.Object{Kind: link.KindAddress, Link: "lo", Dst: netip.PrefixFrom(a, a.BitLen())})
+	}
+	for _, p := range n.router.CIDRs {
+		inside = append(inside, link.Object{Kind: link.KindRoute, Dst: p.Masked()})
+	}
+	if o := &n.overlay; o.vni != 0 && o.routed {
+		inside = append(inside, link.Object{Kind: link.KindLink, Link: nft.Overlay})
+		for _, r := range o.remote {
+			for _, a := range r.Addresses {
+				inside = append(inside, link.PathTo(nft.Overlay, a.IP)...)
+			}
+		}
+	}
+	return outside, inside
+}
+
+// Connected reports whether an applied interface has a plugged tap that a guest holds.
+func (h *Host) Connected(ctx context.Context, networkID, iface string) (bool, error) {
+	n, _, err := h.find(networkID, iface)
+	if err != nil {
+		return false, err
+	}
+	defer n.mu.Unlock()
+	l, err := link.Find(n.ns, TapName(h.cfg.Prefix, iface))
+	return connected(l), errors.Join(err, ctx.Err())
+}
+
+// connected reports whether a tap exists and is held. A tap that is down does not show the latter, and counts as held.
+func connected(tap netlink.Link) bool {
+	return tap != nil && (carrier(tap) || tap.Attrs().Flags&unix.IFF_UP == 0)
+}
