@@ -182,3 +182,20 @@ func TestGuestAddsNoIPv6NeighboursToANetworkWithoutIPv6(t *testing.T) {
 		t.Errorf("router solicitations have added the neighbours\n%swant none", got)
 	}
 }
+
+func TestHostForgetsTheConnectionsOfAGuestThatMoved(t *testing.T) {
+	r := newRegion(t, Call{})
+	g := r.guest(0, "vpc-1", "10.1.0.9", "203.0.113.5", "sg-1")
+	connection(t, r.lan, g.ns, "203.0.113.5", 90)
+	r.move(g, 1, func() {})
+	left := 0
+	testutil.Must(t, r.hosts[0].ns.EndFlows(func(f link.Flow) bool {
+		if f.Assured && f.Has(g.iface.Addresses[0].Public) {
+			left++
+		}
+		return false
+	}))
+	if left > 0 {
+		t.Errorf("the former host tracks %d connections between the guest and the outside, want none", left)
+	}
+}

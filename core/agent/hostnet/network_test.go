@@ -1,6 +1,7 @@
 package hostnet
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -428,5 +429,45 @@ func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 	testutil.Must(p, p.Unplug(ctx, nic.ID))
 	if !slices.Equal(r.removed, []string{nic.VPC}) {
 		t.Errorf("after the interface left, the host removed %v, want %s", r.removed, nic.VPC)
+	}
+}
+
+// damaged is a fake host network that reports findings, and has more tracked connections than can migrate.
+type damaged struct {
+	recorder
+	found netfw.Findings
+}
+
+func (d *damaged) Verify(context.Context) (netfw.Findings, error) { return d.found, nil }
+
+func (*damaged) Connections(context.Context, string, string) ([]netfw.Connection, error) {
+	return append(slices.Repeat([]netfw.Connection{{Protocol: netfw.UDP, Timeout: 30}}, maxFlows),
+		netfw.Connection{Protocol: netfw.TCP, Timeout: 432_000}), nil
+}
+
+func TestLossIsRepairedAndInstanceWithoutTapIsReported(t *testing.T) {
+	d := &damaged{}
+	p := newPlan(t, d)
+	var reported []string
+	p.cfg.Unplugged = func(id string) { reported = append(reported, id) }
+	i := p.launch(2, "", p.group)
+	testutil.Must(t, errors.Join(p.Join(t.Context(), i...), p.repair(t.Context())))
+	nic := p.nets.InterfacesOf(i[1])[0]
+	d.found = netfw.Findings{Losses: []netfw.Loss{{Network: nic.VPC}}, Unplugged: []string{nic.ID}}
+	testutil.Must(t, p.repair(t.Context()))
+	if len(d.applied) != 2 || !slices.Equal(reported, i[1:]) || p.NeedsReplug(i[0]) || !p.NeedsReplug(i[1]) {
+		t.Errorf("the VPC was applied %d times and %v reported; want twice and %v", len(d.applied), reported, i[1:])
+	}
+	if n := d.last(); n.Account != account || !slices.Contains(i, n.Interfaces[0].Instance) {
+		t.Errorf("the host got the owners %q and %q, want the account and an instance", n.Account,
+			n.Interfaces[0].Instance)
+	}
+}
+
+func TestFloodDoesNotKeepAConnectionFromMigrating(t *testing.T) {
+	p := newPlan(t, &damaged{})
+	flows := testutil.MustGet(p.ExportFlows(t.Context(), p.launch(1, "", p.group)[0]))(t)
+	if !bytes.Contains(flows, []byte("432000")) {
+		t.Error("the established connection was left out for unanswered packets, want it to migrate")
 	}
 }

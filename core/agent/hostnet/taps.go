@@ -1,10 +1,12 @@
 package hostnet
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -81,6 +83,8 @@ func (h *Network) ExportFlows(ctx context.Context, id string) ([]byte, error) {
 		}
 		all = append(all, found...)
 	}
+	// Established connections last longest. Anybody can add others by sending packets to an open port.
+	slices.SortFunc(all, func(a, b netfw.Connection) int { return cmp.Compare(b.Timeout, a.Timeout) })
 	return json.Marshal(all[:min(len(all), maxFlows)])
 }
 
