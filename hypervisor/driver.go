@@ -32,13 +32,15 @@ type Driver interface {
 	// Capacity returns the resources of the host, and how it executes guests.
 	Capacity(ctx context.Context) (Capacity, error)
 
-	// Prepare gives the emulator access to a directory for disks, kernels and console logs. The emulator may run as
-	// another user. That user, and no other, gets the permission to traverse the directory and those above it.
+	// Prepare gives emulators access to a directory for disks, kernels and console logs. Each emulator may run as a user
+	// of its own. Their group, and nobody else, gets the permission to traverse the directory and those above it.
 	Prepare(ctx context.Context, dir string) error
-	// Share gives the emulator's user read access to a file that several VMs use, such as a backing file or a kernel.
-	// Only the owner may write the file, and no other user may read it. Files of a single VM do not need this:
-	// libvirt gives the emulator access to them at each start. A socket may also be written.
+	// Share makes a file that several VMs use, such as a backing file, readable for the emulators of those VMs. Only the
+	// owner may write the file, and no other user may read it. Files of a single VM do not need this: libvirt gives the
+	// emulator access to them at each start. Every emulator may connect to a shared socket; see RunsAs.
 	Share(ctx context.Context, file string) error
+	// RunsAs reports whether the emulator of a VM may have a user id.
+	RunsAs(name string, uid uint32) bool
 
 	// Define defines a VM without starting it. If the name is defined already, the new description replaces the old
 	// one; a running VM uses it from its next start on. It returns ErrInvalid if the UUID is not the same as before.

@@ -68,7 +68,7 @@ type Identity struct {
 // Boot says what a VM boots.
 type Boot struct {
 	// Kernel, if set, is booted directly with Initrd and Cmdline, without firmware or boot loader. The paths are
-	// absolute.
+	// absolute. No other VM may use the same files, because the emulator's user becomes their owner.
 	Kernel  string
 	Initrd  string
 	Cmdline string
@@ -105,7 +105,7 @@ type Disk struct {
 	// serial.
 	Key Key
 	// Backing is the backing file of a QCOW2 file. Several VMs may share it, so its owner and security label are not
-	// changed, and the emulator's user must be able to read it. It must have no backing file itself; the driver does
+	// changed; see Driver.Share. It must have no backing file itself; the driver does
 	// not look for one.
 	Backing *Backing
 	// ReadOnly makes the disk read-only for the guest.

@@ -159,7 +159,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	creator := diskfile.NewCreator(cfg.Compute.Snapshots, disk, cfg.Parallel)
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
 		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting,
-		Hypervisor: cfg.Hypervisor, Creator: creator, Disk: disk, Logger: a.log,
+		Hypervisor: cfg.Hypervisor, Creator: creator, Disk: disk, ShareWarm: cfg.ShareWarm, Logger: a.log,
 		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },
 	})
 	if err != nil {

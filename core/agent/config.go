@@ -41,6 +41,8 @@ type Config struct {
 	Controllers *controller.Metrics // may be nil
 	// Call begins a call of [Agent.ServeMirror], [Agent.ServeDirectory] or [Agent.ServeMigration] on another host.
 	Call func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
+	// ShareWarm lets the instances of all accounts start from the saved memory of a warm image.
+	ShareWarm bool
 	// Kind is the name of the hypervisor: libvirt or test.
 	Kind string
 	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has; its vCPUs are multiplied

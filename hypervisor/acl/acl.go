@@ -2,7 +2,8 @@
 //
 // # Guarantees
 //
-// Grant and Revoke change the effective permissions of the named user and of nobody else.
+// Grant, GrantGroup and Revoke change the effective permissions of the named user or group and of nobody else. On a
+// regular file they may be called concurrently, also by several processes.
 //
 // # Needs
 //
@@ -19,6 +20,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -61,13 +63,23 @@ func (e entry) masked() bool { return e.tag == tagUser || e.tag == tagOwningGrou
 
 // Grant adds permissions for a user to a file. It reports whether the user lacked any of them.
 func Grant(path string, uid uint32, perm Perm) (changed bool, err error) {
+	return grant(path, tagUser, uid, perm)
+}
+
+// GrantGroup is like Grant, for a group.
+func GrantGroup(path string, gid uint32, perm Perm) (changed bool, err error) {
+	return grant(path, tagGroup, gid, perm)
+}
+
+func grant(path string, tag uint16, id uint32, perm Perm) (changed bool, err error) {
+	defer lock(path)()
 	list, err := read(path)
 	if err != nil {
 		return false, err
 	}
-	switch i := slices.IndexFunc(list, func(e entry) bool { return e.tag == tagUser && e.id == uid }); {
+	switch i := slices.IndexFunc(list, func(e entry) bool { return e.tag == tag && e.id == id }); {
 	case i < 0:
-		list = append(list, entry{tagUser, perm, uid})
+		list = append(list, entry{tag, perm, id})
 	case list[i].perm&perm == perm:
 		return false, nil
 	default:
@@ -78,6 +90,7 @@ func Grant(path string, uid uint32, perm Perm) (changed bool, err error) {
 
 // Revoke removes the entry of a user from a file.
 func Revoke(path string, uid uint32) error {
+	defer lock(path)()
 	list, err := read(path)
 	if err != nil {
 		return err
@@ -90,6 +103,25 @@ func Replace(path string, uid uint32, perm Perm) error {
 	return write(path, []entry{
 		{tagOwner, Read | Write, noID}, {tagUser, perm, uid}, {tagOwningGroup, 0, noID}, {tagOther, 0, noID},
 	})
+}
+
+// lock keeps other callers from changing the list of a regular file until unlock is called. It locks the file's
+// directory, because the users of the file lock the file itself. A directory that cannot be opened is not locked.
+func lock(path string) (unlock func()) {
+	real, err := filepath.EvalSymlinks(path)
+	if info, statErr := os.Stat(path); err != nil || statErr != nil || !info.Mode().IsRegular() {
+		return func() {}
+	}
+	dir, err := os.Open(filepath.Dir(real))
+	if err != nil {
+		return func() {}
+	}
+	for errors.Is(unix.Flock(int(dir.Fd()), unix.LOCK_EX), unix.EINTR) {
+	}
+	return func() {
+		_ = unix.Flock(int(dir.Fd()), unix.LOCK_UN) // a child process may have the descriptor for a moment
+		_ = dir.Close()
+	}
 }
 
 // read returns the effective permissions of a file: its list with the mask applied and left out, or else its mode.

@@ -109,7 +109,11 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 		if err != nil {
 			return err
 		}
-		return l.DomainAttachDeviceFlags(dom, text, uint32(flags))
+		attach := func() error { return l.DomainAttachDeviceFlags(dom, text, uint32(flags)) }
+		if flags&lv.DomainDeviceModifyLive == 0 {
+			return attach()
+		}
+		return d.withFiles(v.now, []lx.DomainDisk{x}, "", attach)
 	})
 }
 
@@ -148,6 +152,9 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 func (d *Driver) DetachDisk(ctx context.Context, name, serial string) error {
 	err := d.onDisk(ctx, "detach disk from", name, serial,
 		func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
+			if disk := findDisk(v.next, serial); disk != nil {
+				d.takeBackShareable(v.next, *disk) // the emulator keeps the open file until the guest has released it
+			}
 			if findDisk(v.now, serial) == nil {
 				return nil
 			}

@@ -212,12 +212,20 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	}
 	x, err := d.domainXML(s)
 	if err == nil && s.MemoryFile != "" {
-		x.QEMUCommandline, err = commandLine(memoryArguments(s, "on")...), d.giveToEmulator(s.MemoryFile)
+		x.QEMUCommandline, err = commandLine(memoryArguments(s, "on")...), d.giveMemory(x, s.MemoryFile)
 	}
 	if err != nil {
 		return fmt.Errorf("define %s: %w", s.Name, err)
 	}
 	return d.define(ctx, s, x)
+}
+
+// giveMemory makes the user of a VM the owner of the memory file that the VM writes.
+func (d *Driver) giveMemory(x *libvirtxml.Domain, path string) error {
+	if d.host.uid == 0 {
+		return nil
+	}
+	return os.Lchown(path, int(d.userOf(x)), int(d.host.gid))
 }
 
 func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.Domain) error {
@@ -231,6 +239,9 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 		case err == nil && formatUUID(dom.UUID) != s.UUID:
 			return fmt.Errorf("%w: the VM has the UUID %s, not %s", hypervisor.ErrInvalid, formatUUID(dom.UUID), s.UUID)
 		case err != nil && !isCode(err, lv.ErrNoDomain):
+			return err
+		}
+		if err := d.checkUser(l, s.Name); err != nil {
 			return err
 		}
 		for i := range s.Disks {
@@ -261,10 +272,12 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 		if m.State.On() {
 			return fmt.Errorf("%w: the VM is %s", hypervisor.ErrState, m.State)
 		}
-		if err := l.DomainUndefineFlags(dom, flags); err != nil {
+		x, err := inactive(l, dom)
+		if err != nil {
 			return err
 		}
-		return nil
+		d.takeBackShareable(x, x.Devices.Disks...)
+		return l.DomainUndefineFlags(dom, flags)
 	})
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err

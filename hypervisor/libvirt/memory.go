@@ -98,7 +98,7 @@ func (d *Driver) migrateTo(ctx context.Context, name string, w io.Writer) error 
 	}
 	defer listener.Close()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
-	err = errors.Join(d.giveToEmulator(socket.Name), listener.SetDeadline(time.Now().Add(d.cfg.CallLimit)),
+	err = errors.Join(giveToEmulator(socket.Name), listener.SetDeadline(time.Now().Add(d.cfg.CallLimit)),
 		d.monitor(ctx, name, "migrate-set-parameters", object{"max-bandwidth": int64(1 << 40)}, nil))
 	if err != nil {
 		return err
@@ -154,8 +154,10 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		return err
 	}
 	err = d.call(ctx, "restore", s.Name, func(l *lv.Libvirt) error {
-		_, err := l.DomainCreateXML(text, lv.DomainStartPaused)
-		return err
+		return d.launch(x, s.MemoryFile, func() error {
+			_, err := l.DomainCreateXML(text, lv.DomainStartPaused)
+			return err
+		})
 	})
 	if err == nil {
 		err = d.migrateFrom(ctx, s.Name, s.LateDisks, state)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	lv "github.com/digitalocean/go-libvirt"
@@ -81,7 +82,7 @@ func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bo
 }
 
 // emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the
-// emulator.
+// emulator. emulatorDir closes the directory to the group, which other emulators are in.
 func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	var devices []struct{ Label, Filename string }
 	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {
@@ -90,22 +91,19 @@ func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	for _, dev := range devices {
 		path, _, _ := strings.Cut(strings.TrimPrefix(dev.Filename, "unix:"), ",")
 		if dev.Label == "charmonitor" && filepath.IsAbs(path) {
-			return filepath.Dir(path), nil
+			return filepath.Dir(path), os.Chmod(filepath.Dir(path), 0o700)
 		}
 	}
 	return "", fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)
 }
 
-// giveToEmulator makes the emulator's user the owner of a file.
-func (d *Driver) giveToEmulator(path string) error {
-	if d.host.user == "" {
-		return nil
+// giveToEmulator gives a file in the directory of an emulator to the owner of that directory.
+func giveToEmulator(path string) error {
+	var dir syscall.Stat_t
+	if err := syscall.Stat(filepath.Dir(path), &dir); err != nil {
+		return os.NewSyscallError("stat", err)
 	}
-	uid, gid, err := parseUser(d.host.user)
-	if err != nil {
-		return err
-	}
-	return os.Lchown(path, int(uid), int(gid))
+	return os.Lchown(path, int(dir.Uid), int(dir.Gid))
 }
 
 // transfer copies from or to conn, and closes it. It fails if ctx is done or the emulator stalls.

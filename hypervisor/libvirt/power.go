@@ -7,6 +7,7 @@ import (
 	"time"
 
 	lv "github.com/digitalocean/go-libvirt"
+	lx "libvirt.org/go/libvirtxml"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -21,9 +22,25 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 		if err != nil || m.State.On() {
 			return err
 		}
-		_, err = l.DomainCreateWithFlags(dom, uint32(lv.DomainStartPaused))
-		return startError(l, dom, err)
+		x, err := inactive(l, dom)
+		if err != nil {
+			return err
+		}
+		return d.launch(x, "", func() error {
+			_, err := l.DomainCreateWithFlags(dom, uint32(lv.DomainStartPaused))
+			return startError(l, dom, err)
+		})
 	})
+}
+
+// launch calls create, which starts the emulator of a VM, with access to what that emulator needs.
+func (d *Driver) launch(x *lx.Domain, memoryFile string, create func() error) error {
+	if d.host.ownUsers {
+		if err := d.host.openKVM(); err != nil { // the device is new if its module was loaded again
+			return err
+		}
+	}
+	return d.withFiles(x, x.Devices.Disks, memoryFile, create)
 }
 
 // startError returns err, or nil if the VM is on because another call started it at the same time.

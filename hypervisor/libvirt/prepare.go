@@ -14,19 +14,13 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// Prepare lets the emulator's user traverse dir and the directories above it. It does the same as "setfacl -m
-// u:USER:x", and changes only directories that the user cannot traverse yet.
+// Prepare lets the emulators' group traverse dir and the directories above it. It does the same as "setfacl -m
+// g:GROUP:x", and changes only directories that the group cannot traverse yet.
 func (d *Driver) Prepare(ctx context.Context, dir string) error {
-	if d.host.user == "" {
+	if d.host.uid == 0 {
 		return ctx.Err()
 	}
-	uid, gid, err := parseUser(d.host.user)
-	if err != nil {
-		return fmt.Errorf("prepare %s: %w", dir, err)
-	}
-	if uid == 0 {
-		return nil
-	}
+	gid := d.host.gid
 	real, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", dir, err)
@@ -38,13 +32,16 @@ func (d *Driver) Prepare(ctx context.Context, dir string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		changed, err := allowTraverse(at, uid, gid)
+		changed, err := allowGroup(at, gid, acl.Execute)
+		if errors.Is(err, errors.ErrUnsupported) {
+			err = fmt.Errorf("the file system has no access control lists; chmod o+x it: %w", err)
+		}
 		if err != nil {
-			return fmt.Errorf("prepare %s: %w: the emulator's user (uid %d) must be able to pass through %s: %w",
-				dir, hypervisor.ErrUnavailable, uid, at, err)
+			return fmt.Errorf("prepare %s: %w: the emulators' group (gid %d) must be able to pass through %s: %w",
+				dir, hypervisor.ErrUnavailable, gid, at, err)
 		}
 		if changed {
-			d.cfg.Log.Info("let the emulator's user traverse a directory", "directory", at, "uid", uid)
+			d.cfg.Log.Info("let the emulators' group traverse a directory", "directory", at, "gid", gid)
 		}
 		if at == filepath.Dir(at) {
 			return nil
@@ -52,19 +49,14 @@ func (d *Driver) Prepare(ctx context.Context, dir string) error {
 	}
 }
 
-// Share lets the emulator's user read a file that only the owner can read otherwise, like "setfacl -m
-// u:USER:r,g::-,o::-". On a file system without access control lists, it changes the group of the file instead.
+// Share lets the daemon's default user for emulators read a file that only the owner can read otherwise, like "setfacl
+// -m u:USER:r,g::-,o::-". Emulators with users of their own borrow the file when they open it, and may all connect to a
+// socket. On a file system without access control lists, it changes the group of the file instead.
 func (d *Driver) Share(ctx context.Context, file string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	uid, gid := uint32(0), uint32(0)
-	if d.host.user != "" {
-		var err error
-		if uid, gid, err = parseUser(d.host.user); err != nil {
-			return fmt.Errorf("share %s: %w", file, err)
-		}
-	}
+	uid, gid := d.host.uid, d.host.gid
 	if uid == 0 {
 		return os.Chmod(file, 0o600)
 	}
@@ -73,6 +65,9 @@ func (d *Driver) Share(ctx context.Context, file string) error {
 		may |= acl.Write // to connect
 	}
 	err := acl.Replace(file, uid, may)
+	if err == nil && may&acl.Write != 0 {
+		_, err = acl.GrantGroup(file, gid, may)
+	}
 	if errors.Is(err, errors.ErrUnsupported) {
 		// Remove permissions first, so that no other user can read the file in between.
 		return errors.Join(os.Chmod(file, 0o600), os.Chown(file, -1, int(gid)),
@@ -98,19 +93,18 @@ func parseUser(label string) (uid, gid uint32, err error) {
 	return uint32(a), uint32(b), nil
 }
 
-// allowTraverse gives a user the permission to traverse a directory. It reports whether it had to change the directory.
-func allowTraverse(dir string, uid, gid uint32) (changed bool, err error) {
+// allowGroup gives a group permissions on a file, unless it has them. It reports whether it had to change the file.
+func allowGroup(path string, gid uint32, perm acl.Perm) (changed bool, err error) {
 	var st syscall.Stat_t
-	if err := syscall.Stat(dir, &st); err != nil {
+	if err := syscall.Stat(path, &st); err != nil {
 		return false, err
 	}
-	switch {
-	case st.Uid == uid && st.Mode&0o100 != 0, st.Gid == gid && st.Mode&0o010 != 0, st.Mode&0o001 != 0:
+	has := acl.Perm(st.Mode)
+	if st.Gid == gid {
+		has >>= 3
+	}
+	if has&perm == perm {
 		return false, nil
 	}
-	changed, err = acl.Grant(dir, uid, acl.Execute)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return false, fmt.Errorf("the file system has no access control lists; chmod o+x it: %w", err)
-	}
-	return changed, err
+	return acl.GrantGroup(path, gid, perm)
 }

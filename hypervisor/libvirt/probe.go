@@ -24,7 +24,9 @@ type host struct {
 	accel    hypervisor.Accel
 	version  string
 	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
-	user     string // user of the emulator; "" if it is the daemon's
+	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
+	uid, gid uint32
+	ownUsers bool // each emulator gets a user of its own instead
 	vcpus    int
 	memory   int64
 }
@@ -79,17 +81,30 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 	default:
 		return h, fmt.Errorf("%w: no VMs of architecture %s", hypervisor.ErrUnsupported, h.arch)
 	}
+	user := ""
 	for _, s := range caps.Host.SecModel {
 		if s.Name != "dac" {
 			continue
 		}
 		for _, l := range s.Labels {
-			if l.Type == "kvm" || h.user == "" {
-				h.user = l.Value
+			if l.Type == "kvm" || user == "" {
+				user = l.Value
 			}
 		}
 	}
-	return h, h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg)
+	if user != "" {
+		if h.uid, h.gid, err = parseUser(user); err != nil {
+			return h, fmt.Errorf("probe libvirt: %w", err)
+		}
+	}
+	if err := h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg); err != nil {
+		return h, err
+	}
+	why := h.separateUsers()
+	if h.ownUsers = why == nil; why != nil {
+		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes has the disks of all", "why", why)
+	}
+	return h, nil
 }
 
 // chooseAccel sets how guests are executed: as asked, or the fastest way that works.

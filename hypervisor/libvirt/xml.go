@@ -68,6 +68,7 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 		OnReboot:      "restart",
 		OnCrash:       "destroy",
 		Devices:       d.devicesXML(s),
+		SecLabel:      d.userLabel(s.Name),
 	}
 	switch d.host.accel {
 	case hypervisor.AccelKVM:
@@ -223,7 +224,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 		return x
 	}
 	x.Source = layerXML(d, d.Path)
-	if d.Base {
+	if d.Base || d.Shareable {
 		x.Source.File.SecLabel = noRelabel()
 	}
 	// If the host's disk is full, the VM is paused, so that no data is lost. Other errors are reported to the guest.

@@ -123,6 +123,9 @@ func (d *Driver) Prepare(ctx context.Context, _ string) error { return ctx.Err()
 // Share implements hypervisor.Driver. There is no emulator that would need access.
 func (d *Driver) Share(ctx context.Context, _ string) error { return ctx.Err() }
 
+// RunsAs implements hypervisor.Driver. There is no emulator.
+func (d *Driver) RunsAs(string, uint32) bool { return false }
+
 // Define implements hypervisor.Driver.
 func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	return d.define(ctx, "define", s, func(*vm) error { return nil })

@@ -2,7 +2,7 @@
 // (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), as far as qemu needs it for a file: fixed
 // newstyle negotiation, structured replies, reads, block status, writes, trims and flushes.
 //
-// A read returns all requested bytes or an error. Any client that can connect can use every export. The package does
+// A read returns all requested bytes or an error. The caller decides which exports a client may use. The package does
 // not know where the bytes come from.
 package nbd
 

@@ -55,6 +55,7 @@ type Config struct {
 
 	PublicAddresses []string // ranges of the public addresses for instances
 	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
+	ShareWarmImages bool     // instances of other accounts start from the saved memory of a warm image too
 	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
 
 	Join            string   // token of the cluster to join

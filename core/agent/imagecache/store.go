@@ -35,6 +35,8 @@ type StoreConfig struct {
 	Volumes    Volumes
 	Hypervisor hypervisor.Driver
 	Creator    *diskfile.Creator
+	// ShareWarm lets the instances of all accounts start from a warm image, instead of only those of its owner.
+	ShareWarm bool
 	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.
 	Discarded func(ImageID)
 	Logger    *slog.Logger
@@ -98,14 +100,17 @@ func (s *Store) Fetch(ctx context.Context, src *records.Source) error {
 	return nil
 }
 
-// SetBoot tells spec how to boot an image. It downloads the kernel and the initrd if they are not cached.
+// SetBoot tells spec how to boot an image. It downloads the kernel and the initrd if they are not cached, and copies
+// them to the directory of spec.ConsoleLog, because each VM needs its own.
 func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervisor.Spec) (err error) {
-	if src.Kernel.Key != "" {
-		if spec.Boot.Kernel, err = s.cache.file(ctx, src.Kernel); err != nil {
+	if dir := filepath.Dir(spec.ConsoleLog); src.Kernel.Key != "" {
+		spec.Boot.Kernel = filepath.Join(dir, "kernel")
+		if err := s.copyTo(ctx, src.Kernel, spec.Boot.Kernel); err != nil {
 			return err
 		}
 		if src.Initrd.Key != "" {
-			if spec.Boot.Initrd, err = s.cache.file(ctx, src.Initrd); err != nil {
+			spec.Boot.Initrd = filepath.Join(dir, "initrd")
+			if err := s.copyTo(ctx, src.Initrd, spec.Boot.Initrd); err != nil {
 				return err
 			}
 		}
@@ -113,6 +118,28 @@ func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervis
 	}
 	spec.Boot.UEFI = src.UEFI
 	return nil
+}
+
+// copyTo copies a blob to a new file. An earlier emulator may have changed the file of that name.
+func (s *Store) copyTo(ctx context.Context, b records.Blob, path string) error {
+	cached, err := s.cache.file(ctx, b)
+	if err != nil {
+		return err
+	}
+	from, err := os.Open(cached)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if err := hostfs.Remove(path); err != nil {
+		return err
+	}
+	to, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
 }
 
 // Backing returns the cached file that a volume shares with others, or nil. It makes the file if it is missing.

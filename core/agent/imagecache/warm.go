@@ -141,6 +141,10 @@ func (s *Store) CopyWarmDisk(
 	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB {
 		return "", err
 	}
+	// Copies have the same layout of memory, so the owner of one would know the addresses in the kernels of all.
+	if img.Account != i.Account && !s.cfg.ShareWarm {
+		return "", nil
+	}
 	dir := s.warmDirOf(img)
 	v, err := s.cfg.Volumes.Volume(ctx, i.Account, i.Disks[0].Volume)
 	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB ||

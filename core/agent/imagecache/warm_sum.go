@@ -60,11 +60,19 @@ func (s *Store) verifyWarm(ctx context.Context, id, dir string) error {
 	return nil
 }
 
-// warmStamp returns a text that changes when memory or disk are written. Their owner cannot set it back.
-func warmStamp(dir string) (string, error) {
-	var memory, disk unix.Stat_t
-	err := cmp.Or(unix.Stat(filepath.Join(dir, warmMemory), &memory), unix.Stat(filepath.Join(dir, warmDisk), &disk))
-	return fmt.Sprint(memory.Ctim, disk.Ctim), err
+// warmStamp returns a text that changes when memory or disk are written. Only the owner of a file can set its time back,
+// so warmStamp takes the files from the emulator that made them. The time of the last change of attributes would not
+// do, because each launch changes the access control list of the memory.
+func warmStamp(dir string) (stamp string, _ error) {
+	for _, name := range []string{warmMemory, warmDisk} {
+		path := filepath.Join(dir, name)
+		var st unix.Stat_t
+		if err := cmp.Or(os.Chown(path, os.Geteuid(), -1), unix.Stat(path, &st)); err != nil {
+			return "", err
+		}
+		stamp += fmt.Sprint(st.Mtim)
+	}
+	return stamp, nil
 }
 
 func sumWarm(ctx context.Context, dir string) (sums string, _ error) {

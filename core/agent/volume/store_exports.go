@@ -8,9 +8,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/chunk"
@@ -59,13 +62,50 @@ func (st *Store) StartExports() error {
 				continue
 			}
 			st.work.Go(func() {
-				if err := nbd.Serve(ctx, conn, st.openExport); err != nil && ctx.Err() == nil {
+				if err := st.serveExport(ctx, conn.(*net.UnixConn)); err != nil && ctx.Err() == nil {
 					st.log.Warn("a connection for a snapshot has failed", "err", err)
 				}
 			})
 		}
 	})
 	return nil
+}
+
+// serveExport serves a connection. An emulator may open only the volumes that are attached to its instance.
+func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
+	uid, err := peerUser(conn)
+	if err != nil {
+		return errors.Join(err, conn.Close())
+	}
+	return nbd.Serve(ctx, conn, func(ctx context.Context, name string) (nbd.Export, error) {
+		if int(uid) != os.Geteuid() { // the agent connects for qemu's tools
+			id, _, _ := strings.Cut(filepath.Base(name), ".")
+			v, err := st.exported(ctx, id)
+			if err != nil {
+				return nil, err
+			}
+			if v == nil ||
+				!slices.ContainsFunc(v.Instances(), func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
+				return nil, fmt.Errorf("the user %d is no emulator of an instance that has the volume %.64q", uid, id)
+			}
+		}
+		return st.openExport(ctx, name)
+	})
+}
+
+// peerUser returns the user id of the process that has made a connection.
+func peerUser(conn *net.UnixConn) (uint32, error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var peer *unix.Ucred
+	var failed error
+	err = raw.Control(func(fd uintptr) { peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := errors.Join(err, failed); err != nil {
+		return 0, fmt.Errorf("user of a connection: %w", err)
+	}
+	return peer.Uid, nil
 }
 
 func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, error) {

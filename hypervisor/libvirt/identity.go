@@ -1,0 +1,176 @@
+package libvirt
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	lv "github.com/digitalocean/go-libvirt"
+	"golang.org/x/sys/unix"
+	lx "libvirt.org/go/libvirtxml"
+
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/acl"
+)
+
+// Each emulator runs with a user id of its own, in the group of the daemon's emulators. The daemon gives the files of a
+// VM to that user. Files that several VMs use keep their owner, and are lent by access control lists.
+
+// The user ids of emulators: a range that neither distributions nor container engines assign
+// (https://systemd.io/UIDS-GIDS). No account is created for them.
+const firstUID, uids = 0x7000_0000, 0x0ffe_0000
+
+const kvmDevice = "/dev/kvm"
+
+// uidOf returns the user id of a VM. It follows from the name, so that nothing has to be stored, and so that a file
+// which a former VM has left behind does not pass to the next.
+func uidOf(name string) uint32 {
+	sum := sha256.Sum256([]byte("emulator\x00" + name))
+	return firstUID + uint32(binary.BigEndian.Uint64(sum[:])%uids)
+}
+
+// RunsAs implements hypervisor.Driver.
+func (d *Driver) RunsAs(name string, uid uint32) bool {
+	return uid == d.host.uid || d.host.ownUsers && uid == uidOf(name)
+}
+
+// separateUsers returns why emulators cannot have users of their own, or nil.
+func (h *host) separateUsers() error {
+	if h.uid == 0 {
+		return errors.New("libvirt runs emulators as its own user")
+	}
+	if ids, err := os.ReadFile("/proc/self/uid_map"); err == nil &&
+		!slices.Equal(strings.Fields(string(ids)), []string{"0", "0", "4294967295"}) {
+		return errors.New("the server runs in a user namespace, which lacks the ids")
+	}
+	return h.openKVM()
+}
+
+// openKVM lets the group of the emulators use KVM. The daemon's user may do so as a member of a further group, which a
+// user without an account cannot be.
+func (h *host) openKVM() error {
+	if h.accel != hypervisor.AccelKVM {
+		return nil
+	}
+	if _, err := allowGroup(kvmDevice, h.gid, acl.Read|acl.Write); err != nil {
+		return fmt.Errorf("let the group %d use %s: %w", h.gid, kvmDevice, err)
+	}
+	return nil
+}
+
+// userLabel returns the label that makes the daemon run a VM as its own user.
+func (d *Driver) userLabel(name string) []lx.DomainSecLabel {
+	if !d.host.ownUsers {
+		return nil
+	}
+	return []lx.DomainSecLabel{
+		{Type: "static", Model: "dac", Relabel: "yes", Label: fmt.Sprintf("+%d:+%d", uidOf(name), d.host.gid)},
+	}
+}
+
+// userOf returns the user id in the description of a VM. An older version may have defined the VM without one.
+func (d *Driver) userOf(x *lx.Domain) uint32 {
+	for _, l := range x.SecLabel {
+		if uid, _, err := parseUser(l.Label); l.Model == "dac" && err == nil {
+			return uid
+		}
+	}
+	return d.host.uid
+}
+
+// checkUser returns an error if another VM of the host has the user id of a VM. The chance is one in 268 million for
+// each pair.
+func (d *Driver) checkUser(l *lv.Libvirt, name string) error {
+	if !d.host.ownUsers {
+		return nil
+	}
+	all, _, err := l.ConnectListAllDomains(1, 0)
+	uid := uidOf(name)
+	if slices.ContainsFunc(all, func(other lv.Domain) bool { return other.Name != name && uidOf(other.Name) == uid }) {
+		return fmt.Errorf("%w: another VM has the user id %d", hypervisor.ErrNoCapacity, uid)
+	}
+	return err
+}
+
+// withFiles calls open, which makes the emulator of a VM open some disks and, unless it is empty, a memory file.
+// Backing files and the memory file are lent only during the call, because the list of a file holds only a few hundred
+// users. A shareable disk stays lent, because the emulator opens it again when a restored guest is resumed.
+func (d *Driver) withFiles(x *lx.Domain, disks []lx.DomainDisk, memory string, open func() error) (err error) {
+	uid := d.userOf(x)
+	if uid == 0 {
+		return open()
+	}
+	lent := map[string]acl.Perm{}
+	if memory != "" {
+		lent[memory] = acl.Read | acl.Write
+	}
+	for _, disk := range disks {
+		switch top := disk.Source; {
+		case top == nil || top.File == nil:
+		case disk.Shareable != nil:
+			err = errors.Join(err, d.lend(top.File.File, uid, acl.Read|acl.Write))
+		case len(top.File.SecLabel) > 0:
+			lent[top.File.File] = acl.Read
+		default:
+			forgetOwner(top.File.File)
+		}
+		for b := disk.BackingStore; b != nil && b.Source != nil; b = b.BackingStore {
+			if f := b.Source.File; f != nil && len(f.SecLabel) > 0 {
+				lent[f.File] = acl.Read
+			}
+		}
+	}
+	for path, perm := range lent {
+		err = errors.Join(err, d.lend(path, uid, perm))
+		defer d.takeBack(path, uid)
+	}
+	if err != nil {
+		return err
+	}
+	return open()
+}
+
+// lend gives a user access to a file. Without access control lists, all emulators get it.
+func (d *Driver) lend(path string, uid uint32, perm acl.Perm) error {
+	_, err := acl.Grant(path, uid, perm)
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = errors.Join(os.Chown(path, -1, int(d.host.gid)), os.Chmod(path, 0o600|os.FileMode(perm)<<3))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the daemon reports a missing file
+		return fmt.Errorf("lend %s to the emulator: %w", path, err)
+	}
+	return nil
+}
+
+// takeBack ends the loan of a file, except to the user that several emulators have.
+func (d *Driver) takeBack(path string, uid uint32) {
+	if uid == d.host.uid {
+		return
+	}
+	err := acl.Revoke(path, uid)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errors.ErrUnsupported) {
+		d.cfg.Log.Warn("a file stays open to the user of an emulator", "file", path, "uid", uid, "err", err)
+	}
+}
+
+// takeBackShareable ends the loans of the shareable disks among some disks of a VM.
+func (d *Driver) takeBackShareable(x *lx.Domain, disks ...lx.DomainDisk) {
+	for _, disk := range disks {
+		if disk.Shareable != nil {
+			d.takeBack(pathOf(disk.Source), d.userOf(x))
+		}
+	}
+}
+
+// forgetOwner removes the daemon's note that a file is in use. The note outlives a daemon that was killed, and would
+// keep the file from being given to another user. The caller knows that no VM has the file open.
+func forgetOwner(path string) {
+	for _, name := range []string{"ref_dac", "dac", "timestamp_dac"} {
+		_ = unix.Removexattr(path, "trusted.libvirt.security."+name) // usually there is none
+	}
+}
