@@ -32,12 +32,12 @@ type Driver interface {
 	// Capacity returns the resources of the host, and how it executes guests.
 	Capacity(ctx context.Context) (Capacity, error)
 
-	// Prepare gives emulators access to a directory for disks, kernels and console logs. Each emulator may run as a user
-	// of its own. Their group, and nobody else, gets the permission to traverse the directory and those above it.
+	// Prepare gives emulators access to a directory for disks, kernels and console logs. Each emulator may run as a
+	// user of its own. Their group, and nobody else, gets the permission to traverse the directory and those above it.
 	Prepare(ctx context.Context, dir string) error
-	// Share makes a file that several VMs use, such as a backing file, readable for the emulators of those VMs. Only the
-	// owner may write the file, and no other user may read it. Files of a single VM do not need this: libvirt gives the
-	// emulator access to them at each start. Every emulator may connect to a shared socket; see RunsAs.
+	// Share makes a file that several VMs use, such as a backing file, readable for the emulators of those VMs. Only
+	// the owner may write the file, and no other user may read it. Files of a single VM do not need this: libvirt gives
+	// the emulator access to them at each start. Every emulator may connect to a shared socket; see RunsAs.
 	Share(ctx context.Context, file string) error
 	// RunsAs reports whether the emulator of a VM may have a user id.
 	RunsAs(name string, uid uint32) bool

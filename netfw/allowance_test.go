@@ -132,10 +132,13 @@ func TestHostsConnectionsEndWithThePublicAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ext := outside(t)
 			listenIn(t, ext, 8000)
-			c := newCloud(t, netfw.Config{Masquerade: true, Pool: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}})
+			c := newCloud(t, netfw.Config{
+				Masquerade: true, Pool: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")},
+			})
 			n := c.tenant("vpc-18d", "10.0.0.0/16")
 			g := c.publicGuest(n, "10.0.0.10", public)
-			kept := c.publicGuest(c.tenant("vpc-18e", "10.0.0.0/16"), "10.0.0.10", "203.0.113.6").flow(outsideAddr + ":8000")
+			kept := c.publicGuest(c.tenant("vpc-18e", "10.0.0.0/16"), "10.0.0.10",
+				"203.0.113.6").flow(outsideAddr + ":8000")
 			g.flow(outsideAddr + ":8000")
 			g.begin(outsideAddr, 500)
 			sendUDP(t, ext, public+":7", []byte("from outside"))

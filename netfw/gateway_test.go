@@ -77,7 +77,9 @@ func TestGatewayPassesOnlyOwnAddressesWhateverIsTracked(t *testing.T) {
 	for name, send := range map[string]func(){
 		"a reply on a connection that the guest has made up":    madeUp(outsideAddr),
 		"such a reply to the metadata service of another cloud": madeUp("168.63.129.16"),
-		"a packet from the address of a neighbour":              func() { a.sendUDP(neighbour.ip(), outsideAddr, 8, 8) },
+		"a packet from the address of a neighbour": func() {
+			a.sendUDP(neighbour.ip(), outsideAddr, 8, 8)
+		},
 		"the router's reply to a ping from a forged source": func() {
 			a.send(ether(routerMAC(), a.iface.MAC, 0x0800, icmp4(outsideAddr, "10.0.0.1", 8, 0, 1, "ping")))
 		},

@@ -36,8 +36,8 @@ type Config struct {
 	// Prefix is the beginning of all names that the host uses: two or three lower case letters or digits, with a letter
 	// first. Two nodes that share a kernel need different prefixes. Empty means au.
 	Prefix string
-	// Owner is the id of the server, which its namespaces carry. Open refuses a prefix under which the guests of another
-	// owner run.
+	// Owner is the id of the server, which its namespaces carry. Open refuses a prefix under which the guests of
+	// another owner run.
 	Owner string
 	// HasGuests says that guests of the owner are running. Only then does the Host take over the guests in namespaces
 	// that carry no owner, as older versions made them.

@@ -78,8 +78,8 @@ func (h *Host) poolMetric() int {
 	return 1<<20 + int(n)
 }
 
-// ownPool returns the ranges of the pool, except those that overlap a subnet of the host. Packets for those stay on their
-// link, where other machines may have addresses of the range.
+// ownPool returns the ranges of the pool, except those that overlap a subnet of the host. Packets for those stay on
+// their link, where other machines may have addresses of the range.
 func (h *Host) ownPool() (blocks []netip.Prefix, _ error) {
 	subnets, err := link.Subnets()
 	for _, p := range h.cfg.Pool {

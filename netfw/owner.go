@@ -36,7 +36,8 @@ func (h *Host) claim() (err error) {
 	for _, name := range names {
 		var owner string
 		if owner, err = h.otherOwner(name); err == nil && owner != "" {
-			err = fmt.Errorf("%w: guests of %s run in the namespace %s; start the server on their data directory, or %s",
+			err = fmt.Errorf("%w: guests of %s run in the namespace %s; start the server on their data directory, "+
+				"or %s",
 				ErrForeign, owner, name, advice)
 		}
 		if err != nil {

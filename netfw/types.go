@@ -64,8 +64,8 @@ type Subnet struct {
 type Interface struct {
 	// ID is the resource id, such as eni-0123456789abcdef0. The name of the tap is derived from it.
 	ID string
-	// Instance is the id of the guest. Its interfaces have one allowance of tracked connections and sockets. Empty means
-	// that the interface has an allowance of its own.
+	// Instance is the id of the guest. Its interfaces have one allowance of tracked connections and sockets. Empty
+	// means that the interface has an allowance of its own.
 	Instance string
 	// MAC is the MAC address of the guest's network card, 6 bytes.
 	MAC net.HardwareAddr

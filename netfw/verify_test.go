@@ -22,7 +22,8 @@ func TestPrefixBelongsToOneServer(t *testing.T) {
 			testutil.Must(t, h.Close())
 		}
 		if !errors.Is(err, netfw.ErrForeign) || !strings.Contains(err.Error(), names) {
-			t.Errorf("opening a second server %s returned %v, want %v that names %q", when, err, netfw.ErrForeign, names)
+			t.Errorf("opening a second server %s returned %v, want %v that names %q", when, err, netfw.ErrForeign,
+				names)
 		}
 	}
 	second := netfw.Config{Owner: "second", HasGuests: true}
@@ -79,10 +80,10 @@ func TestLostObjectsAreReportedAndRestored(t *testing.T) {
 		{"INSIDE ip addr del 10.0.0.1/32 dev lo", "address 10.0.0.1/32 dev lo"},
 		{"INSIDE nft insert rule inet aureole forward accept", "rules"},
 		{"INSIDE nft delete element inet aureole leaving { 10.0.0.10 }", "rules"},
-		{"INSIDE nft flush ruleset", "rules"},
 		{"ip route del 203.0.113.5; ip route del unreachable 203.0.113.0/24", "route 203.0.113.5/32 dev auu12"},
 		{"ip link del auu12", "link dev uplink"},
 		{"ip netns del au-12", "name of the namespace"},
+		{"INSIDE nft flush ruleset", "rules"},
 		{"nft flush ruleset", "rules of the host"},
 	} {
 		onHost(t, names.Replace(test.damage))
@@ -91,13 +92,17 @@ func TestLostObjectsAreReportedAndRestored(t *testing.T) {
 		}
 		c.apply(n)
 		if got := verify(); len(got.Losses)+len(got.Unplugged) > 0 || state() != want {
-			t.Fatalf("after the repair of %q the check found %+v, and the kernel has (+) or lacks (-):\n%s", test.damage,
+			t.Fatalf("after the repair of %q the check found %+v, and the kernel has (+) or lacks (-):\n%s",
+				test.damage,
 				got, differ(state(), want))
 		}
 		a.mustReach(outsideAddr + ":8000")
-	}
-	if _, ok := ask(open); !ok {
-		t.Error("a connection ended with the repairs, want it kept")
+		if strings.HasSuffix(test.damage, "flush ruleset") { // the kernel ends the translations with the last chain
+			continue
+		}
+		if _, ok := ask(open); !ok {
+			t.Fatalf("a connection ended with the repair of %q, want it kept", test.damage)
+		}
 	}
 
 	onHost(t, names.Replace("INSIDE ip link del TAP"))

@@ -55,7 +55,8 @@ func (n *network) publish(want *Network) {
 // published reports whether the view has the desired settings. It does not compare the interfaces.
 func (n *network) published(want *Network) bool {
 	v := n.view.Load()
-	return v != nil && v.network.Account == want.Account && v.network.MTU == want.MTU && v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain &&
+	return v != nil && v.network.Account == want.Account && v.network.MTU == want.MTU &&
+		v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain &&
 		slices.Equal(v.network.CIDRs, want.CIDRs) && slices.Equal(v.network.Subnets, want.Subnets) &&
 		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool {
 			return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses)

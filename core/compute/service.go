@@ -71,7 +71,8 @@ type InstanceType struct {
 // checkInterfaces returns an error if an instance of the type cannot have that many network interfaces.
 func (t *InstanceType) checkInterfaces(count int) error {
 	if t.MaxInterfaces > 0 && count > t.MaxInterfaces {
-		return errs.New(errs.Limit, records.AttachmentLimit, "Interface count %d exceeds the limit for %s", count, t.Name)
+		return errs.New(errs.Limit, records.AttachmentLimit, "Interface count %d exceeds the limit for %s", count,
+			t.Name)
 	}
 	return nil
 }

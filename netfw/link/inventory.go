@@ -52,7 +52,9 @@ func PathTo(link string, a netip.Addr) []Object {
 // UplinkObjects returns what EnsureUplink creates in the namespace of the process and in the other one.
 func UplinkObjects(outer, inner string) (outside, inside []Object) {
 	return []Object{{Kind: KindLink, Link: outer}, {KindNeighbour, outer, single(innerEnd)}},
-		[]Object{{Kind: KindLink, Link: inner}, {KindNeighbour, inner, single(hostEnd)}, {KindRoute, inner, fromIPNet(nil)}}
+		[]Object{
+			{Kind: KindLink, Link: inner}, {KindNeighbour, inner, single(hostEnd)}, {KindRoute, inner, fromIPNet(nil)},
+		}
 }
 
 // TunnelObjects returns what EnsureTunnel creates.
@@ -72,7 +74,8 @@ func TakeInventory(n *Namespace) (Inventory, error) {
 	links, linksErr := h.LinkList()
 	addrs, addrsErr := h.AddrList(nil, netlink.FAMILY_ALL)
 	routes, routesErr := h.RouteListFiltered(netlink.FAMILY_ALL,
-		&netlink.Route{Protocol: protocol, Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
+		&netlink.Route{Protocol: protocol, Table: unix.RT_TABLE_UNSPEC},
+		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	neighbours, neighboursErr := h.NeighList(0, netlink.FAMILY_ALL)
 	rules, _ := h.RuleList(netlink.FAMILY_V4) // a kernel without policy routing has none
 	if err := errors.Join(linksErr, addrsErr, routesErr, neighboursErr); err != nil {

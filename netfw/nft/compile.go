@@ -185,12 +185,15 @@ func fromBound(v4, together bool) match {
 // forged is the chain that counts and drops packets whose source is not an address of their interface.
 const forged = "forged"
 
-// gatewayRules returns the rules for every packet on its way to the uplink. They ignore tracked connections, because a
-// guest without the source check can create any entry there.
+// gatewayRules returns the rules for every packet on its way to the uplink. That a packet belongs to a tracked
+// connection proves nothing here, because a guest without the source check can make one up.
 func gatewayRules() []rule {
 	rules := []rule{
 		drops("from another host", iif(Overlay)),
 		verdict("not from its own address", jump(forged), fromBound(true, false)),
+		// Only a packet from the uplink makes a connection whose destination is translated. The host may have sent it
+		// from one of the addresses below.
+		verdict("a reply to the outside", returnVerdict(), status(statusDNAT, true)),
 	}
 	for _, p := range hostOnlyBlocks() {
 		rules = append(rules, drops("only hosts may ask "+p.String(), within(p, false)))
@@ -231,8 +234,8 @@ func compileBase(f Firewall, slots int) desiredObjects {
 			loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6),
 			loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
 			&expr.Lookup{SourceRegister: reg, SetName: bound}})}
-	// Groups and ACLs would take the sender of such a packet for the owner of the address. And the entry that the packet
-	// creates would let "replies" pass the owner's groups.
+	// Groups and ACLs would take the sender of such a packet for the owner of the address. And the entry that the
+	// packet creates would let "replies" pass the owner's groups.
 	var out []rule
 	for _, p := range f.Blocks {
 		out = append(out, verdict("a source in "+p.String()+" that is not its own", jump(forged), within(p, true),
@@ -305,7 +308,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 				nftables.ChainPolicyAccept, []rule{
 					accepts("not to the uplink", match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(Uplink))}),
 					accepts("from @"+outerSources, inSet(outerSources, true, true)),
-					drops("all else", one(&expr.Counter{}))}),
+					drops("other IPv4", ipv4(), one(&expr.Counter{})), drops("all else")}),
 			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100,
 				nftables.ChainPolicyAccept, []rule{
 					{text: "to the private address",

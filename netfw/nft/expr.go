@@ -143,6 +143,25 @@ func tracked(states uint32) match {
 	}
 }
 
+// Bits of the status of a tracked connection.
+const (
+	statusConfirmed = 0x08 // it is in the table
+	statusDNAT      = 0x20
+)
+
+// status matches packets of connections in whose status a bit is set, or else clear.
+func status(bit uint32, set bool) match {
+	want := uint32(0)
+	if set {
+		want = bit
+	}
+	return match{
+		&expr.Ct{Key: expr.CtKeySTATUS, Register: reg},
+		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(bit), Xor: make([]byte, 4)},
+		equal(native32(want)),
+	}
+}
+
 func native32(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 
 func accept() expr.Any { return &expr.Verdict{Kind: expr.VerdictAccept} }

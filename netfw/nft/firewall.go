@@ -42,7 +42,8 @@ type Rule struct {
 type Firewall struct {
 	// Uplink says that the namespace has an interface with the name Uplink.
 	Uplink bool
-	// Blocks are those of the network. Only the interface that has an address of a block may begin a connection from it.
+	// Blocks are those of the network. Only the interface that has an address of a block may begin a connection from
+	// it.
 	Blocks []netip.Prefix
 	// DNS lists the addresses of the DNS resolver.
 	DNS []netip.Addr

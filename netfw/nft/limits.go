@@ -32,15 +32,12 @@ func tooFast(what string, m ...match) rule {
 
 // noRoom returns a rule that drops the packets from or to a full interface that would create a tracked connection.
 func noRoom(key expr.MetaKey) rule {
-	const confirmed = 8 // IPS_CONFIRMED: the connection is in the table
 	text := "a new connection from @" + full
 	if key == expr.MetaKeyOIFNAME {
 		text = "a new connection to @" + full
 	}
-	return drops(text, match{
-		&expr.Ct{Key: expr.CtKeySTATUS, Register: reg},
-		&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(confirmed), Xor: make([]byte, 4)},
-		equal(make([]byte, 4)), loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: full},
+	return drops(text, status(statusConfirmed, false), match{
+		loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: full},
 	})
 }
 

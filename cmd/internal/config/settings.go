@@ -123,7 +123,8 @@ func Settings() []Setting {
 				"0 for the kernel's nf_conntrack_max",
 			field: func(c *Config) any { return &c.HostConnections }},
 		{Name: "share-warm-images",
-			Usage: "start the instances of all accounts from a warm image, not only its owner's; for tenants who trust each other",
+			Usage: "start the instances of all accounts from a warm image, not only its owner's; " +
+				"for tenants who trust each other",
 			field: func(c *Config) any { return &c.ShareWarmImages }},
 		{Name: "public-routed",
 			Usage: "the network delivers public addresses to the hosts: instances leave as those, not as their host",

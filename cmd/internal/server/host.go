@@ -49,7 +49,8 @@ func (s *Server) scratchDir() string { return filepath.Join(s.dir.Path(), "scrat
 func (s *Server) checkHypervisor(context.Context) error {
 	abandons, err := s.dir.UseHypervisor(s.cfg.Hypervisor, s.cfg.InstanceDir, s.cfg.HypervisorGiven)
 	if abandons {
-		s.log.Warn("with --hypervisor off, the instances of this host have no DHCP, DNS or metadata and cannot be stopped")
+		s.log.Warn(
+			"with --hypervisor off, the instances of this host have no DHCP, DNS or metadata and cannot be stopped")
 	}
 	return err
 }

@@ -134,8 +134,8 @@ type appliedVPC struct {
 // applied together.
 const gather = 10 * time.Millisecond
 
-// Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network, until
-// ctx is done.
+// Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network,
+// until ctx is done.
 func (h *Network) Run(ctx context.Context) {
 	if h.driver == nil {
 		return

@@ -11,8 +11,9 @@ import (
 // translate converts the desired network of a VPC to a netfw.Network. For unchanged records it uses the results in old
 // again.
 func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
-	n := netfw.Network{ID: d.VPC.ID, Account: d.VPC.Account, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport,
-		ACLs: map[string]netfw.ACL{}}
+	n := netfw.Network{ID: d.VPC.ID, Account: d.VPC.Account, Domain: h.cfg.Network.PrivateDomain(),
+		NoDNS: !d.VPC.DNSSupport,
+		ACLs:  map[string]netfw.ACL{}}
 	n.CIDRs = d.VPC.Blocks()
 	n.Routes = make(map[string]netfw.RouteTable, len(d.Subnets))
 	for _, s := range d.Subnets {

@@ -60,9 +60,9 @@ func (s *Store) verifyWarm(ctx context.Context, id, dir string) error {
 	return nil
 }
 
-// warmStamp returns a text that changes when memory or disk are written. Only the owner of a file can set its time back,
-// so warmStamp takes the files from the emulator that made them. The time of the last change of attributes would not
-// do, because each launch changes the access control list of the memory.
+// warmStamp returns a text that changes when memory or disk are written. Only the owner of a file can set its time
+// back, so warmStamp takes the files from the emulator that made them. The time of the last change of attributes would
+// not do, because each launch changes the access control list of the memory.
 func warmStamp(dir string) (stamp string, _ error) {
 	for _, name := range []string{warmMemory, warmDisk} {
 		path := filepath.Join(dir, name)
