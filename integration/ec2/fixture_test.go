@@ -36,6 +36,8 @@ type cloud struct {
 	image  string
 	virsh  string // the URI that virsh connects to
 	killed string // the instance that the kill test works on
+	// tenants are the clients of further accounts, whose instances are terminated before leaks are looked for
+	tenants []*ec2.Client
 }
 
 // start runs a server with its own name prefix on the host and its own public addresses.

@@ -43,6 +43,13 @@ func (c *cloud) leaks() (left []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, tenant := range c.tenants {
+		theirs, err := tenant.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})
+		if err != nil {
+			return nil, err
+		}
+		out.Reservations = append(out.Reservations, theirs.Reservations...)
+	}
 	exists, up := map[string]bool{}, map[string]bool{} // all instances; those with a VM
 	visible := map[string]bool{}
 	taps, networks := map[string]bool{}, map[string]bool{}

@@ -34,6 +34,7 @@ func (c *cloud) tenant(t *testing.T, name string) *cloud {
 	other.Client = ec2.New(c.Options(), func(o *ec2.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(keys.AccessKey, keys.SecretKey, "")
 	})
+	c.tenants = append(c.tenants, other.Client)
 	t.Cleanup(func() { other.terminateAll(t) })
 	return &other
 }

@@ -116,7 +116,7 @@ type Subnet struct {
 
 // Subnets returns the IPv4 addresses of the host.
 func Subnets() ([]Subnet, error) {
-	addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	addrs, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
 	if err != nil {
 		return nil, fmt.Errorf("addresses of the host: %w", err)
 	}

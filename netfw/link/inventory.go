@@ -71,8 +71,8 @@ type Inventory struct {
 // TakeInventory reads a namespace, with one request for each kind of object. A nil namespace means that of the process.
 func TakeInventory(n *Namespace) (Inventory, error) {
 	h := handle(n)
-	links, linksErr := h.LinkList()
-	addrs, addrsErr := h.AddrList(nil, netlink.FAMILY_ALL)
+	links, linksErr := Links(n)
+	addrs, addrsErr := whole(func() ([]netlink.Addr, error) { return h.AddrList(nil, netlink.FAMILY_ALL) })
 	routes, routesErr := h.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{Protocol: protocol, Table: unix.RT_TABLE_UNSPEC},
 		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)

@@ -79,7 +79,18 @@ func Find(n *Namespace, name string) (netlink.Link, error) {
 }
 
 // Links returns all links of a namespace. A nil namespace means that of the process.
-func Links(n *Namespace) ([]netlink.Link, error) { return handle(n).LinkList() }
+func Links(n *Namespace) ([]netlink.Link, error) { return whole(handle(n).LinkList) }
+
+// whole repeats a dump that a concurrent change has interrupted. In the host's namespace that happens whenever guests
+// are launched.
+func whole[T any](dump func() ([]T, error)) ([]T, error) {
+	for range 20 {
+		if all, err := dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return all, err
+		}
+	}
+	return dump()
+}
 
 // SetMTU sets the MTU of a link, if it differs. A nil namespace means that of the process.
 func SetMTU(n *Namespace, l netlink.Link, mtu int) error {

@@ -57,7 +57,8 @@ func newPlan(tb testing.TB, host Driver) *plan {
 
 // newHostNetwork returns the network of a host.
 func newHostNetwork(tb testing.TB, nets *network.Service, host Driver) *Network {
-	a := New(tb.Context(), host, Config{Host: "host-1", Network: nets, Logger: slog.New(slog.DiscardHandler)})
+	a := New(tb.Context(), host, Config{Host: "host-1", Network: nets, Logger: slog.New(slog.DiscardHandler),
+		Unplugged: func(string) {}})
 	tb.Cleanup(a.batches.Wait)
 	return a
 }
