@@ -138,8 +138,7 @@ func (s *Store) copyTo(ctx context.Context, b records.Blob, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, from)
-	return errors.Join(err, to.Close())
+	return errors.Join(s.cfg.Disk.Copy(diskspace.Floor, to, from), to.Close())
 }
 
 // Backing returns the cached file that a volume shares with others, or nil. It makes the file if it is missing.
