@@ -15,9 +15,9 @@ type Event struct {
 	Operation string
 	RequestID string
 	Method    string
-	Bucket    string // only for S3
-	Key       string // only for S3
-	Remote    net.Addr
+	Bucket    string   // only for S3
+	Key       string   // only for S3
+	Remote    net.Addr // of the client, also behind a trusted proxy
 	UserAgent string
 	AccessKey string // access key of a verified signature, or empty
 	Account   string

@@ -75,7 +75,7 @@ func (r *request) beginRecord(to *object.Logging, operation, key string) *logLin
 		requester = r.who.ARN
 	}
 	b := beginLine(to, r.start)
-	b.word(r.fctx.RemoteIP().String())
+	b.word(r.origin.IP().String())
 	b.word(requester)
 	b.word(r.id)
 	b.word(operation)
@@ -188,7 +188,7 @@ func (r *request) logAuth(b *logLine) {
 			kind = "POST"
 		}
 	}
-	if st := r.fctx.TLSConnectionState(); st != nil {
+	if st := r.origin.TLS(); st != nil {
 		cipher = tls.CipherSuiteName(st.CipherSuite)
 		protocol = strings.Replace(tls.VersionName(st.Version), "TLS ", "TLSv", 1)
 	}

@@ -135,19 +135,11 @@ func completeParts(in []s3xml.CompletedPart) ([]object.CompletePart, error) {
 // Amazon, and clients decode them (aws/aws-sdk-js issues 811 and 1158).
 func (r *request) location() string {
 	var b strings.Builder
-	b.WriteString(r.scheme() + "://" + r.host)
+	b.WriteString(r.origin.Scheme() + "://" + r.host)
 	if r.hostBucket == "" {
 		b.WriteString("/" + r.bucket)
 	}
 	b.WriteByte('/')
 	b.WriteString(strings.ReplaceAll(string(appendPathEscaped(nil, r.key)), "/", "%2F"))
 	return b.String()
-}
-
-// scheme returns the URL scheme of the request.
-func (r *request) scheme() string {
-	if r.fctx.IsTLS() {
-		return "https"
-	}
-	return "http"
 }

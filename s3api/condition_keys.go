@@ -46,7 +46,7 @@ var _ iam.Facts = conditionKeys{}
 
 // Origin returns the client address, the ID of the request and that of the server.
 func (f conditionKeys) Origin() (address, request, host string) {
-	return f.r.fctx.RemoteIP().String(), f.r.id, f.r.srv.ids.hostID
+	return f.r.origin.IP().String(), f.r.id, f.r.srv.ids.hostID
 }
 
 // Conditions returns the condition keys that follow from the request itself.
@@ -60,9 +60,9 @@ func (f conditionKeys) Conditions() map[string][]string {
 			c[key] = []string{h.Value}
 		}
 	}
-	c["aws:sourceip"] = []string{r.fctx.RemoteIP().String()}
-	c["aws:securetransport"] = []string{strconv.FormatBool(r.fctx.IsTLS())}
-	if t := r.fctx.TLSConnectionState(); t != nil {
+	c["aws:sourceip"] = []string{r.origin.IP().String()}
+	c["aws:securetransport"] = []string{strconv.FormatBool(r.origin.Secure)}
+	if t := r.origin.TLS(); t != nil {
 		c["s3:tlsversion"] = []string{tlsVersion(t.Version)}
 	}
 	switch r.op.name {

@@ -67,7 +67,7 @@ func (r *request) bucketLocation(region string) string {
 	if region == "" || region == firstRegion || bucketOfHost(host, r.srv.domains) != r.bucket {
 		return "/" + r.bucket
 	}
-	return r.scheme() + "://" + host + "/"
+	return r.origin.Scheme() + "://" + host + "/"
 }
 
 // checkNamespace checks whether the name of a new bucket is allowed in the namespace of the request. Names that end

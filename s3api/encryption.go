@@ -135,7 +135,7 @@ func (r *request) parseCustomerKey(get func(string) string, prefix string) (*obj
 	switch {
 	case algorithm == "" && encoded == "" && sum == "":
 		return nil, nil
-	case r.srv.cfg.CustomerKeysNeedTLS && !r.fctx.IsTLS():
+	case r.srv.cfg.CustomerKeysNeedTLS && !r.origin.Secure:
 		return nil, s3err.Newf(s3err.InvalidRequest, "Requests specifying Server Side Encryption with Customer "+
 			"provided keys must be made over a secure connection.")
 	case algorithm == "":

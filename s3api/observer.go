@@ -21,7 +21,7 @@ func (r *request) finish() {
 		Method:    r.method,
 		Bucket:    r.bucket,
 		Key:       r.key,
-		Remote:    r.fctx.RemoteAddr(),
+		Remote:    r.origin.Addr,
 		UserAgent: r.header("User-Agent"),
 		AccessKey: r.verified.AccessKeyID,
 		Account:   r.who.AccountID,

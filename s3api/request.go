@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 	"github.com/aureole-cloud/aureole/core/sigv4"
@@ -25,6 +26,7 @@ type request struct {
 	id    string
 	start time.Time
 
+	origin   httpd.Origin
 	method   string
 	rawQuery string
 	host     string
@@ -63,16 +65,22 @@ type request struct {
 // userKey is the key under which Expect stores the request for Handler.
 const userKey = "s3api.request"
 
+// newRequest returns a request of which only the origin and the method are known.
+func (s *Server) newRequest(fctx *fasthttp.RequestCtx, start time.Time) *request {
+	return &request{
+		srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), start: start, op: &opUnknown,
+		origin: httpd.OriginOf(fctx), method: methodName(fctx.Method()),
+	}
+}
+
 // receive copies a request from fasthttp's buffers.
 func (s *Server) receive(fctx *fasthttp.RequestCtx) (*request, error) {
-	r := &request{srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), start: time.Now()}
-	r.method = methodName(fctx.Method())
+	r := s.newRequest(fctx, time.Now())
 	uri := string(fctx.Request.Header.RequestURI())
 	r.headers = parseHeaders(string(fctx.Request.Header.RawHeaders()))
 	r.host = r.header("Host")
 	var path string
 	path, r.rawQuery = splitURI(uri)
-	r.op = &opUnknown
 	var ok bool
 	if r.query, ok = parseQuery(r.rawQuery); !ok {
 		return r, s3err.Newf(s3err.InvalidURI, "The query has too many parameters.")

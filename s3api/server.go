@@ -190,10 +190,7 @@ func (s *Server) withRecover(fctx *fasthttp.RequestCtx, f func() *request) {
 		if p := recover(); p != nil {
 			s.log.Error("panic", "value", p, "uri", string(fctx.RequestURI()), "stack", string(debug.Stack()))
 			fctx.Response.Reset()
-			r := &request{
-				srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), method: string(fctx.Method()), op: &opUnknown,
-			}
-			r.respond(nil, s3err.New(s3err.InternalError))
+			s.newRequest(fctx, fctx.Time()).respond(nil, s3err.New(s3err.InternalError))
 			httpd.WillClose(fctx)
 		}
 	}()
@@ -312,8 +309,7 @@ func (s *Server) orNoBucket(r *request, err error) error {
 
 // Broken responds to a request that could not be read.
 func (s *Server) Broken(fctx *fasthttp.RequestCtx, f httpd.Fault) {
-	r := &request{srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), op: &opUnknown}
-	r.start = fctx.ConnTime()
+	r := s.newRequest(fctx, fctx.ConnTime())
 	fctx.Response.Reset()
 	var e *s3err.Error
 	switch f {
@@ -330,7 +326,6 @@ func (s *Server) Broken(fctx *fasthttp.RequestCtx, f httpd.Fault) {
 	default:
 		e = s3err.New(s3err.BadRequest)
 	}
-	r.method = string(fctx.Method())
 	if f == httpd.Disconnected {
 		r.done = true // there was no request to report
 	}
@@ -347,8 +342,7 @@ func (s *Server) Busy() []byte {
 
 // Unavailable refuses a request without looking at it.
 func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, why string) {
-	r := &request{srv: s, fctx: fctx, ctx: s.ctx, id: s.ids.next(), op: &opUnknown}
-	r.start, r.method = fctx.Time(), string(fctx.Method())
+	r := s.newRequest(fctx, fctx.Time())
 	e := s3err.New(s3err.ServiceUnavailable)
 	e.Message = why
 	r.respond(nil, e)

@@ -248,10 +248,7 @@ func replaced(rule *bucketconfig.RoutingRule, key string) string {
 func (r *request) redirect(to *bucketconfig.Redirect, key string) *response {
 	protocol, host := to.Protocol, to.Host
 	if protocol == "" {
-		protocol = "http"
-		if r.fctx.IsTLS() {
-			protocol = "https"
-		}
+		protocol = r.origin.Scheme()
 	}
 	if host == "" {
 		host = r.host

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -38,12 +38,13 @@ type Request struct {
 
 // Conditions implements iam.Facts.
 func (r *Request) Conditions() map[string][]string {
+	from := httpd.OriginOf(r.fctx)
 	c := map[string][]string{
 		"aws:requestedregion": {r.server.cfg.Region},
-		"aws:securetransport": {strconv.FormatBool(r.fctx.IsTLS())},
+		"aws:securetransport": {strconv.FormatBool(from.Secure)},
 	}
-	if from, ok := r.fctx.RemoteAddr().(*net.TCPAddr); ok {
-		c["aws:sourceip"] = []string{from.IP.String()}
+	if ip := from.IP(); ip.IsValid() {
+		c["aws:sourceip"] = []string{ip.String()}
 	}
 	if agent := string(r.fctx.UserAgent()); agent != "" {
 		c["aws:useragent"] = []string{agent}

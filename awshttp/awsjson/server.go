@@ -121,7 +121,7 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	}
 	awshttp.DelayResponse(fctx, r.Start)
 	e.RequestID, e.Method, e.UserAgent, e.Remote =
-		r.ID, string(fctx.Method()), string(fctx.UserAgent()), fctx.RemoteAddr()
+		r.ID, string(fctx.Method()), string(fctx.UserAgent()), httpd.OriginOf(fctx).Addr
 	e.Principal, e.AccessKey, e.Account, e.Resource = &r.Who, r.Who.AccessKeyID, r.Who.AccountID, r.resource
 	e.BytesIn, e.BytesOut, e.Start, e.Duration =
 		int64(len(body)), int64(len(fctx.Response.Body())), r.Start, time.Since(r.Start)

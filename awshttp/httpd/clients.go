@@ -24,12 +24,24 @@ type Clients struct {
 
 	conns, memory share
 	shared        []netip.Prefix
+	proxies       []netip.Prefix
 }
 
 // NewClients returns a Clients with a total of conns connections and memory bytes. The addresses in shared belong to
 // proxies and gateways, which must limit their clients themselves.
 func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	return &Clients{conns: newShare(int64(conns)), memory: newShare(memory), shared: shared}
+}
+
+// Behind names the trusted proxies, and returns c. Their requests have the [Origin] that their headers name, and count
+// towards the limits of that address. Call Behind before a server uses c.
+func (c *Clients) Behind(proxies []netip.Prefix) *Clients {
+	c.proxies = proxies
+	return c
+}
+
+func within(ranges []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // DefaultMemory is the default for the total memory that requests may hold before their callers are authenticated.
@@ -73,15 +85,26 @@ func (s *share) give(a netip.Addr, n int64) {
 	}
 }
 
-// client returns the address to which a connection is counted, or the zero address for those in shared. For IPv6 it is
-// the /64 network, because a single machine can use all of its addresses.
-func (c *Clients) client(conn net.Conn) netip.Addr {
-	t, ok := conn.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return netip.Addr{}
+// move counts n units to another address. It returns false, and changes nothing, if that exceeds the limit of to.
+func (s *share) move(from, to netip.Addr, n int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if to.IsValid() {
+		if s.by[to]+n > max(s.total-s.used, 1) {
+			return false
+		}
+		s.by[to] += n
 	}
-	a := t.AddrPort().Addr().Unmap().WithZone("")
-	if slices.ContainsFunc(c.shared, func(p netip.Prefix) bool { return p.Contains(a) }) {
+	if s.by[from] -= n; s.by[from] <= 0 {
+		delete(s.by, from)
+	}
+	return true
+}
+
+// client returns the address to which a client is counted, or the zero address for proxies and those in shared. For
+// IPv6 it is the /64 network, because a single machine can use all of its addresses.
+func (c *Clients) client(a netip.Addr) netip.Addr {
+	if within(c.shared, a) || within(c.proxies, a) {
 		return netip.Addr{}
 	}
 	if a.Is6() {
@@ -92,23 +115,18 @@ func (c *Clients) client(conn net.Conn) netip.Addr {
 }
 
 // Hold reserves n more bytes of memory for a request whose caller is not authenticated yet. It returns false if that
-// exceeds a limit. Release or the end of the request frees the memory. If within is not 0, the rest of the body must
+// exceeds a limit. Release or the end of the request frees the memory. If limit is not 0, the rest of the body must
 // arrive within that time.
-func Hold(ctx *fasthttp.RequestCtx, n int64, within time.Duration) bool {
+func Hold(ctx *fasthttp.RequestCtx, n int64, limit time.Duration) bool {
 	c := connOf(ctx)
 	if c == nil {
 		return true
 	}
-	if !c.l.clients.memory.take(c.client, n) {
+	if !c.hold(n) {
 		return false
 	}
-	c.held.Add(n)
-	if c.closed.Load() { // by another goroutine, which may have called release before held was increased
-		c.release()
-		return false
-	}
-	if within > 0 {
-		c.limitBody(time.Now().Add(within))
+	if limit > 0 {
+		c.limitBody(time.Now().Add(limit))
 	}
 	return true
 }
@@ -163,7 +181,7 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a := l.clients.client(nc); l.clients.conns.take(a, 1) {
+		if a := l.clients.client(ipOf(nc.RemoteAddr())); l.clients.conns.take(a, 1) {
 			return &sharedConn{nc, sync.OnceFunc(func() { l.clients.conns.give(a, 1) })}, nil
 		}
 		_ = nc.Close()

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,9 +22,13 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	l      *listener
-	client netip.Addr // the address to which it is counted
-	held   atomic.Int64
+	l         *listener
+	proxy     bool   // the peer is a trusted proxy
+	forwarded Origin // of a trusted proxy's current request; zero between requests
+
+	counted sync.Mutex   // guards client, and changes of held
+	client  netip.Addr   // the address to which the connection and held are counted
+	held    atomic.Int64 // bytes that Hold has reserved
 
 	call     throttle.Call // see Admit
 	admitted bool          // Admit was called for the current request
@@ -56,6 +61,10 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.release()
 	c.call.End()
 	c.admitted, c.received = false, 0
+	if c.forwarded.Addr != nil {
+		c.forwarded = Origin{}
+		c.countTo(netip.Addr{})
+	}
 	return c.limitRead(t)
 }
 
@@ -105,8 +114,45 @@ func (c *conn) limitBody(end time.Time) {
 // release frees the memory that Hold has reserved for the request.
 func (c *conn) release() {
 	if c.held.Load() != 0 {
+		c.counted.Lock()
+		defer c.counted.Unlock()
 		c.l.clients.memory.give(c.client, c.held.Swap(0))
 	}
+}
+
+// hold reserves memory for the request. It returns false if that exceeds a limit, or if the connection is closed.
+func (c *conn) hold(n int64) bool {
+	c.counted.Lock()
+	defer c.counted.Unlock()
+	if c.closed.Load() || !c.l.clients.memory.take(c.client, n) {
+		return false
+	}
+	c.held.Add(n)
+	return true
+}
+
+// countTo counts the connection of a proxy to a client. It returns false if the client has too many connections, or if
+// the connection is closed.
+func (c *conn) countTo(client netip.Addr) bool {
+	if client == c.client { // only this goroutine changes c.client
+		return true
+	}
+	c.release()
+	c.counted.Lock()
+	defer c.counted.Unlock()
+	if c.closed.Load() || !c.l.clients.conns.move(c.client, client, 1) {
+		return false
+	}
+	c.client = client
+	return true
+}
+
+// leave gives back all that is counted for a closed connection.
+func (c *conn) leave() {
+	c.counted.Lock()
+	defer c.counted.Unlock()
+	c.l.clients.memory.give(c.client, c.held.Swap(0))
+	c.l.clients.conns.give(c.client, 1)
 }
 
 func (c *conn) Read(p []byte) (int, error) {

@@ -10,6 +10,8 @@
 //   - no address can use all connections, or all of the memory for requests of unauthenticated callers;
 //   - a request that [Admit] has admitted counts for the limits of its account until the response has been sent or the
 //     connection is closed, and has no turn while it waits for the network;
+//   - the address and the scheme of a request ([OriginOf]) come from its socket, and from its headers only if the peer
+//     is a trusted proxy;
 //   - without TLS, connections to nearby clients have small send buffers, and others have as much as the kernel gives
 //     them;
 //   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front

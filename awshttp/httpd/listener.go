@@ -49,7 +49,9 @@ func (l *listener) Accept() (net.Conn, error) {
 			delay = min(2*delay, time.Second)
 			continue
 		}
-		c := &conn{Conn: nc, l: l, client: l.clients.client(nc), fitted: !l.plain}
+		peer := ipOf(nc.RemoteAddr())
+		c := &conn{Conn: nc, l: l, client: l.clients.client(peer), fitted: !l.plain}
+		c.proxy = within(l.clients.proxies, peer)
 		if l.clients.conns.take(c.client, 1) {
 			l.remember(c)
 			return c, nil
@@ -68,8 +70,7 @@ func (l *listener) remember(c *conn) {
 }
 
 func (l *listener) forget(c *conn) {
-	c.release()
-	l.clients.conns.give(c.client, 1)
+	c.leave()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.conns, c)

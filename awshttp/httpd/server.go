@@ -73,7 +73,9 @@ func New(cfg Config) (*Server, error) {
 			// them in its own format.
 			ctx.Request.Header.SetMethod(fiber.MethodTrace)
 		}
-		inner(ctx)
+		if s.admit(ctx) {
+			inner(ctx)
+		}
 		s.afterHandler(ctx)
 	}
 	fast.HeaderReceived = headerReceived
@@ -201,6 +203,9 @@ func WillClose(ctx *fasthttp.RequestCtx) {
 }
 
 func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
+	if !s.admit(ctx) {
+		return ctx.Response.StatusCode()
+	}
 	status := s.cfg.Expect(ctx)
 	if status != fasthttp.StatusContinue {
 		WillClose(ctx)

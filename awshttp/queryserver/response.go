@@ -42,7 +42,7 @@ func (r *exchange) respond(out Result, err error) {
 	awshttp.DelayResponse(r.fctx, r.Time)
 	e := awshttp.Event{
 		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()),
-		Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent, AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID,
+		Remote: r.Origin.Addr, UserAgent: r.UserAgent, AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID,
 		Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause, BytesIn: int64(r.bytesIn),
 		BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time), Principal: &r.Who,
 		Message: failure.Message, Output: output,

@@ -53,9 +53,8 @@ type Request struct {
 	Version   string // API version in the request
 	Who       iam.Principal
 	Time      time.Time
-	SourceIP  net.IP
+	Origin    httpd.Origin
 	UserAgent string
-	Secure    bool // received over TLS
 	Operator  bool // made by [Server.Perform]
 
 	form    *query.Form
@@ -80,9 +79,11 @@ func (r *Request) Account() string { return r.Who.AccountID }
 
 // ConditionKeys returns the condition keys that every request has.
 func (r *Request) ConditionKeys(region string) map[string][]string {
-	keys := map[string][]string{"aws:requestedregion": {region}, "aws:securetransport": {strconv.FormatBool(r.Secure)}}
-	if r.SourceIP != nil {
-		keys["aws:sourceip"] = []string{r.SourceIP.String()}
+	keys := map[string][]string{
+		"aws:requestedregion": {region}, "aws:securetransport": {strconv.FormatBool(r.Origin.Secure)},
+	}
+	if ip := r.Origin.IP(); ip.IsValid() {
+		keys["aws:sourceip"] = []string{ip.String()}
 	}
 	if r.UserAgent != "" {
 		keys["aws:useragent"] = []string{r.UserAgent}
@@ -173,11 +174,8 @@ func (s *Server) Perform(who iam.Principal, form []byte) (status int, response [
 func (s *Server) handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool, operator *iam.Principal) {
 	r := &exchange{Server: s, fctx: fctx, bytesIn: len(body)}
 	r.Request = Request{
-		Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), Secure: fctx.IsTLS(),
+		Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), Origin: httpd.OriginOf(fctx),
 		UserAgent: string(fctx.UserAgent()),
-	}
-	if a, ok := fctx.RemoteAddr().(*net.TCPAddr); ok {
-		r.SourceIP = a.IP
 	}
 	if operator != nil {
 		r.Who, r.Operator = *operator, true

@@ -12,7 +12,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // certFiles are the paths of a new certificate, its key, and the certificate of its authority.
@@ -82,4 +85,11 @@ func makeCerts(dir string) (certFiles, error) {
 		}
 	}
 	return files, nil
+}
+
+// Certificates returns the PEM files of a new certificate for the loopback addresses, of its key and of its authority.
+func Certificates(t testing.TB) (cert, key, ca string) {
+	t.Helper()
+	files := testutil.MustGet(makeCerts(t.TempDir()))(t)
+	return files.cert, files.key, files.ca
 }

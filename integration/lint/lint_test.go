@@ -118,6 +118,7 @@ func TestSourceFindsBreaches(t *testing.T) {
 		{"storage/kv", "a.go", "package kv\ntype t struct{}\nfunc (t) init() {}\n", ""},
 		{"storage/kv", "a.go", "package kv\nvar c = context.TODO()\n", "context.TODO"},
 		{"storage/kv", "a.go", "package kv\nvar c = os.Getenv(\"X\")\n", "os.Getenv"},
+		{"awsapi/kms", "a.go", "package kms\nvar c = r.fctx.RemoteIP()\n", "httpd.OriginOf"},
 		{"cmd/aureole", "a.go", "package main\nvar c = os.Environ()\n", ""},
 		{"storage/kv", "a_test.go", "package kv\nvar c = os.Getenv(\"X\")\n", ""},
 		{"storage/kv", "a_test.go", "package kv\nfunc TestX(t *testing.T) { t.Skip() }\n", "t.Skip"},

@@ -32,8 +32,8 @@ func Comments(pkgs []*Package) []Finding {
 	return found
 }
 
-// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves, and
-// reads of the environment outside cmd.
+// Source finds violations inside files: too many lines, init functions, context.TODO, tests that skip themselves,
+// reads of the environment outside cmd, and front ends that ask the socket who the client is.
 func Source(pkgs []*Package) ([]Finding, error) {
 	var found []Finding
 	for _, p := range pkgs {
@@ -93,6 +93,9 @@ func file(path, name string, src []byte) ([]Finding, error) {
 		}
 		x, _ := sel.X.(*ast.Ident)
 		switch {
+		case readsSocket(sel) && !test && path != "awshttp/httpd" &&
+			(strings.HasSuffix(top, "api") || top == "awshttp"):
+			at(call, sel.Sel.Name+": behind a proxy the socket is not the client's; use httpd.OriginOf")
 		case x == nil:
 		case x.Name == "context" && sel.Sel.Name == "TODO":
 			at(call, "context.TODO: pass the caller's context")
@@ -106,4 +109,9 @@ func file(path, name string, src []byte) ([]Finding, error) {
 		return true
 	})
 	return found, nil
+}
+
+// readsSocket reports whether a method tells the address or the TLS session of a connection's peer.
+func readsSocket(method *ast.SelectorExpr) bool {
+	return strings.Contains(" RemoteAddr RemoteIP IsTLS TLSConnectionState ", " "+method.Sel.Name+" ")
 }

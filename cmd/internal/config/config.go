@@ -36,6 +36,7 @@ type Config struct {
 
 	MaxConnections  int      // connections at a time; 0 means as many as memory and file descriptors allow
 	SharedAddresses []string // address ranges of proxies and gateways, which may use all connections
+	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
 	Region         string   // the region that the server reports
@@ -205,8 +206,11 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("max-connections: %d is outside 0 (automatic) to %d", c.MaxConnections, 1<<20)
 	}
 	if err := errors.Join(checkRanges("shared-addresses", c.SharedAddresses),
-		checkRanges("oidc-addresses", c.OIDCAddresses)); err != nil {
+		checkRanges("oidc-addresses", c.OIDCAddresses), checkRanges("trusted-proxy", c.TrustedProxies)); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(c.TrustedProxies, func(r string) bool { return strings.HasSuffix(r, "/0") }) {
+		return errors.New("trusted-proxy: with a range of all addresses, every client could choose its own address")
 	}
 	if c.Replicas < 0 || c.Replicas > 16 {
 		return fmt.Errorf("replicas: %d is outside 0 (automatic) to 16", c.Replicas)

@@ -52,6 +52,9 @@ func Settings() []Setting {
 			Usage: "`range` of proxies and gateways, " +
 				"which may take all connections while others leave some; repeatable",
 			field: func(c *Config) any { return &c.SharedAddresses }},
+		{Name: "trusted-proxy",
+			Usage: "`range` of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed; repeatable",
+			field: func(c *Config) any { return &c.TrustedProxies }},
 		{Name: "replicas", Usage: "replicas of each object on different devices; 0 means min(3, devices)",
 			field: func(c *Config) any { return &c.Replicas }},
 		{Name: "store-replicas", OldName: "store-copies",

@@ -149,7 +149,8 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, er
 func (s *Server) open(ctx context.Context) error {
 	s.limits = s.cfg.Limits()
 	s.log.Debug("limits", "limits", s.limits)
-	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses))
+	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses)).
+		Behind(prefixes(s.cfg.TrustedProxies))
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.checkHypervisor,
 		s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,

@@ -1,0 +1,122 @@
+package httpd
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+)
+
+// Origin says who sent a request, and how. For a request that a trusted proxy has forwarded, Origin describes the
+// client of that proxy. An Origin stays valid after its request has ended.
+type Origin struct {
+	Addr   net.Addr // of the client; the port is 0 if a proxy has not told it
+	Secure bool     // the client used TLS
+
+	session *tls.Conn // nil unless the client's own TLS session ends at this server
+}
+
+// OriginOf returns the origin of a request. Front ends must take the address and the scheme from nowhere else.
+func OriginOf(ctx *fasthttp.RequestCtx) Origin {
+	if c := connOf(ctx); c != nil && c.forwarded.Addr != nil {
+		return c.forwarded
+	}
+	return socketOrigin(ctx)
+}
+
+func socketOrigin(ctx *fasthttp.RequestCtx) Origin {
+	session, secure := ctx.Conn().(*tls.Conn)
+	return Origin{Addr: ctx.RemoteAddr(), Secure: secure, session: session}
+}
+
+// IP returns the IP address of the client, without a zone. IPv4 addresses have four bytes. The result is not valid if
+// the client did not connect by TCP.
+func (o Origin) IP() netip.Addr { return ipOf(o.Addr) }
+
+func ipOf(a net.Addr) netip.Addr {
+	t, _ := a.(*net.TCPAddr)
+	return t.AddrPort().Addr().Unmap().WithZone("")
+}
+
+// Scheme returns "https" or "http".
+func (o Origin) Scheme() string {
+	if o.Secure {
+		return "https"
+	}
+	return "http"
+}
+
+// TLS describes the TLS session of the client. It returns nil without TLS, and if the session ended at a proxy.
+func (o Origin) TLS() *tls.ConnectionState {
+	if o.session == nil {
+		return nil
+	}
+	return new(o.session.ConnectionState())
+}
+
+// forwardedOrigin returns the origin of a request that a trusted proxy has sent.
+//
+// Each proxy appends the address of its peer to X-Forwarded-For, and the client may have sent any beginning. So the
+// client is the last address that is not that of a trusted proxy. A proxy may append to X-Forwarded-Proto as well, so
+// the request is secure only if every value says so. Other headers, such as Forwarded and X-Real-IP, are never read:
+// a proxy that does not set them passes on what the client sent.
+func (c *Clients) forwardedOrigin(ctx *fasthttp.RequestCtx) Origin {
+	o := socketOrigin(ctx)
+	hops := headerValues(ctx, fasthttp.HeaderXForwardedFor)
+	for i := len(hops) - 1; i >= 0 && within(c.proxies, o.IP()); i-- {
+		hop, ok := parseHop(hops[i])
+		if !ok {
+			break
+		}
+		o.Addr, o.session = net.TCPAddrFromAddrPort(hop), nil
+	}
+	if schemes := headerValues(ctx, fasthttp.HeaderXForwardedProto); len(schemes) > 0 {
+		o.Secure, o.session = true, nil
+		for _, scheme := range schemes {
+			o.Secure = o.Secure && strings.EqualFold(scheme, "https")
+		}
+	}
+	return o
+}
+
+// headerValues returns the comma-separated values of all headers with a name.
+func headerValues(ctx *fasthttp.RequestCtx, name string) (values []string) {
+	for _, line := range ctx.Request.Header.PeekAll(name) {
+		for v := range strings.SplitSeq(string(line), ",") {
+			values = append(values, strings.TrimSpace(v))
+		}
+	}
+	return values
+}
+
+// parseHop parses an entry of X-Forwarded-For. Some load balancers add the client's port.
+func parseHop(s string) (netip.AddrPort, bool) {
+	if a, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]")); err == nil {
+		return netip.AddrPortFrom(a, 0), true
+	}
+	hop, err := netip.ParseAddrPort(s)
+	return hop, err == nil
+}
+
+// admit determines the origin of a request, before anything of its body is read. A request that a trusted proxy has
+// forwarded counts as a connection of its client. If the client has too many, admit writes the response and returns
+// false.
+func (s *Server) admit(ctx *fasthttp.RequestCtx) bool {
+	c := connOf(ctx)
+	if c == nil || !c.proxy {
+		return true
+	}
+	c.forwarded = s.cfg.Clients.forwardedOrigin(ctx)
+	if c.countTo(s.cfg.Clients.client(c.forwarded.IP())) {
+		return true
+	}
+	if ctx.Response.Read(bufio.NewReader(bytes.NewReader(s.cfg.Busy))) != nil {
+		ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
+	}
+	WillClose(ctx)
+	return false
+}
