@@ -1,20 +1,34 @@
 package s3api
 
+import (
+	"slices"
+	"strings"
+)
+
 // auditInput is the awshttp.Input of a request.
 type auditInput struct{ r *request }
 
-// Members returns the parameters of the query, the headers that grant access, and the document that configures a
-// bucket.
+// Members returns the query parameters and the headers that have an effect, according to the table of rights, and the
+// document that configures a bucket.
 func (in auditInput) Members() map[string]any {
 	r, members := in.r, map[string]any{}
+	var tagKeys []string // the only list; of all other parameters, handlers read the first value
 	for _, p := range r.query {
-		members[p.Name] = r.query.get(p.Name)
+		switch value := r.query.get(p.Name); {
+		case !r.op.usesParam(p.Name):
+		case p.Name == r.op.sub && p.Name != "uploadId" && p.Name != "list-type":
+			members[p.Name] = ""
+		case p.Name == "tagKeys":
+			tagKeys = append(tagKeys, p.Value)
+		case value != "":
+			members[p.Name] = value
+		}
 	}
-	for _, name := range [...]string{
-		"x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write",
-		"x-amz-grant-write-acp",
-	} {
-		if value := r.header(name); value != "" {
+	if tagKeys != nil {
+		members["tagKeys"] = strings.Join(slices.Compact(slices.Sorted(slices.Values(tagKeys))), ",")
+	}
+	for _, name := range r.op.headers {
+		if value := r.effective(name); value != "" {
 			members[name] = value
 		}
 	}

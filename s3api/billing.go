@@ -83,7 +83,7 @@ func putBucketAccelerate(r *request) (*response, error) {
 // getObjectTorrent handles GET /bucket/key?torrent. Amazon no longer supports torrents, and does not document the
 // response. This server responds that the object has none.
 func getObjectTorrent(r *request) (*response, error) {
-	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.authorize(); err != nil {
 		return nil, err
 	}
 	return nil, s3err.New(s3err.NoSuchKey)
@@ -91,7 +91,7 @@ func getObjectTorrent(r *request) (*response, error) {
 
 // directoryBucketsOnly responds to operations on directory buckets, which this server does not have.
 func directoryBucketsOnly(r *request) (*response, error) {
-	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.authorize(); err != nil {
 		return nil, err
 	}
 	return nil, s3err.New(s3err.MethodNotAllowed)

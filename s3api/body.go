@@ -106,10 +106,13 @@ func (r *request) checkContentLength() error {
 // checkWriter refuses a principal that may not write. It is called before a client that waits for "100 Continue" sends
 // the body.
 func (r *request) checkWriter() error {
-	if r.op.name != "PutObject" && r.op.name != "UploadPart" {
-		return nil
+	switch r.op.name {
+	case "PutObject":
+		return r.srv.objects.MayPut(r.ctx, r.who, r.bucket, r.key)
+	case "UploadPart":
+		return r.srv.objects.Uploads.MayUploadPart(r.ctx, r.who, r.bucket, r.key, r.query.get("uploadId"))
 	}
-	return r.srv.objects.MayPut(r.ctx, r.who, r.bucket, r.key)
+	return nil
 }
 
 // openBody opens the body without regard to its checksums.

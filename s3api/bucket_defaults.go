@@ -10,7 +10,7 @@ import (
 // noConfiguration returns a handler that responds with an error: the bucket has no such configuration.
 func noConfiguration(code s3err.Code) handler {
 	return func(r *request) (*response, error) {
-		if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+		if _, err := r.authorize(); err != nil {
 			return nil, err
 		}
 		return nil, s3err.New(code)
@@ -19,7 +19,7 @@ func noConfiguration(code s3err.Code) handler {
 
 // configurationDeleted responds that a configuration was deleted. No bucket has it, so there is nothing to do.
 func configurationDeleted(r *request) (*response, error) {
-	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.authorize(); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/object"
@@ -93,17 +92,22 @@ func (r *request) copyInput() (*object.CopyInput, error) {
 	}
 	in := &object.CopyInput{Bucket: r.bucket, Key: r.key, SrcConditions: r.readConditions("x-amz-copy-source-")}
 	var err error
-	in.SrcBucket, in.SrcKey, in.SrcVersionID, err = parseCopySource(r.header("x-amz-copy-source"))
-	if r.srv.cfg.Dialect.NoTenantNamed {
-		in.SrcBucket = withoutTenant(in.SrcBucket)
-	}
-	if err != nil {
+	if in.SrcBucket, in.SrcKey, in.SrcVersionID, err = r.copySource(); err != nil {
 		return nil, err
 	}
 	if in.SrcCustomer, err = r.customerKey(sourceCustomerPrefix); err != nil {
 		return nil, err
 	}
 	return in, r.srv.checkExpectedOwner(r, in.SrcBucket, "x-amz-source-expected-bucket-owner")
+}
+
+// copySource returns the object that x-amz-copy-source names.
+func (r *request) copySource() (bucket, key, version string, err error) {
+	bucket, key, version, err = parseCopySource(r.header(hdrCopySource))
+	if r.srv.cfg.Dialect.NoTenantNamed {
+		bucket = withoutTenant(bucket)
+	}
+	return bucket, key, version, err
 }
 
 // parseCopySource parses x-amz-copy-source: bucket/key, with or without a leading slash, percent-encoded or not, and
@@ -148,12 +152,11 @@ func (r *request) directive(header string) (replace bool, err error) {
 
 // withoutAnnotations reports whether a header or a query parameter asks not to copy annotations.
 func (r *request) withoutAnnotations() (bool, error) {
-	const name = "x-amz-object-annotation-directive"
-	v := cmp.Or(r.header(name), r.query.get(name))
+	v := r.effective(hdrAnnotationDirective)
 	if v == "" || v == "COPY" || v == "EXCLUDE" {
 		return v == "EXCLUDE", nil
 	}
-	return false, s3err.Argument(name, v, "Unknown annotation directive.")
+	return false, s3err.Argument(hdrAnnotationDirective, v, "Unknown annotation directive.")
 }
 
 // sourceFailure replaces the names in an error by those of the source, if the error is about the source.

@@ -30,6 +30,9 @@ func createBucket(r *request) (*response, error) {
 	}
 	var conf s3xml.CreateBucketConfiguration
 	found, err := r.readOptionalXML("CreateBucketConfiguration", &conf)
+	if err == nil && !found {
+		err = r.checkNotAnObject()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +139,7 @@ func deleteBucket(r *request) (*response, error) {
 
 // headBucket handles HEAD /bucket
 func headBucket(r *request) (*response, error) {
-	b, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket)
+	b, err := r.authorize()
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +161,7 @@ func (s *Server) regionOf(b *object.Bucket) string {
 
 // getBucketLocation handles GET /bucket?location. For us-east-1 the location is empty.
 func getBucketLocation(r *request) (*response, error) {
-	b, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket)
+	b, err := r.authorize()
 	if err != nil {
 		return nil, err
 	}

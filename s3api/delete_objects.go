@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
@@ -20,10 +21,14 @@ func deleteObjects(r *request) (*response, error) {
 	if len(in.Objects) == 0 || len(in.Objects) > object.MaxDeleteKeys {
 		return nil, s3err.New(s3err.MalformedXML)
 	}
-	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	owner, err := r.srv.objects.Buckets.Owner(r.ctx, r.bucket)
+	if err != nil {
 		return nil, err
 	}
 	outcomes := r.deleteEach(in.Objects)
+	if err := refusalOfAll(outcomes, owner.AccountID == r.who.AccountID); err != nil {
+		return nil, err
+	}
 	r.logBatch(in.Objects, outcomes)
 	x := s3xml.New("DeleteResult", 64*len(in.Objects))
 	for i := range in.Objects {
@@ -32,6 +37,21 @@ func deleteObjects(r *request) (*response, error) {
 	resp := r.ok()
 	resp.xml = x.Bytes()
 	return resp, nil
+}
+
+// refusalOfAll returns the error for the whole request if no key was deleted, and the caller is of another account or
+// has no statement at all about deletes. Such a caller then adds one record to the access log, and not one for each
+// key.
+func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
+	for _, d := range outcomes {
+		switch denial := iam.DenialOf(d.err); {
+		case d.err == nil, denial != nil && ownAccount && len(denial.Statements) > 0:
+			return nil
+		case denial != nil:
+			refusal = d.err
+		}
+	}
+	return refusal
 }
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the

@@ -1,19 +1,34 @@
 package s3api
 
-// Row is a row of the operation table, for tests in package s3api_test.
+// Row is a row of the operation table, with its rights, for tests in package s3api_test.
 type Row struct {
 	Name, Method, Sub, Header, Query         string
 	OnBucket, OnObject, OnControl, OnAccount bool
 	Built, Signed                            bool
+
+	HasRights         bool
+	Action, OnVersion string
+	Further           []Further
+	Headers, Params   []string
 }
+
+// Further is an action that an operation needs in addition, always or with a header.
+type Further struct{ Action, With string }
 
 // Rows returns the operation table.
 func Rows() []Row {
 	var rows []Row
+	table := rightsTable()
 	for _, op := range operations() {
-		rows = append(rows, Row{Name: op.name, Method: op.method, Sub: op.sub, Header: op.header, Query: op.query,
+		r, listed := table[op.name]
+		row := Row{Name: op.name, Method: op.method, Sub: op.sub, Header: op.header, Query: op.query,
 			OnBucket: op.level == onBucket, OnObject: op.level == onObject, OnControl: op.level == onControl,
-			OnAccount: op.level == onAccount, Built: op.handler != nil, Signed: op.auth == byRequest})
+			OnAccount: op.level == onAccount, Built: op.handler != nil, Signed: op.auth == byRequest,
+			HasRights: listed, Action: r.action, OnVersion: r.onVersion, Headers: r.headers, Params: r.params}
+		for _, f := range r.further {
+			row.Further = append(row.Further, Further{f.action, f.with})
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

@@ -31,6 +31,7 @@ type operation struct {
 	query   string // query parameter that the request must have
 	handler handler
 	auth    authKind
+	rights  // set by newRoutes
 }
 
 // refusal returns the error for an operation without a handler.
@@ -79,8 +80,13 @@ func newRoutes(ops []operation) routes {
 		}
 		return append(list, op)
 	}
+	table := rightsTable()
 	for i := range ops {
 		op := &ops[i]
+		var listed bool
+		if op.rights, listed = table[op.name]; !listed {
+			op.handler = nil // an operation is not served before its rights are known
+		}
 		at := routeKey{op.level, op.method}
 		if op.sub == "" {
 			t.plain[at] = add(t.plain[at], op)

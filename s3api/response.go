@@ -214,7 +214,7 @@ func (r *request) explain(err error) *s3err.Error {
 	case s3err.MethodNotAllowed:
 		e = e.With("Method", r.method).With("ResourceType", r.resourceType())
 	}
-	return e
+	return r.adviseDomain(e)
 }
 
 // resourceType returns the type of the request's resource, as in access logs.

@@ -305,7 +305,7 @@ func TestObjectOwnership(t *testing.T) {
 	if got := owner(b, "hers"); got != me {
 		t.Errorf("enforced: hers is %s's", got)
 	}
-	wantCode(t, "private where lists were turned off", mine.put(b, "k", "private"), "AccessControlListNotSupported")
+	wantCode(t, "private where lists were turned off", mine.put(b, "k", "private"), "")
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "private"})
 	wantCode(t, "bucket list where lists are off", err, "AccessControlListNotSupported")
 	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("hers"), ACL: "public-read"})

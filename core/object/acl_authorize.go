@@ -161,12 +161,22 @@ func (az *authorizer) uploadFor(
 	ctx context.Context, who *iam.Principal, action string, b *bucket, key, id string,
 ) (*upload, error) {
 	u, err := az.index.findUpload(ctx, b, key, id)
-	if err != nil || !b.settings.ownership.aclsEnabled() || b.ownedByRoot(who) {
-		return u, err
+	if err != nil {
+		return nil, err
+	}
+	return u, az.allowUpload(ctx, who, action, b, key, u)
+}
+
+// allowUpload is the check of uploadFor, for an upload that was already read.
+func (az *authorizer) allowUpload(
+	ctx context.Context, who *iam.Principal, action string, b *bucket, key string, u *upload,
+) error {
+	if !b.settings.ownership.aclsEnabled() || b.ownedByRoot(who) {
+		return nil
 	}
 	initiator := u.Initiator
 	if initiator == "" {
 		initiator = anonymousAccount
 	}
-	return u, az.allowed(ctx, who, b, accessRequest{action: action, key: key, replacedOwner: initiator})
+	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, replacedOwner: initiator})
 }

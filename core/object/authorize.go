@@ -31,7 +31,6 @@ const (
 	actPutCORS         = "s3:PutBucketCORS"
 	actGetPublicAccess = "s3:GetBucketPublicAccessBlock"
 	actPutPublicAccess = "s3:PutBucketPublicAccessBlock"
-	actGetLocation     = "s3:GetBucketLocation"
 	actGetLifecycle    = "s3:GetLifecycleConfiguration"
 	actPutLifecycle    = "s3:PutLifecycleConfiguration"
 	actRestoreObject   = "s3:RestoreObject"
@@ -184,6 +183,18 @@ func (az *authorizer) decide(
 		return ferr
 	}
 	return err
+}
+
+// mayCompare checks that a principal may read a version, if the conditions of its write or delete compare the version
+// with a value. The outcome would reveal the value.
+func (az *authorizer) mayCompare(
+	ctx context.Context, who *iam.Principal, b *bucket, key, version string, c WriteConditions,
+) error {
+	if c.IfMatch == "" && (c.IfNoneMatch == "" || c.IfNoneMatch == "*") && c.IfMatchSize == nil &&
+		c.IfMatchLastModified.IsZero() {
+		return nil
+	}
+	return az.allowVersion(ctx, who, byVersion(version, actGetObject, actGetObjectVersion), b, key, version)
 }
 
 // mayList checks that a principal may list a key, and so may learn whether it exists.

@@ -7,7 +7,6 @@ import (
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +19,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // CompleteUpload creates an object from uploaded parts. It writes only metadata: the blobs of the parts become those of
@@ -35,11 +33,11 @@ func (s *UploadService) CompleteUpload(ctx context.Context, who iam.Principal, i
 }
 
 func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, in *CompleteInput) (*PutResult, error) {
-	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, _, err := s.authorizeUpload(ctx, who, in.Bucket, in.Key, in.UploadID)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKey(in.Key); err != nil {
+	if err := s.access.mayCompare(ctx, who, b, in.Key, "", in.Conditions); err != nil {
 		return nil, err
 	}
 	if s.dialect.PartsInAnyOrder {
@@ -178,7 +176,7 @@ func (tx *keyTx) complete(
 	enqueueGC(&tx.batch, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
 	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id),
-		rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest()}))
+		rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest(), Conditions: u.Conditions}))
 	return tx.write(rec)
 }
 
@@ -329,22 +327,9 @@ func (in *CompleteInput) digest() []byte {
 // completedBefore returns the response to an earlier, identical request if the version that it created still exists,
 // else nil.
 func (s *UploadService) completedBefore(ctx context.Context, b *bucket, in *CompleteInput) (*PutResult, error) {
-	id, ok := rows.ParseVersionID(in.UploadID)
-	if !ok {
-		return nil, nil
-	}
-	v, err := s.kv.Get(ctx, b.shards.Of(in.Key), rows.DoneKey(b.ID, in.Key, id))
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil
-	} else if err != nil {
+	done, ok, err := s.index.completedUpload(ctx, b, in.Key, in.UploadID)
+	if !ok || !bytes.Equal(done.Parts, in.digest()) {
 		return nil, err
-	}
-	var done rows.CompletedUpload
-	if err := rows.Decode(v.Data, &done); err != nil {
-		return nil, err
-	}
-	if !bytes.Equal(done.Parts, in.digest()) {
-		return nil, nil
 	}
 	var versionID rows.VersionID
 	copy(versionID[:], done.ID)

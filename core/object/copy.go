@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
@@ -39,6 +40,9 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 			"the object's metadata, storage class, website redirect location or encryption attributes.")
 	}
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
+		return nil, err
+	}
+	if err := s.access.mayCompare(ctx, who, b, in.Key, "", in.Conditions); err != nil {
 		return nil, err
 	}
 	ownership, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
@@ -163,19 +167,15 @@ func (s *UploadService) UploadPartCopy(ctx context.Context, who iam.Principal, i
 }
 
 func (s *UploadService) uploadPartCopy(ctx context.Context, who *iam.Principal, in *CopyInput) (*CopyResult, error) {
-	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, u, err := s.authorizeUpload(ctx, who, in.Bucket, in.Key, in.UploadID)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkKey(in.Key); err != nil {
 		return nil, err
 	}
 	if err := checkPartNumber(in.PartNumber); err != nil {
 		return nil, err
 	}
-	u, err := s.access.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
-	if err != nil {
-		return nil, err
+	if u == nil {
+		return nil, cmp.Or(s.catalog.checkBucketExists(ctx, b), error(noSuchUpload(in.Key, in.UploadID)))
 	}
 	key, err := s.keyring.uploadKey(ctx, who, objectName{b.Name, in.Key}, u, in.Encryption.Customer)
 	if err != nil {

@@ -25,8 +25,11 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	if in.VersionID != "" {
 		action = actDeleteObjectVersion
 	}
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket,
-		accessRequest{action: action, key: in.Key, version: in.VersionID})
+	q := accessRequest{action: action, key: in.Key, version: in.VersionID}
+	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own
+		q.context = map[string][]string{"s3:if-match": {in.Conditions.IfMatch}}
+	}
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, q)
 	if err != nil {
 		return nil, err
 	}
@@ -36,12 +39,8 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	if in.Conditions.IfNoneMatch != "" {
 		return nil, invalidRequest("If-None-Match is not supported for deletes.")
 	}
-	if in.Conditions.IfMatch != "" {
-		// The result reveals whether the object has an ETag, so this needs permission to read it.
-		if err := s.access.allowVersion(ctx, who, byVersion(in.VersionID, actGetObject, actGetObjectVersion), b, in.Key,
-			in.VersionID); err != nil {
-			return nil, err
-		}
+	if err := s.access.mayCompare(ctx, who, b, in.Key, in.VersionID, in.Conditions); err != nil {
+		return nil, err
 	}
 	var want rows.VersionID
 	if in.VersionID != "" && in.VersionID != rows.NullVersion {

@@ -59,6 +59,10 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		if f.Detail.LockMode != 0 || f.Detail.Hold != 0 {
 			res.Lock = s.visibleLock(ctx, who, b, in.Key, f.record)
 		}
+		if len(res.Tags) > 0 && s.access.allowVersion(ctx, who,
+			byVersion(in.VersionID, actGetObjectTagging, actGetVersionTagging), b, in.Key, in.VersionID) != nil {
+			res.Tags = nil
+		}
 		if in.VersionID == "" {
 			res.Expires = b.settings.lifecycle.Expiry(f.toVersion(in.Key))
 		}

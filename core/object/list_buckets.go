@@ -71,14 +71,20 @@ func (s *BucketService) listBuckets(
 	return page, err
 }
 
-// HeadBucket describes a bucket.
+// HeadBucket describes a bucket to a principal that may list the bucket.
 func (s *BucketService) HeadBucket(ctx context.Context, who iam.Principal, name string) (Bucket, error) {
-	b, err := s.access.authorizeBucket(ctx, &who, actListBucket, name, "")
+	return s.Authorize(ctx, who, actListBucket, name, "")
+}
+
+// Authorize describes a bucket to a principal that may do an action, such as "s3:GetBucketLocation", to a key of the
+// bucket, or to the bucket itself if key is empty.
+func (s *BucketService) Authorize(ctx context.Context, who iam.Principal, action, name, key string) (Bucket, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, action, name, key)
 	if err == nil {
 		err = s.catalog.checkBucketExists(ctx, b)
 	}
 	if err != nil {
-		return Bucket{}, failed("object.HeadBucket", name, err)
+		return Bucket{}, failed("object.Authorize", name, err)
 	}
 	return b.Bucket, nil
 }

@@ -154,6 +154,9 @@ func (az *authorizer) resolveOwnerAndACL(
 	ctx context.Context, who *iam.Principal, b *bucket, key string, in *ACLInput,
 ) (newObject, error) {
 	if !b.settings.ownership.aclsEnabled() {
+		if in.Canned == "private" && accountOf(who) == b.Owner.AccountID {
+			return newObject{}, nil // for the bucket's own account it means the same as bucket-owner-full-control
+		}
 		return newObject{}, az.checkACLsDisabled(ctx, b, in)
 	}
 	account := accountOf(who)
@@ -198,8 +201,8 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 	case in.Given:
 		return sameAsOwner(in, b.Owner)
 	case in.Canned == "private":
-		// Amazon refuses "private". But clients from before 2023 send it with every request, and create buckets without
-		// an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly.
+		// Amazon refuses "private" here. But clients from before 2023 send it with every request, and create buckets
+		// without an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly.
 		return b.settings.docs[ConfigOwnership] == nil
 	}
 	return in.Canned == "" || in.Canned == cannedBucketOwnerFull

@@ -58,6 +58,9 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
+	if err := s.access.mayCompare(ctx, who, b, in.Key, "", in.Conditions); err != nil {
+		return nil, err
+	}
 	ownership, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,12 @@ func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInpu
 	}
 	for _, action := range [...]string{actGetObject, actDeleteObject} {
 		if err := s.access.allow(ctx, who, action, b, in.Source); err != nil {
+			return err
+		}
+	}
+	if c := &in.Conditions; len(c.IfMatch) > 0 || !c.IfModifiedSince.IsZero() || !c.IfUnmodifiedSince.IsZero() ||
+		slices.ContainsFunc(c.IfNoneMatch, func(etag string) bool { return etag != "*" }) {
+		if err := s.access.allow(ctx, who, actGetObject, b, in.Key); err != nil { // see mayCompare
 			return err
 		}
 	}

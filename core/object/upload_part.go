@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,11 +26,8 @@ func (s *UploadService) UploadPart(ctx context.Context, who iam.Principal, in *P
 }
 
 func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *PartInput) (*PutResult, error) {
-	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, u, err := s.authorizeUpload(ctx, who, in.Bucket, in.Key, in.UploadID)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkKey(in.Key); err != nil {
 		return nil, err
 	}
 	if err := checkPartNumber(in.PartNumber); err != nil {
@@ -38,9 +36,8 @@ func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *
 	if in.Size > MaxPutSize {
 		return nil, tooLarge(MaxPutSize)
 	}
-	u, err := s.access.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
-	if err != nil {
-		return nil, err
+	if u == nil {
+		return nil, cmp.Or(s.catalog.checkBucketExists(ctx, b), error(noSuchUpload(in.Key, in.UploadID)))
 	}
 	if u.Requested {
 		for _, spec := range in.Checksums {

@@ -110,12 +110,16 @@ type Upload struct {
 	Initiator     string `msg:"i,omitempty"` // account
 	InitiatorID   string `msg:"ic,omitempty"`
 	InitiatorName string `msg:"in,omitempty"`
+	// condition keys of the request that created the upload: key, value, key, value …; from version 3 on
+	Conditions []string `msg:"ck,omitempty"`
 }
 
 // CompletedUpload remembers the result of a completed upload, so that clients can repeat the request.
 type CompletedUpload struct {
 	ID    []byte `msg:"i"`
 	Parts []byte `msg:"p"` // SHA-256 of the list of parts in the request
+
+	Conditions []string `msg:"ck,omitempty"` // those of the Upload
 }
 
 // Outbox is a change of a version that has to be reported or replicated.

@@ -540,13 +540,34 @@ func (z *BucketState) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z *CompletedUpload) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 2
-	// string "i"
-	o = append(o, 0x82, 0xa1, 0x69)
-	o = msgp.AppendBytes(o, z.ID)
-	// string "p"
-	o = append(o, 0xa1, 0x70)
-	o = msgp.AppendBytes(o, z.Parts)
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Conditions == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendBytes(o, z.ID)
+		// string "p"
+		o = append(o, 0xa1, 0x70)
+		o = msgp.AppendBytes(o, z.Parts)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "ck"
+			o = append(o, 0xa2, 0x63, 0x6b)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Conditions)))
+			for za0001 := range z.Conditions {
+				o = msgp.AppendString(o, z.Conditions[za0001])
+			}
+		}
+	}
 	return
 }
 
@@ -616,6 +637,29 @@ func (z *CompletedUpload) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 			copy(z.Parts, bts[:zb0003])
 			bts = bts[zb0003:]
+		case "ck":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Conditions")
+				return
+			}
+			if zb0004 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Conditions) >= int(zb0004) {
+				z.Conditions = (z.Conditions)[:zb0004]
+			} else {
+				z.Conditions = make([]string, zb0004)
+			}
+			for za0001 := range z.Conditions {
+				z.Conditions[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Conditions", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -630,7 +674,10 @@ func (z *CompletedUpload) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CompletedUpload) Msgsize() (s int) {
-	s = 1 + 2 + msgp.BytesPrefixSize + len(z.ID) + 2 + msgp.BytesPrefixSize + len(z.Parts)
+	s = 1 + 2 + msgp.BytesPrefixSize + len(z.ID) + 2 + msgp.BytesPrefixSize + len(z.Parts) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Conditions {
+		s += msgp.StringPrefixSize + len(z.Conditions[za0001])
+	}
 	return
 }
 
@@ -2097,8 +2144,8 @@ func (z *ShardRange) Msgsize() (s int) {
 func (z *Upload) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Class == 0 {
 		zb0001Len--
@@ -2135,6 +2182,10 @@ func (z *Upload) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.InitiatorName == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.Conditions == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2192,6 +2243,14 @@ func (z *Upload) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendString(o, z.InitiatorName)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "ck"
+			o = append(o, 0xa2, 0x63, 0x6b)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Conditions)))
+			for za0001 := range z.Conditions {
+				o = msgp.AppendString(o, z.Conditions[za0001])
+			}
 		}
 	}
 	return
@@ -2279,6 +2338,29 @@ func (z *Upload) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "InitiatorName")
 				return
 			}
+		case "ck":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Conditions")
+				return
+			}
+			if zb0002 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Conditions) >= int(zb0002) {
+				z.Conditions = (z.Conditions)[:zb0002]
+			} else {
+				z.Conditions = make([]string, zb0002)
+			}
+			for za0001 := range z.Conditions {
+				z.Conditions[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Conditions", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2293,6 +2375,9 @@ func (z *Upload) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Upload) Msgsize() (s int) {
-	s = 1 + 2 + z.Detail.Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Owner) + 2 + msgp.StringPrefixSize + len(z.Initiator) + 3 + msgp.StringPrefixSize + len(z.InitiatorID) + 3 + msgp.StringPrefixSize + len(z.InitiatorName)
+	s = 1 + 2 + z.Detail.Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.Uint8Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Owner) + 2 + msgp.StringPrefixSize + len(z.Initiator) + 3 + msgp.StringPrefixSize + len(z.InitiatorID) + 3 + msgp.StringPrefixSize + len(z.InitiatorName) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Conditions {
+		s += msgp.StringPrefixSize + len(z.Conditions[za0001])
+	}
 	return
 }
