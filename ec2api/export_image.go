@@ -32,6 +32,10 @@ func (s *Server) exportImage(
 	if err != nil {
 		return nil, err
 	}
+	// At AWS an export needs no right of EBS, but it must not give the blocks to a caller who is denied them.
+	if err := s.cfg.Policy.AuthorizeBlocks(ctx, s.caller(c), t.Image, true); err != nil {
+		return nil, s.encodeDenial(c, err)
+	}
 	if err := s.cfg.Images.Export(ctx, who, t, c.Token(), tagged); err != nil {
 		return nil, err
 	}
@@ -107,6 +111,9 @@ func (s *Server) createStoreImageTask(
 	}
 	for _, tag := range valid {
 		t.ObjectTags = append(t.ObjectTags, records.Tag(tag))
+	}
+	if err := s.cfg.Policy.AuthorizeBlocks(ctx, s.caller(c), t.Image, false); err != nil {
+		return nil, s.encodeDenial(c, err)
 	}
 	err = s.cfg.Images.Export(ctx, c.Who, t, c.Token(), nil)
 	return &model.CreateStoreImageTaskResult{ObjectKey: new(t.Key())}, err

@@ -5,8 +5,11 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -49,11 +52,33 @@ func (s *Server) enableFastLaunch(
 		}
 		instanceType = v.Parameters["InstanceType"]
 	}
+	if err := s.mayWarm(ctx, c, id, cmp.Or(instanceType, image.WarmType)); err != nil {
+		return nil, s.encodeDenial(c, err)
+	}
 	img, err := s.cfg.Images.EnableFastLaunch(ctx, c.Account(), id, instanceType)
 	if err != nil {
 		return nil, err
 	}
 	return (*model.EnableFastLaunchResult)(encodeFastLaunch(img)), nil
+}
+
+// mayWarm returns an error unless the caller may launch the instance that warms an image, as AWS checks by a dry run.
+func (s *Server) mayWarm(ctx context.Context, c *Call, id, instanceType string) error {
+	if c.Who.Root {
+		return nil
+	}
+	if _, err := s.cfg.Images.Image(ctx, c.Account(), id); err != nil {
+		return ec2policy.StoreFailure(err) // the action reports an image that does not exist
+	}
+	params := launch.Parameters{"ImageId": id, "InstanceType": instanceType, "MinCount": "1", "MaxCount": "1"}
+	for name, value := range c.params().Take("LaunchTemplate") {
+		params["LaunchTemplate."+name] = value
+	}
+	l, err := s.cfg.Launch.Resolve(ctx, launch.Request{Caller: s.caller(c), Parameters: params})
+	if err != nil {
+		return err
+	}
+	return s.cfg.Launch.Authorize(ctx, s.caller(c), l)
 }
 
 func (s *Server) disableFastLaunch(

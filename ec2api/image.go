@@ -316,7 +316,7 @@ func (s *Server) createImage(
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.cfg.Images.CreateImage(ctx, c.Account(), &image.CreateImageInput{
+	img, err := s.cfg.Images.CreateImage(ctx, c.Who, &image.CreateImageInput{
 		Instance: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
 		NoReboot: model.Val(in.NoReboot), Disks: disks, Tags: ofImage, SnapshotTags: ofSnapshots,
 	})

@@ -39,7 +39,11 @@ func (s *Server) describeInstanceAttribute(
 	case "ramdisk":
 		out.RamdiskId = text("")
 	case "userData":
-		out.UserData = text(base64.StdEncoding.EncodeToString(i.UserData))
+		data, err := s.cfg.Compute.UserData(i)
+		if err != nil {
+			return nil, err
+		}
+		out.UserData = text(base64.StdEncoding.EncodeToString(data))
 	case "disableApiTermination":
 		out.DisableApiTermination = yes(i.NoTerminate)
 	case "disableApiStop":

@@ -22,7 +22,7 @@ func (s *Server) startInstances(
 	if err := checkInstanceIDs(in.InstanceIds); err != nil {
 		return nil, err
 	}
-	moves, err := s.cfg.Compute.Start(ctx, c.Account(), in.InstanceIds)
+	moves, err := s.cfg.Compute.Start(ctx, c.Who, in.InstanceIds)
 	if err != nil {
 		return nil, err
 	}

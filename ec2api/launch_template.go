@@ -332,11 +332,15 @@ func (s *Server) getLaunchTemplateData(
 		return nil, err
 	}
 	i := found[0]
+	userData, err := s.cfg.Compute.UserData(i)
+	if err != nil {
+		return nil, err
+	}
 	data := &model.ResponseLaunchTemplateData{
 		ImageId: &i.Image, InstanceType: &i.Type, KeyName: orNil(i.KeyName), EbsOptimized: &i.EBSOptimized,
 		DisableApiStop: &i.NoStop, DisableApiTermination: &i.NoTerminate,
 		InstanceInitiatedShutdownBehavior: orNil(i.ShutdownBehavior),
-		UserData:                          orNil(base64.StdEncoding.EncodeToString(i.UserData)),
+		UserData:                          orNil(base64.StdEncoding.EncodeToString(userData)),
 		Monitoring:                        &model.LaunchTemplatesMonitoring{Enabled: &i.Monitoring},
 		Placement: &model.LaunchTemplatePlacement{
 			AvailabilityZone: &i.Zone, Tenancy: new("default"),

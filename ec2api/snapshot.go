@@ -89,7 +89,7 @@ func (s *Server) createSnapshot(
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{
+	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Who, &snapshot.CreateInput{
 		Volume: id, Description: model.Val(in.Description), Tags: tagged,
 	})
 	if err != nil {
@@ -111,7 +111,7 @@ func (s *Server) createSnapshots(
 	if err != nil {
 		return nil, err
 	}
-	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{
+	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Who, &snapshot.CreateInput{
 		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds,
 		CopyTags: in.CopyTagsFromSource != nil, Description: model.Val(in.Description), Tags: given,
 	})

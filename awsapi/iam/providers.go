@@ -13,7 +13,7 @@ func (s *server) createOpenIDConnectProvider(
 	ctx context.Context, c *call, in *model.CreateOpenIDConnectProviderRequest,
 ) (*model.CreateOpenIDConnectProviderResponse, error) {
 	p, err := s.iam.CreateProvider(ctx, c.Account(), oidc.Provider{
-		URL: *in.Url, ClientIDs: in.ClientIDList, Thumbprints: in.ThumbprintList,
+		URL: *in.Url, ClientIDs: in.ClientIDList, Thumbprints: in.ThumbprintList, Local: c.Who.Root,
 	}, decodeTags(in.Tags))
 	return &model.CreateOpenIDConnectProviderResponse{OpenIDConnectProviderArn: &p.ARN, Tags: encodeTags(p.Tags)}, err
 }

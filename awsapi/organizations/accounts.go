@@ -1,12 +1,13 @@
-// Package organizations has the actions of AWS Organizations that create, list and close accounts. All accounts of a
-// server form one organization, whose management account is the account of the server's root. Other accounts learn
-// nothing about each other here.
+// Package organizations has the actions of AWS Organizations that create, list and close accounts. A server has one
+// organization: the account of its root manages the accounts that were created here. Those learn nothing about each
+// other, and the accounts that the operator creates for tenants are not members.
 package organizations
 
 import (
 	"cmp"
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/organizations/model"
@@ -32,7 +33,7 @@ type service struct {
 // New returns the front end of Organizations.
 func New(c awshttp.Config) (awshttp.Service, error) {
 	_, root := c.IAM.Root()
-	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization()}
+	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization(root.Principal.AccountID)}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: map[string]awsjson.Action{
 		"DescribeOrganization":        awsjson.Do(s.describeOrganization),
 		"CreateAccount":               awsjson.Do(s.createAccount),
@@ -51,6 +52,8 @@ func (s *service) authorize(ctx context.Context, r *awsjson.Request, resource st
 	return r.Authorize(ctx, iam.Request{Resource: resource})
 }
 
+func (s *service) member(account string) bool { return s.iam.Organization(account) != "" }
+
 func (s *service) arn(kind string) string {
 	return "arn:aws:organizations::" + s.management + ":" + kind + "/" + s.id
 }
@@ -65,6 +68,11 @@ func refusal(exception errs.Reason, reason, message string) error {
 func (s *service) describeOrganization(
 	ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest,
 ) (*model.DescribeOrganizationResponse, error) {
+	if !s.member(r.Who.AccountID) {
+		return nil, cmp.Or[error](r.Authorize(ctx, iam.Request{}),
+			errs.New(errs.Invalid, "AWSOrganizationsNotInUseException",
+				"Your account is not a member of an organization."))
+	}
 	return &model.DescribeOrganizationResponse{Organization: &model.Organization{
 		Id: &s.id, Arn: new(s.arn("organization")), MasterAccountId: &s.management,
 		MasterAccountArn: new(s.accountARN(s.management)),
@@ -125,7 +133,7 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 		}}, nil
 	}
 	a, err := s.iam.Account(ctx, strings.TrimPrefix(id, requestPrefix))
-	if err != nil {
+	if err != nil || !s.member(a.ID) {
 		return nil, errs.New(errs.NotFound, "CreateAccountStatusNotFoundException",
 			"You specified a create account request that doesn't exist.")
 	}
@@ -141,7 +149,7 @@ func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (i
 		return iam.Account{}, err
 	}
 	a, err := s.iam.Account(ctx, id)
-	if err != nil {
+	if err != nil || !s.member(id) {
 		err = errs.New(errs.NotFound, "AccountNotFoundException", "You specified an account that doesn't exist.")
 	}
 	return a, err
@@ -171,7 +179,8 @@ func (s *service) listAccounts(
 	if err := s.authorize(ctx, r, "*"); err != nil {
 		return nil, err
 	}
-	page, next, ok := awsjson.Page(s.iam.Accounts(ctx), func(a iam.Account) string { return a.ID },
+	members := slices.DeleteFunc(s.iam.Accounts(ctx), func(a iam.Account) bool { return !s.member(a.ID) })
+	page, next, ok := awsjson.Page(members, func(a iam.Account) string { return a.ID },
 		awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 20))
 	if !ok {
 		return nil, refusal(invalidInput, "INVALID_NEXT_TOKEN", "You specified an invalid value for nextToken.")

@@ -235,8 +235,12 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.",
 			errs.Clip(form.Action))
 	}
+	r.Who.Facts = r // for whatever the action does in the caller's name: reading S3, using a key, passing a role
 	return r.service.Run(budget.For(ctx, r.Action), &r.Request)
 }
+
+// Conditions implements iam.Facts.
+func (r *exchange) Conditions() map[string][]string { return r.ConditionKeys(r.cfg.Region) }
 
 func (s *Server) isEC2() bool { return s.service.Dialect == query.EC2 }
 

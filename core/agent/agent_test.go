@@ -138,7 +138,7 @@ func newHost(t *testing.T, parallel int) *host {
 	h.config = agent.Config{
 		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Dir: t.TempDir(), NoGuests: true,
 		Store: store, Compute: h.compute, Network: nets, Hypervisor: h.driver, Logger: log, Kind: "test",
-		VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
+		VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel, IAM: people,
 	}
 	h.open()
 	t.Cleanup(func() { testutil.Must(h, h.agent.Close()) })

@@ -19,7 +19,7 @@ import (
 
 // Config holds what an Agent needs.
 type Config struct {
-	IAM          *iam.Service  // for instances with a profile
+	IAM          *iam.Service  // for roles and user data
 	RoleRotation time.Duration // after which an instance gets new credentials
 
 	Host       string   // its id

@@ -101,7 +101,7 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 		i.CPUCredits = *c.CPUCredits
 	}
 	if c.UserData != nil {
-		i.UserData = *c.UserData
+		s.setUserData(i, *c.UserData)
 	}
 	set(&i.ShutdownBehavior, c.ShutdownBehavior)
 	set(&i.NoTerminate, c.NoTerminate)

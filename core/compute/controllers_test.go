@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -43,7 +44,8 @@ func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 		results := make(chan error, 2)
 		for range 2 { // the second call has to wait for the first freeze before it can commit
 			go func() {
-				_, _, err := c.services.Snapshots.CreateSnapshots(ctx, v.Account, &snapshot.CreateInput{Volume: v.ID})
+				_, _, err := c.services.Snapshots.CreateSnapshots(ctx, iam.Principal{AccountID: v.Account},
+					&snapshot.CreateInput{Volume: v.ID})
 				results <- err
 			}()
 		}
@@ -65,7 +67,8 @@ func TestSnapshotFailsIfTheHostDoesNotFreezeTheVolume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, 2, 1024, nil)
 		v := c.emptyVolume(t)
-		all, _, err := c.services.Snapshots.CreateSnapshots(t.Context(), v.Account, &snapshot.CreateInput{Volume: v.ID})
+		all, _, err := c.services.Snapshots.CreateSnapshots(t.Context(), iam.Principal{AccountID: v.Account},
+			&snapshot.CreateInput{Volume: v.ID})
 		if errs.KindOf(err) != errs.Unavailable {
 			t.Fatalf("creating a snapshot without a host that responds returned %v, want the kind Unavailable", err)
 		}

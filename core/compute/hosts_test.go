@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -131,7 +132,7 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 		case 0:
 			_, err = c.Stop(ctx, account, []string{i.ID}, false)
 		case 1:
-			_, err = c.Start(ctx, account, []string{i.ID})
+			_, err = c.Start(ctx, iam.Principal{AccountID: account}, []string{i.ID})
 		case 2:
 			err = report(i, records.ObservedRunning)
 		case 3:

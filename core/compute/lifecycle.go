@@ -6,11 +6,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Start starts stopped instances.
-func (s *Service) Start(ctx context.Context, account string, ids []string) ([]StateChange, error) {
+// Start starts stopped instances of who's account, if who may use the keys of their volumes.
+func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([]StateChange, error) {
+	account := who.AccountID
 	return s.changeAll(ctx, "compute.Start", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		changed, err := i.Start(tx.Now)
 		if err != nil || !changed {
@@ -18,6 +20,15 @@ func (s *Service) Start(ctx context.Context, account string, ids []string) ([]St
 		}
 		if !i.HasRoot() {
 			return false, records.NoRootVolumeError(i)
+		}
+		for _, disk := range i.Disks {
+			d, _, err := records.GetVolume(tx.View, account, disk.Volume)
+			if err == nil && !disk.Leaving() {
+				err = s.keys.MayUse(ctx, who, &d.Key)
+			}
+			if err := records.IgnoreNotFound(err); err != nil {
+				return false, err
+			}
 		}
 		if err := placement.PlaceStart(tx, i); err != nil {
 			return false, err

@@ -158,6 +158,7 @@ func (s *Service) run(
 		i := *model
 		i.Profile = in.Profile.Associate()
 		i.ID, i.LaunchIndex = ids.New(ids.Instance), n
+		s.setUserData(&i, in.UserData)
 		// The host is chosen before anything else is reserved, so that instances for which there is no capacity can be
 		// left out. The subnet determines the availability zone.
 		if i.Zone, err = s.zoneOf(account, in); err != nil {
@@ -288,7 +289,7 @@ func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.I
 	i := &records.Instance{
 		Account: account, ClientToken: in.Token.Token, Image: img.ID, Type: t.Name, VCPUs: t.VCPUs,
 		MemoryMiB:    t.MemoryMiB,
-		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData,
+		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source,
 		Metadata:         in.Metadata.OrDefault(img),
 		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop,
 		NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,

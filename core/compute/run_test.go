@@ -262,7 +262,8 @@ func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 	if res, err = c.Run(ctx, c.who, c.input(1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Start(ctx, first.Account, []string{first.ID}); errs.ReasonOf(err) != records.NoCapacity {
+	if _, err := c.Start(ctx, iam.Principal{AccountID: first.Account},
+		[]string{first.ID}); errs.ReasonOf(err) != records.NoCapacity {
 		t.Errorf("start without room: %v", err)
 	}
 	second := res.Instances[0].ID
@@ -270,7 +271,7 @@ func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 		t.Fatal(err)
 	}
 	see(second, records.ObservedGone)
-	moves, err := c.Start(ctx, first.Account, []string{first.ID})
+	moves, err := c.Start(ctx, iam.Principal{AccountID: first.Account}, []string{first.ID})
 	if err != nil || moves[0].Previous != records.Stopped || moves[0].State != records.Pending {
 		t.Errorf("start with room: %v, %v", moves, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -17,6 +18,7 @@ import (
 type Config struct {
 	Records    *records.Store
 	VolumeKeys *volumekey.Service
+	Sealer     *iam.Sealer // for user data
 	// Types returns the instance type of that name.
 	Types func(name string) (InstanceType, bool)
 	// Keys finds a key pair of an account in the view of the transaction. Its error is returned to the client.
@@ -53,6 +55,10 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "terminated-instances", Reconcile: controller.Job(s.ForgetTerminated), Logger: s.cfg.Logger,
 			Metrics: metrics,
+			Sources: []controller.Source[controller.Singleton]{controller.Every(sweepInterval)},
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "instance-user-data", Reconcile: controller.Job(s.sealOnce()), Logger: s.cfg.Logger, Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{controller.Every(sweepInterval)},
 		}).Run,
 	}

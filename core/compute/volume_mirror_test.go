@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -106,7 +107,7 @@ func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
 		testutil.Must(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
 			records.Observation{Kind: records.ObservedShutdown, Boot: i.Boot}))
 		testutil.Must(t, c.services.Hosting.RenewLease(ctx, i.Host, time.Second, true))
-		_, err = c.Start(ctx, i.Account, []string{i.ID})
+		_, err = c.Start(ctx, iam.Principal{AccountID: i.Account}, []string{i.ID})
 		testutil.Must(t, err)
 		for end := time.Now().Add(time.Minute); i.Host != second; time.Sleep(50 * time.Millisecond) {
 			if i, err = c.Instance(ctx, i.Account, i.ID); err != nil || time.Now().After(end) {

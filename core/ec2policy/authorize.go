@@ -157,3 +157,33 @@ func (a *Authorizer) AuthorizeTagging(ctx context.Context, c Caller, action stri
 	}
 	return nil
 }
+
+// AuthorizeBlocks returns a [Denial] unless the caller may read the blocks of an image's snapshots through the direct
+// APIs of EBS. With onlyExplicit, the lack of an Allow is no reason to refuse.
+func (a *Authorizer) AuthorizeBlocks(ctx context.Context, c Caller, imageID string, onlyExplicit bool) error {
+	img, err := a.cfg.Images.Image(ctx, c.AccountID, imageID)
+	if err != nil {
+		return StoreFailure(err) // the action reports an image that does not exist
+	}
+	var snapshots []Resource
+	for _, m := range img.Mappings() {
+		if m.Snapshot != "" {
+			snapshots = append(snapshots, Resource{Type: "snapshot", ID: m.Snapshot})
+		}
+	}
+	if err := a.Describe(ctx, c.AccountID, snapshots); err != nil {
+		return err
+	}
+	for _, r := range snapshots {
+		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, nil)
+		for _, action := range []string{"ebs:ListSnapshotBlocks", "ebs:GetSnapshotBlock"} {
+			err := a.cfg.IAM.Authorize(ctx, iam.Request{
+				Principal: c.Principal, Action: action, Resource: arn, Context: keys,
+			})
+			if d := iam.DenialOf(err); err != nil && (d == nil || d.Explicit || !onlyExplicit) {
+				return &Denial{Action: action, ARN: arn, Keys: keys, Err: err}
+			}
+		}
+	}
+	return nil
+}

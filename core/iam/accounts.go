@@ -14,9 +14,9 @@ import (
 // MaxAccounts is the maximum number of accounts that CreateAccount allows, including closed accounts.
 const MaxAccounts = 10000
 
-// CreateAccount creates an account in one commit, with a root that has no access key and is named after the account's
-// id, and with a role for administrators that trusts the account of the server's root. The error is of kind Exists if
-// another account has the e-mail address.
+// CreateAccount creates a member of the organization in one commit, with a root that has no access key and is named
+// after the account's id, and with a role for administrators that trusts the account of the server's root. The error is
+// of kind Exists if another account has the e-mail address.
 func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (made Account, err error) {
 	if err := cmp.Or(checkText("display name", name), checkText("e-mail address", email)); err != nil {
 		return made, err
@@ -49,8 +49,17 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 	return made, err
 }
 
-// Organization returns the id of the organization that all accounts are in.
-func (s *Service) Organization() string { return s.organization }
+// Organization returns the id of the organization that an account is in, or "" if the account is in none. The members
+// are the account of the server's root and those that CreateAccount created. All other accounts are unrelated tenants.
+func (s *Service) Organization(account string) string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	// Only CreateAccount names a root after its account, and a root cannot be renamed.
+	if d := s.mu.dir; account != "" && (account == d.root.Account || d.owners[account] == account) {
+		return "o-" + d.root.Account
+	}
+	return ""
+}
 
 // Accounts returns all accounts, sorted by id.
 func (s *Service) Accounts(context.Context) []Account {

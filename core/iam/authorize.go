@@ -54,7 +54,7 @@ type evaluation struct {
 	err   error               // of Existing
 	picks []pick              // in the order in which statements asked for their keys
 
-	organization string
+	service *Service
 }
 
 func (s *Service) evaluate(r *Request) *evaluation {
@@ -62,7 +62,7 @@ func (s *Service) evaluate(r *Request) *evaluation {
 	if !ok {
 		e = new(evaluation)
 	}
-	e.Request, e.organization = *r, s.organization
+	e.Request, e.service = *r, s
 	p := &e.Principal
 	e.docs = s.policiesOf(p)
 	e.docs.Resource, e.docs.Granted, e.docs.Required = r.Policy, r.Granted, r.PolicyRequired
@@ -162,13 +162,12 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 	case "aws:resourceaccount":
 		return e.ResourceAccount, true
 	case "aws:principalorgid":
-		return when(p.AccountID != "" && !p.Anonymous, e.organization)
-	case "aws:principalorgpaths":
-		return when(p.AccountID != "" && !p.Anonymous, e.organization+rootPath)
-	case "aws:resourceorgpaths":
-		return when(e.ResourceAccount != "", e.organization+rootPath)
+		return e.service.Organization(p.AccountID), true
 	case "aws:resourceorgid":
-		return when(e.ResourceAccount != "", e.organization)
+		return e.service.Organization(e.ResourceAccount), true
+	case "aws:principalorgpaths", "aws:resourceorgpaths":
+		id, _ := e.globalKey(strings.TrimSuffix(key, "paths") + "id")
+		return when(id != "", id+rootPath)
 	case "s3:resourceaccount":
 		return when(strings.HasPrefix(e.Action, "s3:"), e.ResourceAccount)
 	case "aws:viaawsservice":

@@ -3,9 +3,12 @@ package iam
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // PrincipalRef refers to a principal in stored data, for work that the server does later on the principal's behalf.
@@ -23,7 +26,7 @@ func (p *Principal) Ref() PrincipalRef {
 	ref := PrincipalRef{AccountID: p.AccountID, UserName: p.UserName, UserID: p.UserID, RoleName: p.RoleName}
 	if p.session != nil {
 		ses := *p.session
-		ses.Key, ses.Secret = "", ""
+		ses.Key, ses.Secret, ses.ParentProof = "", "", nil
 		ref.Session = ses.encode()
 	}
 	return ref
@@ -53,11 +56,40 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 	return Principal{}, e
 }
 
-// Lasting returns a name for the principal that remains valid after its session, for LastingPrincipal.
-func (p *Principal) Lasting() string { return cmp.Or(p.Ref().Session, p.AccessKeyID) }
+// RequestKeys are the condition keys of a request, by their names in lower case. They implement Facts.
+type RequestKeys map[string][]string
+
+// Conditions implements Facts.
+func (k RequestKeys) Conditions() map[string][]string { return k }
+
+// Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal. From version 3 on,
+// the name also has the condition keys of the principal's request. So work that is done later gets past no policy that
+// the request would not have got past.
+func (s *Service) Lasting(p *Principal) string {
+	name := cmp.Or(p.Ref().Session, p.AccessKeyID)
+	if p.Facts == nil || !kv.Reached(s.store, kv.ThirdVersion) {
+		return name
+	}
+	keys, _ := json.Marshal(p.Facts.Conditions()) // strings can always be encoded
+	return name + "\n" + string(keys)
+}
 
 // LastingPrincipal returns the principal for a name that Lasting returned.
 func (s *Service) LastingPrincipal(ctx context.Context, name string) (Principal, error) {
+	name, text, hasKeys := strings.Cut(name, "\n")
+	p, err := s.lastingPrincipal(ctx, name)
+	if err != nil || !hasKeys {
+		return p, err
+	}
+	var keys RequestKeys
+	if err := json.Unmarshal([]byte(text), &keys); err != nil {
+		return Principal{}, fmt.Errorf("iam: condition keys of a stored principal: %w", err)
+	}
+	p.Facts = keys
+	return p, nil
+}
+
+func (s *Service) lastingPrincipal(ctx context.Context, name string) (Principal, error) {
 	switch {
 	case strings.HasPrefix(name, "{"):
 		return s.Principal(ctx, PrincipalRef{Session: name})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/iam/oidc"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Limits of a provider.
@@ -29,9 +30,11 @@ func ProviderName(url string) string {
 	return name
 }
 
-// CreateProvider registers a provider without connecting to it.
+// CreateProvider registers a provider without connecting to it. Set p.Local if the caller is the root of its account.
+// The server connects to a private address only for a provider of its own root, or if the operator allows the address.
 func (s *Service) CreateProvider(ctx context.Context, account string, p oidc.Provider, tags []Tag) (Provider, error) {
 	r := &providerRecord{URL: p.URL, ClientIDs: p.ClientIDs, Thumbprints: p.Thumbprints}
+	r.ByUser = !p.Local && kv.Reached(s.store, kv.ThirdVersion)
 	err := cmp.Or(s.Sessions.verifier.CheckURL(p.URL), r.check())
 	if err == nil {
 		err = s.create(ctx, Holder{KindProvider, account, ProviderName(p.URL)}, Options{Tags: tags}, r)
@@ -56,6 +59,7 @@ func provider(_ *directory, r *providerRecord) Provider {
 	return Provider{
 		r.entity(), oidc.Provider{
 			URL: r.URL, ClientIDs: slices.Clone(r.ClientIDs), Thumbprints: slices.Clone(r.Thumbprints),
+			Local: !r.ByUser,
 		},
 	}
 }
@@ -100,7 +104,7 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil &&
 				found.AccountID == account && found.URL == url {
 				p = found
-				p.Local = account == root.Principal.AccountID
+				p.Local = p.Local && account == root.Principal.AccountID
 				return p.Provider, true
 			}
 		}

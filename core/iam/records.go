@@ -97,6 +97,7 @@ type providerRecord struct {
 	URL          string   `msg:"u"`
 	ClientIDs    []string `msg:"c"`
 	Thumbprints  []string `msg:"f"`
+	ByUser       bool     `msg:"b,omitempty"` // a root did not create it; from version 3 on
 }
 
 // certificateRecord is the row of a server certificate.

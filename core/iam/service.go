@@ -64,8 +64,6 @@ type Service struct {
 	Sessions     *SessionIssuer
 	Certificates *Certificates
 
-	organization string
-
 	store  kv.Store
 	sealer *Sealer
 	log    *slog.Logger
@@ -116,8 +114,6 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		s.rows.Close()
 		return nil, err
 	}
-	_, root := s.Root()
-	s.organization = "o-" + root.Principal.AccountID
 	s.stop = s.startSavingUsage(ctx)
 	return s, nil
 }
@@ -198,3 +194,6 @@ func (s *Service) AccountByEmail(_ context.Context, address string) (Account, er
 func noAccount(id string) error {
 	return errs.New(errs.NotFound, NoSuchEntity, "There is no account %q.", id).On(id)
 }
+
+// Sealer returns the Sealer of the Config, for services that store secrets of their own.
+func (s *Service) Sealer() *Sealer { return s.sealer }

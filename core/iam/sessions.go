@@ -3,6 +3,8 @@ package iam
 import (
 	"cmp"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base32"
 	"encoding/base64"
 	"encoding/binary"
@@ -48,10 +50,13 @@ type session struct {
 	Secret    string `json:",omitempty"`
 	Parent    string `json:"RoleID"`     // id of the role or user
 	ParentKey string `json:",omitempty"` // the access key that asked for a session of a user
-	Name      string `json:",omitempty"` // of the role's session or the federated user
-	Issued    int64  // unix seconds
-	Millis    int64  `json:",omitempty"` // after Issued
-	Expires   int64
+	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older programs
+	// ignore it, and their tokens lack it.
+	ParentProof []byte `json:",omitempty"`
+	Name        string `json:",omitempty"` // of the role's session or the federated user
+	Issued      int64  // unix seconds
+	Millis      int64  `json:",omitempty"` // after Issued
+	Expires     int64
 	SessionOptions
 	Keys map[string][]string `json:",omitempty"` // condition keys of all its requests
 
@@ -202,6 +207,9 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 		ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
 		return p, false
 	}
+	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) {
+		return p, false
+	}
 	p = d.principal(r)
 	p.AccessKeyID, p.session, p.usage[0] = ses.Key, ses, d.usage[ses.Parent]
 	if ses.Issued != 0 {
@@ -214,6 +222,13 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 		p.Tags = mergeTags(p.Tags, ses.Tags)
 	}
 	return p, true
+}
+
+// proof returns the ParentProof for the secret that the parent key has now.
+func (ses *session) proof(d *directory) []byte {
+	mac := hmac.New(sha256.New, []byte(ses.Secret))
+	mac.Write([]byte(d.creds[ses.ParentKey].Secret.Reveal()))
+	return mac.Sum(nil)[:12]
 }
 
 var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,256}$`)
@@ -259,6 +274,11 @@ func (si *SessionIssuer) issue(
 	now := time.Now()
 	ses.Key, ses.Secret, ses.Parent = key, secret.Reveal(), parent.ID
 	ses.Issued, ses.Millis, ses.Expires = now.Unix(), now.UnixMilli()%1000, now.Unix()+int64(seconds)
+	if ses.ParentKey != "" {
+		si.iam.mu.RLock()
+		ses.ParentProof = ses.proof(si.iam.mu.dir)
+		si.iam.mu.RUnlock()
+	}
 	text := ses.encode()
 	if len(text) > 512 {
 		text = packedMark + compress([]byte(text))

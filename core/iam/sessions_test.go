@@ -1,6 +1,7 @@
 package iam_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -30,7 +31,7 @@ func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	}
 	p := testutil.MustGet(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now()))(t).
 		Principal
-	if strings.Contains(p.Lasting(), made.Secret.Reveal()) {
+	if strings.Contains(other.Lasting(&p), made.Secret.Reveal()) {
 		t.Error("the stored form of a session has its secret")
 	}
 	may := func(p iam.Principal, action string) bool {
@@ -38,7 +39,7 @@ func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	}
 	for name, p := range map[string]iam.Principal{
 		"token": p, "reference": testutil.MustGet(other.Principal(ctx, p.Ref()))(t),
-		"name": testutil.MustGet(other.LastingPrincipal(ctx, p.Lasting()))(t),
+		"name": testutil.MustGet(other.LastingPrincipal(ctx, other.Lasting(&p)))(t),
 	} {
 		if get, put := may(p, "s3:GetObject"), may(p, "s3:PutObject"); !get || put {
 			t.Errorf("by its %s the session may get: %t, put: %t; want only get", name, get, put)
@@ -86,5 +87,20 @@ func TestServiceRoles(t *testing.T) {
 		if errs.ReasonOf(err) != tc.want || (err == nil) != (tc.want == "") {
 			t.Errorf("EC2 of %s assumes a role for %s: got %v, want %q", tc.account, tc.trusted, err, tc.want)
 		}
+	}
+}
+
+func TestNewSecretOfTheRootEndsItsSessions(t *testing.T) {
+	c, ctx := newCloud(), t.Context()
+	cfg := c.config(t, c.store(t))
+	cfg.Root.AccessKeyID, cfg.Root.Secret = "AKIAROOTROOTROOTROOT", iam.NewSecret("the/first/secret/of/the/root")
+	s := open(t, cfg)
+	_, root := s.Root()
+	made := testutil.MustGet(s.Sessions.FederationToken(ctx, root.Principal, "guest", 900, iam.SessionOptions{}, nil))(
+		t)
+	cfg.Root.Secret = iam.NewSecret("the/second/secret/of/the/root")
+	_, err := open(t, cfg).Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now())
+	if !errors.Is(err, iam.ErrToken) {
+		t.Errorf("a session from before the new secret: got %v, want %v", err, iam.ErrToken)
 	}
 }

@@ -57,6 +57,9 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 		return u, key, err
 	}
 	err = s.updateFor(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
+		if _, joins := s.mu.dir.accounts[o.AccountID]; !joins && name == o.AccountID { // see Organization
+			return invalid("The name of an account must differ from its id.")
+		}
 		u, key, err = s.planUser(b, name, o)
 		return err
 	})

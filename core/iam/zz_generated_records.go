@@ -2091,8 +2091,8 @@ func (z *profileRecord) Msgsize() (s int) {
 func (z *providerRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Path == "" {
 		zb0001Len--
@@ -2105,6 +2105,10 @@ func (z *providerRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Boundary == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.ByUser == false {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2161,6 +2165,11 @@ func (z *providerRecord) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Thumbprints)))
 		for za0003 := range z.Thumbprints {
 			o = msgp.AppendString(o, z.Thumbprints[za0003])
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendBool(o, z.ByUser)
 		}
 	}
 	return
@@ -2332,6 +2341,12 @@ func (z *providerRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "b":
+			z.ByUser, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ByUser")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2358,6 +2373,7 @@ func (z *providerRecord) Msgsize() (s int) {
 	for za0003 := range z.Thumbprints {
 		s += msgp.StringPrefixSize + len(z.Thumbprints[za0003])
 	}
+	s += 2 + msgp.BoolSize
 	return
 }
 

@@ -141,7 +141,7 @@ func newRegion(t *testing.T) *region {
 		return p, nil
 	}))(t)
 
-	r := &region{iam: identities, templates: launchtemplate.NewService(store)}
+	r := &region{iam: identities, templates: launchtemplate.NewService(store, identities.Sealer())}
 	pairs := keypair.NewService(store)
 	policy := ec2policy.New(ec2policy.Config{
 		Region: "us-east-1", IAM: identities, Tags: tags.NewService(store), Network: nets, KeyPairs: pairs,

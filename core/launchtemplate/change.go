@@ -36,15 +36,15 @@ func (s *Service) change(
 }
 
 // add gives a version the next number and adds it to b.
-func (t *Template) add(b *kv.Batch, account string, v *Version) error {
+func (s *Service) add(b *kv.Batch, account string, t *Template, v *Version) error {
 	t.Last++
 	v.Number, t.Versions = t.Last, append(t.Versions, t.Last)
-	data := encode(v)
-	if len(t.Versions) > MaxVersions || len(data) > MaxData {
+	if len(t.Versions) > MaxVersions || len(encode(v)) > MaxData {
 		return errs.New(errs.Limit, limitExceeded, "A launch template has at most %d versions of %d bytes each.",
 			MaxVersions, MaxData)
 	}
-	b.Put(versionRow(account, t.ID, v.Number), data)
+	row := versionRow(account, t.ID, v.Number)
+	b.Put(row, s.encodeVersion(row, v))
 	return nil
 }
 
@@ -77,7 +77,7 @@ func (s *Service) Create(
 		t = Template{
 			ID: ids.New(ids.LaunchTemplate), Name: name, Created: first.Created, CreatedBy: first.CreatedBy, Default: 1,
 		}
-		err = t.add(b, account, &first)
+		err = s.add(b, account, &t, &first)
 		b.IfAbsent(nameRow(account, name))
 		b.IfCounterAtMost(countRow(account), MaxTemplates)
 		b.Add(countRow(account), 1)
@@ -100,7 +100,7 @@ func (s *Service) AddVersion(ctx context.Context, r Ref, version *Version, token
 		case seen:
 			version.Number, err = t.number(made[0])
 		default:
-			err = t.add(b, r.Account, version)
+			err = s.add(b, r.Account, t, version)
 			token.Record(b, strconv.FormatInt(version.Number, 10))
 		}
 		return err

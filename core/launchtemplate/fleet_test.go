@@ -10,7 +10,7 @@ import (
 )
 
 func TestPruneFleets(t *testing.T) {
-	s, ctx := launchtemplate.NewService(localtest.Open(t, vfs.NewMem())), t.Context()
+	s, ctx := launchtemplate.NewService(localtest.Open(t, vfs.NewMem()), nil), t.Context()
 	const mine, other = "111111111111", "222222222222"
 	kept := map[[2]string]bool{{mine, "over"}: false, {mine, "running"}: true, {other, "over"}: true}
 	for f := range kept {

@@ -1,6 +1,6 @@
 // Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its
 // number is never used again. Every change is one commit. The package does not know what the parameters of a version
-// mean. It also keeps the fleets that were launched by templates.
+// mean, except that UserData is secret. It also keeps the fleets that were launched by templates.
 //
 // Rows of the control shard, each a schema byte and JSON:
 //
@@ -21,6 +21,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -62,16 +63,21 @@ type Version struct {
 type Ref struct{ Account, ID, Name string }
 
 // Service keeps the templates. It is safe for concurrent use.
-type Service struct{ store kv.Store }
+type Service struct {
+	store  kv.Store
+	sealer *iam.Sealer
+}
 
-// NewService returns a Service that uses store.
-func NewService(store kv.Store) *Service { return &Service{store} }
+// NewService returns a Service that uses store, and seals user data with sealer.
+func NewService(store kv.Store, sealer *iam.Sealer) *Service { return &Service{store, sealer} }
+
+const versionPrefix = "launch.v"
 
 func templateRow(account, id string) []byte { return []byte("launch.t" + account + id) }
 func nameRow(account, name string) []byte   { return []byte("launch.n" + account + name) }
 func countRow(account string) []byte        { return []byte("launch.c" + account) }
 func versionRow(account, id string, n int64) []byte {
-	return keys.AppendUint64([]byte("launch.v"+account+id), uint64(n))
+	return keys.AppendUint64([]byte(versionPrefix+account+id), uint64(n))
 }
 
 func encode(record any) []byte {
@@ -144,7 +150,7 @@ func (s *Service) Get(ctx context.Context, r Ref, name string) (t Template, vers
 		}
 		n, err := t.number(name)
 		if err == nil {
-			_, err = read(v, versionRow(r.Account, t.ID, n), &version)
+			_, err = s.readVersion(v, versionRow(r.Account, t.ID, n), &version)
 		}
 		return err
 	})
@@ -214,7 +220,7 @@ func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template
 					continue
 				}
 				var version Version
-				if _, err := read(v, versionRow(sel.Ref.Account, t.ID, n), &version); err != nil {
+				if _, err := s.readVersion(v, versionRow(sel.Ref.Account, t.ID, n), &version); err != nil {
 					return false, err
 				}
 				if more, err := f(t, version); !more || err != nil {

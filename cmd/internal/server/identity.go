@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/masterkey"
 )
 
@@ -45,7 +47,8 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	}
 	s.onClose("keys", s.keys.Close)
 	s.masterKey = &masterkey.Rotator{
-		Keyring: s.node.Keyring(), Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed()),
+		Keyring: s.node.Keyring(),
+		Rows:    slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(), launchtemplate.Sealed()),
 	}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil

@@ -31,7 +31,7 @@ type Config struct {
 	Store        kv.Store
 	Instances    Instances
 	Network      *network.Service
-	IAM          *iam.Service  // for instances with a profile
+	IAM          *iam.Service  // for roles and user data
 	RoleRotation time.Duration // after which an instance gets new credentials
 }
 
@@ -57,11 +57,15 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	if i == nil {
 		return nil, imds.ErrNotFound
 	}
+	userData, err := i.OpenUserData(src.cfg.IAM.Sealer())
+	if err != nil {
+		return nil, err
+	}
 	m := &imds.Instance{
 		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture,
 		ReservationID: i.Reservation, LaunchIndex: i.LaunchIndex, Launched: records.Time(i.Launched),
 		Region: src.cfg.Region, AvailabilityZone: i.Zone, AvailabilityZoneID: src.cfg.Network.ZoneID(i.Zone),
-		Domain: "amazonaws.com", UserData: i.UserData,
+		Domain: "amazonaws.com", UserData: userData,
 		BlockDevices: map[string]string{"ami": i.RootName, "root": i.RootName},
 		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required",
 		HopLimit: i.Metadata.HopLimit, TagsEnabled: i.Metadata.Tags == "enabled", Role: src.role(ctx, i),

@@ -101,7 +101,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	}
 	s.Instances, err = compute.Open(ctx, compute.Config{
 		Records: s.Records, VolumeKeys: s.VolumeKeys, Types: c.Types, Keys: c.Keys, Console: c.Console,
-		Screenshot: c.Screenshot, Visible: visible, Logger: log,
+		Screenshot: c.Screenshot, Visible: visible, Logger: log, Sealer: c.IAM.Sealer(),
 	})
 	if err != nil {
 		return nil, err

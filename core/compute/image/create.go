@@ -131,9 +131,9 @@ type CreateImageInput struct {
 // CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down
 // for that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
 func (s *Service) CreateImage(
-	ctx context.Context, account string, in *CreateImageInput,
+	ctx context.Context, who iam.Principal, in *CreateImageInput,
 ) (img *records.Image, err error) {
-	sp := Spec{Name: in.Name, Description: in.Description, ENA: true}
+	account, sp := who.AccountID, Spec{Name: in.Name, Description: in.Description, ENA: true}
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (s *Service) CreateImage(
 				img.BootMode = "uefi"
 			}
 			whenOff := i.State != records.Stopped && !in.NoReboot
-			if await, err = snapshotDisks(tx, i, img, in, whenOff); err != nil {
+			if await, err = s.snapshotDisks(ctx, tx, who, i, img, in, whenOff); err != nil {
 				return err
 			}
 			if whenOff {
@@ -173,8 +173,9 @@ func (s *Service) CreateImage(
 }
 
 // snapshotDisks gives a new image its mappings, and returns the snapshots that it has added to the commit.
-func snapshotDisks(
-	tx *records.Tx, i *records.Instance, img *records.Image, in *CreateImageInput, whenOff bool,
+func (s *Service) snapshotDisks(
+	ctx context.Context, tx *records.Tx, who iam.Principal, i *records.Instance, img *records.Image,
+	in *CreateImageInput, whenOff bool,
 ) (created []*records.Snapshot, err error) {
 	var have []records.Mapping
 	volumes := map[string]*records.Volume{} // by the id of its snapshot
@@ -215,7 +216,7 @@ func snapshotDisks(
 		}
 	}
 	for _, p := range created {
-		if err := snapshot.AddFreeze(tx, p, f, in.SnapshotTags); err != nil {
+		if err := s.snapshots.AddFreeze(ctx, tx, who, p, f, in.SnapshotTags); err != nil {
 			return nil, err
 		}
 	}

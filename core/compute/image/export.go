@@ -37,7 +37,8 @@ func (s *Service) Export(
 		return records.InvalidValuef("A description has at most %d characters, a bucket's name %d, a prefix %d, and "+
 			"an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
 	}
-	t.ID, t.Account, t.Principal, t.Status, t.Created = t.Image, who.AccountID, who.Lasting(), records.ImportActive,
+	t.ID, t.Account, t.Principal, t.Status, t.Created =
+		t.Image, who.AccountID, s.iam.Lasting(&who), records.ImportActive,
 		records.Millis(time.Now())
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)

@@ -47,7 +47,7 @@ func (s *Service) register(
 	task := &records.Import{
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key,
 		Size: from.Size, Stored: stored,
-		Register: true, Status: records.ImportActive, Created: img.Created, Principal: who.Lasting(),
+		Register: true, Status: records.ImportActive, Created: img.Created, Principal: s.iam.Lasting(&who),
 	}
 	return s.store.Update(ctx, "compute.Register", func(v kv.View, b *kv.Batch) error {
 		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))
@@ -72,7 +72,7 @@ type ImportInput struct {
 func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput) (*records.Import, error) {
 	task := &records.Import{
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Description: in.Description, Platform: in.Platform,
-		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: who.Lasting(),
+		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: s.iam.Lasting(&who),
 	}
 	sp := Spec{Name: task.ID, Description: in.Description, Architecture: in.Architecture, BootMode: in.BootMode}
 	if err := sp.check(); err != nil {

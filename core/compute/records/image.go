@@ -117,7 +117,7 @@ func (t *Import) End(status, message string, now time.Time) {
 }
 
 // ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has
-// no row and no chunks, and goes with its image.
+// no row and no chunks, and goes with its image. Like every snapshot, it is shared separately from the image.
 func (img *Image) ImportedSnapshot() *Snapshot {
 	if len(img.Disks) > 0 || img.Recycled || img.State != ImageAvailable && img.State != ImageDisabled {
 		return nil
@@ -125,7 +125,7 @@ func (img *Image) ImportedSnapshot() *Snapshot {
 	return &Snapshot{
 		ID: img.Snapshot, Account: img.Account, Image: img.ID, Description: "The disk of " + img.ID,
 		SizeGiB: img.SizeGiB, Disk: img.Source.Disk,
-		State: SnapshotCompleted, Progress: 100, Started: img.Created, Public: img.Public, Shared: img.Shared,
+		State: SnapshotCompleted, Progress: 100, Started: img.Created, Public: img.DiskPublic, Shared: img.DiskShared,
 	}
 }
 

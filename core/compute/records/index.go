@@ -59,7 +59,7 @@ func indexImage(id string, value []byte) ([]controlstore.Entry, error) {
 	entries := []controlstore.Entry{{ID: id, Terms: terms}}
 	if p := img.ImportedSnapshot(); p != nil {
 		entries = append(entries, controlstore.Entry{
-			ID: p.ID, Terms: visibleTerms(visibleSnapshots, viewers, p.Account),
+			ID: p.ID, Terms: visibleTerms(visibleSnapshots, viewersOf(p.Account, p.Public, p.Shared), p.Account),
 		})
 	}
 	return entries, nil

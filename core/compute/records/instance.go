@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -200,4 +201,19 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 		tx.Batch.Put(AssignmentRow(id, after.ID), Schema.Encode(&Assignment{Account: after.Account, Boot: after.Boot}))
 	}
 	return tx.updateGroups(before, after)
+}
+
+// UserDataContext returns the context that the user data of an instance is sealed for.
+func UserDataContext(instance string) string { return "user-data/" + instance }
+
+// OpenUserData returns the user data in the clear; nil if the instance has none.
+func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
+	if len(i.SealedUserData) == 0 {
+		return i.PlainUserData, nil
+	}
+	data, err := sealer.Open(UserDataContext(i.ID), i.SealedUserData)
+	if err != nil {
+		return nil, fmt.Errorf("user data of %s: %w", i.ID, err)
+	}
+	return []byte(data.Reveal()), nil
 }

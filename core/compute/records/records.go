@@ -38,10 +38,13 @@ type Instance struct {
 
 	KeyName   string `msg:"kn,omitempty"`
 	PublicKey string `msg:"pk,omitempty"` // in OpenSSH's format, copied at launch
-	UserData  []byte `msg:"ud,omitempty"`
 	RootName  string `msg:"rn"`
 	Disks     []Disk `msg:"dk,omitempty"`
 	Source    Source `msg:"so"`
+
+	// At most one of these is set. Read them by OpenUserData.
+	PlainUserData  []byte `msg:"ud,omitempty"`  // before version 3
+	SealedUserData []byte `msg:"sud,omitempty"` // for UserDataContext
 
 	Metadata         MetadataOptions `msg:"mo"`
 	ShutdownBehavior string          `msg:"sb,omitempty"` // stop or terminate
@@ -172,27 +175,32 @@ type Reason struct {
 
 // Image is a machine image.
 type Image struct {
-	ID           string    `msg:"id"`
-	Account      string    `msg:"ac"`
-	Name         string    `msg:"na"`
-	Description  string    `msg:"de,omitempty"`
-	Architecture string    `msg:"ar"`
-	State        string    `msg:"st"` // pending, available, failed, disabled
-	Reason       Reason    `msg:"re"`
-	Created      int64     `msg:"cr"` // unix milliseconds
-	Location     string    `msg:"lo,omitempty"`
-	RootName     string    `msg:"rn"`
-	Snapshot     string    `msg:"sn"`
-	SizeGiB      int       `msg:"sg"` // of the root disk
-	BootMode     string    `msg:"bm,omitempty"`
-	IMDS         string    `msg:"is,omitempty"` // v2.0 if the image requires tokens
-	ENA          bool      `msg:"en,omitempty"`
-	SRIOV        bool      `msg:"sr,omitempty"`
-	Public       bool      `msg:"pu,omitempty"`
-	Shared       []string  `msg:"sh,omitempty"` // accounts with launch permission
-	Alias        string    `msg:"al,omitempty"` // of the owner, such as amazon
-	Deprecated   int64     `msg:"dp,omitempty"` // unix milliseconds
-	Recycled     bool      `msg:"rc,omitempty"` // it is in the Recycle Bin
+	ID           string   `msg:"id"`
+	Account      string   `msg:"ac"`
+	Name         string   `msg:"na"`
+	Description  string   `msg:"de,omitempty"`
+	Architecture string   `msg:"ar"`
+	State        string   `msg:"st"` // pending, available, failed, disabled
+	Reason       Reason   `msg:"re"`
+	Created      int64    `msg:"cr"` // unix milliseconds
+	Location     string   `msg:"lo,omitempty"`
+	RootName     string   `msg:"rn"`
+	Snapshot     string   `msg:"sn"`
+	SizeGiB      int      `msg:"sg"` // of the root disk
+	BootMode     string   `msg:"bm,omitempty"`
+	IMDS         string   `msg:"is,omitempty"` // v2.0 if the image requires tokens
+	ENA          bool     `msg:"en,omitempty"`
+	SRIOV        bool     `msg:"sr,omitempty"`
+	Public       bool     `msg:"pu,omitempty"`
+	Shared       []string `msg:"sh,omitempty"` // accounts with launch permission
+	Alias        string   `msg:"al,omitempty"` // of the owner, such as amazon
+	Deprecated   int64    `msg:"dp,omitempty"` // unix milliseconds
+	Recycled     bool     `msg:"rc,omitempty"` // it is in the Recycle Bin
+
+	// Who may create volumes from the ImportedSnapshot; from version 3 on.
+	DiskPublic bool     `msg:"dpu,omitempty"`
+	DiskShared []string `msg:"dsh,omitempty"`
+
 	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
 	FromInstance string    `msg:"fi,omitempty"`
 	FromImage    string    `msg:"fm,omitempty"`
@@ -252,7 +260,7 @@ type Import struct {
 	Progress     int    `msg:"pr,omitempty"`
 	Created      int64  `msg:"cr"`
 	Ended        int64  `msg:"en,omitempty"`
-	// Who asked, as iam.Principal.Lasting names it; the object is read with its permissions.
+	// Who asked, as iam.Service.Lasting names it; the object is read with its permissions.
 	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first

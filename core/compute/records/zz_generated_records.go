@@ -1245,8 +1245,8 @@ func (z HostLease) Msgsize() (s int) {
 func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(29)
+	var zb0001Mask uint32 /* 29 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1292,25 +1292,33 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Deregistered == 0 {
+	if z.DiskPublic == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.FromInstance == "" {
+	if z.DiskShared == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.FromImage == "" {
+	if z.Deregistered == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Disks == nil {
+	if z.FromInstance == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.FastLaunch == nil {
+	if z.FromImage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000000
+	}
+	if z.Disks == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
+	}
+	if z.FastLaunch == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1433,28 +1441,41 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Recycled)
 		}
 		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "dpu"
+			o = append(o, 0xa3, 0x64, 0x70, 0x75)
+			o = msgp.AppendBool(o, z.DiskPublic)
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "dsh"
+			o = append(o, 0xa3, 0x64, 0x73, 0x68)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.DiskShared)))
+			for za0002 := range z.DiskShared {
+				o = msgp.AppendString(o, z.DiskShared[za0002])
+			}
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.Deregistered)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "fi"
 			o = append(o, 0xa2, 0x66, 0x69)
 			o = msgp.AppendString(o, z.FromInstance)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "fm"
 			o = append(o, 0xa2, 0x66, 0x6d)
 			o = msgp.AppendString(o, z.FromImage)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
-			for za0002 := range z.Disks {
-				o, err = z.Disks[za0002].MarshalMsg(o)
+			for za0003 := range z.Disks {
+				o, err = z.Disks[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Disks", za0002)
+					err = msgp.WrapError(err, "Disks", za0003)
 					return
 				}
 			}
@@ -1466,7 +1487,7 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Source")
 			return
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			if z.FastLaunch == nil {
@@ -1681,6 +1702,35 @@ func (z *Image) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Recycled")
 				return
 			}
+		case "dpu":
+			z.DiskPublic, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DiskPublic")
+				return
+			}
+		case "dsh":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DiskShared")
+				return
+			}
+			if zb0004 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.DiskShared) >= int(zb0004) {
+				z.DiskShared = (z.DiskShared)[:zb0004]
+			} else {
+				z.DiskShared = make([]string, zb0004)
+			}
+			for za0002 := range z.DiskShared {
+				z.DiskShared[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "DiskShared", za0002)
+					return
+				}
+			}
 		case "dr":
 			z.Deregistered, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1700,25 +1750,25 @@ func (z *Image) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "dk":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Disks")
 				return
 			}
-			if zb0004 > z26707251limitArrays {
+			if zb0005 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Disks) >= int(zb0004) {
-				z.Disks = (z.Disks)[:zb0004]
+			if cap(z.Disks) >= int(zb0005) {
+				z.Disks = (z.Disks)[:zb0005]
 			} else {
-				z.Disks = make([]Mapping, zb0004)
+				z.Disks = make([]Mapping, zb0005)
 			}
-			for za0002 := range z.Disks {
-				bts, err = z.Disks[za0002].UnmarshalMsg(bts)
+			for za0003 := range z.Disks {
+				bts, err = z.Disks[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Disks", za0002)
+					err = msgp.WrapError(err, "Disks", za0003)
 					return
 				}
 			}
@@ -1763,9 +1813,13 @@ func (z *Image) Msgsize() (s int) {
 	for za0001 := range z.Shared {
 		s += msgp.StringPrefixSize + len(z.Shared[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Alias) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Disks {
-		s += z.Disks[za0002].Msgsize()
+	s += 3 + msgp.StringPrefixSize + len(z.Alias) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 4 + msgp.BoolSize + 4 + msgp.ArrayHeaderSize
+	for za0002 := range z.DiskShared {
+		s += msgp.StringPrefixSize + len(z.DiskShared[za0002])
+	}
+	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.Disks {
+		s += z.Disks[za0003].Msgsize()
 	}
 	s += 3 + z.Source.Msgsize() + 3
 	if z.FastLaunch == nil {
@@ -2262,8 +2316,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(54)
-	var zb0001Mask uint64 /* 54 bits */
+	zb0001Len := uint32(55)
+	var zb0001Mask uint64 /* 55 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -2301,113 +2355,117 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.UserData == nil {
-		zb0001Len--
-		zb0001Mask |= 0x40000
-	}
 	if z.Disks == nil {
 		zb0001Len--
-		zb0001Mask |= 0x100000
+		zb0001Mask |= 0x80000
+	}
+	if z.PlainUserData == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if z.SealedUserData == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	if z.ShutdownBehavior == "" {
 		zb0001Len--
-		zb0001Mask |= 0x800000
+		zb0001Mask |= 0x1000000
 	}
 	if z.NoTerminate == false {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
+		zb0001Mask |= 0x2000000
 	}
 	if z.NoStop == false {
 		zb0001Len--
-		zb0001Mask |= 0x2000000
+		zb0001Mask |= 0x4000000
 	}
 	if z.NoRecovery == false {
 		zb0001Len--
-		zb0001Mask |= 0x4000000
+		zb0001Mask |= 0x8000000
 	}
 	if z.Monitoring == false {
 		zb0001Len--
-		zb0001Mask |= 0x8000000
+		zb0001Mask |= 0x10000000
 	}
 	if z.EBSOptimized == false {
 		zb0001Len--
-		zb0001Mask |= 0x10000000
+		zb0001Mask |= 0x20000000
 	}
 	if z.CPUCredits == "" {
 		zb0001Len--
-		zb0001Mask |= 0x20000000
+		zb0001Mask |= 0x40000000
 	}
 	if z.CanHibernate == false {
 		zb0001Len--
-		zb0001Mask |= 0x40000000
+		zb0001Mask |= 0x80000000
 	}
 	if z.Hibernated == false {
 		zb0001Len--
-		zb0001Mask |= 0x80000000
+		zb0001Mask |= 0x100000000
 	}
 	if z.Force == false {
 		zb0001Len--
-		zb0001Mask |= 0x800000000
+		zb0001Mask |= 0x1000000000
 	}
 	if z.Reboots == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000000000
+		zb0001Mask |= 0x4000000000
 	}
 	if z.Imaging == "" {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000
+		zb0001Mask |= 0x8000000000
 	}
 	if z.Host == "" {
 		zb0001Len--
-		zb0001Mask |= 0x10000000000
+		zb0001Mask |= 0x20000000000
 	}
 	if z.HasRun == false {
 		zb0001Len--
-		zb0001Mask |= 0x20000000000
+		zb0001Mask |= 0x40000000000
 	}
 	if z.Rebooted == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40000000000
+		zb0001Mask |= 0x80000000000
 	}
 	if z.Changed == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000000000
+		zb0001Mask |= 0x200000000000
 	}
 	if z.TransitionReason == "" {
 		zb0001Len--
-		zb0001Mask |= 0x200000000000
+		zb0001Mask |= 0x400000000000
 	}
 	if z.Placement.IsZero() {
 		zb0001Len--
-		zb0001Mask |= 0x400000000000
+		zb0001Mask |= 0x800000000000
 	}
 	if z.Fenced == false {
 		zb0001Len--
-		zb0001Mask |= 0x800000000000
+		zb0001Mask |= 0x1000000000000
 	}
 	if z.MoveTo == "" {
 		zb0001Len--
-		zb0001Mask |= 0x1000000000000
+		zb0001Mask |= 0x2000000000000
 	}
 	if z.MoveNumber == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000000000000
+		zb0001Mask |= 0x4000000000000
 	}
 	if z.MoveError == "" {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000000
+		zb0001Mask |= 0x8000000000000
 	}
 	if z.FailedDrain == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000000000000
+		zb0001Mask |= 0x10000000000000
 	}
 	if z.Restart == false {
 		zb0001Len--
-		zb0001Mask |= 0x10000000000000
+		zb0001Mask |= 0x20000000000000
 	}
 	if z.Checks.IsZero() {
 		zb0001Len--
-		zb0001Mask |= 0x20000000000000
+		zb0001Mask |= 0x40000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2499,15 +2557,10 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x70, 0x6b)
 			o = msgp.AppendString(o, z.PublicKey)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
-			// string "ud"
-			o = append(o, 0xa2, 0x75, 0x64)
-			o = msgp.AppendBytes(o, z.UserData)
-		}
 		// string "rn"
 		o = append(o, 0xa2, 0x72, 0x6e)
 		o = msgp.AppendString(o, z.RootName)
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
@@ -2526,6 +2579,16 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Source")
 			return
 		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "ud"
+			o = append(o, 0xa2, 0x75, 0x64)
+			o = msgp.AppendBytes(o, z.PlainUserData)
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "sud"
+			o = append(o, 0xa3, 0x73, 0x75, 0x64)
+			o = msgp.AppendBytes(o, z.SealedUserData)
+		}
 		// string "mo"
 		o = append(o, 0xa2, 0x6d, 0x6f)
 		o, err = z.Metadata.MarshalMsg(o)
@@ -2533,47 +2596,47 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Metadata")
 			return
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "sb"
 			o = append(o, 0xa2, 0x73, 0x62)
 			o = msgp.AppendString(o, z.ShutdownBehavior)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "nt"
 			o = append(o, 0xa2, 0x6e, 0x74)
 			o = msgp.AppendBool(o, z.NoTerminate)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "ns"
 			o = append(o, 0xa2, 0x6e, 0x73)
 			o = msgp.AppendBool(o, z.NoStop)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "nr"
 			o = append(o, 0xa2, 0x6e, 0x72)
 			o = msgp.AppendBool(o, z.NoRecovery)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "mn"
 			o = append(o, 0xa2, 0x6d, 0x6e)
 			o = msgp.AppendBool(o, z.Monitoring)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "eo"
 			o = append(o, 0xa2, 0x65, 0x6f)
 			o = msgp.AppendBool(o, z.EBSOptimized)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendString(o, z.CPUCredits)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "hc"
 			o = append(o, 0xa2, 0x68, 0x63)
 			o = msgp.AppendBool(o, z.CanHibernate)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "hb"
 			o = append(o, 0xa2, 0x68, 0x62)
 			o = msgp.AppendBool(o, z.Hibernated)
@@ -2587,7 +2650,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ds"
 		o = append(o, 0xa2, 0x64, 0x73)
 		o = msgp.AppendUint8(o, uint8(z.Desired))
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "fo"
 			o = append(o, 0xa2, 0x66, 0x6f)
 			o = msgp.AppendBool(o, z.Force)
@@ -2595,12 +2658,12 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "bo"
 		o = append(o, 0xa2, 0x62, 0x6f)
 		o = msgp.AppendUint32(o, z.Boot)
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "rb"
 			o = append(o, 0xa2, 0x72, 0x62)
 			o = msgp.AppendUint32(o, z.Reboots)
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "ig"
 			o = append(o, 0xa2, 0x69, 0x67)
 			o = msgp.AppendString(o, z.Imaging)
@@ -2608,17 +2671,17 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.State))
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "ho"
 			o = append(o, 0xa2, 0x68, 0x6f)
 			o = msgp.AppendString(o, z.Host)
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendBool(o, z.HasRun)
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "rd"
 			o = append(o, 0xa2, 0x72, 0x64)
 			o = msgp.AppendUint32(o, z.Rebooted)
@@ -2653,17 +2716,17 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Reason.Message)
 			}
 		}
-		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			o = msgp.AppendInt64(o, z.Changed)
 		}
-		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "tt"
 			o = append(o, 0xa2, 0x74, 0x74)
 			o = msgp.AppendString(o, z.TransitionReason)
 		}
-		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
 			// string "pg"
 			o = append(o, 0xa2, 0x70, 0x67)
 			// check for omitted fields
@@ -2692,37 +2755,37 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
 			// string "fe"
 			o = append(o, 0xa2, 0x66, 0x65)
 			o = msgp.AppendBool(o, z.Fenced)
 		}
-		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "mt"
 			o = append(o, 0xa2, 0x6d, 0x74)
 			o = msgp.AppendString(o, z.MoveTo)
 		}
-		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
 			// string "mu"
 			o = append(o, 0xa2, 0x6d, 0x75)
 			o = msgp.AppendUint32(o, z.MoveNumber)
 		}
-		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "me"
 			o = append(o, 0xa2, 0x6d, 0x65)
 			o = msgp.AppendString(o, z.MoveError)
 		}
-		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "fd"
 			o = append(o, 0xa2, 0x66, 0x64)
 			o = msgp.AppendInt64(o, z.FailedDrain)
 		}
-		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendBool(o, z.Restart)
 		}
-		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o, err = z.Checks.MarshalMsg(o)
@@ -2915,28 +2978,6 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PublicKey")
 				return
 			}
-		case "ud":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadBytesHeader(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "UserData")
-				return
-			}
-			if zb0003 > z26707251limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if z.UserData == nil || uint32(cap(z.UserData)) < zb0003 {
-				z.UserData = make([]byte, zb0003)
-			} else {
-				z.UserData = z.UserData[:zb0003]
-			}
-			if uint32(len(bts)) < zb0003 {
-				err = msgp.ErrShortBytes
-				return
-			}
-			copy(z.UserData, bts[:zb0003])
-			bts = bts[zb0003:]
 		case "rn":
 			z.RootName, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2944,20 +2985,20 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "dk":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Disks")
 				return
 			}
-			if zb0004 > z26707251limitArrays {
+			if zb0003 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Disks) >= int(zb0004) {
-				z.Disks = (z.Disks)[:zb0004]
+			if cap(z.Disks) >= int(zb0003) {
+				z.Disks = (z.Disks)[:zb0003]
 			} else {
-				z.Disks = make([]Disk, zb0004)
+				z.Disks = make([]Disk, zb0003)
 			}
 			for za0001 := range z.Disks {
 				bts, err = z.Disks[za0001].UnmarshalMsg(bts)
@@ -2972,6 +3013,50 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Source")
 				return
 			}
+		case "ud":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PlainUserData")
+				return
+			}
+			if zb0004 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.PlainUserData == nil || uint32(cap(z.PlainUserData)) < zb0004 {
+				z.PlainUserData = make([]byte, zb0004)
+			} else {
+				z.PlainUserData = z.PlainUserData[:zb0004]
+			}
+			if uint32(len(bts)) < zb0004 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.PlainUserData, bts[:zb0004])
+			bts = bts[zb0004:]
+		case "sud":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SealedUserData")
+				return
+			}
+			if zb0005 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.SealedUserData == nil || uint32(cap(z.SealedUserData)) < zb0005 {
+				z.SealedUserData = make([]byte, zb0005)
+			} else {
+				z.SealedUserData = z.SealedUserData[:zb0005]
+			}
+			if uint32(len(bts)) < zb0005 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.SealedUserData, bts[:zb0005])
+			bts = bts[zb0005:]
 		case "mo":
 			bts, err = z.Metadata.UnmarshalMsg(bts)
 			if err != nil {
@@ -3046,13 +3131,13 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ds":
 			{
-				var zb0005 uint8
-				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0006 uint8
+				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Desired")
 					return
 				}
-				z.Desired = State(zb0005)
+				z.Desired = State(zb0006)
 			}
 		case "fo":
 			z.Force, bts, err = msgp.ReadBoolBytes(bts)
@@ -3080,13 +3165,13 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "st":
 			{
-				var zb0006 uint8
-				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint8
+				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "State")
 					return
 				}
-				z.State = State(zb0006)
+				z.State = State(zb0007)
 			}
 		case "ho":
 			z.Host, bts, err = msgp.ReadStringBytes(bts)
@@ -3107,18 +3192,18 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "re":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
 			}
-			if zb0007 > z26707251limitMaps {
+			if zb0008 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			for zb0007 > 0 {
-				zb0007--
+			for zb0008 > 0 {
+				zb0008--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Reason")
@@ -3158,18 +3243,18 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "pg":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Placement")
 				return
 			}
-			if zb0008 > z26707251limitMaps {
+			if zb0009 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			for zb0008 > 0 {
-				zb0008--
+			for zb0009 > 0 {
+				zb0009--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Placement")
@@ -3264,11 +3349,11 @@ func (z *Instance) Msgsize() (s int) {
 	} else {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Profile.ARN) + 2 + msgp.StringPrefixSize + len(z.Profile.ID) + 2 + msgp.StringPrefixSize + len(z.Profile.Association)
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.KeyName) + 3 + msgp.StringPrefixSize + len(z.PublicKey) + 3 + msgp.BytesPrefixSize + len(z.UserData) + 3 + msgp.StringPrefixSize + len(z.RootName) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.KeyName) + 3 + msgp.StringPrefixSize + len(z.PublicKey) + 3 + msgp.StringPrefixSize + len(z.RootName) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
+	s += 3 + z.Source.Msgsize() + 3 + msgp.BytesPrefixSize + len(z.PlainUserData) + 4 + msgp.BytesPrefixSize + len(z.SealedUserData) + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
 	return
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Sharing is a change of who may use a snapshot.
@@ -22,9 +23,7 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 	if err := CheckAccounts(slices.Concat(to.Share, to.Unshare)); err != nil {
 		return err
 	}
-	_, err := s.changeSnapshot(ctx, "compute.ShareSnapshot", account, id, func(
-		tx *records.Tx, p *records.Snapshot,
-	) error {
+	share := func(tx *records.Tx, p *records.Snapshot) error {
 		settings, _, err := records.GetSettings(tx.View, account)
 		switch public := to.Public != nil && *to.Public; {
 		case err != nil:
@@ -53,8 +52,28 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 				"A snapshot is shared with at most %d accounts.", maxShared)
 		}
 		return nil
+	}
+	const op = "compute.ShareSnapshot"
+	_, err := s.changeSnapshot(ctx, op, account, id, share)
+	if errs.ReasonOf(err) != records.SnapshotInUse || !s.store.Reached(kv.ThirdVersion) {
+		return err
+	}
+	// The snapshot is the account's, and stands for the disk of an imported image. The image keeps its permissions.
+	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
+		p, _, err := s.store.FindSnapshot(v, account, id)
+		if err != nil {
+			return err
+		}
+		img, rev, err := records.GetImage(v, p.Image)
+		if err != nil {
+			return err
+		}
+		err = share(s.store.Begin(v, b, account), p)
+		img.DiskPublic, img.DiskShared = p.Public, p.Shared
+		b.IfRevision(records.ImageRow(img.ID), rev)
+		b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
+		return err
 	})
-	return err
 }
 
 const (

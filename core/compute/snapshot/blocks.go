@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
@@ -98,6 +99,9 @@ func (s *Service) startSnapshot(
 		Parent: in.Parent, Timeout: in.Timeout}
 	if in.Parent != "" {
 		from, err := tx.SourceSnapshot(in.Parent, nil)
+		if err == nil {
+			err = checkNamed(from, tx.Account)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -150,7 +154,15 @@ func (s *Service) readable(ctx context.Context, account, id string) (*records.Sn
 		return nil, errs.New(errs.Conflict, records.WrongState,
 			"The snapshot '%s' is the disk of an imported image. Copy it to read its blocks.", id).On(id)
 	}
-	return p, p.CheckReadable(time.Now())
+	return p, cmp.Or(checkNamed(p, account), p.CheckReadable(time.Now()))
+}
+
+// checkNamed refuses a snapshot that an account sees only because it is public, as the direct APIs of EBS do.
+func checkNamed(p *records.Snapshot, account string) error {
+	if p.Account == account || slices.Contains(p.Shared, account) {
+		return nil
+	}
+	return errs.New(errs.Conflict, records.WrongState, "Public snapshots are not supported.").On(p.ID)
 }
 
 // blockKey returns the key for a block of a snapshot, if there is such a block and who may use the key.

@@ -36,8 +36,9 @@ type CreateInput struct {
 // CreateSnapshots makes snapshots of volumes. They hold what the volumes held at one instant during the call, and are
 // pending until their blocks are stored.
 func (s *Service) CreateSnapshots(
-	ctx context.Context, account string, in *CreateInput,
+	ctx context.Context, who iam.Principal, in *CreateInput,
 ) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
+	account := who.AccountID
 	err = s.CommitAndFreeze(ctx, "compute.CreateSnapshots", account, func(tx *records.Tx) ([]*records.Snapshot, error) {
 		group, err := in.volumes(tx)
 		if err != nil {
@@ -51,7 +52,7 @@ func (s *Service) CreateSnapshots(
 					return nil, err
 				}
 			}
-			if err := AddFreeze(tx, p, records.Freeze{Group: group}, tagged[p.ID]); err != nil {
+			if err := s.AddFreeze(ctx, tx, who, p, records.Freeze{Group: group}, tagged[p.ID]); err != nil {
 				return nil, err
 			}
 			all = append(all, p)
@@ -90,9 +91,14 @@ func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 	return group, nil
 }
 
-// AddFreeze adds the snapshot p of the volume p.Volume to the commit.
-func AddFreeze(tx *records.Tx, p *records.Snapshot, f records.Freeze, tagged tags.Set) error {
+// AddFreeze adds the snapshot p of the volume p.Volume to the commit, if who may use the volume's key.
+func (s *Service) AddFreeze(
+	ctx context.Context, tx *records.Tx, who iam.Principal, p *records.Snapshot, f records.Freeze, tagged tags.Set,
+) error {
 	d, rev, err := records.FindVolume(tx.View, tx.Account, p.Volume)
+	if err == nil {
+		err = s.keys.MayUse(ctx, who, &d.Key)
+	}
 	switch {
 	case err != nil:
 		return err

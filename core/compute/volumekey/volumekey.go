@@ -71,6 +71,19 @@ func (s *Service) MayDecrypt(ctx context.Context, who iam.Principal, k *records.
 	return err
 }
 
+// MayUse returns an error if who is denied the key of data that a host is about to use on who's behalf. Unlike
+// MayDecrypt, it accepts a key that is disabled or gone: the host reports that, as at AWS.
+func (s *Service) MayUse(ctx context.Context, who iam.Principal, k *records.SealedKey) error {
+	if !k.Encrypted() {
+		return nil
+	}
+	_, err := s.useKey(ctx, who, k.ARN, "kms:Decrypt", k.For)
+	if reason := errs.ReasonOf(err); reason == records.KeyNotFound || reason == records.KeyState {
+		return nil
+	}
+	return err
+}
+
 // useKey returns a key if who may use it for an action on the volume or snapshot id.
 func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, id string) (kms.Key, error) {
 	key, err := s.kms.Resolve(ctx, who.AccountID, name)

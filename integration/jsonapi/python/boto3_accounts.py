@@ -2,10 +2,16 @@
 import unittest
 import urllib.request
 
-from fixture import DENIED, Who, account, admin, allow, fails, main, pages, policy
+from fixture import DENIED, Who, account, admin, allow, fails, main, pages, policy, unique
 
 root = Who()
 org = root.organizations
+
+
+def new_member():
+    """Returns an administrator of a new account of the organization."""
+    made = org.create_account(AccountName="member", Email=unique() + "@example.com")["CreateAccountStatus"]["AccountId"]
+    return root.user(allow("sts:AssumeRole")).assume(f"arn:aws:iam::{made}:role/OrganizationAccountAccessRole")
 
 
 def test_life():
@@ -14,7 +20,10 @@ def test_life():
     red, blue, boss = status["AccountId"], account(), root.user(allow("sts:AssumeRole"))
     describe = lambda: org.describe_account(AccountId=red)["Account"]
     assert describe().items() >= dict(Name="Team Red", Email="red@example.com", Status="ACTIVE").items()
-    assert [a["Id"] for a in pages(org, "list_accounts", "Accounts")] == [a["id"] for a in admin("account", "list")] == sorted([root.id, red, blue.id])
+    assert [a["Id"] for a in pages(org, "list_accounts", "Accounts")] == sorted([root.id, red])
+    assert [a["id"] for a in admin("account", "list")] == sorted([root.id, red, blue.id])
+    fails("AWSOrganizationsNotInUseException", blue.organizations.describe_organization)
+    fails("AccountNotFoundException", org.close_account, AccountId=blue.id)
     assert org.create_account(AccountName="b", Email="RED@example.com")["CreateAccountStatus"]["FailureReason"] == "EMAIL_ALREADY_EXISTS"
     role = f"arn:aws:iam::{red}:role/OrganizationAccountAccessRole"
     fails("AccessDenied", blue.user(allow("*")).assume, role=role)
@@ -36,7 +45,7 @@ def test_life():
 
 def test_organization_in_policies():
     bucket, ours = root.bucket(), org.describe_organization()["Organization"]["Id"]
-    user = account().user(allow("s3:*", Condition={"StringEquals": {"aws:ResourceOrgID": ours}}))
+    user = new_member().user(allow("s3:*", Condition={"StringEquals": {"aws:ResourceOrgID": ours}}))
 
     def share(to):
         root.s3.put_bucket_policy(Bucket=bucket, Policy=policy(
@@ -46,11 +55,12 @@ def test_organization_in_policies():
     fails("AccessDenied", user.s3.list_objects, Bucket=bucket)
     share(ours)
     user.s3.list_objects(Bucket=bucket)
+    fails("AccessDenied", account().s3.list_objects, Bucket=bucket)
     unittest.TestCase().assertRaisesRegex(OSError, "403", urllib.request.urlopen, f"{user.s3.meta.endpoint_url}/{bucket}")
 
 
 def test_refusals():
-    member = account()
+    member = new_member()
     assert member.organizations.describe_organization()["Organization"]["MasterAccountId"] == root.id
     for other in member.organizations, root.user().organizations:
         fails(DENIED, other.list_accounts)

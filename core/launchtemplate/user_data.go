@@ -1,0 +1,111 @@
+package launchtemplate
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// userData is the parameter that often has secrets.
+const userData = "UserData"
+
+// storedVersion is the row of a Version.
+type storedVersion struct {
+	Version
+	// SealedUserData replaces the parameter UserData from version 3 on. Its context is the key of the row.
+	SealedUserData []byte `json:",omitempty"`
+}
+
+// encodeVersion returns the value of a version's row.
+func (s *Service) encodeVersion(row []byte, v *Version) []byte {
+	stored := storedVersion{Version: *v}
+	if text := v.Parameters[userData]; text != "" && kv.Reached(s.store, kv.ThirdVersion) {
+		stored.Parameters = maps.Clone(v.Parameters)
+		delete(stored.Parameters, userData)
+		stored.SealedUserData = s.sealer.Seal(string(row), iam.NewSecret(text))
+	}
+	return encode(stored)
+}
+
+// readVersion reads the row of a version, and opens its user data.
+func (s *Service) readVersion(v kv.View, row []byte, version *Version) (kv.Index, error) {
+	stored := storedVersion{Version: Version{Parameters: map[string]string{}}}
+	revision, err := read(v, row, &stored)
+	if *version = stored.Version; err != nil || stored.SealedUserData == nil {
+		return revision, err
+	}
+	text, err := s.sealer.Open(string(row), stored.SealedUserData)
+	if err != nil {
+		return 0, fmt.Errorf("user data of a launch template: %w", err)
+	}
+	version.Parameters[userData] = text.Reveal()
+	return revision, nil
+}
+
+// RunSealer seals the user data that was stored before version 3, as soon as all nodes can open the result. It returns
+// when ctx is done. One node of a cluster does the work for all.
+func (s *Service) RunSealer(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	done := false
+	c := controller.Config[controller.Singleton]{Logger: log, Metrics: metrics}
+	c.Name, c.Sources = "template-user-data", []controller.Source[controller.Singleton]{controller.Every(time.Minute)}
+	c.Reconcile = controller.Job(func(ctx context.Context) (err error) {
+		if !done && kv.Reached(s.store, kv.ThirdVersion) {
+			err = s.sealUserData(ctx)
+			done = err == nil
+		}
+		return err
+	})
+	kv.Coordinate(ctx, s.store, controller.New(c).Run)
+}
+
+func (s *Service) sealUserData(ctx context.Context) error {
+	var plain [][]byte
+	err := s.view(ctx, func(v kv.View) error {
+		it := v.Scan(kv.ScanOptions{Lower: []byte(versionPrefix), Upper: keys.PrefixEnd([]byte(versionPrefix))})
+		for ok := it.First(); ok; ok = it.Next() {
+			if bytes.Contains(it.Value(), []byte(`"`+userData+`":`)) {
+				plain = append(plain, bytes.Clone(it.Key()))
+			}
+		}
+		return it.Close()
+	})
+	for _, row := range plain {
+		err = errors.Join(err,
+			controlstore.UpdateView(ctx, s.store, "launchtemplate.seal", func(v kv.View, b *kv.Batch) error {
+				var version Version
+				revision, err := s.readVersion(v, row, &version)
+				if errors.Is(err, kv.ErrNotFound) {
+					return nil
+				}
+				b.IfRevision(row, revision)
+				b.Put(row, s.encodeVersion(row, &version))
+				return err
+			}))
+	}
+	return err
+}
+
+// Sealed describes the rows of this package that contain sealed secrets.
+func Sealed() []iam.SealedRows {
+	return []iam.SealedRows{{
+		Prefix: versionPrefix,
+		Rewrite: func(row, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			var stored storedVersion
+			if err := decode(value, &stored); err != nil || stored.SealedUserData == nil {
+				return nil, err
+			}
+			visit(string(row), &stored.SealedUserData)
+			return encode(stored), nil
+		},
+	}}
+}
