@@ -34,7 +34,7 @@ const (
 	// countInterval is the time between two readings of the size of a table.
 	countInterval = 200 * time.Millisecond
 	// A census is repeated after censusInterval at the latest, and after urgentInterval if the size of the table hides
-	// changes or an owner waits for room.
+	// changes or an owner waits for capacity.
 	censusInterval, urgentInterval = 10 * time.Second, time.Second
 )
 
@@ -45,7 +45,8 @@ func budget(size int) int { return size * 3 / 4 }
 func allowance(size int) int { return size / 4 }
 
 // share returns how many connections an account may have in the host's table: as many as stay free of the budget once
-// no account has more. So one account gets half of the budget, two get a third each, and there is room for another.
+// no account has more. So one account gets half of the budget, two get a third each, and another account can still
+// begin.
 func share(size int, used map[string]int) int {
 	free, left := budget(size), len(used)
 	for _, n := range slices.Sorted(maps.Values(used)) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestShareLeavesRoomForAnotherAccount(t *testing.T) {
+func TestShareLeavesCapacityForAnotherAccount(t *testing.T) {
 	const size = 1600 // the budget is 1,200
 	for _, test := range []struct {
 		used map[string]int

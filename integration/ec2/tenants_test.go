@@ -7,11 +7,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,9 +20,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"github.com/vishvananda/netlink"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
 // tenant creates an account, and returns the cloud as that account sees it.
@@ -53,16 +53,11 @@ func (m *testVM) public(t *testing.T) string { return *m.describe(t, m.id).Publi
 // hostTracks returns how many connections the host tracks that began at one of some addresses.
 func hostTracks(t *testing.T, addrs ...string) (count int) {
 	t.Helper()
-	table := testutil.MustGet(link.OpenFlows(nil))(t)
-	defer table.Close()
-	testutil.Must(t, table.Scan(func(f link.Flow) bool {
-		for _, a := range addrs {
-			if f.Src == netip.MustParseAddr(a) {
-				count++
-			}
+	for _, f := range testutil.MustGet(netlink.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4))(t) {
+		if slices.Contains(addrs, f.Forward.SrcIP.String()) {
+			count++
 		}
-		return false
-	}))
+	}
 	return count
 }
 

@@ -243,7 +243,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	}
 	out = append(append(out, bySender(slots)...), counted(expr.MetaKeyIIFNAME, deniedOut))
 	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
-		noRoom(expr.MetaKeyIIFNAME), noRoom(expr.MetaKeyOIFNAME),
+		overLimit(expr.MetaKeyIIFNAME), overLimit(expr.MetaKeyOIFNAME),
 		verdict("the sender first", jump("sender"))},
 		bySlot(expr.MetaKeyOIFNAME, incoming, slots), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}

@@ -30,8 +30,8 @@ func tooFast(what string, m ...match) rule {
 	}})...)
 }
 
-// noRoom returns a rule that drops the packets from or to a full interface that would create a tracked connection.
-func noRoom(key expr.MetaKey) rule {
+// overLimit returns a rule that drops the packets from or to a full interface that would create a tracked connection.
+func overLimit(key expr.MetaKey) rule {
 	text := "a new connection from @" + full
 	if key == expr.MetaKeyOIFNAME {
 		text = "a new connection to @" + full

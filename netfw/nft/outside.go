@@ -129,7 +129,7 @@ func (o Outside) toUplinks() rule {
 
 // throughHost returns the rules for the packets that the host forwards.
 func throughHost(o Outside) []rule {
-	rules := []rule{noRoom(expr.MetaKeyOIFNAME), o.toUplinks()}
+	rules := []rule{overLimit(expr.MetaKeyOIFNAME), o.toUplinks()}
 	if o.Masquerade {
 		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
 			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),
@@ -160,7 +160,7 @@ func toHost(o Outside) []rule {
 			loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept(),
 		}},
 		{text: "replies", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
-		noRoom(expr.MetaKeyIIFNAME),
+		overLimit(expr.MetaKeyIIFNAME),
 	}
 	if o.Cluster != nil {
 		rules = append(rules, o.Cluster.toHosts(o.Services)...)

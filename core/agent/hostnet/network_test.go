@@ -469,6 +469,6 @@ func TestFloodDoesNotKeepAConnectionFromMigrating(t *testing.T) {
 	p := newPlan(t, &damaged{})
 	flows := testutil.MustGet(p.ExportFlows(t.Context(), p.launch(1, "", p.group)[0]))(t)
 	if !bytes.Contains(flows, []byte("432000")) {
-		t.Error("the established connection was left out for unanswered packets, want it to migrate")
+		t.Error("the established connection was left out for one-way flows, want it to migrate")
 	}
 }
