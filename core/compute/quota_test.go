@@ -95,7 +95,8 @@ func TestConcurrentBlocksOfASnapshotFillTheQuotaExactly(t *testing.T) {
 		wantRefusal(t, "copying the snapshot", err, code)
 		_, err = snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 		wantRefusal(t, "starting another snapshot", err, code)
-		_, _, err = snapshots.CreateSnapshots(ctx, iam.Principal{AccountID: p.Account}, &snapshot.CreateInput{Volume: c.emptyVolume(t).ID})
+		_, _, err = snapshots.CreateSnapshots(ctx, iam.Principal{AccountID: p.Account},
+			&snapshot.CreateInput{Volume: c.emptyVolume(t).ID})
 		wantRefusal(t, "a snapshot of a volume", err, code)
 		c.wantUsage(t, "the refusals",
 			quota.Limits{quota.SnapshotBytes: fit * chunk.Size, quota.Bytes: fit*chunk.Size + kernelSize})

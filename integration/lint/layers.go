@@ -54,8 +54,8 @@ var layers = map[string][]string{
 		"core/tags"},
 	"core/launch": {"core/compute", "core/compute/...", "core/controlstore", "core/ec2policy", "core/errs",
 		"core/idempotency", "core/ids", "core/instancetype", "core/launchtemplate", "core/network", "core/tags"},
-	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags",
-		"storage/keys", "storage/kv"},
+	"core/launchtemplate": {"core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency",
+		"core/ids", "core/tags", "storage/keys", "storage/kv"},
 
 	// The workers of core/object. None of them imports core/object, which implements their interfaces.
 	"core/object/bloblease": {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
@@ -77,8 +77,8 @@ var layers = map[string][]string{
 	"core/object/storageclass": {"core/errs"},
 
 	// EC2's control plane, from the bottom up.
-	"core/compute/records": {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids",
-		"core/network", "core/quota", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/records": {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/iam",
+		"core/ids", "core/network", "core/quota", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
 	"core/compute/diskfile": {"core/chunk", "core/controller", "core/diskspace", "core/errs", "core/iam",
 		"core/quota"},
 	"core/compute/placement": {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},

@@ -48,7 +48,8 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.onClose("keys", s.keys.Close)
 	s.masterKey = &masterkey.Rotator{
 		Keyring: s.node.Keyring(),
-		Rows:    slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(), launchtemplate.Sealed()),
+		Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(),
+			launchtemplate.Sealed()),
 	}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil
