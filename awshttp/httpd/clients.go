@@ -193,6 +193,14 @@ type sharedConn struct {
 	leave func()
 }
 
+// CloseWrite closes the sending half, if the connection has halves.
+func (c *sharedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}
+
 func (c *sharedConn) Close() error {
 	defer c.leave()
 	return c.Conn.Close()

@@ -22,6 +22,8 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
+	secure bool // another node has passed the connection on, and the client's TLS ends there
+
 	l         *listener
 	proxy     bool   // the peer is a trusted proxy
 	forwarded Origin // of a trusted proxy's current request; zero between requests

@@ -51,6 +51,9 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		peer := ipOf(nc.RemoteAddr())
 		c := &conn{Conn: nc, l: l, client: l.clients.client(peer), fitted: !l.plain}
+		if passed, ok := nc.(interface{ Secure() bool }); ok {
+			c.secure = passed.Secure()
+		}
 		c.proxy = within(l.clients.proxies, peer)
 		if l.clients.conns.take(c.client, 1) {
 			l.remember(c)

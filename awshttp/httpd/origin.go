@@ -30,6 +30,9 @@ func OriginOf(ctx *fasthttp.RequestCtx) Origin {
 
 func socketOrigin(ctx *fasthttp.RequestCtx) Origin {
 	session, secure := ctx.Conn().(*tls.Conn)
+	if c, ok := ctx.Conn().(*conn); ok {
+		secure = c.secure
+	}
 	return Origin{Addr: ctx.RemoteAddr(), Secure: secure, session: session}
 }
 

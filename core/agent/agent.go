@@ -79,7 +79,7 @@ func (a *Agent) openNetworkDriver(ctx context.Context) (hostnet.Driver, error) {
 	}
 	return a.cfg.Net(metadata.New(metadata.Config{
 		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting,
-		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation,
+		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation, Delegate: a.cfg.Roles,
 	}).Instance, slices.ContainsFunc(vms, func(m hypervisor.VM) bool { return m.State.On() }))
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/agent/metadata"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -19,8 +20,9 @@ import (
 
 // Config holds what an Agent needs.
 type Config struct {
-	IAM          *iam.Service  // for roles and user data
-	RoleRotation time.Duration // after which an instance gets new credentials
+	IAM          *iam.Service      // for roles and user data
+	RoleRotation time.Duration     // after which an instance gets new credentials
+	Roles        metadata.Delegate // issues these credentials if the host has no master key
 
 	Host       string   // its id
 	Zones      []string // the availability zones of the host

@@ -81,6 +81,7 @@ type server struct {
 	calls    cluster.HostCalls
 	ring     *repair.Manager
 	repairer idleRepairer
+	path     string
 }
 
 func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server {
@@ -98,7 +99,7 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 		CreateSharedFiles: func() error { return nil },
 	}))(t)
 	onCleanup(node.CloseListener)
-	testutil.MustGet(dir.NodeKey())(t)
+	testutil.Must(t, node.CreateMasterKey())
 	engine := local.Default("")
 	engine.Shards = 2
 	store := testutil.MustGet(datadir.OpenStore(ctx, dir, datadir.StoreConfig{
@@ -118,7 +119,7 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	testutil.Must(t, devices.ApplyConfig(ctx))
 
 	s := &server{node: node, store: store.KV, calls: cluster.HostCalls{Node: node, Local: new(host.Supervisor)}}
-	s.ring = devices.Manager
+	s.ring, s.path = devices.Manager, dir.Path()
 	a := namedAgent{name: name}
 	s.calls.Local.Start(ctx, func(context.Context) (host.Agent, host.Hypervisor, error) { return a, a, nil }, log)
 	onCleanup(s.calls.Local.Close)

@@ -26,9 +26,9 @@ func (h HostCalls) Serve() {
 	h.Node.OnConnect(func(p *membership.Node) {
 		p.Handle(methodConsole, h.serveConsole)
 		p.Handle(methodScreenshot, h.serveScreenshot)
-		p.Handle(agent.MethodMirror, h.toAgent(host.Agent.ServeMirror))
-		p.Handle(agent.MethodMigrate, h.toAgent(host.Agent.ServeMigration))
-		p.Handle(agent.MethodDirectory, h.toAgent(host.Agent.ServeDirectory))
+		p.HandleRestricted(agent.MethodMirror, h.toAgent(host.Agent.ServeMirror))
+		p.HandleRestricted(agent.MethodMigrate, h.toAgent(host.Agent.ServeMigration))
+		p.HandleRestricted(agent.MethodDirectory, h.toAgent(host.Agent.ServeDirectory))
 	})
 }
 

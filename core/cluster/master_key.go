@@ -2,8 +2,13 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
 
+	"github.com/aureole-cloud/aureole/core/hostsecrets"
 	"github.com/aureole-cloud/aureole/core/masterkey"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -13,24 +18,81 @@ import (
 // replicated engine and waits for a majority. The caller must call Disconnect before it closes the store, also after an
 // error.
 func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
-	var local kv.Store = store.KV.Store
-	if n.computeOnly {
-		local = store.KV
-	}
-	n.keyring, err = masterkey.New(masterkey.Config{
-		Store: store.KV, Local: local, Files: store, Node: n.ID(), Logger: n.cfg.Logger.With("part", "master key"),
-		Key: func() (peer.Key, error) {
-			i, err := datadir.ReadIdentity(n.cfg.Dir.Path())
-			return i.Key, err
-		},
-	})
-	if err != nil {
+	if err := n.openKeyring(store); err != nil {
 		return err
 	}
 	if err := n.resume(ctx, store); err != nil {
 		return err
 	}
+	if !n.computeOnly { // only now the store tells the newest version
+		n.OnConnect(func(p *membership.Node) { p.HandleRestricted(methodHostKeys, n.serveHostKeys) })
+	}
 	return n.keyring.Start(ctx)
+}
+
+// openKeyring also decides whether this node is restricted. A compute-only node gives up its secrets as soon as it
+// starts with a cluster version that lets other nodes do their work.
+func (n *Node) openKeyring(store *datadir.Store) (err error) {
+	c := masterkey.Config{
+		Store: store.KV, Local: store.KV.Store, Files: store, Node: n.ID(),
+		Logger: n.cfg.Logger.With("part", "master key"),
+		Key: func() (peer.Key, error) {
+			i, err := datadir.ReadIdentity(n.cfg.Dir.Path())
+			return i.Key, err
+		},
+	}
+	if n.computeOnly {
+		_, err := store.MasterKeys()
+		c.Local, n.restricted = store.KV, errors.Is(err, fs.ErrNotExist) || kv.Reached(store.KV, kv.ThirdVersion)
+	}
+	if n.restricted {
+		n.keyring = masterkey.NewKeyless(c, n.fetchHostKeys, n.Secrets().OpenSecret)
+		return n.cfg.Dir.RemoveSecrets()
+	}
+	n.keyring, err = masterkey.New(c)
+	return err
+}
+
+// Secrets returns the client by which a restricted node gets the secrets of its instances.
+func (n *Node) Secrets() hostsecrets.Client {
+	return hostsecrets.Client{Call: func(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
+		return n.Peer().CallStoring(ctx, m, request)
+	}}
+}
+
+// ServeSecrets gives restricted nodes the secrets of their instances, if this node has the store.
+func (n *Node) ServeSecrets(s hostsecrets.Server) {
+	if !n.computeOnly {
+		n.OnConnect(func(p *membership.Node) { p.HandleRestricted(hostsecrets.Method, s.Serve) })
+	}
+}
+
+// methodHostKeys asks for masterkey.HostKeys, as JSON.
+const methodHostKeys peer.Method = 20
+
+func (n *Node) fetchHostKeys(ctx context.Context) (keys masterkey.HostKeys, err error) {
+	response, err := n.Peer().CallStoring(ctx, methodHostKeys, nil)
+	if err == nil {
+		err = json.Unmarshal(response, &keys)
+	}
+	return keys, err
+}
+
+func (n *Node) serveHostKeys(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, error) {
+	keys, err := n.keyring.NewestHostKeys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(keys)
+}
+
+// CreateMasterKey creates the master key on the first start. It must be called before the store is created: then a
+// store without a key means that the key was lost.
+func (n *Node) CreateMasterKey() (err error) {
+	if !n.computeOnly {
+		_, err = n.cfg.Dir.NodeKey()
+	}
+	return err
 }
 
 // Keyring returns the master key. It is available after Resume.

@@ -16,7 +16,10 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/masterkey"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
@@ -61,6 +64,8 @@ type Node struct {
 	cfg         NodeConfig
 	joined      bool // another server founded the cluster
 	computeOnly bool
+	restricted  bool                // compute-only and without the master key; known after Resume
+	passed      sync.Map            // name of an endpoint -> *passedListener
 	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
 	keyring     *masterkey.Keyring
@@ -148,6 +153,7 @@ func (n *Node) self() membership.NodeInfo {
 	return membership.NodeInfo{
 		ID: n.ID(), Name: cmp.Or(n.cfg.Name, host, "member"), Address: n.address, Zone: n.cfg.Zone,
 		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly, Key: n.identity.PublicKey(),
+		Restricted: n.restricted,
 	}
 }
 
@@ -186,7 +192,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 		return err
 	}
 	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
-	if a.MasterKeys == nil {
+	if a.MasterKeys == nil && a.Secret != nil {
 		a.MasterKeys = [][]byte{a.Secret}
 	}
 	return n.cfg.Dir.Join(m, a.MasterKeys, a.Files)
@@ -202,7 +208,8 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	if err != nil {
 		return err
 	}
-	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !bytes.Equal(t.Authority, p.Authority()) {
+	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !n.restricted &&
+		!bytes.Equal(t.Authority, p.Authority()) {
 		return fmt.Errorf("join: %s belongs to another cluster than the token", n.cfg.Dir.Path())
 	}
 	if err := p.Resume(ctx, m.Seeds); err != nil {
@@ -286,6 +293,9 @@ func (n *Node) RequireStore(action string) error {
 
 // Invite returns a token that admits one new node. A single server begins to listen for other nodes.
 func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err error) {
+	if n.restricted {
+		return in, n.RequireStore("make tokens")
+	}
 	if in.Valid <= 0 || in.Valid > maxTokenLife {
 		return in, errs.New(errs.Invalid, "", "a token is valid for more than 0 and at most 168h")
 	}
@@ -337,7 +347,11 @@ func (n *Node) connect() (*membership.Node, error) {
 			return nil, err
 		}
 	}
-	secret, err := dir.NodeKey()
+	var secret []byte
+	var err error
+	if !n.restricted {
+		secret, err = dir.NodeKey()
+	}
 	files, ferr := dir.SharedFiles()
 	if err = errors.Join(err, ferr); err != nil {
 		return nil, err
@@ -347,12 +361,16 @@ func (n *Node) connect() (*membership.Node, error) {
 		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
 		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
 		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },
+		ProtectedRows: []string{iam.RowPrefix, kms.RowPrefix, delivery.RowPrefix},
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server
 			return dir.SetMembership(&datadir.Membership{Address: n.address})
 		},
 	})
+	if err == nil && !n.computeOnly {
+		p.HandleRestricted(methodClient, n.serveClient)
+	}
 	n.peer.Store(p)
 	return p, err
 }

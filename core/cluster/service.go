@@ -84,7 +84,7 @@ func (s *Service) Start(ctx context.Context) {
 	s.node.OnConnect(func(p *membership.Node) {
 		p.Handle(methodReport, s.serveReport)
 		if !s.node.ComputeOnly() {
-			p.Handle(methodCommand, s.serveCommand)
+			p.HandleRestricted(methodCommand, s.serveCommand)
 		}
 		s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })
 	})

@@ -79,6 +79,9 @@ type row struct {
 	Created   time.Time
 }
 
+// RowPrefix begins the rows of targets.
+const RowPrefix = ctlTarget
+
 // Rows of the control shard.
 const ctlTarget = "rm.t" // name -> schema byte, row as JSON
 

@@ -11,6 +11,9 @@ import (
 // WriteCredentialsFile writes the root's access key to path in the format of AWS's shared credentials file, with mode
 // 0600. It replaces the file atomically, and does not write if the content is right already.
 func (s *Service) WriteCredentialsFile(path string) error {
+	if s.sealer.Keyless() {
+		return nil // the node does not know the secret
+	}
 	id, c := s.Root()
 	if id == "" || c.Secret.IsZero() {
 		return errors.New("iam: there is no root key")

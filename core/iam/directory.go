@@ -358,9 +358,12 @@ func (d *directory) refresh(ids ...string) error {
 		if a, there := d.accounts[k.Account]; !ok || !there || k.Off || a.Closed != 0 {
 			continue
 		}
-		secret, err := d.sealer.Open(rowKey+id, k.Sealed)
-		if err != nil {
-			return fmt.Errorf("key %q: %w", id, err)
+		var secret Secret
+		if !d.sealer.Keyless() {
+			var err error
+			if secret, err = d.sealer.Open(rowKey+id, k.Sealed); err != nil {
+				return fmt.Errorf("key %q: %w", id, err)
+			}
 		}
 		p := d.principal(u)
 		p.AccessKeyID, p.usage = id, [2]*usage{d.usageOf(u.ID), d.usageOf(id)}

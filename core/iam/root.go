@@ -15,6 +15,12 @@ const rootName = "root"
 // ensureRoot creates the root account on the first start. On later starts it replaces the root's access key if o has a
 // different key. It refuses a different account id, because all resources belong to the original id.
 func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
+	if s.sealer.Keyless() {
+		if o.AccessKeyID != "" {
+			s.log.Warn("the root's access key has no effect on a compute-only node; remove it from the settings")
+		}
+		return nil
+	}
 	return s.update(ctx, "iam.Open", func(b *kv.Batch) error {
 		switch root := s.mu.dir.root; {
 		case root.Account == "":

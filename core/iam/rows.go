@@ -4,10 +4,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 )
 
+// RowPrefix begins all rows of this package.
+const RowPrefix = "iam."
+
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
 // length, so no separator follows them. The prefixes of entities are in [kinds].
 const (
-	rowPrefix    = "iam."
+	rowPrefix    = RowPrefix
 	rowAccount   = "iam.a"
 	rowCanonical = "iam.c"
 	rowKey       = "iam.k"

@@ -3,6 +3,7 @@ package iam
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -32,7 +33,8 @@ type Sealer struct {
 	// introduced just now. It may call SetKeys. It must be set before the Sealer is used.
 	Reload func()
 
-	keys atomic.Pointer[sealKeys]
+	keys     atomic.Pointer[sealKeys]
+	delegate func(context string, sealed []byte) (Secret, error) // nil unless the sealer is keyless
 }
 
 // MasterKey is a version of the master key.
@@ -65,6 +67,19 @@ func NewSealer(key []byte) (*Sealer, error) {
 	s := new(Sealer)
 	return s, s.SetKeys([]MasterKey{{Key: key}})
 }
+
+// NewKeylessSealer returns the Sealer of a node without the master key. Its Open calls open. What it seals is of no use
+// to other nodes, and must not be stored.
+func NewKeylessSealer(open func(context string, sealed []byte) (Secret, error)) *Sealer {
+	key := make([]byte, KeySize)
+	rand.Read(key)         // never fails
+	s, _ := NewSealer(key) // the size is right
+	s.delegate = open
+	return s
+}
+
+// Keyless reports whether NewKeylessSealer has made the sealer. A service with such a sealer accepts no access key.
+func (s *Sealer) Keyless() bool { return s.delegate != nil }
 
 // SetKeys sets the versions of the master key, the oldest first. All versions open stored secrets, so that a rotation
 // can never make a row unreadable. After an error the keys are unchanged.
@@ -102,6 +117,9 @@ func (s *Sealer) Seal(context string, secret Secret) []byte {
 
 // Open decrypts a stored secret that Seal returned for the same context. The error is ErrNodeKey or ErrSealed.
 func (s *Sealer) Open(context string, sealed []byte) (Secret, error) {
+	if s.Keyless() {
+		return s.delegate(context, sealed)
+	}
 	secret, err := s.open(context, sealed)
 	if errors.Is(err, ErrNodeKey) && s.Reload != nil {
 		s.Reload()

@@ -130,7 +130,7 @@ func (s *Service) Secret(_ context.Context, accessKeyID string) (Credential, err
 	s.mu.RLock()
 	c, ok := s.mu.dir.creds[accessKeyID]
 	s.mu.RUnlock()
-	if !ok {
+	if !ok || s.sealer.Keyless() {
 		return Credential{}, unknownKey(accessKeyID)
 	}
 	return c, nil

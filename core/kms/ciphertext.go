@@ -55,7 +55,7 @@ func (s *Service) Decrypt(ctx context.Context, ciphertext []byte, context map[st
 		return nil, err
 	}
 	version := int(binary.BigEndian.Uint16(ciphertext[17:]))
-	if version < 1 || version > k.Versions {
+	if version < 1 || version > len(k.key.materials) {
 		return nil, invalidCiphertext()
 	}
 	plain, err := k.key.materials[version-1].Open(nil, nil, ciphertext[ciphertextHead:],

@@ -75,8 +75,19 @@ const (
 	sealedHead   = 3
 )
 
+// Delegate performs Open and Generate for a node without the master key, which cannot use the material of keys.
+type Delegate interface {
+	OpenDataKey(ctx context.Context, id string, sealed, context []byte) (DataKey, error)
+	GenerateDataKey(ctx context.Context, id string, context []byte) (DataKey, []byte, error)
+}
+
+var errNoMaterial = errs.New(errs.Conflict, "", "A compute-only node cannot use keys; use a node that has the store.")
+
 // Generate returns a random data key, in the clear and sealed with the key id. Open needs the same context.
 func (s *Service) Generate(ctx context.Context, id string, context []byte) (DataKey, []byte, error) {
+	if s.delegate != nil {
+		return s.delegate.GenerateDataKey(ctx, id, context)
+	}
 	k, err := s.usable(ctx, id)
 	if err != nil {
 		return DataKey{}, nil, err
@@ -104,6 +115,9 @@ func (k *key) seal(data *DataKey, context []byte) []byte {
 
 // Open decrypts a data key that Generate or Seal has sealed.
 func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (DataKey, error) {
+	if s.delegate != nil {
+		return s.delegate.OpenDataKey(ctx, id, sealed, context)
+	}
 	k, err := s.usable(ctx, id)
 	if err != nil {
 		return DataKey{}, err
@@ -122,6 +136,9 @@ func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (
 
 // usable returns a key. It returns an error if the key does not exist or is disabled.
 func (s *Service) usable(ctx context.Context, id string) (*key, error) {
+	if s.delegate != nil {
+		return nil, errNoMaterial
+	}
 	k, err := s.key(ctx, id)
 	if err != nil {
 		return nil, err

@@ -18,10 +18,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// RowPrefix begins all rows of this package.
+const RowPrefix = "kms."
+
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
 // length.
 const (
-	rowPrefix = "kms."
+	rowPrefix = RowPrefix
 	rowKey    = "kms.k" // id -> keyRecord
 	rowAlias  = "kms.a" // account, alias -> id
 	rowShared = "kms.s" // alias -> id, for shared keys
@@ -53,6 +56,7 @@ type Config struct {
 	Logger *slog.Logger // nil discards the log
 
 	Controllers *controller.Metrics // nil counts nothing
+	Delegate    Delegate            // needed and used only if Sealer is keyless
 }
 
 // Service keeps the keys. It is safe for concurrent use. Close it before its store.
@@ -62,6 +66,8 @@ type Service struct {
 	region string
 	log    *slog.Logger
 	index  *controlstore.Index
+
+	delegate Delegate // nil unless the sealer is keyless
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
@@ -81,8 +87,8 @@ type key struct {
 
 // Open opens the key service.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	if c.Store == nil || c.Sealer == nil {
-		return nil, errors.New("kms: config: store and sealer are needed")
+	if c.Store == nil || c.Sealer == nil || c.Sealer.Keyless() && c.Delegate == nil {
+		return nil, errors.New("kms: config: store and sealer are needed, and a keyless sealer needs a delegate")
 	}
 	if c.Region == "" {
 		c.Region = "us-east-1"
@@ -97,11 +103,16 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kms: %w", err)
 	}
+	if c.Sealer.Keyless() {
+		s.delegate = c.Delegate
+	}
 	// The follower runs until Close, so it must not end with the ctx of Open.
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
-	s.done.Go(func() { s.maintainHourly(background, c.Controllers) })
+	if s.delegate == nil {
+		s.done.Go(func() { s.maintainHourly(background, c.Controllers) })
+	}
 	return s, nil
 }
 
@@ -194,6 +205,9 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 		return nil, fmt.Errorf("kms: key %s: %w: no material", id, controlstore.ErrMalformed)
 	}
 	for i, m := range k.Materials {
+		if s.delegate != nil {
+			break
+		}
 		plain, err := s.sealer.Open(sealContext(id, i+1), m.Sealed)
 		if err != nil {
 			return nil, fmt.Errorf("kms: key %s, version %d: %w", id, i+1, err)

@@ -11,6 +11,7 @@
 //   - A request that begins after the commit, on any node, seals with the new key and is refused with a session token
 //     of an older key, unless the rotation has asked to keep sessions.
 //   - The rows that [iam.SealedRows] describe are sealed again, also if the node that began the rotation is lost.
+//   - A restricted compute-only node gets no version, only the [HostKeys].
 //   - No version is ever dropped from node.key, so the newest file opens every backup.
 //
 // The package needs the roster and the node's own key. It does not know what the secrets are.
@@ -88,6 +89,7 @@ type Config struct {
 type Keyring struct {
 	cfg    Config
 	sealer *iam.Sealer
+	fetch  func(context.Context) (HostKeys, error) // nil unless the node has no master key
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -96,8 +98,8 @@ type Keyring struct {
 	known    [][]byte // as in node.key, which may have keys that the store does not use
 	unsaved  bool     // node.key lacks some of known
 	revision kv.Index // of the row that is in effect
-	newest   []byte
-	changed  chan struct{} // closed and replaced when newest changes
+	hostKeys HostKeys
+	changed  chan struct{} // closed and replaced when hostKeys changes
 }
 
 // New reads the node's keys. It does not use the store; Start must be called before the sealer is used.
@@ -106,7 +108,7 @@ func New(c Config) (*Keyring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("master key: %w", err)
 	}
-	k := &Keyring{cfg: c, known: known, newest: known[0], changed: make(chan struct{}), stop: func() {}}
+	k := &Keyring{cfg: c, known: known, hostKeys: hostKeysOf(known[0]), changed: make(chan struct{}), stop: func() {}}
 	if k.sealer, err = iam.NewSealer(known[0]); err != nil {
 		return nil, err
 	}
@@ -120,20 +122,35 @@ func New(c Config) (*Keyring, error) {
 
 // Start reads the versions from the store, and follows them until Close is called.
 func (k *Keyring) Start(ctx context.Context) error {
-	sub := &kv.Subscription{Store: k.cfg.Store, Logger: k.cfg.Logger, Cache: true}
-	sub.List = func(ctx context.Context) error { _, err := k.load(ctx, k.cfg.Store); return err }
+	sub := &kv.Subscription{Store: k.cfg.Store, Logger: k.cfg.Logger, Cache: k.fetch == nil}
+	sub.List = func(ctx context.Context) error { return k.follow(ctx, k.cfg.Store) }
 	sub.Apply = func(ctx context.Context, ev kv.Event) error {
 		if !slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return string(p.Key) == Row }) {
 			return nil
 		}
-		_, err := k.load(ctx, k.cfg.Local)
-		return err
+		return k.follow(ctx, k.cfg.Local)
 	}
 	if err := sub.Start(ctx); err != nil {
 		return err
 	}
 	ctx, k.stop = context.WithCancel(context.WithoutCancel(ctx))
 	k.running.Go(func() { sub.Run(ctx) })
+	return nil
+}
+
+// follow puts the row into effect.
+func (k *Keyring) follow(ctx context.Context, from kv.Store) error {
+	if k.fetch == nil {
+		_, err := k.load(ctx, from)
+		return err
+	}
+	keys, err := k.fetch(ctx)
+	if err != nil {
+		return fmt.Errorf("the keys of hosts: %w", err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.setHostKeys(keys)
 	return nil
 }
 
@@ -198,10 +215,7 @@ func (k *Keyring) adopt(r *record) error {
 		return err
 	}
 	k.revision = r.revision
-	if newest := versions[len(versions)-1].Key; !bytes.Equal(newest, k.newest) {
-		close(k.changed)
-		k.newest, k.changed = newest, make(chan struct{})
-	}
+	k.setHostKeys(hostKeysOf(versions[len(versions)-1].Key))
 	return nil
 }
 
@@ -263,22 +277,41 @@ func (k *Keyring) save() error {
 
 // HostKeys are the keys that all hosts share. They are derived from the master key, and do not reveal it.
 type HostKeys struct {
-	Tunnel []byte // encrypts the packets between hosts
-	Tokens []byte // authenticates the tokens of the metadata service
+	Tunnel []byte `json:"tunnel"` // encrypts the packets between hosts
+	Tokens []byte `json:"tokens"` // authenticates the tokens of the metadata service
+}
+
+func hostKeysOf(master []byte) HostKeys {
+	tunnel, _ := hkdf.Extract(sha256.New, master, nil) // fails only for short keys
+	mac := hmac.New(sha256.New, master)
+	mac.Write([]byte("tokens of the metadata service"))
+	return HostKeys{Tunnel: tunnel, Tokens: mac.Sum(nil)}
+}
+
+// setHostKeys is called with k.mu held.
+func (k *Keyring) setHostKeys(keys HostKeys) {
+	if !bytes.Equal(keys.Tunnel, k.hostKeys.Tunnel) {
+		close(k.changed)
+		k.hostKeys, k.changed = keys, make(chan struct{})
+	}
 }
 
 // HostKeys returns the keys of the newest version, and a channel that is closed when there is a newer version.
 func (k *Keyring) HostKeys() (HostKeys, <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	tunnel, _ := hkdf.Extract(sha256.New, k.newest, nil) // fails only for short keys
-	mac := hmac.New(sha256.New, k.newest)
-	mac.Write([]byte("tokens of the metadata service"))
-	return HostKeys{Tunnel: tunnel, Tokens: mac.Sum(nil)}, k.changed
+	return k.hostKeys, k.changed
 }
 
 // TunnelSecret is HostKeys for the tunnel only.
 func (k *Keyring) TunnelSecret() ([]byte, <-chan struct{}) {
 	keys, changed := k.HostKeys()
 	return keys.Tunnel, changed
+}
+
+// NewestHostKeys returns the keys of a version that is at least as new as every version that was committed before.
+func (k *Keyring) NewestHostKeys(ctx context.Context) (HostKeys, error) {
+	_, err := k.load(ctx, k.cfg.Store)
+	keys, _ := k.HostKeys()
+	return keys, err
 }

@@ -120,7 +120,8 @@ func (s *shared) fill(sealer *iam.Sealer) (check func(*iam.Sealer)) {
 		accessKeys = append(accessKeys, key)
 	}
 	private := ed25519.NewKeyFromSeed(firstKey)
-	body := testutil.MustGet(x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, private.Public(),
+	body := testutil.MustGet(x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{},
+		private.Public(),
 		private))(t)
 	text := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))

@@ -85,7 +85,7 @@ func holders(store kv.Store, r *cluster.Roster) []cluster.NodeInfo {
 	if kv.Alone(store) {
 		return nil
 	}
-	return r.Current()
+	return slices.DeleteFunc(r.Current(), func(m cluster.NodeInfo) bool { return m.Restricted })
 }
 
 // Rotate commits a new version of the key, and seals all secrets again. Sessions of older versions end after

@@ -35,7 +35,7 @@ func (i *Identity) PublicKey() peer.PublicKey {
 }
 
 func (m *NodeInfo) trusted() peer.Trusted {
-	return peer.Trusted{Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed}
+	return peer.Trusted{Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed, Restricted: m.Restricted}
 }
 
 // Trust returns who belongs to the cluster according to the roster.
@@ -83,6 +83,9 @@ func (r *Roster) update(self NodeInfo, alone bool) error {
 	if !alone && !slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == self.ID }) {
 		return fmt.Errorf("%w: the cluster has never admitted this node; join with an empty directory", ErrRefused)
 	}
+	if other := r.Find(self.Address); other != nil && other.ID != self.ID && other.Address != self.Address {
+		return fmt.Errorf("%w: %s is the name or the id of another node", ErrRefused, self.Address)
+	}
 	if err := r.put(self); err != nil {
 		return err
 	}
@@ -97,7 +100,7 @@ func (r *Roster) storedNodes() []NodeInfo {
 	nodes := slices.Clone(r.Nodes)
 	for i := range nodes {
 		if r.Version < kv.ThirdVersion {
-			nodes[i].Key = peer.PublicKey{}
+			nodes[i].Key, nodes[i].Restricted = peer.PublicKey{}, false
 		}
 	}
 	return nodes

@@ -28,6 +28,8 @@ type joinRequest struct {
 	// ComputeOnly is sent instead of Node, so that an older version, which would give the node a replica, refuses the
 	// request.
 	ComputeOnly *NodeInfo `json:"computeOnly,omitempty"`
+
+	Started bool `json:"started,omitempty"` // a restricted node asks for what Node.Activate does
 }
 
 func (a joinRequest) encode() []byte {
@@ -40,7 +42,7 @@ func (a joinRequest) encode() []byte {
 
 // Admission is what a new node must store before it starts.
 type Admission struct {
-	Secret []byte            `json:"secret"`
+	Secret []byte            `json:"secret"` // the first master key; a restricted node gets none
 	Files  map[string][]byte `json:"files"`
 	Seeds  map[string]string `json:"seeds"`
 
@@ -101,7 +103,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, errBadName
 	}
 	defer n.Refresh()
-	if c.NodeID() == m.ID {
+	if c.NodeID() == m.ID && a.Started {
+		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.activate(*m, false) })
+	} else if c.NodeID() == m.ID {
 		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.update(*m, false) })
 	}
 	// Try the change on a copy of the roster first: a node that is refused must not turn a single server into a
@@ -134,7 +138,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
 			return nil, err
 		}
-		if response.MasterKeys, err = n.cfg.MasterKeys(ctx); err != nil {
+		if m.Restricted {
+			response.Secret = nil
+		} else if response.MasterKeys, err = n.cfg.MasterKeys(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -162,5 +168,6 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 		return fmt.Errorf("%w: a compute-only node admits no nodes", ErrRefused)
 	}
 	r.Invitations[at].UsedBy = a.Node.ID
+	a.Node.Restricted = a.Node.ComputeOnly && r.Version >= kv.ThirdVersion
 	return r.put(a.Node)
 }

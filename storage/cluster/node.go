@@ -25,13 +25,15 @@ type Config struct {
 	Self     NodeInfo
 	Region   string
 	Identity Identity
-	Secret   []byte            // of the cluster
+	Secret   []byte            // of the cluster; nil on a restricted node
 	Files    map[string][]byte // further secrets that new nodes get
 	Listener net.Listener
 	Election time.Duration // see replicated.Config
 	Copied   bool          // see replicated.Config; Resume records it in the log
 	Logger   *slog.Logger
 
+	// ProtectedRows are the prefixes of the rows that restricted nodes may not write, besides those of this package.
+	ProtectedRows []string
 	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
 	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
@@ -104,7 +106,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 	} else if err := n.start(); err != nil {
 		return err
 	}
-	n.Handle(peer.Join, n.serveJoin)
+	n.HandleRestricted(peer.Join, n.serveJoin)
 	for told := time.Now(); ; {
 		n.announce(ctx)
 		switch err := n.Check(ctx); {
@@ -147,13 +149,11 @@ func (n *Node) Check(ctx context.Context) error {
 
 // Activate records that this node has started. From then on it may vote.
 func (n *Node) Activate(ctx context.Context) error {
+	if n.cfg.Self.Restricted {
+		return n.activateRestricted(ctx)
+	}
 	defer n.Refresh()
-	return ChangeRoster(ctx, n.store, func(r *Roster) error {
-		if m := r.Find(n.ID()); m != nil && m.State == Joining {
-			m.State = Active
-		}
-		return r.update(n.cfg.Self, n.store.Alone())
-	})
+	return ChangeRoster(ctx, n.store, func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
 }
 
 // found turns a server that is alone into a cluster of one node. Commits wait meanwhile.
@@ -200,7 +200,7 @@ func (n *Node) start() error {
 		return err
 	}
 	n.store.engine.Store(engine)
-	remote.Serve(n.Node, engine, 3*n.cfg.Election)
+	remote.Serve(n.Node, engine, 3*n.cfg.Election, append([]string{rosterPrefix}, n.cfg.ProtectedRows...)...)
 	n.Refresh()
 	n.tasks.Go(func() {
 		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {

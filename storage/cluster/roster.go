@@ -55,6 +55,8 @@ type NodeInfo struct {
 
 	// Key is the node's own key, by which the other nodes recognize it. It is stored from kv.ThirdVersion on.
 	Key peer.PublicKey `json:"key,omitzero"`
+	// Restricted says that the node is compute-only and has no master key. It is stored from kv.ThirdVersion on.
+	Restricted bool `json:"restricted,omitempty"`
 }
 
 // Roster is the list of nodes, in the order in which they joined; compute-only nodes come last. The roster is stored in

@@ -108,6 +108,8 @@ func (d *Dir) SetStarted(starts int64) error {
 	data, err := os.ReadFile(key)
 	if err == nil {
 		err = keepCopy(key, data)
+	} else if m := d.Membership(); m != nil && m.ComputeOnly && errors.Is(err, fs.ErrNotExist) {
+		err = nil
 	}
 	return errors.Join(err, d.writeManifest())
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 )
@@ -115,4 +116,15 @@ func (s *Store) SaveMasterKeys(keys [][]byte) error {
 		return errors.Join(failures...)
 	}
 	return nil
+}
+
+// RemoveSecrets removes the master key and the root's credentials.
+func (d *Dir) RemoveSecrets() error {
+	key := filepath.Join(d.path, masterKeyFile)
+	for _, name := range []string{d.Credentials(), key + ".damaged", key, copyName(key)} {
+		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return syncDir(d.path)
 }

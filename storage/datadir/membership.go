@@ -72,6 +72,9 @@ func (d *Dir) Join(m *Membership, masterKeys [][]byte, files map[string][]byte) 
 			}
 		}
 	}
+	if len(masterKeys) == 0 { // a compute-only node
+		return d.SetMembership(m)
+	}
 	if err := writeMasterKeys(d.path, masterKeys); err != nil {
 		return err
 	}

@@ -197,6 +197,16 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	return p, err
 }
 
+// Stream is a connection that carries bytes instead of frames. One goroutine may read while another writes.
+type Stream interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// Stream returns the connection below the frames. After both ends have begun to use it, the caller must end the call
+// with Close, and the handler must close the stream and return an error.
+func (c *Conn) Stream() Stream { return c.tls }
+
 // Finish returns the last frame of a call, and ends the call.
 func (c *Conn) Finish() ([]byte, error) {
 	p, err := c.Receive(nil)

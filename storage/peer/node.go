@@ -83,13 +83,14 @@ type Config struct {
 
 // Node is the local end of all connections. It is safe for concurrent use.
 type Node struct {
-	cfg         Config
-	identity    *identity
-	handlers    [math.MaxUint8 + 1]atomic.Pointer[Handler]
-	removed     atomic.Pointer[[]string]
-	pings       atomic.Pointer[map[string]Pings]
-	selfRemoved atomic.Bool
-	buffers     sync.Pool
+	cfg          Config
+	identity     *identity
+	handlers     [math.MaxUint8 + 1]atomic.Pointer[Handler]
+	unrestricted [math.MaxUint8 + 1]atomic.Bool // restricted nodes may call the method
+	removed      atomic.Pointer[[]string]
+	pings        atomic.Pointer[map[string]Pings]
+	selfRemoved  atomic.Bool
+	buffers      sync.Pool
 
 	pendingOfNodes, pendingOfStrangers pending
 
@@ -126,7 +127,7 @@ func New(cfg Config) (*Node, error) {
 	n.removed.Store(new([]string))
 	n.SetPings(nil)
 	n.life, n.cancel = context.WithCancel(context.Background())
-	n.Handle(ping, func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
+	n.HandleRestricted(ping, func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
 	if cfg.Listener != nil {
 		n.tasks.Go(n.accept)
 	}
@@ -146,8 +147,15 @@ func (n *Node) Authority() []byte { return n.identity.authority }
 // Removed reports whether a node with the store has reported that this node was removed.
 func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 
-// Handle sets the handler of a method.
+// Handle sets the handler of a method. Restricted nodes may not call the method.
 func (n *Node) Handle(m Method, h Handler) { n.handlers[m].Store(&h) }
+
+// HandleRestricted is like Handle, for a method that restricted nodes may call too. The handler must not give them a
+// secret or a right that SECURITY.md does not list.
+func (n *Node) HandleRestricted(m Method, h Handler) {
+	n.unrestricted[m].Store(true)
+	n.Handle(m, h)
+}
 
 // SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused.
 func (n *Node) SetNodes(addresses map[string]string, removed []string) {
@@ -288,6 +296,8 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 		return nil, ErrRemoved
 	case n.handlers[m].Load() == nil:
 		return nil, fmt.Errorf("method %d is not served", m)
+	case c.Restricted() && !n.unrestricted[m].Load():
+		return nil, fmt.Errorf("a compute-only node may not call method %d", m)
 	}
 	return (*n.handlers[m].Load())(n.life, c, request)
 }

@@ -23,6 +23,9 @@ type Trusted struct {
 	Key     PublicKey // zero if the node proves who it is with the secret of the cluster
 	Stores  bool      // it has a replica of the store
 	Removed bool
+	// Restricted says that the node may call only the methods of HandleRestricted. A node without the store that is
+	// known only by its endorsement is restricted too.
+	Restricted bool
 }
 
 // The reasons to refuse a node, besides ErrRemoved. Unlike that error, they do not make the node give up.
@@ -33,8 +36,8 @@ var (
 
 // verdict is the result of examining the certificates of the other end.
 type verdict struct {
-	stores  bool
-	refusal error
+	restricted bool
+	refusal    error
 }
 
 // examine decides about the owner of the first certificate. TLS has proved that the owner has the private key.
@@ -48,9 +51,9 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 	case !known.Key.IsZero() && !known.Key.Signing().Equal(keyOf(leaf)):
 		return verdict{refusal: errOtherKey}
 	case !known.Key.IsZero():
-		return verdict{stores: known.Stores}
+		return verdict{restricted: known.Restricted}
 	case (listed || !t.KeysOnly) && signedBy(leaf, authority):
-		return verdict{stores: known.Stores || !listed}
+		return verdict{restricted: known.Restricted}
 	case listed || !t.KeysOnly:
 		return verdict{refusal: errForeign}
 	}
@@ -69,7 +72,7 @@ func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certif
 			if endorser.Removed || !endorser.Stores || endorser.Key.IsZero() || !signedBy(c, endorser.Key.Signing()) {
 				return refused
 			}
-			return verdict{stores: chain[0].IsCA}
+			return verdict{restricted: !chain[0].IsCA}
 		}
 		if i+1 == len(chain) {
 			break
@@ -138,8 +141,8 @@ func (n *Node) examineServer(c *Conn, certs []*x509.Certificate) error {
 	return nil
 }
 
-// Stores reports whether the other end is a node with a replica of the store.
-func (c *Conn) Stores() bool {
+// Restricted reports whether the other end is a restricted node; see Trusted.
+func (c *Conn) Restricted() bool {
 	v := c.verdict.Load()
-	return v != nil && v.stores
+	return v != nil && v.restricted
 }

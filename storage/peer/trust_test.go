@@ -18,7 +18,7 @@ import (
 var secret = []byte("the secret of the cluster")
 
 func trusted(id string, stores bool) peer.Trusted {
-	return peer.Trusted{Key: peertest.Key(id).Public(), Stores: stores}
+	return peer.Trusted{Key: peertest.Key(id).Public(), Stores: stores, Restricted: !stores}
 }
 
 // roster lists the server, a second node with the store, a compute-only node and a node that was removed.
@@ -39,8 +39,8 @@ func open(t *testing.T, network *peertest.Network, id, keyOf string, endorsement
 		Timeout: time.Second,
 	}))(t)
 	t.Cleanup(n.Close)
-	n.Handle(echo, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
-		return fmt.Append(nil, c.Stores()), nil
+	n.HandleRestricted(echo, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+		return fmt.Append(nil, !c.Restricted()), nil
 	})
 	return n
 }
@@ -55,23 +55,25 @@ func TestOnlyListedAndEndorsedKeysAreAccepted(t *testing.T) {
 		chain []link // each node endorses the next, and the last one calls
 		want  string // the response; "" is a refusal
 	}{
-		"a listed node":                      {[]link{own("storing", true)}, "true"},
-		"a listed compute-only node":         {[]link{own("host", false)}, "false"},
-		"a removed node":                     {[]link{own("removed", true)}, ""},
-		"an unknown id":                      {[]link{own("new", true)}, ""},
-		"a removed key under an unknown id":  {[]link{{"new", "removed", true}}, ""},
-		"a removed key under a listed id":    {[]link{{"storing", "removed", true}}, ""},
-		"endorsed by a listed node":          {[]link{own("storing", true), own("new", true)}, "true"},
-		"endorsed as compute-only":           {[]link{own("storing", true), own("new", false)}, "false"},
-		"endorsed through an unknown node":   {[]link{own("storing", true), own("x", true), own("y", true)}, "true"},
-		"endorsed by a removed node":         {[]link{own("removed", true), own("new", true)}, ""},
-		"endorsed through a removed node":    {[]link{own("storing", true), own("removed", true), own("y", true)}, ""},
-		"endorsed by a compute-only node":    {[]link{own("host", false), own("new", true)}, ""},
-		"endorsed through a compute-only":    {[]link{own("storing", true), own("x", false), own("y", true)}, ""},
-		"endorsed in a listed node's name":   {[]link{{"storing", "removed", true}, own("new", true)}, ""},
-		"endorsed by an unknown node":        {[]link{own("x", true), own("y", true)}, ""},
-		"the endorsement of another key":     {[]link{own("storing", true), {"new", "removed", true}}, ""},
-		"through another key's endorsement":  {[]link{own("storing", true), {"x", "removed", true}, own("y", true)}, ""},
+		"a listed node":                     {[]link{own("storing", true)}, "true"},
+		"a listed compute-only node":        {[]link{own("host", false)}, "false"},
+		"a removed node":                    {[]link{own("removed", true)}, ""},
+		"an unknown id":                     {[]link{own("new", true)}, ""},
+		"a removed key under an unknown id": {[]link{{"new", "removed", true}}, ""},
+		"a removed key under a listed id":   {[]link{{"storing", "removed", true}}, ""},
+		"endorsed by a listed node":         {[]link{own("storing", true), own("new", true)}, "true"},
+		"endorsed as compute-only":          {[]link{own("storing", true), own("new", false)}, "false"},
+		"endorsed through an unknown node":  {[]link{own("storing", true), own("x", true), own("y", true)}, "true"},
+		"endorsed by a removed node":        {[]link{own("removed", true), own("new", true)}, ""},
+		"endorsed through a removed node":   {[]link{own("storing", true), own("removed", true), own("y", true)}, ""},
+		"endorsed by a compute-only node":   {[]link{own("host", false), own("new", true)}, ""},
+		"endorsed through a compute-only":   {[]link{own("storing", true), own("x", false), own("y", true)}, ""},
+		"endorsed in a listed node's name":  {[]link{{"storing", "removed", true}, own("new", true)}, ""},
+		"endorsed by an unknown node":       {[]link{own("x", true), own("y", true)}, ""},
+		"the endorsement of another key":    {[]link{own("storing", true), {"new", "removed", true}}, ""},
+		"through a stolen endorsement": {[]link{
+			own("storing", true), {"x", "removed", true}, own("y", true),
+		}, ""},
 		"a listed id with an endorsed key":   {[]link{own("storing", true), {"host", "removed", true}}, ""},
 		"a compute-only node endorsed again": {[]link{own("storing", true), own("host", true)}, "false"},
 	} {

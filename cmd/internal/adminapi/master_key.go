@@ -14,9 +14,17 @@ type Rotation struct {
 	KeepSessions time.Duration `json:"keepSessions,omitempty"`
 }
 
-func (h *handler) masterKey(r *http.Request) (any, error) { return h.MasterKey.Status(r.Context()) }
+func (h *handler) masterKey(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("manage the master key"); err != nil {
+		return nil, err
+	}
+	return h.MasterKey.Status(r.Context())
+}
 
 func (h *handler) rotateMasterKey(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("manage the master key"); err != nil {
+		return nil, err
+	}
 	var in Rotation
 	if err := readJSON(r, &in); err != nil {
 		return nil, err

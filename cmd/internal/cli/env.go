@@ -41,7 +41,8 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 		}
 		keys, err := readCredentials(datadir.CredentialsFile(dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data",
+			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data "+
+				"(a compute-only node has none)",
 				dir)
 		}
 		if err != nil {

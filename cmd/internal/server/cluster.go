@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/hostsecrets"
 )
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
@@ -23,7 +24,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 	}
 	s.onClose("listener for other nodes", s.node.CloseListener)
 	s.hostCalls = cluster.HostCalls{Node: s.node, Local: &s.host}
-	return nil
+	return s.node.CreateMasterKey()
 }
 
 func (s *Server) resumeNode(ctx context.Context) error {
@@ -44,6 +45,9 @@ func (s *Server) openCluster(ctx context.Context) error {
 // activateNode is the last step of startup: the node begins to work for the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
 	s.hostCalls.Serve()
+	s.node.ServeSecrets(hostsecrets.Server{
+		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,
+	})
 	s.cluster.Start(ctx)
 	s.onClose("coordinator", func() error { s.cluster.Stop(); return nil })
 	return s.node.Activate(ctx)

@@ -98,7 +98,7 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
 		Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
 		Address: s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
-		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages,
+		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
 	}
 	if s.cfg.HostZone != "" {
 		c.Zones = []string{s.cfg.HostZone}

@@ -12,13 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/masterkey"
 )
 
-// createMasterKey runs before the store is created. Then a store without a key means that the key was lost, not that
-// this is the first start.
-func (s *Server) createMasterKey(context.Context) error {
-	_, err := s.dir.NodeKey()
-	return err
-}
-
 func (s *Server) openIAM(ctx context.Context) error {
 	var err error
 	s.sealer = s.node.Keyring().Sealer()
@@ -40,7 +33,7 @@ func (s *Server) openIAM(ctx context.Context) error {
 func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.keys, err = kms.Open(ctx, kms.Config{
 		Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"),
-		Controllers: &s.controllers,
+		Controllers: &s.controllers, Delegate: s.node.Secrets(),
 	})
 	if err != nil {
 		return err

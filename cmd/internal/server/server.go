@@ -153,7 +153,7 @@ func (s *Server) open(ctx context.Context) error {
 		Behind(prefixes(s.cfg.TrustedProxies))
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.checkHypervisor,
-		s.listen, s.openAdmin, s.join, s.createMasterKey, s.openTLS, s.openStore, s.resumeNode,
+		s.listen, s.openAdmin, s.join, s.openTLS, s.openStore, s.resumeNode,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,
@@ -211,18 +211,16 @@ func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 // serveAll serves the listeners until they are shut down. If one of them fails, it closes the other as well.
 func (s *Server) serveAll() error {
 	ended := make(chan error, 2)
-	serve := func(h *httpd.Server, ln net.Listener) {
-		if s.tls != nil {
-			ended <- h.ServeTLS(ln, s.tls)
-		} else {
-			ended <- h.Serve(ln)
-		}
+	serve := func(name string, h *httpd.Server, ln net.Listener) {
+		ended <- s.node.ServeClients(h, cluster.Clients{
+			Name: name, Listener: ln, TLS: s.tls, Limit: s.clients.Listener, Busy: s.s3.Busy(),
+		})
 	}
-	go serve(s.front, s.listener)
+	go serve("api", s.front, s.listener)
 	if s.website == nil {
 		return <-ended
 	}
-	go serve(s.website, s.websiteListener)
+	go serve("website", s.website, s.websiteListener)
 	err := <-ended
 	if err != nil {
 		err = errors.Join(err, s.listener.Close(), s.websiteListener.Close())

@@ -33,6 +33,7 @@ type Config struct {
 	Network      *network.Service
 	IAM          *iam.Service  // for roles and user data
 	RoleRotation time.Duration // after which an instance gets new credentials
+	Delegate     Delegate      // needed and used only if the sealer of IAM is keyless
 }
 
 // Source provides the metadata of the instances of one host. It is safe for concurrent use.

@@ -38,7 +38,7 @@ type server struct {
 // Serve handles calls for the local devices that acquire returns; see [blobpool.Pool.Acquire].
 func Serve(n *peer.Node, acquire func(blobref.DeviceID) (blobpool.Device, func(), bool)) {
 	s := &server{acquire: acquire, chunks: sync.Pool{New: newChunk}}
-	n.Handle(method, s.serve)
+	n.HandleRestricted(method, s.serve)
 }
 
 func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,9 +14,9 @@ import (
 )
 
 // Serve lets other nodes use a replica. If a read waits longer than timeout for a majority, its caller tries another
-// server.
-func Serve(node *peer.Node, store *replicated.Store, timeout time.Duration) {
-	node.Handle(method, server{node, store, timeout, &packer{kept: map[eventID][]byte{}}}.serve)
+// server. Restricted nodes cannot write the rows of the control shard that begin with one of protected.
+func Serve(node *peer.Node, store *replicated.Store, timeout time.Duration, protected ...string) {
+	node.HandleRestricted(method, server{node, store, timeout, &packer{kept: map[eventID][]byte{}}, protected}.serve)
 }
 
 type server struct {
@@ -23,6 +24,8 @@ type server struct {
 	store   *replicated.Store
 	timeout time.Duration
 	packer  *packer
+
+	protected []string
 }
 
 // serve returns an error only if it has changed nothing.
@@ -36,6 +39,9 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opCommit:
 		b := new(kv.Batch)
 		if replicated.DecodeBatch(d, b); d.Err == nil {
+			if s == kv.Control && c.Restricted() && slices.ContainsFunc(b.Ops, sv.isProtected) {
+				return orFailure(nil, errProtected), nil
+			}
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:
@@ -53,6 +59,17 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
+}
+
+var errProtected = errors.New("a compute-only node may not change accounts, keys, targets or the roster; " +
+	"use a node that has the store")
+
+// isProtected reports whether an operation changes a protected row.
+func (sv server) isProtected(op kv.Op) bool {
+	return slices.ContainsFunc(sv.protected, func(prefix string) bool {
+		return strings.HasPrefix(string(op.Key), prefix) ||
+			op.Kind == kv.OpDeleteRange && string(op.Key) < prefix && (len(op.Value) == 0 || prefix < string(op.Value))
+	})
 }
 
 // unable turns the errors that are about this node into errTryAnother.

@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// A restricted node cannot verify signatures, because it has no secrets. So it passes each connection of a client to a
+// node that has the store, together with the client's address and whether the client uses TLS.
+
+// methodClient begins with the name of an Endpoint, the client's address and whether the client uses TLS. After an
+// empty frame in response, the connection carries the client's bytes.
+const methodClient peer.Method = 22
+
+const (
+	// handshakeTimeout bounds the TLS handshake of a client. Afterwards the timeouts of the serving node apply.
+	handshakeTimeout = 10 * time.Second
+	// writeTimeout is how long a client may refuse to read a response.
+	writeTimeout = time.Minute
+	// lingerTime is how long a client may go on sending after the last response, so that it gets no reset.
+	lingerTime = 2 * time.Second
+)
+
+// Endpoint is an HTTP server. *httpd.Server implements it.
+type Endpoint interface {
+	Serve(net.Listener) error
+	ServeTLS(net.Listener, *tls.Config) error
+}
+
+// Clients describes the clients of an endpoint.
+type Clients struct {
+	Name     string // of the endpoint; the same on all nodes
+	Listener net.Listener
+	TLS      *tls.Config // nil for plain HTTP
+
+	// A restricted node limits the connections that it passes with Limit, and responds with Busy if no node takes one.
+	Limit func(net.Listener) net.Listener
+	Busy  []byte
+}
+
+// ServeClients serves the clients of a listener, and those that restricted nodes pass to this node, until the endpoint
+// is shut down. A restricted node passes its clients on instead, and cuts their connections at the shutdown.
+func (n *Node) ServeClients(e Endpoint, c Clients) error {
+	if n.restricted {
+		l := &passingListener{Listener: c.Limit(c.Listener), node: n.Peer(), clients: c}
+		l.life, l.stop = context.WithCancel(context.Background())
+		defer l.passing.Wait()
+		defer l.stop()
+		return e.Serve(l)
+	}
+	passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr()}
+	passed.life, passed.stop = context.WithCancel(context.Background())
+	n.passed.Store(c.Name, passed)
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer passed.stop()
+	serving.Go(func() { _ = e.Serve(passed) }) // ends when the listener is closed
+	if c.TLS != nil {
+		return e.ServeTLS(c.Listener, c.TLS)
+	}
+	return e.Serve(c.Listener)
+}
+
+// passingListener passes all connections to other nodes, so Accept returns only errors.
+type passingListener struct {
+	net.Listener
+	node    *membership.Node
+	clients Clients
+
+	life    context.Context
+	stop    context.CancelFunc
+	passing sync.WaitGroup
+}
+
+func (l *passingListener) Accept() (net.Conn, error) {
+	for {
+		client, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		l.passing.Go(func() { l.pass(client) })
+	}
+}
+
+func (l *passingListener) pass(raw net.Conn) {
+	defer raw.Close()
+	defer context.AfterFunc(l.life, func() { _ = raw.Close() })()
+	client := raw
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
+	if l.clients.TLS != nil {
+		session := tls.Server(raw, l.clients.TLS)
+		if session.Handshake() != nil {
+			return
+		}
+		client = session
+	}
+	call := l.open(raw.RemoteAddr())
+	if call == nil {
+		_ = raw.SetDeadline(time.Now().Add(lingerTime))
+		_, _ = client.Write(l.clients.Busy)
+		_, _ = io.Copy(io.Discard, client)
+		return
+	}
+	defer call.Close()
+	server := call.Stream()
+	_ = raw.SetDeadline(time.Time{})
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		_, _ = io.Copy(server, client)
+		_ = server.CloseWrite()
+	})
+	_, _ = io.Copy(deadlineWriter{client}, server)
+	if half, ok := client.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
+	}
+	_ = raw.SetReadDeadline(time.Now().Add(lingerTime))
+	_ = server.SetWriteDeadline(time.Now().Add(lingerTime))
+}
+
+// open returns a call whose node has taken the client, or nil.
+func (l *passingListener) open(client net.Addr) *peer.Conn {
+	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).Bool(l.clients.TLS != nil)
+	for _, m := range l.node.Servers() {
+		call, err := l.node.Open(l.life, m.ID, methodClient, request)
+		if err != nil {
+			continue
+		}
+		responded := call.Expect(handshakeTimeout)
+		if _, err := call.Receive(nil); responded() && err == nil {
+			return call
+		}
+		call.Close()
+	}
+	return nil
+}
+
+type deadlineWriter struct{ to net.Conn }
+
+func (w deadlineWriter) Write(p []byte) (int, error) {
+	_ = w.to.SetWriteDeadline(time.Now().Add(writeTimeout))
+	return w.to.Write(p)
+}
+
+// passedListener accepts the connections that other nodes pass to this node.
+type passedListener struct {
+	conns chan net.Conn
+	addr  net.Addr
+	life  context.Context
+	stop  context.CancelFunc
+}
+
+func (l *passedListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.life.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *passedListener) Close() error   { l.stop(); return nil }
+func (l *passedListener) Addr() net.Addr { return l.addr }
+
+// passedConn is the connection of a client of another node.
+type passedConn struct {
+	peer.Stream
+	client net.Addr
+	secure bool
+	closed context.CancelFunc
+}
+
+func (c *passedConn) RemoteAddr() net.Addr { return c.client }
+
+// Secure reports whether the client uses TLS.
+func (c *passedConn) Secure() bool { return c.secure }
+
+func (c *passedConn) Close() error {
+	defer c.closed()
+	return c.Stream.Close()
+}
+
+func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+	d := peer.Decoder{Rest: request}
+	found, ok := n.passed.Load(string(d.Bytes()))
+	client, err := netip.ParseAddrPort(string(d.Bytes()))
+	conn := &passedConn{Stream: c.Stream(), client: net.TCPAddrFromAddrPort(client), secure: d.Bool()}
+	if err = errors.Join(err, d.Err); err != nil {
+		return nil, err
+	}
+	if !ok || found.(*passedListener).life.Err() != nil {
+		return nil, errors.New("this node does not serve that endpoint now")
+	}
+	if err := c.Send(nil); err != nil {
+		return nil, err
+	}
+	ctx, conn.closed = context.WithCancel(ctx)
+	defer conn.Close()
+	select {
+	case found.(*passedListener).conns <- conn:
+		<-ctx.Done()
+	case <-found.(*passedListener).life.Done():
+	}
+	return nil, net.ErrClosed
+}

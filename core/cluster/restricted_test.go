@@ -1,0 +1,101 @@
+package cluster_test
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// endpoint responds with its name, the client's address and the size of the body.
+type endpoint struct{ *http.Server }
+
+func (e endpoint) ServeTLS(l net.Listener, c *tls.Config) error {
+	return e.Serve(tls.NewListener(l, c))
+}
+
+// serveClients gives a server an endpoint, and returns its address.
+func (s *server) serveClients(t *testing.T, name string) string {
+	l := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
+	e := endpoint{&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n, _ := io.Copy(io.Discard, r.Body)
+		host, _, _ := net.SplitHostPort(r.RemoteAddr)
+		fmt.Fprint(w, name, " ", host, " ", n)
+	})}}
+	var serving sync.WaitGroup
+	t.Cleanup(func() { _ = e.Close(); serving.Wait() })
+	serving.Go(func() {
+		_ = s.node.ServeClients(e, cluster.Clients{
+			Name: "api", Listener: l, Limit: func(l net.Listener) net.Listener { return l },
+			Busy: []byte("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 4\r\n\r\nbusy"),
+		})
+	})
+	return l.Addr().String()
+}
+
+func TestComputeOnlyNodeHasNoMasterKey(t *testing.T) {
+	ctx, h := t.Context(), &hosts{calls: map[string]bool{}}
+	a := start(t, "a", "", false, h)
+	c := start(t, "c", a.token(t), true, h)
+
+	t.Run("it follows a rotation with the keys of hosts only", func(t *testing.T) {
+		_, changed := c.node.Keyring().HostKeys()
+		status := testutil.MustGet((&masterkey.Rotator{Keyring: a.node.Keyring()}).Rotate(ctx, 0))(t)
+		<-changed
+		want, _ := a.node.Keyring().HostKeys()
+		if got, _ := c.node.Keyring().HostKeys(); !bytes.Equal(got.Tunnel, want.Tunnel) {
+			t.Error("the nodes have different keys for the tunnel")
+		}
+		if _, err := datadir.ReadMasterKeys(c.path); !errors.Is(err, fs.ErrNotExist) || len(status.Nodes) != 1 {
+			t.Errorf("reading its node.key returned %v, and the key is for %v; want no file, and only a", err,
+				status.Nodes)
+		}
+	})
+	t.Run("it makes no tokens and no users", func(t *testing.T) {
+		if _, err := c.node.Invite(ctx, cluster.Invitation{Valid: time.Hour}); errs.KindOf(err) != errs.Conflict {
+			t.Errorf("asking it for a token returned %v, want a conflict", err)
+		}
+		b := new(kv.Batch)
+		b.Put([]byte(iam.RowPrefix+"x"), nil)
+		if _, err := c.store.Commit(ctx, kv.Control, b); err == nil {
+			t.Error("it has written a row of IAM")
+		}
+	})
+	t.Run("it passes its clients on", func(t *testing.T) {
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 9)}}
+		client := http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
+		defer client.CloseIdleConnections()
+		address := c.serveClients(t, "c")
+		post := func(size int, want string) error {
+			r, err := client.Post("http://"+address, "", strings.NewReader(strings.Repeat("x", size)))
+			if err != nil {
+				return err
+			}
+			defer r.Body.Close()
+			if got, err := io.ReadAll(r.Body); string(got) != want {
+				return fmt.Errorf("the response is %q, %v; want %q", got, err, want)
+			}
+			return nil
+		}
+		testutil.Must(t, post(1, "busy"))
+		a.serveClients(t, "a")
+		testutil.EventuallySucceeds(t, "the first request", func() error { return post(1, "a 127.0.0.9 1") })
+		testutil.Must(t, post(1<<20, "a 127.0.0.9 1048576"))
+	})
+}

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// A restricted node is a compute-only node without the master key. It may call only the methods that are meant for it
+// (see peer.Node.HandleRestricted), and may not write the roster or Config.ProtectedRows.
+//
+// A compute-only node is restricted from its admission to a cluster of kv.ThirdVersion. A node that has joined before
+// becomes restricted at its first start with that version. The restriction is never lifted.
+
+// rosterPrefix begins the rows of the roster and of the master key.
+const rosterPrefix = "cluster."
+
+// Servers returns the nodes with the store that respond, in random order.
+func (n *Node) Servers() []NodeInfo {
+	all := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return !n.Up(m.ID) })
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
+
+// CallStoring calls the nodes that have the store until one responds without an error. The call must be safe to
+// repeat. If no node responds for as long as a commit would wait, the error is kv.ErrUnavailable.
+func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.timeout())
+	defer cancel()
+	for last := peer.ErrUnreachable; ; {
+		for _, server := range n.Servers() {
+			// A server that is cut off from the others must not use up all the time.
+			attempt, cancel := context.WithTimeout(ctx, n.timeout()/4)
+			response, err := n.Call(attempt, server.ID, m, request)
+			if cancel(); err == nil || errors.Is(err, peer.ErrRemoved) {
+				return response, err
+			} else if ctx.Err() == nil {
+				last = err
+			}
+		}
+		if !peer.Sleep(ctx, 200*time.Millisecond) {
+			return nil, fmt.Errorf("%w: %s", kv.ErrUnavailable, last.Error())
+		}
+	}
+}
+
+// activateRestricted is Activate for a node that may not write the roster.
+func (n *Node) activateRestricted(ctx context.Context) error {
+	self := n.cfg.Self
+	if m := n.Roster().Find(self.ID); m != nil && m.State != Joining && m.Restricted && m.Host == self.Host &&
+		m.Address == self.Address {
+		return nil
+	}
+	if _, err := n.CallStoring(ctx, peer.Join, joinRequest{Node: self, Started: true}.encode()); err != nil {
+		return err
+	}
+	return n.copyRoster(ctx)
+}
+
+// activate records that a node has started.
+func (r *Roster) activate(self NodeInfo, alone bool) error {
+	if err := r.update(self, alone); err != nil {
+		return err
+	}
+	m := r.Find(self.ID)
+	if m.State == Joining {
+		m.State = Active
+	}
+	m.Restricted = m.Restricted || self.Restricted && m.ComputeOnly
+	return nil
+}
