@@ -19,7 +19,7 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// A compute-only node serves requests and commands, stores nothing, and outlives all nodes that it knew at first.
+// A compute-only node passes on requests and commands, stores nothing, and outlives all nodes that it knew at first.
 func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	t.Parallel()
 	refused(t, newNode(t).serve("--compute-only"), "give --join too")
@@ -48,7 +48,13 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	testutil.Must(t, a.serve("--cluster-address", a.ip+":9102"))
 	m.check(14)
 
-	b := m.add() // with a token from m
+	_, err = m.Token()
+	refused(t, err, "compute-only node cannot")
+	_, err = m.CLI("admin", "account", "create", "mallory")
+	refused(t, err, "compute-only node may not change accounts")
+	sh(t, `test ! -e "$1/node.key" && test ! -e "$1/credentials"`, m.disk)
+
+	b := a.add()
 	c, d := b.add(), b.add()
 	m.settle()
 	m.cli("cluster", "drain", a.name)

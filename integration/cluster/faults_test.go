@@ -72,6 +72,12 @@ func faults() []fault {
 			all[0].Kill() // a device whose index could not be written needs a restart
 			testutil.Must(t, all[0].Launch())
 		}},
+		{"master key rotated while a node is down", func(t *testing.T, all []*node, last func()) {
+			all[0].Kill()
+			all[1].rotateMasterKey()
+			last()
+			testutil.Must(t, all[0].Launch())
+		}},
 		{"node lost and replaced", func(t *testing.T, all []*node, _ func()) {
 			all[0].wipe()
 			all[1].removeLost(all[0])

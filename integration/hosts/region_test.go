@@ -203,7 +203,11 @@ func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
 func (r *region) join(t testing.TB, hypervisor string, args ...string) *host {
 	args = append([]string{"--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
 	if len(r.hosts)+len(r.stores) > 0 {
-		token, err := r.alive().Token()
+		inviter := r.alive()
+		if at := slices.IndexFunc(r.stores, (*host).alive); at >= 0 { // compute-only nodes make no tokens
+			inviter = r.stores[at]
+		}
+		token, err := inviter.Token()
 		testutil.Must(t, err)
 		args = append(args, "--join", token)
 	}
