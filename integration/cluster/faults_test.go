@@ -72,12 +72,6 @@ func faults() []fault {
 			all[0].Kill() // a device whose index could not be written needs a restart
 			testutil.Must(t, all[0].Launch())
 		}},
-		{"master key rotated while a node is down", func(t *testing.T, all []*node, last func()) {
-			all[0].Kill()
-			all[1].rotateMasterKey()
-			last()
-			testutil.Must(t, all[0].Launch())
-		}},
 		{"node lost and replaced", func(t *testing.T, all []*node, _ func()) {
 			all[0].wipe()
 			all[1].removeLost(all[0])
@@ -261,8 +255,8 @@ func runHistory(t *testing.T, n *nemesis) {
 	}
 }
 
-// TestUpgrade restarts one node after the other with this version, and then one node with the previous version, while
-// clients use the other two. So each mix of versions has to elect leaders and to commit.
+// TestUpgrade restarts one node after the other with this version, while clients use the other two. The first node goes
+// back once. So each mix of versions has to elect leaders and to commit.
 func TestUpgrade(t *testing.T) {
 	const binary = "AUREOLE_TEST_BINARY"
 	this := os.Getenv(binary)
@@ -275,22 +269,16 @@ func TestUpgrade(t *testing.T) {
 	h, all := newHistory(t, a), []*node{a, b, c}
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for round, version := range []string{this, this, this, before} {
+	for round, version := range []string{this, before, this, this, this} {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		for _, m := range all[1:] {
 			c := h.client(m)
 			clients.Go(func() { c.run(ctx, round) })
 		}
-		if round == 2 && *previous == "" { // only all[0] still runs the first version
+		if round == 4 && *previous == "" { // only all[0] still runs the first version
 			if got := all[1].settle().ClusterVersion; got != 1 {
 				t.Errorf("before the last node is upgraded the cluster version is %d, want 1", got)
-			}
-		}
-		if round == 3 {
-			_, err := all[1].ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 })
-			if err != nil {
-				t.Errorf("after all nodes were upgraded the cluster version has not risen: %v", err)
 			}
 		}
 		testutil.Must(t, all[0].Stop(t.Context()))
@@ -300,8 +288,15 @@ func TestUpgrade(t *testing.T) {
 		all[0].check(7*round + 7)
 		stop()
 		clients.Wait()
-		all = append(all[1:], all[0])
+		if round >= 2 {
+			all = append(all[1:], all[0])
+		}
 	}
+	if _, err := a.ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 }); err != nil {
+		t.Fatalf("after all nodes were upgraded the cluster version has not risen: %v", err)
+	}
+	b.rotateMasterKey()
+	c.add().check(35)
 	h.verify(a)
 	t.Logf("%d responses, %d writes with an unknown outcome", h.responses.Load(), h.unknown.Load())
 }
