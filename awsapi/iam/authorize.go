@@ -83,7 +83,8 @@ func (c *call) creates() bool {
 // entity, whatever the request has. The error says that there is no such entity.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
-	name, arn := c.Input().Get(k.Title()+"Name"), cmp.Or(c.Input().Get(k.Title()+"Arn"), c.Input().Get("PolicySourceArn"))
+	name := c.Input().Get(k.Title() + "Name")
+	arn := cmp.Or(c.Input().Get(k.Title()+"Arn"), c.Input().Get("PolicySourceArn"))
 	mayBeRoot := false
 	switch {
 	case on == "*":
