@@ -35,9 +35,9 @@ func simulate(t *testing.T, capacity float64, limits map[string]throttle.Limits,
 			},
 		})
 		m.clients.Go(func() { m.Run(ctx) })
+		defer m.clients.Wait()
+		defer cancel()
 		test(t, m)
-		cancel()
-		m.clients.Wait()
 	})
 }
 

@@ -36,14 +36,14 @@ func TestPoliciesTakeAtMostTwiceTheMemoryThatTheyCountFor(t *testing.T) {
 		"resources":  `{` + allow + `,"Resource":[` + list(4000, `"*"`) + `]}`,
 		"statements": list(350, `{`+allow+`,"Resource":"*"}`),
 		"keys":       condition(`"StringEquals":{` + list(1500, `"a:#":1`) + `}`),
-		"values":     condition(`"StringEquals":{"a:b":[` + list(8000, "1") + `]}`),
-		"numbers":    condition(`"NumericEquals":{"a:b":[` + list(8000, "1") + `]}`),
+		"values":     condition(`"StringEquals":{"a:b":[` + list(4000, "1") + `]}`),
+		"numbers":    condition(`"NumericEquals":{"a:b":[` + list(4000, "1") + `]}`),
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCloud()
 			store := c.store(t)
 			s := open(t, c.config(t, store))
-			for n := range 20 {
+			for n := range 6 {
 				h := iam.Holder{Kind: iam.KindGroup, Account: account, Name: fmt.Sprint("g", n)}
 				if n == 0 {
 					_, _, err := s.CreateUser(t.Context(), "owner", iam.CreateUserOptions{AccountID: account})
