@@ -100,7 +100,8 @@ func TestFindMissingNamesEveryBodyThatIsGone(t *testing.T) {
 		got = append(got, r.Bucket+"/"+r.Key+" "+r.Version+r.Upload+" "+r.Annotation)
 	})
 	want := []string{
-		"bkt/open " + upload + " ", "bkt/versions " + old + " ", "bkt/versions " + current + " note", "plain/null null ",
+		"bkt/open " + upload + " ", "bkt/versions " + old + " ", "bkt/versions " + current + " note",
+		"plain/null null ",
 	}
 	if slices.Sort(got); err != nil || !slices.Equal(got, want) {
 		t.Errorf("FindMissing found %q, %v; want %q", got, err, want)

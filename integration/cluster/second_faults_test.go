@@ -53,6 +53,9 @@ func secondFaults() []fault {
 			all[0].wipe()
 			wantError(t, all[0].Start(), "exited before it was ready")
 			last()
+			for _, m := range all[1:] { // the checker may have restarted some
+				testutil.Must(t, m.WaitReady())
+			}
 			all[1].removeLost(all[0])
 			all[0] = all[2].addLike(all[0])
 		}},
@@ -126,7 +129,7 @@ func TestAbsentNodeReturnsByItselfAndLearnsTheDeletes(t *testing.T) {
 	each := func(blobs int64) func(harness.Cluster) bool {
 		return func(s harness.Cluster) bool {
 			return s.Nodes[0].Blobs == blobs && s.Nodes[1].Blobs == blobs && s.Nodes[2].Blobs == blobs &&
-				s.Tolerates == 1 && len(s.Problems) == 0
+				s.Tolerates == 1 && s.Sound()
 		}
 	}
 	testutil.MustGet(a.ClusterWhen(waitTimeout, each(15)))(t)

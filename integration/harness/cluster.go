@@ -35,6 +35,16 @@ func (c Cluster) Settled() bool {
 	return c.Problem == "" && c.PendingVotes == 0 && c.PendingMoves == 0 && c.PendingCopies == 0
 }
 
+// Sound reports whether the cluster is settled, and has no problem with its nodes, stores and devices.
+func (c Cluster) Sound() bool {
+	for _, p := range c.Problems {
+		if p.Kind != "other" { // such as a missing hypervisor
+			return false
+		}
+	}
+	return c.Settled()
+}
+
 // ClusterWhen waits until the cluster, as this node sees it, satisfies ok.
 func (s *Server) ClusterWhen(limit time.Duration, ok func(Cluster) bool) (Cluster, error) {
 	for end := time.Now().Add(limit); ; time.Sleep(300 * time.Millisecond) {

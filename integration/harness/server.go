@@ -128,7 +128,7 @@ func New(opts Options) (*Server, error) {
 		s.Host, s.Admin = fmt.Sprintf("%s:%d", ip, port), "http://"+admin
 		s.Endpoint = scheme + s.Host
 		s.args = append([]string{"serve", "--listen", s.Host, "--admin-listen", admin}, args...)
-		if err = s.Start(); err != nil && strings.Contains(s.LogTail(1<<10), "aureole cluster init") {
+		if err = s.Start(); err != nil && s.asksForInit() {
 			// The server is the first node of a cluster. Programs of the first version neither need nor know this step.
 			if _, err = s.CLI("cluster", "init"); err == nil {
 				err = s.Start()
@@ -142,6 +142,12 @@ func New(opts Options) (*Server, error) {
 			return nil, err
 		}
 	}
+}
+
+// asksForInit reports whether the last start was refused because the directory is not initialized.
+func (s *Server) asksForInit() bool {
+	log := s.LogTail(4 << 10)
+	return strings.Contains(log[max(0, strings.LastIndex(log, "--- harness:")):], "aureole cluster init")
 }
 
 // Start starts the process again after Kill or Stop, with the same ports and data, and waits until it is ready.
