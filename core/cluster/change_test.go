@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 )
 
@@ -27,13 +29,15 @@ func TestOnlyOneOfTwoSimultaneousDrainsPasses(t *testing.T) {
 		return err
 	}
 	for round := range 3 {
-		testutil.EventuallySucceeds(t, "a drain can be planned", func() error {
-			_, err := b.ChangeNode(ctx, cluster.Change{Verb: "drain", Node: "b", Plan: true})
-			return err
+		testutil.Eventually(t, "both nodes see three working devices", func() bool {
+			all := slices.Concat(a.ring.Pool().Usage(), b.ring.Pool().Usage())
+			return len(all) == 6 && !slices.ContainsFunc(all, func(u blobpool.DeviceUsage) bool {
+				return !u.Works || !u.Device.Takes()
+			})
 		})
 		var drains sync.WaitGroup
 		for name := range nodes {
-			drains.Go(func() { _ = change("drain", name) })
+			drains.Go(func() { t.Logf("the drain of %s returned %v", name, change("drain", name)) })
 		}
 		drains.Wait()
 		var draining []string
