@@ -26,8 +26,8 @@ type Config[Key comparable] struct {
 	// Workers is how many keys are reconciled at a time. The default is 1. See also [Idle] and [AcquireSlow].
 	Workers int
 	// Account returns the account that a key's work is for, or "" if there is none. Set it wherever tenants cause the
-	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] further ones. Account must be quick.
-	// An error counts as a failure of Reconcile.
+	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] further ones. Account must be
+	// quick. An error counts as a failure of Reconcile.
 	Account func(ctx context.Context, key Key) (string, error)
 	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
 	// The defaults are 200 ms and 30 s.

@@ -7,8 +7,8 @@
 // call; that a failed call is repeated with exponential backoff; and that no call or source is running when Run
 // returns.
 //
-// Work that tenants cause takes turns by account (Config.Account, [Turns]), so that neither the number nor the length of
-// one account's tasks keeps another account waiting. [While] ends long work that was cancelled.
+// Work that tenants cause takes turns by account (Config.Account, [Turns]), so that neither the number nor the length
+// of one account's tasks keeps another account waiting. [While] ends long work that was cancelled.
 //
 // It needs Reconcile functions that are idempotent and that read their state afresh, because a key does not say what
 // has changed, and because the queue is kept only in memory.

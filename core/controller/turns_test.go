@@ -106,7 +106,11 @@ func TestWhileCancelsWorkThatIsNoLongerWanted(t *testing.T) {
 		}{
 			{"the start", func() { c.Add("k") }, true},
 			{"another change", func() { c.Add("k") }, true},
-			{"a cancellation that cannot be read", func() { unreadable.Store(true); cancelled.Store(true); c.Add("k") }, true},
+			{"a cancellation that cannot be read", func() {
+				unreadable.Store(true)
+				cancelled.Store(true)
+				c.Add("k")
+			}, true},
 			{"the end of the outage", func() { unreadable.Store(false) }, false},
 		} {
 			step.change()

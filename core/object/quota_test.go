@@ -86,7 +86,8 @@ func TestConcurrentWritesCannotExceedQuotas(t *testing.T) {
 				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-a", object.Quota{Bytes: 1000}))
 				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-b", object.Quota{Objects: 10}))
 			} else {
-				testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Bytes: 2000, quota.Objects: 20}))
+				testutil.Must(t,
+					w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Bytes: 2000, quota.Objects: 20}))
 			}
 			var stored atomic.Int64
 			var wg sync.WaitGroup

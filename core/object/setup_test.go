@@ -156,7 +156,8 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 	testutil.Must(t, err)
 	w.accounts, err = quota.Open(ctx, quota.Config{Store: st})
 	testutil.Must(t, err)
-	w.cfg = object.Config{Quotas: w.accounts, Keys: w.keys, Store: st, Blobs: w.pool, IAM: w.rules, Grace: time.Millisecond,
+	w.cfg = object.Config{Quotas: w.accounts, Keys: w.keys, Store: st, Blobs: w.pool, IAM: w.rules,
+		Grace:  time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	for _, f := range change {
 		f(&w.cfg)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"io"
 	"maps"
 	"os"
@@ -190,5 +191,25 @@ func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 	}
 	if got := d.read(t, sealed); !maps.Equal(got, map[int32]byte{5: 5}) {
 		t.Errorf("the encrypted snapshot has %v", got)
+	}
+}
+
+func TestBlocksCountAgainstTheQuotaOfBytesAlsoAfterAKill(t *testing.T) {
+	c, ctx := start(t, "test", "--quota", "bytes=1MiB"), t.Context()
+	d := directOf(c.Server, c.AccessKey, c.SecretKey)
+	id := testutil.MustGet(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t).SnapshotId
+	for n := range int32(2) {
+		testutil.MustGet(d.PutSnapshotBlock(ctx, blockOf(id, n, byte(1+n))))(t)
+	}
+	c.Kill()
+	testutil.Must(t, c.Start())
+	d = directOf(c.Server, c.AccessKey, c.SecretKey)
+	if _, err := d.PutSnapshotBlock(ctx, blockOf(id, 2, 3)); code(err) != "ServiceQuotaExceededException" {
+		t.Errorf("a block beyond the quota got %v, want ServiceQuotaExceededException", err)
+	}
+	var all []struct{ UsedBytes int64 }
+	out := testutil.MustGet(c.CLI("admin", "quota", "list", "--all"))(t)
+	if err := json.Unmarshal([]byte(out), &all); err != nil || len(all) != 1 || all[0].UsedBytes != 2*blockSize {
+		t.Errorf("the quotas are %s (%v), want one account that uses two blocks", out, err)
 	}
 }

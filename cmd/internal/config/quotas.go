@@ -47,7 +47,8 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 // QuotaDefaults returns the limits that the settings give to accounts without limits of their own.
 func (c *Config) QuotaDefaults() (quota.Limits, error) {
 	all := quota.Limits{
-		quota.Instances: int64(c.QuotaInstances), quota.VCPUs: int64(c.QuotaVCPUs), quota.Volumes: int64(c.QuotaVolumes),
+		quota.Instances: int64(c.QuotaInstances), quota.VCPUs: int64(c.QuotaVCPUs),
+		quota.Volumes: int64(c.QuotaVolumes),
 	}
 	for _, q := range c.Quotas {
 		text, value, _ := strings.Cut(q, "=")
