@@ -280,6 +280,9 @@ func TestAnImportNeitherWaitsForAnotherAccountNorOutlivesItsCancellation(t *test
 		_, err := images.Import(ctx, c.who, image.ImportInput{Location: "in/endless"})
 		wantRefusal(t, "the 21st import", err, "ResourceCountLimitExceeded")
 
+		if time.Sleep(2 * time.Second); slow.reads.Load() == 0 {
+			t.Fatal("no import of the first account is running, want one")
+		}
 		_, key, err := c.people.CreateUser(ctx, "bob", iam.CreateUserOptions{})
 		testutil.Must(t, err)
 		bob := testutil.MustGet(c.people.Secret(ctx, key.ID))(t).Principal
