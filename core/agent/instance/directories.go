@@ -71,10 +71,15 @@ func (d Directories) list() (directories, consoles []string, err error) {
 }
 
 func (d Directories) console(id string, most int) (compute.Console, error) {
-	path := d.root.Console(id)
-	if kept := d.savedConsole(id); hostfs.Exists(kept) {
-		path = kept
+	// A termination saves the console and then removes the log, so the saved console must be looked for last.
+	c, err := readConsole(d.root.Console(id), most)
+	if saved := d.savedConsole(id); hostfs.Exists(saved) {
+		return readConsole(saved, most)
 	}
+	return c, err
+}
+
+func readConsole(path string, most int) (compute.Console, error) {
 	out, err := hypervisor.TailConsole(path, most)
 	if err != nil {
 		return compute.Console{}, err
