@@ -125,7 +125,7 @@ var documents = map[string]string{
 // validHeaders have a value for each header of the table of rights, and the headers that must accompany it.
 var validHeaders = map[string][]string{
 	"x-amz-acl":                         {"public-read", "x-amz-object-ownership: ObjectWriter"},
-	"x-amz-tagging":                     {"a=b"},
+	"x-amz-tagging":                     {"a=b", "x-amz-tagging-directive: REPLACE"},
 	"if-match":                          {etagOfX},
 	"x-amz-object-ownership":            {"ObjectWriter"},
 	"x-amz-bucket-object-lock-enabled":  {"true"},
