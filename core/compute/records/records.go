@@ -38,13 +38,14 @@ type Instance struct {
 
 	KeyName   string `msg:"kn,omitempty"`
 	PublicKey string `msg:"pk,omitempty"` // in OpenSSH's format, copied at launch
-	RootName  string `msg:"rn"`
-	Disks     []Disk `msg:"dk,omitempty"`
-	Source    Source `msg:"so"`
 
 	// At most one of these is set. Read them by OpenUserData.
 	PlainUserData  []byte `msg:"ud,omitempty"`  // before version 3
 	SealedUserData []byte `msg:"sud,omitempty"` // for UserDataContext
+
+	RootName string `msg:"rn"`
+	Disks    []Disk `msg:"dk,omitempty"`
+	Source   Source `msg:"so"`
 
 	Metadata         MetadataOptions `msg:"mo"`
 	ShutdownBehavior string          `msg:"sb,omitempty"` // stop or terminate

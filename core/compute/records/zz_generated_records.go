@@ -2355,17 +2355,17 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Disks == nil {
-		zb0001Len--
-		zb0001Mask |= 0x80000
-	}
 	if z.PlainUserData == nil {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x40000
 	}
 	if z.SealedUserData == nil {
 		zb0001Len--
-		zb0001Mask |= 0x400000
+		zb0001Mask |= 0x80000
+	}
+	if z.Disks == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000
 	}
 	if z.ShutdownBehavior == "" {
 		zb0001Len--
@@ -2557,10 +2557,20 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x70, 0x6b)
 			o = msgp.AppendString(o, z.PublicKey)
 		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "ud"
+			o = append(o, 0xa2, 0x75, 0x64)
+			o = msgp.AppendBytes(o, z.PlainUserData)
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "sud"
+			o = append(o, 0xa3, 0x73, 0x75, 0x64)
+			o = msgp.AppendBytes(o, z.SealedUserData)
+		}
 		// string "rn"
 		o = append(o, 0xa2, 0x72, 0x6e)
 		o = msgp.AppendString(o, z.RootName)
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
@@ -2578,16 +2588,6 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		if err != nil {
 			err = msgp.WrapError(err, "Source")
 			return
-		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
-			// string "ud"
-			o = append(o, 0xa2, 0x75, 0x64)
-			o = msgp.AppendBytes(o, z.PlainUserData)
-		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
-			// string "sud"
-			o = append(o, 0xa3, 0x73, 0x75, 0x64)
-			o = msgp.AppendBytes(o, z.SealedUserData)
 		}
 		// string "mo"
 		o = append(o, 0xa2, 0x6d, 0x6f)
@@ -2978,6 +2978,50 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PublicKey")
 				return
 			}
+		case "ud":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PlainUserData")
+				return
+			}
+			if zb0003 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.PlainUserData == nil || uint32(cap(z.PlainUserData)) < zb0003 {
+				z.PlainUserData = make([]byte, zb0003)
+			} else {
+				z.PlainUserData = z.PlainUserData[:zb0003]
+			}
+			if uint32(len(bts)) < zb0003 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.PlainUserData, bts[:zb0003])
+			bts = bts[zb0003:]
+		case "sud":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SealedUserData")
+				return
+			}
+			if zb0004 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.SealedUserData == nil || uint32(cap(z.SealedUserData)) < zb0004 {
+				z.SealedUserData = make([]byte, zb0004)
+			} else {
+				z.SealedUserData = z.SealedUserData[:zb0004]
+			}
+			if uint32(len(bts)) < zb0004 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.SealedUserData, bts[:zb0004])
+			bts = bts[zb0004:]
 		case "rn":
 			z.RootName, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2985,20 +3029,20 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "dk":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Disks")
 				return
 			}
-			if zb0003 > z26707251limitArrays {
+			if zb0005 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Disks) >= int(zb0003) {
-				z.Disks = (z.Disks)[:zb0003]
+			if cap(z.Disks) >= int(zb0005) {
+				z.Disks = (z.Disks)[:zb0005]
 			} else {
-				z.Disks = make([]Disk, zb0003)
+				z.Disks = make([]Disk, zb0005)
 			}
 			for za0001 := range z.Disks {
 				bts, err = z.Disks[za0001].UnmarshalMsg(bts)
@@ -3013,50 +3057,6 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Source")
 				return
 			}
-		case "ud":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadBytesHeader(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "PlainUserData")
-				return
-			}
-			if zb0004 > z26707251limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if z.PlainUserData == nil || uint32(cap(z.PlainUserData)) < zb0004 {
-				z.PlainUserData = make([]byte, zb0004)
-			} else {
-				z.PlainUserData = z.PlainUserData[:zb0004]
-			}
-			if uint32(len(bts)) < zb0004 {
-				err = msgp.ErrShortBytes
-				return
-			}
-			copy(z.PlainUserData, bts[:zb0004])
-			bts = bts[zb0004:]
-		case "sud":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadBytesHeader(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "SealedUserData")
-				return
-			}
-			if zb0005 > z26707251limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if z.SealedUserData == nil || uint32(cap(z.SealedUserData)) < zb0005 {
-				z.SealedUserData = make([]byte, zb0005)
-			} else {
-				z.SealedUserData = z.SealedUserData[:zb0005]
-			}
-			if uint32(len(bts)) < zb0005 {
-				err = msgp.ErrShortBytes
-				return
-			}
-			copy(z.SealedUserData, bts[:zb0005])
-			bts = bts[zb0005:]
 		case "mo":
 			bts, err = z.Metadata.UnmarshalMsg(bts)
 			if err != nil {
@@ -3349,11 +3349,11 @@ func (z *Instance) Msgsize() (s int) {
 	} else {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.Profile.ARN) + 2 + msgp.StringPrefixSize + len(z.Profile.ID) + 2 + msgp.StringPrefixSize + len(z.Profile.Association)
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.KeyName) + 3 + msgp.StringPrefixSize + len(z.PublicKey) + 3 + msgp.StringPrefixSize + len(z.RootName) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.KeyName) + 3 + msgp.StringPrefixSize + len(z.PublicKey) + 3 + msgp.BytesPrefixSize + len(z.PlainUserData) + 4 + msgp.BytesPrefixSize + len(z.SealedUserData) + 3 + msgp.StringPrefixSize + len(z.RootName) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + msgp.BytesPrefixSize + len(z.PlainUserData) + 4 + msgp.BytesPrefixSize + len(z.SealedUserData) + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
+	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
 	return
 }
 
