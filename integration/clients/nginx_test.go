@@ -36,11 +36,8 @@ func startNginx(t *testing.T, s *harness.Server) *harness.Server {
 	_, conf, _ := strings.Cut(string(page), "```nginx\n")
 	conf, _, _ = strings.Cut(conf, "```")
 	cert, key, ca := harness.Certificates(t)
-	// nginx inherits the listener, so no other process can take its port.
 	ln := testutil.MustGet(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))(t)
-	defer ln.Close()
-	socket := testutil.MustGet(ln.File())(t)
-	defer socket.Close()
+	testutil.Must(t, ln.Close()) // only its port is needed
 	conf = strings.NewReplacer("10.0.0.1:9000", s.Host, "listen 443", "listen "+ln.Addr().String(),
 		"/etc/ssl/aureole.pem", cert, "/etc/ssl/aureole.key", key).Replace(conf)
 	dir := t.TempDir()
@@ -48,12 +45,19 @@ func startNginx(t *testing.T, s *harness.Server) *harness.Server {
 		"daemon off; master_process off; pid nginx.pid; events {} http { access_log off; proxy_bind %s; %s }",
 		proxyAddress, conf), 0o600))
 	cmd := exec.Command(harness.Tool(t, "/usr/sbin/nginx"), "-e", "stderr", "-p", dir, "-c", "nginx.conf")
-	cmd.Env, cmd.ExtraFiles, cmd.Stderr = []string{"NGINX=3;"}, []*os.File{socket}, t.Output()
+	cmd.Stderr = t.Output()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	testutil.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
+	})
+	testutil.EventuallySucceeds(t, "nginx listens", func() error {
+		c, err := net.Dial("tcp", ln.Addr().String())
+		if err != nil {
+			return err
+		}
+		return c.Close()
 	})
 	return &harness.Server{
 		Endpoint: "https://" + ln.Addr().String(), CAFile: ca, Region: s.Region, AccessKey: s.AccessKey,
