@@ -59,13 +59,8 @@ func (st *Store) reclaim() {
 		case <-t.C:
 		}
 		for _, sh := range st.shards {
-			deleted := sh.deleted.Load()
-			if deleted < st.cfg.MemTableBytes {
+			if deleted := sh.deleted.Load(); deleted < st.cfg.MemTableBytes || deleted < st.Size(sh.id, nil, nil)/4 {
 				continue
-			}
-			size := st.Size(sh.id, nil, nil)
-			if free, known := st.Free(); deleted < size/4 || known && free+deleted < size {
-				continue // too little to gain, or no space for the rows that remain
 			}
 			if err := st.compact(context.Background(), sh); err != nil && !st.gate.isShut() {
 				st.log.Warn("the space of deleted rows was not freed", "shard", sh.id, "err", err)
@@ -75,7 +70,8 @@ func (st *Store) reclaim() {
 }
 
 // Compact rewrites the tables of all shards without the rows that were deleted or replaced, and returns the number of
-// bytes by which the tables have shrunk. Rows that an open view shows are kept.
+// bytes by which the tables have shrunk. Rows that an open view shows are kept. A shard is left as it is if the
+// device has no space for a second copy of it.
 func (st *Store) Compact(ctx context.Context) (freed uint64, err error) {
 	if !st.gate.enter() {
 		return 0, kv.ErrClosed
@@ -94,6 +90,10 @@ func (st *Store) compact(ctx context.Context, sh *shard) error {
 	if err := st.Err(); err != nil {
 		return err
 	}
+	if free, known := st.Free(); known &&
+		(free < st.cfg.MemTableBytes || free+sh.deleted.Load() < st.Size(sh.id, nil, nil)) {
+		return nil // the rows that remain are written before the old tables are removed
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // Pebble would wait forever for a flush that cannot end
@@ -106,5 +106,5 @@ func (st *Store) compact(ctx context.Context, sh *shard) error {
 	}()
 	sh.deleted.Store(0)
 	lower, upper := fsm.UserBounds(sh.id, nil, nil)
-	return st.readError(st.db.Compact(ctx, lower, upper, true))
+	return readError(st.db.Compact(ctx, lower, upper, true))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2"
@@ -37,6 +38,9 @@ func (st *Store) Verify(ctx context.Context) (tables, damaged int, err error) {
 			err := verifyTable(ctx, st.cfg.FS, name, opts)
 			if oserror.IsNotExist(err) {
 				continue // removed by a compaction in the meantime
+			}
+			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || err != nil && ctx.Err() != nil {
+				return tables, damaged, fmt.Errorf("local: verify: %w", err) // that says nothing about the table
 			}
 			tables++
 			if err != nil {

@@ -85,6 +85,7 @@ func TestRestartedNodeGetsOnlyWhatItMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterWith(t, func(cfg *replicated.Config) { cfg.KeptTime = time.Hour })
 		c.fill(0, 20)
+		time.Sleep(3 * time.Second) // until the new node has reported
 		c.stop("c")
 		if r, tolerates := c.replica("c"); r.State != replicated.ReplicaUnreachable || tolerates != 0 {
 			t.Errorf("the stopped node is %q, and %d more may fail; want unreachable and 0", r.State, tolerates)

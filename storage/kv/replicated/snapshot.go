@@ -183,7 +183,8 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {
 		return nil, err
 	}
-	maySkip, size := len(d.Rest) > 0, d.Uint()
+	maySkip := len(d.Rest) > 0
+	size := d.Uint()
 	if err := g.importing.lock(g.st.life); err != nil {
 		return nil, err
 	}
