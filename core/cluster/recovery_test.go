@@ -130,9 +130,9 @@ func (n *storageNode) close() (err error) {
 	return err
 }
 
-// put commits 200,000 random bytes, and returns them.
+// put commits random bytes that fill a block of a table, and returns them.
 func (n *storageNode) put(key string) []byte {
-	b, value := new(kv.Batch), make([]byte, 200_000)
+	b, value := new(kv.Batch), make([]byte, 10_000)
 	rand.Read(value) // never fails
 	b.Put([]byte(key), value)
 	testutil.EventuallySucceeds(n.t, "a commit", func() error {
@@ -149,11 +149,11 @@ func (n *storageNode) want(key string, value []byte) {
 	}
 }
 
-// damage changes a byte in each file of a stopped node that matches a pattern and has a size.
-func (n *storageNode) damage(pattern string, least int) {
-	for _, name := range testutil.MustGet(filepath.Glob(filepath.Join(n.path, pattern)))(n.t) {
-		if data := testutil.MustGet(os.ReadFile(name))(n.t); len(data) > least {
-			data[least/2] ^= 0x10
+// damage changes the first of some bytes in the tables of a stopped node's store.
+func (n *storageNode) damage(content []byte) {
+	for _, name := range testutil.MustGet(filepath.Glob(n.path + "/store/*.sst"))(n.t) {
+		if data := testutil.MustGet(os.ReadFile(name))(n.t); bytes.Contains(data, content) {
+			data[bytes.Index(data, content)] ^= 0x10
 			testutil.Must(n.t, os.WriteFile(name, data, 0o600))
 		}
 	}
@@ -162,13 +162,14 @@ func (n *storageNode) damage(pattern string, least int) {
 func TestNodeReplacesItsDamagedStore(t *testing.T) {
 	t.Parallel()
 	all := threeNodes(t, 21)
+	all[0].put("before") // shares its block with the record of the shard, which the start reads
 	c, value := all[2], all[0].put("k")
 	c.want("k", value)
 	testutil.MustGet(c.store.KV.Compact(t.Context()))(t)
 	testutil.Must(t, c.close())
-	c.damage("store/*.sst", len(value))
+	c.damage(value[5000:5032])
 	testutil.Must(t, c.open(""))
-	if _, err := c.store.KV.Get(t.Context(), 1, []byte("k")); err != nil { // unless the start has found the damage
+	if _, err := c.store.KV.Get(t.Context(), 1, []byte("k")); err != nil { // unless a compaction has found the damage
 		if !errors.Is(err, kv.ErrUnavailable) || c.node.Check(t.Context()) == nil {
 			t.Fatalf("a read of a damaged row: %v; want ErrUnavailable, and a node that is not ready", err)
 		}
