@@ -95,6 +95,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 func (f *fixture) checkRights(t *testing.T, action, good, want string) {
 	rights := "ec2:" + action + " iam:PassRole s3:* " + map[string]string{
 		"CreateFleet": "ec2:RunInstances", "DeleteFleets": "ec2:TerminateInstances",
+		"EnableFastLaunch": "ec2:RunInstances", "CreateStoreImageTask": "ebs:ListSnapshotBlocks ebs:GetSnapshotBlock",
 	}[action]
 	if strings.Contains(good, "TagSpecification") {
 		rights += " ec2:CreateTags"

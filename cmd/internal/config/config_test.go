@@ -121,6 +121,7 @@ func TestErrorsNameTheSettingAndItsOrigin(t *testing.T) {
 		{"number in file", "replicas: many\n", nil, nil, []string{"replicas", `"many"`, "aureole.yaml"}},
 		{"number in environment", "", []string{"AUREOLE_REPLICAS=x"}, nil, []string{"replicas", "AUREOLE_REPLICAS"}},
 		{"number in flag", "", nil, []string{"--replicas=1.5"}, []string{"replicas", "--replicas"}},
+		{"every address a proxy", "", nil, []string{"--trusted-proxy=0.0.0.0/0"}, []string{"trusted-proxy"}},
 		{"negative", "", nil, []string{"--replicas=-1"}, []string{"replicas"}},
 		{"list for one value", "region: [a, b]\n", nil, nil, []string{"region", "not several"}},
 		{"map for a list", "data: {a: b}\n", nil, nil, []string{"data"}},
