@@ -174,7 +174,7 @@ func (f *field) decodeList(d *query.Decoder, n *query.Node) (given bool) {
 		}
 	case "enum":
 		return len(d.Enums(n, f.name, func(v string) bool { return slices.Contains(f.item.values, v) })) > 0
-	case "integer":
+	case "integer", "long":
 		return len(d.Ints(n, f.name)) > 0
 	default:
 		return len(d.Strings(n, f.name)) > 0

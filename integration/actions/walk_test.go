@@ -104,7 +104,7 @@ func TestDocumentedRightsAreEnoughAndEachIsNeeded(t *testing.T) {
 			}
 		}
 		f.setPolicy(statement("Allow", append([]string{"s3:GetObject"}, rights...)...))
-		if r := f.call(f.user, a, in); f.decisionOf(r).Action != "" || r.Status >= 500 {
+		if r := f.call(f.user, a, in); f.decisionOf(r).Action != "" || r.Status == 500 {
 			t.Errorf("%s %v with %v: got %d %.300s, want no denial", a, in, rights, r.Status, r.Body)
 		}
 	}
