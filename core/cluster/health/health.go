@@ -80,6 +80,7 @@ const (
 	KindStore       Kind = "store"        // a store has failed, hangs, is damaged or differs
 	KindFull        Kind = "full"         // a disk is full
 	KindMajority    Kind = "majority"     // a shard has no majority, or this server cannot reach it
+	KindLeader      Kind = "leader"       // a majority of a shard responds, but has no leader or is behind
 	KindDevice      Kind = "device"       // a device is missing, broken or marked failed
 	KindWriteQuorum Kind = "write_quorum" // too few devices take writes
 	KindReplicas    Kind = "replicas"     // blobs lack replicas, or have them all on one node
@@ -91,8 +92,8 @@ const (
 // Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
-		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindDevice, KindWriteQuorum,
-		KindReplicas, KindLoss, KindDraining, KindOther,
+		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindLeader, KindDevice,
+		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindOther,
 	}
 }
 
@@ -251,6 +252,8 @@ func (a *assessment) summary() string {
 		return "Requests fail: a shard has no majority."
 	case a.has(KindWriteQuorum):
 		return "Uploads fail: too few devices take writes."
+	case a.has(KindLeader):
+		return "Stop no node: some requests wait for a leader."
 	case !a.Ready():
 		return "This node is not ready."
 	case a.Shards == nil:

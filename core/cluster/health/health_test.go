@@ -96,6 +96,7 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 		{"one of five stopped", 5, func(s *scene) { s.stop(3) }, 1, false, "n3 at n3:9002 does not respond"},
 		{"two of three stopped", 3, func(s *scene) { s.stop(2); s.stop(3); s.Unreadable = "no majority" }, 0, true,
 			"aureole cluster recover"},
+		{"an election", 3, func(s *scene) { s.Shards[1].Leader = "" }, 0, false, "some requests wait for a leader"},
 		{"a node catches up", 3, func(s *scene) {
 			delete(s.Reports, "n2")
 			s.replica(2).State, s.replica(2).Behind = replicated.ReplicaCatchingUp, 7000

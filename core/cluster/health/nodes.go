@@ -133,13 +133,21 @@ func (a *assessment) unsoundStores() int {
 // the number must hold for the present voters and for the wanted voters.
 func (a *assessment) shards() (spare int) {
 	spare = math.MaxInt
-	stopped := 0
+	stopped, electing := 0, 0
 	for i, shard := range a.Shards {
-		if shard.Tolerates() < 0 {
+		voters := Voters(shard)
+		responding := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
+			return a.Nodes[id] == NodeUnreachable || a.Roster.Find(id) == nil
+		})
+		switch {
+		case shard.Tolerates() >= 0:
+		case len(responding) > len(voters)/2: // no reason to think of giving up nodes
+			electing++
+		default:
 			stopped++
 		}
 		spare = min(spare, shard.Tolerates())
-		for _, ids := range [][]string{Voters(shard), a.Roster.Voters(kv.Shard(i))} {
+		for _, ids := range [][]string{voters, a.Roster.Voters(kv.Shard(i))} {
 			majority := len(ids)/2 + 1
 			spare = min(spare, len(slices.DeleteFunc(ids, func(id string) bool { return !a.sound(id) }))-majority)
 		}
@@ -147,7 +155,11 @@ func (a *assessment) shards() (spare int) {
 	if stopped > 0 {
 		a.add(KindMajority, "start the nodes that do not respond, with --cluster-peers if they have new addresses; "+
 			"if they are lost for good, see aureole cluster recover --help",
-			"%d of %d shards have no leader or no majority", stopped, len(a.Shards))
+			"%d of %d shards have no majority", stopped, len(a.Shards))
+	}
+	if electing > 0 {
+		a.add(KindLeader, "wait; if that lasts, solve the other problems, and look at the load and the network",
+			"%d of %d shards have no leader, or too few voters that are up to date", electing, len(a.Shards))
 	}
 	return spare
 }
