@@ -334,11 +334,19 @@ func (s *Server) Broken(fctx *fasthttp.RequestCtx, f httpd.Fault) {
 }
 
 // Busy returns the response for connections beyond the limit.
-func (s *Server) Busy() []byte {
-	body := s3err.New(s3err.SlowDown).AppendXML(nil, s.ids.next(), s.ids.hostID)
+func (s *Server) Busy() []byte { return s.refusal(s3err.SlowDown, "Slow Down") }
+
+// Unreachable returns the response for connections that no node of the cluster takes.
+func (s *Server) Unreachable() []byte {
+	return s.refusal(s3err.ServiceUnavailable, "Service Unavailable")
+}
+
+// refusal returns a whole response with the status 503.
+func (s *Server) refusal(code s3err.Code, reason string) []byte {
+	body := s3err.New(code).AppendXML(nil, s.ids.next(), s.ids.hostID)
 	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nServer: %s\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: "+
 		"%s\r\nContent-Length: %d\r\n\r\n%s",
-		http.StatusServiceUnavailable, "Slow Down", ServerName, xmlType, len(body), body)
+		http.StatusServiceUnavailable, reason, ServerName, xmlType, len(body), body)
 }
 
 // Unavailable refuses a request without looking at it.

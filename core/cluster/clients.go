@@ -42,9 +42,9 @@ type Clients struct {
 	Listener net.Listener
 	TLS      *tls.Config // nil for plain HTTP
 
-	// A restricted node limits the connections that it passes with Limit, and responds with Busy if no node takes one.
-	Limit func(net.Listener) net.Listener
-	Busy  []byte
+	// A restricted node limits the connections that it passes with Limit, and sends Refusal if no node takes one.
+	Limit   func(net.Listener) net.Listener
+	Refusal []byte
 }
 
 // ServeClients serves the clients of a listener, and those that restricted nodes pass to this node, until the endpoint
@@ -106,7 +106,7 @@ func (l *passingListener) pass(raw net.Conn) {
 	call := l.open(raw.RemoteAddr())
 	if call == nil {
 		_ = raw.SetDeadline(time.Now().Add(lingerTime))
-		_, _ = client.Write(l.clients.Busy)
+		_, _ = client.Write(l.clients.Refusal)
 		_, _ = io.Copy(io.Discard, client)
 		return
 	}

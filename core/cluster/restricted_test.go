@@ -43,7 +43,7 @@ func (s *server) serveClients(t *testing.T, name string) string {
 	serving.Go(func() {
 		_ = s.node.ServeClients(e, cluster.Clients{
 			Name: "api", Listener: l, Limit: func(l net.Listener) net.Listener { return l },
-			Busy: []byte("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 4\r\n\r\nbusy"),
+			Refusal: []byte("HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 4\r\n\r\nbusy"),
 		})
 	})
 	return l.Addr().String()

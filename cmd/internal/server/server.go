@@ -213,7 +213,7 @@ func (s *Server) serveAll() error {
 	ended := make(chan error, 2)
 	serve := func(name string, h *httpd.Server, ln net.Listener) {
 		ended <- s.node.ServeClients(h, cluster.Clients{
-			Name: name, Listener: ln, TLS: s.tls, Limit: s.clients.Listener, Busy: s.s3.Busy(),
+			Name: name, Listener: ln, TLS: s.tls, Limit: s.clients.Listener, Refusal: s.s3.Unreachable(),
 		})
 	}
 	go serve("api", s.front, s.listener)
