@@ -11,9 +11,6 @@ import (
 const (
 	// saturatedUse is the part of its processors that the process uses when it is saturated.
 	saturatedUse = 0.8
-	// leastUse is the part below which the process is not saturated even if goroutines wait. Other programs keep them
-	// waiting then, and fewer calls would not help.
-	leastUse = 0.3
 	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
 	sampledGoroutines = 8
 )
@@ -23,6 +20,7 @@ type processors struct {
 	sample      [1]metrics.Sample
 	at          time.Time
 	busy, ready float64 // seconds that goroutines have run, and have waited for a processor
+	queued      float64 // moving average of the goroutines that wait for each processor
 }
 
 // load implements Config.Load. Processor time alone would miss the saturation of a machine that the server shares with
@@ -43,10 +41,15 @@ func (p *processors) load() float64 {
 
 	now := time.Now()
 	available := now.Sub(p.at).Seconds() * float64(runtime.GOMAXPROCS(0))
-	used, queued := (busy-p.busy)/available, (ready-p.ready)/available
-	p.at, p.busy, p.ready = now, busy, ready
 	if available <= 0 {
 		return 0
 	}
-	return max(used/saturatedUse, min(queued, used/leastUse))
+	used, queued := (busy-p.busy)/available, (ready-p.ready)/available
+	if now.Sub(p.at) > time.Second { // the average is that of an earlier competition
+		p.queued = queued
+	}
+	p.at, p.busy, p.ready = now, busy, ready
+	// A single interval has too few timed decisions, and often none of a long wait.
+	p.queued += (queued - p.queued) / 8
+	return max(used/saturatedUse, min(p.queued, 2))
 }

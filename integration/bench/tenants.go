@@ -255,14 +255,16 @@ func compareTails(ctx context.Context, c config, a, b *resident) (missed error) 
 		stop := a.flood(ctx)
 		onset, err := b.measure(ctx, time.Second, b.calls("")...)
 		busy, busyErr := b.measure(ctx, c.duration, b.calls("")...)
+		turns, metricErr := a.server.Metric("aureole_call_turns")
 		took, importErr := b.importSector(ctx)
 		served, refused := stop()
-		if err := cmp.Or(err, busyErr, importErr); err != nil {
+		if err := cmp.Or(err, busyErr, metricErr, importErr); err != nil {
 			return fmt.Errorf("B during the flood: %w", err)
 		}
 		fmt.Printf("round %d: p50 and p99 of B %.1f and %.1f ms; in the first second of the flood %.1f and %.1f; then "+
-			"%.1f and %.1f; import %.2f s; A: %d calls served, %d refused\n", round+1, ms(quiet.P50), ms(quiet.P99),
-			ms(onset.P50), ms(onset.P99), ms(busy.P50), ms(busy.P99), took.Seconds(), served, refused)
+			"%.1f and %.1f; import %.2f s; A: %.0f turns, %d calls served, %d refused\n", round+1, ms(quiet.P50),
+			ms(quiet.P99),
+			ms(onset.P50), ms(onset.P99), ms(busy.P50), ms(busy.P99), took.Seconds(), turns, served, refused)
 		ratios, imports = append(ratios, ms(busy.P99)/ms(quiet.P99)), append(imports, took.Seconds())
 		peak = max(peak, onset.PeakRSS, busy.PeakRSS)
 	}
