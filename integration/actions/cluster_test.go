@@ -38,4 +38,9 @@ func TestLookupFindsTheCallsToEveryNode(t *testing.T) {
 		records, code := first.lookup(first.root, "CreateGroup")
 		return len(records) == 2 && code == "OperationNotPermittedException"
 	})
+	testutil.Must(t, nodes[2].server.Start())
+	testutil.Eventually(t, "all three calls after the node's restart", func() bool {
+		records, code := first.lookup(first.root, "CreateGroup")
+		return len(records) == 3 && code == ""
+	})
 }

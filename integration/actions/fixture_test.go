@@ -28,7 +28,7 @@ type fixture struct {
 	t          *testing.T
 	server     *harness.Server
 	services   []*service
-	actions    []action // all that the server has
+	actions    []action // that the server has
 	root, user wire.Signer
 	account    string
 	samples    map[string]any // values by "service:Action.Member", "service.Member" or "Member"
@@ -82,7 +82,10 @@ func newFixture(t *testing.T) *fixture {
 		"ssm.Name": "/aws/service/sample", "ssm.Names": "/aws/service/sample", "ssm.Path": "/aws/service/sample",
 	}
 	for _, s := range f.services {
-		for _, name := range slices.Sorted(maps.Keys(s.Operations)) {
+		for i, name := range slices.Sorted(maps.Keys(s.Operations)) {
+			if len(s.built) > 100 && i%testutil.Size(20, 1) != 0 { // the long tier has all actions of large services
+				continue
+			}
 			// EC2 also has actions that only read and have no types.
 			a := action{s, name}
 			if slices.Contains(s.built, name) || s.name == "ec2" && s.Shapes[a.input()] != nil &&
@@ -91,8 +94,8 @@ func newFixture(t *testing.T) *fixture {
 			}
 		}
 	}
-	if len(f.actions) < 400 {
-		t.Fatalf("found %d actions, want at least 400", len(f.actions))
+	if want := testutil.Size(80, 600); len(f.actions) < want {
+		t.Fatalf("found %d actions, want at least %d", len(f.actions), want)
 	}
 	return f
 }

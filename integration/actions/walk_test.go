@@ -53,7 +53,8 @@ func TestIgnoredParametersChangeNeitherDecisionNorRecord(t *testing.T) {
 			pairs = append(pairs, pair{a, plain.id(), noisy.id(), len(in) > 0})
 		}
 	}
-	for _, key := range []string{"aws:tagkeys", "ec2:attribute", "iam:policyarn", "ebs:volumesize"} {
+	wanted := []string{"aws:tagkeys", "ebs:volumesize", "ec2:attribute", "iam:policyarn"}
+	for _, key := range wanted[:testutil.Size(2, len(wanted))] {
 		if !seen[key] {
 			t.Errorf("no decision had the key %s, so the comparison shows too little", key)
 		}
@@ -283,7 +284,7 @@ func TestEveryValueHasABound(t *testing.T) {
 		}
 		walk("", "", a.input(), func(v any) object { return v.(object) })
 	}
-	if len(checked) < 2000 {
-		t.Errorf("checked %d members, want at least 2000", len(checked))
+	if want := testutil.Size(200, 2000); len(checked) < want {
+		t.Errorf("checked %d members, want at least %d", len(checked), want)
 	}
 }
