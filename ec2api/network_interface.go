@@ -103,11 +103,11 @@ func (s *Server) encodeGroups(groups []string) []model.GroupIdentifier {
 func (s *Server) createNetworkInterface(
 	ctx context.Context, c *Call, in *model.CreateNetworkInterfaceRequest,
 ) (*model.CreateNetworkInterfaceResult, error) {
-	if err := noIPv6(len(in.Ipv6Addresses) > 0, model.Val(in.Ipv6AddressCount) > 0, len(in.Ipv6Prefixes) > 0,
-		model.Val(in.Ipv6PrefixCount) > 0, model.Val(in.EnablePrimaryIpv6)); err != nil {
+	if err := noIPv6(len(in.Ipv6Addresses) > 0, model.Val(in.Ipv6AddressCount) != 0, len(in.Ipv6Prefixes) > 0,
+		model.Val(in.Ipv6PrefixCount) != 0, model.Val(in.EnablePrimaryIpv6)); err != nil {
 		return nil, err
 	}
-	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) > 0 {
+	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) != 0 {
 		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
 	}
 	if t := model.Val(in.InterfaceType); t != "" && t != "interface" {

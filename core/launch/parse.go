@@ -77,7 +77,7 @@ func refuseUnsupported(r *reader) {
 	refuse(tenancy != "default", "The tenancy %s is not built; hosts are shared.", errs.Clip(tenancy))
 	refuse(placement.has("HostId", "Affinity", "HostResourceGroupArn", "SpreadDomain"),
 		"Dedicated hosts are not built.")
-	refuse(r.int("Ipv6AddressCount") > 0, noIPv6)
+	refuse(r.int("Ipv6AddressCount") != 0, noIPv6)
 	refuse(r.has("Ipv6Address"), noIPv6)
 	refuse(r.bool("EnablePrimaryIpv6"), noIPv6)
 	refuse(r.has("KernelId", "RamdiskId"), "Kernels and RAM disks beside those of the image are not built.")

@@ -123,11 +123,12 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 }
 
 func refuseUnsupportedInterface(r *reader) {
-	ipv6Count, ipv6 := max(r.int("Ipv6AddressCount"), r.int("Ipv6PrefixCount")), r.has("Ipv6Addresses", "Ipv6Prefix")
-	if r.bool("PrimaryIpv6") || ipv6 || ipv6Count > 0 {
+	addresses, prefixes := r.int("Ipv6AddressCount"), r.int("Ipv6PrefixCount")
+	ipv6 := r.has("Ipv6Addresses", "Ipv6Prefix")
+	if r.bool("PrimaryIpv6") || ipv6 || addresses != 0 || prefixes != 0 {
 		r.fail(unsupported(noIPv6))
 	}
-	if count := r.int("Ipv4PrefixCount"); r.has("Ipv4Prefix") || count > 0 {
+	if count := r.int("Ipv4PrefixCount"); r.has("Ipv4Prefix") || count != 0 {
 		r.fail(unsupported("Prefixes of interfaces are not built."))
 	}
 	carrier := r.bool("AssociateCarrierIpAddress")
