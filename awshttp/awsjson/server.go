@@ -175,7 +175,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}
 	caller, err := s.auth.Who(ctx, r.fctx, body, r.Start)
 	r.Who, e.Scheme, r.signed = caller.Principal, caller.Scheme, caller.Signed
-	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered) {
+	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) {
 		return nil, throttled()
 	}
 	// The client of a service that this server lacks learns more from UnknownOperationException.

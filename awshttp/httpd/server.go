@@ -221,7 +221,7 @@ func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 		Admit(ctx, throttle.Anonymous, throttle.Streamed) // refused before its signature was checked; it only waits
 	}
 	if c != nil && !ctx.Response.IsBodyStream() {
-		c.call.Complete()
+		c.call.Complete(len(ctx.Response.Body()))
 	}
 	if c == nil || ctx.RequestBodyStream() == nil {
 		return

@@ -223,7 +223,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		err = nil // the client of a service that this server lacks learns more from InvalidAction
 	}
 	switch {
-	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.Buffered):
+	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)):
 		return nil, r.throttled()
 	case err != nil && r.isEC2():
 		return nil, ec2AuthError(err)

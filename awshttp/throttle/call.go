@@ -9,7 +9,12 @@ import (
 )
 
 // MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait.
+// The account's root has as many of its own, so that no user can keep the root from revoking that user's keys.
 const MaxBuffered = 32
+
+// SmallResponse is the size up to which a complete response no longer counts for MaxBuffered, like the buffers of its
+// connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
+const SmallResponse = 64 << 10
 
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
 // at once may call again at once.
@@ -25,13 +30,22 @@ const (
 )
 
 // Kind says how much memory a call needs.
-type Kind bool
+type Kind uint8
 
 // The kinds.
 const (
-	Streamed Kind = false // a fixed amount, whatever the sizes of the request and the response
-	Buffered Kind = true  // enough for the whole response
+	Streamed       Kind = iota // a fixed amount, whatever the sizes of the request and the response
+	Buffered                   // enough for the whole response
+	bufferedOfRoot             // the same, for the root of the account
 )
+
+// BufferedFor returns the kind of a buffered call. root says that the caller is the root of its account.
+func BufferedFor(root bool) Kind {
+	if root {
+		return bufferedOfRoot
+	}
+	return Buffered
+}
 
 // Call is the current call of one connection. The zero value stands for no call, and is used again for each call of the
 // connection. It is safe for concurrent use.
@@ -40,6 +54,8 @@ type Call struct {
 	gate    *Gate
 	account *account // kept after the end, because the next call usually has the same account
 	working bool     // the server has work left to do, for which the call needs turns
+
+	buffers *semaphore // of the account, for the kind of the call
 
 	hasTurn, isConcurrent, isBuffered bool // which semaphores of the account the call holds
 }
@@ -77,6 +93,9 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 		*held, waited = admitted, waited || late
 		return admitted
 	}
+	if c.buffers = &a.buffered; kind == bufferedOfRoot {
+		c.buffers = &a.bufferedOfRoot
+	}
 	limits := c.gate.cfg.Limits(a.id)
 	a.concurrent.resize(limits.Concurrent)
 	switch {
@@ -86,7 +105,7 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 		limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentTimeout):
 		refusals = &counts.RefusedConcurrency
 	// Anonymous callers get only small responses, and must not be able to keep each other out.
-	case kind == Buffered && a.id != Anonymous && !acquire(&a.buffered, &c.isBuffered, bufferTimeout):
+	case kind != Streamed && a.id != Anonymous && !acquire(c.buffers, &c.isBuffered, bufferTimeout):
 		refusals = &counts.RefusedConcurrency
 	case a.turns.size.Load() > 0 && !acquire(&a.turns, &c.hasTurn, turnTimeout):
 		refusals = &counts.RefusedCompetition
@@ -141,12 +160,16 @@ func (c *Call) Resume() {
 	}
 }
 
-// Complete says that the response is complete and only has to be sent, which needs no turn.
-func (c *Call) Complete() {
+// Complete says that a response of size bytes is complete and only has to be sent, which needs no turn.
+func (c *Call) Complete(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pause()
 	c.working = false
+	if c.isBuffered && size <= SmallResponse {
+		c.buffers.release()
+		c.isBuffered = false
+	}
 }
 
 // End ends the call, if there is one.
@@ -159,7 +182,7 @@ func (c *Call) End() {
 func (c *Call) end() {
 	c.pause()
 	if c.isBuffered {
-		c.account.buffered.release()
+		c.buffers.release()
 	}
 	if c.isConcurrent {
 		c.account.concurrent.release()

@@ -11,7 +11,8 @@
 //     begun is never refused.
 //   - Callers without a valid signature share the account [Anonymous]. They are slowed down for the sake of accounts,
 //     but no account is slowed down for their sake: otherwise a health check would count as a second tenant.
-//   - At most [MaxBuffered] calls of an account hold their responses in memory at once.
+//   - At most [MaxBuffered] calls of an account's root, and as many of its other principals, build a response or
+//     hold a large one in memory at once.
 //   - A call that is subject to none of these limits allocates nothing, and writes no memory that other calls share.
 //
 // The package knows no protocol and no action. Package httpd ties a [Call] to each connection, and the front ends turn

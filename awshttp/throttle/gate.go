@@ -76,8 +76,8 @@ type account struct {
 	id   string
 	seen atomic.Int64 // the last interval with a call
 
-	rate                        atomic.Pointer[rate.Limiter]
-	concurrent, buffered, turns semaphore
+	rate                                        atomic.Pointer[rate.Limiter]
+	concurrent, buffered, bufferedOfRoot, turns semaphore
 
 	demand float64 // moving average of the number of calls that have or want a turn; guarded by Gate.mu
 }
@@ -102,6 +102,7 @@ func (g *Gate) account(id string) *account {
 	if a == nil {
 		a = &account{id: strings.Clone(id)}
 		a.buffered.resize(MaxBuffered)
+		a.bufferedOfRoot.resize(MaxBuffered)
 		g.accounts[a.id] = a
 	}
 	return a

@@ -223,7 +223,7 @@ func TestBufferedCallsOfAnAccountWaitForEachOther(t *testing.T) {
 				defer c.End()
 				if c.Begin(m.Gate, "A", throttle.Buffered) {
 					begun.Add(1)
-					c.Complete() // the response is still in memory
+					c.Complete(throttle.SmallResponse + 1) // the response is still in memory
 					time.Sleep(time.Second)
 				}
 			})
@@ -235,6 +235,23 @@ func TestBufferedCallsOfAnAccountWaitForEachOther(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSlowReadersKeepNeitherTheRootOutNorAnybodyWithSmallResponses(t *testing.T) {
+	for size, kind := range map[int]throttle.Kind{
+		throttle.SmallResponse: throttle.BufferedFor(false), throttle.SmallResponse + 1: throttle.BufferedFor(true),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, readers := throttle.New(throttle.Config{}), make([]throttle.Call, throttle.MaxBuffered)
+			for i := range readers {
+				readers[i].Begin(g, "A", throttle.BufferedFor(false))
+				readers[i].Complete(size)
+			}
+			if !new(throttle.Call).Begin(g, "A", kind) {
+				t.Errorf("a call was refused beside a user's unread responses of %d bytes, want it admitted", size)
+			}
+		})
+	}
 }
 
 func TestUnlimitedCallAllocatesNothing(t *testing.T) {
