@@ -252,3 +252,23 @@ func TestRecoverUsesEverySurvivor(t *testing.T) {
 		t.Error("the survivor starts as a server although its device was taken")
 	}
 }
+
+// The node has set its store aside, and has a new one that is still empty.
+func TestRecoverKeepsTheStoresOfADamagedNode(t *testing.T) {
+	t.Parallel()
+	all := threeNodes(t, 24)
+	for _, n := range all {
+		testutil.Must(t, n.close())
+	}
+	for i, survivors := range [][]string{nil, {all[2].path}} {
+		c := local.Default(datadir.StoreDir(all[i].path))
+		c.Shards = 2
+		testutil.Must(t, os.Rename(c.Dir, c.Dir+".damaged"))
+		testutil.Must(t, testutil.MustGet(local.Open(c))(t).Close())
+		r := testutil.MustGet(
+			recovery.LeaveCluster(t.Context(), all[i].path, survivors, slog.New(slog.DiscardHandler)))(t)
+		if m := testutil.MustGet(datadir.ReadManifest(all[i].path))(t); len(r.Kept) != 2 || !m.KeepOrphans {
+			t.Errorf("recover kept %v, and orphans: %v; want a store, the log and the orphans", r.Kept, m.KeepOrphans)
+		}
+	}
+}

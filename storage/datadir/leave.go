@@ -3,8 +3,10 @@ package datadir
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // The steps by which stopped nodes become one single server. Each step can be repeated after a crash.
@@ -22,21 +24,51 @@ func (d *Dir) WithdrawLog() (string, error) {
 // ReplayedLog returns the directory whose existence says that DiscardLog was called.
 func (d *Dir) ReplayedLog() string { return d.Log() + ".replayed" }
 
-// DiscardLog records that the store has all that it will get from logs and other stores. It removes the withdrawn log
-// and a store that was set aside.
+// DiscardLog records that the store has all that it will get from logs and other stores, and removes the withdrawn log.
+// A store that was set aside may have rows that no other store has, so that store is kept (see Kept), and so is the log
+// while KeepOrphans is set.
 func (d *Dir) DiscardLog() error {
-	if err := errors.Join(discard(d.DamagedStore()), os.MkdirAll(d.ReplayedLog(), 0o700), syncDir(d.path)); err != nil {
+	if err := keep(d.DamagedStore()); err != nil {
 		return err
+	}
+	if err := errors.Join(os.MkdirAll(d.ReplayedLog(), 0o700), syncDir(d.path)); err != nil {
+		return err
+	}
+	if d.KeepOrphans() {
+		return keep(d.Log() + ".replaying")
 	}
 	return discard(d.Log() + ".replaying")
 }
 
-// RestoreDamagedStore puts a store that was set aside in the place of the incomplete one.
+// RestoreDamagedStore puts a store that was set aside in the place of the incomplete one, which is kept.
 func (d *Dir) RestoreDamagedStore() error {
-	if err := discard(d.Store()); err != nil {
+	if err := keep(d.Store()); err != nil {
 		return err
 	}
 	return Rename(d.DamagedStore(), d.Store())
+}
+
+const keptInfix = ".kept-"
+
+// keep renames a directory, if it exists, to a name that no server uses.
+func keep(path string) error {
+	for n := 1; exists(path); n++ {
+		if to := fmt.Sprint(path, keptInfix, n); !exists(to) {
+			return Rename(path, to)
+		}
+	}
+	return nil
+}
+
+// Kept returns the directories of the stores and logs that are left for the operator to remove.
+func (d *Dir) Kept() (paths []string) {
+	entries, _ := os.ReadDir(d.path) // the directory is open
+	for _, e := range entries {
+		if strings.Contains(e.Name(), keptInfix) {
+			paths = append(paths, filepath.Join(d.path, e.Name()))
+		}
+	}
+	return paths
 }
 
 // TakeDevice makes the device of another node in the data directory path a device of this server.

@@ -24,7 +24,9 @@ import (
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
-	Damaged bool          // no node had an intact store, so the store must be repaired before the server starts
+	// stores and logs that may have rows which the server lacks; it then keeps bodies without a record
+	Kept    []string
+	Damaged bool // no node had an intact store, so the store must be repaired before the server starts
 }
 
 // leaving is one call of LeaveCluster.
@@ -82,6 +84,7 @@ func LeaveCluster(
 	if err := l.dir.SetMembership(nil); err != nil {
 		return l.report, err
 	}
+	l.report.Kept = l.dir.Kept()
 	return l.report, os.RemoveAll(l.dir.ReplayedLog())
 }
 
@@ -170,6 +173,11 @@ func (l *leaving) openIntact(ctx context.Context, path string) (*local.Store, er
 func (l *leaving) salvage(ctx context.Context) error {
 	if _, err := os.Stat(l.dir.ReplayedLog()); err == nil {
 		return nil
+	}
+	if _, err := os.Stat(l.dir.DamagedStore()); err == nil { // the survivors may have less than that store had
+		if err := l.dir.SetKeepOrphans(true); err != nil {
+			return err
+		}
 	}
 	states, logs := []string{l.dir.DamagedStore()}, []string(nil)
 	for _, dir := range append(slices.Clone(l.others), l.dir) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -41,6 +42,11 @@ If the command is interrupted, repeat it with the same directories.`,
 		}
 		for _, d := range r.Lost {
 			fmt.Fprintf(p.out, "Device %d (%s on node %s) was given up.\n", d.ID, d.Hint, d.Node)
+		}
+		if len(r.Kept) > 0 {
+			fmt.Fprintf(p.out, "The store of this node was damaged. %s may have records that the server lacks, and "+
+				"bodies without a record are kept. When nothing is missing, remove those directories and run: "+
+				"aureole repair --forget-lost %s\n", strings.Join(r.Kept, ", "), dataPath)
 		}
 		if r.Damaged {
 			fmt.Fprintf(p.out, "No survivor has an intact store. Run: aureole repair %s\n", dataPath)

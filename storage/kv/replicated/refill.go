@@ -166,6 +166,7 @@ func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 
 // fetch gets a shard from another node, unless the state has reached a position.
 func (r *refill) fetch(ctx context.Context, s kv.Shard, least uint64) (failures error) {
+	least = max(least, 1) // a new log asks for nothing, but every shard of a cluster has a position; see Found
 	if r.cfg.State.Position(s) >= least {
 		return nil
 	}

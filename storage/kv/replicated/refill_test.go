@@ -188,6 +188,20 @@ func TestNodeThatLostItsLogElectsNobody(t *testing.T) {
 	}
 }
 
+// The damaged store is removed after Refill, so no shard may be left to a leader that may never come.
+func TestNodeThatLostBothStoresFetchesEveryShard(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		c.stop("b")
+		testutil.Must(t, c.disks["b"].RemoveAll("b/state"))
+		testutil.Must(t, c.disks["b"].MkdirAll("b/state.damaged", 0o700))
+		c.net.Cut(func(_, to string) bool { return to == "b" })
+		testutil.Must(t, c.refill("b", "state", "log"))
+		if c.testNode("b").Status()[0].Position == 0 {
+			t.Error("after Refill the shard is empty, want that of another node")
+		}
+	})
+}
+
 // Each survivor has a write that the other lacks, and neither has applied all that it has.
 func TestSalvageTakesTheNewestReplicaOfEachShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
