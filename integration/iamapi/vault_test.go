@@ -16,11 +16,17 @@ import (
 // Vault passes a request that its client has signed to STS, and looks the caller up in IAM.
 func TestVaultLogsAUserIn(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}})
-	const access, secret = "AKIAANN0000000000000", "secretsecretsecretsecret0"
-	user := testutil.MustGet(s.IAM("CreateUser", "UserName", "ann"))(t)
-	_, arn, _ := strings.Cut(user, "<Arn>")
-	arn, _, _ = strings.Cut(arn, "<")
-	testutil.MustGet(s.CLI("admin", "user", "key", "create", "ann", "--access-key", access, "--secret-key", secret))(t)
+	call := func(action string, names ...string) (values []string) {
+		response := testutil.MustGet(s.IAM(action, "UserName", "ann"))(t)
+		for _, name := range names {
+			_, rest, _ := strings.Cut(response, "<"+name+">")
+			value, _, _ := strings.Cut(rest, "<")
+			values = append(values, value)
+		}
+		return values
+	}
+	arn := call("CreateUser", "Arn")[0]
+	key := call("CreateAccessKey", "AccessKeyId", "SecretAccessKey")
 
 	l := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
 	testutil.Must(t, l.Close())
@@ -48,7 +54,7 @@ func TestVaultLogsAUserIn(t *testing.T) {
 		"iam_endpoint=%[3]s sts_endpoint=%[3]s sts_region=%s", s.AccessKey, s.SecretKey, s.Endpoint, s.Region)))(t)
 	testutil.MustGet(run("write auth/aws/role/readers auth_type=iam policies=read bound_iam_principal_arn=" + arn))(t)
 	out := testutil.MustGet(run("login -no-store -method=aws role=readers region=" + s.Region +
-		" aws_access_key_id=" + access + " aws_secret_access_key=" + secret))(t)
+		" aws_access_key_id=" + key[0] + " aws_secret_access_key=" + key[1]))(t)
 	if !strings.Contains(out, `"read"`) {
 		t.Errorf("the login printed %s, want a token with the policy read", out)
 	}
