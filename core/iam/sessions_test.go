@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -102,5 +103,18 @@ func TestNewSecretOfTheRootEndsItsSessions(t *testing.T) {
 	_, err := open(t, cfg).Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now())
 	if !errors.Is(err, iam.ErrToken) {
 		t.Errorf("a session from before the new secret: got %v, want %v", err, iam.ErrToken)
+	}
+}
+
+func TestSimulationKnowsTheOrganization(t *testing.T) {
+	s := fresh(t)
+	_, root := s.Root()
+	account := root.Principal.AccountID
+	sim := testutil.MustGet(s.Simulator(t.Context(), iam.Simulation{Account: account, Policies: []string{
+		`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*",
+			"Condition":{"StringEquals":{"aws:PrincipalOrgID":"` + s.Organization(account) + `"}}}}`,
+	}}))(t)
+	if got := sim.Decide("s3:GetObject", "*").Decision; got != policy.Allowed {
+		t.Errorf("a member of the organization got the decision %v, want %v", got, policy.Allowed)
 	}
 }

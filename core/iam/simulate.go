@@ -28,6 +28,7 @@ type Simulator struct {
 	Simulation
 	Documents policy.Documents
 	who       Principal
+	service   *Service
 }
 
 // Simulated is the result for one request.
@@ -40,7 +41,7 @@ type Simulated struct {
 
 // Simulator returns a simulator with the current policies.
 func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, err error) {
-	sim = &Simulator{Simulation: in, who: Principal{AccountID: in.Account}}
+	sim = &Simulator{Simulation: in, who: Principal{AccountID: in.Account}, service: s}
 	docs := &sim.Documents
 	if in.Source.Kind != 0 {
 		*docs, err = get(s, in.Source, func(d *directory, r record) policy.Documents {
@@ -90,7 +91,7 @@ func (s *Simulator) Decide(action, resource string) Simulated {
 		// without a resource policy, only the principal's side is simulated
 		owner = cmp.Or(s.ResourceOwner, s.who.AccountID)
 	}
-	e := &evaluation{Request: Request{Principal: s.who, Action: action, ResourceAccount: owner}}
+	e := &evaluation{Request: Request{Principal: s.who, Action: action, ResourceAccount: owner}, service: s.service}
 	q := policy.Request{
 		Principal: s.who.namedIn(nil), Action: action, Resource: resource, ResourceAccount: owner, Context: s.Context,
 		Keys: e,
