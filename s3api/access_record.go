@@ -30,11 +30,22 @@ func (r *request) logAccess() {
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/LogFormat.html
 type logLine []byte
 
+// maxWord is the number of bytes at which a field is cut: the longest key with every byte escaped.
+const maxWord = 3 * 1024
+
+// word appends a field. Callers choose some fields, so word escapes what would end the field or the line.
 func (b *logLine) word(s string) {
 	if s == "" {
 		s = "-"
 	}
-	*b = append(append(*b, ' '), s...)
+	*b = append(*b, ' ')
+	for i := range min(len(s), maxWord) {
+		if c := s[i]; c <= ' ' || c == '"' || c == 0x7F {
+			*b = append(*b, '%', "0123456789ABCDEF"[c>>4], "0123456789ABCDEF"[c&15])
+		} else {
+			*b = append(*b, c)
+		}
+	}
 }
 
 func (b *logLine) number(n int64) {

@@ -47,7 +47,7 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 		switch denial := iam.DenialOf(d.err); {
 		case d.err == nil, denial != nil && ownAccount && len(denial.Statements) > 0:
 			return nil
-		case denial != nil:
+		case denial != nil, d.malformed && !ownAccount:
 			refusal = d.err
 		}
 	}
@@ -61,6 +61,8 @@ const deleteWorkers = 32
 type deletion struct {
 	res *object.DeleteResult
 	err error
+
+	malformed bool // the entry was refused before any policy was asked
 }
 
 func (r *request) deleteEach(list []s3xml.DeleteObject) []deletion {
@@ -86,13 +88,13 @@ func (r *request) deleteOne(o *s3xml.DeleteObject) (d deletion) {
 	defer r.srv.recovered(r, &d.err)
 	conditions, err := entryConditions(o)
 	if err != nil {
-		return deletion{err: err}
+		return deletion{err: err, malformed: true}
 	}
 	res, err := r.srv.objects.Delete(r.ctx, r.who, &object.DeleteInput{
 		Bucket: r.bucket, Key: o.Key, VersionID: o.VersionID, Conditions: conditions,
 		BypassGovernance: r.bypassGovernance(),
 	})
-	return deletion{res, err}
+	return deletion{res: res, err: err}
 }
 
 // deleted writes the result for one key.

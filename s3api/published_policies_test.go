@@ -4,11 +4,13 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/s3api"
 )
 
 func TestHomeDirectoryPolicyAllowsDeleteObjects(t *testing.T) {
@@ -150,5 +152,29 @@ func TestUnknownVirtualHostIsExplained(t *testing.T) {
 	if a := f.do("PUT", "/fresh", "", "Host: store.example"); a.status != 200 {
 		t.Errorf("CreateBucket at a host that begins with another account's bucket: got %d %s, want 200", a.status,
 			a.body)
+	}
+}
+
+func TestCallersCannotForgeAccessLogRecords(t *testing.T) {
+	f := start(t, func(c *s3api.Config) { c.LogInterval = 30 * time.Millisecond })
+	f.bucket("src")
+	f.bucket("dst")
+	f.putPolicy("dst", `{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject",
+		"Resource":"arn:aws:s3:::dst/*"}`)
+	testutil.MustGet(f.client().PutBucketLogging(context.Background(), &s3.PutBucketLoggingInput{
+		Bucket: new("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
+			LoggingEnabled: &types.LoggingEnabled{TargetBucket: new("dst"), TargetPrefix: new("")},
+		},
+	}))(t)
+	const body = "<Delete><Object><Key>k</Key><LastModifiedTime>never</LastModifiedTime></Object></Delete>"
+	if a := f.anonymous("POST", "/src?delete", body, md5Header(body)); a.status != 400 {
+		t.Errorf("an anonymous DeleteObjects with only malformed entries: got %d %s, want 400", a.status, a.body)
+	}
+	f.anonymous("GET", "/src/k?versionId=a%0Aforged%20line", "")
+	_, lines := f.logsOf("dst", "", 3)
+	if all := strings.Join(lines, "\n"); strings.Contains(all, "BATCH") ||
+		!strings.Contains(all, " a%0Aforged%20line ") ||
+		strings.Contains(all, "forged line") {
+		t.Errorf("got the records %q, want none of a key, and the version escaped", lines)
 	}
 }
