@@ -19,10 +19,14 @@ KILLS    ?= 60
 # Servers that "make damage" starts on a damaged directory.
 DAMAGES  ?= 3000
 
+# What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
+# no debug information (the linker strips it anyway), and no optimization of the huge clients that tests use.
+FASTER := '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' -gcflags=all=-dwarf=false \
+	$(foreach s,ec2 iam s3 s3control,'-gcflags=github.com/aws/aws-sdk-go-v2/service/$(s)/...=-dwarf=false -N -l')
+
 # Every go command gets the flags of "make build", so that all targets share the compiled packages.
 export CGO_ENABLED := 0
-# The compiler and the linker are faster with fewer garbage collections; -toolexec keeps that setting from the tests.
-export GOFLAGS := '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' $(shell $(GO) env GOFLAGS) -trimpath
+export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS) -trimpath
 
 .DEFAULT_GOAL := build
 .PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean
