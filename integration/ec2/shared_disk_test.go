@@ -53,6 +53,12 @@ func (c *cloud) secondTenant(t *testing.T) *cloud {
 	other.Client = ec2.New(options)
 	t.Cleanup(func() {
 		other.terminateAll(t)
+		// The consoles of terminated instances are kept, and the check for leaks knows only the first account.
+		for _, r := range testutil.MustGet(other.DescribeInstances(context.Background(), nil))(t).Reservations {
+			for _, i := range r.Instances {
+				testutil.Must(t, os.RemoveAll(filepath.Join(c.Data[0], "machines", "consoles", *i.InstanceId+".log")))
+			}
+		}
 		left, err := other.volumes(context.Background())
 		for id := range left {
 			_, err = other.DeleteVolume(context.Background(), &ec2.DeleteVolumeInput{VolumeId: &id})
