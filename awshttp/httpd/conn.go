@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -22,7 +23,7 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	secure bool // another node has passed the connection on, and the client's TLS ends there
+	passedTLS *tls.ConnectionState // of a client whose TLS ends at another node, which has passed the connection on
 
 	l         *listener
 	proxy     bool   // the peer is a trusted proxy

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -51,8 +52,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		peer := ipOf(nc.RemoteAddr())
 		c := &conn{Conn: nc, l: l, client: l.clients.client(peer), fitted: !l.plain}
-		if passed, ok := nc.(interface{ Secure() bool }); ok {
-			c.secure = passed.Secure()
+		if passed, ok := nc.(interface{ ClientTLS() *tls.ConnectionState }); ok {
+			c.passedTLS = passed.ClientTLS()
 		}
 		c.proxy = within(l.clients.proxies, peer)
 		if l.clients.conns.take(c.client, 1) {

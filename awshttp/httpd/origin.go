@@ -17,8 +17,10 @@ type Origin struct {
 	Addr   net.Addr // of the client; the port is 0 if a proxy has not told it
 	Secure bool     // the client used TLS
 
-	session *tls.Conn // nil unless the client's own TLS session ends at this server
+	session tlsSession // nil unless the client's own TLS session ends at a node
 }
+
+type tlsSession interface{ ConnectionState() tls.ConnectionState }
 
 // OriginOf returns the origin of a request. Front ends must take the address and the scheme from nowhere else.
 func OriginOf(ctx *fasthttp.RequestCtx) Origin {
@@ -29,12 +31,21 @@ func OriginOf(ctx *fasthttp.RequestCtx) Origin {
 }
 
 func socketOrigin(ctx *fasthttp.RequestCtx) Origin {
-	session, secure := ctx.Conn().(*tls.Conn)
-	if c, ok := ctx.Conn().(*conn); ok {
-		secure = c.secure
+	o := Origin{Addr: ctx.RemoteAddr()}
+	switch c := ctx.Conn().(type) {
+	case *tls.Conn:
+		o.Secure, o.session = true, c
+	case *conn:
+		if c.passedTLS != nil {
+			o.Secure, o.session = true, passedSession{c.passedTLS}
+		}
 	}
-	return Origin{Addr: ctx.RemoteAddr(), Secure: secure, session: session}
+	return o
 }
+
+type passedSession struct{ state *tls.ConnectionState }
+
+func (s passedSession) ConnectionState() tls.ConnectionState { return *s.state }
 
 // IP returns the IP address of the client, without a zone. IPv4 addresses have four bytes. The result is not valid if
 // the client did not connect by TCP.

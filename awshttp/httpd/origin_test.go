@@ -2,13 +2,18 @@ package httpd_test
 
 import (
 	"bufio"
+	"cmp"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"testing"
 
 	"github.com/gofiber/fiber/v2"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func behindProxies(conns int, memory int64) *httpd.Clients {
@@ -86,4 +91,33 @@ func TestClientsOfATrustedProxyHaveLimitsOfTheirOwn(t *testing.T) {
 			t.Fatalf("request %d of another client got %d, want 200", i, got)
 		}
 	}
+}
+
+// passedListener accepts connections as if another node had ended their TLS 1.2.
+type passedListener struct{ net.Listener }
+
+func (l passedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return passedConn{c}, err
+}
+
+type passedConn struct{ net.Conn }
+
+func (passedConn) ClientTLS() *tls.ConnectionState {
+	return &tls.ConnectionState{Version: tls.VersionTLS12}
+}
+
+func TestPassedConnectionKeepsItsVersionOfTLS(t *testing.T) {
+	s := testutil.MustGet(httpd.New(httpd.Config{Broken: broken, Handler: func(c *fiber.Ctx) error {
+		o := httpd.OriginOf(c.Context())
+		return c.SendString(o.Scheme() + " " + tls.VersionName(cmp.Or(o.TLS(), &tls.ConnectionState{}).Version))
+	}}))(t)
+	l, served := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t), make(chan error, 1)
+	go func() { served <- s.Serve(passedListener{l}) }()
+	c := testutil.MustGet(net.Dial("tcp", l.Addr().String()))(t)
+	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+	if _, got := readResponse(t, bufio.NewReader(c)); got != "https TLS 1.2" {
+		t.Errorf("the origin is %q, want https TLS 1.2", got)
+	}
+	testutil.Must(t, errors.Join(c.Close(), s.Shutdown(t.Context()), <-served))
 }

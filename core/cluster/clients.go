@@ -15,10 +15,10 @@ import (
 )
 
 // A restricted node cannot verify signatures, because it has no secrets. So it passes each connection of a client to a
-// node that has the store, together with the client's address and whether the client uses TLS.
+// node that has the store, together with the client's address and its version of TLS.
 
-// methodClient begins with the name of an Endpoint, the client's address and whether the client uses TLS. After an
-// empty frame in response, the connection carries the client's bytes.
+// methodClient begins with the name of an Endpoint, the client's address, and its version of TLS and cipher suite (0
+// without TLS). After an empty frame in response, the connection carries the client's bytes.
 const methodClient peer.Method = 22
 
 const (
@@ -94,16 +94,16 @@ func (l *passingListener) Accept() (net.Conn, error) {
 func (l *passingListener) pass(raw net.Conn) {
 	defer raw.Close()
 	defer context.AfterFunc(l.life, func() { _ = raw.Close() })()
-	client := raw
+	client, state := raw, tls.ConnectionState{}
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	if l.clients.TLS != nil {
 		session := tls.Server(raw, l.clients.TLS)
 		if session.Handshake() != nil {
 			return
 		}
-		client = session
+		client, state = session, session.ConnectionState()
 	}
-	call := l.open(raw.RemoteAddr())
+	call := l.open(raw.RemoteAddr(), &state)
 	if call == nil {
 		_ = raw.SetDeadline(time.Now().Add(lingerTime))
 		_, _ = client.Write(l.clients.Refusal)
@@ -128,8 +128,9 @@ func (l *passingListener) pass(raw net.Conn) {
 }
 
 // open returns a call whose node has taken the client, or nil.
-func (l *passingListener) open(client net.Addr) *peer.Conn {
-	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).Bool(l.clients.TLS != nil)
+func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *peer.Conn {
+	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).
+		Uint(uint64(state.Version), uint64(state.CipherSuite))
 	for _, m := range l.node.Servers() {
 		call, err := l.node.Open(l.life, m.ID, methodClient, request)
 		if err != nil {
@@ -175,14 +176,14 @@ func (l *passedListener) Addr() net.Addr { return l.addr }
 type passedConn struct {
 	peer.Stream
 	client net.Addr
-	secure bool
+	tls    *tls.ConnectionState
 	closed context.CancelFunc
 }
 
 func (c *passedConn) RemoteAddr() net.Addr { return c.client }
 
-// Secure reports whether the client uses TLS.
-func (c *passedConn) Secure() bool { return c.secure }
+// ClientTLS returns the client's version of TLS and cipher suite; nil without TLS.
+func (c *passedConn) ClientTLS() *tls.ConnectionState { return c.tls }
 
 func (c *passedConn) Close() error {
 	defer c.closed()
@@ -193,7 +194,10 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	d := peer.Decoder{Rest: request}
 	found, ok := n.passed.Load(string(d.Bytes()))
 	client, err := netip.ParseAddrPort(string(d.Bytes()))
-	conn := &passedConn{Stream: c.Stream(), client: net.TCPAddrFromAddrPort(client), secure: d.Bool()}
+	conn := &passedConn{Stream: c.Stream(), client: net.TCPAddrFromAddrPort(client)}
+	if version, suite := d.Uint(), d.Uint(); version != 0 {
+		conn.tls = &tls.ConnectionState{Version: uint16(version), CipherSuite: uint16(suite)}
+	}
 	if err = errors.Join(err, d.Err); err != nil {
 		return nil, err
 	}
