@@ -71,6 +71,10 @@ func (c *Recorder) Observe(e *awshttp.Event) {
 // learns only the IDs of the caller. All principals of the caller's account have one share of the owner's log.
 func forOwner(r audit.Record, owner string) *audit.Record {
 	r.Account, r.Caller, r.ErrorMessage = owner, r.Identity.AccountID, ""
+	switch r.Name {
+	case "CopyObject", "UploadPartCopy", "ReEncrypt": // these calls also name a resource that the owner need not know
+		r.Request, r.Response, r.Resources = nil, nil, nil
+	}
 	r.Identity = audit.Identity{
 		Type: "AWSAccount", PrincipalID: r.Identity.PrincipalID, AccountID: cmp.Or(r.Identity.AccountID, "anonymous"),
 	}
