@@ -80,13 +80,16 @@ func (d *Dir) NodeKey() ([]byte, error) {
 
 // MasterKeys returns the versions of the master key. It includes those beside the other replicas of the store, because
 // the first directory may have been unmounted during a rotation.
-func (s *Store) MasterKeys() ([][]byte, error) {
-	keys, err := ReadMasterKeys(s.dir.path)
+func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.MergeMasterKeys(s.otherDirs...) }
+
+// MergeMasterKeys adds the versions of the master key that only other directories have, and returns all versions.
+func (d *Dir) MergeMasterKeys(paths ...string) ([][]byte, error) {
+	keys, err := ReadMasterKeys(d.path)
 	if err != nil {
 		return nil, err
 	}
 	own := len(keys)
-	for _, path := range s.otherDirs {
+	for _, path := range paths {
 		others, _ := ReadMasterKeys(path) // a disk may have failed
 		for _, key := range others {
 			if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
@@ -95,7 +98,7 @@ func (s *Store) MasterKeys() ([][]byte, error) {
 		}
 	}
 	if len(keys) > own {
-		err = writeMasterKeys(s.dir.path, keys)
+		err = writeMasterKeys(d.path, keys)
 	}
 	return keys, err
 }

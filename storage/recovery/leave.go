@@ -62,6 +62,11 @@ func LeaveCluster(
 			return l.report, err
 		}
 	}
+	for _, dir := range l.others { // a survivor's records may come from a rotation that this node has missed
+		if _, err := l.dir.MergeMasterKeys(dir.Path()); err != nil {
+			return l.report, err
+		}
+	}
 	if err := l.salvage(ctx); err != nil {
 		return l.report, err
 	}
