@@ -64,7 +64,7 @@ func hostTracks(t *testing.T, addrs ...string) (count int) {
 // Two guests of one tenant forge sources, and take all the tracked connections and sockets that they can get. Meanwhile
 // a guest of another tenant keeps its connection, and a second one boots and reads its metadata.
 func TestHostileGuestsDoNotDisturbAnotherTenant(t *testing.T) {
-	const table, trusted = 4096, "192.0.2.10"
+	const table, trusted = 4096, "198.51.100.10"
 	c := startBy(t, []string{"prlimit", "--nofile=2048"}, "libvirt", "--host-connections", fmt.Sprint(table),
 		"--log-level", "debug")
 	testutil.Must(t, c.tiny())
@@ -77,9 +77,9 @@ func TestHostileGuestsDoNotDisturbAnotherTenant(t *testing.T) {
 
 	victim, a := c.tenant(t, "victim").launchVM(t), c.tenant(t, "hostile")
 	key, _ := a.keyAndGroup(t, "hostile")
-	subnet, open := a.vpc(t, "192.0.2.0/24", "192.0.2.0/24")
+	subnet, open := a.vpc(t, "198.51.100.0/24", "198.51.100.0/24")
 	var hostile []*testVM
-	for _, private := range []string{trusted, "192.0.2.11"} {
+	for _, private := range []string{trusted, "198.51.100.11"} {
 		hostile = append(hostile, &testVM{cloud: a, key: key, id: *a.run(t, func(in *ec2.RunInstancesInput) {
 			in.KeyName, in.SubnetId, in.SecurityGroupIds, in.PrivateIpAddress =
 				new("hostile"), &subnet, []string{open}, &private
