@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -59,7 +60,9 @@ func (s sandbox) goTest(when, want string, env ...string) {
 	s.t.Helper()
 	cmd := exec.Command("go", "test", "-trimpath", "-vet=off", "./integration/probe")
 	cmd.Dir = s.root
-	cmd.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0", "AUREOLE_TEST_BINARY=", "AUREOLE_TEST_RACE=",
+	// The compiler's flags stay, or all packages would be compiled again. -count would turn the cache of results off.
+	flags := regexp.MustCompile(`-count=\d+`).ReplaceAllString(os.Getenv("GOFLAGS"), "")
+	cmd.Env = append(os.Environ(), "GOFLAGS="+flags, "CGO_ENABLED=0", "AUREOLE_TEST_BINARY=", "AUREOLE_TEST_RACE=",
 		"AUREOLE_TEST_CLUSTER=", "AUREOLE_TEST_RESPONSES=")
 	cmd.Env = append(cmd.Env, env...)
 	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), want) {

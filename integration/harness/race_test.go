@@ -2,7 +2,10 @@
 
 package harness
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 // The test of the sandbox kills the first server, so only the log tells of the race, and no exit status.
 func TestDataRaceInAKilledServerFailsTheTest(t *testing.T) {
@@ -10,5 +13,5 @@ func TestDataRaceInAKilledServerFailsTheTest(t *testing.T) {
 	s.goTest("with a server that has no race", "ok  \t", "AUREOLE_TEST_RACE=1")
 	// Only the server reads PLANT_RACE, so go test would otherwise repeat the first result from its cache.
 	s.goTest("with a race in the first server", `the server's log shows "WARNING: DATA RACE"`,
-		"GOFLAGS=-count=1", "AUREOLE_TEST_RACE=1", "PLANT_RACE="+t.TempDir()+"/planted")
+		"GOFLAGS=-count=1 "+os.Getenv("GOFLAGS"), "AUREOLE_TEST_RACE=1", "PLANT_RACE="+t.TempDir()+"/planted")
 }
