@@ -219,11 +219,12 @@ func TestGuestKeepsItsNetworkDespiteOtherPrograms(t *testing.T) {
 		`</dev/null >/dev/null 2>&1 &`)
 
 	testutil.Must(t, c.Stop(t.Context()))
-	second := start(t, "libvirt") // with the same prefix
-	becomes(t, "the second server names the owner", "true", func() string {
-		return fmt.Sprint(strings.Contains(strings.Join(second.readyz(t), ""), "belongs to another server"))
+	t.Run("a second server leaves the network alone", func(t *testing.T) {
+		second := start(t, "libvirt") // with the same prefix
+		becomes(t, "the second server names the owner", "true", func() string {
+			return fmt.Sprint(strings.Contains(strings.Join(second.readyz(t), ""), "belongs to another server"))
+		})
 	})
-	testutil.Must(t, second.Stop(t.Context()))
 	out, err := c.Command("serve", "--listen", "127.0.0.1:0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "with --hypervisor libvirt") {
 		t.Errorf("a server without --hypervisor ended with %v: %s; want it to name the flag", err, out)
