@@ -4,7 +4,6 @@ package ec2
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
@@ -33,10 +31,7 @@ func guestsOnSmallDisk(t *testing.T) (c *cloud, dir string) {
 		CombinedOutput(); err != nil {
 		t.Fatalf("making a file system: %v: %s", err, out)
 	}
-	t.Cleanup(func() {
-		c.Kill()
-		testutil.Must(t, syscall.Unmount(dir, syscall.MNT_DETACH))
-	})
+	t.Cleanup(func() { testutil.Must(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	testutil.Must(t, c.Start())
 	testutil.Must(t, c.tiny())
 	t.Cleanup(func() { c.clean(t) })
@@ -46,26 +41,16 @@ func guestsOnSmallDisk(t *testing.T) (c *cloud, dir string) {
 // secondTenant returns the cloud as a new account sees it. The account's instances and volumes go when the test ends.
 func (c *cloud) secondTenant(t *testing.T) *cloud {
 	t.Helper()
-	var root struct{ AccessKey, SecretKey string }
-	testutil.Must(t, json.Unmarshal([]byte(testutil.MustGet(c.CLI("admin", "account", "create", "second"))(t)), &root))
-	other, options := *c, c.Client.Options()
-	options.Credentials = credentials.NewStaticCredentialsProvider(root.AccessKey, root.SecretKey, "")
-	other.Client = ec2.New(options)
+	other := c.tenant(t, "second")
 	t.Cleanup(func() {
 		other.terminateAll(t)
-		// The consoles of terminated instances are kept, and the check for leaks knows only the first account.
-		for _, r := range testutil.MustGet(other.DescribeInstances(context.Background(), nil))(t).Reservations {
-			for _, i := range r.Instances {
-				testutil.Must(t, os.RemoveAll(filepath.Join(c.Data[0], "machines", "consoles", *i.InstanceId+".log")))
-			}
-		}
 		left, err := other.volumes(context.Background())
 		for id := range left {
 			_, err = other.DeleteVolume(context.Background(), &ec2.DeleteVolumeInput{VolumeId: &id})
 		}
 		testutil.Must(t, err)
 	})
-	return &other
+	return other
 }
 
 // stallWriters stops the tools that write encrypted raw volumes below dir, as a slow disk would, and returns how many
