@@ -52,6 +52,9 @@ func checkDocument(document []byte) error {
 
 func parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.Parse(document, kind)
+	if err == nil {
+		err = doc.CheckARNs()
+	}
 	if err != nil {
 		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, "%s",
 			strings.ReplaceAll(err.Error(), policy.ErrMalformed.Error()+": ", ""))

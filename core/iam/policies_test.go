@@ -74,6 +74,8 @@ func TestPoliciesAndGroups(t *testing.T) {
 			iam.ValidationError},
 		"bad name": {s.PutPolicy(ctx, sam, "a b", []byte(look)), iam.ValidationError},
 		"not JSON": {s.PutPolicy(ctx, sam, "p", []byte("{")), iam.MalformedPolicyDocument},
+		"with an impossible ARN": {s.PutPolicy(ctx, sam, "p",
+			[]byte(strings.Replace(look, `"*"`, `"arn:aws:s3::books/*"`, 1))), iam.MalformedPolicyDocument},
 		"with a principal": {s.PutPolicy(ctx, sam, "p",
 			[]byte(strings.Replace(look, `"Action"`, `"Principal":"*","Action"`, 1))), iam.MalformedPolicyDocument},
 		"group taken":          {second(s.CreateGroup(ctx, account, "staff", "")), iam.EntityAlreadyExists},

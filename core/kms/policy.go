@@ -22,6 +22,9 @@ type Policy struct {
 // NewPolicy validates a key policy. As at AWS, the users and roles that it names must exist.
 func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
 	doc, err := parsePolicy(text)
+	if err == nil {
+		err = doc.CheckARNs()
+	}
 	if err != nil {
 		return Policy{}, errs.New(errs.Invalid, MalformedPolicy, "%s", err.Error())
 	}
