@@ -299,6 +299,9 @@ func TestTooManyConfigurations(t *testing.T) {
 			return err
 		},
 	} {
+		if !testutil.Long && name != "PutBucketMetricsConfiguration" {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			for i := range 1000 {
 				testutil.Must(t, put(aws.String(fmt.Sprint("id-", i))))

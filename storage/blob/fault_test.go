@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -80,14 +81,11 @@ func script(t *testing.T, d *blob.Device) (kept []blobref.Ref, failures []error)
 
 // TestWriteErrorsLoseNoAcknowledgedBlob runs the script once for every write operation on segments and directories, and
 // lets this operation fail. No acknowledged blob may be lost. If the device cannot know what is on disk, it must return
-// an error.
+// an error. Without the tag long, the test takes every third operation.
 func TestWriteErrorsLoseNoAcknowledgedBlob(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, sticky := range []bool{false, true} {
-			fired, step := 0, int64(1)
-			if testing.Short() || raceEnabled {
-				step = 7
-			}
+			fired, step := 0, testutil.Size[int64](3, 1)
 			for n := int64(1); ; n += step {
 				mem := vfs.NewMem()
 				inj := &nth{part: "segments", n: n, sticky: sticky, err: errno}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -66,7 +67,7 @@ func RunFaults(t *testing.T, open Engine) {
 		{name: "table sync once", ops: []fsOp{fsSync}, file: isTable, err: eio, once: true},
 		{name: "everything", ops: []fsOp{fsMake, fsWrite, fsSync, fsClose}, file: isAny, err: eio},
 	} {
-		for _, after := range []int64{1, 3} {
+		for _, after := range testutil.Size([]int64{1}, []int64{1, 3}) {
 			t.Run(fmt.Sprint(f.name, " at ", after), func(t *testing.T) {
 				one := &fault{name: f.name, ops: f.ops, file: f.file, err: f.err, once: f.once, after: after}
 				runFault(t, open, one)

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	histories = flag.Int("faults.histories", 1, "histories of TestFaults, each with a new cluster and 25 faults")
+	histories = flag.Int("faults.histories", 1, "histories of TestFaults, each with a new cluster")
 	kills     = flag.Int("faults.kills", 15, "leaders that TestFailover cuts off")
 )
 
@@ -246,7 +246,7 @@ func (c *cluster) judge(history []porcupine.Operation) (byKey [faultKeys][]porcu
 // of faults, but not the order of goroutines.
 func TestFaults(t *testing.T) {
 	seed := testutil.Seed(t, uint64(flags.Seed))
-	faults, judged := map[string]int{}, 0
+	faults, judged, faultsInHistory := map[string]int{}, 0, testutil.Size(12, 25)
 	for n := range uint64(*histories) {
 		var byKey [faultKeys][]porcupine.Operation
 		synctest.Test(t, func(t *testing.T) {
@@ -265,7 +265,7 @@ func TestFaults(t *testing.T) {
 			for i := range recorded {
 				clients.Go(func() { recorded[i] = c.client(ctx, &clock) })
 			}
-			for range 25 {
+			for range faultsInHistory {
 				faults[c.fault()]++
 			}
 			c.awaitConvergence()
@@ -282,5 +282,5 @@ func TestFaults(t *testing.T) {
 			judged += len(history)
 		}
 	}
-	t.Logf("from seed %d: %d operations judged under %d faults: %v", seed, judged, 25**histories, faults)
+	t.Logf("from seed %d: %d operations judged under %d faults: %v", seed, judged, faultsInHistory**histories, faults)
 }
