@@ -38,6 +38,8 @@ type objects struct {
 	outages int
 	// streams are objects of users that are read from elsewhere than all.
 	streams map[string]io.Reader
+	// stalled has the keys for which Get waits until its context ends.
+	stalled map[string]string
 }
 
 func (o *objects) Put(_ context.Context, key string, body io.Reader, _ int64) error {
@@ -52,10 +54,15 @@ func (o *objects) Put(_ context.Context, key string, body io.Reader, _ int64) er
 	return err
 }
 
-func (o *objects) Get(_ context.Context, key string) (io.ReadCloser, int64, error) {
+func (o *objects) Get(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	o.mu.Lock()
-	defer o.mu.Unlock()
 	data, ok := o.all[key]
+	_, stalled := o.stalled[key]
+	o.mu.Unlock()
+	if stalled {
+		<-ctx.Done()
+		return nil, 0, ctx.Err()
+	}
 	if !ok {
 		return nil, 0, errs.New(errs.NotFound, "NoSuchKey", "no %s", key)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -13,10 +14,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // rawDisks is an inspector that takes every file for a raw disk of 1 MiB.
@@ -85,4 +88,55 @@ func TestImportAndExportBackOffDuringAnOutageAndThenComplete(t *testing.T) {
 			t.Errorf("importing and exporting a disk gave %q, want %q", got, "content")
 		}
 	})
+}
+
+func TestExportsAndCopiesDoNotWaitForThoseOfAnotherAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, 2, 1024, nil), t.Context()
+		images, snapshots := c.services.Images, c.services.Snapshots
+		testutil.Must(t, c.objects.Put(ctx, "in/disk", strings.NewReader("content"), 7))
+		// start imports a disk, and then starts five exports and five copies of the disk.
+		start := func(who iam.Principal, afterImport func()) (copyID string) {
+			task := testutil.MustGet(images.Import(ctx, who, image.ImportInput{Location: "in/disk"}))(t)
+			synctest.Wait()
+			afterImport()
+			var img *records.Image
+			testutil.Must(t, c.services.Records.View(ctx, func(v kv.View) (err error) {
+				img, err = records.LaunchableImage(v, who.AccountID, task.Image)
+				return err
+			}))
+			for range 5 {
+				export := &records.Export{Image: img.ID, Format: "raw", Bucket: "out"}
+				testutil.Must(t, images.Export(ctx, who, export, idempotency.Token{}, nil))
+				in := &snapshot.CopyInput{Source: img.Mappings()[0].Snapshot}
+				copyID = testutil.MustGet(snapshots.CopySnapshot(ctx, who, in))(t).ID
+			}
+			time.Sleep(2 * time.Second)
+			return copyID
+		}
+		wantRunning := func(who iam.Principal, copyID string, want bool) {
+			t.Helper()
+			exports, _, err := images.Exports(ctx, who.AccountID, ids.ExportImageTask)
+			testutil.Must(t, err)
+			state := testutil.MustGet(snapshots.Snapshot(ctx, who.AccountID, copyID))(t).State
+			if (exports[0].Status == records.ImportActive) != want || (state == records.SnapshotPending) != want {
+				t.Errorf("an export is %s and a copy is %s, want both running: %v", exports[0].Status, state, want)
+			}
+		}
+		slowCopy := start(c.who, c.objects.stallSystemObjects)
+
+		_, key, err := c.people.CreateUser(ctx, "bob", iam.CreateUserOptions{})
+		testutil.Must(t, err)
+		bob := testutil.MustGet(c.people.Secret(ctx, key.ID))(t).Principal
+		wantRunning(bob, start(bob, func() {}), false)
+		wantRunning(c.who, slowCopy, true)
+	})
+}
+
+// stallSystemObjects makes Get wait for ever for the objects that Aureole has stored so far.
+func (o *objects) stallSystemObjects() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stalled = maps.Clone(o.all)
+	delete(o.stalled, "in/disk")
 }
