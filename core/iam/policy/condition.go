@@ -138,6 +138,9 @@ func (c *Condition) holds(r *Request, variables bool) bool {
 func (c *Condition) one(t *test, v string, r *Request, variables bool) bool {
 	hit := false
 	for _, w := range c.Values {
+		if !r.affordText(w, v) {
+			return false
+		}
 		if !t.arn && !strings.Contains(w, "${") { // the usual case needs no allocation
 			if t.pattern && Matches(w, v) || !t.pattern && t.compare(v, w) {
 				return !t.negated
@@ -145,7 +148,7 @@ func (c *Condition) one(t *test, v string, r *Request, variables bool) bool {
 			continue
 		}
 		p, ok := expand(w, v, r, variables)
-		if !ok {
+		if !ok || !r.affordPattern(len(p), v) {
 			continue
 		}
 		switch {

@@ -48,10 +48,11 @@ func Decide(r *Request, d *Documents) Decision {
 //
 // The root of an account may do everything with the account's resources, unless a resource policy denies it.
 func DecideByType(r *Request, d *Documents) (Decision, Type) {
+	r.steps = 0
 	p := &r.Principal
-	resource, identity, boundary, session := d.Resource.Evaluate(r), evaluate(d.Identity, r), Allowed, Allowed
+	resource, identity, boundary, session := d.Resource.evaluate(r), evaluate(d.Identity, r), Allowed, Allowed
 	if d.Boundary != nil {
-		boundary = d.Boundary.Evaluate(r)
+		boundary = d.Boundary.evaluate(r)
 	}
 	if len(d.Session) > 0 {
 		session = evaluate(d.Session, r)
@@ -79,9 +80,9 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 		// session policies.
 		itself := *r
 		itself.Principal.Itself = true
-		if d.Resource.Evaluate(&itself) == Allowed {
+		if d.Resource.evaluate(&itself) == Allowed {
 			identity, itself.Principal.RoleARN = Allowed, ""
-			if d.Resource.Evaluate(&itself) == Allowed {
+			if d.Resource.evaluate(&itself) == Allowed {
 				return Allowed, ""
 			}
 		}
@@ -108,7 +109,7 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 
 func evaluate(docs []*Document, r *Request) (d Decision) {
 	for _, doc := range docs {
-		d = max(d, doc.Evaluate(r))
+		d = max(d, doc.evaluate(r))
 	}
 	return d
 }
@@ -123,6 +124,7 @@ type Match struct {
 
 // Explain returns the statements of all documents that are about the action of r.
 func (d *Documents) Explain(r *Request) (all []Match) {
+	r.steps = 0
 	add := func(t Type, docs ...*Document) {
 		for _, doc := range docs {
 			for i := 0; doc != nil && i < len(doc.Statements); i++ {

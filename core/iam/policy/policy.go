@@ -119,6 +119,8 @@ type Request struct {
 	ResourceAccount string              // the owner of the resource
 	Context         map[string][]string // condition keys, in lower case
 	Keys            Keys                // provides the keys that are not in Context; may be nil
+
+	steps int // of the current decision; see maxSteps
 }
 
 // Keys provides the values of condition keys when a statement needs them.
@@ -173,6 +175,11 @@ func (d *Document) LooksAt(prefix string) bool {
 
 // Evaluate evaluates a single document for r. For a nil document it returns ImplicitDeny.
 func (d *Document) Evaluate(r *Request) Decision {
+	r.steps = 0
+	return d.evaluate(r)
+}
+
+func (d *Document) evaluate(r *Request) Decision {
 	if d == nil {
 		return ImplicitDeny
 	}
@@ -187,6 +194,9 @@ func (d *Document) Evaluate(r *Request) Decision {
 			return ExplicitDeny
 		}
 		out = Allowed
+	}
+	if r.steps > maxSteps { // a Deny may have been skipped
+		return ExplicitDeny
 	}
 	return out
 }
@@ -213,13 +223,16 @@ func (s *Statement) hasPrincipal(p *Principal) bool {
 func (s *Statement) hasResource(r *Request, variables bool) bool {
 	return len(s.Resources) == 0 || s.NotResource != matchAny(s.Resources, func(p string) bool {
 		if !variables || strings.IndexByte(p, '$') < 0 {
-			return Matches(p, r.Resource)
+			return r.affordText(p, r.Resource) && Matches(p, r.Resource)
+		}
+		if r.steps > maxSteps {
+			return false
 		}
 		pat, ok := expand(p, r.Resource, r, variables)
 		if !ok { // an unresolved variable allows nothing, not even through NotResource
 			return s.NotResource && s.Effect == Allow
 		}
-		return pat.match(r.Resource)
+		return r.affordPattern(len(pat), r.Resource) && pat.match(r.Resource)
 	})
 }
 

@@ -34,3 +34,23 @@ func TestRepeatedVariable(t *testing.T) {
 		}
 	}
 }
+
+func TestDecisionThatNeedsTooMuchWorkDenies(t *testing.T) {
+	values := strings.Repeat(`"*${aws:UserAgent}b*",`, 700) + `"none"`
+	doc, err := policy.Parse([]byte(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},
+		{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringLike":{"aws:Referer":[`+values+`]}}}]}`),
+		policy.Identity)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for size, want := range map[int]policy.Decision{100: policy.Allowed, 5000: policy.ExplicitDeny} {
+		r := &policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Context: map[string][]string{
+			"aws:useragent": {strings.Repeat("a", size)}, "aws:referer": {strings.Repeat("a", 2*size)},
+		}}
+		for range 10 { // earlier decisions do not count
+			if got := doc.Evaluate(r); got != want {
+				t.Fatalf("with a user agent of %d bytes the decision is %v, want %v", size, got, want)
+			}
+		}
+	}
+}
