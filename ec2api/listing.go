@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -85,7 +86,7 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	page = []T{}
 	take := func(item T) bool {
 		if l.hidden != nil && l.hidden(&item) || !match.Match(&item) {
-			return true
+			return match.Err() == nil
 		}
 		if size > 0 && len(page) == size {
 			next = new(sealToken(c, l.id(&page[size-1])))
@@ -102,7 +103,7 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	} else {
 		err = l.source.walk(after, take)
 	}
-	return page, next, err
+	return page, next, cmp.Or(err, match.Err())
 }
 
 // indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It

@@ -36,7 +36,23 @@ type condition[T any] struct {
 }
 
 // Matcher decides whether items match compiled filters.
-type Matcher[T any] struct{ all []condition[T] }
+type Matcher[T any] struct {
+	all   []condition[T]
+	steps int
+}
+
+// maxSteps limits the work of a Matcher to about a second. The work is the product of the sizes of the filters and of
+// the resources, and a tenant can choose both.
+const maxSteps = 1 << 27
+
+// Err returns an error if the filters have needed too much work. The results of Match are then of no use.
+func (m *Matcher[T]) Err() error {
+	if m.steps > maxSteps {
+		return queryerr.New("FilterLimitExceeded",
+			"The filters need too many comparisons. Use fewer values or wildcards, or a smaller MaxResults.")
+	}
+	return nil
+}
 
 // Compile compiles the filters of a request.
 func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
@@ -108,17 +124,17 @@ func (s Set[T]) values(name string) (func(*T) []string, bool) {
 // Match reports whether an item matches all filters.
 func (m *Matcher[T]) Match(t *T) bool {
 	for i := range m.all {
-		if !m.all[i].match(t) {
+		if !m.all[i].match(t, &m.steps) {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *condition[T]) match(t *T) bool {
+func (c *condition[T]) match(t *T, steps *int) bool {
 	for _, v := range c.values(t) {
-		for i := range c.any {
-			if c.any[i].match(v) {
+		for i := 0; i < len(c.any) && *steps <= maxSteps; i++ {
+			if c.any[i].match(v, steps) {
 				return true
 			}
 		}
@@ -141,7 +157,7 @@ func (s Set[T]) Select(items []T, filters []model.Filter) ([]T, error) {
 			out = append(out, items[i])
 		}
 	}
-	return out, nil
+	return out, m.Err()
 }
 
 // CheckNames returns an error if a request has filters that are not in names. "tag" in names stands for tag:KEY.

@@ -1,6 +1,7 @@
 package filter_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -128,5 +129,17 @@ func TestManyWildcardsMatchQuickly(t *testing.T) {
 	long := []thing{{id: strings.Repeat("a", 20000)}}
 	if got, err := set.Select(long, f); err != nil || len(got) != 0 {
 		t.Errorf("Select matched %v items (error %v), want none", len(got), err)
+	}
+}
+
+func TestFiltersThatNeedTooMuchWorkAreRefused(t *testing.T) {
+	items := slices.Repeat([]thing{{tags: map[string]string{"k": strings.Repeat("a", 255)}}}, 1000)
+	value := "*" + strings.Repeat("a", 127) + "b"
+	if _, err := set.Select(items, filters("tag-value="+value)); err != nil {
+		t.Errorf("Select with one value: %v, want success", err)
+	}
+	_, err := set.Select(items, filters("tag-value="+strings.Repeat(value+"|", 199)+value))
+	if err == nil || !strings.Contains(err.Error(), "too many comparisons") {
+		t.Errorf("Select with 200 values: %v, want a refusal", err)
 	}
 }

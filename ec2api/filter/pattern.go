@@ -44,15 +44,16 @@ func compile(s string) pattern {
 }
 
 // match reports whether s matches the pattern. After a mismatch it only retries from the last star, so the time is at
-// most the length of s times the length of the pattern.
-func (p *pattern) match(s string) bool {
-	if p.wild == nil {
+// most the length of s times the length of the pattern. match adds its work to steps.
+func (p *pattern) match(s string, steps *int) bool {
+	if *steps++; p.wild == nil {
 		return p.plain == s
 	}
 	text := []rune(s)
+	*steps += len(s) / 4
 	t, w := 0, 0
 	star, mark := -1, 0
-	for t < len(text) {
+	for ; t < len(text) && *steps <= maxSteps; *steps++ {
 		switch {
 		case w < len(p.wild) && p.wild[w].kind == '*':
 			star, mark = w, t
