@@ -54,6 +54,9 @@ func (s *Server) decide(ctx context.Context, c *Call) error {
 		}
 		maps.Copy(r.Keys, attributes)
 		r.RequestTags = slices.Concat(requested[r.Type], changed)
+		if c.Action == "DeleteTags" && len(changed) == 0 { // the call removes all tags
+			r.RequestTags = r.Tags
+		}
 		if err := s.cfg.Policy.Authorize(ctx, caller, c.Action, r); err != nil {
 			return err
 		}
@@ -136,6 +139,10 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 		for _, id := range c.Input().Values(n.param) {
 			if strings.HasSuffix(n.param, "LaunchTemplateName") { // a name may look like the ID of another resource
 				id = s.cfg.Launch.TemplateID(ctx, c.Account(), id)
+			}
+			if n.param == "KeyName" || n.kind == "placement-group" && n.param == "GroupName" {
+				out = append(out, ec2policy.Resource{Type: n.kind, ID: id}) // the ARN contains the name
+				continue
 			}
 			add(n.kind, id)
 		}

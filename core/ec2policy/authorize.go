@@ -73,6 +73,8 @@ type Resource struct {
 	Type string // as in ARNs, such as "security-group"
 	ID   string // as in ARNs, which contain the names of key pairs and placement groups
 	Keys Keys
+	// Tags are the tags that the resource has. Describe sets them.
+	Tags []tags.Tag
 	// RequestTags are the tags that the request puts on the resource or removes from it.
 	RequestTags []tags.Tag
 }

@@ -46,11 +46,10 @@ func (a *Authorizer) Describe(ctx context.Context, account string, resources []R
 		if r.ID == Any {
 			continue
 		}
-		have, err := tags.Of(view, account, taggedID)
-		if err != nil {
+		if r.Tags, err = tags.Of(view, account, taggedID); err != nil {
 			return err
 		}
-		for _, t := range have {
+		for _, t := range r.Tags {
 			iam.AddTagCondition(r.Keys, "ec2:resourcetag/", t.Key, t.Value)
 			iam.AddTagCondition(r.Keys, "aws:resourcetag/", t.Key, t.Value)
 		}

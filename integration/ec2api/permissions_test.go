@@ -243,6 +243,16 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			"DeleteTags&ResourceId.1={running}&Tag.1.Key=Team":                                   allowed,
 			"DeleteTags&ResourceId.1={running}&Tag.1.Key=Name":                                   denied,
 		}},
+		{"a protected key of tags", []string{
+			allow("ec2:DeleteTags", "*"),
+			deny("ec2:DeleteTags", "*", `"ForAnyValue:StringEquals": {"aws:TagKeys": "Team"}`),
+		}, map[string]string{
+			"DeleteTags&ResourceId.1={running}&Tag.1.Key=Name": allowed,
+			"DeleteTags&ResourceId.1={running}&Tag.1.Key=Team": denied,
+			"DeleteTags&ResourceId.1={running}&Tag.1.Key=":     denied,
+			"DeleteTags&ResourceId.1={running}":                denied,
+			"DeleteTags&ResourceId.1={vpc2}":                   allowed,
+		}},
 		{"groups of a VPC", []string{
 			allow("ec2:*SecurityGroup*", "ARN:security-group/*", `"ArnEquals": {"ec2:Vpc": "ARN:vpc/<vpc>"}`),
 			allow("ec2:CreateSecurityGroup", "ARN:vpc/<vpc>"),
@@ -282,6 +292,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			"DeleteKeyPair&KeyPairId={key}":                allowed,
 			"CreateKeyPair&KeyName=mine-1&KeyType=ed25519": allowed,
 			"CreateKeyPair&KeyName=other&KeyType=ed25519":  denied,
+			"CreateKeyPair&KeyName={key}&KeyType=ed25519":  denied,
 		}},
 		{"images", []string{
 			allow("ec2:ModifyImageAttribute", "arn:aws:ec2:us-east-1::image/<image>"),
