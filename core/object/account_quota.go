@@ -12,11 +12,15 @@ import (
 func (s *QuotaService) meterAccounts() {
 	s.accounts.AddMeter(quota.Objects, func(ctx context.Context, account string) (int64, error) {
 		sum, err := s.sumAccountUsage(ctx, account)
-		return sum.Objects, err
+		return sum.Versions, err
+	})
+	s.accounts.AddMeter(quota.Uploads, func(ctx context.Context, account string) (int64, error) {
+		sum, err := s.sumAccountUsage(ctx, account)
+		return sum.Uploads, err
 	})
 	s.accounts.AddMeter(quota.Bytes, func(ctx context.Context, account string) (int64, error) {
 		sum, err := s.sumAccountUsage(ctx, account)
-		return sum.Bytes, err
+		return sum.quota().Bytes, err
 	})
 }
 
@@ -36,25 +40,27 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 }
 
 // sumAccountUsage returns the sum of what the buckets of an account hold.
-func (s *QuotaService) sumAccountUsage(ctx context.Context, account string) (Quota, error) {
+func (s *QuotaService) sumAccountUsage(ctx context.Context, account string) (Usage, error) {
 	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
 	if err != nil {
-		return Quota{}, err
+		return Usage{}, err
 	}
-	var sum Quota
+	var sum Usage
 	for _, name := range names {
 		b, err := s.catalog.bucket(ctx, name)
 		if errs.KindOf(err) == errs.NotFound {
 			continue // the bucket is being created or deleted, and is empty
 		} else if err != nil {
-			return Quota{}, err
+			return Usage{}, err
 		}
 		u, err := s.usage(ctx, b)
 		if err != nil {
-			return Quota{}, err
+			return Usage{}, err
 		}
-		sum.Objects += u.quota().Objects
-		sum.Bytes += u.quota().Bytes
+		sum = Usage{
+			Objects: sum.Objects + u.Objects, Versions: sum.Versions + u.Versions, Bytes: sum.Bytes + u.Bytes,
+			Uploads: sum.Uploads + u.Uploads, UploadBytes: sum.UploadBytes + u.UploadBytes,
+		}
 	}
 	return sum, nil
 }

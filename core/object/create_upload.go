@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -88,6 +89,10 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	if tx.cur != nil { // the version may be from a node whose clock is ahead, and must not look like a later change
 		u.id = rows.NewVersionID(time.Now(), tx.cur.ID)
 	}
+	done, err := s.quotas.accounts.Reserve(ctx, b.Owner.AccountID, quota.Uploads, 1)
+	if err != nil {
+		return nil, err
+	}
 	then := b.Encryption
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
 		if err := env.checkUnchanged(then, b.Encryption); err != nil {
@@ -100,7 +105,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		batch.Add(rows.CounterKey(b.ID, rows.CntUploads), 1)
 		return nil
 	})
-	if err != nil {
+	if done(err == nil); err != nil {
 		return nil, err
 	}
 	out := s.toUpload(ctx, b, in.Key, u)

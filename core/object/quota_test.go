@@ -174,3 +174,15 @@ func TestNamedConfigurationIsNotReadAsQuota(t *testing.T) {
 		t.Errorf("listed configurations = %+v, want 1", page)
 	}
 }
+
+func TestUnfinishedUploadsAreLimitedInNumber(t *testing.T) {
+	w := newWorld(t)
+	w.bucket("bkt")
+	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, quota.Limits{quota.Uploads: 1}))
+	in := &object.CreateUploadInput{Bucket: "bkt", Key: "k"}
+	first := testutil.MustGet(w.Uploads.CreateUpload(ctx, alice, in))(t)
+	_, err := w.Uploads.CreateUpload(ctx, alice, in)
+	reason(t, err, object.QuotaExceeded)
+	testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "k", first.UploadID))
+	testutil.MustGet(w.Uploads.CreateUpload(ctx, alice, in))(t)
+}

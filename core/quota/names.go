@@ -16,6 +16,7 @@ type Name int
 const (
 	Objects Name = iota // versions and delete markers in all buckets
 	Bytes               // of objects, unfinished uploads, snapshots and images together
+	Uploads             // unfinished multipart uploads in all buckets
 	SnapshotBytes
 	ImageBytes
 	VolumeBytes
@@ -53,6 +54,7 @@ type definition struct {
 var definitions = [numNames]definition{
 	Objects:          {"objects", UnitCount, Unlimited, "QuotaExceeded"},
 	Bytes:            {"bytes", UnitBytes, Unlimited, "QuotaExceeded"},
+	Uploads:          {"uploads", UnitCount, Unlimited, "QuotaExceeded"},
 	SnapshotBytes:    {"snapshot-bytes", UnitBytes, Unlimited, "SnapshotLimitExceeded"},
 	ImageBytes:       {"image-bytes", UnitBytes, Unlimited, "ResourceLimitExceeded"},
 	VolumeBytes:      {"volume-bytes", UnitBytes, Unlimited, "VolumeLimitExceeded"},
