@@ -22,7 +22,7 @@ type Clients struct {
 	// Accounts limits the calls of each account; nil means no limits. Set it before the first connection.
 	Accounts *throttle.Gate
 
-	conns, memory share
+	conns, memory *throttle.Share[netip.Addr]
 	shared        []netip.Prefix
 	proxies       []netip.Prefix
 }
@@ -30,7 +30,10 @@ type Clients struct {
 // NewClients returns a Clients with a total of conns connections and memory bytes. The addresses in shared belong to
 // proxies and gateways, which must limit their clients themselves.
 func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
-	return &Clients{conns: newShare(int64(conns)), memory: newShare(memory), shared: shared}
+	return &Clients{
+		conns: throttle.NewShare[netip.Addr](int64(conns)), memory: throttle.NewShare[netip.Addr](memory),
+		shared: shared,
+	}
 }
 
 // Behind names the trusted proxies, and returns c. Their requests have the [Origin] that their headers name, and count
@@ -46,60 +49,6 @@ func within(ranges []netip.Prefix, a netip.Addr) bool {
 
 // DefaultMemory is the default for the total memory that requests may hold before their callers are authenticated.
 const DefaultMemory = 64 << 20
-
-// share is a resource with a total and the part that each address uses.
-type share struct {
-	mu    sync.Mutex
-	total int64
-	used  int64
-	by    map[netip.Addr]int64
-}
-
-func newShare(total int64) share { return share{total: total, by: make(map[netip.Addr]int64)} }
-
-// take reserves n units for an address. It returns false if that exceeds a limit. The zero address has no limit of its
-// own.
-func (s *share) take(a netip.Addr, n int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	left := s.total - s.used - n
-	if left < 0 || a.IsValid() && s.by[a]+n > max(left, 1) {
-		return false
-	}
-	s.used += n
-	if a.IsValid() {
-		s.by[a] += n
-	}
-	return true
-}
-
-func (s *share) give(a netip.Addr, n int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.used -= n
-	if !a.IsValid() {
-		return
-	}
-	if s.by[a] -= n; s.by[a] <= 0 {
-		delete(s.by, a)
-	}
-}
-
-// move counts n units to another address. It returns false, and changes nothing, if that exceeds the limit of to.
-func (s *share) move(from, to netip.Addr, n int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if to.IsValid() {
-		if s.by[to]+n > max(s.total-s.used, 1) {
-			return false
-		}
-		s.by[to] += n
-	}
-	if s.by[from] -= n; s.by[from] <= 0 {
-		delete(s.by, from)
-	}
-	return true
-}
 
 // client returns the address to which a client is counted, or the zero address for proxies and those in shared. For
 // IPv6 it is the /64 network, because a single machine can use all of its addresses.
@@ -166,6 +115,13 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	return admitted
 }
 
+// Competing reports whether the request's account has to share the server at the moment. A request has one turn, so it
+// should then not keep many goroutines busy. Any goroutine of the request may call Competing.
+func Competing(ctx *fasthttp.RequestCtx) bool {
+	c := connOf(ctx)
+	return c != nil && c.call.Limited()
+}
+
 // Listener returns a listener for a server that does not use this package. It closes connections that exceed the limit
 // of their address.
 func (c *Clients) Listener(ln net.Listener) net.Listener { return &sharedListener{ln, c} }
@@ -181,8 +137,8 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a := l.clients.client(ipOf(nc.RemoteAddr())); l.clients.conns.take(a, 1) {
-			return &sharedConn{nc, sync.OnceFunc(func() { l.clients.conns.give(a, 1) })}, nil
+		if a := l.clients.client(ipOf(nc.RemoteAddr())); l.clients.conns.Take(a, 1) {
+			return &sharedConn{nc, sync.OnceFunc(func() { l.clients.conns.Give(a, 1) })}, nil
 		}
 		_ = nc.Close()
 	}

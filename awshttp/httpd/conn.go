@@ -119,7 +119,7 @@ func (c *conn) release() {
 	if c.held.Load() != 0 {
 		c.counted.Lock()
 		defer c.counted.Unlock()
-		c.l.clients.memory.give(c.client, c.held.Swap(0))
+		c.l.clients.memory.Give(c.client, c.held.Swap(0))
 	}
 }
 
@@ -127,7 +127,7 @@ func (c *conn) release() {
 func (c *conn) hold(n int64) bool {
 	c.counted.Lock()
 	defer c.counted.Unlock()
-	if c.closed.Load() || !c.l.clients.memory.take(c.client, n) {
+	if c.closed.Load() || !c.l.clients.memory.Take(c.client, n) {
 		return false
 	}
 	c.held.Add(n)
@@ -143,7 +143,7 @@ func (c *conn) countTo(client netip.Addr) bool {
 	c.release()
 	c.counted.Lock()
 	defer c.counted.Unlock()
-	if c.closed.Load() || !c.l.clients.conns.move(c.client, client, 1) {
+	if c.closed.Load() || !c.l.clients.conns.Move(c.client, client, 1) {
 		return false
 	}
 	c.client = client
@@ -154,8 +154,8 @@ func (c *conn) countTo(client netip.Addr) bool {
 func (c *conn) leave() {
 	c.counted.Lock()
 	defer c.counted.Unlock()
-	c.l.clients.memory.give(c.client, c.held.Swap(0))
-	c.l.clients.conns.give(c.client, 1)
+	c.l.clients.memory.Give(c.client, c.held.Swap(0))
+	c.l.clients.conns.Give(c.client, 1)
 }
 
 func (c *conn) Read(p []byte) (int, error) {

@@ -56,7 +56,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			c.passedTLS = passed.ClientTLS()
 		}
 		c.proxy = within(l.clients.proxies, peer)
-		if l.clients.conns.take(c.client, 1) {
+		if l.clients.conns.Take(c.client, 1) {
 			l.remember(c)
 			return c, nil
 		}

@@ -59,7 +59,7 @@ func New(cfg Config) (*Server, error) {
 		WriteBufferSize:              cfg.Limits.WriteBuffer,
 		ReadTimeout:                  cfg.Limits.HeaderTimeout,
 		IdleTimeout:                  cfg.Limits.KeepAlive,
-		Concurrency:                  int(cfg.Clients.conns.total) + 1,
+		Concurrency:                  int(cfg.Clients.conns.Total()) + 1,
 		DisableDefaultContentType:    true,
 		DisableStartupMessage:        true,
 	})

@@ -133,6 +133,17 @@ func (c *Call) Repay(work time.Duration) {
 	}
 }
 
+// Limited reports whether the turns of the call's account are limited, because accounts compete.
+func (c *Call) Limited() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.account == nil {
+		return false
+	}
+	turns := c.account.turns.size.Load()
+	return turns > 0 && turns != endless
+}
+
 // Pause gives up the call's turn before the server waits for the client. [Call.Resume] must follow.
 func (c *Call) Pause() {
 	c.mu.Lock()
