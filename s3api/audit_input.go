@@ -3,6 +3,8 @@ package s3api
 import (
 	"slices"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
 // auditInput is the awshttp.Input of a request.
@@ -37,7 +39,7 @@ func (in auditInput) Members() map[string]any {
 	case r.op.name == "PutBucketPolicy":
 		members["bucketPolicy"] = string(r.bucketDocument)
 	default:
-		members["document"] = string(r.bucketDocument)
+		members["document"] = s3xml.Members(r.bucketDocument)
 	}
 	return members
 }

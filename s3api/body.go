@@ -296,6 +296,13 @@ func decodeXML(data []byte, root string, v any) error {
 	return nil
 }
 
+// A document is read before the request is authorized. So accounts share Limits.Documents for documents above
+// smallDocument bytes, and must send those within documentTime.
+const (
+	smallDocument = 64 << 10
+	documentTime  = 5 * time.Minute
+)
+
 // readDocument reads a small body and verifies its length and checksums.
 func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	up, err := r.openBody(limit)
@@ -311,6 +318,13 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 		if err := r.reserveMemory(up.size, r.srv.cfg.Limits.UnknownTime); err != nil {
 			return nil, err
 		}
+	} else if up.size > smallDocument {
+		if !r.srv.documents.Take(r.who.AccountID, up.size) {
+			httpd.WillClose(r.fctx)
+			return nil, s3err.New(s3err.SlowDown)
+		}
+		defer r.srv.documents.Give(r.who.AccountID, up.size)
+		httpd.Hold(r.fctx, 0, documentTime)
 	}
 	var spec object.ChecksumSpec
 	if d != anyDigest {
@@ -322,13 +336,13 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 		return nil, s3err.Newf(s3err.InvalidRequest,
 			"Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
 	}
-	data := make([]byte, 0, min(up.size+1, 64<<10))
+	data := make([]byte, 0, min(up.size+1, smallDocument))
 	if data, err = appendAll(data, up.body); err != nil {
 		return nil, up.explain(err)
 	}
 	err = verifyDocument(data, up, spec)
 	r.document = err == nil
-	if r.key == "" && r.method == "PUT" {
+	if r.key == "" && r.method == "PUT" || r.op.name == "TagResource" {
 		r.bucketDocument = data
 	}
 	return data, err

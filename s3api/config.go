@@ -41,6 +41,8 @@ type Config struct {
 // Limits limits the resources that requests can use. Fields that are zero have defaults.
 type Limits struct {
 	XMLBody int64 // maximum size of an XML document; 0 is 1 MiB
+	// Documents is how many bytes of large documents all accounts together may be sending; 0 is 128 MiB.
+	Documents int64
 	// maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
 	DeleteBody   int64
 	CompleteBody int64 // maximum size of a CompleteMultipartUpload; 0 is 4 MiB: 10,000 parts with checksums
@@ -60,6 +62,7 @@ func (l Limits) withDefaults() Limits {
 		}
 	}
 	set(&l.XMLBody, 1<<20)
+	set(&l.Documents, 128<<20)
 	set(&l.DeleteBody, 8<<20)
 	set(&l.CompleteBody, 4<<20)
 	set(&l.PostFields, 20<<10)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
@@ -55,8 +56,9 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 }
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
-// store, so 1,000 deletes wait for some tens of syncs instead of 1,000.
-const deleteWorkers = 32
+// store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
+// competingDeleteWorkers go on.
+const deleteWorkers, competingDeleteWorkers = 32, 4
 
 type deletion struct {
 	res *object.DeleteResult
@@ -69,9 +71,9 @@ func (r *request) deleteEach(list []s3xml.DeleteObject) []deletion {
 	outcomes := make([]deletion, len(list))
 	var next atomic.Int64
 	var workers sync.WaitGroup
-	for range min(deleteWorkers, len(list)) {
+	for worker := range min(deleteWorkers, len(list)) {
 		workers.Go(func() {
-			for {
+			for worker < competingDeleteWorkers || !httpd.Competing(r.fctx) {
 				i := int(next.Add(1)) - 1
 				if i >= len(list) {
 					return

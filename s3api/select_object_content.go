@@ -38,7 +38,7 @@ func selectObjectContent(r *request) (*response, error) {
 			return nil, err
 		}
 	}
-	place, err := r.srv.selects.enter(r.who.Anonymous)
+	place, err := r.srv.selects.enter(r.who.AccountID)
 	if err != nil {
 		return nil, err
 	}

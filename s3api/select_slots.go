@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
@@ -16,14 +17,14 @@ const selectTimeSlice = 50 * time.Millisecond
 // selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at
 // the same time. At least one processor remains for other requests.
 type selects struct {
-	open      chan struct{}
-	anonymous chan struct{} // the anonymous queries among them
+	open      *throttle.Share[string] // by account
+	anonymous chan struct{}           // the anonymous queries among them
 	running   chan struct{}
 }
 
 func newSelects(limit int) *selects {
 	return &selects{
-		open: make(chan struct{}, limit), anonymous: make(chan struct{}, max(limit/4, 1)),
+		open: throttle.NewShare[string](int64(limit)), anonymous: make(chan struct{}, max(limit/4, 1)),
 		running: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1)),
 	}
 }
@@ -31,7 +32,7 @@ func newSelects(limit int) *selects {
 // selectSlot is the slot of one query.
 type selectSlot struct {
 	all       *selects
-	anonymous bool
+	account   string    // empty for an anonymous query
 	since     time.Time // start of the current turn
 	computing bool
 	paused    bool // pause was called since the stream last checked the time
@@ -39,7 +40,8 @@ type selectSlot struct {
 }
 
 // enter returns a slot for a query. If there is none, it returns an error. The caller must call leave.
-func (s *selects) enter(anonymous bool) (*selectSlot, error) {
+func (s *selects) enter(account string) (*selectSlot, error) {
+	anonymous := account == throttle.Anonymous
 	busy := &s3err.Error{
 		Code: "Busy", Message: "The service is unavailable. Try again later.", Status: http.StatusServiceUnavailable,
 	}
@@ -50,21 +52,19 @@ func (s *selects) enter(anonymous bool) (*selectSlot, error) {
 			return nil, busy
 		}
 	}
-	select {
-	case s.open <- struct{}{}:
-		return &selectSlot{all: s, anonymous: anonymous}, nil
-	default:
+	if !s.open.Take(account, 1) {
 		if anonymous {
 			<-s.anonymous
 		}
 		return nil, busy
 	}
+	return &selectSlot{all: s, account: account}, nil
 }
 
 func (p *selectSlot) leave() {
 	p.once.Do(func() {
-		<-p.all.open
-		if p.anonymous {
+		p.all.open.Give(p.account, 1)
+		if p.account == throttle.Anonymous {
 			<-p.all.anonymous
 		}
 	})

@@ -38,15 +38,17 @@ type Server struct {
 	objects  *object.Service
 	iam      *iam.Service
 	verifier *sigv4.Verifier
-	domains  []string
-	websites []string
-	ids      *ids
-	routes   routes
-	observer awshttp.Observer
-	log      *slog.Logger
-	buffers  sync.Pool // *requestBuffer
-	listings sync.Pool // *listBuffer
-	selects  *selects
+
+	documents *throttle.Share[string] // by account; see smallDocument
+	domains   []string
+	websites  []string
+	ids       *ids
+	routes    routes
+	observer  awshttp.Observer
+	log       *slog.Logger
+	buffers   sync.Pool // *requestBuffer
+	listings  sync.Pool // *listBuffer
+	selects   *selects
 
 	accessLog *accesslog.Log
 	http      *httpd.Server
@@ -73,7 +75,8 @@ func New(cfg Config) (*Server, error) {
 		cfg: cfg, objects: cfg.Objects, iam: cfg.IAM, verifier: v, domains: cleanDomains(cfg.Domains),
 		websites: cleanDomains(cfg.WebsiteDomains),
 		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
-		observer: cfg.Observer, log: cfg.Logger,
+		documents: throttle.NewShare[string](cfg.Limits.Documents),
+		observer:  cfg.Observer, log: cfg.Logger,
 	}
 	s.accessLog = accesslog.New(accesslog.Config{
 		Deliver: s.objects.DeliverLog, Interval: cfg.LogInterval, Logger: cfg.Logger,

@@ -93,3 +93,30 @@ func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestMemoryOfAnAccountsDocumentsIsLimited(t *testing.T) {
+	f := start(t, func(c *s3api.Config) { c.Limits.Documents = 1_000_000 })
+	f.bucket("bkt")
+	doc := "<Delete>" + strings.Repeat("<Object><Key>"+strings.Repeat("k", 1000)+"</Key></Object>", 300) + "</Delete>"
+	sum := md5.Sum([]byte(doc))
+	digest := "Content-MD5: " + base64.StdEncoding.EncodeToString(sum[:])
+	r := newRequest("POST", "/bkt?delete", doc, digest)
+	r.sign(f.addr, testKeyID, testSecret)
+	// Two unfinished documents would hold more than half of the memory, so one of them is refused.
+	wire, statuses := r.wire(), make(chan int, 2)
+	conns := []*conn{f.dial(), f.dial()}
+	for _, c := range conns {
+		_, err := io.WriteString(c, wire[:20_000])
+		testutil.Must(t, err)
+		go func() { statuses <- c.read("POST").status }()
+	}
+	if status := <-statuses; status != 503 {
+		t.Fatalf("the first response to two unfinished documents is %d, want 503", status)
+	}
+	for _, c := range conns {
+		_, _ = io.WriteString(c, wire[20_000:]) // the server has closed one of the connections
+	}
+	if status, next := <-statuses, f.do("POST", "/bkt?delete", doc, digest); status != 200 || next.status != 200 {
+		t.Errorf("the other document got %d and a later one %d, want 200 for both", status, next.status)
+	}
+}

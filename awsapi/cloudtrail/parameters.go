@@ -47,8 +47,11 @@ func secret(name string) bool {
 
 var presignedURL = regexp.MustCompile(`^\w+://\S*Signature=`)
 
-// presigned reports whether a value is a URL with a signature. Other text is never hidden for its content, because a
-// caller could then hide a name or a policy.
+// mayBeURL matches the names of the members of requests that take URLs. Other members are never hidden for their
+// content, because a caller could then hide a name or a policy.
+var mayBeURL = regexp.MustCompile(`(?i)url|location`)
+
+// presigned reports whether a value is a URL with a signature.
 func presigned(text string) bool {
 	return strings.Contains(text, "Signature=") && presignedURL.MatchString(text)
 }
@@ -114,7 +117,7 @@ func (c *cleaner) clean(name string, value any) any {
 	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
 		return nil
 	}
-	if text, _ := value.(string); secret(name) || presigned(text) {
+	if text, _ := value.(string); secret(name) || presigned(text) && mayBeURL.MatchString(name) {
 		c.hid = true
 		return hidden
 	}

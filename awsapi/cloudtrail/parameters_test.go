@@ -22,10 +22,11 @@ func TestPaddingHidesNoParameter(t *testing.T) {
 		many = append(many, long[:8000])
 	}
 	for name, members := range map[string]map[string]any{
-		"white space":     {"Policy": "{" + strings.Repeat(" ", 2*maxDocument) + "evidence}"},
-		"a long value":    {"A": long, "Name": "evidence"},
-		"a long list":     {"A": append(many, "evidence")},
-		"a secret's word": {"Policy": `{"Sid":"https://Signature=","Action":"evidence"}`},
+		"white space":       {"Policy": "{" + strings.Repeat(" ", 2*maxDocument) + "evidence}"},
+		"a long value":      {"A": long, "Name": "evidence"},
+		"a long list":       {"A": append(many, "evidence")},
+		"a secret's word":   {"Policy": `{"Sid":"https://Signature=","Action":"evidence"}`},
+		"a name like a URL": {"KeyName": "https://Signature=evidence"},
 	} {
 		if got := cleaned(t, false, members); !strings.Contains(got, "evidence") || len(got) > 3*maxDocument {
 			t.Errorf("with %s the record has %d bytes: %.200s; want the evidence in a clipped record", name, len(got),
