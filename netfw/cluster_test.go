@@ -323,7 +323,10 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	// The secret is replaced while the hosts run, and the connection outlasts that.
 	a.host.settings.Secret = []byte("two")
 	a.host.call("SetSecret", a.host.settings)
-	b.mustNotReach("10.0.0.10:80")
+	testutil.Eventually(t, "the tunnel takes the secret, in the background, and refuses the other host", func() bool {
+		_, reached := b.reaches("10.0.0.10:80")
+		return !reached
+	})
 	b.host.call("SetSecret", a.host.settings)
 	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	a.host.kill()
