@@ -80,6 +80,7 @@ func (r *resident) calls(page string) []tenant.Call {
 
 // measure makes calls in turn, one at a time. A call that fails ends the measurement with an error.
 func (r *resident) measure(ctx context.Context, d time.Duration, calls ...tenant.Call) (sample, error) {
+	r.Close() // the server may have closed connections that were idle
 	return drive(ctx, r.target, []worker{func(n int) (int64, error) {
 		_, err := r.Do(calls[n%len(calls)])
 		return 0, err
