@@ -59,7 +59,7 @@ test-race: build build-race ## concurrent tests, and the Go SDK against the serv
 test-system: build setup-system ## networks, guests, a cluster and the main clients; as root
 	$(RUNTESTS) test-system -count=1 $(TESTFLAGS)
 
-test-long: build build-race setup ## fuzzing, then all tests with the race detector and new seeds; as root, an hour
+test-long: build build-race setup ## fuzzing, then all tests with the race detector and new seeds; as root, one to two hours
 	rm -rf bin/test/responses && mkdir -p bin/test/responses
 	AUREOLE_TEST_RESPONSES=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
 
