@@ -32,7 +32,11 @@ func (n *Node) checkFounding(ctx context.Context) error {
 		`To found a new cluster, run "aureole cluster init --data %[1]s" once`, dir.Path(), ErrNotInitialized, sign)
 }
 
-// awaitCaller listens where a node without settings would. Nodes call a missing node four times in an election timeout.
+// awaitCaller listens for three election timeouts where a node without settings would.
+//
+// Nodes ping each other twice in an election timeout. But the first ping after a response is skipped, and the second
+// fails on the old connection, so a node that has only just stopped gets no new connection for more than one timeout.
+// If its machine was unreachable, the caller's TCP also waits a second before it repeats a SYN.
 func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	if n.cfg.EndpointIP.IsLoopback() {
 		return nil // a server for this machine only starts without the delay
@@ -41,7 +45,7 @@ func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	if err != nil {
 		return nil // another program has the port, so no node can have had it
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.ElectionTimeout)
 	defer cancel()
 	return peer.AwaitCaller(ctx, l)
 }
