@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -83,18 +83,37 @@ func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bo
 
 // emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the
 // emulator. emulatorDir closes the directory to the group, which other emulators are in.
+//
+// The path comes from the daemon's status file, because an emulator that its guest controls could name any directory.
 func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
-	var devices []struct{ Label, Filename string }
-	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {
+	switch m, err := d.Get(ctx, name); {
+	case err != nil:
+		return "", err
+	case !m.State.On():
+		return "", fmt.Errorf("%w: %s is off", hypervisor.ErrState, name)
+	}
+	text, err := os.ReadFile(d.runFile(name + ".xml"))
+	if err != nil {
 		return "", err
 	}
-	for _, dev := range devices {
-		path, _, _ := strings.Cut(strings.TrimPrefix(dev.Filename, "unix:"), ",")
-		if dev.Label == "charmonitor" && filepath.IsAbs(path) {
-			return filepath.Dir(path), os.Chmod(filepath.Dir(path), 0o700)
-		}
+	var status struct {
+		Monitor struct {
+			Path string `xml:"path,attr"`
+		} `xml:"monitor"`
 	}
-	return "", fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)
+	if err := xml.Unmarshal(text, &status); err != nil {
+		return "", fmt.Errorf("read the status of %s: %w", name, err)
+	}
+	if !filepath.IsAbs(status.Monitor.Path) {
+		return "", fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)
+	}
+	// The daemon's default user for emulators owns the directory above, and could put a link there.
+	dir, err := os.OpenFile(filepath.Dir(status.Monitor.Path), os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return "", err
+	}
+	defer dir.Close()
+	return dir.Name(), dir.Chmod(0o700)
 }
 
 // giveToEmulator gives a file in the directory of an emulator to the owner of that directory.

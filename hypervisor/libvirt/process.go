@@ -10,10 +10,15 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Process implements hypervisor.Driver. libvirt has no call for it, but keeps a file for each emulator beside its
-// socket.
+// runFile returns the path of a file that the daemon keeps beside its socket while an emulator runs. Only root can
+// write there.
+func (d *Driver) runFile(name string) string {
+	return filepath.Join(filepath.Dir(d.cfg.Socket), "qemu", name)
+}
+
+// Process implements hypervisor.Driver. libvirt has no call for it, but keeps a file for each emulator.
 func (d *Driver) Process(name string) (int, error) {
-	text, err := os.ReadFile(filepath.Join(filepath.Dir(d.cfg.Socket), "qemu", name+".pid"))
+	text, err := os.ReadFile(d.runFile(name + ".pid"))
 	if err != nil {
 		return 0, fmt.Errorf("%w: emulator of %s: %w", hypervisor.ErrNotFound, name, err)
 	}

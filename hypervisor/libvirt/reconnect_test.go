@@ -29,6 +29,7 @@ type proxy struct {
 	l     net.Listener
 	conns []net.Conn
 	deaf  bool
+	edit  func([]byte) // if not nil, changes the bytes that pass
 }
 
 func newProxy(t *testing.T) *proxy {
@@ -85,6 +86,9 @@ func (p *proxy) pipe(to, from net.Conn) {
 			n, err := from.Read(buf)
 			p.mu.Lock()
 			deaf := p.deaf
+			if p.edit != nil {
+				p.edit(buf[:n])
+			}
 			p.mu.Unlock()
 			if n > 0 && !deaf {
 				if _, err := to.Write(buf[:n]); err != nil {
