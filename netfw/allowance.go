@@ -95,22 +95,30 @@ type sharing struct {
 	setFull func(owners map[string]bool) error
 }
 
-// take counts the connections of a table by their owners, and enforces the limit.
-func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error {
-	ownerOf := func(f link.Flow) string {
-		if owner := s.owner(f.Src); owner != "" || !f.Assured {
-			return owner
-		}
-		return s.owner(f.ReplySrc)
+// ownerOf returns for whom a connection counts, or an empty string. owner returns the owner of an address.
+func ownerOf(f link.Flow, owner func(netip.Addr) string) string {
+	if sender := owner(f.Src); sender != "" || !f.Assured {
+		return sender
 	}
-	used, total := map[string]int{}, 0
+	return owner(f.ReplySrc)
+}
+
+// countByOwner counts the connections of a table that have an owner.
+func countByOwner(table *link.FlowTable, owner func(netip.Addr) string) (used map[string]int, total int, _ error) {
+	used = map[string]int{}
 	err := table.Scan(func(f link.Flow) bool {
-		if owner := ownerOf(f); owner != "" {
+		if owner := ownerOf(f, owner); owner != "" {
 			used[owner]++
 			total++
 		}
 		return false
 	})
+	return used, total, err
+}
+
+// take counts the connections of a table by their owners, and enforces the limit.
+func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error {
+	used, total, err := countByOwner(table, s.owner)
 	if err != nil {
 		return err
 	}
@@ -130,7 +138,7 @@ func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error
 		return err
 	}
 	return table.Scan(func(f link.Flow) bool {
-		owner := ownerOf(f)
+		owner := ownerOf(f, s.owner)
 		used[owner]--
 		return used[owner] >= limit
 	})
@@ -217,7 +225,7 @@ func (n *network) countInstances(size int) error {
 	}
 	defer table.Close()
 	return n.host.take(c, table, size, sharing{
-		owner: func(a netip.Addr) string { return v.interfaces[v.byAddr[a]].instance() },
+		owner: v.instanceAt,
 		limit: func(map[string]int) int { return allowance(size) },
 		setFull: func(instances map[string]bool) error {
 			var taps []string
@@ -229,6 +237,36 @@ func (n *network) countInstances(size int) error {
 			return n.whileOpen(func() error { return n.table.SetFull(taps) })
 		},
 	})
+}
+
+// instanceAt returns the instance that has a private address, or an empty string.
+func (v *view) instanceAt(a netip.Addr) string { return v.interfaces[v.byAddr[a]].instance() }
+
+// remaining returns how many more connections the instance of an interface may have in the network's table, and its
+// account in the host's. It is for entries that this process adds, which no rule limits. The caller holds n.mu.
+func (n *network) remaining(i Interface) (ofInstance, ofAccount int, _ error) {
+	count := func(ns *link.Namespace, owner func(netip.Addr) string) (map[string]int, error) {
+		table, err := link.OpenFlows(ns)
+		if err != nil {
+			return nil, err
+		}
+		defer table.Close()
+		used, _, err := countByOwner(table, owner)
+		return used, err
+	}
+	h, v := n.host, n.view.Load()
+	h.allocate.Lock()
+	holders := maps.Clone(h.holders)
+	h.allocate.Unlock()
+	instances, inside := count(n.ns, v.instanceAt)
+	accounts, outside := count(nil, func(a netip.Addr) string { return holders[a].account })
+	if err := errors.Join(inside, outside); err != nil {
+		return 0, 0, err
+	}
+	size, account := h.tableSize(), v.network.account()
+	has := accounts[account]
+	accounts[account] = size // its share if it takes all that it can get
+	return allowance(size) - instances[i.instance()], share(size, accounts) - has, nil
 }
 
 // whileOpen calls f with the network locked, or returns os.ErrClosed.

@@ -13,6 +13,7 @@ import (
 type Connection = link.Connection
 
 // Connections returns the tracked connections of an applied interface, for Track on the host that its guest moves to.
+// A packet that got no reply is no connection.
 func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Connection, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -22,12 +23,12 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	all, err := n.ns.Connections()
-	return slices.DeleteFunc(all, func(c Connection) bool { return !i.owns(c) }), err
+	return n.ns.Connections(i.owns)
 }
 
 // Track continues the connections that an applied interface had on another host: their packets pass as established,
-// whichever side sends first. It skips connections of addresses that the interface does not have.
+// whichever side sends first. It skips connections of addresses that the interface does not have. It takes the others
+// in their order, as far as the allowance of the instance and the share of its account reach.
 func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connection) error {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -37,16 +38,24 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if len(all) == 0 {
+		return nil
+	}
+	ofInstance, ofAccount, err := n.remaining(i)
+	if err != nil {
+		return err
+	}
 	var inside, outside []Connection
 	for _, c := range all {
 		if !c.Src.Addr().Is4() || !c.Dst.Addr().Is4() || !c.ReplySrc.Addr().Is4() || !c.ReplyDst.Addr().Is4() {
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
 		}
-		if !i.owns(c) {
+		toPublic := c.Dst != c.ReplySrc
+		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {
 			continue
 		}
 		inside = append(inside, c)
-		if c.Dst != c.ReplySrc {
+		if toPublic {
 			// The connection came to a public address. The host's own namespace must track it too, or it masquerades
 			// the guest's next packet.
 			c.ReplySrc, c.ReplyDst = c.Dst, c.Src

@@ -166,19 +166,47 @@ func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 	})
 }
 
-// endStrayFlows deletes the host's tracked connections of the pool's free addresses, if there may be any.
+// publicRoutes returns the links that public addresses are routed to. The routes also show the addresses of other
+// hosts, and those of other servers on this host.
+func publicRoutes() (map[netip.Addr]string, error) {
+	return link.Public(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+}
+
+// endInheritedFlows deletes the host's tracked connections of the addresses that have left the host while no process
+// ran, such as those of instances that were recovered on another host.
+func (h *Host) endInheritedFlows(routed map[netip.Addr]string) error {
+	overlay, lost := publicOverlayName(h.cfg.Prefix), map[netip.Addr]bool{}
+	h.allocate.Lock()
+	for a, was := range h.inherited {
+		if _, held := h.holders[a]; !held && was != overlay && (routed[a] == "" || routed[a] == overlay) {
+			lost[a] = true
+		}
+	}
+	h.allocate.Unlock()
+	if err := h.endPublicFlows(lost); err != nil {
+		return err
+	}
+	h.allocate.Lock()
+	defer h.allocate.Unlock()
+	h.inherited = nil
+	return nil
+}
+
+// endStrayFlows deletes the host's tracked connections of addresses that it no longer has, if there may be any.
 func (h *Host) endStrayFlows() (err error) {
 	if !h.strayFlows.Swap(false) {
 		return nil
 	}
 	defer func() { h.strayFlows.CompareAndSwap(false, err != nil) }()
-	pool, err := h.ownPool()
-	if err != nil || len(pool) == 0 {
+	routed, err := publicRoutes()
+	if err != nil {
 		return err
 	}
-	// The routes also show the addresses of other hosts, and those of other servers on this host.
-	routed, err := link.Public(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
-	if err != nil {
+	if err := h.endInheritedFlows(routed); err != nil {
+		return err
+	}
+	pool, err := h.ownPool()
+	if err != nil || len(pool) == 0 {
 		return err
 	}
 	free := func(a netip.Addr) bool {

@@ -56,6 +56,8 @@ type Host struct {
 	holders map[netip.Addr]holder
 	// elsewhere is Cluster.Public. allocate guards it, and it is replaced as a whole.
 	elsewhere map[netip.Addr]netip.Addr
+	// inherited has the routes of public addresses that Open has found, until the first Sweep. allocate guards it.
+	inherited map[netip.Addr]string
 	// strayFlows says that the host may track connections of free addresses, after a crash or an error.
 	strayFlows atomic.Bool
 	// announcer is nil on a single host. It is set with both allocate and cluster locked.
@@ -95,7 +97,11 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		}
 		return nil, fmt.Errorf("%w: nftables: %w", ErrUnsupported, err)
 	}
-	if err := h.claim(); err != nil {
+	var err error
+	if h.inherited, err = publicRoutes(); err == nil {
+		err = h.claim()
+	}
+	if err != nil {
 		h.outside.Close()
 		return nil, err
 	}

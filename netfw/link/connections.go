@@ -7,21 +7,19 @@ import (
 	"net/netip"
 
 	"github.com/mdlayher/netlink"
-	rtnetlink "github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
 // More constants of the kernel's conntrack interface.
 const (
-	ctNew         = 0
-	ctaNATSrc     = 6
-	ctaNATDst     = 13
-	ctaNATMinIP   = 1
-	ctaNATProto   = 3
-	ctaNATPort    = 1    // CTA_PROTONAT_PORT_MIN
-	ctEstablished = 0x0e // IPS_SEEN_REPLY, IPS_ASSURED, IPS_CONFIRMED
-	tcpBeLiberal  = 0x08 // sequence numbers are not checked, because the kernel does not export them
+	ctNew        = 0
+	ctaNATSrc    = 6
+	ctaNATDst    = 13
+	ctaNATMinIP  = 1
+	ctaNATProto  = 3
+	ctaNATPort   = 1    // CTA_PROTONAT_PORT_MIN
+	tcpBeLiberal = 0x08 // sequence numbers are not checked, because the kernel does not export them
 )
 
 // Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
@@ -32,28 +30,58 @@ type Connection struct {
 	Timeout                      uint32         // seconds until it ends if it stays idle
 }
 
-// Connections returns the tracked connections of TCP and UDP over IPv4, except those that are closed.
-func (n *Namespace) Connections() ([]Connection, error) {
-	flows, err := n.Handle.ConntrackTableList(rtnetlink.ConntrackTable, unix.AF_INET)
+// Connections returns the tracked connections of TCP and UDP over IPv4 that satisfy want. It leaves out those that are
+// closed, and those without a reply: Track would let their packets pass as established.
+func (n *Namespace) Connections(want func(Connection) bool) (all []Connection, _ error) {
+	t, err := OpenFlows(n)
+	if err != nil {
+		return nil, err
+	}
+	defer t.Close()
+	err = t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_INET, nil), func(attrs []byte) bool {
+		c, replied := parseConnection(attrs)
+		open := c.Protocol == unix.IPPROTO_UDP || c.Protocol == unix.IPPROTO_TCP && c.State < nl.TCP_CONNTRACK_TIME_WAIT
+		if open && replied && want(c) {
+			all = append(all, c)
+		}
+		return false
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list connections: %w", err)
 	}
-	ends := func(t rtnetlink.IPTuple) (src, dst netip.AddrPort) {
-		return netip.AddrPortFrom(fromIP(t.SrcIP), t.SrcPort), netip.AddrPortFrom(fromIP(t.DstIP), t.DstPort)
-	}
-	var all []Connection
-	for _, f := range flows {
-		c := Connection{Protocol: f.Forward.Protocol, Timeout: f.TimeOut}
-		c.Src, c.Dst = ends(f.Forward)
-		c.ReplySrc, c.ReplyDst = ends(f.Reverse)
-		if tcp, ok := f.ProtoInfo.(*rtnetlink.ProtoInfoTCP); ok {
-			c.State = tcp.State
-		}
-		if c.Protocol == unix.IPPROTO_UDP || c.Protocol == unix.IPPROTO_TCP && c.State < nl.TCP_CONNTRACK_TIME_WAIT {
-			all = append(all, c)
-		}
-	}
 	return all, nil
+}
+
+func parseConnection(attrs []byte) (c Connection, replied bool) {
+	end := func(addr netip.Addr, tuple, port uint16) netip.AddrPort {
+		return netip.AddrPortFrom(addr, uint16(number(attrs, tuple, nl.CTA_TUPLE_PROTO, port)))
+	}
+	f := parseFlow(attrs)
+	return Connection{
+		Protocol: uint8(number(attrs, ctaOrig, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)),
+		Src:      end(f.Src, ctaOrig, nl.CTA_PROTO_SRC_PORT),
+		Dst:      end(f.Dst, ctaOrig, nl.CTA_PROTO_DST_PORT),
+		ReplySrc: end(f.ReplySrc, ctaReply, nl.CTA_PROTO_SRC_PORT),
+		ReplyDst: end(f.ReplyDst, ctaReply, nl.CTA_PROTO_DST_PORT),
+		State:    uint8(number(attrs, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)),
+		Timeout:  number(attrs, nl.CTA_TIMEOUT),
+	}, number(attrs, ctaStatus)&ctSeenReply != 0
+}
+
+// number returns the big-endian value at a path of nested attributes, or 0 if there is none.
+func number(attrs []byte, path ...uint16) (n uint32) {
+	if len(path) == 0 {
+		for _, b := range attrs {
+			n = n<<8 | uint32(b)
+		}
+		return n
+	}
+	for kind, a := range attributes(attrs) {
+		if kind == path[0] {
+			return number(a[unix.NLA_HDRLEN:], path[1:]...)
+		}
+	}
+	return 0
 }
 
 // Track makes the kernel track connections that began on another host, replacing any existing entries for them. A nil
@@ -96,7 +124,12 @@ func (c Connection) encode() ([]byte, error) {
 		ae.Nested(ctaNATSrc, encodeNAT(c.ReplyDst))
 	}
 	ae.Uint32(nl.CTA_TIMEOUT, c.Timeout)
-	ae.Uint32(nl.CTA_STATUS, ctEstablished)
+	status := uint32(ctConfirmed | ctSeenReply)
+	// The kernel never evicts an assured entry. It assures the others itself, when further packets come.
+	if c.Protocol == unix.IPPROTO_TCP && c.State >= nl.TCP_CONNTRACK_ESTABLISHED {
+		status |= ctAssured
+	}
+	ae.Uint32(nl.CTA_STATUS, status)
 	if c.Protocol == unix.IPPROTO_TCP {
 		ae.Nested(nl.CTA_PROTOINFO, func(ae *netlink.AttributeEncoder) error {
 			ae.Nested(nl.CTA_PROTOINFO_TCP, func(ae *netlink.AttributeEncoder) error {

@@ -31,7 +31,9 @@ const (
 	filterReply = 2 // CTA_FILTER_REPLY_FLAGS
 	filterSrc   = 1 // CTA_FILTER_F_CTA_IP_SRC
 	filterDst   = 2 // CTA_FILTER_F_CTA_IP_DST
+	ctSeenReply = 2 // IPS_SEEN_REPLY
 	ctAssured   = 4 // IPS_ASSURED
+	ctConfirmed = 8 // IPS_CONFIRMED
 )
 
 // Flow is a tracked connection: the source and destination of its first packet, and those of the replies. They differ
@@ -76,13 +78,18 @@ func (t *FlowTable) Close() { _, _ = t.dumps.Close(), t.deletions.Close() }
 
 // Scan calls end for each flow, and deletes those for which it returns true.
 func (t *FlowTable) Scan(end func(Flow) bool) error {
-	if err := t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_UNSPEC, nil), end); err != nil {
+	if err := t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_UNSPEC, nil), parsed(end)); err != nil {
 		return fmt.Errorf("scan the tracked connections: %w", err)
 	}
 	return nil
 }
 
-func (t *FlowTable) scan(request netlink.Message, end func(Flow) bool) error {
+// parsed adapts a function of flows to scan.
+func parsed(f func(Flow) bool) func([]byte) bool {
+	return func(attrs []byte) bool { return f(parseFlow(attrs)) }
+}
+
+func (t *FlowTable) scan(request netlink.Message, end func(attrs []byte) bool) error {
 	if _, err := t.dumps.Send(request); err != nil {
 		return err
 	}
@@ -95,7 +102,7 @@ func (t *FlowTable) scan(request netlink.Message, end func(Flow) bool) error {
 		for _, m := range part {
 			if done = m.Header.Type == unix.NLMSG_DONE || m.Header.Type == unix.NLMSG_ERROR; done {
 				err = errorIn(m)
-			} else if len(m.Data) >= 4 && end(parseFlow(m.Data[4:])) {
+			} else if len(m.Data) >= 4 && end(m.Data[4:]) {
 				ended = append(ended, ctMessage(ctDelete, 0, m.Data[0], nameOfFlow(m.Data[4:])))
 			}
 		}
@@ -189,7 +196,7 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 			for _, end := range []uint32{filterSrc, filterDst} {
 				request, err := flowsWith(a, tuple, end)
 				if err == nil {
-					err = t.scan(request, f)
+					err = t.scan(request, parsed(f))
 				}
 				if err != nil {
 					return fmt.Errorf("end flows of %s: %w", a, err)
