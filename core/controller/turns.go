@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"slices"
@@ -124,4 +125,28 @@ func (t *Turns) grant() {
 		close(s.callers.Remove(s.callers.Front()).(chan struct{}))
 		t.requeue(s)
 	}
+}
+
+// InTurns returns tasks in the order in which accounts take turns: the first task of each account, then the second, and
+// so on. In each round, accounts with fewer tasks come first. It is for a job that works through a list by itself.
+func InTurns[T any](tasks []T, account func(T) string) []T {
+	type turn struct {
+		task    T
+		account string
+		round   int
+	}
+	turns, count := make([]turn, len(tasks)), map[string]int{}
+	for k, task := range tasks {
+		a := account(task)
+		turns[k] = turn{task, a, count[a]}
+		count[a]++
+	}
+	slices.SortStableFunc(turns, func(a, b turn) int {
+		return cmp.Or(a.round-b.round, count[a.account]-count[b.account])
+	})
+	ordered := make([]T, len(tasks))
+	for k, t := range turns {
+		ordered[k] = t.task
+	}
+	return ordered
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -90,11 +91,13 @@ type Controller struct {
 	queue       *controller.Controller[ID]
 	rebooted    atomic.Bool         // the host was rebooted, and has yet to start its VMs again
 	screenshots *semaphore.Weighted // one at a time, because a screenshot may need much memory
+	migrations  *controller.Turns   // limits how many instances are sent to other hosts at a time
 }
 
 // New returns a Controller that does nothing until Run is called.
 func New(cfg Config) *Controller {
-	c := &Controller{cfg: cfg, log: cfg.Logger, screenshots: semaphore.NewWeighted(1)}
+	c := &Controller{cfg: cfg, log: cfg.Logger, screenshots: semaphore.NewWeighted(1),
+		migrations: diskfile.NewTransfers()}
 	c.rebooted.Store(cfg.Rebooted)
 	c.queue = controller.New(controller.Config[ID]{
 		Name: "instance", Reconcile: c.reconcileAndReport, Workers: cfg.Workers, Logger: c.log, Metrics: cfg.Metrics,

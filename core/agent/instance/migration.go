@@ -76,8 +76,10 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 	for try := 1; ; try++ {
 		seen := i
 		changed := func(now *records.Instance) bool { return !sameMigration(seen, now) }
-		interrupted, failed := c.waitFor(ctx, seen, changed,
-			func(ctx context.Context) error { return c.tryMigration(ctx, seen) })
+		interrupted, failed := c.waitFor(ctx, seen, changed, func(ctx context.Context) error {
+			// A tenant can cause any number of migrations, by starting instances that no longer fit their host.
+			return c.migrations.Do(ctx, func() error { return c.tryMigration(ctx, seen) })
+		})
 		if errors.Is(failed, volume.ErrBusy) {
 			c.queue.Add(ID(i.ID))
 			return pause(ctx, pollEvery)

@@ -7,14 +7,20 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and
 // calls FinishMove or FailMove. The guest may run only on Host, so never on both.
 
-// maxMoves is how many instances leave a draining host at a time.
+// maxMoves is how many instances leave a draining host at a time. If one account has all of these moves, an instance of
+// another account need not wait for them.
 const maxMoves = 2
+
+func instanceAccount(i *records.Instance) string { return i.Account }
+
+func volumeAccount(d *records.Volume) string { return d.Account }
 
 // updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
 func (s *Service) updateInstance(
@@ -37,13 +43,21 @@ func (s *Service) updateInstance(
 	})
 }
 
-// drain begins the next moves from a host.
+// drain begins the next moves from a host. Accounts take turns.
 func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	all, err := s.InstancesOn(ctx, h.ID)
-	staying := slices.DeleteFunc(slices.Clone(all), func(i *records.Instance) bool { return i.MoveTo != "" })
-	moving := len(all) - len(staying)
-	for _, i := range staying {
-		if moving >= maxMoves || i.FailedDrain == h.DrainedAt {
+	var moving, staying []*records.Instance
+	accounts := map[string]bool{} // those that have a move
+	for _, i := range all {
+		if i.MoveTo != "" {
+			moving, accounts[i.Account] = append(moving, i), true
+		} else {
+			staying = append(staying, i)
+		}
+	}
+	for _, i := range controller.InTurns(slices.Concat(moving, staying), instanceAccount) {
+		free := len(moving) < maxMoves || len(accounts) < maxMoves && !accounts[i.Account]
+		if !free || i.MoveTo != "" || i.FailedDrain == h.DrainedAt {
 			continue
 		}
 		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
@@ -55,7 +69,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			}
 			why, err := placement.BeginMove(tx, i)
 			if why == "" {
-				moving++
+				moving, accounts[i.Account] = append(moving, i), true
 			}
 			changed := why == "" || why != i.MoveError
 			i.MoveError = why
@@ -125,14 +139,27 @@ func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) err
 // drainVolumes moves the detached volumes of a host to other hosts. The host of a mirrored volume hands that volume
 // over by itself.
 func drainVolumes(tx *records.Tx, host string) error {
-	return records.Scan(tx.View, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-		if d.Host != host || d.Instance != "" || d.Mirrored || d.Moving || len(tx.Batch.Ops) > drainBatch {
-			return nil
+	var all []*records.Volume
+	err := records.Scan(tx.View, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
+		if d.Host == host && d.Instance == "" && !d.Mirrored && !d.Moving {
+			all = append(all, d)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range controller.InTurns(all, volumeAccount) {
+		if len(tx.Batch.Ops) > drainBatch {
+			break
 		}
 		_, rev, err := records.GetVolume(tx.View, d.Account, d.ID)
-		if err = errors.Join(err, placement.PlaceVolume(tx, d, nil)); err == nil && d.Moving {
+		if err := errors.Join(err, placement.PlaceVolume(tx, d, nil)); err != nil {
+			return err
+		}
+		if d.Moving {
 			tx.PutVolume(d, rev)
 		}
-		return err
-	})
+	}
+	return nil
 }

@@ -51,14 +51,15 @@ const (
 	hostRemoved     = "The host of the instance was lost for good"
 )
 
-// reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it.
+// reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it. Accounts take
+// turns, for the time and for the capacity of the other hosts.
 func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage) error {
 	all, err := s.assigned(ctx, h.ID)
 	if h.Removed { // a host that is only unreachable may still deliver its public addresses
 		nets := s.store.Network()
 		err = errors.Join(err, nets.DropClaims(ctx, h.ID, nets.Claims(h.ID)))
 	}
-	for _, i := range all {
+	for _, i := range controller.InTurns(all, instanceAccount) {
 		switch {
 		case i.Host != h.ID:
 			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
@@ -114,7 +115,7 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {
 		tx := s.store.Begin(v, new(kv.Batch), "")
-		for _, i := range instances {
+		for _, i := range controller.InTurns(instances, instanceAccount) { // as reconcileLostHost does
 			if !i.Fenced && i.State != records.Stopped {
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -78,7 +79,7 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 }
 
 // RescueVolumes promotes the mirrors of the volumes on lost hosts, except those that are recovered with an instance. It
-// gives up the volumes whose only copy was on a host that is removed.
+// gives up the volumes whose only copy was on a host that is removed. Accounts take turns.
 func (s *Service) RescueVolumes(ctx context.Context) error {
 	var all, gone []*records.Volume
 	failed := s.store.View(ctx, func(v kv.View) error {
@@ -96,7 +97,7 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 			return nil
 		})
 	})
-	for _, observed := range all {
+	for _, observed := range controller.InTurns(all, volumeAccount) {
 		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			i, err := tx.InstanceOf(d)
 			if err != nil || i != nil && i.Host == d.Host || !d.Protected() ||
@@ -111,7 +112,7 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 			failed = errors.Join(failed, err)
 		}
 	}
-	for _, d := range gone {
+	for _, d := range controller.InTurns(gone, volumeAccount) {
 		failed = errors.Join(failed, s.abandonVolume(ctx, d))
 	}
 	return failed

@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// MaxTransfers limits how many whole volumes are restored, stored or synchronized at a time. The limit applies to each
-// of the three separately. A transfer takes some 20 MiB of memory.
+// MaxTransfers limits how many whole volumes are restored, stored or synchronized at a time, and how many instances
+// leave a host. The limit applies to each of the four separately. A transfer takes some 20 MiB of memory.
 const MaxTransfers = 4
 
 // Snapshots reads the content of snapshots. *snapshot.Service implements it.
