@@ -30,7 +30,7 @@ const (
 // coordinate runs the coordinator's jobs until ctx is done. A node starts without state each time it becomes the
 // coordinator.
 func (s *Service) coordinate(ctx context.Context) {
-	defer s.countsCurrent.Store(false)
+	defer s.counted.Store(nil)
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 	run := func(name string, period time.Duration, job func(context.Context) error) {
@@ -59,7 +59,11 @@ func (s *Service) coordinate(ctx context.Context) {
 	}
 	jobs.Go(func() {
 		run("cluster-reports", pollInterval, func(ctx context.Context) error {
-			s.countsCurrent.Store(monitor.poll(ctx, s.node.Peer().Roster()))
+			var counted *[]string
+			if monitor.poll(ctx, s.node.Peer().Roster()) {
+				counted = new(monitor.storing())
+			}
+			s.counted.Store(counted)
 			return nil
 		})
 	})
@@ -143,4 +147,14 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 		m.wake()
 	}
 	return sameNodes && noErrors
+}
+
+// storing returns the ids of the nodes with the store that responded at the start of the last pass.
+func (m *replicaMonitor) storing() (ids []string) {
+	for id := range m.observed {
+		if _, computeOnly := m.computeOnly[id]; !computeOnly {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

@@ -53,3 +53,27 @@ func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 		}
 	})
 }
+
+func TestCountsOfReplicasEndWithTheFailureOfANodeThatTheyInclude(t *testing.T) {
+	roster := &membership.Roster{Nodes: []membership.NodeInfo{
+		{ID: "a", State: membership.Active}, {ID: "b", State: membership.Active},
+		{ID: "c", State: membership.Active, ComputeOnly: true},
+	}}
+	m := replicaMonitor{self: "a", wake: func() {}}
+	m.reports = func(_ context.Context, nodes []membership.NodeInfo) map[string]report {
+		all := map[string]report{"a": {}}
+		for _, n := range nodes {
+			all[n.ID] = report{}
+		}
+		return all
+	}
+	m.poll(t.Context(), roster)
+	reports := map[string]report{"a": {Ring: 7, Counted: m.storing()}, "b": {}}
+	if n := pendingIn(reports, 7); n != 0 {
+		t.Errorf("while all nodes with the store respond, %d replicas are pending, want 0", n)
+	}
+	delete(reports, "b")
+	if n := pendingIn(reports, 7); n != -1 {
+		t.Errorf("after the failure of a node, %d replicas are pending, want -1 for unknown", n)
+	}
+}

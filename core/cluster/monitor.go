@@ -78,9 +78,7 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (o health.Observatio
 	o.Ring, o.Devices = s.ring.Ring(), s.ring.Pool().Usage()
 	for id, r := range reports {
 		o.Reports[id] = r.Report
-		if r.Ring == o.Ring.Version() {
-			o.Blobs = &health.Blobs{Pending: r.Pending, Short: r.Short, Fewest: r.Fewest}
-		}
 	}
+	o.Blobs = blobsIn(reports, o.Ring.Version())
 	return o, reports
 }

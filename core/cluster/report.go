@@ -28,6 +28,8 @@ type report struct {
 	Pending int64  `json:"pending,omitempty"`
 	Short   int64  `json:"short,omitempty"` // see health.Blobs
 	Fewest  int    `json:"fewest,omitempty"`
+	// the nodes with the store that responded when the replicas were counted
+	Counted []string `json:"counted,omitempty"`
 }
 
 func (s *Service) report() report {
@@ -51,8 +53,9 @@ func (s *Service) report() report {
 	if n := s.node.Peer(); s.node.ComputeOnly() {
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
-	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && s.countsCurrent.Load() {
-		r.Ring, r.Pending = c.PassVersion.Load(), c.Misplaced.Load()
+	counted := s.counted.Load()
+	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && counted != nil {
+		r.Ring, r.Pending, r.Counted = c.PassVersion.Load(), c.Misplaced.Load(), *counted
 		r.Short, r.Fewest = c.Short.Load(), int(c.Fewest.Load())
 	}
 	return r
@@ -95,13 +98,23 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[
 	return all
 }
 
+// blobsIn returns the counts of replicas for a version of the ring, or nil if there are none that still hold. Counts
+// end with the failure of a node that they include, also before the coordinator has noticed that failure.
+func blobsIn(reports map[string]report, version uint64) *health.Blobs {
+	silent := func(id string) bool { _, responds := reports[id]; return !responds }
+	for _, r := range reports {
+		if r.Ring == version && !slices.ContainsFunc(r.Counted, silent) {
+			return &health.Blobs{Pending: r.Pending, Short: r.Short, Fewest: r.Fewest}
+		}
+	}
+	return nil
+}
+
 // pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted
 // yet.
 func pendingIn(reports map[string]report, version uint64) int64 {
-	for _, r := range reports {
-		if r.Ring == version {
-			return r.Pending
-		}
+	if b := blobsIn(reports, version); b != nil {
+		return b.Pending
 	}
 	return -1
 }

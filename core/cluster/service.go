@@ -59,8 +59,8 @@ type Service struct {
 	hosts    Hosts
 	started  time.Time
 
-	// countsCurrent is set on the coordinator while all nodes report, and none needs another pass of the replicator.
-	countsCurrent   atomic.Bool
+	// counted is set on the coordinator while no node needs another pass of the replicator. See report.Counted.
+	counted         atomic.Pointer[[]string]
 	differingShards atomic.Int64 // at the last comparison of their replicas
 	lostBodies      atomic.Int64 // at the last scrub
 

@@ -122,9 +122,13 @@ func (a *assessment) reads() (spare int) {
 		a.add(KindReplicas, "if that lasts, check replicas and zones in aureole ring",
 			"%d partitions have all replicas on one node", a.Exposed)
 	}
+	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool { return !u.Works && u.Device.Takes() })
 	switch b := a.Blobs; {
 	case b == nil:
 		return 0
+	case b.Short > 0 && awaited: // the number is out of date with the next upload, and nothing is copied yet
+		a.add(KindReplicas, "the cluster copies them when the missing devices work again or are marked failed, "+
+			"which takes --device-timeout", "some blobs have fewer than %d replicas", a.Ring.Width())
 	case b.Short > 0:
 		a.add(KindReplicas, "the cluster copies them by itself, to the devices that work and have space",
 			"%d blobs have fewer than %d replicas", b.Short, a.Ring.Width())

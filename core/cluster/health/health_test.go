@@ -134,6 +134,10 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 			false, "1 blobs have fewer than 3 replicas"},
 		{"a blob has two replicas", 5, func(s *scene) { s.Blobs = &health.Blobs{Pending: 1, Short: 1, Fewest: 2} }, 1,
 			false, "fewer than 3 replicas"},
+		{"blobs were counted while a node is stopped", 3, func(s *scene) {
+			s.stop(3)
+			s.Blobs = &health.Blobs{Pending: 120, Short: 120, Fewest: 2}
+		}, 0, false, "some blobs have fewer than 3 replicas: the cluster copies them when the missing devices work"},
 		{"an older program has counted", 3, func(s *scene) { s.Blobs = &health.Blobs{Pending: 1} }, 0, false,
 			"still to move"},
 		{"bodies are lost", 3, func(s *scene) { s.Reports["n2"] = health.Report{LostBodies: 4} }, 1, false,
