@@ -76,7 +76,7 @@ func TestConnectionsThatArriveStayWithinTheLimits(t *testing.T) {
 		account string
 		want    int
 	}{{"a", 256}, {"a", 384 - 256}, {"a", 0}, {"b", 256}} {
-		n, public := c.tenant(fmt.Sprint("vpc-18g", k), "10.0.0.0/16"), fmt.Sprint("203.0.113.4", k)
+		n, public := c.tenant(fmt.Sprint("vpc-18f", k), "10.0.0.0/16"), fmt.Sprint("203.0.113.4", k)
 		n.Account = step.account
 		g := c.publicGuest(n, "10.0.0.10", public)
 		testutil.Must(t, c.host.Track(t.Context(), n.ID, g.iface.ID, accepted(g, nl.TCP_CONNTRACK_ESTABLISHED, 300)))
