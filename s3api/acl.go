@@ -118,8 +118,10 @@ func (r *request) aclBody(valid func(canned string) bool) (object.ACLInput, erro
 	case !in.IsZero() && (present || err != nil && r.contentLength() != 0):
 		return in, s3err.New(s3err.UnexpectedContent)
 	case err != nil:
-		if s3err.From(err).Code == s3err.MalformedXML {
-			err = s3err.New(s3err.MalformedACL)
+		if e := s3err.From(err); e.Code == s3err.MalformedXML {
+			ofACL := s3err.New(s3err.MalformedACL)
+			ofACL.Details = e.Details
+			return in, ofACL
 		}
 		return in, err
 	case !present && in.IsZero():

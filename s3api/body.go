@@ -270,7 +270,7 @@ func (r *request) readXML(root string, limit int64, d digest, v any) error {
 	if len(data) == 0 {
 		return s3err.New(s3err.MissingRequestBody)
 	}
-	return decodeXML(data, root, v)
+	return r.decodeXML(data, root, v)
 }
 
 // readOptionalXML is readXML for an operation whose body is optional. It reports whether there was a body.
@@ -286,15 +286,33 @@ func (r *request) readOptionalXML(root string, v any) (bool, error) {
 	if err != nil || len(bytes.TrimSpace(data)) == 0 {
 		return false, err
 	}
-	return true, decodeXML(data, root, v)
+	return true, r.decodeXML(data, root, v)
 }
 
-func decodeXML(data []byte, root string, v any) error {
-	if err := s3xml.Decode(data, root, v); err != nil {
-		return s3err.New(s3err.MalformedXML)
+func (r *request) decodeXML(data []byte, root string, v any) error {
+	if r.srv.onDocument != nil {
+		r.srv.onDocument(s3xml.Describe(root, v))
 	}
-	return nil
+	return malformed(s3xml.Decode(data, root, v))
 }
+
+// malformed converts an error of a decoder, or nil. The response names an element that exceeds its bound.
+func malformed(err error) error {
+	if err == nil {
+		return nil
+	}
+	e := s3err.New(s3err.MalformedXML)
+	if bound, ok := errors.AsType[*s3xml.BoundError](err); ok {
+		return e.With("ArgumentName", bound.Element)
+	}
+	return e
+}
+
+// Amazon's limits of some documents in bytes, from the API reference.
+const (
+	maxCORSDocument    = 64 << 10
+	maxWebsiteDocument = 128 << 10
+)
 
 // A document is read before the request is authorized. So accounts share Limits.Documents for documents above
 // smallDocument bytes, and must send those within documentTime.

@@ -82,7 +82,7 @@ func writeRoutingRule(x *s3xml.Doc, rule *bucketconfig.RoutingRule) {
 
 // putBucketWebsite handles PUT /bucket?website
 func putBucketWebsite(r *request) (*response, error) {
-	n, err := r.readNode(websiteElement())
+	n, err := r.readNodeUpTo(websiteElement(), maxWebsiteDocument)
 	if err != nil {
 		return nil, err
 	}

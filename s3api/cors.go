@@ -45,7 +45,7 @@ func getBucketCORS(r *request) (*response, error) {
 // putBucketCORS handles PUT /bucket?cors
 func putBucketCORS(r *request) (*response, error) {
 	var in s3xml.CORSConfiguration
-	if err := r.readXML("CORSConfiguration", r.srv.cfg.Limits.XMLBody, mustDigest, &in); err != nil {
+	if err := r.readXML("CORSConfiguration", maxCORSDocument, mustDigest, &in); err != nil {
 		return nil, err
 	}
 	rules, err := corsRules(in.Rules)

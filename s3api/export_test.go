@@ -1,5 +1,10 @@
 package s3api
 
+import "github.com/aureole-cloud/aureole/s3api/s3xml"
+
+// OnDocument makes the server call f with the type of each document that it decodes. No request may be running.
+func (s *Server) OnDocument(f func(s3xml.Element)) { s.onDocument = f }
+
 // Row is a row of the operation table, with its rights, for tests in package s3api_test.
 type Row struct {
 	Name, Method, Sub, Header, Query         string

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/tagging"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
@@ -129,28 +130,39 @@ func sameID(otherwise *s3err.Error) func(*request, *s3xml.Node) error {
 	}
 }
 
-// checkFilter returns an error unless a filter has one condition, or an And with several.
+// checkFilter returns an error unless a filter has one condition, or an And with several, and objects can have its
+// tags.
 func checkFilter(f *s3xml.Node) error {
 	if f != nil && (len(f.Children) > 1 || f.Child("And") != nil && len(f.Child("And").Children) < 2) {
 		return s3err.New(s3err.MalformedXML)
+	}
+	for _, t := range append(f.All("Tag"), f.Child("And").All("Tag")...) {
+		if err := (tagging.Tag{Key: t.Text("Key"), Value: t.Text("Value")}).CheckInFilter(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 // readNode reads a document and checks it against its schema.
 func (r *request) readNode(root s3xml.Element) (*s3xml.Node, error) {
-	data, err := r.readDocument(r.srv.cfg.Limits.XMLBody, optionalDigest)
+	return r.readNodeUpTo(root, r.srv.cfg.Limits.XMLBody)
+}
+
+// readNodeUpTo is readNode for a document of at most limit bytes.
+func (r *request) readNodeUpTo(root s3xml.Element, limit int64) (*s3xml.Node, error) {
+	data, err := r.readDocument(limit, optionalDigest)
 	if err != nil {
 		return nil, err
 	}
 	if len(data) == 0 {
 		return nil, s3err.New(s3err.MissingRequestBody)
 	}
-	n, err := s3xml.Parse(data, root)
-	if err != nil {
-		return nil, s3err.New(s3err.MalformedXML)
+	if r.srv.onDocument != nil {
+		r.srv.onDocument(root)
 	}
-	return n, nil
+	n, err := s3xml.Parse(data, root)
+	return n, malformed(err)
 }
 
 func putConfigEntry(c configList) handler {

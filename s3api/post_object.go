@@ -287,7 +287,7 @@ func (r *request) formInput(form *postForm) (*object.PutInput, error) {
 	}
 	if v := f["tagging"]; v != "" {
 		var doc s3xml.Tagging
-		if err := decodeXML([]byte(v), "Tagging", &doc); err != nil || doc.TagSet == nil {
+		if err := r.decodeXML([]byte(v), "Tagging", &doc); err != nil || doc.TagSet == nil {
 			return nil, s3err.New(s3err.MalformedXML)
 		}
 		tags, err := tagList(doc.TagSet.Tags)

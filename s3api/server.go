@@ -26,6 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/sigv4"
 	"github.com/aureole-cloud/aureole/s3api/accesslog"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
+	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
 // ServerName is the value of the Server header.
@@ -49,6 +50,8 @@ type Server struct {
 	buffers   sync.Pool // *requestBuffer
 	listings  sync.Pool // *listBuffer
 	selects   *selects
+
+	onDocument func(s3xml.Element) // tells tests the type of each document that is decoded; nil otherwise
 
 	accessLog *accesslog.Log
 	http      *httpd.Server

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"strings"
 )
 
@@ -14,14 +13,12 @@ import (
 const (
 	maxDepth    = 16
 	maxElements = 70_000 // 10,000 parts with six elements each
-	maxText     = 64 << 10
-)
 
-// TextLimiter is implemented by documents that may have longer texts than others.
-type TextLimiter interface {
-	// MaxText returns the maximum length of a text in bytes.
-	MaxText() int
-}
+	// For elements without a bound of their own. These are above Amazon's limits of keys, tags and the like, so that
+	// the caller can return Amazon's error for those.
+	maxText = 8 << 10 // bytes
+	maxList = 1000
+)
 
 // ErrMalformed is wrapped by all errors of Decode.
 var ErrMalformed = errors.New("s3xml: malformed document")
@@ -30,11 +27,7 @@ var ErrMalformed = errors.New("s3xml: malformed document")
 // ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no
 // field for, and for anything but white space and comments after the root element.
 func Decode(data []byte, root string, v any) error {
-	g := &tokenFilter{d: newDecoder(data), root: root, text: maxText, shape: shapeOf(reflect.TypeOf(v))}
-	if r, ok := v.(TextLimiter); ok {
-		g.text = r.MaxText()
-	}
-	d := xml.NewTokenDecoder(g)
+	d := xml.NewTokenDecoder(&tokenFilter{d: newDecoder(data), root: new(Describe(root, v))})
 	if err := d.Decode(v); err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
@@ -71,13 +64,13 @@ func newDecoder(data []byte) *xml.Decoder {
 // tokenFilter is an xml.TokenReader that returns an error for tokens that requests must not have.
 type tokenFilter struct {
 	d        *xml.Decoder
-	root     string
-	text     int // maximum length of a text in bytes
+	root     *Element
 	seen     bool
 	depth    int
 	elements int
-	shape    *shape // of the document; nil if the caller checks the elements itself
 	open     []inside
+	counts   []int  // how often each child of each open element has occurred
+	text     []byte // of the current element, if it has no children
 }
 
 // Token returns the next token of the document, without its namespaces.
@@ -94,15 +87,12 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 			return nil, errors.New("processing instruction")
 		}
 	case xml.CharData:
-		if len(e) > g.text {
-			return nil, errors.New("text too long")
-		}
 		if err := g.within(e); err != nil {
 			return nil, err
 		}
 	case xml.StartElement:
-		if !g.seen && e.Name.Local != g.root {
-			return nil, fmt.Errorf("root element %q, want %q", clip(e.Name.Local), g.root)
+		if !g.seen && e.Name.Local != g.root.Name {
+			return nil, fmt.Errorf("root element %q, want %q", clip(e.Name.Local), g.root.Name)
 		}
 		g.seen = true
 		g.depth++
@@ -110,7 +100,7 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 		if g.depth > maxDepth || g.elements > maxElements {
 			return nil, errors.New("too many elements")
 		}
-		if err := g.begin(e.Name.Local); err != nil {
+		if err := g.begin(e); err != nil {
 			return nil, err
 		}
 		e.Name.Space = ""

@@ -37,7 +37,7 @@ type Tagging struct {
 // ObjectEncryption is the body of UpdateObjectEncryption.
 type ObjectEncryption struct {
 	KMS *struct {
-		KeyARN    string `xml:"KMSKeyArn"`
+		KeyARN    string `xml:"KMSKeyArn" max:"2048"`
 		BucketKey string `xml:"BucketKeyEnabled"`
 	} `xml:"SSE-KMS"`
 	S3 *struct{} `xml:"SSE-S3"`
@@ -65,7 +65,7 @@ type DeleteObject struct {
 
 // CompleteMultipartUpload is the body of CompleteMultipartUpload.
 type CompleteMultipartUpload struct {
-	Parts []CompletedPart `xml:"Part"`
+	Parts []CompletedPart `xml:"Part" max:"10000"`
 }
 
 // CompletedPart is one part of a CompleteMultipartUpload.

@@ -10,11 +10,13 @@ import (
 	"strings"
 )
 
-// Element describes an element of a document that is stored as the client sent it, after it was checked.
+// Element describes an element of a document. Every text, number and list in it has a bound.
 type Element struct {
 	Name     string
 	Must     bool // the element is required
 	Many     bool // the element may be repeated
+	MaxCount int  // how often, if Many is set; 0 is 1,000
+	MaxText  int  // in bytes; 0 is 8,192
 	Type     Type
 	Enum     []string // allowed values of a Text; nil allows all
 	Children []Element
@@ -27,9 +29,21 @@ type Type uint8
 const (
 	Text    Type = iota // any text
 	Filled              // any text that is not empty
-	Integer             // a decimal number
+	Integer             // a decimal number of 32 bits
+	Long                // a decimal number of 64 bits
 	Boolean             // true or false
+	Ignored             // any text and elements; only for Decode
 )
+
+// index returns the position of the child with a name, or -1.
+func (e *Element) index(name string) int {
+	for i := range e.Children {
+		if e.Children[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}
 
 // Node is an element of a document that was checked.
 type Node struct {
@@ -41,7 +55,7 @@ type Node struct {
 // Parse parses a document and checks it against the description of its root element. The children of each node are in
 // the order of the description.
 func Parse(data []byte, root Element) (*Node, error) {
-	g := &tokenFilter{d: newDecoder(data), root: root.Name, text: maxText}
+	g := &tokenFilter{d: newDecoder(data), root: &root}
 	for {
 		t, err := g.Token()
 		if err != nil {
@@ -85,15 +99,8 @@ func (e *Element) parse(g *tokenFilter) (*Node, error) {
 		switch t := t.(type) {
 		case xml.CharData:
 			text.Write(t)
-			if text.Len() > maxText {
-				return nil, errors.New("text too long")
-			}
 		case xml.StartElement:
-			i := slices.IndexFunc(e.Children, func(c Element) bool { return c.Name == t.Name.Local })
-			if i < 0 {
-				return nil, fmt.Errorf("element %q in %q", clip(t.Name.Local), e.Name)
-			}
-			c, err := e.Children[i].parse(g)
+			c, err := e.Children[e.index(t.Name.Local)].parse(g) // g refuses unknown elements
 			if err != nil {
 				return nil, err
 			}
@@ -107,18 +114,10 @@ func (e *Element) parse(g *tokenFilter) (*Node, error) {
 // check is called at the end of an element. It checks its text and its children, and sorts them.
 func (e *Element) check(n *Node, text string) error {
 	if e.Children != nil {
-		if strings.TrimSpace(text) != "" {
-			return fmt.Errorf("text in %q", e.Name)
-		}
-		order := func(name string) int {
-			return slices.IndexFunc(e.Children, func(c Element) bool { return c.Name == name })
-		}
-		slices.SortStableFunc(n.Children, func(a, b *Node) int { return order(a.Name) - order(b.Name) })
+		slices.SortStableFunc(n.Children, func(a, b *Node) int { return e.index(a.Name) - e.index(b.Name) })
 		for i := range e.Children {
-			c := &e.Children[i]
-			switch count := len(n.All(c.Name)); {
-			case count == 0 && c.Must, count > 1 && !c.Many:
-				return fmt.Errorf("%d of %q in %q", count, c.Name, e.Name)
+			if c := &e.Children[i]; c.Must && n.Child(c.Name) == nil {
+				return fmt.Errorf("no %q in %q", c.Name, e.Name)
 			}
 		}
 		return nil
@@ -129,11 +128,8 @@ func (e *Element) check(n *Node, text string) error {
 		if text == "" {
 			return fmt.Errorf("empty %q", e.Name)
 		}
-	case Integer:
+	case Integer, Long:
 		n.Value = strings.TrimSpace(text)
-		if _, err := strconv.ParseInt(n.Value, 10, 32); err != nil {
-			return fmt.Errorf("number in %q", e.Name)
-		}
 	case Boolean:
 		n.Value = strings.TrimSpace(text)
 		if n.Value != "true" && n.Value != "false" {

@@ -1,12 +1,9 @@
 package s3xml
 
-// MaxText allows longer statements than the texts of other documents. Amazon's limit is 256 KiB. This one is higher, so
-// that the caller can return the right error for a statement that is too long.
-func (*SelectObjectContentRequest) MaxText() int { return 1 << 20 }
-
 // SelectObjectContentRequest is the body of SelectObjectContent.
 type SelectObjectContentRequest struct {
-	Expression      string `xml:"Expression"`
+	// Amazon's limit is 256 KiB. This one is higher, so that the caller can return Amazon's error.
+	Expression      string `xml:"Expression" max:"524288"`
 	ExpressionType  string `xml:"ExpressionType"`
 	RequestProgress struct {
 		Enabled bool `xml:"Enabled"`

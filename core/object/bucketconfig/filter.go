@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
@@ -109,11 +108,8 @@ func (f *Filter) validate() error {
 				return invalidRequest("Duplicate Tag Keys are not allowed.")
 			}
 		}
-		if !t.ValidKey() {
-			return errs.New(errs.Invalid, tagging.InvalidTag, "The TagKey you have provided is invalid")
-		}
-		if !t.ValidValue() {
-			return errs.New(errs.Invalid, tagging.InvalidTag, "The TagValue you have provided is invalid")
+		if err := t.CheckInFilter(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -93,6 +93,9 @@ func (r *ReplicationRule) validate() error {
 	if r.Prefix != nil && r.Filter != nil {
 		return Malformed()
 	}
+	if len(prefixOf(r.Prefix, r.Filter)) > maxPrefix {
+		return invalidRequest("The maximum size of a prefix is %d", maxPrefix)
+	}
 	if r.Filter != nil {
 		if err := r.Filter.validate(); err != nil {
 			return err

@@ -33,6 +33,17 @@ func (t Tag) ValidKey() bool { return t.Key != "" && utf16Len(t.Key) <= maxKeyLe
 // ValidValue reports whether the length and the characters of the value are allowed.
 func (t Tag) ValidValue() bool { return utf16Len(t.Value) <= maxValueLen && allowed(t.Value) }
 
+// CheckInFilter checks a tag by which a configuration selects objects.
+func (t Tag) CheckInFilter() error {
+	switch {
+	case !t.ValidKey():
+		return errs.New(errs.Invalid, InvalidTag, "The TagKey you have provided is invalid")
+	case !t.ValidValue():
+		return errs.New(errs.Invalid, InvalidTag, "The TagValue you have provided is invalid")
+	}
+	return nil
+}
+
 // Check checks the tags of an object (limit MaxOfObject) or of a bucket (limit MaxOfBucket).
 func Check(tags []Tag, limit int) error {
 	if len(tags) > limit {
