@@ -17,6 +17,7 @@ type rawRequest struct {
 	method, target, body string
 	header               []string // "Name: value"
 	payload              string   // x-amz-content-sha256; "" means the hash of the body
+	service              string   // in the scope of the signature; "" means s3
 	noLength             bool
 }
 
@@ -86,9 +87,10 @@ func (r *rawRequest) sign(host, keyID, secret string) {
 	}
 	signed := strings.Join(names, ";")
 	canonical += "\n" + signed + "\n" + r.payload
-	scope := day + "/us-east-1/s3/aws4_request"
+	service := cmp.Or(r.service, "s3")
+	scope := day + "/us-east-1/" + service + "/aws4_request"
 	toSign := "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + sha(canonical)
-	key := mac(mac(mac(mac([]byte("AWS4"+secret), day), "us-east-1"), "s3"), "aws4_request")
+	key := mac(mac(mac(mac([]byte("AWS4"+secret), day), "us-east-1"), service), "aws4_request")
 	r.header = append(r.header,
 		fmt.Sprintf("Authorization: AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",
 			keyID, scope, signed, hex.EncodeToString(mac(key, toSign))))

@@ -2,7 +2,6 @@ package s3api_test
 
 import (
 	"cmp"
-	"context"
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/integration/wire"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -27,14 +27,18 @@ type walker struct {
 	buckets       int
 }
 
+func newWalker(t *testing.T) *walker {
+	f := start(t)
+	_, key, err := f.iam.CreateUser(t.Context(), "walker", iam.CreateUserOptions{AccountID: testAccount})
+	testutil.Must(t, err)
+	return &walker{fixture: f, keyID: key.ID, secret: key.Secret.Reveal()}
+}
+
 // walk calls test for every operation that needs a right.
 func walk(t *testing.T, test func(t *testing.T, w *walker, row s3api.Row)) {
-	f := start(t)
-	_, key, err := f.iam.CreateUser(context.Background(), "walker", iam.CreateUserOptions{AccountID: testAccount})
-	testutil.Must(t, err)
-	w := &walker{fixture: f, keyID: key.ID, secret: key.Secret.Reveal()}
+	w := newWalker(t)
 	w.must("PUT", "/destination", "", "x-amz-bucket-object-lock-enabled: true")
-	defer func() { f.t = t }()
+	defer func() { w.t = t }()
 	for _, row := range s3api.Rows() {
 		switch {
 		case !row.Built:
@@ -42,7 +46,7 @@ func walk(t *testing.T, test func(t *testing.T, w *walker, row s3api.Row)) {
 			t.Errorf("%s has no action in the table of rights", row.Name)
 		case row.Action != "":
 			t.Run(row.Name, func(t *testing.T) {
-				f.t = t
+				w.t = t
 				test(t, w, row)
 			})
 		}
@@ -252,8 +256,7 @@ func (w *walker) raw(c call) *rawRequest {
 		posted.fields, conditions = append(posted.fields, [2]string{name, value}),
 			conditions+`,["starts-with","$`+name+`",""]`
 	}
-	policy := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"expiration":%q,"conditions":[%s]}`,
-		time.Now().Add(time.Hour).UTC().Format(time.RFC3339), conditions))
+	policy := formPolicy(conditions)
 	signature := hmac.New(sha1.New, []byte(w.secret))
 	signature.Write([]byte(policy))
 	posted.fields = append(posted.fields, [2]string{"AWSAccessKeyId", w.keyID}, [2]string{"policy", policy},
@@ -261,6 +264,54 @@ func (w *walker) raw(c call) *rawRequest {
 	body, contentType := posted.encode(w.t.(*testing.T))
 	r.body, r.header = body, []string{contentType, "Host: " + w.addr}
 	return r
+}
+
+// signedFor returns a call with a signature for a service in its headers.
+func (w *walker) signedFor(c call, service string) *rawRequest {
+	r := w.raw(c)
+	r.service = service
+	r.sign(w.addr, w.keyID, w.secret)
+	return r
+}
+
+func (w *walker) signer(service string) *wire.Signer {
+	return &wire.Signer{Access: w.keyID, Secret: w.secret, Region: "us-east-1", Service: service}
+}
+
+// presignedFor returns a call with a signature for a service in its query.
+func (w *walker) presignedFor(c call, service string) *rawRequest {
+	r := w.raw(c)
+	link := &wire.Request{Method: c.Method, Host: w.addr, Path: c.path, Query: strings.Join(c.query, "&")}
+	for _, h := range r.header {
+		name, value, _ := strings.Cut(h, ": ")
+		link.Set(name, value)
+	}
+	w.signer(service).PresignV4(link, time.Now(), time.Minute)
+	r.target, r.header = c.path+"?"+link.Query, append(r.header, "Host: "+w.addr)
+	return r
+}
+
+// formFor returns a form with a signature of Version 4 for a service.
+func (w *walker) formFor(c call, service string) *rawRequest {
+	who, now := w.signer(service), time.Now().UTC()
+	posted := form{file: "x", fields: [][2]string{
+		{"key", "k"}, {"x-amz-algorithm", "AWS4-HMAC-SHA256"}, {"x-amz-credential", who.Credential(now)},
+		{"x-amz-date", now.Format("20060102T150405Z")},
+	}}
+	conditions := `["starts-with","$bucket",""]`
+	for _, field := range posted.fields {
+		conditions += `,["starts-with","$` + field[0] + `",""]`
+	}
+	policy := formPolicy(conditions)
+	posted.fields = append(posted.fields, [2]string{"policy", policy},
+		[2]string{"x-amz-signature", who.String(policy, now)})
+	body, contentType := posted.encode(w.t.(*testing.T))
+	return newRequest(c.Method, c.path, body, contentType, "Host: "+w.addr)
+}
+
+func formPolicy(conditions string) string {
+	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"expiration":%q,"conditions":[%s]}`,
+		time.Now().Add(time.Hour).UTC().Format(time.RFC3339), conditions))
 }
 
 // try sends a call as the user walker. For DeleteObjects, the refusal of the key counts as that of the request.

@@ -144,6 +144,28 @@ func TestIgnoredInputChangesNeitherDecisionNorRecord(t *testing.T) {
 	})
 }
 
+// The same request is sent with each signature, and last with one for S3, which shows that only the scope was wrong.
+func TestSignatureForAnotherServiceIsRefused(t *testing.T) {
+	walk(t, func(t *testing.T, w *walker, row s3api.Row) {
+		w.grant("walker", allowAll)
+		signers := map[string]func(call, string) *rawRequest{"a header": w.signedFor, "a link": w.presignedFor}
+		if !row.Signed {
+			signers = map[string]func(call, string) *rawRequest{"a form": w.formFor}
+		}
+		for what, sign := range signers {
+			c := w.prepare(row, "")
+			for _, service := range testutil.Size([]string{"ec2", "s3"}, []string{"ec2", "s3express", "S3", "s3"}) {
+				a := w.exchange(sign(c, service))
+				e := w.events.waitFor(t, a.header.Get("x-amz-request-id"))
+				if taken := e.Principal.UserName == "walker"; taken != (service == "s3") || !taken && a.status != 400 {
+					t.Errorf("with %s signed for %s: got %d %.300s as the user %q, want the user for s3 and else 400",
+						what, service, a.status, a.body, e.Principal.UserName)
+				}
+			}
+		}
+	})
+}
+
 // A header that the handler did not read would satisfy policies without having an effect.
 func TestEveryHeaderWithAConditionKeyIsRead(t *testing.T) {
 	walk(t, func(t *testing.T, w *walker, row s3api.Row) {
