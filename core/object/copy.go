@@ -57,8 +57,12 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		return nil, err
 	}
 	defer src.body.Close()
-	if in.ReplaceTags && len(in.Tags) > 0 || !in.ReplaceTags && len(src.f.Detail.Tags) > 0 {
-		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
+	tags := in.Tags
+	if !in.ReplaceTags {
+		tags = tagging.FromPairs(src.f.Detail.Tags)
+	}
+	if len(tags) > 0 {
+		if err := s.access.allowValues(ctx, who, b, in.Key, requestTags(tags), actPutObjectTagging); err != nil {
 			return nil, err
 		}
 	}
@@ -71,14 +75,11 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "",
 		requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who},
 	}
-	headers, meta, tags := in.Headers, in.Metadata, in.Tags
+	headers, meta := in.Headers, in.Metadata
 	if !in.ReplaceMetadata {
 		headers, meta = src.f.Detail.Headers, metadataOf(&src.f.Detail)
 		// is not copied, since it belongs to a key and not to the content
 		headers.WebsiteRedirect = in.Headers.WebsiteRedirect
-	}
-	if !in.ReplaceTags {
-		tags = tagging.FromPairs(src.f.Detail.Tags)
 	}
 	setMetadata(&rec.Detail, headers, meta, tags)
 	rec.Detail.ACL = ownership.acl

@@ -48,8 +48,8 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, errs.New(errs.Denied, iam.AccessDenied,
 			"Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
 	}
-	if len(in.Tags) > 0 {
-		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
+	if len(in.Tags) > 0 { // the request may be one of EC2, whose condition keys lack the tags
+		if err := s.access.allowValues(ctx, who, b, in.Key, requestTags(in.Tags), actPutObjectTagging); err != nil {
 			return nil, err
 		}
 	}

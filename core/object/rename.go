@@ -101,6 +101,9 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if err := tx.mayReplace(who, actPutObject, tx.cur); err != nil {
 		return err
 	}
+	if err := tx.mayKeep(who, in.Source, src.cur); err != nil {
+		return err
+	}
 	if err := src.unlocked(src.cur); err != nil {
 		return err
 	}
