@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
@@ -20,10 +21,24 @@ import (
 // resource that it affects. If the request gives tags by TagSpecification, CreateTags must be allowed too (EC2 User
 // Guide, "Grant permission to tag resources during creation").
 func (s *Server) authorize(ctx context.Context, c *Call) error {
-	return s.encodeDenial(c, s.decide(ctx, c))
+	return s.encodeDenial(c, s.decide(ctx, c, decodeTagSpecifications(c.common.TagSpecifications).ByType()))
 }
 
-func (s *Server) decide(ctx context.Context, c *Call) error {
+// copiedTags returns nil unless the call copies tags to a new resource. Otherwise it returns a check that decides the
+// call again, as if the request had named these tags. The caller must pass the error of the check to encodeDenial.
+func (s *Server) copiedTags(ctx context.Context, c *Call, copies bool, resourceType string) records.TagCheck {
+	if !copies {
+		return nil
+	}
+	return func(all tags.Set) error {
+		requested := decodeTagSpecifications(c.common.TagSpecifications).ByType()
+		requested[resourceType] = all
+		return s.decide(ctx, c, requested)
+	}
+}
+
+// decide is authorize for a call that gives the requested tags to new resources, by their types.
+func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tags.Tag) error {
 	caller := s.caller(c)
 	if c.Who.Root {
 		return s.cfg.Policy.Authorize(ctx, caller, c.Action)
@@ -42,7 +57,6 @@ func (s *Server) decide(ctx context.Context, c *Call) error {
 			return err
 		}
 	}
-	requested := decodeTagSpecifications(c.common.TagSpecifications).ByType()
 	changed := changedTags(c)
 	for i := range resources { // one by one, so that a caller without permission cannot have them all read
 		if err := s.cfg.Policy.Describe(ctx, c.Account(), resources[i:i+1]); err != nil {

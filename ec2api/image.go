@@ -338,11 +338,11 @@ func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequ
 	}
 	made, err := s.cfg.Images.CopyImage(ctx, c.Who, &image.CopyImageInput{
 		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
-		Encryption: encryption(in.Encrypted, in.KmsKeyId), CopyTags: model.Val(in.CopyImageTags), Tags: ofImage,
-		SnapshotTags: ofSnapshots,
+		Encryption: encryption(in.Encrypted, in.KmsKeyId), Tags: ofImage, SnapshotTags: ofSnapshots,
+		CopyTags: s.copiedTags(ctx, c, model.Val(in.CopyImageTags), "image"),
 	})
 	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, but its snapshots are not
 		err = queryerr.New("InvalidRequest", "You do not have permission to access the storage of this ami")
 	}
-	return &model.CopyImageResult{ImageId: &made}, err
+	return &model.CopyImageResult{ImageId: &made}, s.encodeDenial(c, err)
 }

@@ -113,10 +113,11 @@ func (s *Server) createSnapshots(
 	}
 	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Who, &snapshot.CreateInput{
 		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds,
-		CopyTags: in.CopyTagsFromSource != nil, Description: model.Val(in.Description), Tags: given,
+		Description: model.Val(in.Description), Tags: given,
+		CopyTags: s.copiedTags(ctx, c, in.CopyTagsFromSource != nil, "snapshot"),
 	})
 	if err != nil {
-		return nil, err
+		return nil, s.encodeDenial(c, err)
 	}
 	out := &model.CreateSnapshotsResult{}
 	for _, made := range all {

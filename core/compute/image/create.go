@@ -229,7 +229,7 @@ type CopyImageInput struct {
 	Source             string
 	Name, Description  string
 	Encryption         volumekey.Encryption
-	CopyTags           bool
+	CopyTags           records.TagCheck // if set, the copy gets the tags of the source
 	Tags, SnapshotTags tags.Set
 }
 
@@ -270,8 +270,8 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 			m.Snapshot, m.Encrypted = p.ID, p.Key.Encrypted()
 		}
 		tagged := in.Tags
-		if in.CopyTags {
-			if tagged, err = tx.InheritTags(from.ID, in.Tags); err != nil {
+		if in.CopyTags != nil {
+			if tagged, err = tx.InheritTags(from.ID, in.Tags, in.CopyTags); err != nil {
 				return err
 			}
 		}

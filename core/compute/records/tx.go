@@ -171,8 +171,11 @@ func (tx *Tx) Settings() (Settings, error) {
 	return *tx.accountSettings, nil
 }
 
-// InheritTags returns the tags of a resource, changed by more.
-func (tx *Tx) InheritTags(id string, more tags.Set) (tags.Set, error) {
+// TagCheck returns an error unless the caller may give tags to the resource that it creates.
+type TagCheck func(tags.Set) error
+
+// InheritTags returns the tags of a resource, changed by more, if allow accepts them.
+func (tx *Tx) InheritTags(id string, more tags.Set, allow TagCheck) (tags.Set, error) {
 	have, err := tags.Of(tx.View, tx.Account, id)
 	if err != nil {
 		return nil, err
@@ -181,7 +184,11 @@ func (tx *Tx) InheritTags(id string, more tags.Set) (tags.Set, error) {
 		_, replaced := more.Get(t.Key)
 		return replaced || strings.HasPrefix(t.Key, "aws:")
 	})
-	return tags.New(append(have, more...))
+	all, err := tags.New(append(have, more...))
+	if err == nil && len(have) > 0 {
+		err = allow(all)
+	}
+	return all, err
 }
 
 // UpdateInstance adds a change of an instance to the commit.

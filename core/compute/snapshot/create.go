@@ -27,8 +27,8 @@ type CreateInput struct {
 	Volume      string
 	Instance    string
 	NoRoot      bool
-	Exclude     []string // volumes of the instance
-	CopyTags    bool     // from the volumes
+	Exclude     []string         // volumes of the instance
+	CopyTags    records.TagCheck // if set, the snapshots get the tags of their volumes
 	Description string
 	Tags        tags.Set
 }
@@ -47,8 +47,8 @@ func (s *Service) CreateSnapshots(
 		all, tagged = nil, map[string]tags.Set{}
 		for _, id := range group {
 			p := &records.Snapshot{ID: ids.New(ids.Snapshot), Volume: id, Description: in.Description}
-			if tagged[p.ID] = in.Tags; in.CopyTags {
-				if tagged[p.ID], err = tx.InheritTags(id, in.Tags); err != nil {
+			if tagged[p.ID] = in.Tags; in.CopyTags != nil {
+				if tagged[p.ID], err = tx.InheritTags(id, in.Tags, in.CopyTags); err != nil {
 					return nil, err
 				}
 			}
