@@ -136,6 +136,8 @@ func exceedsDefault(v reflect.Value, hasMax bool) string {
 		if size > query.MaxText {
 			return fmt.Sprintf("have keys and values of a total length less than or equal to %d", query.MaxText)
 		}
+	case kind == reflect.Int && v.Int() < 0:
+		return violated(v, "min="+strconv.Itoa(math.MinInt32))
 	case hasMax:
 	case kind == reflect.Int: // the model's integer has 32 bits
 		return violated(v, "max="+strconv.Itoa(math.MaxInt32))

@@ -5,8 +5,8 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"math"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,7 +85,7 @@ func (t *Time) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	if math.Abs(*seconds) >= year10000 {
-		return errors.New("awsjson: time out of range")
+		return &json.UnmarshalTypeError{Value: "number", Type: reflect.TypeFor[Time]()} // the decoder adds the member
 	}
 	t.Time = time.UnixMilli(int64(math.Round(*seconds * 1e3))).UTC()
 	return nil

@@ -26,6 +26,7 @@ type service struct {
 
 	name               string   // in signatures and policies
 	built, unsupported []string // actions; members, as Structure.Member
+	ownConstraints     []string // members whose constraints are not those of the model
 }
 
 type shape struct {
@@ -58,6 +59,7 @@ func readServices(t *testing.T) (all []*service) {
 		s.name = cmp.Or(s.Metadata.SigningName, strings.TrimSuffix(filepath.Base(file), ".json"))
 		s.built = firstWords(filepath.Join(filepath.Dir(file), "actions.txt"))
 		s.unsupported = firstWords(filepath.Join(filepath.Dir(file), "unsupported.txt"))
+		s.ownConstraints = firstWords(filepath.Join(filepath.Dir(file), "constraints.txt"))
 		all = append(all, s)
 	}
 	return all
@@ -82,7 +84,7 @@ func (s *service) members(structure string) []string {
 }
 
 // object is a structure in a request, by the names of its members in the model. A value is an object, an []any, a
-// map[string]string, a []byte, a string, an int or a bool.
+// map[string]string, a []byte, a string, an int, a json.Number or a bool.
 type object map[string]any
 
 // request returns the input of an action with its required members, or with all members.

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"os"
@@ -221,6 +222,30 @@ const (
 	maxList = 1000
 )
 
+// outOfRange returns numbers or times that are beyond the range of their type, or beyond the bounds in the model.
+func outOfRange(a action, s *shape) (values []any) {
+	switch s.Type {
+	case "integer":
+		values = []any{math.MaxInt32 + 1, math.MinInt32 - 1}
+	case "long":
+		values = []any{json.Number("9223372036854775808"), json.Number("-9223372036854775809")}
+	case "timestamp":
+		if a.isQuery() {
+			return []any{"10000-01-01T00:00:00Z"}
+		}
+		return []any{json.Number("1e12"), json.Number("-1e12")}
+	default:
+		values = []any{json.Number("1e999"), json.Number("-1e999"), "NaN", "Inf"}
+	}
+	if s.Max > 0 {
+		values = append(values, int(s.Max)+1)
+	}
+	if s.Min > 0 {
+		values = append(values, -1)
+	}
+	return values
+}
+
 // The user has no rights, so an error that names the member comes from the decoder.
 func TestEveryValueHasABound(t *testing.T) {
 	f := newFixture(t)
@@ -275,8 +300,23 @@ func TestEveryValueHasABound(t *testing.T) {
 			case "blob":
 				ok = refused(shown, with(make([]byte, max(size, maxBlob)))) ||
 					name == a.Shapes[a.input()].Payload && refused(shown, with(make([]byte, 1<<19+1)))
-			case "integer":
-				ok = refused(shown, with(math.MaxInt32+1))
+			case "integer", "long", "float", "double", "timestamp":
+				// Where the handler checks the model's bounds itself, it must tell the root that this value is wrong.
+				byHandler := func(v any) bool {
+					if !slices.ContainsFunc(a.ownConstraints, func(m string) bool { return path.Ext(m) == "."+name }) {
+						return false
+					}
+					valid, r := f.call(f.root, a, with(f.value(a, name, shapeName, false))), f.call(f.root, a, with(v))
+					return r.Status == 400 && string(r.Body) != string(valid.Body)
+				}
+				for _, v := range outOfRange(a, s) {
+					if !refused(shown, with(v)) && !byHandler(v) {
+						t.Errorf("%s takes %v for the %s %s, want an error that names the member", a, v, s.Type, name)
+					}
+				}
+			case "boolean":
+			default:
+				t.Errorf("%s has the %s %s, whose bound this test cannot check", a, s.Type, name)
 			}
 			if !ok {
 				t.Errorf("%s takes a %s for %s that is too large, want an error that names the member", a, s.Type, name)
