@@ -62,7 +62,7 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 			Sources: []controller.Source[string]{s.store.WatchRows(records.CopyPrefix)},
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
-			Name: "unused-chunks", Reconcile: controller.Job(s.FreeChunks), Logger: s.log, Metrics: metrics,
+			Name: "unused-chunks", Reconcile: controller.PacedJob(s.FreeChunks), Logger: s.log, Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{
 				controller.Every(sweepInterval), s.store.OnPut(records.FreeChunksRow),
 			},
