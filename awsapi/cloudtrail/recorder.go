@@ -81,6 +81,15 @@ func forOwner(r audit.Record, owner string) *audit.Record {
 	return &r
 }
 
+// Gap returns the record which tells an account that the calls to a lost node are missing from some time on.
+func Gap(region, account, node, since string) *audit.Record {
+	return &audit.Record{
+		Version: "1.08", Type: "AwsServiceEvent", Time: time.Now().UTC().Truncate(time.Second), Region: region,
+		Source: "admin.aureole", Name: "AuditGap", Account: account, Management: true, Category: "Management",
+		Identity: audit.Identity{Type: "AWSService"}, Request: map[string]string{"node": node, "since": since},
+	}
+}
+
 // aboutObjects reports whether a call is what CloudTrail calls a data event.
 func aboutObjects(e *awshttp.Event) bool {
 	if e.Key != "" {

@@ -109,11 +109,18 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 	if err := deliver(ctx, lines, l.put); err != nil {
 		return err
 	}
-	name, done := files[0].share.account.name, cursor{Bytes: map[int64]int64{}}
 	l.mu.Lock()
 	for i, f := range files {
 		f.delivered = ends[i]
 	}
+	l.mu.Unlock()
+	return l.writeCursor(files[0].share.account.name)
+}
+
+// writeCursor records what is delivered of an account. The caller holds the lock l.delivering.
+func (l *Log) writeCursor(name string) error {
+	done := cursor{Bytes: map[int64]int64{}}
+	l.mu.Lock()
 	for _, f := range l.accounts[name].files() {
 		done.Bytes[f.number] = f.delivered
 	}

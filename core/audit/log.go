@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
 
 const (
@@ -29,7 +31,8 @@ const (
 type Log struct {
 	dir  string
 	size int64
-	put  Put // nil if the records are not delivered
+	put  Put             // nil if the records are not delivered
+	disk *diskspace.Disk // nil if the free space does not matter
 
 	delivering, searching chan struct{} // locks that a context can interrupt
 	failing               atomic.Bool   // the last delivery has failed
@@ -44,6 +47,11 @@ type Log struct {
 	open     map[*file]*os.File
 	dirty    map[string]bool // paths of files and directories that are not synced
 	line     []byte          // buffer for the next record
+
+	// The log is trimmed to limit bytes, and to hardLimit even of records that are not delivered. See measure.
+	limit, hardLimit int64
+	held             int64 // the most bytes that the log has had within its limit
+	credit           int64 // bytes that may be written until the next measurement
 }
 
 // file is a file of the log. Log.mu guards the fields that change.
@@ -64,6 +72,7 @@ func Open(dir string, size int64, put Put) (*Log, error) {
 	l := &Log{
 		dir: dir, size: size, put: put, delivering: make(chan struct{}, 1), searching: make(chan struct{}, 1),
 		accounts: map[string]*account{}, open: map[*file]*os.File{}, dirty: map[string]bool{},
+		limit: size, hardLimit: 2 * size,
 	}
 	if err := l.load(""); err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
@@ -131,11 +140,14 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 	name := shareName(r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.credit <= 0 {
+		l.measure()
+	}
 	if overdue, err = l.trim(); err != nil {
 		return nil, err
 	}
 	s := l.shareOf(r.Account, name)
-	if overdue != nil && (l.failing.Load() || overdue.share != s && l.used < l.size+l.size/2) {
+	if overdue != nil && (l.failing.Load() || overdue.share != s && l.used < l.limit+(l.hardLimit-l.limit)/2) {
 		overdue = nil // other callers need not wait yet
 	}
 	return overdue, l.write(s, pieces, millisOf(keyOfID(r.ID)))
@@ -144,10 +156,9 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 	// A file holds a small part of what its share may keep, because files are removed as a whole. A file's number is
 	// the time in milliseconds, so numbers grow even if somebody has removed all files.
-	if !s.growing || s.files[len(s.files)-1].size >= min(maxFile, max(s.used, l.size/int64(l.shares))/8) {
-		number, dir := max(l.number+1, time.Now().UnixMilli()), filepath.Join(l.dir, s.account.name)
-		l.addFile(s, filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name)), number)
-		s.growing, l.dirty[dir], l.dirty[l.dir] = true, true, true
+	if !s.growing || s.files[len(s.files)-1].size >= min(maxFile, max(s.used, l.limit/int64(l.shares))/8) {
+		l.newFile(s, max(l.number+1, time.Now().UnixMilli()))
+		s.growing = true
 	}
 	f := s.files[len(s.files)-1]
 	w, err := l.openFile(f)
@@ -167,8 +178,15 @@ func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 	}
 	l.grow(f, int64(len(line)))
 	f.include(millis)
-	l.dirty[f.path] = true
+	l.dirty[f.path], l.credit = true, l.credit-int64(len(line))
 	return nil
+}
+
+// newFile adds an empty file to a share. The file is created when it is opened.
+func (l *Log) newFile(s *share, number int64) *file {
+	dir := filepath.Join(l.dir, s.account.name)
+	l.dirty[dir], l.dirty[l.dir] = true, true
+	return l.addFile(s, filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name)), number)
 }
 
 // include widens the times of a file to those of a record.
@@ -211,7 +229,7 @@ func (l *Log) closeFile(f *file) error {
 func (l *Log) Sync() (failed error) {
 	l.mu.Lock()
 	dirty := l.dirty
-	l.dirty = map[string]bool{}
+	l.dirty, l.credit = map[string]bool{}, 0 // others may have filled the disk meanwhile
 	l.mu.Unlock()
 	for path := range dirty {
 		f, err := os.Open(path)

@@ -75,11 +75,22 @@ func (p *Page) add(e Entry, limit int) {
 	if e.Key < p.Next {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(p.Entries, e, func(a, b Entry) int { return strings.Compare(b.Key, a.Key) })
+	at, found := slices.BinarySearchFunc(p.Entries, e, func(a, b Entry) int { return strings.Compare(b.Key, a.Key) })
+	if found && bytes.Equal(p.Entries[at].Text, e.Text) { // from a log and from its copy
+		return
+	}
 	p.Entries, p.bytes = slices.Insert(p.Entries, at, e), p.bytes+len(e.Text)
 	for len(p.Entries) > 1 && (len(p.Entries) > limit || p.bytes > maxPageBytes) {
 		p.dropOldest()
 		p.Next = p.Entries[len(p.Entries)-1].Key
+	}
+}
+
+// merge adds the page that another log has returned for the same query.
+func (p *Page) merge(other Page, limit int) {
+	p.endAt(other.Next)
+	for _, e := range other.Entries {
+		p.add(e, limit)
 	}
 }
 
@@ -121,7 +132,9 @@ func (l *Log) Lookup(ctx context.Context, q Query) (p Page, err error) {
 		times := q.scan(&p, data, needle)
 		if f.last == 0 {
 			l.mu.Lock()
-			f.original.first, f.original.last = times.first, times.last
+			if f.original.size == f.size { // the file of a copy may have grown
+				f.original.first, f.original.last = times.first, times.last
+			}
 			l.mu.Unlock()
 		}
 	}

@@ -9,6 +9,9 @@
 //     that read and calls that change something are separate shares, and refused calls get the smallest.
 //   - While deliveries succeed, no record is removed before it is delivered, however fast records come.
 //   - Every record that is removed without having been delivered is counted.
+//   - In a cluster, a [Trail] has a copy on another node, which is at most one interval old. When a node is removed,
+//     the holder of its copy adopts the records, which are then copied and delivered like its own.
+//   - A Trail does not grow into its disk's reserve, except for the 2 MiB or so that each log needs to go on recording.
 //
 // The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. The code that
 // creates a record must remove secrets from it.

@@ -15,14 +15,19 @@ type Nodes interface {
 	AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
+// Source has the records of one node. *Trail and *Log implement it.
+type Source interface {
+	Lookup(context.Context, Query) (Page, error)
+}
+
 // Search makes the logs of all nodes one log.
 type Search struct {
-	local *Log
+	local Source
 	nodes Nodes
 }
 
 // NewSearch returns the search of a cluster, and lets the other nodes search the local log.
-func NewSearch(local *Log, nodes Nodes) *Search {
+func NewSearch(local Source, nodes Nodes) *Search {
 	nodes.ServeAudit(func(ctx context.Context, request []byte) ([]byte, error) {
 		var q Query
 		if err := json.Unmarshal(request, &q); err != nil {
@@ -51,10 +56,7 @@ func (s *Search) Lookup(ctx context.Context, q Query) (p Page, missing int, err 
 		if err := json.Unmarshal(response, &other); err != nil {
 			return fmt.Errorf("audit: %w", err)
 		}
-		p.endAt(other.Next)
-		for _, e := range other.Entries {
-			p.add(e, q.Limit)
-		}
+		p.merge(other, q.Limit)
 		return nil
 	})
 	return p, missing, nil

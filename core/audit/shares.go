@@ -11,6 +11,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
 
 const (
@@ -18,6 +20,11 @@ const (
 	refusedWeight = 4
 	// maxFiles bounds the number of files: each file counts as this part of the log's size, besides its content.
 	maxFiles = 32 << 10
+
+	// minLimit is the number of bytes that a log may have on any disk, so that a full disk does not blind the audit.
+	minLimit = 1 << 20
+	// measureAfter is the number of bytes that a log writes between two measurements of the free space.
+	measureAfter = 256 << 10
 )
 
 // account holds the shares of the records that one account gets.
@@ -94,17 +101,34 @@ func (l *Log) charge(s *share, n int64) {
 	s.used, s.account.used, l.used = s.used+n, s.account.used+n, l.used+n
 }
 
-// trim removes the oldest files of the largest share of the largest account, until the log fits its size. It stops at a
-// file that must be delivered first, and returns that file, unless the log has twice its size.
+// measure sets the limits, so that the log does not grow into the disk's reserve. On a full disk the log keeps the
+// space that it has had, and new records replace old ones.
+func (l *Log) measure() {
+	l.credit = measureAfter
+	if l.disk == nil {
+		return
+	}
+	space, err := l.disk.Space()
+	if err != nil {
+		return // a disk that fails also fails the write, which is reported
+	}
+	possible := l.used + space.Above(diskspace.Last)
+	l.held = max(l.held, min(l.used, l.limit))
+	l.limit = min(l.size, max(possible, l.held, minLimit))
+	l.hardLimit = min(2*l.size, max(possible, l.limit+minLimit))
+}
+
+// trim removes the oldest files of the largest share of the largest account, until the log is within its limit. It
+// stops at a file that must be delivered first, and returns that file, unless the log exceeds its hard limit.
 func (l *Log) trim() (overdue *file, err error) {
-	for l.used > l.size {
+	for l.used > l.limit {
 		a := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *account) int {
 			return cmp.Compare(a.used, b.used)
 		})
 		f := slices.MaxFunc(slices.Collect(maps.Values(a.shares)), func(a, b *share) int {
 			return cmp.Compare(a.weight(), b.weight())
 		}).files[0]
-		if l.put != nil && f.delivered < f.size && l.used/2 <= l.size {
+		if l.put != nil && f.delivered < f.size && l.used <= l.hardLimit {
 			return f, nil
 		}
 		if err := l.remove(f); err != nil {
@@ -114,24 +138,33 @@ func (l *Log) trim() (overdue *file, err error) {
 	return nil, nil
 }
 
-// remove removes the oldest file of a share.
+// remove removes a file, and counts its records that are not delivered.
 func (l *Log) remove(f *file) error {
 	lost, err := f.read(f.delivered, f.size)
 	if err != nil { // a file that cannot be read must not stop the log
 		lost = []byte("\n")
 	}
-	if err := os.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := l.discard(f); err != nil {
+		return err
+	}
+	l.removed += int64(bytes.Count(lost, []byte("\n")))
+	return nil
+}
+
+// discard removes a file from the disk and from its share.
+func (l *Log) discard(f *file) error {
+	// An open file would keep its space.
+	if err := cmp.Or(l.closeFile(f), os.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	s := f.share
-	l.removed += int64(bytes.Count(lost, []byte("\n")))
 	l.charge(s, -f.size-l.size/maxFiles)
-	if s.files = s.files[1:]; len(s.files) == 0 {
+	if s.files = slices.DeleteFunc(s.files, func(other *file) bool { return other == f }); len(s.files) == 0 {
 		delete(s.account.shares, s.name)
 		l.shares--
 	}
 	if len(s.account.shares) == 0 {
 		delete(l.accounts, s.account.name)
 	}
-	return l.closeFile(f) // an open file would keep its space
+	return nil
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -10,20 +11,29 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
+
+// closeTimeout bounds the last delivery, and the last copy. What is left follows after the next start.
+const closeTimeout = 3 * time.Second
+
+// The names of the two logs, and of their directories.
+const managementLog, dataLog = "management", "data"
 
 // TrailConfig says where a Trail keeps and delivers its records.
 type TrailConfig struct {
 	Dir      string
-	Size     int64         // of each of the two logs
-	Interval time.Duration // between syncs and deliveries
-	Deliver  Put           // nil keeps the records only in Dir
+	Size     int64          // of each of the two logs
+	Interval time.Duration  // between syncs, deliveries and copies
+	Deliver  Put            // nil keeps the records only in Dir
+	Disk     diskspace.Disk // holds Dir
+	Cluster  Cluster        // nil makes and holds no copies
 
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
 
-// Trail is the audit of one server: two logs, which it syncs and delivers in the background.
+// Trail is the audit of one server: two logs, which it syncs, delivers and copies in the background.
 type Trail struct {
 	Management, Data *Log
 
@@ -31,16 +41,28 @@ type Trail struct {
 	lost    atomic.Pointer[error] // why a record was not written, until that is logged
 	stop    context.CancelFunc
 	running sync.WaitGroup
+
+	copying chan struct{} // a lock that a context can interrupt
+	copied  atomic.Int64  // when the last complete copy began, in nanoseconds
+	copies  copies
 }
 
 // OpenTrail opens the logs and starts the background work. The caller must call Close.
 func OpenTrail(ctx context.Context, c TrailConfig) (_ *Trail, err error) {
-	t := &Trail{cfg: c}
-	if t.Management, err = Open(filepath.Join(c.Dir, "management"), c.Size, c.Deliver); err != nil {
+	t := &Trail{cfg: c, copying: make(chan struct{}, 1)}
+	if t.Management, err = Open(filepath.Join(c.Dir, managementLog), c.Size, c.Deliver); err != nil {
 		return nil, err
 	}
-	if t.Data, err = Open(filepath.Join(c.Dir, "data"), c.Size, c.Deliver); err != nil {
+	if t.Data, err = Open(filepath.Join(c.Dir, dataLog), c.Size, c.Deliver); err != nil {
 		return nil, err
+	}
+	t.Management.disk, t.Data.disk = &c.Disk, &c.Disk
+	t.copied.Store(time.Now().UnixNano())
+	if c.Cluster != nil {
+		if err := t.copies.open(filepath.Join(c.Dir, "copies"), c.Disk); err != nil {
+			return nil, fmt.Errorf("audit: %w", err)
+		}
+		c.Cluster.ServeAuditCopies(t.serve)
 	}
 	flusher := controller.New(controller.Config[controller.Singleton]{
 		Name: "audit", Reconcile: controller.Job(t.flush), MinBackoff: c.Interval, MaxBackoff: c.Interval,
@@ -55,22 +77,37 @@ func OpenTrail(ctx context.Context, c TrailConfig) (_ *Trail, err error) {
 // RecordLost notes that a call could not be recorded. However many calls are lost, the log gets one line per interval.
 func (t *Trail) RecordLost(err error) { t.lost.Store(&err) }
 
-func (t *Trail) flush(ctx context.Context) (err error) {
+func (t *Trail) logs() map[string]*Log {
+	return map[string]*Log{managementLog: t.Management, dataLog: t.Data}
+}
+
+func (t *Trail) flush(ctx context.Context) error {
 	if lost := t.lost.Swap(nil); lost != nil {
 		t.cfg.Logger.Error("calls are missing from the audit", "err", *lost)
 	}
-	for _, l := range []*Log{t.Management, t.Data} {
-		err = errors.Join(err, l.Sync(), l.Deliver(ctx))
-	}
+	err := t.deliver(ctx)
 	if err != nil && ctx.Err() == nil { // an error, not the controller's warning, because records may be lost
 		t.cfg.Logger.Error("the audit is not synced or not delivered; trying again later", "err", err)
 	}
-	return err
+	return errors.Join(err, t.save(ctx, false))
 }
 
-// Close stops the background work, and syncs and closes the logs.
+func (t *Trail) deliver(ctx context.Context) error {
+	return errors.Join(t.Management.Sync(), t.Data.Sync(), t.Management.Deliver(ctx), t.Data.Deliver(ctx))
+}
+
+// Close stops the background work, delivers and copies the last records, and syncs and closes the logs.
 func (t *Trail) Close() error {
 	t.stop()
 	t.running.Wait()
+	delivering, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err := t.deliver(delivering)
+	copying, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	if err = errors.Join(err, t.save(copying, false)); err != nil { // as when the other nodes have stopped first
+		t.cfg.Logger.Warn("the last records of the audit are delivered or copied only after the next start", "err", err)
+	}
+	t.copies.close()
 	return errors.Join(t.Management.Close(), t.Data.Close())
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,8 +18,17 @@ const (
 
 // ServeAudit implements audit.Nodes.
 func (n *Node) ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error)) {
+	n.serveAudit(methodAudit, serve)
+}
+
+// ServeAuditCopies implements audit.Cluster.
+func (n *Node) ServeAuditCopies(serve func(ctx context.Context, request []byte) ([]byte, error)) {
+	n.serveAudit(methodAuditCopy, serve)
+}
+
+func (n *Node) serveAudit(m peer.Method, serve func(ctx context.Context, request []byte) ([]byte, error)) {
 	n.OnConnect(func(p *membership.Node) {
-		p.Handle(methodAudit, func(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+		p.Handle(m, func(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
 			ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 			defer cancel()
 			return serve(ctx, request)
@@ -55,4 +65,47 @@ func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(respon
 	}
 	calls.Wait()
 	return missing
+}
+
+// CallAudit implements audit.Cluster.
+func (n *Node) CallAudit(ctx context.Context, node string, request []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	return n.Peer().Call(ctx, node, methodAuditCopy, request)
+}
+
+// AuditHolders implements audit.Cluster. Active nodes come first, and among them those of other zones. Each node begins
+// with its successor in the roster, so that the copies are spread.
+func (n *Node) AuditHolders() (ids []string) {
+	p := n.Peer()
+	if p == nil || !kv.Reached(n.store.KV, kv.ThirdVersion) {
+		return nil
+	}
+	all := p.Roster().Storing()
+	self := slices.IndexFunc(all, func(m membership.NodeInfo) bool { return m.ID == n.ID() })
+	if self < 0 {
+		return nil
+	}
+	var otherZone, sameZone, draining []string
+	for _, m := range slices.Concat(all[self+1:], all[:self]) {
+		switch {
+		case m.State == membership.Joining:
+		case m.State == membership.Draining:
+			draining = append(draining, m.ID)
+		case m.Zone != "" && m.Zone == all[self].Zone:
+			sameZone = append(sameZone, m.ID)
+		default:
+			otherZone = append(otherZone, m.ID)
+		}
+	}
+	return slices.Concat(otherZone, sameZone, draining)
+}
+
+// Membership implements audit.Cluster. A single server, as after a recovery, has no other members.
+func (n *Node) Membership(node string) (member, up bool) {
+	p := n.Peer()
+	if p == nil || p.Roster().Find(node) == nil {
+		return false, false
+	}
+	return true, p.Up(node)
 }

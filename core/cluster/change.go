@@ -63,7 +63,10 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 			r.Nodes, *b = before.Nodes, kv.Batch{}
 			return nil
 		}
-		return s.checkRemaining(r, was, to)
+		if err := s.checkRemaining(r, was, to); err != nil || to != membership.Removed {
+			return err
+		}
+		return s.saveAudit(ctx, was, c.Force)
 	})
 	if err == nil && to != membership.Active {
 		p.Instances, p.Volumes, err = s.hostLoad(ctx, id)
@@ -77,6 +80,18 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	s.node.Peer().Refresh()
 	_ = s.ring.Reload(ctx) // the watch of the ring does the same a moment later
 	return p, nil
+}
+
+// saveAudit keeps the records of the audit from leaving with a node.
+func (s *Service) saveAudit(ctx context.Context, m membership.NodeInfo, lost bool) error {
+	if s.cfg.SaveAudit == nil || m.ComputeOnly || m.State == membership.Joining {
+		return nil
+	}
+	if err := s.cfg.SaveAudit(ctx, m.ID, lost); err != nil {
+		return errs.New(errs.Conflict, "", "node %s has not handed over its audit; run the command again, or stop the "+
+			"node and use --force: %v", m.Name, err)
+	}
+	return nil
 }
 
 // checkRemaining refuses to give up a node while the cluster depends on it because of other failures or changes. r is

@@ -33,4 +33,5 @@ const (
 	methodScreenshot peer.Method = 8
 	methodCommand    peer.Method = 13
 	methodAudit      peer.Method = 30
+	methodAuditCopy  peer.Method = 31
 )

@@ -42,6 +42,9 @@ type Config struct {
 	Monitor  *Monitor // sees the service from Start on
 	// RevokeBlobLeases ends the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
+	// SaveAudit is called before a node that has the store is removed. lost says that the node does not respond. An
+	// error refuses the removal. SaveAudit may be nil.
+	SaveAudit func(ctx context.Context, node string, lost bool) error
 
 	Version     string // of the program, for the status
 	Logger      *slog.Logger

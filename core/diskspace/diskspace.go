@@ -30,8 +30,10 @@ type Level int64
 
 // The levels, from the last writers that stop to the first.
 const (
+	// Last stops the audit, together with the devices.
+	Last Level = iota
 	// Floor stops every guest and every mirror that takes more space.
-	Floor Level = 1 + iota
+	Floor
 	// Bulk stops what the server writes for tenants: scratch files, cached images, new volumes, saved memory.
 	Bulk
 	// Shared stops the guests of the accounts that hold the most, and refuses volumes that are written in full.

@@ -26,7 +26,7 @@ var layers = map[string][]string{
 	"core/tags":         {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
 	"core/budget":       {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
-	"core/audit":        {"core/controller", "core/iam", "core/object"},
+	"core/audit":        {"core/controller", "core/diskspace", "core/iam", "core/object"},
 	"core/controller":   {"storage/kv"},
 	"core/checksum":     {"core/checksum/md5batch"},
 	"core/s3select":     {},

@@ -181,7 +181,7 @@ func Settings() []Setting {
 			field: func(c *Config) any { return (*size)(&c.AuditSize) }},
 		{Name: "audit-bucket", Usage: "`bucket[/prefix]` of the root account that gets the records too",
 			field: func(c *Config) any { return &c.AuditBucket }},
-		{Name: "audit-interval", Usage: "`time` between syncs and deliveries of the audit",
+		{Name: "audit-interval", Usage: "`time` between syncs, deliveries and copies of the audit",
 			field: func(c *Config) any { return &c.AuditInterval }},
 		{Name: "pprof", Usage: "serve profiles at /debug/pprof/ of the admin listener",
 			field: func(c *Config) any { return &c.Pprof }},

@@ -13,10 +13,13 @@ func Audit(t *audit.Trail) prometheus.Collector {
 	lost := counter("audit_lost_records_total",
 		"Records that could not be written, or were removed from the full log without having been delivered.",
 		"log", "reason")
+	age := gauge("audit_copy_age_seconds",
+		"Age of the audit's newest complete copy on another node; 0 if no copy is needed.")
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
 		send := func(f figure, value int64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), labels...)
 		}
+		send(age, int64(t.CopyAge().Seconds()))
 		for name, l := range map[string]*audit.Log{"management": t.Management, "data": t.Data} {
 			s := l.Stats()
 			send(used, s.Used, name)

@@ -4,16 +4,19 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"time"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/diskspace"
 )
 
 func (s *Server) openAudit(ctx context.Context) (err error) {
 	c := audit.TrailConfig{
 		Dir: filepath.Join(s.dir.Path(), "audit"), Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
+		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
 	if _, root := s.iam.Root(); s.cfg.AuditBucket != "" {
@@ -24,6 +27,28 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 	}
 	s.onClose("audit", s.audit.Close)
 	return s.registry.Register(observe.Audit(s.audit))
+}
+
+// saveAudit has a node hand over its audit before it is removed. For a lost node it records instead from when on calls
+// may be missing.
+func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
+	if !lost {
+		return s.audit.HandOver(ctx, node)
+	}
+	if s.cfg.Audit == "off" {
+		return nil
+	}
+	since := "unknown"
+	if copied := s.audit.CopiedAt(ctx, node); !copied.IsZero() {
+		since = copied.UTC().Format(time.RFC3339)
+	}
+	s.log.Warn("the audit lacks the calls to a lost node since its last copy", "node", node, "since", since)
+	_, root := s.iam.Root()
+	err := s.audit.Management.Append(ctx, cloudtrail.Gap(s.cfg.Region, root.Principal.AccountID, node, since))
+	if err != nil {
+		s.audit.RecordLost(err) // a failed disk must not prevent the repair of the cluster
+	}
+	return nil
 }
 
 // observers returns the observers of a front end's requests: its metrics, the access log and the audit.

@@ -36,7 +36,7 @@ func (s *Server) resumeNode(ctx context.Context) error {
 func (s *Server) openCluster(ctx context.Context) error {
 	s.cluster = cluster.New(cluster.Config{
 		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting, Monitor: &s.health,
-		RevokeBlobLeases: s.objects.Leases.Revoke, Version: buildinfo.Read().Version,
+		RevokeBlobLeases: s.objects.Leases.Revoke, SaveAudit: s.saveAudit, Version: buildinfo.Read().Version,
 		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers,
 	})
 	return s.cluster.RemoveFormerHosts(ctx)

@@ -42,7 +42,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
-		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit.Management, s.node))),
+		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),
