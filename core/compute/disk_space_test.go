@@ -4,9 +4,11 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 func TestInstancesAndVolumesGoWhereTheDiskHasSpace(t *testing.T) {
@@ -36,6 +38,26 @@ func TestInstancesAndVolumesGoWhereTheDiskHasSpace(t *testing.T) {
 		case res.Instances[0].Host != step.want || v.Host != step.want:
 			t.Errorf("with the disks %+v the instance is on %s and the volume on %s, want %s", step,
 				res.Instances[0].Host, v.Host, step.want)
+		}
+	}
+}
+
+func TestVolumeThatIsWrittenInFullMustFitTheDisk(t *testing.T) {
+	c, ctx := open(t, 2, 1024, nil), t.Context()
+	testutil.Must(t, c.services.Hosting.ReportDisk(ctx, host, records.HostDisk{SizeMiB: 1 << 20, FreeMiB: 5 << 10}))
+	for _, tc := range []struct {
+		sizeGiB int
+		inFull  bool
+		want    errs.Reason
+	}{{16 << 10, true, records.NoVolumeCapacity}, {16 << 10, false, ""}, {4, true, ""}} {
+		err := c.services.Records.View(ctx, func(v kv.View) error {
+			tx := c.services.Records.Begin(v, new(kv.Batch), c.who.AccountID)
+			_, err := placement.VolumeHost(tx, "us-east-1a", tc.sizeGiB, tc.inFull)
+			return err
+		})
+		if errs.ReasonOf(err) != tc.want || tc.want == "" && err != nil {
+			t.Errorf("with 5 GiB free, placing a volume of %d GiB (written in full: %t) returned %v, want %q",
+				tc.sizeGiB, tc.inFull, err, tc.want)
 		}
 	}
 }
