@@ -21,6 +21,9 @@ const (
 	byteQuota    = 2 << 30  // of tenant A
 	importSpace  = 64 << 20 // of that quota, left free so that A's imports are not refused
 	floodClients = 64
+	// costClients make B's calls at once when their CPU time is measured. A single client would mostly wait, for the
+	// disk or for awshttp.DelayResponse, and the server's work for A's idle instances would count for its few calls.
+	costClients = 8
 	// The goals: B's CPU beside a full A against alone, B's p99 beside a flood against without, and B's import.
 	goalCPU, goalTail, goalImport = 1.2, 3.0, 2 * time.Second
 )
@@ -78,13 +81,18 @@ func (r *resident) calls(page string) []tenant.Call {
 	}
 }
 
-// measure makes calls in turn, one at a time. A call that fails ends the measurement with an error.
-func (r *resident) measure(ctx context.Context, d time.Duration, calls ...tenant.Call) (sample, error) {
-	r.Close() // the server may have closed connections that were idle
-	return drive(ctx, r.target, []worker{func(n int) (int64, error) {
-		_, err := r.Do(calls[n%len(calls)])
-		return 0, err
-	}}, d, 0)
+// measure has a number of clients make calls in turn. A call that fails ends the measurement with an error.
+func (r *resident) measure(ctx context.Context, d time.Duration, clients int, calls ...tenant.Call) (sample, error) {
+	workers := make([]worker, clients)
+	for i := range workers {
+		c := tenant.Client{Target: r.Target}
+		defer c.Close()
+		workers[i] = func(n int) (int64, error) {
+			_, err := c.Do(calls[n%len(calls)])
+			return 0, err
+		}
+	}
+	return drive(ctx, r.target, workers, d, 0)
 }
 
 func (r *resident) importCall(key string) tenant.Call {
@@ -94,6 +102,7 @@ func (r *resident) importCall(key string) tenant.Call {
 
 // importSector returns how long the import of one sector takes, from the call until its task is completed.
 func (r *resident) importSector(ctx context.Context) (time.Duration, error) {
+	r.Close() // the server may have closed connections that were idle
 	start := time.Now()
 	task, err := r.Do(r.importCall("sector"))
 	describe := tenant.Query("ec2", "DescribeImportSnapshotTasks", "ImportTaskId.1=%s", task.Text("importTaskId"))
@@ -215,6 +224,11 @@ func printMemory(t *target, when string) error {
 // compareCosts measures the CPU time of each of B's calls on both servers, in turns.
 func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 	var missed []string
+	idle, before := 15*c.duration, [2]time.Duration{b[0].usage().CPU, b[1].usage().CPU}
+	time.Sleep(idle)
+	fmt.Printf("without calls the server uses %.1f%% of a core alone, and %.1f%% with A\n",
+		100*(b[0].usage().CPU-before[0]).Seconds()/idle.Seconds(),
+		100*(b[1].usage().CPU-before[1]).Seconds()/idle.Seconds())
 	fmt.Printf("%-28s %12s %12s %6s\n", "CPU of B's calls", "alone, µs", "beside A", "ratio")
 	for n, call := range b[0].calls("") {
 		var costs [2][]float64
@@ -222,7 +236,7 @@ func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 		for round := range c.rounds {
 			for turn := range 2 {
 				i := (round + turn) % 2
-				s, err := b[i].measure(ctx, c.duration/4, b[i].calls("")[n])
+				s, err := b[i].measure(ctx, c.duration/4, costClients, b[i].calls("")[n])
 				if err != nil {
 					return err
 				}
@@ -249,13 +263,13 @@ func compareTails(ctx context.Context, c config, a, b *resident) (missed error) 
 	var ratios, imports []float64
 	var peak int64
 	for round := range c.rounds {
-		quiet, err := b.measure(ctx, c.duration, b.calls("")...)
+		quiet, err := b.measure(ctx, c.duration, 1, b.calls("")...)
 		if err != nil {
 			return err
 		}
 		stop := a.flood(ctx)
-		onset, err := b.measure(ctx, time.Second, b.calls("")...)
-		busy, busyErr := b.measure(ctx, c.duration, b.calls("")...)
+		onset, err := b.measure(ctx, time.Second, 1, b.calls("")...)
+		busy, busyErr := b.measure(ctx, c.duration, 1, b.calls("")...)
 		turns, metricErr := a.server.Metric("aureole_call_turns")
 		took, importErr := b.importSector(ctx)
 		served, refused := stop()
