@@ -64,6 +64,8 @@ type Gate struct {
 	tick atomic.Int64  // number of the current interval
 	wake chan struct{} // tells Run that an account has become active
 
+	processors processors // used only by Run
+
 	mu       sync.Mutex
 	accounts map[string]*account // all that have made a call; IAM limits their number
 	active   map[string]*account // those with a call in the last seconds
@@ -87,10 +89,10 @@ func New(c Config) *Gate {
 	if c.Limits == nil {
 		c.Limits = func(string) Limits { return Limits{Unlimited, Unlimited} }
 	}
-	if c.Load == nil {
-		c.Load = new(processors).load
-	}
 	g := &Gate{cfg: c, wake: make(chan struct{}, 1), accounts: map[string]*account{}, active: map[string]*account{}}
+	if g.processors.count = runtime.GOMAXPROCS(0); c.Load == nil {
+		g.cfg.Load = g.processors.load
+	}
 	g.tick.Store(2) // 0 stands for never, so it must not be the previous interval
 	return g
 }
@@ -129,14 +131,17 @@ func (g *Gate) notice(a *account) {
 	}
 }
 
-// Run adjusts the turns of the accounts until ctx is done. It sleeps while there are no calls.
+// Run adjusts the turns of the accounts until ctx is done. It sleeps while there are no calls. While accounts
+// compete, Run raises GOMAXPROCS.
 func (g *Gate) Run(ctx context.Context) {
+	defer g.processors.keepSpare(false)
 	for {
 		var next <-chan time.Time
 		wake := g.wake
 		if g.adjust() {
 			next, wake = time.After(interval), nil
 		}
+		g.processors.keepSpare(g.Counts.Turns.Load() > 0)
 		select {
 		case <-next:
 		case <-wake:
@@ -198,7 +203,7 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	}
 	switch {
 	case load >= 1 && turns == 0:
-		return 2 * int64(runtime.GOMAXPROCS(0))
+		return 2 * int64(g.processors.count)
 	case load >= 1:
 		return max(1, min(turns-1, int64(float64(turns)/load)))
 	case turns == 0, now-g.pressed > memory:

@@ -13,10 +13,16 @@ const (
 	saturatedUse = 0.8
 	// sampledGoroutines is the number of scheduling decisions of which the Go runtime times one.
 	sampledGoroutines = 8
+	// spareThreads is how many more threads than processors may run goroutines while accounts compete. With 1, the
+	// p99 of a modest account beside a flood was a sixth higher, and with 0 twice as high.
+	spareThreads = 2
 )
 
 // processors measures the load of this process.
 type processors struct {
+	count  int  // GOMAXPROCS while accounts do not compete
+	raised bool // by keepSpare
+
 	sample      [1]metrics.Sample
 	at          time.Time
 	busy, ready float64 // seconds that goroutines have run, and have waited for a processor
@@ -40,7 +46,7 @@ func (p *processors) load() float64 {
 	}
 
 	now := time.Now()
-	available := now.Sub(p.at).Seconds() * float64(runtime.GOMAXPROCS(0))
+	available := now.Sub(p.at).Seconds() * float64(p.count)
 	if available <= 0 {
 		return 0
 	}
@@ -52,4 +58,18 @@ func (p *processors) load() float64 {
 	// A single interval has too few timed decisions, and often none of a long wait.
 	p.queued += (queued - p.queued) / 8
 	return max(used/saturatedUse, min(p.queued, 2))
+}
+
+// keepSpare raises GOMAXPROCS by spareThreads, or lowers it again. While all threads are busy, as with a long call
+// beside the garbage collector, the Go runtime looks for new requests only every 10 ms. A spare thread waits for them,
+// and the kernel runs a thread that has slept before the busy ones.
+func (p *processors) keepSpare(keep bool) {
+	switch {
+	case keep == p.raised:
+	case keep:
+		runtime.GOMAXPROCS(p.count + spareThreads)
+	default:
+		runtime.GOMAXPROCS(p.count)
+	}
+	p.raised = keep
 }

@@ -3,6 +3,7 @@ package throttle_test
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -118,6 +119,28 @@ func TestFloodLeavesCapacityForAnotherTenant(t *testing.T) {
 				t.Errorf("%d calls of the flood were served, want most of the 800 for which there was room", n)
 			}
 		})
+	}
+}
+
+func TestThreadIsSpareOnlyWhileAccountsCompete(t *testing.T) {
+	before := runtime.GOMAXPROCS(0)
+	simulate(t, 4, nil, func(t *testing.T, m *machine) {
+		m.call("A", 64, work, 0)
+		for _, step := range []struct {
+			callsOfB int
+			wait     time.Duration
+			spare    int
+		}{{0, time.Second, 0}, {1, time.Second, 2}, {0, 10 * time.Second, 0}, {1, time.Second, 2}} {
+			m.call("B", step.callsOfB, work, time.Minute)
+			time.Sleep(step.wait)
+			if got := runtime.GOMAXPROCS(0); got != before+step.spare {
+				t.Errorf("%v after %d calls of B, GOMAXPROCS is %d, want %d", step.wait, step.callsOfB, got,
+					before+step.spare)
+			}
+		}
+	})
+	if got := runtime.GOMAXPROCS(0); got != before {
+		t.Errorf("after the gate has stopped, GOMAXPROCS is %d, want %d", got, before)
 	}
 }
 
