@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,8 +64,9 @@ func (g *generator) typeText(name string) string {
 		}
 		return "[" + g.typeText(s.Member.Shape) + "]"
 	case "integer":
-		if s.Min != nil && s.Max != nil {
-			return fmt.Sprintf("integer(%d,%d)", int(*s.Min), int(*s.Max))
+		if s.Min != nil || s.Max != nil {
+			least, most := cmp.Or(s.Min, new(float64(math.MinInt32))), cmp.Or(s.Max, new(float64(math.MaxInt32)))
+			return fmt.Sprintf("integer(%d,%d)", int(*least), int(*most))
 		}
 	case "string":
 		if len(s.Enum) > 0 && len(s.Enum) < 20 && !openEnums[name] &&

@@ -240,7 +240,7 @@ func outOfRange(a action, s *shape) (values []any) {
 	if s.Max > 0 {
 		values = append(values, int(s.Max)+1)
 	}
-	if s.Min > 0 && slices.Contains(a.built, a.name) { // EC2's actions without types ignore a minimum that stands alone
+	if s.Min > 0 {
 		values = append(values, -1)
 	}
 	return values
