@@ -19,6 +19,9 @@ import (
 // RowOverhead is what each row counts for besides its key and its value: about its entries in maps and indexes.
 const RowOverhead = 256
 
+// termOverhead is what each member of the Lists of a controlstore.Family counts for besides its stored bytes.
+const termOverhead = 128
+
 // Config holds what a Ledger needs.
 type Config struct {
 	Store    kv.Store
@@ -151,7 +154,7 @@ func (l *Ledger) price(b *book, same map[uint64]charge, key, value []byte) (c ch
 	if c.to == nil {
 		c.to = b.account(owner)
 	}
-	c.bytes = RowOverhead + int64(max(f.Weight, 1)*(len(key)+len(value)))
+	c.bytes = RowOverhead + int64(max(f.Weight, 1)*(len(key)+len(value))+termOverhead*f.Terms(value))
 	return c, true
 }
 

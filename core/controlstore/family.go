@@ -13,6 +13,9 @@ type Family struct {
 	Prefix string
 	// Weight is about how many bytes of memory the server keeps for each stored byte. 0 means 1.
 	Weight int
+	// Lists names the fields of the record that are lists with a term in an [Index] for each member. A term takes
+	// more memory than any weight would allow for a short member.
+	Lists []string
 	// Unowned rows count for no account, so something else must limit their number and size.
 	Unowned bool
 	// Owner returns the account of a row. If nil, [AccountInKey] applies.
@@ -55,21 +58,35 @@ func AccountInKey(key []byte) string {
 // The function returns "" if the record has no such field.
 func Field(name string) func(key, value []byte) string {
 	return func(_, value []byte) string {
-		if len(value) == 0 {
-			return ""
-		}
-		fields, rest, err := msgp.ReadMapHeaderBytes(value[1:])
-		for ; err == nil && fields > 0; fields-- {
-			var field []byte
-			if field, rest, err = msgp.ReadMapKeyZC(rest); err != nil {
-				break
-			}
-			if string(field) == name {
-				text, _, _ := msgp.ReadStringBytes(rest) // empty for another type
-				return text
-			}
-			rest, err = msgp.Skip(rest)
-		}
-		return ""
+		text, _, _ := msgp.ReadStringBytes(seekField(value, name)) // empty for another type
+		return text
 	}
+}
+
+// Terms returns how many members the Lists of a record have.
+func (f *Family) Terms(value []byte) (n int) {
+	for _, name := range f.Lists {
+		members, _, _ := msgp.ReadArrayHeaderBytes(seekField(value, name)) // 0 for another type
+		n += int(members)
+	}
+	return n
+}
+
+// seekField returns the rest of a record from the value of a field on, or nil if the record has no such field.
+func seekField(value []byte, name string) []byte {
+	if len(value) == 0 {
+		return nil
+	}
+	fields, rest, err := msgp.ReadMapHeaderBytes(value[1:])
+	for ; err == nil && fields > 0; fields-- {
+		var field []byte
+		if field, rest, err = msgp.ReadMapKeyZC(rest); err != nil {
+			break
+		}
+		if string(field) == name {
+			return rest
+		}
+		rest, err = msgp.Skip(rest)
+	}
+	return nil
 }

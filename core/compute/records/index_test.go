@@ -3,11 +3,13 @@ package records_test
 import (
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/core/budget"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -92,5 +94,54 @@ func TestImagesAndSnapshotsOfOtherAccountsAreNotRead(t *testing.T) {
 	listed(t, s, records.Selection{Account: ann}) // waits for the index
 	if got := allocations(); got > alone+100 {
 		t.Errorf("beside 400 records of another account the reads take %v allocations, want about %v", got, alone)
+	}
+}
+
+func TestSharingTakesAtMostTwiceTheMemoryThatItCountsFor(t *testing.T) {
+	var viewers []string
+	for n := range 1000 {
+		viewers = append(viewers, fmt.Sprint(100000000000+n))
+	}
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // for what pools hold
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	for name, record := range map[string]func(id string) (row, value []byte){
+		"images with an alias": func(id string) (row, value []byte) {
+			img := &records.Image{ID: id, Account: ann, Alias: "amazon", Shared: viewers}
+			return records.ImageRow(id), records.Schema.Encode(img)
+		},
+		"imported disks": func(id string) (row, value []byte) {
+			img := &records.Image{ID: id, Account: ann, State: records.ImageAvailable, Snapshot: id}
+			img.DiskShared = viewers
+			return records.ImageRow(id), records.Schema.Encode(img)
+		},
+		"snapshots": func(id string) (row, value []byte) {
+			p := &records.Snapshot{ID: id, Account: ann, Shared: viewers}
+			return records.SnapshotRow(id), records.Schema.Encode(p)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, store, log := t.Context(), localtest.Open(t, vfs.NewMem()), slog.New(slog.DiscardHandler)
+			var b kv.Batch
+			for n := range 16 {
+				b.Put(record(fmt.Sprint("id-", n)))
+			}
+			testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
+			ledger := testutil.MustGet(budget.Open(ctx,
+				budget.Config{Store: store, Families: records.Families(), Logger: log}))(t)
+			defer ledger.Close()
+			s, before := records.NewStore(records.Config{Store: store}), heap()
+			testutil.Must(t, s.OpenIndex(ctx, log))
+			defer s.Close()
+			taken, counted := heap()-before, testutil.MustGet(ledger.Used(ctx, ann))(t)
+			t.Logf("%d bytes of memory, counted as %d", taken, counted)
+			if taken > 2*counted {
+				t.Errorf("the index takes %d bytes, want at most twice the %d that are counted", taken, counted)
+			}
+		})
 	}
 }

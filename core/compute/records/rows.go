@@ -51,8 +51,10 @@ func Families() []controlstore.Family {
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
 		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix)
 	for _, prefix := range []string{ImagePrefix, UnusedImagePrefix, SnapshotPrefix} {
-		all = append(all,
-			controlstore.Family{Prefix: prefix, Weight: controlstore.Indexed, Owner: controlstore.Field("ac")})
+		all = append(all, controlstore.Family{
+			Prefix: prefix, Weight: controlstore.Indexed, Owner: controlstore.Field("ac"),
+			Lists: []string{"sh", "dsh"}, // the accounts that it is shared with
+		})
 	}
 	return all
 }
