@@ -71,7 +71,7 @@ func (s *Service) copyAnnotations(
 			if in.ChecksumAlgorithm != checksum.None {
 				take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
 			}
-			a := newAnnotation(time.Now())
+			a := newAnnotation(s.writer.kv)
 			s.Leases.AcquireWrite(a.ID)
 			c.list = append(c.list, copiedAnnotation{name, a})
 			if inlined > maxCopiedInline {
@@ -82,7 +82,7 @@ func (s *Service) copyAnnotations(
 			}
 			inlined += len(a.inline)
 			all.Count++
-			all.Bytes += a.Size
+			all.Bytes += a.usage()
 			return nil
 		})
 	if err != nil {

@@ -25,8 +25,20 @@ type annotation struct {
 	pieces []blobref.Ref // blobs of an ingested payload
 }
 
-func newAnnotation(now time.Time) *annotation {
-	return &annotation{record: record{Version: rows.Version{ID: rows.NewVersionID(now, rows.VersionID{})}}}
+func newAnnotation(store kv.Store) *annotation {
+	a := &annotation{record: record{Version: rows.Version{ID: rows.NewVersionID(time.Now(), rows.VersionID{})}}}
+	if kv.Reached(store, kv.ThirdVersion) {
+		a.Flags = rows.FlagOverhead
+	}
+	return a
+}
+
+// usage returns the bytes that the annotation counts for. One of an older version keeps counting as it was charged.
+func (a *annotation) usage() int64 {
+	if a.Is(rows.FlagOverhead) {
+		return a.Size + AnnotationOverhead
+	}
+	return a.Size
 }
 
 func (a *annotation) toAnnotation(name string) Annotation {
@@ -80,8 +92,8 @@ func (tx *keyTx) putAnnotation(r *record, name string, a *annotation) {
 	set := r.AnnotationSet()
 	set.ID = bytes.Clone(set.ID)
 	set.Count++
-	set.Bytes += a.Size
-	tx.bytes += a.Size
+	set.Bytes += a.usage()
+	tx.bytes += a.usage()
 	r.Detail.Annotations = &set
 	tx.putAnnotationRows(r, name, a)
 }
@@ -101,8 +113,8 @@ func (tx *keyTx) putAnnotationRows(r *record, name string, a *annotation) {
 func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	set := *r.Detail.Annotations
 	set.Count--
-	set.Bytes -= a.Size
-	tx.bytes -= a.Size
+	set.Bytes -= a.usage()
+	tx.bytes -= a.usage()
 	r.Detail.Annotations = &set
 	if a.Is(rows.FlagInRecord) {
 		return nil

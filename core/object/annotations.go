@@ -31,6 +31,10 @@ const (
 	MaxAnnotationName = 512     // bytes
 )
 
+// AnnotationOverhead is how many bytes an annotation counts for besides its payload. It covers the row, whose key holds
+// the name and the key of the object. Otherwise one object could hold megabytes of rows that no quota counts.
+const AnnotationOverhead = 2 << 10
+
 // Annotation is a named text attached to a version of an object.
 type Annotation struct {
 	Name         string
@@ -123,7 +127,7 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 	if err != nil {
 		return nil, err
 	}
-	a := newAnnotation(time.Now())
+	a := newAnnotation(wr.kv)
 	wr.leases.AcquireWrite(a.ID)
 	defer wr.leases.ReleaseWrite(a.ID)
 	set := f.AnnotationSet()

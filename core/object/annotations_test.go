@@ -82,7 +82,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 			for _, n := range []int{1, 112, 128, 129, 16 << 10, 16<<10 + 1, 65504, 200_000, object.MaxAnnotationSize} {
 				name := fmt.Sprintf("größe_%d.v-1", n)
 				want[name] = words(n)
-				total += int64(n)
+				total += int64(n) + object.AnnotationOverhead
 				w.annotate("bkt", "k", "", name, "before") // replaced
 				res := w.annotate("bkt", "k", "", name, want[name])
 				if (res.ETag == etagOf([]byte(want[name]))) != (enc.Method <= object.EncryptS3) ||
@@ -550,6 +550,7 @@ func TestAnnotationsSurvivePowerCuts(t *testing.T) {
 			count(got.body)
 			for _, payload := range got.notes {
 				count(payload)
+				bytes += object.AnnotationOverhead
 			}
 		}
 		if u, err := after.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u.Bytes != bytes {

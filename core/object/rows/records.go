@@ -55,7 +55,7 @@ type AnnotationSet struct {
 	ID    []byte `msg:"i"`           // version ID in the keys of their rows
 	Key   string `msg:"k,omitempty"` // object key in the keys of their rows, if the object was renamed since
 	Count int    `msg:"n"`
-	Bytes int64  `msg:"b"` // total size of their payloads
+	Bytes int64  `msg:"b"` // what they count for in quotas
 }
 
 // Bucket is the record of a bucket in the control shard.
