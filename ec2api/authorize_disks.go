@@ -3,6 +3,7 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,6 +32,7 @@ func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 	if volume := c.Input().Get("VolumeId"); r.ID == ec2policy.Any && volume != "" {
 		set("parentvolume", s.cfg.Policy.ARN(c.Account(), "volume", volume))
 	}
+	set("availabilityzone", s.listedZones(c)...)
 	set("snapshotlockduration", c.Input().Get("LockDuration"))
 	set("snapshotcooloffperiod", c.Input().Get("CoolOffPeriod"))
 	for _, verb := range []string{"Add", "Remove"} {
@@ -42,6 +44,17 @@ func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 			set(strings.ToLower(verb+"/"+key), values...)
 		}
 	}
+}
+
+// listedZones returns the zones that a request for fast restore lists by name or by ID. The handler refuses others.
+func (s *Server) listedZones(c *Call) (listed []string) {
+	names, ids := c.Input().Values("AvailabilityZone.*"), c.Input().Values("AvailabilityZoneId.*")
+	for _, z := range s.network.Zones() {
+		if slices.Contains(names, z.Name) || slices.Contains(ids, z.ID) {
+			listed = append(listed, z.Name)
+		}
+	}
+	return listed
 }
 
 // snapshotVolumes adds the volumes of the instance that CreateSnapshots names.

@@ -2,12 +2,15 @@ package s3api_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/systembucket"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
@@ -89,6 +92,23 @@ func TestTagsOfAnUploadByAnotherServiceHaveConditionKeys(t *testing.T) {
 			&object.CreateUploadInput{Bucket: "bkt", Key: "k", Tags: []tagging.Tag{{Key: "team", Value: team}}})
 		if refused && errs.KindOf(err) != errs.Denied || !refused && err != nil {
 			t.Errorf("CreateUpload with team=%s: got %v, want a refusal: %t", team, err, refused)
+		}
+	}
+}
+
+func TestUploadByAnotherServiceIsNoConditionalWrite(t *testing.T) {
+	w := newWalker(t)
+	w.must("PUT", "/bkt", "")
+	w.grant("walker", allowAll+`, {"Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::bkt/guarded",
+		"Condition": {"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}}}`)
+	who := testutil.MustGet(w.iam.Credential(t.Context(), w.keyID, "", time.Now()))(t).Principal
+	system := testutil.MustGet(systembucket.Open(t.Context(),
+		systembucket.Config{Buckets: w.objects.Buckets, Objects: w.objects, Uploads: w.objects.Uploads}))(t)
+	for key, refused := range map[string]bool{"guarded": true, "other": false} {
+		to := records.Location{Bucket: "bkt", Key: key, Size: 1}
+		err := system.Upload(t.Context(), who, to, strings.NewReader("x"), nil)
+		if refused && errs.KindOf(err) != errs.Denied || !refused && err != nil {
+			t.Errorf("an upload to the key %s: got %v, want a refusal: %t", key, err, refused)
 		}
 	}
 }

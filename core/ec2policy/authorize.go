@@ -109,9 +109,13 @@ func (a *Authorizer) keysOf(c Caller, ofResource Keys, requestTags []tags.Tag) K
 	keys := Keys{"ec2:region": {a.cfg.Region}}
 	maps.Copy(keys, c.Keys)
 	maps.Copy(keys, ofResource)
-	if zone := keys["ec2:availabilityzone"]; zone != nil {
-		keys.Set("availabilityzoneid", a.cfg.Network.ZoneID(zone[0]))
+	var zoneIDs []string
+	for _, zone := range keys["ec2:availabilityzone"] {
+		if id := a.cfg.Network.ZoneID(zone); id != "" {
+			zoneIDs = append(zoneIDs, id)
+		}
 	}
+	keys.Set("availabilityzoneid", zoneIDs...)
 	for _, t := range requestTags {
 		iam.AddTagCondition(keys, "aws:requesttag/", t.Key, t.Value)
 		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], t.Key)

@@ -130,6 +130,7 @@ func (s *Bucket) Upload(
 	for _, t := range tagged {
 		in.Tags = append(in.Tags, tagging.Tag(t))
 	}
+	who = withCreationKey(who, false)
 	up, err := s.uploads.CreateUpload(ctx, who, in)
 	if err != nil {
 		return err
@@ -155,7 +156,7 @@ func (s *Bucket) Upload(
 		done.Parts = append(done.Parts, object.CompletePart{Number: number, ETag: res.ETag})
 		left -= n
 	}
-	_, err = s.uploads.CompleteUpload(ctx, who, &done)
+	_, err = s.uploads.CompleteUpload(ctx, withCreationKey(who, true), &done)
 	return err
 }
 

@@ -53,7 +53,7 @@ func TestIndirectAccessNeedsTheSameRights(t *testing.T) {
 		"imports": importsHaveTheKeysOfTheirRequest, "keys": keyPolicyIsAskedAtEveryUse,
 		"blocks": blocksNeedTheRightsOfEBS, "fast launch": fastLaunchNeedsTheRightToLaunch,
 		"shares": importedDiskIsSharedSeparately, "organization": tenantIsInNoOrganization,
-		"providers": providerOfAUserHasNoPrivateAddress,
+		"providers": providerOfAUserHasNoPrivateAddress, "zones": fastRestoreHasTheKeysOfItsZones,
 	} {
 		t.Run(name, func(t *testing.T) {
 			own := *f
@@ -139,6 +139,23 @@ func blocksNeedTheRightsOfEBS(f *fixture) {
 		if reply := f.call(f.eve, "ebs", "", "GET", "/snapshots/{public}/blocks", ""); reply.Status != step.status {
 			f.t.Errorf("ListSnapshotBlocks with %s: got %d %s, want %d", step.share, reply.Status, reply.Body,
 				step.status)
+		}
+	}
+}
+
+func fastRestoreHasTheKeysOfItsZones(f *fixture) {
+	const a, b = "&AvailabilityZone.1=us-east-1a", "&AvailabilityZone.2=us-east-1b"
+	id := f.made(f.owner, "DescribeAvailabilityZones&ZoneName.1=us-east-1b", "zoneId")
+	for _, key := range []string{`"ec2:AvailabilityZone": "us-east-1b"`, `"ec2:AvailabilityZoneId": "` + id + `"`} {
+		f.policy(f.t, allow("*", "*"), deny("ec2:*", "*", `"StringEquals": {`+key+`}`))
+		for _, verb := range []string{"Enable", "Disable"} {
+			call := verb + "FastSnapshotRestores&DryRun=true&SourceSnapshotId.1=snap-0123456789abcdef0"
+			for zones, denied := range map[string]bool{a: false, a + b: true, a + "&AvailabilityZoneId.1=" + id: true} {
+				_, got := f.ask(f.t, f.nobody, "Action="+call+zones)
+				if (got.Code == "UnauthorizedOperation") != denied {
+					f.t.Errorf("%s with a Deny for %s: got %q, want a denial: %t", call+zones, key, got.Code, denied)
+				}
+			}
 		}
 	}
 }
