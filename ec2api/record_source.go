@@ -2,9 +2,12 @@ package ec2api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/ec2api/filter"
+	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
 // recordSource returns the records that each finds in the store as a source for a listing. owners are those of the
@@ -14,6 +17,9 @@ func recordSource[R, T any](
 	ctx context.Context, c *Call, owners []string,
 	each func(context.Context, records.Selection, func(R, tags.Set) bool) error, show func(R, tags.Set) (T, bool),
 ) *source[T] {
+	if len(owners) == 0 {
+		owners = filteredOwners(c.common.Filters)
+	}
 	read := func(sel records.Selection, yield func(T) bool) error {
 		sel.Account = c.Account()
 		for _, owner := range owners {
@@ -33,4 +39,16 @@ func recordSource[R, T any](
 			return read(records.Selection{IDs: append([]string{}, ids...)}, yield)
 		},
 	}
+}
+
+// filteredOwners returns the only owners whose records can match the filters, or nil if any owner's can. So the records
+// that other accounts share with the caller need not be read.
+func filteredOwners(filters []model.Filter) []string {
+	for _, f := range filters {
+		if model.Val(f.Name) == "owner-id" &&
+			!slices.ContainsFunc(f.Values, func(v string) bool { return !filter.Plain(v) }) {
+			return f.Values
+		}
+	}
+	return nil
 }
