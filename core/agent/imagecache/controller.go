@@ -74,7 +74,7 @@ func New(cfg Config) *Controller {
 		},
 	})
 	c.fastRestores = controller.New(controller.Config[controller.Singleton]{
-		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.Job(c.listFastRestores),
+		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.PacedJob(c.listFastRestores),
 	})
 	c.copies = controller.New(controller.Config[string]{
 		Name: "fast-restore-copy", Logger: c.log, Metrics: cfg.Metrics, Reconcile: c.reconcileFastRestores,
