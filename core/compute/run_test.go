@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,7 @@ type objects struct {
 	streams map[string]io.Reader
 	// stalled has the keys for which Get waits until its context ends.
 	stalled map[string]string
+	stalls  atomic.Int64 // how many calls have begun to wait
 }
 
 func (o *objects) Put(_ context.Context, key string, body io.Reader, _ int64) error {
@@ -60,6 +62,7 @@ func (o *objects) Get(ctx context.Context, key string) (io.ReadCloser, int64, er
 	_, stalled := o.stalled[key]
 	o.mu.Unlock()
 	if stalled {
+		o.stalls.Add(1)
 		<-ctx.Done()
 		return nil, 0, ctx.Err()
 	}
@@ -69,7 +72,13 @@ func (o *objects) Get(ctx context.Context, key string) (io.ReadCloser, int64, er
 	return io.NopCloser(strings.NewReader(data)), int64(len(data)), nil
 }
 
-func (o *objects) Delete(_ context.Context, key string) error {
+// mayNotDelete is the key of a value that marks the contexts for which Delete fails.
+type mayNotDelete struct{}
+
+func (o *objects) Delete(ctx context.Context, key string) error {
+	if ctx.Value(mayNotDelete{}) != nil {
+		return errors.New("this caller may not delete objects")
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.all, key)

@@ -35,11 +35,25 @@ func (rawDisks) Open(context.Context, string) (chunk.Source, error) {
 	return chunk.Source{}, errors.ErrUnsupported
 }
 
-func (rawDisks) Pack(_ context.Context, from, _, to, _ string) error { return os.Link(from, to) }
+func (rawDisks) Pack(_ context.Context, from, _, to, format string) error {
+	if format != "raw" {
+		return os.WriteFile(to, []byte(format), 0o600)
+	}
+	return os.Link(from, to)
+}
+
+// slowBucket is a bucket to which an upload takes a minute.
+const slowBucket = "slow"
 
 func (o *objects) upload(
 	ctx context.Context, _ iam.Principal, to records.Location, body io.Reader, _ []records.Tag,
 ) error {
+	if to.Bucket == slowBucket {
+		time.Sleep(time.Minute)
+		if _, err := body.Read(make([]byte, 1)); err != nil {
+			return err
+		}
+	}
 	return o.Put(ctx, to.Bucket+"/"+to.Key, body, to.Size)
 }
 
@@ -139,4 +153,35 @@ func (o *objects) stallSystemObjects() {
 	defer o.mu.Unlock()
 	o.stalled = maps.Clone(o.all)
 	delete(o.stalled, "in/disk")
+}
+
+func TestExportIsCancelledDuringItsUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, 2, 1024, nil), t.Context()
+		export := &records.Export{Image: c.importDisk(t, c.who).ID, Format: "raw", Bucket: slowBucket}
+		testutil.Must(t, c.services.Images.Export(ctx, c.who, export, idempotency.Token{}, nil))
+		time.Sleep(time.Second)
+		if err := c.services.Images.CancelExport(ctx, export.Account, export.ID); err != nil {
+			t.Errorf("cancelling an export during its upload returned %v, want success", err)
+		}
+		time.Sleep(2 * time.Minute)
+		if _, _, err := c.objects.Get(ctx, slowBucket+"/"+export.Key()); err == nil {
+			t.Error("a cancelled export has written its object")
+		}
+	})
+}
+
+// Cancelling is exempt from the quota of records.
+func TestReasonForCancellingAnImportIsClipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, 2, 1024, nil), t.Context()
+		c.objects.streams = map[string]io.Reader{"in/endless": new(endless)}
+		task := testutil.MustGet(c.services.Images.Import(ctx, c.who, image.ImportInput{Location: "in/endless"}))(t)
+		_, _, err := c.services.Images.CancelImport(ctx, task.Account, task.ID, strings.Repeat("ü", 8192))
+		testutil.Must(t, err)
+		if _, why := c.importStatus(t, task); why != strings.Repeat("ü", 127) {
+			t.Errorf("the stored reason has %d bytes, want the 127 whole characters that fit in 255", len(why))
+		}
+		time.Sleep(2 * time.Second) // for the last read
+	})
 }

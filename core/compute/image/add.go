@@ -40,7 +40,17 @@ type Spec struct {
 	Kernel, RAMDisk string // ids, for RegisterSnapshots
 }
 
-// check validates the fields and fills in defaults.
+const (
+	maxCmdline  = 2048 // what hosts accept
+	maxRootName = 255
+)
+
+// isPlainText reports whether s consists of at most n printable ASCII characters.
+func isPlainText(s string, n int) bool {
+	return len(s) <= n && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' })
+}
+
+// check validates the fields and fills in defaults. Every way in which an image is made calls it.
 func (sp *Spec) check() error {
 	if err := checkImageName(sp.Name); err != nil {
 		return err
@@ -55,6 +65,13 @@ func (sp *Spec) check() error {
 	}
 	if sp.RootName == "" {
 		sp.RootName = "/dev/sda1"
+	}
+	if !isPlainText(sp.RootName, maxRootName) {
+		return records.InvalidValuef("The name of the root device has at most %d printable ASCII characters.",
+			maxRootName)
+	}
+	if !isPlainText(sp.Cmdline, maxCmdline) {
+		return records.InvalidValuef("A kernel command line has at most %d printable ASCII characters.", maxCmdline)
 	}
 	switch sp.BootMode {
 	case "", "legacy-bios", "uefi", "uefi-preferred":
@@ -156,11 +173,8 @@ func (s *Service) storeParts(ctx context.Context, u *unpacked, img *records.Imag
 			return err
 		}
 	}
-	switch {
-	case src.Disk.Key == "" && src.Kernel.Key == "":
+	if src.Disk.Key == "" && src.Kernel.Key == "" {
 		return errs.New(errs.Invalid, records.MissingParameter, "An image needs a disk or a kernel.")
-	case src.Kernel.Key == "" && (src.Initrd.Key != "" || src.Cmdline != ""):
-		return records.InvalidCombinationf("An initrd and a command line need a kernel.")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@
 //     that a crash interrupted starts again.
 //   - A cancelled task stops its work. The object of an import is charged to the account before it is stored.
 //   - The objects of a deregistered image are deleted only when no instance, volume, image or pending copy needs them.
+//   - A stored image has no kernel, initrd or command line of another account.
 //
 // # What it may not know
 //

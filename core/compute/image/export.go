@@ -122,16 +122,16 @@ func (s *Service) Exports(
 	return all, tagged, controlstore.Failed("compute.Exports", err)
 }
 
-// CancelExport cancels a task whose upload has not begun.
+// CancelExport cancels an active task, and so aborts its upload. An upload that ends at the same moment may leave its
+// complete object.
 func (s *Service) CancelExport(ctx context.Context, account, id string) error {
-	return s.changeExport(ctx, account, id, func(t *records.Export) bool {
+	return s.changeExport(ctx, account, id, func(t *records.Export) {
 		t.Status, t.Message = records.ImportDeleted, "The task was cancelled."
-		return t.Progress < exportPacked
 	})
 }
 
-// changeExport changes an active task, if f returns true.
-func (s *Service) changeExport(ctx context.Context, account, id string, f func(*records.Export) bool) error {
+// changeExport changes an active task.
+func (s *Service) changeExport(ctx context.Context, account, id string, f func(*records.Export)) error {
 	return s.store.Update(ctx, "compute.changeExport", func(v kv.View, b *kv.Batch) error {
 		val, err := v.Get(records.ExportRow(account, id))
 		if errors.Is(err, kv.ErrNotFound) {
@@ -141,10 +141,10 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 		if err := cmp.Or(err, records.Schema.Decode(val.Data, t)); err != nil {
 			return err
 		}
-		if t.Status != records.ImportActive || !f(t) {
-			return errs.New(errs.Conflict, records.WrongState,
-				"The task '%s' has ended or is writing its object.", id).On(id)
+		if t.Status != records.ImportActive {
+			return errs.New(errs.Conflict, records.WrongState, "The task '%s' has ended.", id).On(id)
 		}
+		f(t)
 		b.IfRevision(records.ExportRow(account, id), val.Revision)
 		b.Put(records.ExportRow(account, id), records.Schema.Encode(t))
 		return nil
@@ -203,11 +203,10 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) error {
 			message = cmp.Or(e.Msg, string(e.Reason), message)
 		}
 	}
-	err := s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) bool {
+	err := s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) {
 		if t.Status, t.Message = status, message; failure == nil {
 			t.Progress = 100
 		}
-		return true
 	})
 	if errs.ReasonOf(err) == records.WrongState { // cancelled in the meantime
 		err = nil
@@ -224,8 +223,10 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 	var img *records.Image
 	var disks []*records.Snapshot
 	err = s.store.View(ctx, func(v kv.View) (err error) {
-		img, disks, err = s.exportable(ctx, v, who, t)
-		return err
+		if img, disks, err = s.exportable(ctx, v, who, t); err != nil {
+			return err
+		}
+		return dropForeignBootFiles(v, img)
 	})
 	if err != nil {
 		return err
@@ -236,16 +237,14 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 		err = s.packDisk(ctx, img, disks[0], path, t.Format)
 	}
 	if err == nil {
-		err = s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) bool {
-			t.Progress = exportPacked
-			return true
-		})
+		err = s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) { t.Progress = exportPacked })
 	}
 	if err != nil {
 		return err
 	}
 	return withFile(path, func(body io.Reader, size int64) error {
-		return s.upload(ctx, who, records.Location{Bucket: t.Bucket, Key: t.Key(), Size: size}, body, t.ObjectTags)
+		to := records.Location{Bucket: t.Bucket, Key: t.Key(), Size: size}
+		return s.upload(ctx, who, to, diskfile.ContextReader(ctx, body), t.ObjectTags)
 	})
 }
 

@@ -224,8 +224,11 @@ func checkImageName(name string) error {
 			"'(', ')', '[', ']', ' ', '.', '/', '-', '\\'', '@' and '_'")
 }
 
-// addSnapshotImage adds the rows of a new image to a batch.
+// addImage adds the rows of a new image to a batch.
 func addImage(v kv.View, b *kv.Batch, img *records.Image) error {
+	if src := &img.Source; src.Kernel.Key == "" && (src.Initrd.Key != "" || src.Cmdline != "") {
+		return records.InvalidCombinationf("An initrd and a command line need a kernel.")
+	}
 	b.IfAbsent(records.ImageRow(img.ID))
 	b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
 	return ReserveName(v, b, img)
@@ -247,10 +250,12 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 	return nil
 }
 
-// DeleteUnused deletes the objects of deregistered images that nothing needs any more.
+// DeleteUnused deletes the objects of deregistered images that nothing needs any more. An object stops counting against
+// the quotas of its account earlier, when only other accounts or other images need it. So no account can keep another's
+// quota in use. An image counts its kernel itself, and a volume its whole size.
 func (s *Service) DeleteUnused(ctx context.Context) error {
 	var deregistered []*records.Image
-	var needed map[string]bool
+	var needed map[need]bool
 	err := s.store.View(ctx, func(v kv.View) error {
 		err := records.Scan(v, records.UnusedImagePrefix, func(_ []byte, img *records.Image) error {
 			deregistered = append(deregistered, img)
@@ -268,14 +273,17 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Each
 		freed := false
 		for _, blob := range img.OwnBlobs() {
-			if needed[blob.Key] || needed[img.ID] {
-				kept = true
-				continue
+			neededBy := func(account string) bool {
+				return needed[need{account, blob.Key}] || needed[need{account, img.ID}]
 			}
-			if err := s.objects.Delete(ctx, blob.Key); err != nil {
+			if neededBy(anybody) {
+				kept = true
+			} else if err := s.objects.Delete(ctx, blob.Key); err != nil {
 				return err
 			}
-			freed, blob.Size = freed || blob.Size > 0, 0 // it no longer counts against the account's quotas
+			if !neededBy(img.Account) {
+				freed, blob.Size = freed || blob.Size > 0, 0 // it no longer counts against the account's quotas
+			}
 		}
 		if kept && !freed {
 			continue
@@ -295,13 +303,18 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 	return nil
 }
 
-// neededBlobs returns the keys of the objects that instances, images and pending copies need, and the ids of the images
-// that back volumes.
-func neededBlobs(v kv.View) (map[string]bool, error) {
-	needed := map[string]bool{}
-	add := func(blobs ...records.Blob) error {
-		for _, b := range blobs {
-			needed[b.Key] = true
+// need says that an account needs an object, or the objects of an image.
+type need struct{ account, keyOrImage string }
+
+// anybody stands for the account in a need that says only that the object must stay.
+const anybody = ""
+
+// neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.
+func neededBlobs(v kv.View) (map[need]bool, error) {
+	needed := map[need]bool{}
+	add := func(account string, keysOrImages ...string) error {
+		for _, what := range keysOrImages {
+			needed[need{account, what}], needed[need{anybody, what}] = true, true
 		}
 		return nil
 	}
@@ -310,16 +323,17 @@ func neededBlobs(v kv.View) (map[string]bool, error) {
 			if i.State == records.Terminated {
 				return nil
 			}
-			return add(i.Source.Disk, i.Source.Kernel, i.Source.Initrd)
+			return add(i.Account, i.Source.Disk.Key, i.Source.Kernel.Key, i.Source.Initrd.Key)
 		}),
 		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-			return add(img.Source.Kernel, img.Source.Initrd)
+			return add(anybody, img.Source.Kernel.Key, img.Source.Initrd.Key)
 		}),
 		records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			needed[d.Image] = true
-			return nil
+			return add(d.Account, d.Image)
 		}),
-		records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error { return add(p.Disk) }))
+		records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error {
+			return add(p.Account, p.Disk.Key)
+		}))
 }
 
 // AllImages returns the images of all accounts. Hosts use it to keep copies of the image files.

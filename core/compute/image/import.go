@@ -1,8 +1,10 @@
 package image
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
@@ -143,7 +145,8 @@ func (s *Service) Imports(
 	return all, tagged, controlstore.Failed("compute.Imports", err)
 }
 
-// CancelImport cancels a task that has not completed. It returns the status of the task before and after.
+// CancelImport cancels a task that has not completed. It returns the status of the task before and after. Only the
+// beginning of a long reason is kept, because an account may cancel tasks even if its records exceed their quota.
 func (s *Service) CancelImport(ctx context.Context, account, id, why string) (before, after string, err error) {
 	err = s.store.Update(ctx, "compute.CancelImport", func(v kv.View, b *kv.Batch) error {
 		val, err := v.Get(records.ImportRow(account, id))
@@ -159,10 +162,8 @@ func (s *Service) CancelImport(ctx context.Context, account, id, why string) (be
 			after = t.Status
 			return nil
 		}
-		if why == "" {
-			why = "The task was cancelled."
-		}
-		t.End(records.ImportDeleted, why, time.Now())
+		clipped := strings.ToValidUTF8(why[:min(len(why), records.MaxDescription)], "")
+		t.End(records.ImportDeleted, cmp.Or(clipped, "The task was cancelled."), time.Now())
 		after = t.Status
 		b.IfRevision(records.ImportRow(account, id), val.Revision)
 		b.Put(records.ImportRow(account, id), records.Schema.Encode(t))

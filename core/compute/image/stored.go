@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // A stored image is a gzip'd tar archive: image.json, then kernel and initrd if it has them, then N.qcow2 for each
@@ -35,6 +36,29 @@ type storedImage struct {
 	Name, Description, Architecture, BootMode, IMDS, Cmdline string
 	ENA, SRIOV, Kernel, Initrd                               bool
 	Disks                                                    []records.Mapping // that of the root device first
+}
+
+// dropForeignBootFiles takes from img the boot files that an image of another account has brought. Launch permission
+// lets an account boot those files, but not read them. The command line and the initrd go with the kernel.
+func dropForeignBootFiles(v kv.View, img *records.Image) error {
+	src := &img.Source
+	for _, file := range src.BootFiles() {
+		var origin records.Image
+		_, err := records.Get(v, records.ImageRow(file.Image()), &origin)
+		if errors.Is(err, kv.ErrNotFound) {
+			_, err = records.Get(v, records.UnusedImageRow(file.Image()), &origin)
+		}
+		if err := records.IgnoreNotFound(err); err != nil {
+			return err
+		}
+		if origin.Account != img.Account {
+			*file = records.Blob{}
+		}
+	}
+	if src.Kernel.Key == "" {
+		src.Initrd, src.Cmdline = records.Blob{}, ""
+	}
+	return nil
 }
 
 // packImage writes a stored image to a file.

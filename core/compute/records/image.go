@@ -88,9 +88,14 @@ func (src *Source) KernelID() string { return src.Kernel.id(ids.Kernel) }
 // RAMDiskID is like KernelID, for the initrd.
 func (src *Source) RAMDiskID() string { return src.Initrd.id(ids.RAMDisk) }
 
-func (b Blob) id(kind ids.Kind) string {
+// Image returns the id of the image that the object was stored for.
+func (b Blob) Image() string {
 	image, _, _ := strings.Cut(b.Key, "/")
-	return strings.Replace(image, string(ids.Image), string(kind), 1)
+	return image
+}
+
+func (b Blob) id(kind ids.Kind) string {
+	return strings.Replace(b.Image(), string(ids.Image), string(kind), 1)
 }
 
 // Key returns the key of the object that the task writes.

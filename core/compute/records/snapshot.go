@@ -48,6 +48,12 @@ func (p *Snapshot) Content() *Content {
 // IsImportedDisk reports whether the snapshot only stands for the disk of an imported image, and has no chunks.
 func (p *Snapshot) IsImportedDisk() bool { return p.State == SnapshotCompleted && p.Completed == 0 }
 
+// MovesData reports whether a pending snapshot gets its blocks by reading and writing all data of its source. Otherwise
+// it has no source, or shares the chunks of its source.
+func (p *Snapshot) MovesData() bool {
+	return p.Disk.Key != "" || p.From.Snapshot != "" && (p.From.Account != p.Account || p.From.Key.For != p.Key.For)
+}
+
 // Row returns the row that holds the snapshot.
 func (p *Snapshot) Row() []byte {
 	if p.IsImportedDisk() {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -72,7 +71,7 @@ func (p *Snapshot) uses(use useFunc) {
 		return
 	case SnapshotPending: // at least a block, so that an account without space is refused at once
 		size = max(size, chunk.Size)
-		if p.Timeout == 0 && p.Image == "" && (p.From.Snapshot != "" || p.Disk.Key != "") {
+		if p.Image == "" && (p.MovesData() || p.Timeout == 0 && p.From.Snapshot != "") {
 			use(p.Account, quota.SnapshotCopies, 1)
 		}
 	}
@@ -85,11 +84,12 @@ func (img *Image) uses(use useFunc) {
 	if f := img.FastLaunch; f != nil && f.State != FastFailed {
 		use(img.Account, quota.SavedMemoryBytes, int64(f.MemoryMiB)<<20)
 	}
-	img.usesObjects(use)
+	// Also a kernel that another image has brought: this image keeps it when the other is gone.
+	img.usesObjects(use, &img.Source.Disk, &img.Source.Kernel, &img.Source.Initrd)
 }
 
-func (img *Image) usesObjects(use useFunc) {
-	for _, b := range img.OwnBlobs() {
+func (img *Image) usesObjects(use useFunc, objects ...*Blob) {
+	for _, b := range objects {
 		use(img.Account, quota.ImageBytes, b.Size)
 		use(img.Account, quota.Bytes, b.Size)
 	}
@@ -98,13 +98,13 @@ func (img *Image) usesObjects(use useFunc) {
 // OwnBlobs returns the objects that were stored for the image. A kernel may be that of another image.
 func (img *Image) OwnBlobs() []*Blob {
 	return slices.DeleteFunc([]*Blob{&img.Source.Disk, &img.Source.Kernel, &img.Source.Initrd},
-		func(b *Blob) bool { return !strings.HasPrefix(b.Key, img.ID+"/") })
+		func(b *Blob) bool { return b.Image() != img.ID })
 }
 
-// unusedImage is a deregistered image, whose objects count until they are deleted.
+// unusedImage is a deregistered image, whose objects count until the account no longer needs them.
 type unusedImage struct{ Image }
 
-func (img *unusedImage) uses(use useFunc) { img.usesObjects(use) }
+func (img *unusedImage) uses(use useFunc) { img.usesObjects(use, img.OwnBlobs()...) }
 
 func (t *Import) uses(use useFunc) {
 	if t.Status == ImportActive {

@@ -41,7 +41,8 @@ type StartInput struct {
 	Tags        tags.Set
 }
 
-// StartSnapshot makes a pending snapshot that takes blocks. It begins with those of its parent.
+// StartSnapshot makes a pending snapshot that takes blocks. It begins with those of its parent. If they have to be
+// copied, the call counts as a copy and waits for the account's turn.
 func (s *Service) StartSnapshot(
 	ctx context.Context, who iam.Principal, in *StartInput,
 ) (p *records.Snapshot, err error) {
@@ -88,6 +89,11 @@ func (s *Service) StartSnapshot(
 			p.Written, p.From, p.Disk = records.Millis(tx.Now), records.Content{}, records.Blob{}
 			return nil
 		})
+	}
+	if err != nil { // it can never take blocks, and must not count as a copy until its timeout
+		if err := s.FailSnapshot(context.WithoutCancel(ctx), p.ID, "The snapshot could not be started."); err != nil {
+			s.log.Warn("a snapshot that could not be started stays pending", "snapshot", p.ID, "err", err)
+		}
 	}
 	return p, blockError(p.ID, err)
 }

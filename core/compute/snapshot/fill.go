@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -71,8 +72,11 @@ func (s *Service) FinishUpload(ctx context.Context, id string, err error) error 
 		s.log.Error("a snapshot has failed", "snapshot", id, "err", err)
 		return s.FailSnapshot(ctx, id, problem)
 	}
-	if errors.Is(err, errEnded) {
-		return s.FreeChunks(ctx)
+	if errors.Is(err, errEnded) { // the upload may have written blocks since the others were freed
+		return s.store.Update(ctx, "compute.FinishUpload", func(_ kv.View, b *kv.Batch) error {
+			b.Put([]byte(records.FreeChunksRow), nil)
+			return nil
+		})
 	}
 	return err
 }
@@ -156,7 +160,21 @@ func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Resu
 	})
 }
 
+// copyBlocks gives a pending snapshot the blocks of its source. If that moves data, it waits for the account's turn.
 func (s *Service) copyBlocks(ctx context.Context, p *records.Snapshot, key chunk.Key) error {
+	if !p.MovesData() {
+		return s.copyNow(ctx, p, key)
+	}
+	return s.copying.Do(controller.ForAccount(ctx, p.Account), func() error {
+		now, _, err := records.GetSnapshot(s.store.Latest(ctx), p.ID)
+		if err != nil || now.State != records.SnapshotPending { // it has ended during the wait
+			return cmp.Or(records.IgnoreNotFound(err), errEnded)
+		}
+		return s.copyNow(ctx, p, key)
+	})
+}
+
+func (s *Service) copyNow(ctx context.Context, p *records.Snapshot, key chunk.Key) error {
 	switch {
 	case p.From.Snapshot != "":
 		fromKey, err := s.keys.ChunkKey(ctx, &p.From)

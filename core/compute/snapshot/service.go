@@ -35,6 +35,7 @@ type Service struct {
 	scratch   *diskfile.Scratch
 	log       *slog.Logger
 	raising   singleflight.Group // by snapshot; see chargeBlock
+	copying   *controller.Turns  // for copies that move data, whether a call or a controller makes them
 }
 
 // New returns a Service.
@@ -47,6 +48,7 @@ func New(c Config) *Service {
 		inspector: c.Inspector,
 		scratch:   c.Scratch,
 		log:       c.Logger,
+		copying:   controller.NewTurns(1, controller.SpareSlots),
 	}
 }
 
