@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// listen opens the listeners before the slow parts of the start. Connections wait in the backlog until Run is called.
+// listen opens the listeners before the slow parts of the start. Connections wait in the backlog until Run is called,
+// unless the start takes long: see refuseClients.
 func (s *Server) listen(ctx context.Context) (err error) {
 	var lc net.ListenConfig
 	if s.listener, err = lc.Listen(ctx, "tcp", s.cfg.Listen); err != nil {

@@ -151,21 +151,32 @@ func (s *Server) open(ctx context.Context) error {
 	s.log.Debug("limits", "limits", s.limits)
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses)).
 		Behind(prefixes(s.cfg.TrustedProxies))
-	for _, step := range []func(context.Context) error{
-		s.openDir, s.checkHypervisor,
-		s.listen, s.openAdmin, s.join, s.openTLS, s.openStore, s.resumeNode,
+	if err := runSteps(ctx, s.openDir, s.checkHypervisor, s.listen, s.openAdmin, s.join, s.openTLS); err != nil {
+		return err
+	}
+	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
+	if err := runSteps(ctx,
+		s.openStore, s.resumeNode,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,
-	} {
-		if err := step(ctx); err != nil {
-			return err
-		}
+	); err != nil {
+		return err
 	}
 	if err := errors.Join(s.registerMetrics(), s.storeFiles.RecordStart(ctx)); err != nil {
 		return err
 	}
 	s.enableAdmin()
+	return nil
+}
+
+// runSteps calls the steps in order, until one fails.
+func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

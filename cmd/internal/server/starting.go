@@ -1,0 +1,77 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/s3api"
+	"github.com/aureole-cloud/aureole/s3api/s3err"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// ordinaryStart is how long clients wait in the backlog for a server that starts, before they get 503.
+const ordinaryStart = 2 * time.Second
+
+// refuseClients responds to all requests with 503 from ordinaryStart on, because a node may wait for a majority for any
+// time. After stop has returned, new connections wait in the backlog again.
+func (s *Server) refuseClients(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	refuser := &http.Server{
+		Handler: http.HandlerFunc(respondStarting), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second,
+		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+	}
+	refuser.SetKeepAlivesEnabled(false)
+	var serving sync.WaitGroup
+	serve := func(tcp *net.TCPListener) {
+		if !peer.Sleep(ctx, ordinaryStart) {
+			return
+		}
+		l := s.clients.Listener(borrowedListener{tcp})
+		if s.tls != nil {
+			l = tls.NewListener(l, s.tls)
+		}
+		_ = refuser.Serve(l) // returns when stop closes the refuser
+	}
+	var listeners []*net.TCPListener
+	for _, l := range []net.Listener{s.listener, s.websiteListener} {
+		if tcp, ok := l.(*net.TCPListener); ok {
+			listeners = append(listeners, tcp)
+			serving.Go(func() { serve(tcp) })
+		}
+	}
+	return func() {
+		cancel()
+		_ = refuser.Close()
+		serving.Wait()
+		for _, l := range listeners {
+			_ = l.SetDeadline(time.Time{})
+		}
+	}
+}
+
+// borrowedListener is a listener whose Close only interrupts Accept, and leaves the port open.
+type borrowedListener struct{ *net.TCPListener }
+
+func (l borrowedListener) Close() error { return l.SetDeadline(time.Now()) }
+
+// respondStarting uses S3's format for all services: their clients retry because of the status.
+func respondStarting(w http.ResponseWriter, r *http.Request) {
+	contentType, body := "text/plain", "not ready\n"
+	if r.RequestURI != awshttp.ReadinessPath {
+		e := s3err.Newf(s3err.ServiceUnavailable, "The server is starting.")
+		contentType, body = "application/xml", string(e.AppendXML(nil, "", ""))
+	}
+	w.Header().Set("Server", s3api.ServerName)
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("Retry-After", "1")
+	w.WriteHeader(http.StatusServiceUnavailable)
+	_, _ = io.WriteString(w, body)
+}
