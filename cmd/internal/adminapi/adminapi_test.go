@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -154,6 +155,14 @@ func TestStartingServerRefusesCommands(t *testing.T) {
 		if got, _ := get(t, base+path); got != want {
 			t.Errorf("GET %s = %d, want %d", path, got, want)
 		}
+	}
+}
+
+func TestCommandWithoutAMajorityNamesTheRemedy(t *testing.T) {
+	s, c, _ := listen(t, settings(), (*adminapi.Server).ServeAPI)
+	s.Enable(adminapi.Services{CatchUp: func(context.Context) error { return kv.ErrUnavailable }})
+	if _, err := c.Ring(t.Context()); err == nil || !strings.Contains(err.Error(), "cluster recover --help") {
+		t.Errorf("a command without a majority returned %v, want an error that names recover", err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // maxBody is the maximum size of a request body.
@@ -60,7 +61,7 @@ func (h *handler) routes() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != clusterPath { // the status of the cluster is needed most when there is no majority
 			if err := h.CatchUp(r.Context()); err != nil {
-				writeJSON(w, http.StatusServiceUnavailable, failure{err.Error()})
+				writeJSON(w, http.StatusServiceUnavailable, failure{message(err)})
 				return
 			}
 		}
@@ -105,9 +106,16 @@ func statusOf(err error) int {
 	return http.StatusInternalServerError
 }
 
-// message returns the text of an error for the operator. It includes the causes, since the operator has access to the
-// host anyway.
+// message returns the text of an error for the operator.
 func message(err error) string {
+	if errors.Is(err, kv.ErrUnavailable) {
+		return withCauses(err) + "; start the other nodes, or see aureole cluster recover --help"
+	}
+	return withCauses(err)
+}
+
+// withCauses includes the causes of an error, since the operator has access to the host anyway.
+func withCauses(err error) string {
 	var e *errs.E
 	switch {
 	case !errors.As(err, &e) || e.Msg == "" && e.Err == nil:

@@ -145,6 +145,7 @@ func (v Verdict) Messages() (reasons, limits []string) {
 func Assess(o Observation) Verdict {
 	a := assessment{Observation: o, Verdict: Verdict{Surveyed: o.Shards != nil, Nodes: make(map[string]string)}}
 	a.process()
+	a.majority()
 	if o.Roster != nil {
 		a.nodes()
 	}
@@ -171,6 +172,7 @@ func Assess(o Observation) Verdict {
 type assessment struct {
 	Observation
 	Verdict
+	noMajority bool // so no command can change the cluster
 }
 
 func (a *assessment) add(kind Kind, fix, format string, args ...any) {
@@ -213,11 +215,6 @@ func (a *assessment) process() {
 	if a.Removed {
 		a.add(KindMajority, "stop it; it can join again with empty directories",
 			"this node was removed from the cluster")
-		a.unready(true)
-	} else if a.Unreadable != "" {
-		a.add(KindMajority, "start the nodes that aureole cluster status names, or wait while this node catches up",
-			"%s",
-			a.Unreadable)
 		a.unready(true)
 	}
 }

@@ -180,3 +180,30 @@ func TestNodeThatCatchesUpIsNotCalledLost(t *testing.T) {
 		t.Errorf("the problems are %v, want one, which does not suggest to remove the node", v.Problems)
 	}
 }
+
+func TestLostMajorityComesFirstAndNoRemovalIsAdvised(t *testing.T) {
+	for _, survey := range []bool{true, false} {
+		s := healthy(t, 3)
+		s.stop(2)
+		s.stop(3)
+		if s.Unreadable = "kv: shard 0"; !survey {
+			s.Shards = nil
+		}
+		all := health.Assess(s.Observation).Problems
+		first, text := all[0], fmt.Sprint(all)
+		if !first.Unready || !strings.Contains(first.Fix, "cluster recover --help") ||
+			strings.Contains(text, "remove --force") || strings.Contains(text, s.Unreadable) {
+			t.Errorf("with a survey: %t, the problems are %s; want recover first, no removal and no error of the store",
+				survey, text)
+		}
+	}
+}
+
+func TestNodeThatIsBehindAMajorityAdvisesNoRecovery(t *testing.T) {
+	s := healthy(t, 3)
+	s.stop(3)
+	s.Unreadable, s.Shards = "behind", nil
+	if v := health.Assess(s.Observation); v.Ready() || strings.Contains(fmt.Sprint(v.Problems), "recover") {
+		t.Errorf("the problems are %v, want a node that is not ready, and no advice to recover", v.Problems)
+	}
+}

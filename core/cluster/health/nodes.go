@@ -42,6 +42,61 @@ func (r replicas) progress() string {
 	return text
 }
 
+// askedForReports is false for a server that is starting, which asks only for the replicas.
+func (a *assessment) askedForReports() bool { return a.Surveyed && a.Reports != nil }
+
+// unreachable reports whether another node has not responded in any way.
+func (a *assessment) unreachable(m membership.NodeInfo) bool {
+	_, reported := a.Reports[m.ID]
+	r := a.replicasOn(m.ID)
+	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports()
+	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
+	return m.ID != a.Self && !responds && silent
+}
+
+// stopped reports whether a shard does not work because too few of its voters respond.
+func (a *assessment) stopped(shard replicated.ShardHealth) bool {
+	if shard.Tolerates() >= 0 {
+		return false
+	}
+	voters := Voters(shard)
+	responding := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
+		return a.Roster.Find(id) == nil || a.unreachable(*a.Roster.Find(id))
+	})
+	return len(responding) <= len(voters)/2
+}
+
+// majority reports that shards cannot be used. That comes before the problems of nodes, whose remedies need a majority.
+func (a *assessment) majority() {
+	const fix = "start the nodes that do not respond, with --cluster-peers if they have new addresses; " +
+		"if they are lost for good, see aureole cluster recover --help"
+	stopped := countFunc(a.Shards, a.stopped)
+	switch {
+	case stopped > 0:
+		a.noMajority = true
+		a.add(KindMajority, fix, "%d of %d shards have no majority", stopped, len(a.Shards))
+	case a.Unreadable == "" || a.Removed:
+		return
+	case !a.Surveyed && a.Roster != nil &&
+		2*countFunc(a.Roster.Storing(), a.unreachable) >= len(a.Roster.Voters(kv.Control)):
+		a.noMajority = true
+		a.add(KindMajority, fix, "no majority of the nodes responds")
+	default:
+		a.add(KindMajority, "wait while this node catches up; if that lasts, solve the other problems",
+			"this node cannot read all shards (%s)", a.Unreadable)
+	}
+	a.unready(a.Unreadable != "")
+}
+
+func countFunc[T any](all []T, is func(T) bool) (n int) {
+	for _, v := range all {
+		if is(v) {
+			n++
+		}
+	}
+	return n
+}
+
 // nodes finds the nodes that cannot be relied on.
 func (a *assessment) nodes() {
 	for _, m := range a.Roster.Current() {
@@ -58,19 +113,19 @@ func (a *assessment) nodes() {
 func (a *assessment) node(m membership.NodeInfo) {
 	report, reported := a.Reports[m.ID]
 	r, self := a.replicasOn(m.ID), m.ID == a.Self
-	askedForReport := a.Surveyed && a.Reports != nil // a server that is starting asks only for the replicas
-	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && askedForReport
-	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
 	replace := fmt.Sprintf("stop it, run aureole cluster remove --force %s, and join with empty directories", m.Name)
 	found := func(kind Kind, state, fix string) {
 		a.Nodes[m.ID] = state
 		a.add(kind, fix, "node %s is %s", m.Name, state)
 	}
 	switch {
-	case !self && !responds && silent:
+	case a.unreachable(m):
 		a.Nodes[m.ID] = NodeUnreachable
-		a.add(KindUnreachable, "start it, or look at its log and the network; if it is lost for good, run "+
-			"aureole cluster remove --force "+m.Name, "node %s at %s does not respond", m.Name, m.Address)
+		fix := "start it, or look at its log and the network"
+		if !a.noMajority {
+			fix += "; if it is lost for good, run aureole cluster remove --force " + m.Name
+		}
+		a.add(KindUnreachable, fix, "node %s at %s does not respond", m.Name, m.Address)
 	case r.states[replicated.ReplicaDamaged] > 0:
 		found(KindStore, "fetching its damaged store again", "wait; look at its disk")
 		a.unready(self)
@@ -96,7 +151,7 @@ func (a *assessment) node(m membership.NodeInfo) {
 		found(KindBehind, "catching up", "wait; "+r.progress())
 	case r.states[replicated.ReplicaUnreachable] > 0:
 		found(KindBehind, "responding to pings only", "look at its log: it may be starting, or overloaded")
-	case askedForReport && !self && (!reported || m.State == membership.Joining):
+	case a.askedForReports() && !self && (!reported || m.State == membership.Joining):
 		found(KindBehind, "starting", "wait, or look at its log")
 	}
 }
@@ -133,29 +188,16 @@ func (a *assessment) unsoundStores() int {
 // the number must hold for the present voters and for the wanted voters.
 func (a *assessment) shards() (spare int) {
 	spare = math.MaxInt
-	stopped, electing := 0, 0
+	electing := 0
 	for i, shard := range a.Shards {
-		voters := Voters(shard)
-		responding := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
-			return a.Nodes[id] == NodeUnreachable || a.Roster.Find(id) == nil
-		})
-		switch {
-		case shard.Tolerates() >= 0:
-		case len(responding) > len(voters)/2: // no reason to think of giving up nodes
+		if shard.Tolerates() < 0 && !a.stopped(shard) { // no reason to think of giving up nodes
 			electing++
-		default:
-			stopped++
 		}
 		spare = min(spare, shard.Tolerates())
-		for _, ids := range [][]string{voters, a.Roster.Voters(kv.Shard(i))} {
+		for _, ids := range [][]string{Voters(shard), a.Roster.Voters(kv.Shard(i))} {
 			majority := len(ids)/2 + 1
 			spare = min(spare, len(slices.DeleteFunc(ids, func(id string) bool { return !a.sound(id) }))-majority)
 		}
-	}
-	if stopped > 0 {
-		a.add(KindMajority, "start the nodes that do not respond, with --cluster-peers if they have new addresses; "+
-			"if they are lost for good, see aureole cluster recover --help",
-			"%d of %d shards have no majority", stopped, len(a.Shards))
 	}
 	if electing > 0 {
 		a.add(KindLeader, "wait; if that lasts, solve the other problems, and look at the load and the network",
