@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -278,5 +279,19 @@ func TestRecoverKeepsTheStoresOfADamagedNode(t *testing.T) {
 		if m := testutil.MustGet(datadir.ReadManifest(all[i].path))(t); len(r.Kept) != 2 || !m.KeepOrphans {
 			t.Errorf("recover kept %v, and orphans: %v; want a store, the log and the orphans", r.Kept, m.KeepOrphans)
 		}
+	}
+}
+
+func TestRecoverSaysToLeaveOutAComputeOnlyNode(t *testing.T) {
+	var paths []string
+	for _, computeOnly := range []bool{false, true} {
+		dir := testutil.MustGet(datadir.Open(t.TempDir()))(t)
+		testutil.Must(t, dir.Join(&datadir.Membership{ComputeOnly: computeOnly}, [][]byte{make([]byte, 32)}, nil))
+		testutil.Must(t, errors.Join(dir.SetStarted(1), dir.Close()))
+		paths = append(paths, dir.Path())
+	}
+	_, err := recovery.LeaveCluster(t.Context(), paths[0], paths[1:], slog.New(slog.DiscardHandler))
+	if err == nil || !strings.Contains(err.Error(), "leave it out") {
+		t.Errorf("a compute-only survivor returned %v, want the advice to leave it out", err)
 	}
 }

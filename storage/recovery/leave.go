@@ -116,6 +116,10 @@ func (l *leaving) addSurvivor(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	if m, err := datadir.ReadManifest(path); err == nil && m.Membership != nil && m.Membership.ComputeOnly {
+		return fmt.Errorf("%s is the directory of a compute-only node, which has no records and no bodies; "+
+			"leave it out", path)
+	}
 	device, err := datadir.ReadDevice(path)
 	if err != nil {
 		return fmt.Errorf("%s is not a data directory of a node: %w", path, err)

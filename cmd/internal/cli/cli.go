@@ -152,7 +152,7 @@ func hintFor(err error) string {
 	case errors.Is(err, backup.ErrFull):
 		return "Remove old backups by aureole backup prune, or name another place; " +
 			"what was written is used by the next try."
-	case errors.Is(err, datadir.ErrInUse):
+	case errors.Is(err, datadir.ErrInUse) && !errors.Is(err, errStillRunning):
 		return "Stop the other server, or give this one its own --data directory."
 	case errors.Is(err, recovery.ErrUnrepairable):
 		return "Restore a backup by \"aureole restore\". Nothing was removed."

@@ -1,13 +1,22 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
+
+const lostNodesWarning = `Nothing stops the nodes that are given up: if a majority of them starts again, they serve as a second region with the
+same keys. Wipe them or keep them off, and take them out of the load balancer. Compute-only nodes must join again with
+empty directories.`
+
+// errStillRunning is added to datadir.ErrInUse by a command that needs a stopped server.
+var errStillRunning = errors.New("stop the server first")
 
 func (p *program) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
@@ -17,7 +26,9 @@ func (p *program) clusterRecover() *cobra.Command {
 
 Stop all survivors, mount or copy their data directories on this machine, and name each with --survivor. The server gets
 the newest replica of each shard, and those directories become its devices. The last writes, and the bodies that no
-survivor has, are lost. Of a cluster of two nothing is lost. The other nodes can never come back; new ones can join.
+survivor has, are lost. Of a cluster of two nothing is lost. New nodes can join afterwards.
+
+` + lostNodesWarning + `
 
 If the command is interrupted, repeat it with the same directories.`,
 		Args: args(0, ""),
@@ -34,7 +45,9 @@ If the command is interrupted, repeat it with the same directories.`,
 				errUsage, c.CommandPath())
 		}
 		r, err := recovery.LeaveCluster(c.Context(), dataPath, *survivors, newLogger(p.err, cfg))
-		if err != nil {
+		if errors.Is(err, datadir.ErrInUse) {
+			return fmt.Errorf("%w; %w", err, errStillRunning)
+		} else if err != nil {
 			return err
 		}
 		for _, path := range r.Devices {
@@ -51,7 +64,9 @@ If the command is interrupted, repeat it with the same directories.`,
 		if r.Damaged {
 			fmt.Fprintf(p.out, "No survivor has an intact store. Run: aureole repair %s\n", dataPath)
 		}
-		fmt.Fprintln(p.out, `This is a single server now. Start it without --join, and run "aureole admin scrub".`)
+		fmt.Fprintln(p.out, lostNodesWarning)
+		fmt.Fprintf(p.out, "This is a single server now. Start it with its usual settings, without --join, and run: "+
+			"aureole admin scrub --data %s\n", dataPath)
 		return nil
 	}
 	return c
