@@ -93,8 +93,12 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	}
 	dir := testutil.MustGet(datadir.Open(paths[0]))(t)
 	onCleanup(dir.Close)
+	address := "127.0.0.1:0"
+	if name == "" && token == "" { // a first node without any setting of a node
+		address = ""
+	}
 	node := testutil.MustGet(cluster.Join(ctx, cluster.NodeConfig{
-		Dir: dir, DataDirs: paths, Token: token, ComputeOnly: computeOnly, Address: "127.0.0.1:0", Name: name,
+		Dir: dir, DataDirs: paths, Token: token, ComputeOnly: computeOnly, Address: address, Name: name,
 		Region: "r", Host: true, ElectionTimeout: time.Second, Logger: log,
 		CreateSharedFiles: func() error { return nil },
 	}))(t)
@@ -137,7 +141,11 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 
 func (s *server) token(t *testing.T) string {
 	t.Helper()
-	return testutil.MustGet(s.node.Invite(t.Context(), cluster.Invitation{Valid: time.Hour}))(t).Token
+	in := cluster.Invitation{Valid: time.Hour}
+	if s.node.Peer() == nil {
+		in.Address = "127.0.0.1:0"
+	}
+	return testutil.MustGet(s.node.Invite(t.Context(), in))(t).Token
 }
 
 func TestSingleServerPlansAJoinAndRefusesChanges(t *testing.T) {

@@ -20,7 +20,7 @@ func (n *Node) checkFounding(ctx context.Context) error {
 	if dir.Used() || dir.Initialized() {
 		return nil
 	}
-	if n.cfg.Address == "" && n.cfg.Name == "" && n.cfg.Zone == "" {
+	if !n.hasNodeSettings() {
 		caller := n.awaitCaller(ctx)
 		if caller == nil {
 			return ctx.Err()
@@ -30,6 +30,15 @@ func (n *Node) checkFounding(ctx context.Context) error {
 	return fmt.Errorf("%s: %w, but %s. If its disk is not mounted, mount it. If the node has lost its data, run "+
 		`"aureole cluster remove --force NODE" on another node, and start with --join. `+
 		`To found a new cluster, run "aureole cluster init --data %[1]s" once`, dir.Path(), ErrNotInitialized, sign)
+}
+
+func (n *Node) hasNodeSettings() bool {
+	return n.cfg.Address != "" || n.cfg.Name != "" || n.cfg.Zone != ""
+}
+
+// mayFoundAgain reports whether a start with the same settings on an empty directory may succeed as a new region.
+func (n *Node) mayFoundAgain() bool {
+	return !n.hasNodeSettings() && n.cfg.Token == "" && !n.cfg.ComputeOnly
 }
 
 // awaitCaller listens for three election timeouts where a node without settings would.

@@ -2,8 +2,10 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,4 +37,23 @@ func TestEmptyDirectoryFoundsAClusterOnlyAfterInit(t *testing.T) {
 			t.Errorf("a start with %+v after Init returned %v, want no error", c, err)
 		}
 	}
+}
+
+func TestStatusNamesTheNodesThatMayFoundASecondRegion(t *testing.T) {
+	h := &hosts{calls: map[string]bool{}}
+	first := start(t, "", "", false, h)
+	warnings := func(s *server) (string, int) {
+		text := fmt.Sprint(testutil.MustGet(s.Status(t.Context()))(t).Problems)
+		return text, strings.Count(text, "second, empty region")
+	}
+	if text, n := warnings(first); n != 0 {
+		t.Errorf("a single server has the problems %s, want no warning", text)
+	}
+	b := start(t, "b", first.token(t), false, h)
+	testutil.EventuallySucceeds(t, "the other node warns of the first node only", func() error {
+		if text, n := warnings(b); n != 1 || strings.Contains(text, "--node-name b,") {
+			return errors.New(text)
+		}
+		return nil
+	})
 }

@@ -37,7 +37,7 @@ func (s *Service) report() report {
 	r := report{
 		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load(),
 	}
-	r.Full, r.DamagedFiles = s.store.Full(), len(s.store.Damaged())
+	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
 	if n := s.node.Peer(); n != nil && !s.node.ComputeOnly() {
 		r.Unreachable = slices.DeleteFunc(n.Down(), func(id string) bool {

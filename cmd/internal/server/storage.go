@@ -21,14 +21,14 @@ func (s *Server) openDir(context.Context) (err error) {
 		return err
 	}
 	s.onClose("data directory", s.dir.Close)
-	if _, err := os.Stat(s.dir.Store()); errors.Is(err, fs.ErrNotExist) && !s.dir.Started() && s.cfg.Join == "" {
-		s.log.Info("new server: the data directory was empty; if it should not be, stop and mount its disk", "data",
-			s.cfg.Data[0])
-	}
 	return os.RemoveAll(s.dir.Snapshots()) // left by a killed process
 }
 
 func (s *Server) openStore(ctx context.Context) (err error) {
+	if _, err := os.Stat(s.dir.Store()); errors.Is(err, fs.ErrNotExist) && !s.dir.Started() && s.cfg.Join == "" {
+		s.log.Info("new server: the data directory was empty; if it should not be, stop and mount its disk", "data",
+			s.cfg.Data[0])
+	}
 	c := datadir.StoreConfig{
 		Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log,
 	}

@@ -52,6 +52,9 @@ type Report struct {
 	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
 
+	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
+	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
+
 	// What its last scrub has found.
 	DifferingShards int64 `json:"differingShards,omitempty"`
 	LostBodies      int64 `json:"lostBodies,omitempty"`

@@ -105,6 +105,10 @@ func (a *assessment) nodes() {
 			a.add(KindDraining, fmt.Sprintf("when it is empty, run aureole cluster remove %s; "+
 				"aureole cluster promote %[1]s undoes the drain", m.Name), "node %s is draining", m.Name)
 		}
+		if a.Reports[m.ID].MayFoundAgain {
+			a.add(KindOther, "restart it with --node-name "+m.Name+", and keep that setting",
+				"node %s may start as a second, empty region if it loses its data directory", m.Name)
+		}
 	}
 	a.links()
 }
