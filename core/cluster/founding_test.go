@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -56,4 +57,30 @@ func TestStatusNamesTheNodesThatMayFoundASecondRegion(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestJoinAtTheAddressOfALostNodeIsRefusedAtOnce(t *testing.T) {
+	a := start(t, "a", "", false, &hosts{calls: map[string]bool{}})
+	token := testutil.MustGet(membership.ParseToken(a.token(t)))(t)
+	// Nobody responds at the other addresses of the token, so a call to them would show in the error.
+	lost := membership.NodeInfo{ID: "lost", Name: "c", Address: freeAddress(t, "127.0.9.1"), State: membership.Joining}
+	testutil.Must(t, membership.ChangeRoster(t.Context(), a.store, func(r *membership.Roster) error {
+		r.Nodes = append(r.Nodes, lost)
+		return nil
+	}))
+	identity := testutil.MustGet(datadir.ReadIdentity(a.path))(t) // any key will do
+	wiped := membership.NodeInfo{ID: "wiped", Name: "c", Address: lost.Address, Key: identity.PublicKey()}
+	join := func(addresses ...string) string {
+		token := token
+		token.Addresses = addresses
+		_, err := membership.Join(t.Context(), token, wiped, "r")
+		return fmt.Sprint(err)
+	}
+	if got := join(lost.Address, token.Addresses[0], freeAddress(t, "127.0.9.2")); strings.Contains(got, "\n") ||
+		!strings.Contains(got, `"aureole cluster remove --force c"`) {
+		t.Errorf("the join returned %q, want only the refusal, with its remedy", got)
+	}
+	if got := join(lost.Address); !strings.Contains(got, "the address of this node") {
+		t.Errorf("a join with no other address returned %q, want an error that says so", got)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -52,10 +53,17 @@ type Admission struct {
 	MasterKeys   [][]byte   `json:"masterKeys,omitempty"` // all versions; the first is Secret
 }
 
-// Join asks the nodes named in a token to admit this node, which must be listening at its address.
+// Join asks the nodes named in a token to admit this node, which must be listening at its address. The first
+// refusal ends the attempt, because all nodes decide by the same roster.
 func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admission, failure error) {
 	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
-	for _, address := range t.Addresses {
+	// The token has this node's address if the node replaces one that is still in the roster.
+	others := slices.DeleteFunc(slices.Clone(t.Addresses), func(address string) bool { return address == self.Address })
+	if len(others) == 0 {
+		return a, fmt.Errorf("the token names only %s, which is the address of this node; check --cluster-address",
+			self.Address)
+	}
+	for _, address := range others {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		response, err := peer.CallJoin(ctx, address, t.Authority, request, t.keys...)
 		cancel()
@@ -66,12 +74,20 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
 			err = fmt.Errorf(
 				"%w; a node that is too old for compute-only nodes returns the same error: upgrade that node", err)
+		} else if isRefusal(err) {
+			return a, err
 		}
 		if !errors.Is(failure, err) {
 			failure = errors.Join(failure, err)
 		}
 	}
 	return a, failure
+}
+
+// isRefusal reports whether another node has returned ErrRefused. Only the text of an error is sent between nodes.
+func isRefusal(err error) bool {
+	text, ok := errors.AsType[peer.RemoteError](err)
+	return ok && strings.HasPrefix(string(text), ErrRefused.Error()+": ")
 }
 
 // announce tells the other nodes if this node has a new address. Until they know the address, no leader can reach this

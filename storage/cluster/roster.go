@@ -119,8 +119,8 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 func (r *Roster) put(m NodeInfo) error {
 	// Nodes that have swapped their addresses report them one after the other.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
-		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, remove it first", ErrRefused,
-			other.Name, m.Address)
+		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, first run "+
+			`"aureole cluster remove --force %[2]s" on another node`, ErrRefused, other.Name, m.Address)
 	}
 	if have := r.Find(m.ID); have != nil {
 		if have.ComputeOnly != m.ComputeOnly {
