@@ -79,6 +79,10 @@ func (h *handler) accountID(ctx context.Context, id string) (string, error) {
 		return cred.Principal.AccountID, nil
 	}
 	a, err := h.IAM.Account(ctx, id)
+	if errs.KindOf(err) == errs.NotFound {
+		err = errs.New(errs.NotFound, iam.NoSuchEntity,
+			"There is no account with the id %q. Give the 12-digit id from aureole admin account list.", errs.Clip(id))
+	}
 	return a.ID, err
 }
 
@@ -102,6 +106,9 @@ func (h *handler) listAccounts(r *http.Request) (any, error) {
 func (h *handler) setAccountClosed(r *http.Request) (any, error) {
 	a := Account{ID: r.PathValue("id")}
 	if err := readJSON(r, &a.Closed); err != nil {
+		return nil, err
+	}
+	if _, err := h.accountID(r.Context(), a.ID); err != nil {
 		return nil, err
 	}
 	return a, h.IAM.SetClosed(r.Context(), a.ID, a.Closed)
@@ -142,7 +149,7 @@ func (h *handler) setAccountMirror(r *http.Request) (any, error) {
 	if err := readJSON(r, &a.Mirror); err != nil {
 		return nil, err
 	}
-	if _, err := h.IAM.Account(r.Context(), a.ID); err != nil {
+	if _, err := h.accountID(r.Context(), a.ID); err != nil {
 		return nil, err
 	}
 	return a, h.Compute.ChangeSettings(r.Context(), a.ID, func(all *records.Settings) { all.Mirror = a.Mirror })

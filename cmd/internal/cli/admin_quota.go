@@ -35,14 +35,20 @@ NAME=LIMIT sets one quota of an account and leaves its others as they are. LIMIT
 "unlimited" or "default". The names are:
 %v
 
-Without NAME=LIMIT, the command sets both --bytes and --objects, and removes the limit that is not given.`,
+Without NAME=LIMIT, the command sets both --bytes and --objects, and removes the limit that is not given.
+With neither flag it removes both limits of a bucket; for an account, write bytes=default objects=default.`,
 			quota.Names()),
 		RunE: func(c *cobra.Command, limits []string) error {
 			var err error
 			if q.MaxBytes, err = config.ParseSize(size); err != nil {
 				return err
 			}
-			if len(limits) > 0 && (c.Flags().Changed("bytes") || c.Flags().Changed("objects")) {
+			flags := c.Flags().Changed("bytes") || c.Flags().Changed("objects")
+			if len(limits) == 0 && !flags && q.AccountID != "" {
+				return fmt.Errorf("%w: give NAME=LIMIT; NAME=unlimited or NAME=default removes a limit, "+
+					"and aureole admin quota get shows the limits", errUsage)
+			}
+			if len(limits) > 0 && flags {
 				return fmt.Errorf("%w: beside NAME=LIMIT, write bytes=LIMIT and objects=LIMIT", errUsage)
 			}
 			if q.Set, err = parseLimits(limits); err != nil {
