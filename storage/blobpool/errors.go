@@ -16,6 +16,8 @@ var (
 	// ErrUnavailable means that too few devices are available to write a majority of the replicas, or to know that a
 	// blob does not exist.
 	ErrUnavailable = errors.New("blobpool: too few devices available")
+	// ErrNotServed means that a Remote cannot be listed because its node does not respond, or has not opened it.
+	ErrNotServed = errors.New("blobpool: the node of the device is unreachable, or has not opened the device")
 	// ErrNoSpace means that the devices are full. Reads and deletes still work.
 	ErrNoSpace = errors.New("blobpool: no space left")
 	// ErrTooLarge means that the blob is larger than MaxBlob.

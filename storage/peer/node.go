@@ -295,7 +295,7 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	case slices.Contains(*n.removed.Load(), c.nodeID):
 		return nil, ErrRemoved
 	case n.handlers[m].Load() == nil:
-		return nil, fmt.Errorf("method %d is not served", m)
+		return nil, fmt.Errorf("the node is starting, or has an older program: it does not serve method %d", m)
 	case c.Restricted() && !n.unrestricted[m].Load():
 		return nil, fmt.Errorf("a compute-only node may not call method %d", m)
 	}

@@ -53,7 +53,7 @@ func (r *Repairer) auditPartition(ctx context.Context, p blobref.Partition, res 
 		}
 		if err != nil {
 			res.Unreadable++
-			r.log.Warn("device cannot be listed", "device", id, "err", err)
+			r.repeats.about(ctx, slog.LevelWarn, "device cannot be audited", id, "err", err)
 		}
 	}
 	return nil

@@ -44,15 +44,17 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	wakes := r.wakes.Load()
 	rg := r.pool.Ring()
 	var unconverged uint64
+	var notServed []blobref.DeviceID
 	res := PassResult{Version: rg.Version(), Fewest: rg.Width()}
 	for p := range rg.Partitions() {
 		if p%64 == 0 {
-			unconverged = r.unconverged(ctx, blobref.Partition(p))
+			unconverged, notServed = r.unconverged(ctx, blobref.Partition(p))
+			r.countUnreadable(rg, notServed, &res)
 		}
 		if unconverged&(1<<(p%64)) == 0 && ctx.Err() == nil {
 			continue
 		}
-		if err := r.replicatePartition(ctx, blobref.Partition(p), &res); err != nil {
+		if err := r.replicatePartition(ctx, blobref.Partition(p), notServed, &res); err != nil {
 			return res, fmt.Errorf("repair: replicate partition %d: %w", p, err)
 		}
 	}
@@ -75,9 +77,14 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 
 // unconverged returns a bit for each of 64 partitions. The bit is clear if the partition needs no work: it is empty, or
 // its blobs are on its primaries and nowhere else. This takes one call per device instead of 64.
-func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bits uint64) {
+//
+// notServed are the devices whose nodes are unreachable or starting. They count as empty, and need not be asked again
+// for these partitions.
+func (r *Repairer) unconverged(
+	ctx context.Context, first blobref.Partition,
+) (bits uint64, notServed []blobref.DeviceID) {
 	if !r.pool.Shared() {
-		return ^bits
+		return ^bits, nil
 	}
 	sums := make(map[blobref.DeviceID][64]blobref.ID) // IDs are random, so equal sums mean equal sets
 	for _, id := range r.pool.Attached() {
@@ -92,8 +99,14 @@ func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bi
 			return nil
 		})
 		release()
+		if errors.Is(err, blobpool.ErrNotServed) && ctx.Err() == nil {
+			r.repeats.about(ctx, slog.LevelWarn, "the replicator skips a device until its node serves it", id,
+				"err", err)
+			notServed = append(notServed, id)
+			continue
+		}
 		if d, _ := r.pool.Ring().Device(id); err != nil && d.State != ring.Failed {
-			return ^bits
+			return ^bits, notServed
 		}
 		sums[id] = sum
 	}
@@ -107,7 +120,16 @@ func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bi
 			}
 		}
 	}
-	return bits
+	return bits, notServed
+}
+
+// countUnreadable keeps a pass from being clean if a device was not read: it may have the only replica of a blob.
+func (r *Repairer) countUnreadable(rg *ring.Ring, unreadable []blobref.DeviceID, res *PassResult) {
+	for _, id := range unreadable {
+		if d, _ := rg.Device(id); r.pool.Shared() && d.State != ring.Failed && res.Left == 0 {
+			res.Left++
+		}
+	}
 }
 
 // holders has the devices with a replica of a blob.
@@ -118,12 +140,16 @@ type holders struct {
 }
 
 // scan returns the blobs of a partition on all attached devices, sorted by ID. unreadable lists the devices that could
-// not be read, so it is unknown what they have.
+// not be read, so it is unknown what they have; these include notServed, which are not asked.
 func (r *Repairer) scan(
-	ctx context.Context, p blobref.Partition,
+	ctx context.Context, p blobref.Partition, notServed []blobref.DeviceID,
 ) (found []holders, unreadable []blobref.DeviceID, err error) {
 	byID := make(map[blobref.ID]int)
 	for _, id := range r.pool.Attached() {
+		if slices.Contains(notServed, id) {
+			unreadable = append(unreadable, id)
+			continue
+		}
 		dev, release, ok := r.pool.Acquire(id)
 		if !ok {
 			continue
@@ -154,7 +180,9 @@ func (r *Repairer) scan(
 }
 
 // replicatePartition creates missing replicas, and then deletes those that are on other devices and no longer needed.
-func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, res *PassResult) error {
+func (r *Repairer) replicatePartition(
+	ctx context.Context, p blobref.Partition, notServed []blobref.DeviceID, res *PassResult,
+) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -163,15 +191,11 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	if r.nothingToDo(rg) {
 		return nil
 	}
-	found, unreadable, err := r.scan(ctx, p)
+	found, unreadable, err := r.scan(ctx, p, notServed)
 	if err != nil {
 		return err
 	}
-	for _, id := range unreadable {
-		if d, _ := rg.Device(id); r.pool.Shared() && d.State != ring.Failed && res.Left == 0 {
-			res.Left++ // it may have the only replica of a blob
-		}
-	}
+	r.countUnreadable(rg, unreadable, res)
 	primaries := rg.Devices(p)
 	var mu sync.Mutex // guards the results of the concurrent copies
 	surplus := make(map[blobref.DeviceID][]blobref.Ref)

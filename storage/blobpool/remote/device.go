@@ -161,15 +161,23 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error) {
 
 // Each implements blobpool.Device.
 func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error {
-	return d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
+	var stopped error // by fn, which may call other nodes
+	err := d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
 		infos := peer.Decoder{Rest: p}
 		for len(infos.Rest) > 0 && infos.Err == nil {
 			if in := decodeInfo(&infos); infos.Err == nil {
 				infos.Err = fn(in)
 			}
 		}
-		return infos.Err
+		stopped = infos.Err
+		return stopped
 	})
+	// Errors of the device itself come as a status, not as a RemoteError.
+	if _, refused := errors.AsType[peer.RemoteError](err); stopped == nil &&
+		(refused || errors.Is(err, peer.ErrUnreachable)) {
+		return fmt.Errorf("%w: %w", blobpool.ErrNotServed, err)
+	}
+	return err
 }
 
 // Verify implements blobpool.Device. The device's own node reads the body, which is not transferred.
