@@ -350,8 +350,8 @@ func (p *program) backupVerify() *cobra.Command {
 		fmt.Fprintf(p.out, "%d backups, %d files, %s: %d damaged\n", r.Backups, r.Files, bytesText(r.Bytes),
 			len(r.Damage))
 		if len(r.Damage) > 0 {
-			return fmt.Errorf("%w: remove the damaged files and back up again: "+
-				"what the server still has is written again", backup.ErrDamaged)
+			return fmt.Errorf("%w: back up again, which writes again what the server still has; if this command "+
+				"may not write there to mark the damaged files, remove them first", backup.ErrDamaged)
 		}
 		return p.authenticate(ctx, repo, id, secrets, f.unsigned)
 	}

@@ -54,6 +54,7 @@ func (p *program) authenticate(
 		return err
 	}
 	var forged, wrongSecret, newest error
+	var failures []error
 	for _, l := range all {
 		if l.Err != nil || !strings.HasPrefix(l.ID, id) {
 			continue
@@ -69,16 +70,22 @@ func (p *program) authenticate(
 			fmt.Fprintf(p.out, "node.key signs the backup %s\n", l.ID)
 		case errors.Is(newest, recovery.ErrForged):
 			forged = newest
-			fmt.Fprintln(p.out, forged)
+			failures = append(failures, forged)
 		case errors.Is(newest, recovery.ErrUnsigned):
-			fmt.Fprintln(p.out, newest)
+			failures = append(failures, newest)
 		default:
 			wrongSecret = fmt.Errorf("%w %s", newest, l.ID)
-			fmt.Fprintln(p.out, wrongSecret)
+			failures = append(failures, wrongSecret)
 		}
 	}
 	if unsigned {
 		newest = nil
 	}
-	return cmp.Or(forged, wrongSecret, explainUnsigned(newest))
+	err = cmp.Or(forged, wrongSecret, explainUnsigned(newest))
+	for _, failure := range failures {
+		if !errors.Is(err, failure) { // the error that is returned is printed anyway
+			fmt.Fprintln(p.out, failure)
+		}
+	}
+	return err
 }

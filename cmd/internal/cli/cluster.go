@@ -96,6 +96,9 @@ A server that is alone begins to listen for nodes, until it is restarted. It bec
 func (p *program) clusterStatus() *cobra.Command {
 	c := &cobra.Command{
 		Use: "status", Short: "Show the nodes, their problems, and how many may fail", Args: args(0, ""),
+		Long: `Show the nodes, their problems, and how many may fail.
+
+The exit status is 0 even if there are problems, and 1 if this node is stopped or still starting.`,
 	}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {

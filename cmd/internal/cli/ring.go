@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // ringFlags are the flags that the subcommands of ring share.
@@ -214,7 +215,11 @@ func (p *program) printDevice(d adminapi.Device, asJSON bool, what string) error
 func printRing(w io.Writer, r adminapi.Ring) error {
 	fmt.Fprintf(w, "ring version %d: %d partitions, %d of %d replicas, writes wait for %d\n", r.Version, r.Partitions,
 		r.Width, r.Replicas, r.Quorum)
-	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %.0f %%\n", r.Balance, r.Dispersion, 100*r.Overload)
+	overload := fmt.Sprintf("%.0f %%", 100*r.Overload)
+	if r.Overload >= datadir.ClusterOverload {
+		overload = "unlimited"
+	}
+	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %s\n", r.Balance, r.Dispersion, overload)
 	replicas := "counting the replicas"
 	if r.PendingReplicas >= 0 {
 		replicas = fmt.Sprintf("%d replicas", r.PendingReplicas)
