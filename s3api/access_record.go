@@ -26,12 +26,20 @@ func (r *request) logAccess() {
 	r.srv.accessLog.Add(to, r.start, r.accessRecord(to, logOperation(r), r.key))
 }
 
+// DroppedLogRecords returns the number of records that the access logs of buckets have lost for lack of memory.
+func (s *Server) DroppedLogRecords() int64 { return s.accessLog.Dropped() }
+
 // logLine is a line in the format of Amazon S3 server access logs:
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/LogFormat.html
 type logLine []byte
 
 // maxWord is the number of bytes at which a field is cut: the longest key with every byte escaped.
 const maxWord = 3 * 1024
+
+// The numbers of bytes at which the request URI and a header are cut.
+const maxLoggedURI, maxLoggedHeader = maxWord + 1024, 1024
+
+func cutAt(s string, most int) string { return s[:min(len(s), most)] }
 
 // word appends a field. Callers choose some fields, so word escapes what would end the field or the line.
 func (b *logLine) word(s string) {
@@ -111,15 +119,15 @@ func (r *request) accessRecord(to *object.Logging, operation, key string) []byte
 		code = string(r.failure.Code)
 	}
 	b := r.beginRecord(to, operation, key)
-	b.quote(r.method + " " + r.loggedURI() + " HTTP/1.1")
+	b.quote(r.method + " " + cutAt(r.loggedURI(), maxLoggedURI) + " HTTP/1.1")
 	b.number(int64(r.fctx.Response.StatusCode()))
 	b.word(code)
 	b.number(r.bytesOut)
 	b.number(max(r.size, r.bytesIn))
 	b.number(max(time.Since(r.start).Milliseconds(), 1))
 	b.word("") // turn-around time
-	b.quote(r.header("Referer"))
-	b.quote(r.header("User-Agent"))
+	b.quote(cutAt(r.header("Referer"), maxLoggedHeader))
+	b.quote(cutAt(r.header("User-Agent"), maxLoggedHeader))
 	version := r.version
 	if version == "" {
 		version = r.query.get("versionId")

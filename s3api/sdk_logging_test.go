@@ -81,8 +81,12 @@ func TestSDKBucketLogging(t *testing.T) {
 	f.do("GET", "/src/a%20b?versionId=null", "")
 	f.anonymous("GET", "/src/a%20b?X=1&Signature=secret", "")
 	f.do("GET", "/src?list-type=2", "")
+	padding := strings.Repeat(`"`, 7000)
+	f.anonymous("GET", "/src/k", "", "Referer: "+padding)
+	f.anonymous("GET", "/src/k", "", "User-Agent: "+padding)
+	f.anonymous("GET", "/src/k?"+padding, "")
 	f.do("DELETE", "/src/a%20b", "")
-	keys, lines := f.logsOf("dst", "log/", 5)
+	keys, lines := f.logsOf("dst", "log/", 8)
 	for _, k := range keys {
 		if !regexp.MustCompile(`^log/\d{4}-\d\d-\d\d-\d\d-\d\d-\d\d-[0-9A-F]{16}$`).MatchString(k) {
 			t.Errorf("log object key = %s, want the prefix, a time and 16 hex digits", k)
@@ -100,6 +104,8 @@ func TestSDKBucketLogging(t *testing.T) {
 		case m[2] == "REST.PUT.OBJECT" &&
 			(m[9] != "5" && m[8] != "5" || m[10] != "http://from.example/" && m[9] != "http://from.example/"):
 			t.Errorf("log record of the put = %q, want size 5 and the referrer", m)
+		case len(line) > 13<<10:
+			t.Errorf("log record %.200q has %d bytes, want long values cut", line, len(line))
 		case strings.Contains(line, "secret"), strings.Contains(line, `"quoted"`):
 			t.Errorf("log record %q contains a secret or unescaped quotes", line)
 		}

@@ -1,8 +1,9 @@
 // Package accesslog collects access log records of buckets and delivers them in batches as objects, like the server
 // access logging of Amazon S3.
 //
-// Add never blocks, and memory is limited. The records for a destination are delivered in the order in which they were
-// added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process
+// Add never blocks, and memory is limited. Accounts share the memory, so a flood of requests to the buckets of one
+// account loses only records of that account. The records for a destination are delivered in the order in which they
+// were added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process
 // crashes or the destination refuses them. Refusals are logged.
 //
 // The package does not depend on HTTP. The caller determines the format of the records.
@@ -15,8 +16,10 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
@@ -25,7 +28,7 @@ type Config struct {
 	Deliver  func(ctx context.Context, to *object.Logging, key string, records []byte) error
 	Interval time.Duration // between deliveries; 0 is one minute
 	Batch    int           // size in bytes at which a batch is delivered at once; 0 is 1 MiB
-	Memory   int           // maximum size of all records in memory; further ones are dropped; 0 is 16 MiB
+	Memory   int           // maximum size of all records in memory; an account gets at most half; 0 is 16 MiB
 	Logger   *slog.Logger
 }
 
@@ -36,17 +39,21 @@ type Log struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
+	memory  *throttle.Share[string] // by the account of the logged bucket
+	dropped atomic.Int64            // records
+
 	mu struct {
 		sync.Mutex
 		batches map[destination]*batch
-		bytes   int
-		dropped int
+		bytes   map[string]int // of the batches, by account
+		warned  int64          // dropped records that have been logged
 		closed  bool
 	}
 }
 
 // destination identifies a batch by its target.
 type destination struct {
+	account                string
 	source, target, prefix string
 	keys                   object.LogKeys
 	day                    string // date of the requests, if it is part of the key
@@ -72,8 +79,8 @@ func New(cfg Config) *Log {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	l := &Log{cfg: cfg, full: make(chan struct{}, 1)}
-	l.mu.batches = map[destination]*batch{}
+	l := &Log{cfg: cfg, full: make(chan struct{}, 1), memory: throttle.NewShare[string](int64(cfg.Memory))}
+	l.mu.batches, l.mu.bytes = map[destination]*batch{}, map[string]int{}
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
 	l.done.Go(func() { l.run(ctx) })
@@ -82,14 +89,17 @@ func New(cfg Config) *Log {
 
 // Add adds a record, including its newline, for a request at a time.
 func (l *Log) Add(to *object.Logging, at time.Time, record []byte) {
-	d := destination{source: to.Source.Bucket, target: to.Target, prefix: to.Prefix, keys: to.Keys}
+	d := destination{
+		account: to.Source.Owner.AccountID, source: to.Source.Bucket, target: to.Target, prefix: to.Prefix,
+		keys: to.Keys,
+	}
 	if to.Keys == object.LogKeysByEvent {
 		d.day = at.UTC().Format(time.DateOnly)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.closed || l.mu.bytes+len(record) > l.cfg.Memory {
-		l.mu.dropped++
+	if l.mu.closed || !l.memory.Take(d.account, int64(len(record))) {
+		l.dropped.Add(1)
 		return
 	}
 	b := l.mu.batches[d]
@@ -99,14 +109,23 @@ func (l *Log) Add(to *object.Logging, at time.Time, record []byte) {
 	}
 	b.to = to
 	b.records = append(b.records, record...)
-	l.mu.bytes += len(record)
-	if len(b.records) >= l.cfg.Batch {
+	l.mu.bytes[d.account] += len(record)
+	if len(b.records) >= l.cfg.Batch || l.crowded(d.account) {
 		select {
 		case l.full <- struct{}{}:
 		default:
 		}
 	}
 }
+
+// crowded reports whether the batches of an account are due because they fill half of what the account may hold. The
+// caller holds l.mu.
+func (l *Log) crowded(account string) bool {
+	return account != "" && l.mu.bytes[account] >= l.cfg.Memory/4
+}
+
+// Dropped returns the number of records that Add has dropped.
+func (l *Log) Dropped() int64 { return l.dropped.Load() }
 
 func (l *Log) run(ctx context.Context) {
 	t := time.NewTicker(l.cfg.Interval)
@@ -136,23 +155,33 @@ func (l *Log) Close(ctx context.Context) {
 	l.deliver(ctx, 0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.bytes > 0 {
-		l.cfg.Logger.Warn("access log records were lost, there was no time to deliver them", "bytes", l.mu.bytes)
+	lost := 0
+	for _, n := range l.mu.bytes {
+		lost += n
+	}
+	if lost > 0 {
+		l.cfg.Logger.Warn("access log records were lost, there was no time to deliver them", "bytes", lost)
 	}
 }
 
-// deliver delivers all batches with at least least bytes. Batches that fail because ctx is done are kept.
+// deliver delivers all batches with at least least bytes, and those of crowded accounts. Batches that fail because ctx
+// is done are kept.
 func (l *Log) deliver(ctx context.Context, least int) {
 	l.mu.Lock()
 	due := map[destination]*batch{}
 	for d, b := range l.mu.batches {
-		if len(b.records) >= least {
+		if len(b.records) >= least || l.crowded(d.account) {
 			due[d] = b
-			delete(l.mu.batches, d)
 		}
 	}
-	dropped := l.mu.dropped
-	l.mu.dropped = 0
+	for d, b := range due {
+		delete(l.mu.batches, d)
+		if l.mu.bytes[d.account] -= len(b.records); l.mu.bytes[d.account] == 0 {
+			delete(l.mu.bytes, d.account)
+		}
+	}
+	dropped := l.Dropped() - l.mu.warned
+	l.mu.warned += dropped
 	l.mu.Unlock()
 	if dropped > 0 {
 		l.cfg.Logger.Warn("access log records were dropped, there were too many", "records", dropped)
@@ -167,9 +196,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 			l.cfg.Logger.Warn("delivering an access log", "source", b.to.Source.Bucket, "target", b.to.Target, "bytes",
 				len(b.records), "err", err)
 		}
-		l.mu.Lock()
-		l.mu.bytes -= len(b.records)
-		l.mu.Unlock()
+		l.memory.Give(d.account, int64(len(b.records)))
 	}
 }
 
@@ -177,6 +204,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 func (l *Log) putBack(d destination, b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.mu.bytes[d.account] += len(b.records)
 	if later := l.mu.batches[d]; later != nil {
 		b.records, b.to = append(b.records, later.records...), later.to
 	}

@@ -2,9 +2,11 @@ package accesslog_test
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object"
@@ -98,4 +100,46 @@ func TestFullBatchIsDeliveredImmediately(t *testing.T) {
 	if got := s.of("small"); got != "a\n" {
 		t.Errorf("Flush delivered %q, want record a", got)
 	}
+}
+
+func logOf(account, bucket string) *object.Logging {
+	return &object.Logging{
+		Target: account, Source: object.LogSource{Bucket: bucket, Owner: object.Owner{AccountID: account}},
+	}
+}
+
+func TestFloodLosesOnlyTheRecordsOfItsAccount(t *testing.T) {
+	var s sink
+	resume := make(chan struct{})
+	l := accesslog.New(accesslog.Config{Interval: time.Hour, Batch: 100, Memory: 1000,
+		Deliver: func(ctx context.Context, to *object.Logging, key string, records []byte) error {
+			<-resume
+			return s.deliver(context.WithoutCancel(ctx), to, key, records)
+		}})
+	for i := range 200 {
+		l.Add(logOf("hostile", strconv.Itoa(i)), time.Now(), []byte("123456789\n"))
+	}
+	l.Add(logOf("victim", "b"), time.Now(), []byte("evidence\n"))
+	close(resume)
+	l.Close(t.Context())
+	kept := strings.Count(s.of("hostile"), "\n")
+	if s.of("victim") != "evidence\n" || kept == 200 || l.Dropped() != int64(200-kept) {
+		t.Errorf("the other account got %q, the flood kept %d of 200 records, and %d count as dropped; "+
+			"want the evidence, and all losses counted", s.of("victim"), kept, l.Dropped())
+	}
+}
+
+func TestManySmallBatchesAreDeliveredBeforeRecordsAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s sink
+		l := accesslog.New(accesslog.Config{Deliver: s.deliver, Interval: time.Hour, Batch: 100, Memory: 1000})
+		for i := range 200 {
+			l.Add(logOf("busy", strconv.Itoa(i)), time.Now(), []byte("123456789\n"))
+			synctest.Wait()
+		}
+		l.Close(t.Context())
+		if kept := strings.Count(s.of("busy"), "\n"); kept != 200 {
+			t.Errorf("%d of 200 records were delivered, want all", kept)
+		}
+	})
 }

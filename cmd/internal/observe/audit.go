@@ -29,3 +29,11 @@ func Audit(t *audit.Trail) prometheus.Collector {
 		}
 	})
 }
+
+// BucketLogs returns a collector for the access logs of buckets.
+func BucketLogs(dropped func() int64) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "aureole_s3_access_log_dropped_records_total",
+		Help: "Records for the access logs of buckets that came faster than they could be delivered.",
+	}, func() float64 { return float64(dropped()) })
+}

@@ -15,6 +15,7 @@ func (s *Server) registerMetrics() error {
 		r.Register(observe.Health(s.health.Survey)),
 		r.Register(observe.Controllers(&s.controllers)),
 		r.Register(observe.Background(s.objects.Background)),
+		r.Register(observe.BucketLogs(s.s3.DroppedLogRecords)),
 		r.Register(observe.Instances{Count: s.compute.Instances.Count}),
 		observe.Register(r, observe.Sources{
 			Build: buildinfo.Read(), Requests: s.requests, Conns: s.front.Conns, Store: s.store.Usage,
