@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
 // AccessLog writes a log line for each request, or only for those that failed with a server error.
@@ -55,8 +56,8 @@ func (a *AccessLog) Observe(e *awshttp.Event) {
 	if e.Remote != nil {
 		attrs = append(attrs, slog.String("remote", e.Remote.String()))
 	}
-	if e.Err != nil {
-		attrs = append(attrs, slog.String("err", e.Err.Error()))
+	if e.Err != nil { // an error may quote a parameter that is a presigned URL
+		attrs = append(attrs, slog.String("err", sigv4.Redact(e.Err.Error(), "REDACTED")))
 	}
 	a.log.LogAttrs(ctx, level, "request", attrs...)
 }

@@ -170,3 +170,13 @@ func TestStorageMetricsAreCollected(t *testing.T) {
 		}
 	}
 }
+
+func TestAccessLogHasNoSecretOfAURLInAnError(t *testing.T) {
+	var out bytes.Buffer
+	e := event(400, "X")
+	e.Err = errors.New("no object http://host/b/k?x-amz-security-token=canary&Expires=1&Signature=canary here")
+	observe.NewAccessLog(slog.New(slog.NewTextHandler(&out, nil)), "all").Observe(e)
+	if line := out.String(); strings.Contains(line, "canary") || !strings.Contains(line, "Expires=1") {
+		t.Errorf("the log has %s, want the error without the token and the signature", line)
+	}
+}

@@ -312,7 +312,8 @@ func partOf(src *records.Source, name string) *records.Blob {
 // splitLocation parses BUCKET/KEY or s3://BUCKET/KEY.
 func splitLocation(s string) (bucket, key string, err error) {
 	bucket, key, ok := strings.Cut(strings.TrimPrefix(s, "s3://"), "/")
-	if !ok || bucket == "" || key == "" {
+	if !ok || bucket == "" || key == "" || strings.HasSuffix(bucket, ":") {
+		s, _, _ = strings.Cut(s, "?") // the query of a URL may have a signature
 		return "", "", records.InvalidValuef("The location '%s' is no S3 object: it must be BUCKET/KEY.", s)
 	}
 	return bucket, key, nil
