@@ -11,18 +11,21 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
 // Limits of a record, in bytes.
 const (
-	maxDocument = 100 << 10 // of the parameters or of the response, as at AWS
-	maxValue    = 40 << 10  // more than any policy may have
-	shortValue  = 256       // no value is clipped to less
+	maxParameters = 256 << 10 // in JSON; each of the 1,000 items of the longest list still has 260 bytes
+	maxDocument   = 100 << 10 // of a response in XML, as at AWS
+	maxValue      = 40 << 10  // more than any policy may have
+	shortValue    = 256       // of a value of a refused call
 
 	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
 	// only their first item, and beyond refusedMembers it gets no further members.
-	refusedItems   = 2 << 10
-	refusedMembers = 6 << 10
+	refusedItems      = 2 << 10
+	refusedMembers    = 6 << 10
+	refusedParameters = 8 << 10 // in JSON
 )
 
 const (
@@ -45,15 +48,18 @@ func secret(name string) bool {
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
-var presignedURL = regexp.MustCompile(`^\w+://\S*Signature=`)
-
-// mayBeURL matches the names of the members of requests that take URLs. Other members are never hidden for their
+// mayBeURL matches the names of the members of requests that take URLs. Other members are never redacted for their
 // content, because a caller could then hide a name or a policy.
 var mayBeURL = regexp.MustCompile(`(?i)url|location`)
 
-// presigned reports whether a value is a URL with a signature.
-func presigned(text string) bool {
-	return strings.Contains(text, "Signature=") && presignedURL.MatchString(text)
+// redactURL hides the signature and the session token of a presigned URL. In other values, such as s3://BUCKET/KEY,
+// what looks like a signature is part of a name.
+func redactURL(text string) string {
+	scheme, _, _ := strings.Cut(text, "://")
+	if strings.EqualFold(scheme, "http") || strings.EqualFold(scheme, "https") {
+		return sigv4.Redact(text, hidden)
+	}
+	return text
 }
 
 // cleaner gives members the form that they have in a record.
@@ -66,36 +72,19 @@ type cleaner struct {
 	types   map[ids.Kind]string
 }
 
-// document returns the members of a request or a response as a record has them, or nil if there are none. It clips long
-// values as far as needed, and keeps all members unless the call was refused.
+// document returns the members of a request or a response as a record has them, or nil if there are none. The result
+// has at most maxParameters bytes in JSON.
 func (c *cleaner) document(members map[string]any) map[string]any {
 	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
 		members["Value"] != nil {
 		members["Value"], c.hid = hidden, true
 	}
-	c.longest = maxValue
-	for c.longest > shortValue && (c.refused || sizeOf(members, c.longest) > maxDocument) {
-		c.longest = max(c.longest/4, shortValue)
+	most := maxParameters
+	if c.longest = maxValue; c.refused {
+		c.longest, most = shortValue, refusedParameters
 	}
-	out, _ := c.clean("", members).(map[string]any)
+	out, _ := fit(c.clean("", members), most).(map[string]any)
 	return out
-}
-
-// sizeOf returns the bytes of the strings in a value, if each is clipped to longest.
-func sizeOf(value any, longest int) (size int) {
-	switch v := value.(type) {
-	case string:
-		return min(len(v), longest)
-	case []any:
-		for _, item := range v {
-			size += sizeOf(item, longest)
-		}
-	case map[string]any:
-		for _, member := range v {
-			size += sizeOf(member, longest)
-		}
-	}
-	return size
 }
 
 // clipValue shortens a value that has more than most bytes. It removes padding first, so that white space cannot push
@@ -117,7 +106,7 @@ func (c *cleaner) clean(name string, value any) any {
 	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
 		return nil
 	}
-	if text, _ := value.(string); secret(name) || presigned(text) && mayBeURL.MatchString(name) {
+	if secret(name) {
 		c.hid = true
 		return hidden
 	}
@@ -125,6 +114,9 @@ func (c *cleaner) clean(name string, value any) any {
 	case []byte:
 		return c.text(base64.StdEncoding.EncodeToString(v))
 	case string:
+		if redacted := redactURL(v); redacted != v && mayBeURL.MatchString(name) {
+			v, c.hid = redacted, true
+		}
 		v = c.text(v)
 		c.addResource(name, v)
 		return v

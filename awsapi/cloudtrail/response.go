@@ -163,12 +163,8 @@ func (t *translator) content(m *member) {
 	switch string(t.peek()) {
 	case "":
 		escaped, _, _ := bytes.Cut(t.rest, []byte("<"))
-		text := html.UnescapeString(string(escaped))
-		if presigned(text) {
-			text = hidden
-		} else {
-			t.addResource(m.name, text)
-		}
+		text := redactURL(html.UnescapeString(string(escaped)))
+		t.addResource(m.name, text)
 		t.out = appendString(t.out, text)
 	case "member":
 		t.list("[", "]", t.items(m, m.name))

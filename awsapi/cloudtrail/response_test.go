@@ -39,7 +39,7 @@ func TestResponse(t *testing.T) {
 			hidden + `","a":"1"}`,
 		`<Secrets><member><a>s</a><b/></member></Secrets><userData/><a>1</a>`: `{"secrets":"` +
 			hidden + `","userData":"` + hidden + `","a":"1"}`,
-		`<urls><item>http://a/?b&amp;X-Amz-Signature=s</item></urls><clientToken>t</clientToken>`: `{"urls":{"items":["` + hidden + `"]},"clientToken":"t"}`,
+		`<urls><item>http://a/?b&amp;X-Amz-Signature=s</item></urls><clientToken>t</clientToken>`: `{"urls":{"items":["http://a/?b&X-Amz-Signature=` + hidden + `"]},"clientToken":"t"}`,
 	} {
 		if got, _ := recorded([]byte(head + body + "</R>")); got != want {
 			t.Errorf("%s\n got %s\nwant %s", body, got, want)

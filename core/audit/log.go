@@ -137,7 +137,7 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 	if err != nil {
 		return nil, err
 	}
-	name := shareName(r)
+	name := shareName(r, pieces)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.credit <= 0 {

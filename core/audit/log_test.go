@@ -282,3 +282,21 @@ func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 		testutil.Must(t, l.Close())
 	}
 }
+
+func TestLargeRecordsDoNotPushOutSmallerOnesOfTheSameCaller(t *testing.T) {
+	for _, sizes := range [][2]int{{100, 10 << 10}, {100, 100 << 10}, {10 << 10, 100 << 10}} {
+		l := testutil.MustGet(audit.Open(t.TempDir(), 256<<10, nil))(t)
+		add := func(name string, size int) {
+			r := &audit.Record{Account: "1", Name: name, Request: strings.Repeat("x", size)}
+			testutil.Must(t, l.Append(t.Context(), r))
+		}
+		add("Evidence", sizes[0])
+		for range 512 << 10 / sizes[1] {
+			add("Flood", sizes[1])
+		}
+		if len(all(t, l.Lookup, audit.Query{Account: "1", Key: "EventName", Value: "Evidence"})) != 1 {
+			t.Errorf("records of %d bytes have pushed out one of %d, want it kept", sizes[1], sizes[0])
+		}
+		testutil.Must(t, l.Close())
+	}
+}

@@ -6,7 +6,8 @@
 //   - A record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has returned.
 //     A damaged line loses only its own record.
 //   - A caller can push only its own records out of a full log, or those of callers who have more. Refused calls, calls
-//     that read and calls that change something are separate shares, and refused calls get the smallest.
+//     that read and calls that change something are separate shares, and refused calls get the smallest. Small,
+//     medium and large records are separate shares too.
 //   - While deliveries succeed, no record is removed before it is delivered, however fast records come.
 //   - Every record that is removed without having been delivered is counted.
 //   - In a cluster, a [Trail] has a copy on another node, which is at most one interval old. When a node is removed,
@@ -108,6 +109,7 @@ type Identity struct {
 	AccountID   string `json:"accountId,omitempty"`
 	AccessKeyID string `json:"accessKeyId,omitempty"`
 	UserName    string `json:"userName,omitempty"`
+	InvokedBy   string `json:"invokedBy,omitempty"` // the service that has acted for the caller
 	Session     any    `json:"sessionContext,omitempty"`
 }
 

@@ -18,6 +18,8 @@ import (
 const (
 	// refusedWeight is how much more the bytes of refused calls count, when the largest share is chosen.
 	refusedWeight = 4
+	// The largest records, in bytes, of the first two classes of sizes.
+	smallRecord, mediumRecord = 4 << 10, 32 << 10
 	// maxFiles bounds the number of files: each file counts as this part of the log's size, besides its content.
 	maxFiles = 32 << 10
 
@@ -43,12 +45,23 @@ type share struct {
 	growing bool // this process wrote the last file, so the file ends with a whole line
 }
 
-func shareName(r *Record) string {
+// shareName returns the share for a record with a line in pieces. Records of very different sizes have different
+// shares, so that a few large records cannot push out many small ones.
+func shareName(r *Record, line [][]byte) string {
 	kind := "changes"
 	if r.ErrorCode != "" {
 		kind = "refused"
 	} else if r.ReadOnly {
 		kind = "reads"
+	}
+	size := 0
+	for _, piece := range line {
+		size += len(piece)
+	}
+	if size > mediumRecord {
+		kind += "-large"
+	} else if size > smallRecord {
+		kind += "-medium"
 	}
 	sum := sha256.Sum256([]byte(r.Caller))
 	return fmt.Sprintf("%s-%x", kind, sum[:12])
