@@ -11,7 +11,7 @@ import (
 type auditInput struct{ r *request }
 
 // Members returns the query parameters and the headers that have an effect, according to the table of rights, and the
-// document that configures a bucket.
+// document that configures a bucket or an object, or that names the objects to delete.
 func (in auditInput) Members() map[string]any {
 	r, members := in.r, map[string]any{}
 	var tagKeys []string // the only list; of all other parameters, handlers read the first value
@@ -35,11 +35,21 @@ func (in auditInput) Members() map[string]any {
 		}
 	}
 	switch {
-	case len(r.bucketDocument) == 0:
+	case r.toDelete != nil:
+		objects := make([]any, len(r.toDelete))
+		for i, o := range r.toDelete {
+			object := map[string]any{"Key": o.Key}
+			if o.VersionID != "" {
+				object["VersionId"] = o.VersionID
+			}
+			objects[i] = object
+		}
+		members["document"] = map[string]any{"Delete": map[string]any{"Object": objects}}
+	case len(r.settings) == 0:
 	case r.op.name == "PutBucketPolicy":
-		members["bucketPolicy"] = string(r.bucketDocument)
+		members["bucketPolicy"] = string(r.settings)
 	default:
-		members["document"] = s3xml.Members(r.bucketDocument)
+		members["document"] = s3xml.Members(r.settings)
 	}
 	return members
 }

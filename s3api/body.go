@@ -360,8 +360,8 @@ func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	}
 	err = verifyDocument(data, up, spec)
 	r.document = err == nil
-	if r.key == "" && r.method == "PUT" || r.op.name == "TagResource" {
-		r.bucketDocument = data
+	if r.method == "PUT" || r.op.name == "TagResource" || r.op.name == "RestoreObject" {
+		r.settings = data
 	}
 	return data, err
 }

@@ -26,9 +26,8 @@ func (r *request) isControl(path string) bool {
 	return r.hasHeader(hdrAccountID) && strings.HasPrefix(unescape(path), controlPrefix)
 }
 
-// taggedBucket returns the bucket with the ARN in the path. It returns an error unless the account in the request owns
-// the bucket.
-func (r *request) taggedBucket() (string, error) {
+// bucketInARN returns the bucket with the ARN in the path.
+func (r *request) bucketInARN() (string, error) {
 	kind, arn, _ := strings.Cut(strings.TrimPrefix(unescape(r.rawPath), controlPrefix), "/")
 	if kind != "tags" {
 		return "", s3err.New(s3err.NotImplemented)
@@ -36,6 +35,15 @@ func (r *request) taggedBucket() (string, error) {
 	bucket, ok := strings.CutPrefix(arn, bucketResource)
 	if !ok || bucket == "" || strings.Contains(bucket, "/") {
 		return "", s3err.Newf(s3err.InvalidRequest, "The ARN %.256q is not that of a bucket", arn)
+	}
+	return bucket, nil
+}
+
+// taggedBucket is like bucketInARN, but returns an error unless the account in the request owns the bucket.
+func (r *request) taggedBucket() (string, error) {
+	bucket, err := r.bucketInARN()
+	if err != nil {
+		return "", err
 	}
 	owner, err := r.srv.objects.Buckets.Owner(r.ctx, bucket)
 	if err != nil {

@@ -22,6 +22,7 @@ func deleteObjects(r *request) (*response, error) {
 	if len(in.Objects) == 0 || len(in.Objects) > object.MaxDeleteKeys {
 		return nil, s3err.New(s3err.MalformedXML)
 	}
+	r.toDelete = in.Objects
 	owner, err := r.srv.objects.Buckets.Owner(r.ctx, r.bucket)
 	if err != nil {
 		return nil, err

@@ -36,6 +36,9 @@ func (r *request) finish() {
 		Principal: &r.who,
 		Input:     auditInput{r},
 	}
+	if r.control {
+		e.Bucket, _ = r.bucketInARN() // empty for a request about the account
+	}
 	if r.failure != nil {
 		e.Code, e.Message = string(r.failure.Code), r.failure.Message
 		e.Err = r.failure.Cause

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
+	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
 // request is a request that is being processed. All of its strings are copies, so it may be used after fasthttp has
@@ -37,7 +38,9 @@ type request struct {
 	form     map[string]string // fields of a POST form, with names in lower case
 	formTags []tagging.Tag
 
-	bucketDocument []byte // the body of a request that configures a bucket, for the audit
+	// For the audit.
+	settings []byte // the body of a request that configures a bucket or an object
+	toDelete []s3xml.DeleteObject
 
 	who      iam.Principal
 	owners   iam.Owners

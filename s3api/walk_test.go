@@ -144,6 +144,28 @@ func TestIgnoredInputChangesNeitherDecisionNorRecord(t *testing.T) {
 	})
 }
 
+func TestRecordNamesTheBucketAndHasTheDocument(t *testing.T) {
+	text := regexp.MustCompile(`>([^<]+)</`)
+	walk(t, func(t *testing.T, w *walker, row s3api.Row) {
+		if !row.OnControl && documents[row.Name] == "" ||
+			row.Name == "CompleteMultipartUpload" || row.Name == "SelectObjectContent" {
+			return
+		}
+		w.grant("walker", allowAll)
+		c := w.prepare(row, "")
+		e := w.events.waitFor(t, w.try(c).header.Get("x-amz-request-id"))
+		if !strings.Contains(row.Name, "Account") && (e.Bucket == "" || !strings.Contains(c.path, e.Bucket)) {
+			t.Errorf("the record of %s has the bucket %q", c.path, e.Bucket)
+		}
+		document := fmt.Sprint(e.Input.Members()["document"])
+		for _, value := range text.FindAllStringSubmatch(c.body, -1) {
+			if !strings.Contains(document, ":"+value[1]) {
+				t.Errorf("the record has the document %s, want %s in it", document, value[1])
+			}
+		}
+	})
+}
+
 // The same request is sent with each signature, and last with one for S3, which shows that only the scope was wrong.
 func TestSignatureForAnotherServiceIsRefused(t *testing.T) {
 	walk(t, func(t *testing.T, w *walker, row s3api.Row) {

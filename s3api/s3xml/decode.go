@@ -104,13 +104,9 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 			return nil, err
 		}
 		e.Name.Space = ""
-		attrs := e.Attr[:0:0]
-		for _, a := range e.Attr {
-			if a.Name.Local == "type" { // xsi:type of a Grantee
-				attrs = append(attrs, xml.Attr{Name: xml.Name{Local: "type"}, Value: a.Value})
-			}
+		if e.Attr = typeAttributes(e); len(e.Attr) > 1 {
+			return nil, errors.New("more than one type attribute")
 		}
-		e.Attr = attrs
 		return e, nil
 	case xml.EndElement:
 		g.depth--
@@ -121,6 +117,16 @@ func (g *tokenFilter) Token() (xml.Token, error) {
 		return e, nil
 	}
 	return t, nil
+}
+
+// typeAttributes returns the attributes that are named type, in any namespace, such as xsi:type of a Grantee.
+func typeAttributes(e xml.StartElement) (attrs []xml.Attr) {
+	for _, a := range e.Attr {
+		if a.Name.Local == "type" {
+			attrs = append(attrs, xml.Attr{Name: xml.Name{Local: "type"}, Value: a.Value})
+		}
+	}
+	return attrs
 }
 
 func clip(s string) string {

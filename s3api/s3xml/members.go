@@ -10,8 +10,8 @@ const maxMemberDepth = 32
 
 // Members returns the elements of a document by name, for the audit. The value of an element is its text, or a map of
 // its children, or a list if the element is repeated. Comments, attributes and text beside elements are left out, so
-// that padding cannot push an element out of a record. Of a malformed document, Members returns what precedes the
-// fault.
+// that padding cannot push an element out of a record. Only the type of a Grantee is kept, as "xsi:type", because it
+// decides which child counts. Of a malformed document, Members returns what precedes the fault.
 func Members(document []byte) map[string]any {
 	members, _ := content(newDecoder(document), 0).(map[string]any)
 	return members
@@ -31,6 +31,11 @@ func content(d *xml.Decoder, depth int) any {
 			text.Write(t)
 		case xml.StartElement:
 			value := content(d, depth+1)
+			if grantee, ok := value.(map[string]any); ok && t.Name.Local == "Grantee" {
+				for _, a := range typeAttributes(t) {
+					grantee["xsi:type"] = a.Value
+				}
+			}
 			switch earlier := children[t.Name.Local].(type) {
 			case nil:
 				children[t.Name.Local] = value

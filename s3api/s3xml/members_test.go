@@ -20,3 +20,11 @@ func TestMembersHasTheElementsWithoutPadding(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersHasTheTypeOfAGrantee(t *testing.T) {
+	const document = `<Grantee xmlns:a="u" a:type="Group"><ID>i</ID><URI>u</URI></Grantee>`
+	const want = `{"Grantee":{"ID":"i","URI":"u","xsi:type":"Group"}}`
+	if got := testutil.MustGet(json.Marshal(s3xml.Members([]byte(document))))(t); string(got) != want {
+		t.Errorf("Members(%s) = %s, want %s", document, got, want)
+	}
+}

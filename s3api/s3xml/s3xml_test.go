@@ -47,6 +47,7 @@ func TestDecodeRefusesMalformedDocuments(t *testing.T) {
 		"within a value":   "<Delete><Object><Key>k<b>x</b></Key></Object></Delete>",
 		"in another case":  "<Delete><object><Key>k</Key></object></Delete>",
 		"twice":            "<Delete><Object><Key>k</Key><VersionId>1</VersionId><VersionId>2</VersionId></Object></Delete>",
+		"two types":        `<Delete><Object xmlns:a="u" type="x" a:type="y"><Key>k</Key></Object></Delete>`,
 		"text in between":  "<Delete>x<Object><Key>k</Key></Object></Delete>",
 	} {
 		if err := s3xml.Decode([]byte(doc), "Delete", &s3xml.Delete{}); !errors.Is(err, s3xml.ErrMalformed) {
