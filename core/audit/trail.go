@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,9 @@ type TrailConfig struct {
 	Deliver  Put            // nil keeps the records only in Dir
 	Disk     diskspace.Disk // holds Dir
 	Cluster  Cluster        // nil makes and holds no copies
+
+	// Delivered gets the result of the deliveries of each interval. It may be nil.
+	Delivered func(error)
 
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
@@ -93,7 +97,12 @@ func (t *Trail) flush(ctx context.Context) error {
 }
 
 func (t *Trail) deliver(ctx context.Context) error {
-	return errors.Join(t.Management.Sync(), t.Data.Sync(), t.Management.Deliver(ctx), t.Data.Deliver(ctx))
+	unsynced := errors.Join(t.Management.Sync(), t.Data.Sync())
+	undelivered := cmp.Or(t.Management.Deliver(ctx), t.Data.Deliver(ctx))
+	if t.cfg.Delivered != nil && ctx.Err() == nil {
+		t.cfg.Delivered(undelivered)
+	}
+	return errors.Join(unsynced, undelivered)
 }
 
 // Close stops the background work, delivers and copies the last records, and syncs and closes the logs.

@@ -39,6 +39,9 @@ func (s *Service) report() report {
 	}
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
+	if err := s.auditDelivery.Load(); err != nil && *err != nil {
+		r.AuditFailure = (*err).Error()
+	}
 	if n := s.node.Peer(); n != nil && !s.node.ComputeOnly() {
 		r.Unreachable = slices.DeleteFunc(n.Down(), func(id string) bool {
 			m := n.Roster().Find(id)
@@ -60,6 +63,9 @@ func (s *Service) report() report {
 	}
 	return r
 }
+
+// NoteAuditDelivery takes the result of this node's last delivery of the audit, for its report.
+func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
 // Shards returns the state of the replicated shards; nothing on a single server or a compute-only node.
 func (s *Service) Shards() []replicated.ShardStatus {

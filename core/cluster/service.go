@@ -64,8 +64,9 @@ type Service struct {
 
 	// counted is set on the coordinator while no node needs another pass of the replicator. See report.Counted.
 	counted         atomic.Pointer[[]string]
-	differingShards atomic.Int64 // at the last comparison of their replicas
-	lostBodies      atomic.Int64 // at the last scrub
+	differingShards atomic.Int64          // at the last comparison of their replicas
+	lostBodies      atomic.Int64          // at the last scrub
+	auditDelivery   atomic.Pointer[error] // the result of the last one
 
 	stop    context.CancelFunc
 	running sync.WaitGroup

@@ -16,7 +16,7 @@ import (
 func (s *Server) openAudit(ctx context.Context) (err error) {
 	c := audit.TrailConfig{
 		Dir: filepath.Join(s.dir.Path(), "audit"), Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
-		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node,
+		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.NoteAuditDelivery,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
 	if _, root := s.iam.Root(); s.cfg.AuditBucket != "" {

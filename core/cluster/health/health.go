@@ -51,6 +51,7 @@ type Report struct {
 	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
 	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
+	AuditFailure string   `json:"auditFailure,omitempty"` // why its last delivery of the audit has failed
 
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
@@ -89,6 +90,7 @@ const (
 	KindReplicas    Kind = "replicas"     // blobs lack replicas, or have them all on one node
 	KindLoss        Kind = "loss"         // objects have no body
 	KindDraining    Kind = "draining"     // a node is giving up its share
+	KindAudit       Kind = "audit"        // the audit does not reach its bucket
 	KindOther       Kind = "other"        // see Process.Warnings
 )
 
@@ -96,7 +98,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindLeader, KindDevice,
-		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindOther,
+		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindOther,
 	}
 }
 
@@ -161,6 +163,7 @@ func Assess(o Observation) Verdict {
 		}
 	}
 	a.scrubs()
+	a.audits()
 	for _, text := range o.Warnings {
 		if o.Roster != nil {
 			text = "node " + a.name(o.Self) + ": " + text
@@ -240,6 +243,20 @@ func (a *assessment) scrubs() {
 		if r.Unrepairable > 0 {
 			a.add(KindLoss, "upload their objects again or delete them, then run "+scrub,
 				"%d replicas of blobs are damaged, and no device has a good one", r.Unrepairable)
+		}
+	}
+}
+
+// audits reports the nodes whose records do not reach the audit's bucket.
+func (a *assessment) audits() {
+	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
+		audit := "the audit"
+		if a.Roster != nil {
+			audit += " of node " + a.name(id)
+		}
+		if failure := a.Reports[id].AuditFailure; failure != "" {
+			a.add(KindAudit, "see that the root account has the bucket that --audit-bucket names, and can write to it",
+				"%s is not delivered (%s)", audit, failure)
 		}
 	}
 }
