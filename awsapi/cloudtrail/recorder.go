@@ -40,7 +40,11 @@ func (c *Recorder) Observe(e *awshttp.Event) {
 	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || operatorReads(e) {
 		log = c.Data
 	}
-	if log == nil {
+	var uses []iam.ServiceUse
+	if e.Principal != nil {
+		uses = e.Principal.Owners.Uses()
+	}
+	if log == nil && len(uses) == 0 {
 		return
 	}
 	t, ok := c.translators.Get().(*translator)
@@ -54,13 +58,19 @@ func (c *Recorder) Observe(e *awshttp.Event) {
 	if e.Principal != nil {
 		owners = slices.DeleteFunc(e.Principal.Owners.Accounts(), func(id string) bool { return id == r.Account })
 	}
-	if len(owners) > 0 {
+	if len(owners)+len(uses) > 0 {
 		r.SharedID = uuid.NewString()
 	}
 	ctx := context.Background() // a call is recorded even if the client has gone
-	err := log.Append(ctx, r)
-	for _, owner := range owners {
-		err = errors.Join(err, log.Append(ctx, forOwner(*r, owner)))
+	var err error
+	if log != nil {
+		err = log.Append(ctx, r)
+		for _, owner := range owners {
+			err = errors.Join(err, log.Append(ctx, forOwner(*r, owner)))
+		}
+	}
+	for _, u := range uses {
+		err = errors.Join(err, c.Management.Append(ctx, forUse(r, u)))
 	}
 	if err != nil {
 		c.Failed(err)
@@ -79,6 +89,28 @@ func forOwner(r audit.Record, owner string) *audit.Record {
 		Type: "AWSAccount", PrincipalID: r.Identity.PrincipalID, AccountID: cmp.Or(r.Identity.AccountID, "anonymous"),
 	}
 	return &r
+}
+
+// forUse returns the record for the owner of a key or an object that a service has used for a call. The record has
+// nothing of the call's parameters or result.
+func forUse(call *audit.Record, u iam.ServiceUse) *audit.Record {
+	service, name, _ := strings.Cut(u.Action, ":")
+	r := forOwner(audit.Record{
+		Version: call.Version, Type: call.Type, Time: call.Time, Region: call.Region, Identity: call.Identity,
+		RequestID: call.RequestID, SharedID: call.SharedID, SourceIP: call.Source, UserAgent: call.Source,
+		Source: service + ".amazonaws.com", Name: name, ReadOnly: readOnly(name),
+		Management: true, Category: "Management",
+	}, u.Account)
+	if r.Identity.InvokedBy = call.Source; u.Denied {
+		r.ErrorCode = "AccessDenied"
+	}
+	if object, ok := strings.CutPrefix(u.Resource, "arn:aws:s3:::"); ok {
+		bucket, key, _ := strings.Cut(object, "/")
+		r.Request = addObject(r, nil, bucket, clip(key))
+	} else {
+		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: u.Resource}}
+	}
+	return r
 }
 
 // Gap returns the record which tells an account that the calls to a lost node are missing from some time on.

@@ -148,7 +148,7 @@ func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	t.Cleanup(func() { c.quotas.Close() })
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
-		Quotas: c.quotas, Inspector: rawDisks{}, Upload: c.objects.upload,
+		Quotas: c.quotas, Inspector: rawDisks{}, Upload: c.objects,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},
 				name == "t3.nano"
@@ -351,3 +351,5 @@ func TestDeregisteredImagesServeTheirInstances(t *testing.T) {
 		t.Errorf("%d objects when none lives: %v", c.objects.len(), err)
 	}
 }
+
+func (*objects) MayUpload(context.Context, iam.Principal, string, string) error { return nil }

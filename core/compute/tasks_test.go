@@ -45,7 +45,7 @@ func (rawDisks) Pack(_ context.Context, from, _, to, format string) error {
 // slowBucket is a bucket to which an upload takes a minute.
 const slowBucket = "slow"
 
-func (o *objects) upload(
+func (o *objects) Upload(
 	ctx context.Context, _ iam.Principal, to records.Location, body io.Reader, _ []records.Tag,
 ) error {
 	if to.Bucket == slowBucket {

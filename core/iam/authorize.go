@@ -39,6 +39,7 @@ func (s *Service) Authorize(_ context.Context, r Request) error {
 	}
 	e := s.evaluate(&r)
 	err := e.decide()
+	r.noteUse(err)
 	*e = evaluation{}
 	s.evaluations.Put(e)
 	return err

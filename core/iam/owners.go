@@ -12,11 +12,45 @@ import (
 // audit record too. Every decision adds to the Owners of its principal. It is safe for concurrent use.
 type Owners struct {
 	// Service is the prefix of the request's own actions, such as "s3". What the service does with another service for
-	// the caller is not collected: the owner of a key must not learn the parameters of a launch.
+	// the caller is collected apart, as Uses: the owner of a key must not learn the parameters of a launch.
 	Service string
 
 	mu       sync.Mutex
 	accounts [2]string // a copy has a source and a destination; an array saves S3 an allocation
+	uses     []ServiceUse
+}
+
+// ServiceUse is a decision about another account's key or object, which a service needs for a request.
+type ServiceUse struct {
+	Account, Action, Resource string
+	Denied                    bool
+}
+
+// Uses returns the last decision about each action and resource. o may be nil.
+func (o *Owners) Uses() []ServiceUse {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.uses)
+}
+
+// noteUse adds a decision to the Uses of the principal, if it is one of those.
+func (r *Request) noteUse(refusal error) {
+	o := r.Principal.Owners
+	if o == nil || r.ResourceAccount == r.Principal.AccountID {
+		return
+	}
+	// S3 asks for further rights only to choose what a response shows.
+	service, _, _ := strings.Cut(r.Action, ":")
+	if service == o.Service || service != "kms" && r.Action != "s3:GetObject" && r.Action != "s3:PutObject" {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.uses = slices.DeleteFunc(o.uses, func(u ServiceUse) bool { return u.Action == r.Action && u.Resource == r.Resource })
+	o.uses = append(o.uses, ServiceUse{r.ResourceAccount, r.Action, r.Resource, refusal != nil})
 }
 
 // Accounts returns the IDs of the accounts. o may be nil.

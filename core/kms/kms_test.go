@@ -228,3 +228,19 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 	_, err = s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Shared: true}) // the alias is free again
 	testutil.Must(t, err)
 }
+
+// Policies deny such a use implicitly, which the audit would record as a refusal.
+func TestUseOfAKeyForAllAccountsIsNotCollectedForItsOwner(t *testing.T) {
+	s, done := open(t, vfs.NewMem(), 1)
+	defer done()
+	for _, shared := range []bool{false, true} {
+		k := testutil.MustGet(s.CreateKey(ctx, kms.NewKey{Account: account, Shared: shared}))(t)
+		who := iam.Principal{AccountID: other, Owners: new(iam.Owners)}
+		testutil.Must(t, k.AuthorizeService(ctx, func(_ context.Context, r iam.Request) error {
+			if collected := r.Principal.Owners != nil; collected == shared {
+				t.Errorf("with shared = %t the decision is collected: %t, want the opposite", shared, collected)
+			}
+			return nil
+		}, kms.Use{Principal: &who, Action: "kms:Decrypt", Via: "s3"}))
+	}
+}

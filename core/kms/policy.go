@@ -103,7 +103,11 @@ func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Conte
 	if open && u.Principal.Root {
 		return nil
 	}
-	err := authorize(ctx, k.Request(u))
+	q := k.Request(u)
+	if open {
+		q.Principal.Owners = nil // the audit would take an implicit deny for a refusal
+	}
+	err := authorize(ctx, q)
 	if d := iam.DenialOf(err); open && d != nil && !d.Explicit {
 		return nil
 	}

@@ -23,9 +23,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/quota"
 )
 
-// Buckets creates buckets.
+// Buckets creates buckets, and decides on the use of a key in a bucket.
 type Buckets interface {
 	CreateBucket(context.Context, iam.Principal, object.CreateBucketInput) (object.Bucket, error)
+	Authorize(ctx context.Context, who iam.Principal, action, bucket, key string) (object.Bucket, error)
 }
 
 // Objects stores whole objects.
@@ -54,6 +55,7 @@ type Config struct {
 
 // Bucket is the bucket of the system.
 type Bucket struct {
+	buckets Buckets
 	uploads Uploads
 	objects Objects
 }
@@ -80,7 +82,7 @@ func Open(ctx context.Context, c Config) (*Bucket, error) {
 		// in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
-	s := &Bucket{objects: c.Objects, uploads: c.Uploads}
+	s := &Bucket{buckets: c.Buckets, objects: c.Objects, uploads: c.Uploads}
 	return s, s.dropUploads(ctx, c.Alone)
 }
 
@@ -118,6 +120,12 @@ func (s *Bucket) Put(ctx context.Context, key string, body io.Reader, size int64
 		return s.Upload(ctx, system(), records.Location{Bucket: systemBucket, Key: key, Size: size}, body, nil)
 	}
 	_, err := s.objects.Put(ctx, system(), &object.PutInput{Bucket: systemBucket, Key: key, Body: body, Size: size})
+	return err
+}
+
+// MayUpload returns an error unless a bucket exists and who may write a key to it.
+func (s *Bucket) MayUpload(ctx context.Context, who iam.Principal, bucket, key string) error {
+	_, err := s.buckets.Authorize(ctx, who, "s3:PutObject", bucket, key)
 	return err
 }
 

@@ -29,6 +29,10 @@ func (*objects) CreateBucket(context.Context, iam.Principal, object.CreateBucket
 	return object.Bucket{}, errs.New(errs.Exists, object.BucketOwned, "")
 }
 
+func (*objects) Authorize(context.Context, iam.Principal, string, string, string) (object.Bucket, error) {
+	return object.Bucket{}, nil
+}
+
 func (o *objects) ListUploads(
 	context.Context, iam.Principal, *object.ListUploadsInput,
 ) (*object.ListUploadsPage, error) {

@@ -98,6 +98,59 @@ func TestCallAcrossAccountsIsRecordedInBoth(t *testing.T) {
 	f.find(owner, "PutBucketPolicy", `"bucketPolicy"`, "evidence")
 }
 
+func TestOwnerLearnsThatAServiceHasUsedItsKeyOrObject(t *testing.T) {
+	f := start(t)
+	owner, ownerID := f.newAccount("owner")
+	grant := func(action, resource string) string {
+		return `{"Statement":{"Effect":"Allow","Action":"` + action + `","Resource":"` + resource +
+			`","Principal":{"AWS":["` + f.account + `","` + ownerID + `"]}}}`
+	}
+	key := f.must(owner, "kms:CreateKey", object{"Policy": grant("kms:*", "*")}).field("Arn")
+	for _, r := range []wire.Request{
+		{Path: "/books"}, {Path: "/books/disk", Body: make([]byte, 4096)},
+		{Path: "/books", Query: "policy=", Body: []byte(grant("s3:GetObject", "arn:aws:s3:::books/*"))},
+	} {
+		r.Method = "PUT"
+		if got := f.send(f.sign(owner, "s3", &r)); got.Status >= 300 {
+			t.Fatalf("PUT %s?%s returned %d %s, want success", r.Path, r.Query, got.Status, got.Body)
+		}
+	}
+	const private = "private-name"
+	snapshot := f.must(f.root, "ebs:StartSnapshot",
+		object{"VolumeSize": 1, "Encrypted": true, "KmsKeyArn": key, "Description": private}).field("SnapshotId")
+	image := f.must(f.root, "ec2:RegisterImage",
+		object{"Name": private, "ImageLocation": "books/disk"}).field("imageId")
+	f.call(f.root, f.action("ec2:CreateStoreImageTask"), object{"ImageId": image, "Bucket": "books"})
+	f.send(f.sign(f.root, "s3", &wire.Request{Method: "PUT", Path: "/" + private}))
+	f.send(f.sign(f.root, "s3", &wire.Request{Method: "PUT", Path: "/" + private + "/k", Headers: []wire.Field{
+		{Name: "x-amz-server-side-encryption", Value: "aws:kms"},
+		{Name: "x-amz-server-side-encryption-aws-kms-key-id", Value: key},
+	}}))
+	testutil.Eventually(t, "the record of S3's use of the key", func() bool { // S3 records a call after its response
+		records, _ := f.lookup(owner, "GenerateDataKey")
+		return len(records) == 1 && !strings.Contains(records[0], private)
+	})
+	const caller = `"type":"AWSAccount"`
+	read := f.find(owner, "GetObject", caller, `"invokedBy":"ec2.amazonaws.com"`, "books/disk")
+	used := f.find(owner, "GenerateDataKeyWithoutPlaintext", caller, `"invokedBy":"ebs.amazonaws.com"`, key)
+	f.find(owner, "PutObject", caller, "books/"+image, "AccessDenied")
+	for _, text := range []string{private, snapshot, f.root.Access, "errorCode"} {
+		if strings.Contains(read+used, text) {
+			t.Errorf("the owner's records contain %s: %s %s", text, read, used)
+		}
+	}
+}
+
+func TestURLIsNoImageLocationAndIsNotQuoted(t *testing.T) {
+	f := start(t)
+	r := f.call(f.root, f.action("ec2:RegisterImage"),
+		object{"Name": "image", "ImageLocation": "http://host/books/disk?X-Amz-Signature=canary"})
+	if text := string(r.Body) + f.find(f.root, "RegisterImage", "books/disk"); r.Status != 400 ||
+		strings.Contains(text, "canary") {
+		t.Errorf("got %d with the response and the record %s, want 400 and no signature", r.Status, text)
+	}
+}
+
 func TestOperatorCommandsAreRecordedWithoutSecrets(t *testing.T) {
 	f := start(t, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0")
 	owner, id := f.newAccount("owner")

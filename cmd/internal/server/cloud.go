@@ -61,7 +61,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 	s.images = images
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
-		Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{},
+		Objects: images, Upload: images, Inspector: diskimage.Inspector{},
 		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
 		Console: s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,

@@ -43,7 +43,8 @@ func (s *Service) Export(
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)
 	}
-	if _, err := s.readableSize(ctx, who, t.Bucket, t.Key()); errs.ReasonOf(errors.Unwrap(err)) == "NoSuchBucket" {
+	// The bucket's owner gets a record of this decision. A denial is left to the upload, whose tags may be a condition.
+	if errs.ReasonOf(s.uploader.MayUpload(ctx, who, t.Bucket, t.Key())) == "NoSuchBucket" {
 		return errs.New(errs.Invalid, "InvalidParameter", "The bucket %s does not exist.", t.Bucket)
 	}
 	return s.store.Update(ctx, "compute.Export", func(v kv.View, b *kv.Batch) error {
@@ -244,7 +245,7 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 	}
 	return withFile(path, func(body io.Reader, size int64) error {
 		to := records.Location{Bucket: t.Bucket, Key: t.Key(), Size: size}
-		return s.upload(ctx, who, to, diskfile.ContextReader(ctx, body), t.ObjectTags)
+		return s.uploader.Upload(ctx, who, to, diskfile.ContextReader(ctx, body), t.ObjectTags)
 	})
 }
 

@@ -38,7 +38,7 @@ type Service struct {
 	keys      *volumekey.Service
 	iam       *iam.Service
 	objects   diskfile.Objects
-	upload    Uploader
+	uploader  Uploader
 	inspector diskfile.Inspector
 	scratch   *diskfile.Scratch
 	visible   time.Duration
@@ -54,7 +54,7 @@ func New(c Config) *Service {
 		keys:      c.Keys,
 		iam:       c.IAM,
 		objects:   c.Objects,
-		upload:    c.Upload,
+		uploader:  c.Upload,
 		inspector: c.Inspector,
 		scratch:   c.Scratch,
 		visible:   c.Visible,
@@ -62,9 +62,12 @@ func New(c Config) *Service {
 	}
 }
 
-// Uploader writes an object to a user's bucket with the permissions of who.
-type Uploader func(ctx context.Context, who iam.Principal, to records.Location, body io.Reader,
-	tagged []records.Tag) error
+// Uploader writes objects to users' buckets with the permissions of who.
+type Uploader interface {
+	// MayUpload returns an error unless the bucket exists and who may write the key.
+	MayUpload(ctx context.Context, who iam.Principal, bucket, key string) error
+	Upload(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) error
+}
 
 // sweepInterval is the time between two runs of a job that looks for things to remove.
 const sweepInterval = time.Minute
