@@ -12,27 +12,27 @@ import (
 // ellipsis stands for what fit has left out, and ellipsisSize is its size in JSON.
 const ellipsis, ellipsisSize = "...", len(`"..."`)
 
-// fit shortens a value to at most room bytes of JSON. room is at least ellipsisSize. The members of a structure and the
-// items of a list get equal parts of the room, and what one does not need goes to the others. So padding shortens
+// fit shortens a value to at most limit bytes of JSON. limit is at least ellipsisSize. The members of a structure and
+// the items of a list get equal parts of the limit, and what one does not need goes to the others. So padding shortens
 // itself, and no neighbour that is smaller than its part.
-func fit(value any, room int) any {
-	if encodedSize(value) <= room {
+func fit(value any, limit int) any {
+	if encodedSize(value) <= limit {
 		return value
 	}
 	switch v := value.(type) {
 	case string:
-		return fitText(v, room)
+		return fitText(v, limit)
 	case []any:
-		if fitAll(v, room-punctuation(len(v))) {
+		if fitAll(v, limit-punctuation(len(v))) {
 			return v
 		}
 	case map[string]any:
 		names := slices.Sorted(maps.Keys(v))
 		values := make([]any, len(names))
 		for i, name := range names {
-			values[i], room = v[name], room-textSize(name)-len(":")
+			values[i], limit = v[name], limit-textSize(name)-len(":")
 		}
-		if fitAll(values, room-punctuation(len(v))) {
+		if fitAll(values, limit-punctuation(len(v))) {
 			for i, name := range names {
 				v[name] = values[i]
 			}
@@ -42,9 +42,9 @@ func fit(value any, room int) any {
 	return ellipsis
 }
 
-// fitAll shortens values in place, to room bytes together. It returns false if there are too many for that.
-func fitAll(values []any, room int) bool {
-	if room < len(values)*ellipsisSize {
+// fitAll shortens values in place, to limit bytes together. It returns false if there are too many for that.
+func fitAll(values []any, limit int) bool {
+	if limit < len(values)*ellipsisSize {
 		return false
 	}
 	order, sizes := make([]int, len(values)), make([]int, len(values))
@@ -53,23 +53,23 @@ func fitAll(values []any, room int) bool {
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) })
 	for done, i := range order {
-		if part := room / (len(order) - done); sizes[i] > part {
+		if part := limit / (len(order) - done); sizes[i] > part {
 			values[i] = fit(values[i], part)
 			sizes[i] = encodedSize(values[i])
 		}
-		room -= sizes[i]
+		limit -= sizes[i]
 	}
 	return true
 }
 
 // fitText removes repeated white space from a text, and then as much of its end as is needed.
-func fitText(text string, room int) string {
-	if text = strings.Join(strings.Fields(text), " "); textSize(text) <= room {
+func fitText(text string, limit int) string {
+	if text = strings.Join(strings.Fields(text), " "); textSize(text) <= limit {
 		return text
 	}
-	room -= ellipsisSize
+	limit -= ellipsisSize
 	for i, r := range text {
-		if room -= runeSize(r); room < 0 {
+		if limit -= runeSize(r); limit < 0 {
 			return text[:i] + ellipsis
 		}
 	}

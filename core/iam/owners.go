@@ -49,7 +49,9 @@ func (r *Request) noteUse(refusal error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.uses = slices.DeleteFunc(o.uses, func(u ServiceUse) bool { return u.Action == r.Action && u.Resource == r.Resource })
+	o.uses = slices.DeleteFunc(o.uses, func(u ServiceUse) bool {
+		return u.Action == r.Action && u.Resource == r.Resource
+	})
 	o.uses = append(o.uses, ServiceUse{r.ResourceAccount, r.Action, r.Resource, refusal != nil})
 }
 
