@@ -93,8 +93,17 @@ func (p *program) root() *cobra.Command {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %w; see %s --help", errUsage, err, c.CommandPath())
 	})
-	root.AddCommand(p.serve(), p.env(), p.ring(), p.cluster(), p.admin(), p.image(), p.repair(), p.backup(),
-		p.restore(), p.version(), p.fence())
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title})
+		for _, c := range commands {
+			c.GroupID = title
+		}
+		root.AddCommand(commands...)
+	}
+	group("Start and use a server:", p.serve(), p.env(), p.exec(), p.image())
+	group("Manage accounts, disks and nodes:", p.admin(), p.ring(), p.cluster())
+	group("Protect and recover data:", p.backup(), p.restore(), p.repair())
+	root.AddCommand(p.version(), p.fence())
 	return root
 }
 
@@ -129,6 +138,9 @@ func unknownCommand(c *cobra.Command, name string) error {
 }
 
 func status(err error) int {
+	if failed, ok := errors.AsType[*commandError](err); ok {
+		return failed.status
+	}
 	switch {
 	case errors.Is(err, server.ErrForced):
 		return ExitForced

@@ -27,6 +27,7 @@ func (p *program) env() *cobra.Command {
   eval "$(aureole env)"                  sh, bash, zsh
   aureole env --shell fish | source      fish
   aureole env --shell dotenv > .env      NAME=value lines
+  aureole env --terraform > provider.tf  a provider block for Terraform and OpenTofu
 
 Tools of 2023 and later take the endpoint from AWS_ENDPOINT_URL. The AWS CLI before 1.29 and 2.13 does not know that
 variable (Debian 12 has 2.9), so for shells the lines also define a function "aws" that passes --endpoint-url.`,
@@ -34,6 +35,7 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 	}
 	config.AddFlags(c.Flags(), "data", "listen", "region", "tls-self-signed", "tls-cert", "tls-key")
 	shell := c.Flags().String("shell", "sh", "`kind` of lines: sh, fish or dotenv")
+	terraform := c.Flags().Bool("terraform", false, "print a block that configures Terraform's AWS provider instead")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dir, cfg, err := p.dataDir(c)
 		if err != nil {
@@ -51,6 +53,9 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 		s, err := locate(dir, cfg)
 		if err != nil {
 			return err
+		}
+		if *terraform {
+			return writeProvider(p.out, keys, s)
 		}
 		return writeEnv(p.out, *shell, keys, s)
 	}
@@ -127,47 +132,58 @@ func readCredentials(name string) (credentials, error) {
 	return c, nil
 }
 
-// writeEnv prints shell commands that set the environment for AWS tools.
-func writeEnv(w io.Writer, shell string, keys credentials, s datadir.Server) error {
-	vars := [][2]string{
+// variable is a variable of the environment.
+type variable struct{ name, value string }
+
+// variables returns the variables that point AWS tools at a server.
+func variables(keys credentials, s datadir.Server) ([]variable, error) {
+	vars := []variable{
 		{"AWS_ACCESS_KEY_ID", keys.accessKey},
 		{"AWS_SECRET_ACCESS_KEY", keys.secretKey},
 		{"AWS_REGION", s.Region},
 		{"AWS_DEFAULT_REGION", s.Region},
 		{"AWS_ENDPOINT_URL", s.Endpoint},
 	}
-	if s.CABundle != "" {
-		ca, err := filepath.Abs(s.CABundle)
-		if err != nil {
-			return err
-		}
-		vars = append(vars, [2]string{"AWS_CA_BUNDLE", ca})
+	if s.CABundle == "" {
+		return vars, nil
 	}
+	ca, err := filepath.Abs(s.CABundle)
+	return append(vars, variable{"AWS_CA_BUNDLE", ca}), err
+}
+
+// conflicting returns the names of variables whose old values AWS tools would combine with the new settings.
+func conflicting() []string {
+	return strings.Fields("AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_CA_BUNDLE AWS_IGNORE_CONFIGURED_ENDPOINT_URLS " +
+		"AWS_ENDPOINT_URL_S3 AWS_ENDPOINT_URL_EC2 AWS_ENDPOINT_URL_STS AWS_ENDPOINT_URL_IAM")
+}
+
+// writeEnv prints shell commands that set the environment for AWS tools.
+func writeEnv(w io.Writer, shell string, keys credentials, s datadir.Server) error {
+	vars, err := variables(keys, s)
+	if err != nil {
+		return err
+	}
+	return writeVariables(w, shell, vars)
+}
+
+func writeVariables(w io.Writer, shell string, vars []variable) error {
 	var b strings.Builder
 	switch shell {
 	case "sh":
+		b.WriteString("unset " + strings.Join(conflicting(), " ") + "\n")
 		for _, v := range vars {
-			fmt.Fprintf(&b, "export %s=%s\n", v[0], quote(v[1], `'\''`))
-		}
-		// AWS tools would combine an old session token or a per-service endpoint with the new settings.
-		b.WriteString("unset AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_ENDPOINT_URL_S3 AWS_ENDPOINT_URL_EC2 " +
-			"AWS_ENDPOINT_URL_STS AWS_ENDPOINT_URL_IAM " +
-			"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS\n")
-		if s.CABundle == "" {
-			b.WriteString("unset AWS_CA_BUNDLE\n")
+			fmt.Fprintf(&b, "export %s=%s\n", v.name, quote(v.value, `'\''`))
 		}
 		b.WriteString(`aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }` + "\n")
 	case "fish":
+		b.WriteString("set -e " + strings.Join(conflicting(), "; set -e ") + "\n")
 		for _, v := range vars {
-			fmt.Fprintf(&b, "set -gx %s %s\n", v[0], quote(strings.ReplaceAll(v[1], `\`, `\\`), `\'`))
+			fmt.Fprintf(&b, "set -gx %s %s\n", v.name, quote(strings.ReplaceAll(v.value, `\`, `\\`), `\'`))
 		}
-		b.WriteString("set -e AWS_SESSION_TOKEN; set -e AWS_SECURITY_TOKEN; set -e AWS_ENDPOINT_URL_S3; " +
-			"set -e AWS_ENDPOINT_URL_EC2; " +
-			"set -e AWS_ENDPOINT_URL_STS; set -e AWS_ENDPOINT_URL_IAM; set -e AWS_IGNORE_CONFIGURED_ENDPOINT_URLS\n")
 		b.WriteString("function aws; command aws --endpoint-url $AWS_ENDPOINT_URL $argv; end\n")
 	case "dotenv":
 		for _, v := range vars {
-			fmt.Fprintf(&b, "%s=%s\n", v[0], v[1])
+			fmt.Fprintf(&b, "%s=%s\n", v.name, v.value)
 		}
 	default:
 		return fmt.Errorf("%w: --shell %q is none of sh, fish, dotenv", errUsage, shell)

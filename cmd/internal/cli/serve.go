@@ -32,16 +32,18 @@ the flag's name; flags win over the environment, the environment over the file.`
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags())
+	ephemeral := c.Flags().Bool("ephemeral", false, "for tests: serve on free ports from a temporary directory, "+
+		"with simulated instances, print the variables for AWS tools, and remove all data at the end")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if *ephemeral {
+			return p.serveEphemeral(c)
+		}
 		cfg, err := config.Load(c.Flags(), p.environ)
 		if err != nil {
 			return err
 		}
 		defer limitMemory(cfg, p.environ)()
-		log := newLogger(p.err, cfg)
-		for _, name := range config.UnknownEnv(p.environ) {
-			log.Warn("environment variable names no setting", "name", name)
-		}
+		log := p.serverLogger(cfg)
 		// Handle signals from here on, so that a slow start can be interrupted.
 		ctx, force, stop := signals(c.Context())
 		defer stop()
@@ -96,6 +98,15 @@ func signals(parent context.Context) (ctx context.Context, force <-chan struct{}
 		}
 	}()
 	return ctx, forced, func() { signal.Stop(caught); close(done); cancel() }
+}
+
+// serverLogger returns the log of a server, and warns there of variables that look like settings.
+func (p *program) serverLogger(cfg config.Config) *slog.Logger {
+	log := newLogger(p.err, cfg)
+	for _, name := range config.UnknownEnv(p.environ) {
+		log.Warn("environment variable names no setting", "name", name)
+	}
+	return log
 }
 
 func newLogger(w io.Writer, cfg config.Config) *slog.Logger {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -21,14 +22,40 @@ var ErrInvalid = errors.New("invalid configuration")
 // Load returns the settings. They come from the flags of fs that were set, then from environ ("NAME=value"), then from
 // the YAML file that --config or AUREOLE_CONFIG names, and then from the defaults.
 func Load(fs *pflag.FlagSet, environ []string) (Config, error) {
-	c, err := load(fs, environ)
+	c, err := load(fs, environ, Default())
 	if err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return c, nil
 }
 
-func load(fs *pflag.FlagSet, environ []string) (Config, error) {
+// LoadEphemeral is like Load for a server that keeps all its files in the temporary directory dir, whatever the
+// environment and the file say. By default that server takes free ports, simulates instances and logs only problems.
+func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, error) {
+	defaults := Default()
+	defaults.Listen, defaults.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
+	defaults.Hypervisor, defaults.LogLevel = "test", "warn"
+	c, err := load(fs, environ, defaults)
+	switch {
+	case err != nil:
+	case fs.Changed("data") || fs.Changed("instance-dir"):
+		err = errors.New("an ephemeral server takes neither --data nor --instance-dir; TMPDIR chooses its place")
+	case c.Join != "":
+		err = errors.New("an ephemeral server cannot join a cluster; leave out the setting join")
+	case c.Hypervisor == "libvirt":
+		err = errors.New("an ephemeral server cannot run real guests; give --hypervisor test or off")
+	default:
+		c.Data, c.InstanceDir = []string{filepath.Join(dir, "data")}, ""
+		err = c.Validate()
+	}
+	if err != nil {
+		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return c, nil
+}
+
+// load replaces the settings of c with those that are given.
+func load(fs *pflag.FlagSet, environ []string, c Config) (Config, error) {
 	env := envMap(environ)
 	merged := koanf.New("\x00") // names have no levels, so use a delimiter that none contains
 	origin := map[string]string{}
@@ -70,7 +97,6 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 			return Config{}, err
 		}
 	}
-	c := Default()
 	for _, s := range Settings() {
 		v := merged.Get(s.Name)
 		if v == nil {

@@ -36,7 +36,7 @@ func (s *Server) Hypervisor() string {
 	case "libvirt":
 		return "libvirt, in " + s.instanceDir()
 	case "test":
-		return "in memory: instances without guests"
+		return "test   (instances are simulated, and have no guests)"
 	}
 	return "off   (--hypervisor libvirt, as root, runs instances)"
 }
