@@ -18,6 +18,8 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that "make damage" starts on a damaged directory.
 DAMAGES  ?= 3000
+# The versions of Terraform's AWS provider that "make terraform" tests.
+PROVIDERS ?= 5.100.0 6.46.0
 
 # What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
 # no debug information (the linker strips it anyway), and no optimization of the huge clients that tests use.
@@ -31,6 +33,10 @@ export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS) -trimpath
 .DEFAULT_GOAL := build
 .PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean
 .PHONY: mirrors damage terraform automation roles warm kills faults
+
+.PHONY: help
+help: ## list the targets
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 15
 
 # As root it also installs and starts what virtual machines need, and builds a machine image. AUREOLE_HYPERVISOR=off: S3 only.
 run: build ## build and serve, by default from ./data on 127.0.0.1:9000
@@ -85,9 +91,10 @@ damage: ## damage the files of a store and of a data directory at thousands of p
 	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
-terraform: setup ## Terraform's provider of AWS against S3 and EC2, with real guests too; fetched from its registry, or from the mirror of TF_CLI_CONFIG_FILE
-	sh integration/provider.sh
-	$(GO) test -tags system,long,terraform -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
+terraform: setup ## the versions PROVIDERS of Terraform's AWS provider against S3, IAM and EC2, with real guests too
+	for version in $(PROVIDERS); do sh integration/provider.sh $$version && \
+		$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v \
+		./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi || exit; done
 
 automation: setup ## Ansible's collection and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation

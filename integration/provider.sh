@@ -1,17 +1,20 @@
 #!/bin/sh
-# Fetches Terraform's provider of AWS into the test cache, for "make terraform": from the registry of OpenTofu, or from the mirror that the
-# file named by TF_CLI_CONFIG_FILE leads to. It is too large to be built here, so that the test of it is not part of "make test-long".
+# Usage: provider.sh VERSION
+#
+# Makes that version of Terraform's AWS provider the one that the tests use, and fetches it from conda-forge if it is not
+# in the test cache. Each version takes about 1 GiB, so only "make terraform" calls this.
 set -eu
 
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/aureole-test}
-version=5.100.0
+prefix=$cache/provider-$1
+# With this name, $prefix/plugins is a mirror for "tofu init".
+mirror=$prefix/plugins/registry.opentofu.org
 
-if [ -x "$cache/bin/terraform-provider-aws" ]; then
-	printf 'setup: terraform-provider-aws is there\n'
-	exit
+if [ ! -d "$mirror" ]; then
+	rm -rf "$prefix"
+	micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$prefix" --override-channels \
+		--channel conda-forge --no-deps "terraform-provider-aws=$1" >/dev/null
+	mv "$prefix/plugins/registry.terraform.io" "$mirror"
 fi
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-printf 'terraform {\n  required_providers {\n    aws = { source = "hashicorp/aws", version = "%s" }\n  }\n}\n' "$version" >"$work/main.tf"
-(cd "$work" && "$cache/conda/bin/tofu" init -backend=false -input=false -no-color >/dev/null)
-cp -L "$(find -L "$work/.terraform/providers" -name 'terraform-provider-aws_*' | head -n 1)" "$cache/bin/terraform-provider-aws"
+mkdir -p "$cache/bin"
+ln -sf "$(find "$mirror" -name 'terraform-provider-aws_*')" "$cache/bin/terraform-provider-aws"

@@ -3,8 +3,11 @@
 package clients
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +20,7 @@ import (
 
 // TestTerraform applies a configuration with every S3 resource that Terraform's AWS provider has for general purpose
 // buckets. It then changes the configuration, imports the resources into a new state, and destroys them. Every plan in
-// between must be empty. The provider comes from its own registry instead of a package repository, so the test has its
-// own build tag and runs with "make terraform".
+// between must be empty. The provider is very large, so the test has its own build tag and runs with "make terraform".
 func TestTerraform(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // accepts the test event
@@ -52,5 +54,29 @@ func TestTerraform(t *testing.T) {
 	}
 	if len(names) != 0 {
 		t.Errorf("left after destroy: %s", strings.Join(names, " "))
+	}
+}
+
+// The example uses an ephemeral server with its image, and the provider block of "aureole env --terraform".
+func TestTerraformExample(t *testing.T) {
+	dir, program := t.TempDir(), testutil.MustGet(harness.Build())(t)
+	testutil.Must(t, os.Symlink(program, filepath.Join(dir, "aureole")))
+	provider := testutil.MustGet(filepath.EvalSymlinks(harness.Tool(t, "terraform-provider-aws")))(t)
+	mirror, _, _ := strings.Cut(provider, "/registry.opentofu.org/")
+	settings := filepath.Join(dir, "tofu.rc")
+	testutil.Must(t, os.WriteFile(settings,
+		fmt.Appendf(nil, "provider_installation {\n  filesystem_mirror { path = %q }\n}\n", mirror), 0o600))
+	out := harness.Run(t, harness.Command{
+		Path: program, Args: []string{"exec", "--", "./test.sh"}, Dir: "../../examples/terraform",
+		Env: []string{
+			"PATH=" + dir + ":" + os.Getenv("PATH"), "TF=" + harness.Tool(t, "tofu"), "TF_CLI_CONFIG_FILE=" + settings,
+			"TF_CLI_ARGS=-no-color",
+		},
+		Timeout: 10 * time.Minute,
+	})
+	for _, want := range []string{"Resources: 5 added", "No changes.", "Resources: 5 destroyed"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output of the example lacks %q:\n%s", want, out)
+		}
 	}
 }

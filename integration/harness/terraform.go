@@ -55,7 +55,7 @@ func (tf *Terraform) try(args ...string) (string, error) {
 	}
 	tf.file("terraform.tfvars.json", string(vars))
 	env := append(tf.s.AWSEnv(), "TF_CLI_CONFIG_FILE="+filepath.Join(tf.dir, "tofu.rc"), "TF_IN_AUTOMATION=1",
-		"CHECKPOINT_DISABLE=1")
+		"CHECKPOINT_DISABLE=1", "HTTP_PROXY="+tf.s.Endpoint) // as in the block of "aureole env --terraform"
 	if args[0] != "state" {
 		args = append(args, "-no-color")
 	}
