@@ -26,7 +26,8 @@ func writeProvider(w io.Writer, keys credentials, s datadir.Server) error {
 		"  # From version 6.23 on, the provider asks for the tags of buckets at the host ACCOUNT.HOST.\n")
 	if strings.HasPrefix(s.Endpoint, "http://") {
 		b.WriteString("  # With the server as the proxy, that name need not resolve.\n")
-		set("http_proxy", s.Endpoint)
+		set("http_proxy ", s.Endpoint)
+		set("https_proxy", "") // otherwise the provider warns at every run
 	} else {
 		b.WriteString("  # That name must resolve, and the server's certificate must be valid for it.\n")
 	}
