@@ -18,8 +18,8 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that "make damage" starts on a damaged directory.
 DAMAGES  ?= 3000
-# The versions of Terraform's AWS provider that "make terraform" tests.
-PROVIDERS ?= 5.100.0 6.46.0
+# The version of Terraform's AWS provider that "make terraform" tests; conda-forge also has 6.46.0.
+PROVIDER ?= 5.100.0
 
 # What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
 # no debug information (the linker strips it anyway), and no optimization of the huge clients that tests use.
@@ -91,10 +91,9 @@ damage: ## damage the files of a store and of a data directory at thousands of p
 	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
-terraform: setup ## the versions PROVIDERS of Terraform's AWS provider against S3, IAM and EC2, with real guests too
-	for version in $(PROVIDERS); do sh integration/provider.sh $$version && \
-		$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v \
-		./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi || exit; done
+terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
+	sh integration/provider.sh $(PROVIDER)
+	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
 automation: setup ## Ansible's collection and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
