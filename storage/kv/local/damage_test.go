@@ -14,8 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -60,6 +62,7 @@ func damagedStore(t *testing.T, closed bool) (disk *vfs.MemFS, rows map[string]s
 			if err := st.Close(); err != nil {
 				t.Fatal(err)
 			}
+			removeObsoleteTables(t, killed)
 			return killed, rows
 		}
 		if err := st.Close(); err != nil {
@@ -208,4 +211,27 @@ func rewrite(fsys vfs.FS, path string, p []byte) error {
 	}
 	_, err = f.Write(p)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// removeObsoleteTables removes the tables that the manifest does not list. Pebble may keep the inputs of a compaction
+// for some time, and damage to those is rightly not noticed.
+func removeObsoleteTables(t *testing.T, disk *vfs.MemFS) {
+	t.Helper()
+	clone := disk.CrashClone(vfs.CrashCloneCfg{})
+	db := testutil.MustGet(pebble.Open(damageDir, &pebble.Options{FS: clone, ReadOnly: true}))(t)
+	listed := map[string]bool{}
+	for _, table := range slices.Concat(testutil.MustGet(db.SSTables())(t)...) {
+		listed[table.BackingSSTNum.String()+".sst"] = true
+	}
+	testutil.Must(t, db.Close())
+	if len(listed) == 0 {
+		t.Fatal("the manifest lists no table")
+	}
+	for name := range readDir(t, disk) {
+		if strings.HasSuffix(name, ".sst") && !listed[name] {
+			testutil.Must(t, disk.Remove(disk.PathJoin(damageDir, name)))
+		}
+	}
+	dir := testutil.MustGet(disk.OpenDir(damageDir))(t)
+	testutil.Must(t, errors.Join(dir.Sync(), dir.Close()))
 }
