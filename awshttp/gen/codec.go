@@ -86,7 +86,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		case e.Type == "structure":
 			fmt.Fprintf(b, "%s = query.Objects[%s](d, n, %q)\n", field, t.Member.Shape, q)
 		case e.Type == "integer":
-			fmt.Fprintf(b, "%s = d.Ints(n, %q)\n", field, q)
+			fmt.Fprintf(b, "%s = d.Ints(n, %q, math.MinInt32, math.MaxInt32)\n", field, q)
 		case len(e.Enum) > 0 && !openEnums[t.Member.Shape] && g.isEC2():
 			fmt.Fprintf(b, "%s = d.Enums(n, %q, is%s)\n", field, q, t.Member.Shape)
 		default:

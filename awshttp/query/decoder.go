@@ -312,13 +312,13 @@ func (d *Decoder) strings(n *Node, name string, read func(*Node) *string) []stri
 	return out
 }
 
-// Ints reads a list of integers.
-func (d *Decoder) Ints(n *Node, name string) []int {
+// Ints reads a list of integers, each from least to most.
+func (d *Decoder) Ints(n *Node, name string, least, most int) []int {
 	var out []int
 	for _, kid := range d.List(n, name) {
 		if kid.set {
 			d.read(kid)
-			if v := d.integer(kid, math.MinInt32, math.MaxInt32); v != nil {
+			if v := d.integer(kid, least, most); v != nil {
 				out = append(out, *v)
 			}
 		}

@@ -175,7 +175,7 @@ func (f *field) decodeList(d *query.Decoder, n *query.Node) (given bool) {
 	case "enum":
 		return len(d.Enums(n, f.name, func(v string) bool { return slices.Contains(f.item.values, v) })) > 0
 	case "integer", "long":
-		return len(d.Ints(n, f.name)) > 0
+		return len(d.Ints(n, f.name, f.item.minimum, f.item.maximum)) > 0
 	default:
 		return len(d.Strings(n, f.name)) > 0
 	}
