@@ -81,7 +81,7 @@ mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mi
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
 .PHONY: deaths
-deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
+deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
@@ -111,7 +111,7 @@ kills: setup ## kill -9 under load, KILLS times on one device and on three, with
 	$(GO) test -tags system,long -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
 	$(GO) test -tags system,long -timeout 2h -run TestVolumeActionsSurviveServerKills -v ./integration/ec2 -disk.stages
 
-faults: setup ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/faults.md
+faults: setup ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/explanation/faults.md
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
 	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms

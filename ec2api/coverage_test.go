@@ -9,11 +9,12 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/ec2-actions.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/ec2-actions.md")
 
-const coveragePage = "../docs/ec2-actions.md"
+const coveragePage = "../docs/reference/ec2-actions.md"
 
-// TestCoveragePage checks that docs/ec2-actions.md agrees with the action table. With -update, it writes the file.
+// TestCoveragePage checks that docs/reference/ec2-actions.md agrees with the action table. With -update, it writes the
+// file.
 func TestCoveragePage(t *testing.T) {
 	tab, err := newTable(&Server{})
 	if err != nil {
@@ -30,7 +31,7 @@ func TestCoveragePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(have) != want {
-		t.Errorf("docs/ec2-actions.md differs from the action table; regenerate it with: " +
+		t.Errorf("docs/reference/ec2-actions.md differs from the action table; regenerate it with: " +
 			"go test ./ec2api -run TestCoveragePage -update")
 	}
 }

@@ -48,7 +48,8 @@
 //     message of EC2. Handlers return these errors unchanged. They create their own with queryerr.New and the other
 //     functions of package queryerr.
 //
-// docs/ec2-actions.md shows which parts of which actions are implemented. It is generated from the action table.
+// docs/reference/ec2-actions.md shows which parts of which actions are implemented. It is generated from the action
+// table.
 //
 // # Dependencies
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// Bounds of the elements that have none of their own, as docs/permissions.md has them.
+// Bounds of the elements that have none of their own, as docs/reference/permissions.md has them.
 const (
 	maxText = 8 << 10
 	maxList = 1000

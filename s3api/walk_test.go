@@ -248,10 +248,10 @@ func TestEveryInputHasABound(t *testing.T) {
 	})
 }
 
-var update = flag.Bool("update", false, "rewrite the table in docs/s3-rights.md")
+var update = flag.Bool("update", false, "rewrite the table in docs/reference/s3-rights.md")
 
 func TestDocumentedRightsAreThoseOfTheTable(t *testing.T) {
-	const page, head = "../docs/s3-rights.md",
+	const page, head = "../docs/reference/s3-rights.md",
 		"| operation | action | for a version | also | headers with condition keys |\n"
 	short := strings.NewReplacer("s3:", "", "x-amz-", "", "server-side-encryption", "sse")
 	table := head + "|---|---|---|---|---|\n"

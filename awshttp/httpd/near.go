@@ -10,7 +10,7 @@ import (
 // The kernel can enlarge a send buffer to several megabytes. A connection with a round trip time of many milliseconds
 // needs that, but a shorter one does not. There, the data of a large response waits in the buffer, is evicted from the
 // processor's caches, and must be read from main memory again. A buffer that is only as large as the connection needs
-// costs less on both sides (docs/performance.md).
+// costs less on both sides (docs/explanation/performance.md).
 //
 // With TLS the buffer is not limited: TLS writes records of 16 KiB, and waiting for space every few records costs more
 // than the caches save. Spliced bodies do not limit it either, because they are not copied.

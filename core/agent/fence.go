@@ -19,7 +19,7 @@ import (
 )
 
 // guestFence stops the guests that another host may take over when the host lease ends. All other guests keep running
-// without the cluster. docs/hosts.md has the argument why no instance runs twice.
+// without the cluster. docs/reference/hosts.md has the argument why no instance runs twice.
 type guestFence interface {
 	instance.Fence
 	// extend moves the end of the lease to deadline, on the clock of fence.Now.

@@ -5,8 +5,8 @@
 // of a field gives Amazon's response, Ceph's response and the source. Code that chooses a response checks only the
 // field for that response; no other package knows the name of a dialect.
 //
-// A field never gives more access than Ceph gives for the same request. docs/s3-compatibility.md lists the fields for
-// operators ("The dialect of Ceph"); a test keeps the two lists the same.
+// A field never gives more access than Ceph gives for the same request. docs/reference/s3-compatibility.md lists the
+// fields for operators ("The dialect of Ceph"); a test keeps the two lists the same.
 //
 // Ceph's sources are cited by their file below src/rgw and the function, as of version 20 (Tentacle).
 package compat

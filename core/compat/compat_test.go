@@ -35,9 +35,10 @@ func TestCephSetsEveryField(t *testing.T) {
 	}
 }
 
-// Operators read docs/s3-compatibility.md, not this package: one row of its table for each field, and no other row.
+// Operators read docs/reference/s3-compatibility.md, not this package: one row of its table for each field, and no
+// other row.
 func TestEveryFieldIsDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/s3-compatibility.md")
+	doc, err := os.ReadFile("../../docs/reference/s3-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ const Unlimited int64 = math.MaxInt64
 // Name identifies a quota. Only its text is stored, so the order of the constants may change.
 type Name int
 
-// The quotas. docs/operations.md describes each of them.
+// The quotas. docs/reference/operations.md describes each of them.
 const (
 	Objects Name = iota // versions and delete markers in all buckets
 	Bytes               // of objects, unfinished uploads, snapshots and images together

@@ -10,14 +10,15 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// resourceRule is an action in a row of the second table in docs/permissions.md.
+// resourceRule is an action in a row of the second table in docs/reference/permissions.md.
 type resourceRule struct {
 	action, when string
 	rights       []string
 }
 
 func readResourceRules(t *testing.T) (rules []resourceRule) {
-	_, page, _ := strings.Cut(string(testutil.MustGet(os.ReadFile("../../docs/permissions.md"))(t)), "\n## Rights that")
+	text := testutil.MustGet(os.ReadFile("../../docs/reference/permissions.md"))(t)
+	_, page, _ := strings.Cut(string(text), "\n## Rights that")
 	page, _, _ = strings.Cut(page, "\n## ")
 	for line := range strings.Lines(page) {
 		if cells := strings.Split(line, "|"); len(cells) == 5 {
@@ -27,7 +28,7 @@ func readResourceRules(t *testing.T) (rules []resourceRule) {
 		}
 	}
 	if len(rules) < 30 {
-		t.Fatalf("found %d rules in docs/permissions.md, want at least 30", len(rules))
+		t.Fatalf("found %d rules in docs/reference/permissions.md, want at least 30", len(rules))
 	}
 	return rules
 }
@@ -96,7 +97,7 @@ func TestActionsThatPassRolesOrCopyTagsAreDocumented(t *testing.T) {
 						if pattern.MatchString(m) && !slices.ContainsFunc(rules, func(r resourceRule) bool {
 							return r.action == a.String() && slices.Contains(r.rights, right)
 						}) {
-							t.Errorf("%s has the member %s, but no row with %s in docs/permissions.md", a, m, right)
+							t.Errorf("%s has the member %s, but no row with %s in permissions.md", a, m, right)
 						}
 					}
 				}

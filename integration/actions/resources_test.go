@@ -134,8 +134,8 @@ func (c *cloud) stored(image any) (ok bool) {
 	return ok
 }
 
-// input makes the resources for a row of the second table in docs/permissions.md, and returns a request that succeeds
-// with the rights of that row. when is the second cell of the row.
+// input makes the resources for a row of the second table in docs/reference/permissions.md, and returns a request that
+// succeeds with the rights of that row. when is the second cell of the row.
 func (c *cloud) input(action, when string) object {
 	c.t.Helper()
 	role, key, source := when == "with a role", when == "with a key", when == "from an encrypted snapshot"
@@ -211,6 +211,6 @@ func (c *cloud) input(action, when string) object {
 	case "ec2:CreateImage":
 		return object{"InstanceId": c.instance(encrypted), "Name": c.name(), "NoReboot": true}
 	}
-	c.t.Fatalf("docs/permissions.md lists %s %s, but cloud.input has no request for that", action, when)
+	c.t.Fatalf("docs/reference/permissions.md lists %s %s, but cloud.input has no request for that", action, when)
 	return nil
 }

@@ -71,14 +71,15 @@ func TestIgnoredParametersChangeNeitherDecisionNorRecord(t *testing.T) {
 	}
 }
 
-// rule is a row of the first table in docs/permissions.md.
+// rule is a row of the first table in docs/reference/permissions.md.
 type rule struct {
 	action, member string // a pattern; empty if the rights replace that of the action
 	rights         []string
 }
 
 func readRules(t *testing.T) (rules []rule) {
-	page, _, _ := strings.Cut(string(testutil.MustGet(os.ReadFile("../../docs/permissions.md"))(t)), "\n## Rights that")
+	text := testutil.MustGet(os.ReadFile("../../docs/reference/permissions.md"))(t)
+	page, _, _ := strings.Cut(string(text), "\n## Rights that")
 	for line := range strings.Lines(page) {
 		if cells := strings.Split(line, "|"); len(cells) == 5 && strings.Contains(cells[1], "`") {
 			rules = append(rules, rule{quoted(cells[1])[0], strings.Join(quoted(cells[2]), ""), quoted(cells[3])})
@@ -215,7 +216,7 @@ func TestHeaderWithAParameterMustBeSigned(t *testing.T) {
 	}
 }
 
-// Bounds of the values for which a model has none, as docs/permissions.md has them.
+// Bounds of the values for which a model has none, as docs/reference/permissions.md has them.
 const (
 	maxText = 8 << 10
 	maxBlob = 64 << 10

@@ -120,7 +120,8 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Amazon requires a digest; Aureole accepts the signed hash of the body instead. See docs/s3-compatibility.md.
+		// Amazon requires a digest; Aureole accepts the signed hash of the body instead. See
+		// docs/reference/s3-compatibility.md.
 		if reply.Status != 200 {
 			t.Errorf("request with a signed hash instead of a digest: got %d %s, want 200", reply.Status, reply.Body)
 		}

@@ -118,7 +118,7 @@ func (r *row) latency(target int, of func(sample) time.Duration) time.Duration {
 	return d.Round(time.Microsecond)
 }
 
-// markdown returns the table for docs/performance.md.
+// markdown returns the table for docs/explanation/performance.md.
 func (t *table) markdown() string {
 	var b strings.Builder
 	b.WriteString("| test | aureole | spread | p50 | p99 | CPU s/1,000 | peak RSS MiB |")

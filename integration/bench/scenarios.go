@@ -154,7 +154,7 @@ func largeReadScenario(name, title string, get func(e *env, c *client, bucket, k
 		}}
 }
 
-// scenarios returns all scenarios in the order of docs/performance.md.
+// scenarios returns all scenarios in the order of docs/explanation/performance.md.
 func scenarios() []scenario {
 	list := []scenario{
 		putScenario("put-4k-c1", "PUT 4 KiB, 1 client", 4*kib, 1, 1),

@@ -29,10 +29,11 @@ import (
 
 const proxyAddress, clientAddress, otherAddress = "127.0.0.2", "127.0.0.3", "127.0.0.4"
 
-// startNginx runs the configuration of docs/proxy.md in front of a server. The result describes the proxy's endpoint.
+// startNginx runs the configuration of docs/how-to/proxy.md in front of a server. The result describes the proxy's
+// endpoint.
 func startNginx(t *testing.T, s *harness.Server) *harness.Server {
 	t.Helper()
-	page := testutil.MustGet(os.ReadFile("../../docs/proxy.md"))(t)
+	page := testutil.MustGet(os.ReadFile("../../docs/how-to/proxy.md"))(t)
 	_, conf, _ := strings.Cut(string(page), "```nginx\n")
 	conf, _, _ = strings.Cut(conf, "```")
 	cert, key, ca := harness.Certificates(t)

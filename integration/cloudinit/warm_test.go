@@ -13,9 +13,9 @@ import (
 )
 
 const addWarmGuest = `cd /usr/local/sbin
-write ../../docs/warm-guest/aureole-warm aureole-warm
+write ../../examples/warm-guest/aureole-warm aureole-warm
 cd /etc/systemd/system
-write ../../docs/warm-guest/aureole-warm.service aureole-warm.service
+write ../../examples/warm-guest/aureole-warm.service aureole-warm.service
 cd /lib/systemd/system/sysinit.target.wants
 symlink aureole-warm.service /etc/systemd/system/aureole-warm.service
 `
@@ -28,7 +28,7 @@ const warmScript = `#!/bin/sh
 } >/dev/console 2>&1
 `
 
-// With the two files of docs/warm-guest, Debian can be warmed, and cloud-init gives each instance its own identity.
+// With the two files of examples/warm-guest, Debian can be warmed, and cloud-init gives each instance its own identity.
 func TestWarmDebianInstancesAreDistinct(t *testing.T) {
 	disk, commands := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "commands")
 	for _, err := range []error{

@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// detection is how long a fault may go unnoticed, as docs/cluster.md says: the timeout of a ping, or the interval at
-// which free space is measured.
+// detection is how long a fault may go unnoticed, as docs/reference/cluster.md says: the timeout of a ping, or the
+// interval at which free space is measured.
 const detection = 3 * time.Second
 
 // promises compares what "aureole cluster status" promises with what happens. The methods of nil do nothing.

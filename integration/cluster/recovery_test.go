@@ -76,8 +76,8 @@ func (m *node) received(what string) float64 {
 	return sum
 }
 
-// TestCatchUpUnderLoad restarts a node and then adds one, while a large shard is written steadily. docs/faults.md has
-// the flags for a shard of 1.2 GiB.
+// TestCatchUpUnderLoad restarts a node and then adds one, while a large shard is written steadily.
+// docs/explanation/faults.md has the flags for a shard of 1.2 GiB.
 func TestCatchUpUnderLoad(t *testing.T) {
 	const size = 4096
 	a, _, c := three(t)

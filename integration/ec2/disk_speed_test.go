@@ -25,8 +25,8 @@ var (
 	idleFor = flag.Duration("disk.idle", 10*time.Second, "how long it measures each load on an idle volume")
 )
 
-// TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. Missing a target does not fail the
-// test.
+// TestDiskSpeed prints the figures of docs/reference/ec2-volumes.md beside their targets. Missing a target does not
+// fail the test.
 func TestDiskSpeed(t *testing.T) {
 	m, program := guests(t).launchVM(t), filepath.Join(t.TempDir(), "diskload")
 	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program,

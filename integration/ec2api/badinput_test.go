@@ -13,13 +13,13 @@ import (
 // states reads the generated page of actions, which says whether each action is built, partial, empty or unsupported.
 func states(t *testing.T) map[string]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/ec2-actions.md")
+	page, err := os.ReadFile("../../docs/reference/ec2-actions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows, rest, found := strings.Cut(string(page), "## Unsupported")
 	if !found {
-		t.Fatal("docs/ec2-actions.md has another shape")
+		t.Fatal("docs/reference/ec2-actions.md has another shape")
 	}
 	out := map[string]string{}
 	for line := range strings.Lines(rows) {

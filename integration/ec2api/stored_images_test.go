@@ -90,8 +90,8 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	}
 }
 
-// checkRights checks that the rights in docs/permissions.md carry a valid request to its end. Package actions checks
-// all actions, but with resources that do not exist.
+// checkRights checks that the rights in docs/reference/permissions.md carry a valid request to its end. Package actions
+// checks all actions, but with resources that do not exist.
 func (f *fixture) checkRights(t *testing.T, action, good, want string) {
 	rights := "ec2:" + action + " iam:PassRole s3:* " + map[string]string{
 		"CreateFleet": "ec2:RunInstances", "DeleteFleets": "ec2:TerminateInstances",

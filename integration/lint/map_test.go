@@ -14,7 +14,8 @@ const root = "../.."
 // of a map must be found in its file, once.
 func TestMapsHold(t *testing.T) {
 	row := regexp.MustCompile("(?m)^\\|[^|]*\\| `([^`]+\\.go)` \\| `([^`]+)` \\|$")
-	for doc, least := range map[string]int{"docs/code-map.md": 18, "docs/ec2-instance-life.md": 15} {
+	maps := map[string]int{"docs/explanation/code-map.md": 18, "docs/explanation/ec2-instance-life.md": 15}
+	for doc, least := range maps {
 		rows := row.FindAllStringSubmatch(read(t, filepath.Join(root, doc)), -1)
 		if len(rows) < least {
 			t.Errorf("the map of %s has only %d rows", doc, len(rows))
@@ -34,7 +35,7 @@ func TestMapsHold(t *testing.T) {
 
 func TestDocumentsNameFilesThatExist(t *testing.T) {
 	var docs []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "*/DESIGN.md", "*/*/DESIGN.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "*/DESIGN.md", "*/*/DESIGN.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

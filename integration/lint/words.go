@@ -11,7 +11,7 @@ import (
 )
 
 // avoidEverywhere maps words that names, comments, messages and documents must not contain to the terms to use instead.
-// See docs/glossary.md.
+// See docs/reference/glossary.md.
 var avoidEverywhere = map[string]string{
 	"anew":       "again",
 	"answer":     "response, or respond",

@@ -1,5 +1,5 @@
 // Package backup keeps backups of a store and its blobs in a directory or a bucket. It defines the format, and writes,
-// reads, verifies and prunes backups. docs/backup-format.md describes the files.
+// reads, verifies and prunes backups. docs/reference/backup-format.md describes the files.
 //
 // # Guarantees
 //

@@ -11,7 +11,8 @@ const (
 	FirstVersion Version = 1
 	// SecondVersion reports its version to other nodes, and reads compressed log entries.
 	SecondVersion Version = 2
-	// ThirdVersion has what keeps tenants apart and what recovers from a second failure; docs/cluster.md lists it.
+	// ThirdVersion has what keeps tenants apart and what recovers from a second failure; docs/reference/cluster.md
+	// lists it.
 	ThirdVersion Version = 3
 
 	// ProgramVersion is the version of this program.

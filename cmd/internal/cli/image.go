@@ -187,7 +187,8 @@ func (p *program) imageWarm() *cobra.Command {
 		Use:   "warm AMI",
 		Short: "Boot an image once, so that its instances start from memory",
 		Long: `Boot an image of the root account up to the point where it needs a network card, and keep its memory and disk. Instances with the
-processors and the memory of --type then begin there. The guest must take part, as the tiny image does: see docs/ec2-launch.md.
+processors and the memory of --type then begin there. The guest must take part, as the tiny image does:
+see docs/reference/ec2-launch.md.
 "aws ec2 disable-fast-launch" undoes it.`,
 		Args: args(1, "AMI"),
 		RunE: func(c *cobra.Command, a []string) error {

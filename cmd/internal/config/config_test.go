@@ -180,9 +180,9 @@ func TestUnknownEnv(t *testing.T) {
 	}
 }
 
-// The table in docs/operations.md must list exactly the settings of the program, with their defaults.
+// The table in docs/reference/operations.md must list exactly the settings of the program, with their defaults.
 func TestSettingsAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../../docs/operations.md")
+	doc, err := os.ReadFile("../../../docs/reference/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,15 +217,15 @@ func TestSettingsAreDocumented(t *testing.T) {
 		for _, name := range names {
 			got, ok := told[name]
 			if !ok {
-				t.Errorf("docs/operations.md does not have %s", name)
+				t.Errorf("docs/reference/operations.md does not have %s", name)
 			} else if got != want {
-				t.Errorf("docs/operations.md says that the default of %s is %q; it is %q", name, got, want)
+				t.Errorf("docs/reference/operations.md says that the default of %s is %q; it is %q", name, got, want)
 			}
 			delete(told, name)
 		}
 	}
 	for name := range told {
-		t.Errorf("docs/operations.md has %s, which is no setting", name)
+		t.Errorf("docs/reference/operations.md has %s, which is no setting", name)
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 	warmState  = "state"
 )
 
-// What host and guest agree on; see docs/ec2-launch.md.
+// What host and guest agree on; see docs/reference/ec2-launch.md.
 const (
 	warmAsset = "aureole-warm"
 	warmLine  = "aureole-warm: waiting"

@@ -58,7 +58,7 @@ assert client.describe_instance_credit_specifications(InstanceIds=[first.id])["I
 
 # Every Describe action takes every filter that is documented for it, with a wildcard; what nothing matches is nothing.
 documented = {a: o.get("filters", []) for a, o in json.load(open("../../ec2api/model/ec2.json"))["operations"].items()}
-states = dict(re.findall(r"^\| (\w+) \| (built|partial|empty) \|", open("../../docs/ec2-actions.md").read(), re.M))
+states = dict(re.findall(r"^\| (\w+) \| (built|partial|empty) \|", open("../../docs/reference/ec2-actions.md").read(), re.M))
 tried = 0
 for action in sorted(a for a in states if a.startswith("Describe")):
     shape = client.meta.service_model.operation_model(action).input_shape
