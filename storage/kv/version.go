@@ -14,9 +14,11 @@ const (
 	// ThirdVersion has what keeps tenants apart and what recovers from a second failure; docs/reference/cluster.md
 	// lists it.
 	ThirdVersion Version = 3
+	// FourthVersion has the fields and rows that the changelog marks with "version 4".
+	FourthVersion Version = 4
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = ThirdVersion
+	ProgramVersion = FourthVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
