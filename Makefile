@@ -18,8 +18,8 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that "make damage" starts on a damaged directory.
 DAMAGES  ?= 3000
-# The version of Terraform's AWS provider that "make terraform" tests; conda-forge also has 6.46.0.
-PROVIDER ?= 5.100.0
+# The version of Terraform's AWS provider that "make terraform" tests. Run it with 5.100.0 too.
+PROVIDER ?= 6.46.0
 
 # What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
 # no debug information (the linker strips it anyway), and no optimization of the huge clients that tests use.
@@ -95,6 +95,11 @@ terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM
 	sh integration/provider.sh $(PROVIDER)
 	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
+.PHONY: test-docs
+test-docs: setup ## the commands of the tutorial and the how-tos, as written; as root
+	sh integration/provider.sh $(PROVIDER)
+	$(GO) test -tags system,long,docs -count=1 -timeout 1h -v ./integration/docs
+
 automation: setup ## Ansible's collection and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
 	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestPacker' -v ./integration/ec2api ./integration/ec2
@@ -127,6 +132,11 @@ fuzz: ## each fuzz target for FUZZTIME seconds
 
 bench: build ## measure the server; BENCH_PEER=URL measures another one beside it, ARGS=-quick takes a minute
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench $(ARGS)
+
+.PHONY: bench-moto
+bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
+	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
+	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
 
 .PHONY: bench-disks
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"

@@ -3,7 +3,6 @@
 package clients
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -61,17 +60,9 @@ func TestTerraform(t *testing.T) {
 func TestTerraformExample(t *testing.T) {
 	dir, program := t.TempDir(), testutil.MustGet(harness.Build())(t)
 	testutil.Must(t, os.Symlink(program, filepath.Join(dir, "aureole")))
-	provider := testutil.MustGet(filepath.EvalSymlinks(harness.Tool(t, "terraform-provider-aws")))(t)
-	mirror, _, _ := strings.Cut(provider, "/registry.opentofu.org/")
-	settings := filepath.Join(dir, "tofu.rc")
-	testutil.Must(t, os.WriteFile(settings,
-		fmt.Appendf(nil, "provider_installation {\n  filesystem_mirror { path = %q }\n}\n", mirror), 0o600))
 	out := harness.Run(t, harness.Command{
 		Path: program, Args: []string{"exec", "--", "./test.sh"}, Dir: "../../examples/terraform",
-		Env: []string{
-			"PATH=" + dir + ":" + os.Getenv("PATH"), "TF=" + harness.Tool(t, "tofu"), "TF_CLI_CONFIG_FILE=" + settings,
-			"TF_CLI_ARGS=-no-color",
-		},
+		Env:     append(harness.TerraformEnv(t), "PATH="+dir+":"+os.Getenv("PATH"), "TF="+harness.Tool(t, "tofu")),
 		Timeout: 10 * time.Minute,
 	})
 	for _, want := range []string{"Resources: 5 added", "No changes.", "Resources: 5 destroyed"} {

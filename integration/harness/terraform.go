@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Terraform is a directory with a configuration for OpenTofu and Terraform's AWS provider. "make terraform" installs
@@ -37,6 +39,17 @@ func NewTerraform(t testing.TB, s *Server, files ...string) *Terraform {
 		tf.file(filepath.Base(name), string(text))
 	}
 	return tf
+}
+
+// TerraformEnv returns the variables with which "tofu init" takes the provider from the test cache.
+func TerraformEnv(t testing.TB) []string {
+	t.Helper()
+	provider := testutil.MustGet(filepath.EvalSymlinks(Tool(t, "terraform-provider-aws")))(t)
+	mirror, _, _ := strings.Cut(provider, "/registry.opentofu.org/")
+	settings := filepath.Join(t.TempDir(), "tofu.rc")
+	testutil.Must(t, os.WriteFile(settings,
+		fmt.Appendf(nil, "provider_installation {\n  filesystem_mirror { path = %q }\n}\n", mirror), 0o600))
+	return []string{"TF_CLI_CONFIG_FILE=" + settings, "TF_CLI_ARGS=-no-color"}
 }
 
 func (tf *Terraform) file(name, text string) {
@@ -102,8 +115,8 @@ func (tf *Terraform) Import(rest string, except ...string) {
 			Instances        []struct {
 				Index      any `json:"index_key"`
 				Attributes struct {
-					ID, Bucket, User, Group, Role string
-					Policy                        string `json:"policy_arn"`
+					ID, Bucket, Key, User, Group, Role string
+					Policy                             string `json:"policy_arn"`
 				}
 			}
 		}
@@ -126,8 +139,8 @@ func (tf *Terraform) Import(rest string, except ...string) {
 			if i.Index != nil {
 				at += fmt.Sprintf("[%q]", i.Index)
 			}
-			if r.Type == "aws_s3_object" { // its import ID differs from its ID
-				id = i.Attributes.Bucket + "/" + id
+			if r.Type == "aws_s3_object" { // before version 6, its ID is only the key
+				id = i.Attributes.Bucket + "/" + i.Attributes.Key
 			}
 			if a := i.Attributes; strings.HasSuffix(r.Type, "_policy_attachment") {
 				id = a.User + a.Group + a.Role + "/" + a.Policy

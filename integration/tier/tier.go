@@ -68,6 +68,7 @@ func All() []Tier {
 				{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
 			}},
 		{Target: "terraform", Tag: "terraform"},
+		{Target: "test-docs", Tag: "docs"},
 		{Target: "automation", Tag: "automation"},
 		{Target: "roles", Tag: "roles"},
 		{Target: "warm", Tag: "warm"},

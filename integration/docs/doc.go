@@ -1,0 +1,11 @@
+// Package docs runs the commands of the tutorial and of the how-tos, as they are written.
+//
+// All "sh" blocks of a page are one script for "bash -e". The script runs on a simulated host of its own, which has no
+// way to the internet, in a directory with a copy of examples. Comments in the page say what else it gets:
+//
+//	(none)                       a server with simulated instances, and the variables of "aureole env"
+//	<!-- test: guests -->        the same with real guests, and the tiny image
+//	<!-- test: no server -->     libvirtd, but no server: the page starts its own
+//	<!-- test: dist -->          the page installs packages, and "make test-dist" runs it
+//	<!-- needs: docker -->       the next block is not run; also kubernetes, systemd and internet
+package docs
