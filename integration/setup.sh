@@ -14,6 +14,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/aureole-test}
 conda_packages="opentofu=1.11.5 rclone=1.73.3 litestream=0.5.10"
 vault_package=vault=2.0.1
+cosign_package=cosign=3.0.4
 ansible_version=12.3.0
 kopia_version=v0.22.3
 # The commit that TestUpgrade upgrades from.
@@ -84,6 +85,13 @@ vault_program() {
 	ln -sf ../vault/bin/vault "$cache/bin/vault"
 }
 
+cosign_program() {
+	rm -rf "$cache/cosign"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/cosign" \
+		--override-channels --channel conda-forge $cosign_package >/dev/null
+	ln -sf ../cosign/bin/cosign "$cache/bin/cosign"
+}
+
 javascript_sdk() {
 	rm -rf "$cache/js"
 	mkdir -p "$cache/js"
@@ -123,7 +131,7 @@ previous_server() {
 }
 
 system_tier() {
-	debian busybox curl iproute2 nftables nginx-light python3 python3-venv restic sqlite3
+	debian busybox curl iproute2 nftables nginx-light openssl python3 python3-venv restic sqlite3
 	sh "$here/../hypervisor/setup.sh"
 	requirements=$here/clients/python/requirements.txt
 	once py/bin/aws "$(checksum "$requirements")" venv py -r "$requirements"
@@ -142,6 +150,7 @@ long_tier() {
 	once js/node_modules/@aws-sdk/client-s3 "$(checksum "$here/clients/js/package.json")" javascript_sdk
 	once bin/aureole-previous $previous_commit previous_server
 	once bin/vault $vault_package vault_program
+	once bin/cosign $cosign_package cosign_program
 	once bin/kopia $kopia_version kopia
 	lease=$here/clients/lease
 	once bin/litestream-lease "$(checksum "$lease/main.go" "$lease/go.sum")" go_build litestream-lease "$lease"

@@ -39,7 +39,8 @@ const (
 // later.
 func secret(name string) bool {
 	switch name = strings.ToLower(name); name {
-	case "clienttoken", "nexttoken", "httptokens", "subjectfromwebidentitytoken", "publickeymaterial":
+	case "clienttoken", "nexttoken", "httptokens", "subjectfromwebidentitytoken", "publickeymaterial",
+		"currentkeymaterialid", "includekeymaterial":
 		return false
 	}
 	return strings.HasSuffix(name, "password") || slices.ContainsFunc([]string{
@@ -106,7 +107,8 @@ func (c *cleaner) clean(name string, value any) any {
 	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
 		return nil
 	}
-	if secret(name) {
+	// In other services, a message is the text of a status.
+	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") {
 		c.hid = true
 		return hidden
 	}

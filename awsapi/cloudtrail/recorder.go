@@ -229,7 +229,7 @@ func readOnly(action string) bool {
 	}
 	return slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
-		"ReEncrypt", "Generate",
+		"ReEncrypt", "Generate", "Sign", "Verify",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })
 }
 

@@ -46,6 +46,9 @@ func (s *service) moveAlias(ctx context.Context, r *awsjson.Request, name string
 	if err == nil && target != "" {
 		to, err = s.key(ctx, r, target, kms.Use{})
 	}
+	if err == nil && exists && target != "" {
+		err = to.CheckReplaces(from)
+	}
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,8 @@ type facts = map[string][]string
 func takesAlias(action string) bool {
 	switch action {
 	case "kms:DescribeKey", "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt", "kms:GenerateDataKey",
-		"kms:GenerateDataKeyWithoutPlaintext":
+		"kms:GenerateDataKeyWithoutPlaintext", "kms:GenerateDataKeyPair", "kms:GenerateDataKeyPairWithoutPlaintext",
+		"kms:GetPublicKey", "kms:Sign", "kms:Verify", "kms:GenerateMac", "kms:VerifyMac":
 		return true
 	}
 	return false

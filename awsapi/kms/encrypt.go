@@ -13,15 +13,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 )
 
-// checkAlgorithms returns an error if a request names an algorithm that is not the one of symmetric keys.
-func checkAlgorithms(names ...string) error {
-	for _, name := range names {
-		if cmp.Or(name, symmetric) != symmetric {
-			return errs.New(errs.Invalid, "InvalidKeyUsageException",
-				"Algorithm %.64s is incompatible with key spec %s.", name, symmetric)
-		}
-	}
-	return nil
+// encryptionUse returns what the caller needs permission for to encrypt or decrypt.
+func encryptionUse(action, algorithm string, context map[string]string) kms.Use {
+	return kms.Use{Action: action, Algorithm: cmp.Or(algorithm, kms.Symmetric), Context: context}
+}
+
+// materialOf returns the id of the material that has made a ciphertext of a key. Only symmetric keys have such ids.
+func materialOf(k kms.Key, blob []byte) *string {
+	return awsjson.Optional(k.MaterialID(kms.VersionOf(blob)))
 }
 
 // seal encrypts data with the key of a name, if the caller may.
@@ -32,7 +31,7 @@ func (s *service) seal(
 	if err != nil {
 		return k, nil, err
 	}
-	blob, err := s.keys.Encrypt(ctx, k.ID, plain, u.Context)
+	blob, err := s.keys.Encrypt(k, u, plain)
 	return k, blob, err
 }
 
@@ -40,72 +39,91 @@ func (s *service) seal(
 func (s *service) open(
 	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
 ) (kms.Key, []byte, error) {
-	k, err := s.keys.KeyOf(ctx, blob)
-	switch {
-	case errs.ReasonOf(err) == kms.NotFound:
-		err = hidden(r, nil)
-	case err == nil:
-		err = authorize(ctx, r, k, name, u)
-	}
-	if err == nil && name != "" {
-		var named kms.Key
-		if named, err = s.key(ctx, r, name, u); err == nil && named.ID != k.ID {
-			err = errs.New(errs.Invalid, "IncorrectKeyException",
-				"The key ID in the request does not identify a CMK that can perform this operation.")
-		}
-	}
+	k, err := s.decryptionKey(ctx, r, name, blob, u)
 	if err != nil {
 		return k, nil, err
 	}
-	plain, err := s.keys.Decrypt(ctx, blob, u.Context)
+	plain, err := s.keys.Decrypt(k, u, blob)
 	return k, plain, err
+}
+
+// decryptionKey returns the key for a ciphertext if the caller may use it. The ciphertext of a symmetric key names its
+// key. For any other ciphertext the request must name the key.
+func (s *service) decryptionKey(
+	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
+) (named kms.Key, err error) {
+	if name != "" {
+		named, err = s.key(ctx, r, name, u)
+		if err != nil || u.Algorithm != kms.Symmetric || named.Usage == kms.ForEncryption && !named.IsSymmetric() {
+			return named, err
+		}
+	} else if u.Algorithm != kms.Symmetric {
+		return named, invalid("The algorithm %s needs the ID of the key.", u.Algorithm)
+	}
+	k, err := s.keys.KeyOf(ctx, blob)
+	switch {
+	case errs.ReasonOf(err) == kms.NotFound:
+		return k, hidden(r, nil)
+	case err != nil, k.ID == named.ID:
+		return k, err
+	}
+	if err = authorize(ctx, r, k, name, u); err == nil && name != "" {
+		err = errs.New(errs.Invalid, "IncorrectKeyException",
+			"The key ID in the request does not identify a CMK that can perform this operation.")
+	}
+	return k, err
 }
 
 func (s *service) encrypt(
 	ctx context.Context, r *awsjson.Request, in *model.EncryptRequest,
 ) (*model.EncryptResponse, error) {
-	k, blob, err := s.seal(ctx, r, in.KeyId, in.Plaintext, kms.Use{Context: in.EncryptionContext})
-	if err != nil {
+	u := encryptionUse(r.Action, in.EncryptionAlgorithm, in.EncryptionContext)
+	k, blob, err := s.seal(ctx, r, in.KeyId, in.Plaintext, u)
+	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
-	out := &model.EncryptResponse{KeyId: &k.ARN, CiphertextBlob: blob, EncryptionAlgorithm: new(symmetric)}
-	return out, orDryRun(checkAlgorithms(in.EncryptionAlgorithm), in.DryRun)
+	return &model.EncryptResponse{KeyId: &k.ARN, CiphertextBlob: blob, EncryptionAlgorithm: &u.Algorithm}, nil
 }
 
 func (s *service) decrypt(
 	ctx context.Context, r *awsjson.Request, in *model.DecryptRequest,
 ) (*model.DecryptResponse, error) {
-	k, plain, err := s.open(ctx, r, in.KeyId, in.CiphertextBlob, kms.Use{Context: in.EncryptionContext})
-	if err != nil {
+	u := encryptionUse(r.Action, in.EncryptionAlgorithm, in.EncryptionContext)
+	k, plain, err := s.open(ctx, r, in.KeyId, in.CiphertextBlob, u)
+	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
-	out := &model.DecryptResponse{KeyId: &k.ARN, Plaintext: plain, EncryptionAlgorithm: new(symmetric)}
-	return out, orDryRun(checkAlgorithms(in.EncryptionAlgorithm), in.DryRun)
+	return &model.DecryptResponse{
+		KeyId: &k.ARN, Plaintext: plain, EncryptionAlgorithm: &u.Algorithm,
+		KeyMaterialId: materialOf(k, in.CiphertextBlob),
+	}, nil
 }
 
 func (s *service) reEncrypt(
 	ctx context.Context, r *awsjson.Request, in *model.ReEncryptRequest,
 ) (*model.ReEncryptResponse, error) {
 	from, _ := s.keys.KeyOf(ctx, in.CiphertextBlob) // open and seal report the errors
+	if in.SourceKeyId != "" {
+		from, _ = s.find(ctx, r, in.SourceKeyId)
+	}
 	to, _ := s.find(ctx, r, in.DestinationKeyId)
-	f := facts{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
-	from, plain, err := s.open(ctx, r, in.SourceKeyId, in.CiphertextBlob, kms.Use{
-		Action: "kms:ReEncryptFrom", Context: in.SourceEncryptionContext, Facts: f,
-	})
+	source := encryptionUse("kms:ReEncryptFrom", in.SourceEncryptionAlgorithm, in.SourceEncryptionContext)
+	target := encryptionUse("kms:ReEncryptTo", in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
+	source.Facts = facts{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
+	target.Facts = source.Facts
+	from, plain, err := s.open(ctx, r, in.SourceKeyId, in.CiphertextBlob, source)
 	if err != nil {
 		return nil, err
 	}
-	to, blob, err := s.seal(ctx, r, in.DestinationKeyId, plain, kms.Use{
-		Action: "kms:ReEncryptTo", Context: in.DestinationEncryptionContext, Facts: f,
-	})
-	if err != nil {
+	to, blob, err := s.seal(ctx, r, in.DestinationKeyId, plain, target)
+	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
-	out := &model.ReEncryptResponse{
+	return &model.ReEncryptResponse{
 		KeyId: &to.ARN, SourceKeyId: &from.ARN, CiphertextBlob: blob,
-		SourceEncryptionAlgorithm: new(symmetric), DestinationEncryptionAlgorithm: new(symmetric),
-	}
-	return out, orDryRun(checkAlgorithms(in.SourceEncryptionAlgorithm, in.DestinationEncryptionAlgorithm), in.DryRun)
+		SourceEncryptionAlgorithm: &source.Algorithm, DestinationEncryptionAlgorithm: &target.Algorithm,
+		SourceKeyMaterialId: materialOf(from, in.CiphertextBlob), DestinationKeyMaterialId: materialOf(to, blob),
+	}, nil
 }
 
 func (s *service) generateDataKey(
@@ -115,11 +133,13 @@ func (s *service) generateDataKey(
 		return nil, invalid("Please specify either number of bytes or key spec.")
 	}
 	plain := random(awsjson.Or(in.NumberOfBytes, map[string]int{"AES_256": 32, "AES_128": 16}[in.KeySpec]))
-	k, blob, err := s.seal(ctx, r, in.KeyId, plain, kms.Use{Context: in.EncryptionContext})
+	k, blob, err := s.seal(ctx, r, in.KeyId, plain, kms.Use{Action: r.Action, Context: in.EncryptionContext})
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
-	return &model.GenerateDataKeyResponse{KeyId: &k.ARN, CiphertextBlob: blob, Plaintext: plain}, nil
+	return &model.GenerateDataKeyResponse{
+		KeyId: &k.ARN, CiphertextBlob: blob, Plaintext: plain, KeyMaterialId: materialOf(k, blob),
+	}, nil
 }
 
 func (s *service) generateDataKeyWithoutPlaintext(
@@ -132,7 +152,9 @@ func (s *service) generateDataKeyWithoutPlaintext(
 	if err != nil {
 		return nil, err
 	}
-	return &model.GenerateDataKeyWithoutPlaintextResponse{KeyId: out.KeyId, CiphertextBlob: out.CiphertextBlob}, nil
+	return &model.GenerateDataKeyWithoutPlaintextResponse{
+		KeyId: out.KeyId, CiphertextBlob: out.CiphertextBlob, KeyMaterialId: out.KeyMaterialId,
+	}, nil
 }
 
 func (s *service) generateRandom(

@@ -57,6 +57,9 @@ func (s *service) createGrant(
 	}
 	k, err := s.key(ctx, r, in.KeyId, u)
 	if err == nil {
+		err = k.CheckGrant(u.Grant)
+	}
+	if err == nil {
 		u.Grant.Grantee, err = kms.NewGrantee(ctx, s.iam, in.GranteePrincipal)
 	}
 	if err == nil && in.RetiringPrincipal != "" {

@@ -13,19 +13,17 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 )
 
-// The spec, the usage and the origin of every key of this server.
-const (
-	symmetric = "SYMMETRIC_DEFAULT"
-	usage     = "ENCRYPT_DECRYPT"
-	origin    = "AWS_KMS"
-)
+// origin is the origin of every key of this server.
+const origin = "AWS_KMS"
 
 func keyMetadata(k kms.Key) *model.KeyMetadata {
 	m := &model.KeyMetadata{
 		AWSAccountId: &k.Account, KeyId: &k.ID, Arn: &k.ARN, CreationDate: awsjson.Seconds(k.Created),
 		Description: &k.Description, Enabled: &k.Enabled, KeyState: new("Enabled"), KeyManager: new("CUSTOMER"),
-		KeyUsage: new(usage), Origin: new(origin), KeySpec: new(symmetric), CustomerMasterKeySpec: new(symmetric),
-		EncryptionAlgorithms: []string{symmetric}, MultiRegion: new(false),
+		KeyUsage: &k.Usage, Origin: new(origin), KeySpec: &k.Spec, CustomerMasterKeySpec: &k.Spec,
+		EncryptionAlgorithms: k.Algorithms(kms.ForEncryption), SigningAlgorithms: k.Algorithms(kms.ForSignatures),
+		MacAlgorithms: k.Algorithms(kms.ForMACs), MultiRegion: new(false),
+		CurrentKeyMaterialId: awsjson.Optional(k.MaterialID(k.Versions)),
 	}
 	if k.Managed {
 		m.KeyManager = new("AWS")
@@ -46,7 +44,8 @@ func (s *service) createKey(
 		return nil, err
 	}
 	bypass := awsjson.Value(in.BypassPolicyLockoutSafetyCheck)
-	maps.Copy(f, kms.Conditions(&r.Who))
+	t := kms.Type{Spec: cmp.Or(in.KeySpec, in.CustomerMasterKeySpec), Usage: in.KeyUsage}.WithDefaults()
+	maps.Copy(f, kms.Conditions(&r.Who, t))
 	maps.Copy(f, bypassFacts(bypass))
 	if err = r.Authorize(ctx, iam.Request{Context: f}); err == nil && len(tags) > 0 {
 		err = r.Authorize(ctx, iam.Request{Action: "kms:TagResource", Context: f})
@@ -54,13 +53,14 @@ func (s *service) createKey(
 	if err != nil {
 		return nil, err
 	}
-	if cmp.Or(in.KeySpec, symmetric) != symmetric || cmp.Or(in.CustomerMasterKeySpec, symmetric) != symmetric ||
-		cmp.Or(in.KeyUsage, usage) != usage || cmp.Or(in.Origin, origin) != origin || awsjson.Value(in.MultiRegion) {
-		return nil, errs.New(errs.NotImplemented, "UnsupportedOperationException",
-			"This server has only keys of one region with the spec %s, the usage %s and the origin %s.", symmetric,
-			usage, origin)
+	if in.KeySpec != "" && in.CustomerMasterKeySpec != "" {
+		return nil, invalid("You cannot specify KeySpec and CustomerMasterKeySpec in the same request.")
 	}
-	n := kms.NewKey{Account: r.Who.AccountID, Description: awsjson.Value(in.Description), Tags: tags}
+	if cmp.Or(in.Origin, origin) != origin || awsjson.Value(in.MultiRegion) {
+		return nil, errs.New(errs.NotImplemented, kms.Unsupported,
+			"This server has only keys of one region with the origin %s.", origin)
+	}
+	n := kms.NewKey{Type: t, Account: r.Who.AccountID, Description: awsjson.Value(in.Description), Tags: tags}
 	if in.Policy != "" {
 		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: f}
 		if n.Policy, err = s.newPolicy(ctx, r, in.Policy, later, bypass); err != nil {

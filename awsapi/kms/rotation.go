@@ -51,23 +51,36 @@ func (s *service) listKeyRotations(
 	ctx context.Context, r *awsjson.Request, in *model.ListKeyRotationsRequest,
 ) (*model.ListKeyRotationsResponse, error) {
 	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
+	if err == nil {
+		err = k.CheckRotatable()
+	}
 	if err != nil {
 		return nil, err
 	}
-	rotations, next, err := page(k.Rotations(), func(r kms.Rotation) string {
+	all := k.Rotations()
+	if in.IncludeKeyMaterial == "ALL_KEY_MATERIAL" {
+		all = append(all, kms.Rotation{Version: 1})
+	}
+	rotations, next, err := page(all, func(r kms.Rotation) string {
 		return fmt.Sprintf("%05d", r.Version)
 	}, in.Marker, in.Limit)
 	out := &model.ListKeyRotationsResponse{
 		Rotations: []model.RotationsListEntry{}, NextMarker: next, Truncated: new(next != nil),
 	}
 	for _, done := range rotations {
-		kind := "ON_DEMAND"
-		if done.Automatic {
-			kind = "AUTOMATIC"
+		e := model.RotationsListEntry{
+			KeyId: &k.ARN, KeyMaterialId: new(k.MaterialID(done.Version)), KeyMaterialState: new("NON_CURRENT"),
 		}
-		out.Rotations = append(out.Rotations, model.RotationsListEntry{
-			KeyId: &k.ARN, RotationDate: awsjson.Seconds(done.Time), RotationType: &kind,
-		})
+		if done.Version == k.Versions {
+			e.KeyMaterialState = new("CURRENT")
+		}
+		if done.Version > 1 { // the first material comes from no rotation
+			e.RotationDate, e.RotationType = awsjson.Seconds(done.Time), new("ON_DEMAND")
+			if done.Automatic {
+				e.RotationType = new("AUTOMATIC")
+			}
+		}
+		out.Rotations = append(out.Rotations, e)
 	}
 	return out, err
 }

@@ -1,6 +1,5 @@
-// Package kms has the actions of AWS KMS for symmetric keys. It converts their input and output, and asks for
-// permission before it calls core/kms. To an account that may not use a key of another account, the key does not seem
-// to exist.
+// Package kms has the actions of AWS KMS. It converts their input and output, and asks for permission before it calls
+// core/kms. To an account that may not use a key of another account, the key does not seem to exist.
 package kms
 
 import (
@@ -42,6 +41,15 @@ func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
 		"GenerateDataKey":                 awsjson.Do(s.generateDataKey),
 		"GenerateDataKeyWithoutPlaintext": awsjson.Do(s.generateDataKeyWithoutPlaintext),
 		"GenerateRandom":                  awsjson.Do(s.generateRandom),
+
+		"GenerateDataKeyPair":                 awsjson.Do(s.generateDataKeyPair),
+		"GenerateDataKeyPairWithoutPlaintext": awsjson.Do(s.generateDataKeyPairWithoutPlaintext),
+
+		"GetPublicKey": awsjson.Do(s.getPublicKey),
+		"Sign":         awsjson.Do(s.sign),
+		"Verify":       awsjson.Do(s.verify),
+		"GenerateMac":  awsjson.Do(s.generateMAC),
+		"VerifyMac":    awsjson.Do(s.verifyMAC),
 
 		"CreateAlias": awsjson.Do(s.createAlias),
 		"UpdateAlias": awsjson.Do(s.updateAlias),

@@ -51,6 +51,16 @@ func CheckAlias(name string) error {
 	return nil
 }
 
+// CheckReplaces returns an error unless an alias may move from the key old to k. The clients of an alias rely on what
+// its key can do.
+func (k *Key) CheckReplaces(old Key) error {
+	if k.Usage != old.Usage || k.IsSymmetric() != old.IsSymmetric() {
+		return invalid("The current key and the new key of an alias must have the same key usage, and must be both " +
+			"symmetric or both asymmetric.")
+	}
+	return nil
+}
+
 // MoveAlias moves an alias from the key with the id from to the key with the id to, in one commit. Both are keys of
 // account. An empty from creates the alias, and an empty to deletes it.
 func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string) error {

@@ -56,5 +56,5 @@ func (k *key) clone() *key {
 // put adds the row of a changed key to b.
 func (k *key) put(b *kv.Batch) {
 	b.IfRevision(keyRow(k.id), k.revision)
-	b.Put(keyRow(k.id), schema.Encode(&k.keyRecord))
+	b.Put(keyRow(k.id), k.encode())
 }

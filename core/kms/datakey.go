@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -134,16 +135,24 @@ func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (
 	return data, errs.Wrap("kms.Open", errs.Corrupt, err)
 }
 
-// usable returns a key. It returns an error if the key does not exist or is disabled.
+// usable returns a key for data keys. It returns an error if the key does not exist, is disabled or is not symmetric.
 func (s *Service) usable(ctx context.Context, id string) (*key, error) {
-	if s.delegate != nil {
+	if s.delegate != nil { // looking up the store's own key might create it
 		return nil, errNoMaterial
 	}
 	k, err := s.key(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return k, s.checkEnabled(k)
+	return k, cmp.Or(s.checkEnabled(k), k.checkSealsDataKeys())
+}
+
+// checkUsable returns an error unless this node has the material of a key and the key is enabled.
+func (s *Service) checkUsable(k *key) error {
+	if s.delegate != nil {
+		return errNoMaterial
+	}
+	return s.checkEnabled(k)
 }
 
 // checkEnabled returns an error if a key is disabled or pending deletion.

@@ -5,6 +5,9 @@
 // The older material is kept, to open the data keys that it has sealed. Two kinds of keys are created on demand:
 // alias/aws/s3 and alias/aws/ebs of each account, and ManagedKey, the store's own key, which belongs to no account.
 //
+// A key of another [Type] is a key pair that signs or encrypts, or a key for HMAC. Such a key seals no data keys and is
+// never rotated. Accounts take turns to generate RSA keys, on a part of the processors.
+//
 // Guarantees: key material is stored encrypted with the node key and is in the clear only in memory. A data key is
 // sealed with AES-256-GCM and bound to its master key, the version of the material and the caller's context. When a
 // change returns, it is durable and every later call on this node sees it; other nodes see it once their watch has

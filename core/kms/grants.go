@@ -46,7 +46,7 @@ func (g Grantee) Is(p *iam.Principal) bool {
 
 // allows reports whether the operations and constraints of a grant cover a use, regardless of the caller.
 func (g *Grant) allows(u *Use) bool {
-	switch op := strings.TrimPrefix(u.Action, "kms:"); {
+	switch op := u.operation(); {
 	case !slices.Contains(g.Operations, op):
 		return false
 	case op == "DescribeKey", op == "RetireGrant": // these operations have no encryption context
@@ -82,7 +82,22 @@ func (g *Grant) repeats(old Grant) bool {
 // Grants returns the grants of the key. The caller must not change them.
 func (k *Key) Grants() []Grant { return k.key.Grants }
 
-// CreateGrant adds a grant to a key and returns its id. A grant with a name is created only once.
+// CheckGrant returns an error unless the operations and the constraints of a grant fit the type of the key.
+func (k *Key) CheckGrant(g *Grant) error {
+	for _, operation := range g.Operations {
+		if !k.supports(operation) {
+			return invalid("A key with the spec %s and the usage %s does not support the operation %s.", k.Spec,
+				k.Usage, operation)
+		}
+	}
+	if len(g.Subset)+len(g.Equals) > 0 && !k.IsSymmetric() {
+		return invalid("A grant for a key with the spec %s cannot have an encryption context.", k.Spec)
+	}
+	return nil
+}
+
+// CreateGrant adds a grant to a key and returns its id. A grant with a name is created only once. The caller must
+// have called CheckGrant.
 func (s *Service) CreateGrant(ctx context.Context, of Key, g Grant) (string, error) {
 	err := s.update(ctx, of, func(k *key) error {
 		switch i := slices.IndexFunc(k.Grants, g.repeats); {

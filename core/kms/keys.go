@@ -18,6 +18,7 @@ import (
 
 // Key describes a key.
 type Key struct {
+	Type
 	ID          string
 	ARN         string // "" for the store's own key
 	Account     string
@@ -55,7 +56,7 @@ func (s *Service) describe(k *key) Key {
 		Managed: k.Managed, Shared: k.Shared, Enabled: !k.Disabled, Created: time.Unix(k.Created, 0).UTC(),
 		Rotated: time.Unix(k.Materials[len(k.Materials)-1].Created, 0).UTC(), Versions: len(k.Materials),
 		Deletion: unix(k.Deletion), RotationDays: k.RotationDays, NextRotation: unix(k.NextRotation), key: k,
-		region: s.region,
+		region: s.region, Type: k.keyType(),
 	}
 	if k.Account != "" {
 		out.ARN = s.ARN(k.Account, k.id)
@@ -118,6 +119,7 @@ func (s *Service) resolve(ctx context.Context, account, name string) (*key, erro
 
 // NewKey holds the parameters of CreateKey.
 type NewKey struct {
+	Type        Type // zero means a symmetric key
 	Account     string
 	Alias       string // "" for none; the prefix alias/ may be missing
 	Shared      bool   // all accounts may use the key, also by its alias
@@ -149,10 +151,27 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	if err := checkTags(n.Tags); err != nil {
 		return Key{}, err
 	}
-	k, err := s.create(ctx, newID(), keyRecord{
+	rec := keyRecord{
 		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named,
 		Tags: n.Tags,
-	}, n.Alias)
+	}
+	t := n.Type.WithDefaults()
+	of, err := t.check()
+	if err != nil {
+		return Key{}, err
+	}
+	if !t.IsSymmetric() {
+		if !kv.Reached(s.store, kv.FourthVersion) {
+			return Key{}, unsupported("Keys of the spec %s can be created once the cluster has version %d.", t.Spec,
+				kv.FourthVersion)
+		}
+		rec.Spec, rec.Usage = t.Spec, t.Usage
+	}
+	material, err := s.generate(ctx, n.Account, of)
+	if err != nil {
+		return Key{}, err
+	}
+	k, err := s.create(ctx, newID(), rec, n.Alias, material)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return Key{}, errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", n.Alias)
 	}
@@ -164,7 +183,8 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 
 // makeManaged creates a key on demand. If another call has created the key meanwhile, it returns that key.
 func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*key, error) {
-	k, err := s.create(ctx, id, keyRecord{Account: account, Managed: true}, alias)
+	material := NewDataKey()
+	k, err := s.create(ctx, id, keyRecord{Account: account, Managed: true}, alias, material[:])
 	if !errors.Is(err, kv.ErrConditionFailed) {
 		return k, err
 	}
@@ -183,9 +203,9 @@ func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*
 }
 
 // create stores a new key. It returns kv.ErrConditionFailed if the id or the alias exists.
-func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias string) (*key, error) {
+func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias string, material []byte) (*key, error) {
 	rec.Created = time.Now().Unix()
-	rec.Materials = []materialRecord{s.newMaterial(id, 1)}
+	rec.Materials = []materialRecord{s.sealMaterial(id, 1, material)}
 	var b kv.Batch
 	if !rec.Managed {
 		b.IfCounterAtMost(countRow(rec.Account), MaxKeys)
@@ -201,7 +221,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 			b.Put(sharedRow(alias), []byte(id))
 		}
 	}
-	data := schema.Encode(&rec)
+	data := rec.encode()
 	b.Put(keyRow(id), data)
 	res, err := s.store.Commit(ctx, kv.Control, &b)
 	s.drop()
@@ -213,13 +233,6 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 		return nil, controlstore.Failed("kms.create", err)
 	}
 	return s.decode(id, data, res.Index)
-}
-
-func (s *Service) newMaterial(id string, version int) materialRecord {
-	k := NewDataKey()
-	return materialRecord{
-		Created: time.Now().Unix(), Sealed: s.sealer.Seal(sealContext(id, version), iam.NewSecret(string(k[:]))),
-	}
 }
 
 // SetEnabled enables or disables a key. The store's own key cannot be disabled.

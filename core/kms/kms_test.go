@@ -200,7 +200,7 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 	defer done()
 	k, err := s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Shared: true})
 	testutil.Must(t, err)
-	blob, err := s.Encrypt(ctx, k.ID, []byte("text"), nil)
+	blob, err := s.Encrypt(k, kms.Use{Action: "kms:Encrypt"}, []byte("text"))
 	testutil.Must(t, err)
 	after := func(days int) (kms.Key, error) {
 		testutil.Must(t, s.Maintain(ctx, time.Now().Add(time.Duration(days)*24*time.Hour)))
@@ -212,7 +212,8 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 			t.Errorf("after %d days: %d versions, %v", step.days, k.Versions, err)
 		}
 	}
-	if plain, err := s.Decrypt(ctx, blob, nil); err != nil || string(plain) != "text" {
+	k = testutil.MustGet(s.KeyOf(ctx, blob))(t)
+	if plain, err := s.Decrypt(k, kms.Use{Action: "kms:Decrypt"}, blob); err != nil || string(plain) != "text" {
 		t.Errorf("after rotations: %q, %v", plain, err)
 	}
 	_, err = s.ScheduleDeletion(ctx, k, 7)
@@ -222,8 +223,8 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 	if _, err = after(8); errs.ReasonOf(err) != kms.NotFound {
 		t.Errorf("after the waiting period: %v", err)
 	}
-	if _, err = s.Decrypt(ctx, blob, nil); errs.ReasonOf(err) != kms.NotFound {
-		t.Errorf("Decrypt with a deleted key: %v", err)
+	if _, err = s.KeyOf(ctx, blob); errs.ReasonOf(err) != kms.NotFound {
+		t.Errorf("the ciphertext of a deleted key: %v", err)
 	}
 	_, err = s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Shared: true}) // the alias is free again
 	testutil.Must(t, err)

@@ -52,11 +52,25 @@ func (s *Service) RotateOnDemand(ctx context.Context, of Key) error {
 	})
 }
 
+// CheckRotatable returns an error unless the key is of the type that can be rotated.
+func (k *Key) CheckRotatable() error { return k.key.checkRotatable() }
+
+func (k *key) checkRotatable() error {
+	if t := k.keyType(); !t.IsSymmetric() {
+		return unsupported("A key of the spec %s cannot be rotated. Create a new key instead.", t.Spec)
+	}
+	return nil
+}
+
 func (s *Service) rotate(k *key, automatic bool) error {
+	if err := k.checkRotatable(); err != nil {
+		return err
+	}
 	if len(k.Materials) >= math.MaxUint16 {
 		return errs.New(errs.Limit, LimitExceeded, "The key has been rotated as often as it can be.")
 	}
-	m := s.newMaterial(k.id, len(k.Materials)+1)
+	material := NewDataKey()
+	m := s.sealMaterial(k.id, len(k.Materials)+1, material[:])
 	m.Automatic = automatic
 	k.Materials = append(k.Materials, m)
 	return nil
@@ -72,7 +86,7 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 		default:
 			k.RotationDays, k.NextRotation = days, time.Now().Unix()+int64(days)*day
 		}
-		return s.checkEnabled(k)
+		return cmp.Or(s.checkEnabled(k), k.checkRotatable())
 	})
 }
 

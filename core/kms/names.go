@@ -26,12 +26,17 @@ const (
 const (
 	NotFound          errs.Reason = "KMS.NotFoundException"
 	Disabled          errs.Reason = "KMS.DisabledException"
+	InvalidKeyUsage   errs.Reason = "KMS.InvalidKeyUsageException"
 	AlreadyExists     errs.Reason = "AlreadyExistsException"
 	ValidationError   errs.Reason = "ValidationException"
 	InvalidState      errs.Reason = "KMS.KMSInvalidStateException"
 	InvalidCiphertext errs.Reason = "InvalidCiphertextException"
 	LimitExceeded     errs.Reason = "LimitExceededException"
 	MalformedPolicy   errs.Reason = "MalformedPolicyDocumentException"
+	InvalidSignature  errs.Reason = "KMSInvalidSignatureException"
+	InvalidMAC        errs.Reason = "KMSInvalidMacException"
+	Unsupported       errs.Reason = "UnsupportedOperationException"
+	Throttled         errs.Reason = "ThrottlingException"
 )
 
 // Limits. AWS allows more keys and grants.

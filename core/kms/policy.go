@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -119,10 +120,14 @@ type Use struct {
 	Principal *iam.Principal
 	Action    string              // "kms:Decrypt"
 	Via       string              // the service that acts for the principal, "s3" or "ec2"; empty for a direct request
+	Algorithm string              // of a cryptographic operation; empty means Symmetric
 	Context   map[string]string   // encryption context
 	Grant     *Grant              // what kms:CreateGrant is to create
 	Facts     map[string][]string // further condition keys, in lower case
 }
+
+func (u *Use) operation() string { return strings.TrimPrefix(u.Action, "kms:") }
+func (u *Use) algorithm() string { return cmp.Or(u.Algorithm, Symmetric) }
 
 // Request returns the authorization request for a use, for package iam. The key's policy or one of its grants must
 // allow the use, even for the root of the key's account.
@@ -146,19 +151,26 @@ func (k *Key) Request(u Use) iam.Request {
 	return q
 }
 
-// Conditions returns the condition keys that are the same for all keys.
-func Conditions(who *iam.Principal) map[string][]string {
+// Conditions returns the condition keys that are the same for all keys of a type.
+func Conditions(who *iam.Principal, t Type) map[string][]string {
 	return map[string][]string{
-		"kms:calleraccount": {who.AccountID}, "kms:keyorigin": {"AWS_KMS"}, "kms:keyspec": {"SYMMETRIC_DEFAULT"},
-		"kms:keyusage": {"ENCRYPT_DECRYPT"}, "kms:multiregion": {"false"},
-		"kms:encryptionalgorithm": {"SYMMETRIC_DEFAULT"}, "kms:customermasterkeyspec": {"SYMMETRIC_DEFAULT"},
-		"kms:customermasterkeyusage": {"ENCRYPT_DECRYPT"},
+		"kms:calleraccount": {who.AccountID}, "kms:keyorigin": {"AWS_KMS"}, "kms:multiregion": {"false"},
+		"kms:keyspec": {t.Spec}, "kms:customermasterkeyspec": {t.Spec},
+		"kms:keyusage": {t.Usage}, "kms:customermasterkeyusage": {t.Usage},
 	}
 }
 
 func (k *Key) conditions(u *Use) map[string][]string {
-	c := Conditions(u.Principal)
+	c := Conditions(u.Principal, k.Type)
 	add := func(key, value string) { key = strings.ToLower(key); c[key] = append(c[key], value) }
+	switch usageFor(u.operation()) {
+	case ForEncryption:
+		add("kms:encryptionalgorithm", u.algorithm())
+	case ForSignatures:
+		add("kms:signingalgorithm", u.algorithm())
+	case ForMACs:
+		add("kms:macalgorithm", u.algorithm())
+	}
 	for name, value := range u.Context {
 		add("kms:EncryptionContext:"+name, value)
 		add("kms:EncryptionContextKeys", name)

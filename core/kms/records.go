@@ -26,6 +26,10 @@ type keyRecord struct {
 	Deletion     int64                  `msg:"e,omitempty"` // when the key is to be deleted; it is disabled until then
 	RotationDays int                    `msg:"o,omitempty"` // 0 means no automatic rotation
 	NextRotation int64                  `msg:"n,omitempty"`
+
+	// Both are empty for a symmetric key. Other keys have one material: an HMAC key, or a private key in PKCS #8.
+	Spec  string `msg:"k,omitempty"`
+	Usage string `msg:"u,omitempty"`
 }
 
 // aliasRecord holds the times of an alias, in unix seconds.

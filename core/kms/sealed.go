@@ -14,7 +14,7 @@ func Sealed() []iam.SealedRows {
 			for i := range k.Materials {
 				visit(sealContext(string(row[len(rowKey):]), i+1), &k.Materials[i].Sealed)
 			}
-			return schema.Encode(&k), nil
+			return k.encode(), nil
 		},
 	}}
 }

@@ -2,7 +2,9 @@ package kms
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto"
 	"crypto/cipher"
 	"errors"
 	"fmt"
@@ -45,8 +47,19 @@ func Families() []controlstore.Family {
 // sealContext returns the context that a version of the material is encrypted with.
 func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
 
-// schema 2 has key policies, which an older program must not ignore.
-const schema controlstore.Schema = 2
+// The schemas mark what an older program must not ignore.
+const (
+	symmetricSchema controlstore.Schema = 2 // has key policies
+	schema          controlstore.Schema = 3 // has keys of other types
+)
+
+// encode returns the value of the key's row. Older nodes can still read the rows of symmetric keys.
+func (k *keyRecord) encode() []byte {
+	if k.keyType().IsSymmetric() {
+		return symmetricSchema.Encode(k)
+	}
+	return schema.Encode(k)
+}
 
 // Config holds what a Service needs.
 type Config struct {
@@ -57,6 +70,7 @@ type Config struct {
 
 	Controllers *controller.Metrics // nil counts nothing
 	Delegate    Delegate            // needed and used only if Sealer is keyless
+	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
 }
 
 // Service keeps the keys. It is safe for concurrent use. Close it before its store.
@@ -68,6 +82,7 @@ type Service struct {
 	index  *controlstore.Index
 
 	delegate Delegate // nil unless the sealer is keyless
+	rsaTurns *controller.Turns
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
@@ -79,10 +94,14 @@ type Service struct {
 // key is a decoded key. It is never changed.
 type key struct {
 	keyRecord
-	id        string
-	revision  kv.Index
+	id       string
+	revision kv.Index
+	policy   *policy.Document
+
+	// The type of the key says which of these it has. On a compute-only node it has none.
 	materials []cipher.AEAD
-	policy    *policy.Document
+	private   func() (crypto.Signer, error)
+	macKey    iam.Secret
 }
 
 // Open opens the key service.
@@ -97,6 +116,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{store: c.Store, sealer: c.Sealer, region: c.Region, log: c.Logger}
+	s.rsaTurns = cmp.Or(c.RSATurns, newRSATurns())
 	var err error
 	s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "keys",
 		map[string]controlstore.Indexer{rowKey: indexKey})
@@ -209,13 +229,12 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 			break
 		}
 		plain, err := s.sealer.Open(sealContext(id, i+1), m.Sealed)
+		if err == nil {
+			err = k.addMaterial(plain)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("kms: key %s, version %d: %w", id, i+1, err)
 		}
-		if len(plain.Reveal()) != KeySize {
-			return nil, fmt.Errorf("kms: key %s, version %d: %w: wrong length", id, i+1, controlstore.ErrMalformed)
-		}
-		k.materials = append(k.materials, masterCipher([]byte(plain.Reveal())))
 	}
 	if k.Account != "" {
 		var err error

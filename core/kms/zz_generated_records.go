@@ -540,8 +540,8 @@ func (z aliasRecord) Msgsize() (s int) {
 func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Account == "" {
 		zb0001Len--
@@ -598,6 +598,14 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.NextRotation == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.Spec == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	if z.Usage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -734,6 +742,16 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt64(o, z.NextRotation)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "k"
+			o = append(o, 0xa1, 0x6b)
+			o = msgp.AppendString(o, z.Spec)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendString(o, z.Usage)
 		}
 	}
 	return
@@ -1074,6 +1092,18 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "NextRotation")
 				return
 			}
+		case "k":
+			z.Spec, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Spec")
+				return
+			}
+		case "u":
+			z.Usage, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Usage")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1121,7 +1151,7 @@ func (z *keyRecord) Msgsize() (s int) {
 			s += msgp.StringPrefixSize + len(za0008) + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 		}
 	}
-	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size
+	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Spec) + 2 + msgp.StringPrefixSize + len(z.Usage)
 	return
 }
 

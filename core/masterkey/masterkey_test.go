@@ -77,7 +77,7 @@ func (s *shared) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Re
 
 func newStore(t *testing.T, alone bool) *shared {
 	s := &shared{
-		Store: localtest.Open(t, vfs.NewMem()), t: t, alone: alone, version: kv.ThirdVersion,
+		Store: localtest.Open(t, vfs.NewMem()), t: t, alone: alone, version: kv.ProgramVersion,
 		files: map[string]*files{},
 	}
 	s.commits.Store(1e9)
@@ -139,6 +139,9 @@ func (s *shared) fill(sealer *iam.Sealer) (check func(*iam.Sealer)) {
 	data, sealed, err := keys.Generate(ctx, key.ID, nil)
 	testutil.Must(t, err)
 	testutil.MustGet(keys.RotateKey(ctx, account, key.ID))(t)
+	pair := testutil.MustGet(keys.CreateKey(ctx,
+		kms.NewKey{Account: account, Type: kms.Type{Spec: "ECC_NIST_P256", Usage: kms.ForSignatures}}))(t)
+	public := testutil.MustGet(keys.PublicKey(pair))(t)
 
 	return func(sealer *iam.Sealer) {
 		t.Helper()
@@ -155,6 +158,10 @@ func (s *shared) fill(sealer *iam.Sealer) (check func(*iam.Sealer)) {
 		defer keys.Close()
 		if got, err := keys.Open(ctx, key.ID, sealed, nil); got != data {
 			t.Errorf("the data key has changed, or has the error %v", err)
+		}
+		got, err := keys.PublicKey(testutil.MustGet(keys.Resolve(ctx, account, pair.ID))(t))
+		if !bytes.Equal(got, public) {
+			t.Errorf("the key pair has changed, or has the error %v", err)
 		}
 	}
 }
@@ -208,7 +215,7 @@ func TestInterruptedRotationIsFinished(t *testing.T) {
 			testutil.Must(t, restarted.Keyring.Start(t.Context()))
 			check(restarted.Keyring.Sealer())
 			status := testutil.MustGet(restarted.Status(t.Context()))(t)
-			if commits == 1 && status.Pending != 44 || status.Version != 1+int(min(commits, 1)) {
+			if commits == 1 && status.Pending != 45 || status.Version != 1+int(min(commits, 1)) {
 				t.Errorf("after %d commits the status is %+v", commits, status)
 			}
 			go restarted.Run(t.Context(), quiet, nil)

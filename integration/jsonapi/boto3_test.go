@@ -39,6 +39,8 @@ func python(t *testing.T, s *harness.Server, script string, names ...string) {
 
 func TestKMS(t *testing.T) { python(t, start(t), "boto3_kms.py") }
 
+func TestKMSKeyTypes(t *testing.T) { python(t, start(t), "boto3_kms_types.py") }
+
 func TestLookupEvents(t *testing.T) {
 	s := start(t)
 	python(t, s, "boto3_audit.py", "test_lookup")

@@ -62,6 +62,7 @@ const (
 	InvalidToken                      Code = "InvalidToken"
 	InvalidURI                        Code = "InvalidURI"
 	KMSDisabled                       Code = "KMS.DisabledException"
+	KMSInvalidKeyUsage                Code = "KMS.InvalidKeyUsageException"
 	KMSInvalidState                   Code = "KMS.KMSInvalidStateException"
 	KMSNotFound                       Code = "KMS.NotFoundException"
 	KeyTooLong                        Code = "KeyTooLongError"
@@ -212,12 +213,13 @@ var table = map[Code]row{
 	InvalidStorageClass:    {http.StatusBadRequest, "The storage class you specified is not valid"},
 	InvalidTag: {http.StatusBadRequest,
 		"The tag provided was not a valid tag. This error can occur if the tag did not pass input validation."},
-	InvalidToken:    {http.StatusBadRequest, "The provided token is malformed or otherwise invalid."},
-	InvalidURI:      {http.StatusBadRequest, "Couldn't parse the specified URI."},
-	KMSDisabled:     {http.StatusBadRequest, "The key is disabled."},
-	KMSInvalidState: {http.StatusBadRequest, "The key is pending deletion."},
-	KMSNotFound:     {http.StatusBadRequest, "The key does not exist."},
-	KeyTooLong:      {http.StatusBadRequest, "Your key is too long"},
+	InvalidToken:       {http.StatusBadRequest, "The provided token is malformed or otherwise invalid."},
+	InvalidURI:         {http.StatusBadRequest, "Couldn't parse the specified URI."},
+	KMSDisabled:        {http.StatusBadRequest, "The key is disabled."},
+	KMSInvalidKeyUsage: {http.StatusBadRequest, "The key is not a symmetric key for encryption."},
+	KMSInvalidState:    {http.StatusBadRequest, "The key is pending deletion."},
+	KMSNotFound:        {http.StatusBadRequest, "The key does not exist."},
+	KeyTooLong:         {http.StatusBadRequest, "Your key is too long"},
 	MalformedACL: {http.StatusBadRequest,
 		"The XML you provided was not well-formed or did not validate against our published schema"},
 	MalformedPOSTRequest: {http.StatusBadRequest,

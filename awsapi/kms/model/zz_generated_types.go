@@ -36,7 +36,7 @@ type CreateGrantRequest struct {
 	KeyId             string            `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
 	GranteePrincipal  string            `json:"GranteePrincipal,omitzero" check:"required,max=256"`
 	RetiringPrincipal string            `json:"RetiringPrincipal,omitzero" check:"min=1,max=256"`
-	Operations        []string          `json:"Operations,omitzero" check:"required,min=1,max=17,enum=Decrypt|Encrypt|GenerateDataKey|GenerateDataKeyWithoutPlaintext|GenerateDataKeyPair|GenerateDataKeyPairWithoutPlaintext|ReEncryptFrom|ReEncryptTo|CreateGrant|RetireGrant|DescribeKey"`
+	Operations        []string          `json:"Operations,omitzero" check:"required,min=1,max=17,enum=Decrypt|Encrypt|GenerateDataKey|GenerateDataKeyWithoutPlaintext|GenerateDataKeyPair|GenerateDataKeyPairWithoutPlaintext|ReEncryptFrom|ReEncryptTo|Sign|Verify|GetPublicKey|GenerateMac|VerifyMac|CreateGrant|RetireGrant|DescribeKey"`
 	Constraints       *GrantConstraints `json:"Constraints,omitzero"`
 	GrantTokens       []string          `json:"GrantTokens,omitzero" check:"max=10"`
 	Name              string            `json:"Name,omitzero" check:"min=1,max=256"`
@@ -53,9 +53,9 @@ type CreateGrantResponse struct {
 type CreateKeyRequest struct {
 	Policy                         string  `json:"Policy,omitzero" check:"min=1,max=131072"`
 	Description                    *string `json:"Description,omitzero" check:"max=8192"`
-	KeyUsage                       string  `json:"KeyUsage,omitzero"`
-	CustomerMasterKeySpec          string  `json:"CustomerMasterKeySpec,omitzero"`
-	KeySpec                        string  `json:"KeySpec,omitzero"`
+	KeyUsage                       string  `json:"KeyUsage,omitzero" check:"enum=SIGN_VERIFY|ENCRYPT_DECRYPT|GENERATE_VERIFY_MAC|KEY_AGREEMENT|ENCAPSULATE_DECAPSULATE"`
+	CustomerMasterKeySpec          string  `json:"CustomerMasterKeySpec,omitzero" check:"enum=RSA_2048|RSA_3072|RSA_4096|ECC_NIST_P256|ECC_NIST_P384|ECC_NIST_P521|ECC_SECG_P256K1|SYMMETRIC_DEFAULT|HMAC_224|HMAC_256|HMAC_384|HMAC_512|SM2"`
+	KeySpec                        string  `json:"KeySpec,omitzero" check:"enum=RSA_2048|RSA_3072|RSA_4096|ECC_NIST_P256|ECC_NIST_P384|ECC_NIST_P521|ECC_SECG_P256K1|SYMMETRIC_DEFAULT|HMAC_224|HMAC_256|HMAC_384|HMAC_512|SM2|ML_DSA_44|ML_DSA_65|ML_DSA_87|ECC_NIST_EDWARDS25519|ML_KEM_512|ML_KEM_768|ML_KEM_1024"`
 	Origin                         string  `json:"Origin,omitzero"`
 	BypassPolicyLockoutSafetyCheck *bool   `json:"BypassPolicyLockoutSafetyCheck,omitzero"`
 	Tags                           []Tag   `json:"Tags,omitzero"`
@@ -73,7 +73,7 @@ type DecryptRequest struct {
 	EncryptionContext   map[string]string `json:"EncryptionContext,omitzero" check:"max=256"`
 	GrantTokens         []string          `json:"GrantTokens,omitzero" check:"max=10"`
 	KeyId               string            `json:"KeyId,omitzero" check:"min=1,max=2048"`
-	EncryptionAlgorithm string            `json:"EncryptionAlgorithm,omitzero"`
+	EncryptionAlgorithm string            `json:"EncryptionAlgorithm,omitzero" check:"enum=SYMMETRIC_DEFAULT|RSAES_OAEP_SHA_1|RSAES_OAEP_SHA_256|SM2PKE"`
 	DryRun              *bool             `json:"DryRun,omitzero"`
 }
 
@@ -129,7 +129,7 @@ type EncryptRequest struct {
 	Plaintext           []byte            `json:"Plaintext,omitzero" check:"required,min=1,max=4096"`
 	EncryptionContext   map[string]string `json:"EncryptionContext,omitzero" check:"max=256"`
 	GrantTokens         []string          `json:"GrantTokens,omitzero" check:"max=10"`
-	EncryptionAlgorithm string            `json:"EncryptionAlgorithm,omitzero"`
+	EncryptionAlgorithm string            `json:"EncryptionAlgorithm,omitzero" check:"enum=SYMMETRIC_DEFAULT|RSAES_OAEP_SHA_1|RSAES_OAEP_SHA_256|SM2PKE"`
 	DryRun              *bool             `json:"DryRun,omitzero"`
 }
 
@@ -138,6 +138,44 @@ type EncryptResponse struct {
 	CiphertextBlob      []byte  `json:"CiphertextBlob,omitzero"`
 	KeyId               *string `json:"KeyId,omitzero"`
 	EncryptionAlgorithm *string `json:"EncryptionAlgorithm,omitzero"`
+}
+
+// GenerateDataKeyPairRequest is the structure of that name in the API model.
+type GenerateDataKeyPairRequest struct {
+	EncryptionContext map[string]string `json:"EncryptionContext,omitzero" check:"max=256"`
+	KeyId             string            `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	KeyPairSpec       string            `json:"KeyPairSpec,omitzero" check:"required,enum=RSA_2048|RSA_3072|RSA_4096|ECC_NIST_P256|ECC_NIST_P384|ECC_NIST_P521|ECC_SECG_P256K1|SM2|ECC_NIST_EDWARDS25519|ML_KEM_512|ML_KEM_768|ML_KEM_1024|ML_DSA_44|ML_DSA_65|ML_DSA_87"`
+	GrantTokens       []string          `json:"GrantTokens,omitzero" check:"max=10"`
+	DryRun            *bool             `json:"DryRun,omitzero"`
+}
+
+// GenerateDataKeyPairResponse is the structure of that name in the API model.
+type GenerateDataKeyPairResponse struct {
+	PrivateKeyCiphertextBlob []byte  `json:"PrivateKeyCiphertextBlob,omitzero"`
+	PrivateKeyPlaintext      []byte  `json:"PrivateKeyPlaintext,omitzero"`
+	PublicKey                []byte  `json:"PublicKey,omitzero"`
+	KeyId                    *string `json:"KeyId,omitzero"`
+	KeyPairSpec              *string `json:"KeyPairSpec,omitzero"`
+	CiphertextForRecipient   []byte  `json:"CiphertextForRecipient,omitzero"`
+	KeyMaterialId            *string `json:"KeyMaterialId,omitzero"`
+}
+
+// GenerateDataKeyPairWithoutPlaintextRequest is the structure of that name in the API model.
+type GenerateDataKeyPairWithoutPlaintextRequest struct {
+	EncryptionContext map[string]string `json:"EncryptionContext,omitzero" check:"max=256"`
+	KeyId             string            `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	KeyPairSpec       string            `json:"KeyPairSpec,omitzero" check:"required,enum=RSA_2048|RSA_3072|RSA_4096|ECC_NIST_P256|ECC_NIST_P384|ECC_NIST_P521|ECC_SECG_P256K1|SM2|ECC_NIST_EDWARDS25519|ML_KEM_512|ML_KEM_768|ML_KEM_1024|ML_DSA_44|ML_DSA_65|ML_DSA_87"`
+	GrantTokens       []string          `json:"GrantTokens,omitzero" check:"max=10"`
+	DryRun            *bool             `json:"DryRun,omitzero"`
+}
+
+// GenerateDataKeyPairWithoutPlaintextResponse is the structure of that name in the API model.
+type GenerateDataKeyPairWithoutPlaintextResponse struct {
+	PrivateKeyCiphertextBlob []byte  `json:"PrivateKeyCiphertextBlob,omitzero"`
+	PublicKey                []byte  `json:"PublicKey,omitzero"`
+	KeyId                    *string `json:"KeyId,omitzero"`
+	KeyPairSpec              *string `json:"KeyPairSpec,omitzero"`
+	KeyMaterialId            *string `json:"KeyMaterialId,omitzero"`
 }
 
 // GenerateDataKeyRequest is the structure of that name in the API model.
@@ -176,6 +214,22 @@ type GenerateDataKeyWithoutPlaintextResponse struct {
 	KeyMaterialId  *string `json:"KeyMaterialId,omitzero"`
 }
 
+// GenerateMacRequest is the structure of that name in the API model.
+type GenerateMacRequest struct {
+	Message      []byte   `json:"Message,omitzero" check:"required,min=1,max=4096"`
+	KeyId        string   `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	MacAlgorithm string   `json:"MacAlgorithm,omitzero" check:"required,enum=HMAC_SHA_224|HMAC_SHA_256|HMAC_SHA_384|HMAC_SHA_512"`
+	GrantTokens  []string `json:"GrantTokens,omitzero" check:"max=10"`
+	DryRun       *bool    `json:"DryRun,omitzero"`
+}
+
+// GenerateMacResponse is the structure of that name in the API model.
+type GenerateMacResponse struct {
+	Mac          []byte  `json:"Mac,omitzero"`
+	MacAlgorithm *string `json:"MacAlgorithm,omitzero"`
+	KeyId        *string `json:"KeyId,omitzero"`
+}
+
 // GenerateRandomRequest is the structure of that name in the API model.
 type GenerateRandomRequest struct {
 	NumberOfBytes *int `json:"NumberOfBytes,omitzero" check:"required,min=1,max=1024"`
@@ -211,6 +265,25 @@ type GetKeyRotationStatusResponse struct {
 	RotationPeriodInDays      *int          `json:"RotationPeriodInDays,omitzero"`
 	NextRotationDate          *awsjson.Time `json:"NextRotationDate,omitzero"`
 	OnDemandRotationStartDate *awsjson.Time `json:"OnDemandRotationStartDate,omitzero"`
+}
+
+// GetPublicKeyRequest is the structure of that name in the API model.
+type GetPublicKeyRequest struct {
+	KeyId       string   `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	GrantTokens []string `json:"GrantTokens,omitzero" check:"max=10"`
+}
+
+// GetPublicKeyResponse is the structure of that name in the API model.
+type GetPublicKeyResponse struct {
+	KeyId                   *string  `json:"KeyId,omitzero"`
+	PublicKey               []byte   `json:"PublicKey,omitzero"`
+	CustomerMasterKeySpec   *string  `json:"CustomerMasterKeySpec,omitzero"`
+	KeySpec                 *string  `json:"KeySpec,omitzero"`
+	KeyUsage                *string  `json:"KeyUsage,omitzero"`
+	EncryptionAlgorithms    []string `json:"EncryptionAlgorithms,omitzero"`
+	SigningAlgorithms       []string `json:"SigningAlgorithms,omitzero"`
+	KeyAgreementAlgorithms  []string `json:"KeyAgreementAlgorithms,omitzero"`
+	EncapsulationAlgorithms []string `json:"EncapsulationAlgorithms,omitzero"`
 }
 
 // GrantConstraints is the structure of that name in the API model.
@@ -317,9 +390,10 @@ type ListKeyPoliciesResponse struct {
 
 // ListKeyRotationsRequest is the structure of that name in the API model.
 type ListKeyRotationsRequest struct {
-	KeyId  string `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
-	Limit  *int   `json:"Limit,omitzero" check:"min=1,max=1000"`
-	Marker string `json:"Marker,omitzero" check:"min=1,max=1024"`
+	KeyId              string `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	IncludeKeyMaterial string `json:"IncludeKeyMaterial,omitzero" check:"enum=ALL_KEY_MATERIAL|ROTATIONS_ONLY"`
+	Limit              *int   `json:"Limit,omitzero" check:"min=1,max=1000"`
+	Marker             string `json:"Marker,omitzero" check:"min=1,max=1024"`
 }
 
 // ListKeyRotationsResponse is the structure of that name in the API model.
@@ -391,8 +465,8 @@ type ReEncryptRequest struct {
 	SourceKeyId                    string            `json:"SourceKeyId,omitzero" check:"min=1,max=2048"`
 	DestinationKeyId               string            `json:"DestinationKeyId,omitzero" check:"required,min=1,max=2048"`
 	DestinationEncryptionContext   map[string]string `json:"DestinationEncryptionContext,omitzero" check:"max=256"`
-	SourceEncryptionAlgorithm      string            `json:"SourceEncryptionAlgorithm,omitzero"`
-	DestinationEncryptionAlgorithm string            `json:"DestinationEncryptionAlgorithm,omitzero"`
+	SourceEncryptionAlgorithm      string            `json:"SourceEncryptionAlgorithm,omitzero" check:"enum=SYMMETRIC_DEFAULT|RSAES_OAEP_SHA_1|RSAES_OAEP_SHA_256|SM2PKE"`
+	DestinationEncryptionAlgorithm string            `json:"DestinationEncryptionAlgorithm,omitzero" check:"enum=SYMMETRIC_DEFAULT|RSAES_OAEP_SHA_1|RSAES_OAEP_SHA_256|SM2PKE"`
 	GrantTokens                    []string          `json:"GrantTokens,omitzero" check:"max=10"`
 	DryRun                         *bool             `json:"DryRun,omitzero"`
 }
@@ -460,6 +534,23 @@ type ScheduleKeyDeletionResponse struct {
 	PendingWindowInDays *int          `json:"PendingWindowInDays,omitzero"`
 }
 
+// SignRequest is the structure of that name in the API model.
+type SignRequest struct {
+	KeyId            string   `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	Message          []byte   `json:"Message,omitzero" check:"required,min=1,max=4096"`
+	MessageType      string   `json:"MessageType,omitzero" check:"enum=RAW|DIGEST|EXTERNAL_MU|PRE_HASH"`
+	GrantTokens      []string `json:"GrantTokens,omitzero" check:"max=10"`
+	SigningAlgorithm string   `json:"SigningAlgorithm,omitzero" check:"required,enum=RSASSA_PSS_SHA_256|RSASSA_PSS_SHA_384|RSASSA_PSS_SHA_512|RSASSA_PKCS1_V1_5_SHA_256|RSASSA_PKCS1_V1_5_SHA_384|RSASSA_PKCS1_V1_5_SHA_512|ECDSA_SHA_256|ECDSA_SHA_384|ECDSA_SHA_512|SM2DSA|ML_DSA_SHAKE_256|ED25519_SHA_512|ED25519_PH_SHA_512"`
+	DryRun           *bool    `json:"DryRun,omitzero"`
+}
+
+// SignResponse is the structure of that name in the API model.
+type SignResponse struct {
+	KeyId            *string `json:"KeyId,omitzero"`
+	Signature        []byte  `json:"Signature,omitzero"`
+	SigningAlgorithm *string `json:"SigningAlgorithm,omitzero"`
+}
+
 // Tag is the structure of that name in the API model.
 type Tag struct {
 	TagKey   string  `json:"TagKey,omitzero" check:"required,min=1,max=128"`
@@ -488,6 +579,41 @@ type UpdateAliasRequest struct {
 type UpdateKeyDescriptionRequest struct {
 	KeyId       string  `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
 	Description *string `json:"Description,omitzero" check:"required,max=8192"`
+}
+
+// VerifyMacRequest is the structure of that name in the API model.
+type VerifyMacRequest struct {
+	Message      []byte   `json:"Message,omitzero" check:"required,min=1,max=4096"`
+	KeyId        string   `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	MacAlgorithm string   `json:"MacAlgorithm,omitzero" check:"required,enum=HMAC_SHA_224|HMAC_SHA_256|HMAC_SHA_384|HMAC_SHA_512"`
+	Mac          []byte   `json:"Mac,omitzero" check:"required,min=1,max=6144"`
+	GrantTokens  []string `json:"GrantTokens,omitzero" check:"max=10"`
+	DryRun       *bool    `json:"DryRun,omitzero"`
+}
+
+// VerifyMacResponse is the structure of that name in the API model.
+type VerifyMacResponse struct {
+	KeyId        *string `json:"KeyId,omitzero"`
+	MacValid     *bool   `json:"MacValid,omitzero"`
+	MacAlgorithm *string `json:"MacAlgorithm,omitzero"`
+}
+
+// VerifyRequest is the structure of that name in the API model.
+type VerifyRequest struct {
+	KeyId            string   `json:"KeyId,omitzero" check:"required,min=1,max=2048"`
+	Message          []byte   `json:"Message,omitzero" check:"required,min=1,max=4096"`
+	MessageType      string   `json:"MessageType,omitzero" check:"enum=RAW|DIGEST|EXTERNAL_MU|PRE_HASH"`
+	Signature        []byte   `json:"Signature,omitzero" check:"required,min=1,max=6144"`
+	SigningAlgorithm string   `json:"SigningAlgorithm,omitzero" check:"required,enum=RSASSA_PSS_SHA_256|RSASSA_PSS_SHA_384|RSASSA_PSS_SHA_512|RSASSA_PKCS1_V1_5_SHA_256|RSASSA_PKCS1_V1_5_SHA_384|RSASSA_PKCS1_V1_5_SHA_512|ECDSA_SHA_256|ECDSA_SHA_384|ECDSA_SHA_512|SM2DSA|ML_DSA_SHAKE_256|ED25519_SHA_512|ED25519_PH_SHA_512"`
+	GrantTokens      []string `json:"GrantTokens,omitzero" check:"max=10"`
+	DryRun           *bool    `json:"DryRun,omitzero"`
+}
+
+// VerifyResponse is the structure of that name in the API model.
+type VerifyResponse struct {
+	KeyId            *string `json:"KeyId,omitzero"`
+	SignatureValid   *bool   `json:"SignatureValid,omitzero"`
+	SigningAlgorithm *string `json:"SigningAlgorithm,omitzero"`
 }
 
 // XksKeyConfigurationType is the structure of that name in the API model.

@@ -32,6 +32,7 @@ type Key struct {
 	AccountID   string    `json:"account,omitempty"`
 	Aliases     []string  `json:"aliases,omitempty"`
 	Description string    `json:"description,omitempty"`
+	Spec        string    `json:"spec"`
 	Managed     bool      `json:"managed"`
 	Shared      bool      `json:"shared"`
 	Enabled     bool      `json:"enabled"`
@@ -99,7 +100,7 @@ func adminKey(k *kms.Key) Key {
 	return Key{
 		ID: k.ID, ARN: k.ARN, AccountID: k.Account, Aliases: slices.Clone(k.Aliases), Description: k.Description,
 		Managed: k.Managed, Shared: k.Shared, Enabled: k.Enabled, Created: k.Created, Rotated: k.Rotated,
-		Versions: k.Versions,
+		Versions: k.Versions, Spec: k.Spec,
 	}
 }
 

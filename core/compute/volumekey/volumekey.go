@@ -154,6 +154,9 @@ func (s *Service) ResolveARN(ctx context.Context, who iam.Principal, name string
 		}
 	}
 	key, err := s.kms.Resolve(ctx, account, name)
+	if err == nil {
+		err = key.CheckSealsDataKeys()
+	}
 	if err != nil {
 		return "", keyError(err)
 	}

@@ -2,6 +2,7 @@
 import base64
 import json
 import os
+import re
 import time
 import urllib.error
 import urllib.request
@@ -35,7 +36,7 @@ def test_protocol():
     for body in b"{", b"[]", b"{} {}", b'{"Limit":"1"}', b'{"Limit":1e99}', b"[" * 100000:
         assert send(body) == "SerializationException", body[:20]
     assert send(b'{"Limit":0}') == send(b'{"Other":1}') == INVALID
-    for target in "TrentService.Sign", "ListKeys", ".", "Other.ListKeys":
+    for target in "TrentService.ImportKeyMaterial", "ListKeys", ".", "Other.ListKeys":
         assert send(b"{}", target) == "UnknownOperationException"
     assert send(b"{}", sign=False) == "MissingAuthenticationTokenException"
     assert send(b"{}", sign_target=False) == "IncompleteSignatureException"
@@ -50,7 +51,7 @@ def test_keys():
     describe = lambda: kms.describe_key(KeyId=k)["KeyMetadata"]
     assert sorted(e["KeyArn"] for e in pages(kms, "list_keys", "Keys")) == sorted(made)
     fails("InvalidMarkerException", kms.list_keys, Marker="what")
-    fails("UnsupportedOperationException", kms.create_key, KeySpec="RSA_2048")
+    fails("UnsupportedOperationException", kms.create_key, MultiRegion=True)
     fails(INVALID, kms.create_key, Description="x" * 8193)
     assert "'keyId'" in fails(INVALID, kms.describe_key)["Error"]["Message"]
     for name in str(uuid.uuid4()), "alias/none", "aureole/s3", "arn:aws:s3:::x":
@@ -87,6 +88,21 @@ def test_rotation():
     fails("LimitExceededException", kms.rotate_key_on_demand, KeyId=k)
     assert [r["RotationType"] for r in pages(kms, "list_key_rotations", "Rotations", KeyId=k)] == ["ON_DEMAND"] * 25
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"old"
+
+
+def test_material_ids():
+    a = account()
+    kms, k = a.kms, key(a)
+    current = lambda: kms.describe_key(KeyId=k)["KeyMetadata"]["CurrentKeyMaterialId"]
+    first, old = current(), kms.generate_data_key(KeyId=k, KeySpec="AES_256")
+    kms.rotate_key_on_demand(KeyId=k)
+    second, moved = current(), kms.re_encrypt(CiphertextBlob=old["CiphertextBlob"], DestinationKeyId=k)
+    assert first != second and re.fullmatch("[a-f0-9]{64}", first)
+    assert old["KeyMaterialId"] == kms.decrypt(CiphertextBlob=old["CiphertextBlob"])["KeyMaterialId"] == moved["SourceKeyMaterialId"] == first
+    assert kms.generate_data_key_without_plaintext(KeyId=k, KeySpec="AES_256")["KeyMaterialId"] == moved["DestinationKeyMaterialId"] == second
+    listed = lambda **more: [(r["KeyMaterialId"], r["KeyMaterialState"], r.get("RotationType")) for r in pages(kms, "list_key_rotations", "Rotations", KeyId=k, **more)]
+    assert listed() == [(second, "CURRENT", "ON_DEMAND")]
+    assert listed(IncludeKeyMaterial="ALL_KEY_MATERIAL") == [(first, "NON_CURRENT", None)] + listed()
 
 
 def test_encryption():
