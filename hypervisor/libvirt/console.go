@@ -14,10 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Console opens the serial console of a VM; see hypervisor.Driver.
-func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, error) {
-	path := ""
-	err := d.on(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
+// consolePath returns the path of the pseudo-terminal of a VM.
+func (d *Driver) consolePath(ctx context.Context, name string) (path string, err error) {
+	err = d.on(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := readViews(l, dom)
 		if err != nil {
 			return err
@@ -40,6 +39,12 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 		}
 		return nil
 	})
+	return path, err
+}
+
+// Console opens the serial console of a VM; see hypervisor.Driver.
+func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, error) {
+	path, err := d.consolePath(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -49,14 +54,12 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 	if err != nil {
 		return nil, fmt.Errorf("console %s: %w", name, err)
 	}
-	c := &console{File: f}
-	d.mu.Lock()
-	before := d.mu.consoles[name]
-	d.mu.consoles[name] = c
-	d.mu.Unlock()
-	if before != nil {
-		before.Close()
+	// If the VM has ended meanwhile, another VM may have got the path. From now on the open file keeps the path taken.
+	if again, err := d.consolePath(ctx, name); err != nil || again != path {
+		ended := fmt.Errorf("console %s: %w: the VM has ended", name, hypervisor.ErrState)
+		return nil, errors.Join(ended, err, f.Close())
 	}
+	c := &console{File: f}
 	c.release = func() {
 		d.mu.Lock()
 		if d.mu.consoles[name] == c {
@@ -64,7 +67,14 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 		}
 		d.mu.Unlock()
 	}
+	d.mu.Lock() // Close waits for the lock before it reads c.stop
+	before := d.mu.consoles[name]
+	d.mu.consoles[name] = c
 	c.stop = context.AfterFunc(ctx, func() { c.Close() })
+	d.mu.Unlock()
+	if before != nil {
+		before.Close()
+	}
 	return c, nil
 }
 
@@ -90,12 +100,8 @@ func (c *console) Close() error {
 	var err error
 	c.once.Do(func() {
 		err = c.File.Close()
-		if c.stop != nil {
-			c.stop()
-		}
-		if c.release != nil {
-			c.release()
-		}
+		c.release()
+		c.stop()
 	})
 	return err
 }
