@@ -59,6 +59,8 @@ type Instance struct {
 
 	UserData []byte // nil means none
 
+	TemporaryKeys map[string][]string // user -> public keys that EC2 Instance Connect has sent
+
 	// Metadata options of the instance.
 	Disabled      bool // HttpEndpoint=disabled
 	TokenRequired bool // HttpTokens=required

@@ -108,6 +108,11 @@ func (i *Instance) metadata(id *Identity, withToken bool) tree {
 	for k, key := range i.Keys {
 		t.put(m+"public-keys/"+strconv.Itoa(k)+"/openssh-key", key.OpenSSH)
 	}
+	for user, keys := range i.TemporaryKeys {
+		if isPathSegment(user) {
+			t.put(m+"managed-ssh-keys/active-keys/"+user, strings.Join(keys, "\n")+"\n")
+		}
+	}
 	if i.TagsEnabled {
 		for k, v := range i.Tags {
 			if isPathSegment(k) && k != "_index" {
