@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/statuscheck"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -35,6 +36,8 @@ type Agent struct {
 	network   *hostnet.Network
 	lease     *hostLease
 	checks    *statuscheck.Monitor
+	sessions  connect.Limiter
+	keys      metadata.TemporaryKeys
 	space     *space.Monitor // runs only if there are guests
 	// The files that calls from other hosts work on. Both are nil with Config.NoGuests.
 	instanceStore *instance.Store
@@ -79,7 +82,7 @@ func (a *Agent) openNetworkDriver(ctx context.Context) (hostnet.Driver, error) {
 	}
 	return a.cfg.Net(metadata.New(metadata.Config{
 		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting,
-		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation, Delegate: a.cfg.Roles,
+		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation, Delegate: a.cfg.Roles, Keys: &a.keys,
 	}).Instance, slices.ContainsFunc(vms, func(m hypervisor.VM) bool { return m.State.On() }))
 }
 

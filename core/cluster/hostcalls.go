@@ -26,6 +26,8 @@ func (h HostCalls) Serve() {
 	h.Node.OnConnect(func(p *membership.Node) {
 		p.Handle(methodConsole, h.serveConsole)
 		p.Handle(methodScreenshot, h.serveScreenshot)
+		p.Handle(methodConnect, h.serveConnect)
+		p.Handle(methodAddKey, h.serveAddKey)
 		p.HandleRestricted(agent.MethodMirror, h.toAgent(host.Agent.ServeMirror))
 		p.HandleRestricted(agent.MethodMigrate, h.toAgent(host.Agent.ServeMigration))
 		p.HandleRestricted(agent.MethodDirectory, h.toAgent(host.Agent.ServeDirectory))

@@ -18,6 +18,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -34,6 +35,7 @@ const (
 type Agent interface {
 	Console(ctx context.Context, instance string, limit int) (compute.Console, error)
 	Screenshot(ctx context.Context, instance string, wake bool) ([]byte, error)
+	connect.Hosts
 	ServeMirror(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	ServeMigration(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	ServeDirectory(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)

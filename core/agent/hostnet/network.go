@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -25,6 +26,7 @@ type Driver interface {
 	PrepareTap(ctx context.Context, network, iface string) (string, error)
 	Plug(ctx context.Context, network, iface string) error
 	Probe(ctx context.Context, network string, ifaces []string, timeout time.Duration) (map[string]bool, error)
+	Dial(ctx context.Context, network, iface string, port uint16) (net.Conn, error)
 	ApplyCluster(ctx context.Context, c netfw.Cluster) error
 	Connections(ctx context.Context, network, iface string) ([]netfw.Connection, error)
 	Track(ctx context.Context, network, iface string, all []netfw.Connection) error

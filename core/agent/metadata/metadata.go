@@ -34,6 +34,8 @@ type Config struct {
 	IAM          *iam.Service  // for roles and user data
 	RoleRotation time.Duration // after which an instance gets new credentials
 	Delegate     Delegate      // needed and used only if the sealer of IAM is keyless
+
+	Keys *TemporaryKeys // may be nil
 }
 
 // Source provides the metadata of the instances of one host. It is safe for concurrent use.
@@ -71,6 +73,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required",
 		HopLimit: i.Metadata.HopLimit, TagsEnabled: i.Metadata.Tags == "enabled", Role: src.role(ctx, i),
 		CanHibernate: i.CanHibernate, PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
+		TemporaryKeys: src.cfg.Keys.Of(i.ID),
 	}
 	for n := range i.Disks {
 		if n > 0 { // EC2's names, without /dev/
