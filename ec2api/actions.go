@@ -257,7 +257,7 @@ func (s *Server) emptyActions() []action {
 		always("GetManagedResourceVisibility",
 			"<visibility><defaultVisibility>visible</defaultVisibility></visibility>"),
 		always("GetSerialConsoleAccessStatus",
-			"<managedBy>account</managedBy><serialConsoleAccessEnabled>false</serialConsoleAccessEnabled>"),
+			"<managedBy>account</managedBy><serialConsoleAccessEnabled>true</serialConsoleAccessEnabled>"),
 		never("DescribeSpotDatafeedSubscription", "InvalidSpotDatafeed.NotFound",
 			"Spot datafeed subscription does not exist."),
 	}

@@ -51,7 +51,7 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 		}
 		r.input = in
 		var at, must string
-		if r.server.api.Target == "" {
+		if r.routed {
 			at, must = r.decodeLocated(reflect.ValueOf(in).Elem())
 			at = "." + queryerr.Name(at)
 		}

@@ -31,6 +31,7 @@ type Request struct {
 	fctx     *fasthttp.RequestCtx
 	body     string
 	data     bool // the body is data, not JSON
+	routed   bool // the method and the path name the action
 	signed   func(header string) bool
 	input    any    // the decoded structure
 	resource string // ARN of what the request was allowed to act on

@@ -18,6 +18,9 @@ import (
 // route returns the name of the REST action that a request asks for, or an empty string.
 func (m *Model) route(fctx *fasthttp.RequestCtx) string {
 	for name, op := range m.Operations {
+		if op.Route == "" {
+			continue
+		}
 		if ok, _ := path.Match(op.Route, string(fctx.Method())+" "+string(fctx.Path())); ok {
 			return name
 		}

@@ -44,7 +44,7 @@ type Model struct {
 	Status      map[errs.Reason]int // REST protocol: the statuses of the exceptions that do not have 400
 }
 
-// Operation is an implemented action of a [Model]. Its fields are zero unless the protocol is REST.
+// Operation is an implemented action of a [Model]. Its fields are zero unless a method and a path name it.
 type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
 	Status int    // of a successful response; 0 means 200
@@ -100,6 +100,10 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if ok && err == nil {
 		out = reply.JSON
 	}
+	session, _ := out.(Session) // nil after an error
+	if session != nil {
+		out = None{}
+	}
 	if err == nil {
 		e.Output, err = json.Marshal(out)
 	}
@@ -126,6 +130,9 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	e.BytesIn, e.BytesOut, e.Start, e.Duration =
 		int64(len(body)), int64(len(fctx.Response.Body())), r.Start, time.Since(r.Start)
 	s.cfg.Observer.Observe(&e)
+	if session != nil {
+		s.runSession(r, session, e)
+	}
 }
 
 // Throttle implements awshttp.Service.
@@ -170,6 +177,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}
 	ctx := context.Background() // a change is committed even if the client disconnects
 	body := queryauth.Body{Text: r.body}
+	r.routed = s.api.Operations[name].Route != ""
 	if r.data = s.api.Operations[name].Data; r.data {
 		body.Kind = queryauth.Data
 	}
@@ -193,8 +201,8 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 
 // actionName returns the name of the action that a request asks for, or an empty string.
 func (s *Server) actionName(fctx *fasthttp.RequestCtx, target string) string {
-	if s.api.Target == "" {
-		return s.api.route(fctx)
+	if name := s.api.route(fctx); name != "" || s.api.Target == "" {
+		return name
 	}
 	dot := strings.LastIndexByte(target, '.')
 	if !strings.HasSuffix("."+target[:dot+1], "."+s.api.Target+".") { // some clients put a namespace before the service

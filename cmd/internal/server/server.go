@@ -38,6 +38,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/delivery"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/host"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/instancetype"
@@ -84,6 +85,7 @@ type Server struct {
 	networks  *network.Service
 	types     *instancetype.Catalogue
 	compute   *controlplane.Services
+	ec2Policy *ec2policy.Authorizer
 	host      host.Supervisor
 	hostKeys  host.Keys
 	hostCalls cluster.HostCalls

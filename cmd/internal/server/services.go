@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awsapi/ebs"
 	"github.com/aureole-cloud/aureole/awsapi/iam"
+	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
 	"github.com/aureole-cloud/aureole/awsapi/kms"
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
@@ -17,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/keypair"
@@ -44,6 +46,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(s.newEC2(c)),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
+		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
@@ -65,6 +68,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.networks, KeyPairs: pairs,
 		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
 	})
+	s.ec2Policy = policy
 	launcher := launch.NewService(launch.Config{
 		Policy: policy, Templates: templates, Types: s.types, Network: s.networks,
 		Compute: s.compute.Instances, Images: s.compute.Images,

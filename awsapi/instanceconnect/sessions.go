@@ -1,0 +1,124 @@
+package instanceconnect
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/awshttp/websocket"
+	"github.com/aureole-cloud/aureole/core/connect"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// The rights of the sessions. At AWS, the second is the one right that opens a serial console.
+const (
+	openTunnel  = "ec2-instance-connect:OpenTunnel"
+	openConsole = "ec2-instance-connect:SendSerialConsoleSSHPublicKey"
+)
+
+const (
+	defaultSeconds = 3600
+	sshPort        = 22
+	rdpPort        = 3389
+)
+
+//lint:file-ignore ST1003 The audit takes the names of parameters from the fields, and AWS writes instanceId.
+
+// In both inputs, Expires bounds the life of a presigned URL: proxies write URLs to their logs.
+
+type tunnelInput struct {
+	InstanceId        string `json:"-" in:"query=instanceId" check:"required,max=32"`
+	RemotePort        *int   `json:"-" in:"query=remotePort"`
+	MaxTunnelDuration *int   `json:"-" in:"query=maxTunnelDuration" check:"min=1"`
+	Expires           int    `json:"-" in:"query=X-Amz-Expires" check:"max=300"`
+}
+
+type consoleInput struct {
+	InstanceId string `json:"-" in:"query=instanceId" check:"required,max=32"`
+	Expires    int    `json:"-" in:"query=X-Amz-Expires" check:"max=300"`
+}
+
+func (s *service) openTunnel(ctx context.Context, r *awsjson.Request, in *tunnelInput) (awsjson.Session, error) {
+	port, seconds := awsjson.Or(in.RemotePort, sshPort), awsjson.Or(in.MaxTunnelDuration, defaultSeconds)
+	duration := time.Duration(seconds) * time.Second
+	switch {
+	case port != sshPort && port != rdpPort:
+		return nil, errs.New(errs.Invalid, invalidArgs, "remotePort must be %d or %d. Let ssh forward other ports.",
+			sshPort, rdpPort)
+	case duration > connect.MaxDuration:
+		return nil, errs.New(errs.Invalid, invalidArgs, "maxTunnelDuration must be at most %.0f seconds.",
+			connect.MaxDuration.Seconds())
+	}
+	return s.open(ctx, r, uint16(port), duration, permission{openTunnel, in.InstanceId, ec2policy.Keys{
+		"ec2-instance-connect:remoteport":        {strconv.Itoa(port)},
+		"ec2-instance-connect:maxtunnelduration": {strconv.Itoa(seconds)},
+	}})
+}
+
+func (s *service) openSerialConsole(
+	ctx context.Context, r *awsjson.Request, in *consoleInput,
+) (awsjson.Session, error) {
+	p := permission{action: openConsole, instance: in.InstanceId}
+	return s.open(ctx, r, connect.SerialConsole, defaultSeconds*time.Second, p)
+}
+
+func (s *service) open(
+	ctx context.Context, r *awsjson.Request, port uint16, duration time.Duration, p permission,
+) (awsjson.Session, error) {
+	i, err := s.authorize(ctx, r, p)
+	if err != nil {
+		return nil, err
+	}
+	guest, err := connect.GuestOf(i)
+	if err != nil {
+		return nil, err
+	}
+	socket, err := r.WebSocket()
+	if err != nil {
+		return nil, err
+	}
+	session, err := s.guests.Open(ctx, connect.Request{
+		Guest: guest, Port: port, Duration: duration, Authorize: s.authorizeAgain(r, p),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) any {
+		socket.Start(r.ID)
+		return session.Relay(ctx, client{socket})
+	}, nil
+}
+
+// authorizeAgain returns a function that decides a request with the policies and tags of a later time. As at AWS, a
+// session outlasts the expiry of temporary credentials.
+func (s *service) authorizeAgain(r *awsjson.Request, p permission) func(context.Context) error {
+	who := r.Who
+	who.Facts = nil
+	name, facts := s.cfg.IAM.Lasting(&who), iam.RequestKeys(r.Conditions())
+	return func(ctx context.Context) error {
+		now, err := s.cfg.IAM.LastingPrincipal(ctx, name)
+		if err != nil {
+			if ec2policy.StoreFailure(err) == nil { // the key or its owner is gone or disabled
+				err = errs.New(errs.Denied, awsjson.AccessDenied, "The caller does not exist any more.")
+			}
+			return err
+		}
+		q, err := s.policyRequest(ctx, who.AccountID, p)
+		if err != nil {
+			return err
+		}
+		q.Principal = now
+		q.Principal.Facts = facts
+		return s.cfg.IAM.Authorize(ctx, q)
+	}
+}
+
+// client implements connect.Client.
+type client struct{ *websocket.Conn }
+
+func (c client) End(why connect.Reason) {
+	c.Close(why == connect.ClientClosed || why == connect.GuestClosed, string(why))
+}
