@@ -92,6 +92,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 		{"etc/disks", "disks", 0o755},
 		{"etc/udhcpc", "udhcpc", 0o755},
 		{"bin/imds", "imds", 0o755},
+		{"etc/sshd", "sshd", 0o755},
 	} {
 		if err := addGuest(t, f.name, f.from, f.perm); err != nil {
 			return nil, err
