@@ -9,11 +9,7 @@ import (
 	"mime/multipart"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -29,43 +25,6 @@ import (
 
 const proxyAddress, clientAddress, otherAddress = "127.0.0.2", "127.0.0.3", "127.0.0.4"
 
-// startNginx runs the configuration of docs/how-to/proxy.md in front of a server. The result describes the proxy's
-// endpoint.
-func startNginx(t *testing.T, s *harness.Server) *harness.Server {
-	t.Helper()
-	page := testutil.MustGet(os.ReadFile("../../docs/how-to/proxy.md"))(t)
-	_, conf, _ := strings.Cut(string(page), "```nginx\n")
-	conf, _, _ = strings.Cut(conf, "```")
-	cert, key, ca := harness.Certificates(t)
-	ln := testutil.MustGet(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))(t)
-	testutil.Must(t, ln.Close()) // only its port is needed
-	conf = strings.NewReplacer("10.0.0.1:9000", s.Host, "listen 443", "listen "+ln.Addr().String(),
-		"/etc/ssl/aureole.pem", cert, "/etc/ssl/aureole.key", key).Replace(conf)
-	dir := t.TempDir()
-	testutil.Must(t, os.WriteFile(filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil,
-		"daemon off; master_process off; pid nginx.pid; events {} http { access_log off; proxy_bind %s; %s }",
-		proxyAddress, conf), 0o600))
-	cmd := exec.Command(harness.Tool(t, "/usr/sbin/nginx"), "-e", "stderr", "-p", dir, "-c", "nginx.conf")
-	cmd.Stderr = t.Output()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	testutil.Must(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	testutil.EventuallySucceeds(t, "nginx listens", func() error {
-		c, err := net.Dial("tcp", ln.Addr().String())
-		if err != nil {
-			return err
-		}
-		return c.Close()
-	})
-	return &harness.Server{
-		Endpoint: "https://" + ln.Addr().String(), CAFile: ca, Region: s.Region, AccessKey: s.AccessKey,
-		SecretKey: s.SecretKey,
-	}
-}
-
 // httpFrom returns a client that connects from an address of this machine.
 func httpFrom(t *testing.T, s *harness.Server, address string) *http.Client {
 	c := httpClient(t, s)
@@ -80,7 +39,7 @@ func TestBehindNginxWithTLS(t *testing.T) {
 		Env:   []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account},
 		Alone: true, Args: []string{"--trusted-proxy", proxyAddress + "/32", "--access-log", "all"},
 	})
-	proxy := startNginx(t, s)
+	proxy := harness.Nginx(t, s, proxyAddress)
 	c := goClient(t, proxy, func(o *s3.Options) { o.HTTPClient = httpFrom(t, proxy, clientAddress) })
 	ctx, bucket := t.Context(), newBucket(t, c)
 	testutil.MustGet(c.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: &bucket}))(t)

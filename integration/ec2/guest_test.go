@@ -35,6 +35,8 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 		&ec2.RevokeSecurityGroupIngressInput{GroupId: &m.group, IpPermissions: rule}))(t)
 	testutil.Eventually(t, "the port closes without the rule", func() bool { return !reaches(web, time.Second) })
 
+	console := m.connectThroughEndpoint(t)
+
 	volume := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: new(int32(1))})
 	atSnapshot := m.writeRandom(t, volume, 0)
 	snapshot := m.snapshot(t, volume)
@@ -44,6 +46,7 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 
 	testutil.MustGet(m.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{m.id}}))(t)
 	m.await(t, m.id, types.InstanceStateNameStopped, boot)
+	console.WantEnd(t, "the session has ended")
 	m.noLeaks(t)
 	testutil.MustGet(m.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}))(t)
 	m.login(t)

@@ -63,6 +63,9 @@ func Main(args, environ []string, in, out, stderr *os.File) int {
 	if err == nil {
 		return ExitOK
 	}
+	if quiet, ok := errors.AsType[exitStatus](err); ok {
+		return int(quiet)
+	}
 	fmt.Fprintf(stderr, "aureole: %v\n", err)
 	if hint := hintFor(err); hint != "" {
 		fmt.Fprintf(stderr, "%s\n", hint)
@@ -101,6 +104,7 @@ func (p *program) root() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 	group("Start and use a server:", p.serve(), p.env(), p.exec(), p.image())
+	group("Reach a guest:", p.ssh(), p.console(), p.tunnel())
 	group("Manage accounts, disks and nodes:", p.admin(), p.ring(), p.cluster())
 	group("Protect and recover data:", p.backup(), p.restore(), p.repair())
 	root.AddCommand(p.version(), p.fence())

@@ -1,0 +1,252 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/cmd/internal/remote"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const findsServer = `
+
+The endpoint and the keys come from AWS's variables (AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID, AWS_CA_BUNDLE, ...) or from a
+profile. Without them, the command uses the server of the data directory, as its root.`
+
+// guestCommand holds what the commands that reach a guest have in common.
+type guestCommand struct {
+	*program
+	options  remote.Options
+	wait     time.Duration
+	duration time.Duration // of a tunnel
+	instance string
+	client   *remote.Client
+}
+
+func (p *program) newGuestCommand(c *cobra.Command) *guestCommand {
+	g := &guestCommand{program: p}
+	c.Long += findsServer
+	config.AddFlags(c.Flags(), "data")
+	c.Flags().StringVar(&g.options.Profile, "profile", "", "`name` of a profile of AWS's tools")
+	c.Flags().StringVar(&g.options.Endpoint, "endpoint-url", "", "`URL` of the server")
+	c.Flags().DurationVar(&g.wait, "wait", 3*time.Minute, "how long to wait for an instance that is starting")
+	g.options.Local = func() (remote.Local, error) {
+		dir, cfg, err := p.dataDir(c)
+		if err != nil {
+			return remote.Local{}, err
+		}
+		keys, err := readCredentials(datadir.CredentialsFile(dir))
+		if err != nil {
+			return remote.Local{}, err
+		}
+		s, err := locate(dir, cfg)
+		return remote.Local{
+			Endpoint: s.Endpoint, Region: s.Region, CABundle: s.CABundle,
+			AccessKey: keys.accessKey, SecretKey: keys.secretKey,
+		}, err
+	}
+	return g
+}
+
+func (g *guestCommand) addDurationFlag(c *cobra.Command) {
+	c.Flags().DurationVar(&g.duration, "duration", time.Hour, "after which the server ends the session; at most 12h")
+}
+
+// prepare checks the ID of the instance and finds the server.
+func (g *guestCommand) prepare(ctx context.Context, instance string) (err error) {
+	if ids.Check(ids.Instance, instance) != nil {
+		return fmt.Errorf("%w: %q is not the ID of an instance, such as i-0123456789abcdef0; "+
+			"see aws ec2 describe-instances", errUsage, instance)
+	}
+	g.instance = instance
+	g.client, err = remote.New(ctx, g.options)
+	return err
+}
+
+// whileStarting calls try until the instance has started, or until the time of --wait has passed.
+func (g *guestCommand) whileStarting(ctx context.Context, what string, try func() error) error {
+	const pause = 2 * time.Second
+	for end, told := time.Now().Add(g.wait), false; ; {
+		err := try()
+		if !remote.Starting(err) || time.Until(end) < pause {
+			return err
+		}
+		if !told {
+			told = true
+			fmt.Fprintf(g.err, "Waiting for %s to %s ...\r\n", g.instance, what)
+		}
+		if !peer.Sleep(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+func (p *program) tunnel() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "tunnel INSTANCE",
+		Short: "Connect standard input and output to the SSH port of an instance",
+		Long: `Connect standard input and output to the SSH port of an instance, through the endpoint. The
+instance needs no public address and no rule in a security group. With these lines in ~/.ssh/config, ssh, scp and rsync
+take the ID of an instance as the name of a host:
+
+  Host i-*
+      ProxyCommand aureole tunnel %h`,
+		Args: args(1, "INSTANCE"),
+	}
+	g := p.newGuestCommand(c)
+	g.addDurationFlag(c)
+	port := c.Flags().Int("port", 22, "`port` of the guest: 22 or 3389")
+	keyFile := c.Flags().String("send-key", "", "`file` with a public key that --user may log in with for a minute")
+	user := c.Flags().String("user", defaultUser, "`name` of the guest's user, for --send-key")
+	c.RunE = func(c *cobra.Command, given []string) (err error) {
+		ctx := c.Context()
+		var key []byte
+		if *keyFile != "" {
+			if key, err = os.ReadFile(*keyFile); err != nil {
+				return err
+			}
+			if bytes.Contains(key, []byte("PRIVATE KEY")) {
+				return fmt.Errorf("%w: %s is a private key; name the file that ends with .pub", errUsage, *keyFile)
+			}
+		}
+		if err := g.prepare(ctx, given[0]); err != nil {
+			return err
+		}
+		var stream *remote.Stream
+		err = g.whileStarting(ctx, "accept connections", func() (err error) {
+			if key != nil { // at each try, because a boot may take longer than the key lasts
+				if err := g.client.SendKey(ctx, g.instance, *user, string(key)); err != nil {
+					return err
+				}
+			}
+			stream, err = g.client.OpenTunnel(ctx, g.instance, *port, g.duration)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return g.relay(ctx, stream, false)
+	}
+	return c
+}
+
+// escape is Ctrl-], which leaves a console.
+const escape = 0x1d
+
+func (p *program) console() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "console INSTANCE",
+		Short: "Open the serial console of an instance",
+		Long: `Open the serial console of an instance, through the endpoint. The guest needs no network. Press
+Ctrl-] to leave. A new session ends the previous one, and a session lasts an hour at most. If the input is no terminal,
+the command ends when the input has ended and the guest has been quiet for three seconds.`,
+		Args: args(1, "INSTANCE"),
+	}
+	g := p.newGuestCommand(c)
+	c.RunE = func(c *cobra.Command, given []string) error {
+		ctx := c.Context()
+		if err := g.prepare(ctx, given[0]); err != nil {
+			return err
+		}
+		var stream *remote.Stream
+		err := g.whileStarting(ctx, "start", func() (err error) {
+			stream, err = g.client.OpenConsole(ctx, g.instance)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		fd := int(p.in.Fd())
+		if !term.IsTerminal(fd) {
+			return g.relay(ctx, stream, false)
+		}
+		fmt.Fprintf(p.err, "Connected to the serial console of %s. Press Enter for a prompt, and Ctrl-] to leave.\n",
+			g.instance)
+		before, err := term.MakeRaw(fd)
+		if err != nil {
+			return err
+		}
+		defer func() {
+			_ = term.Restore(fd, before)
+			fmt.Fprintln(p.err)
+		}()
+		return g.relay(ctx, stream, true)
+	}
+	return c
+}
+
+// relay connects standard input and output to a stream until one of them ends. After the end of the input, it goes on
+// until the guest is quiet, because a WebSocket cannot be closed in one direction.
+func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEscape bool) error {
+	const quiet = 3 * time.Second
+	ctx, leave := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer leave()
+	defer stream.Close()
+	out := &activeWriter{Writer: g.out, active: make(chan struct{}, 1)}
+	ended, inputEnded := make(chan error, 1), make(chan struct{})
+	go func() { ended <- stream.CopyTo(out) }()
+	go func() { // ends with the program, because nothing interrupts a read of standard input
+		defer close(inputEnded)
+		for buf := make([]byte, 32<<10); ; {
+			n, err := g.in.Read(buf)
+			if at := bytes.IndexByte(buf[:n], escape); withEscape && at >= 0 {
+				_, _ = stream.Write(buf[:at])
+				leave()
+				return
+			}
+			if _, failed := stream.Write(buf[:n]); failed != nil || err != nil {
+				return
+			}
+		}
+	}()
+	var silence <-chan time.Time
+	for waitForInput := inputEnded; ; {
+		select {
+		case err := <-ended:
+			return err
+		case <-ctx.Done():
+			return nil
+		case <-silence:
+			if len(out.active) == 0 && !out.busy.Load() {
+				return nil
+			}
+		case <-waitForInput:
+			waitForInput = nil
+		case <-out.active:
+		}
+		if waitForInput == nil {
+			silence = time.After(quiet)
+		}
+	}
+}
+
+// activeWriter tells whether its writer is in use.
+type activeWriter struct {
+	io.Writer
+	active chan struct{} // gets a value after each write
+	busy   atomic.Bool   // during a write
+}
+
+func (w *activeWriter) Write(p []byte) (int, error) {
+	w.busy.Store(true)
+	defer w.busy.Store(false)
+	n, err := w.Writer.Write(p)
+	select {
+	case w.active <- struct{}{}:
+	default:
+	}
+	return n, err
+}
