@@ -31,7 +31,7 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 		MemoryInfo:               &model.MemoryInfo{SizeInMiB: new(int64(t.MemoryMiB))},
 		InstanceStorageSupported: new(false),
 		EbsInfo: &model.EbsInfo{
-			EbsOptimizedSupport: new("unsupported"), EncryptionSupport: new("unsupported"),
+			EbsOptimizedSupport: new(t.EBSOptimized), EncryptionSupport: new("supported"),
 			NvmeSupport: new("unsupported"),
 		},
 		NetworkInfo: &model.NetworkInfo{
@@ -73,13 +73,27 @@ func noInstanceType(name string) error {
 func (s *Server) describeInstanceTypes(
 	_ context.Context, c *Call, in *model.DescribeInstanceTypesRequest,
 ) (*model.DescribeInstanceTypesResult, error) {
-	types := s.cfg.Types.All()
-	items := make([]model.InstanceTypeInfo, len(types))
-	for i := range types {
-		items[i] = encodeInstanceType(&types[i])
+	catalogue := &source[model.InstanceTypeInfo]{
+		walk: func(after string, yield func(model.InstanceTypeInfo) bool) error {
+			types := s.cfg.Types.All()
+			for i := range types {
+				if types[i].Name > after && !yield(encodeInstanceType(&types[i])) {
+					break
+				}
+			}
+			return nil
+		},
+		find: func(names []string, yield func(model.InstanceTypeInfo) bool) error {
+			for _, name := range names {
+				if t, ok := s.cfg.Types.Get(name); ok && !yield(encodeInstanceType(&t)) {
+					break
+				}
+			}
+			return nil
+		},
 	}
 	page, next, err := listing[model.InstanceTypeInfo]{
-		items: items, id: func(t *model.InstanceTypeInfo) string { return *t.InstanceType },
+		source: catalogue, id: func(t *model.InstanceTypeInfo) string { return *t.InstanceType },
 		asked: in.InstanceTypes, absent: noInstanceType, filters: instanceTypeFilters,
 	}.page(c)
 	if err != nil {

@@ -2,7 +2,6 @@ package instancetype
 
 import (
 	"bytes"
-	_ "embed"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -21,6 +20,7 @@ type Type struct {
 	PreviousGeneration bool     `json:"previous_generation,omitempty"`
 	FreeTier           bool     `json:"free_tier,omitempty"`
 	Network            string   `json:"network,omitempty"`        // EC2's words: "Up to 5 Gigabit"
+	EBSOptimized       string   `json:"ebs_optimized,omitempty"`  // default (or empty), supported or unsupported
 	MaxInterfaces      int      `json:"max_interfaces,omitempty"` // 0 means 2
 	AddressesEach      int      `json:"addresses_each,omitempty"` // per interface; 0 means 4
 	Unlimited          bool     `json:"unlimited,omitempty"`      // burstable types: the default of CPU credits
@@ -48,9 +48,6 @@ func (t *Type) DefaultCredits() string {
 // Cores returns the number of processor cores of the type.
 func (t *Type) Cores() int { return t.VCPUs / t.ThreadsPerCore }
 
-//go:embed catalogue.json
-var builtin []byte
-
 // Catalogue finds types by name.
 type Catalogue struct {
 	byName map[string]*Type
@@ -60,18 +57,18 @@ type Catalogue struct {
 // New returns a catalogue of the built-in types and the types in more. If two types have the same name, the later one
 // wins.
 func New(more ...Type) (*Catalogue, error) {
-	own, err := Parse(builtin)
+	own, err := parseTable(builtin)
 	if err != nil {
 		return nil, fmt.Errorf("instancetype: built-in catalogue: %w", err)
 	}
-	byName := map[string]Type{}
+	byName := make(map[string]Type, len(own))
 	for _, t := range slices.Concat(own, more) {
 		if err := t.check(); err != nil {
 			return nil, err
 		}
 		byName[t.Name] = t
 	}
-	c := &Catalogue{byName: make(map[string]*Type, len(byName))}
+	c := &Catalogue{byName: make(map[string]*Type, len(byName)), all: make([]Type, 0, len(byName))}
 	for _, t := range byName {
 		if !t.Hidden {
 			c.all = append(c.all, t)
@@ -149,7 +146,13 @@ func (t *Type) check() error {
 	if t.Network == "" {
 		t.Network = "Up to 5 Gigabit"
 	}
+	if t.EBSOptimized == "" {
+		t.EBSOptimized = "default"
+	}
 	switch {
+	case !slices.Contains([]string{"default", "supported", "unsupported"}, t.EBSOptimized):
+		return fmt.Errorf("instancetype: %s: ebs_optimized: %q is none of default, supported, unsupported", t.Name,
+			t.EBSOptimized)
 	case t.VCPUs < 1 || t.VCPUs > maxVCPUs:
 		return fmt.Errorf("instancetype: %s: vcpus: %d is outside 1 to %d", t.Name, t.VCPUs, maxVCPUs)
 	case t.MemoryMiB < minMemory || t.MemoryMiB > maxMemory:
