@@ -1,0 +1,153 @@
+package distribution
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/sha512"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Limits for what is fetched.
+const (
+	maxList     = 8 << 20
+	listTimeout = 2 * time.Minute
+	maxImage    = 8 << 30
+)
+
+// Build is a published image of a release.
+type Build struct {
+	// Version is the part of the file's name that changes. If no part does, it is the day of the checksums' last change.
+	Version  string
+	Checksum string // SHA-256 or SHA-512 in lower-case hexadecimal
+	url      *url.URL
+}
+
+// Newest returns the newest build that the distribution's server has, or the mirror if that is not empty.
+func (r *Release) Newest(ctx context.Context, mirror string) (Build, error) {
+	base, err := parseURL(cmp.Or(mirror, r.Base))
+	if err != nil {
+		return Build{}, err
+	}
+	directory := base.JoinPath(r.directory + "/")
+	index := directory
+	if r.sums != "" {
+		index = directory.JoinPath(r.sums)
+	}
+	text, changed, err := fetchText(ctx, index)
+	if err != nil {
+		return Build{}, err
+	}
+	files := parseSums(text)
+	if r.sums == "" {
+		files = parseLinks(text)
+	}
+	wanted := regexp.MustCompile("^" + strings.Replace(regexp.QuoteMeta(r.file), `\*`, "("+r.build+")", 1) + "$")
+	var b Build
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		m := wanted.FindStringSubmatch(file)
+		if m == nil {
+			continue
+		}
+		version := changed.UTC().Format("20060102")
+		if len(m) > 1 {
+			version = m[1]
+		}
+		if CompareVersions(version, b.Version) > 0 {
+			b = Build{Version: version, Checksum: files[file], url: directory.JoinPath(file)}
+		}
+	}
+	if b.url == nil {
+		return b, fmt.Errorf("%s does not list %s", shown(index), r.file)
+	}
+	if b.Checksum == "" {
+		b.Checksum, err = fetchOwnSum(ctx, *b.url)
+	}
+	return b, err
+}
+
+// Open starts the download of the image.
+func (b *Build) Open(ctx context.Context) (*Download, error) {
+	d, err := open(ctx, b.url, maxImage)
+	if err != nil {
+		return nil, err
+	}
+	if d.checksum, d.hash = b.Checksum, sha256.New(); len(b.Checksum) == 2*sha512.Size {
+		d.hash = sha512.New()
+	}
+	return d, nil
+}
+
+// fetchText returns a small file and the time of its last change, which is now if the server names no past time.
+func fetchText(ctx context.Context, u *url.URL) (text string, changed time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	d, err := open(ctx, u, maxList)
+	if err != nil {
+		return "", changed, err
+	}
+	defer d.Close()
+	if changed = d.changed; changed.IsZero() || changed.After(time.Now()) {
+		changed = time.Now()
+	}
+	data, err := io.ReadAll(d)
+	return string(data), changed, err
+}
+
+// fetchOwnSum returns the checksum in FILE.sha512, which may have the name of the file after it.
+func fetchOwnSum(ctx context.Context, file url.URL) (string, error) {
+	file.Path, file.RawPath = file.Path+".sha512", ""
+	text, _, err := fetchText(ctx, &file)
+	if err != nil {
+		return "", err
+	}
+	if words := strings.Fields(text); len(words) > 0 && isChecksum(words[0]) {
+		return strings.ToLower(words[0]), nil
+	}
+	return "", fmt.Errorf("%s has no checksum", shown(&file))
+}
+
+func isChecksum(s string) bool {
+	return (len(s) == 2*sha256.Size || len(s) == 2*sha512.Size) && strings.Trim(s, "0123456789abcdefABCDEF") == ""
+}
+
+// parseSums returns checksums by the names of their files. It reads the lines "SUM  FILE", "SUM *FILE" and
+// "SHA256 (FILE) = SUM", and skips all others, such as comments and a signature.
+func parseSums(text string) map[string]string {
+	sums := map[string]string{}
+	for line := range strings.Lines(text) {
+		switch w := strings.Fields(line); {
+		case len(w) == 2 && isChecksum(w[0]):
+			sums[strings.TrimPrefix(w[1], "*")] = strings.ToLower(w[0])
+		case len(w) == 4 && (w[0] == "SHA256" || w[0] == "SHA512") && isChecksum(w[3]):
+			sums[strings.Trim(w[1], "()")] = strings.ToLower(w[3])
+		}
+	}
+	return sums
+}
+
+// parseLinks is like parseSums for the listing of a directory in HTML. The checksums are empty.
+func parseLinks(page string) map[string]string {
+	files := map[string]string{}
+	for _, m := range regexp.MustCompile(`href="(?:[^"]*/)?([^"/]+)"`).FindAllStringSubmatch(page, -1) {
+		files[m[1]] = ""
+	}
+	return files
+}
+
+// CompareVersions compares the numbers in two versions one after the other, so that 9.10 is after 9.9.
+func CompareVersions(a, b string) int {
+	numbers := func(s string) []string {
+		return strings.FieldsFunc(s, func(r rune) bool { return r < '0' || r > '9' })
+	}
+	return slices.CompareFunc(numbers(a), numbers(b), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
+	})
+}
