@@ -28,12 +28,12 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 	out := imageView{core: img}
 	location := img.Location
 	if location == "" {
-		location = img.Account + "/" + img.Name
+		location = img.OwnerID() + "/" + img.Name
 	}
 	out.Image = model.Image{
 		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))),
 		ImageId: new(img.ID), ImageLocation: new(location), ImageType: new("machine"), Public: new(img.Public),
-		OwnerId: new(img.Account), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
+		OwnerId: new(img.OwnerID()), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
 		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description),
 		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name),
 		RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
@@ -113,7 +113,7 @@ var imageFilters = filter.Set[imageView]{
 		"manifest-location":    func(i *imageView) []string { return []string{model.Val(i.ImageLocation)} },
 		"name":                 func(i *imageView) []string { return []string{i.core.Name} },
 		"owner-alias":          func(i *imageView) []string { return nonEmpty(i.core.Alias) },
-		"owner-id":             func(i *imageView) []string { return []string{i.core.Account} },
+		"owner-id":             func(i *imageView) []string { return []string{i.core.OwnerID()} },
 		"root-device-name":     func(i *imageView) []string { return []string{i.core.RootName} },
 		"sriov-net-support":    func(i *imageView) []string { return nonEmpty(model.Val(i.SriovNetSupport)) },
 		"state":                func(i *imageView) []string { return []string{i.core.State} },
@@ -125,7 +125,7 @@ var imageFilters = filter.Set[imageView]{
 // ownedBy reports whether an image belongs to one of the owners in a request.
 func ownedBy(img *records.Image, owners []string, account string) bool {
 	return len(owners) == 0 || slices.ContainsFunc(owners, func(o string) bool {
-		return o == "self" && img.Account == account || o == img.Account || o == img.Alias && o != ""
+		return o == "self" && img.OwnerID() == account || o == img.OwnerID() || o == img.Alias && o != ""
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -45,6 +46,11 @@ func (s *service) parameters(
 		}
 	}
 	images, err := s.images.ImageParameters(ctx)
+	for _, name := range slices.Concat(image.AmazonLinuxParameters("x86_64"), image.AmazonLinuxParameters("arm64")) {
+		if images[name] == nil {
+			images[name] = &records.Image{ID: records.PlaceholderImage, Created: time.Second.Milliseconds()}
+		}
+	}
 	all := map[string]*model.Parameter{}
 	for name, img := range images {
 		all[name] = &model.Parameter{

@@ -79,6 +79,9 @@ func (o *objects) Delete(ctx context.Context, key string) error {
 	if ctx.Value(mayNotDelete{}) != nil {
 		return errors.New("this caller may not delete objects")
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.all, key)

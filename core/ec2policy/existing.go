@@ -136,8 +136,8 @@ func (a *Authorizer) describeImage(ctx context.Context, account, id string, k Ke
 	if err != nil {
 		return err
 	}
-	k.Set("owner", img.Account)
-	k.Set("owner", img.Alias, img.Account) // if it has an alias
+	k.Set("owner", img.OwnerID())
+	k.Set("owner", img.Alias, img.OwnerID()) // if it has an alias
 	k.Set("public", strconv.FormatBool(img.Public))
 	k.Set("imageid", img.ID)
 	k.Set("imagetype", "machine")

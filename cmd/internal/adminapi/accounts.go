@@ -56,6 +56,9 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.",
 			n.AccountID)
 	}
+	if err := h.checkNoPublisher(ctx, n.AccountID); err != nil {
+		return nil, err
+	}
 	u, key, err := h.IAM.CreateUser(ctx, n.Name, iam.CreateUserOptions{
 		AccountID: n.AccountID, AccessKeyID: n.AccessKeyID, Secret: iam.NewSecret(n.SecretAccessKey),
 		DisplayName: n.DisplayName, Email: n.Email,

@@ -30,6 +30,7 @@
 //	POST   /admin/v1/authorization-messages    decode an authorization failure message of EC2
 //	GET    /admin/v1/quotas                    list quotas (?all=true: of every account), or show ?bucket= or ?account=
 //	PUT    /admin/v1/quotas                    set a quota
+//	GET    /admin/v1/images                    list the machine images of the root account
 //	POST   /admin/v1/images                    make a machine image from an upload or from an object
 //	PUT    /admin/v1/images/{id}/warm          warm an image for an instance type, and wait for that
 //	GET    /admin/v1/targets                   list targets of notifications and replicas

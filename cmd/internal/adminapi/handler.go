@@ -45,6 +45,7 @@ func (h *handler) routes() http.Handler {
 		"GET /admin/v1/denials/{id}":              h.why,
 		"PUT /admin/v1/accounts/{id}/closed":      h.setAccountClosed,
 		"PUT /admin/v1/accounts/{id}/mirror":      h.setAccountMirror,
+		"GET /admin/v1/images":                    h.listImages,
 		"PUT /admin/v1/images/{id}/warm":          h.warmImage,
 		"GET /admin/v1/keys":                      h.listKeys,
 		"POST /admin/v1/keys":                     h.createKey,

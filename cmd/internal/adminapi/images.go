@@ -12,9 +12,11 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 // NewImage describes a machine image to create.
@@ -28,6 +30,11 @@ type NewImage struct {
 	Alias        string `json:"alias,omitempty"`    // owner alias, such as amazon
 	Location     string `json:"location,omitempty"` // BUCKET/KEY, if nothing is uploaded
 	Existing     bool   `json:"existing,omitempty"` // return an existing image of that name instead of an error
+
+	Owner    string            `json:"owner,omitempty"` // account id to show as the owner
+	RootName string            `json:"rootName,omitempty"`
+	SizeGiB  int               `json:"sizeGiB,omitempty"` // of the root volume; 0 means the size of the disk
+	Tags     map[string]string `json:"tags,omitempty"`
 }
 
 // Image is a machine image.
@@ -36,6 +43,9 @@ type Image struct {
 	Name    string `json:"name"`
 	State   string `json:"state"`
 	SizeGiB int    `json:"sizeGiB"`
+	Owner   string `json:"owner"`
+
+	Tags map[string]string `json:"tags,omitempty"` // only in a list
 }
 
 // addImage handles a multipart body: first the description, then the parts of the image. Images are large, so the
@@ -90,9 +100,18 @@ func (h *handler) createImage(ctx context.Context, n NewImage, next func() (stri
 			return shownImage(img), err
 		}
 	}
+	var list []tags.Tag
+	for key, value := range n.Tags {
+		list = append(list, tags.Tag{Key: key, Value: value})
+	}
+	tagged, err := tags.New(list)
+	if err != nil {
+		return Image{}, err
+	}
 	spec := image.Spec{
 		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode,
 		Cmdline: n.Cmdline, Public: n.Public, Alias: n.Alias, ENA: true,
+		Owner: n.Owner, RootName: n.RootName, SizeGiB: n.SizeGiB, Tags: tagged,
 	}
 	if n.Location != "" {
 		img, err := h.Images.Register(ctx, who, spec, n.Location)
@@ -103,6 +122,41 @@ func (h *handler) createImage(ctx context.Context, n NewImage, next func() (stri
 		return image.Part{Name: name, Body: body}, err
 	})
 	return shownImage(img), err
+}
+
+// listImages returns the images of the root account.
+func (h *handler) listImages(r *http.Request) (any, error) {
+	_, root := h.IAM.Root()
+	account, all := root.Principal.AccountID, []Image{}
+	err := h.Images.Each(r.Context(), records.Selection{Account: account, Owners: []string{account}},
+		func(img *records.Image, tagged tags.Set) bool {
+			shown := shownImage(img)
+			shown.Tags = map[string]string{}
+			for _, t := range tagged {
+				shown.Tags[t.Key] = t.Value
+			}
+			all = append(all, shown)
+			return true
+		})
+	return all, err
+}
+
+// Images returns the machine images of the root account.
+func (c *Client) Images(ctx context.Context) (all []Image, err error) {
+	return all, c.call(ctx, http.MethodGet, "images", nil, &all)
+}
+
+// checkNoPublisher refuses the id of a new account if searches for images trust that id. The images of the account
+// would pass for the publisher's.
+func (h *handler) checkNoPublisher(ctx context.Context, id string) error {
+	if id == "" {
+		return nil
+	}
+	used, err := h.Images.IsOwner(ctx, id)
+	if used || distribution.IsPublisher(id) {
+		return errs.New(errs.Exists, "", "The id %s belongs to a publisher of images; no account can have it.", id)
+	}
+	return err
 }
 
 // warmAndWait enables fast launch and waits until the image is warm.
@@ -132,7 +186,7 @@ func shownImage(img *records.Image) Image {
 	if img == nil {
 		return Image{}
 	}
-	return Image{ID: img.ID, Name: img.Name, State: img.State, SizeGiB: img.SizeGiB}
+	return Image{ID: img.ID, Name: img.Name, State: img.State, SizeGiB: img.SizeGiB, Owner: img.OwnerID()}
 }
 
 // ImagePart is a file of an image.

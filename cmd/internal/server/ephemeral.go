@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 // PrepareEphemeral gives a new server with simulated instances a public image, and waits until the server can launch
@@ -18,9 +19,17 @@ func (s *Server) PrepareEphemeral(ctx context.Context) error {
 		// Unlike a disk, a kernel is stored without being read by qemu's tools, which may not be installed.
 		parts := []image.Part{{Name: "kernel", Body: strings.NewReader("no guest boots from this image\n")}}
 		_, root := s.iam.Root()
-		_, err := s.compute.Images.AddImage(ctx, root.Principal.AccountID, image.Spec{
+		var parameters []tags.Tag
+		for _, name := range image.AmazonLinuxParameters("x86_64") {
+			parameters = append(parameters, tags.Tag{Key: name})
+		}
+		tagged, err := tags.New(parameters)
+		if err != nil {
+			return err
+		}
+		_, err = s.compute.Images.AddImage(ctx, root.Principal.AccountID, image.Spec{
 			Name: "aureole-simulated", Description: "For simulated instances, which have no guests",
-			Public: true, Alias: "amazon", ENA: true, SizeGiB: 8,
+			Public: true, Alias: "amazon", ENA: true, SizeGiB: 8, Tags: tagged,
 		}, func() (part image.Part, err error) {
 			if len(parts) == 0 {
 				return part, io.EOF

@@ -34,6 +34,7 @@ type Spec struct {
 	SizeGiB      int // of the root disk; 0 means the size of the disk image
 	Public       bool
 	Alias        string // of the owner; with amazon, DescribeImages lists it among Amazon's images
+	Owner        string // the account id to show as the owner; only the operator may set this field or Alias
 	Cmdline      string // kernel command line, if there is a kernel
 	Tags         tags.Set
 
@@ -99,7 +100,7 @@ func (sp *Spec) image(account string, now time.Time) *records.Image {
 		State:        records.ImagePending, Created: records.Millis(now), RootName: sp.RootName,
 		Snapshot: ids.New(ids.Snapshot), SizeGiB: sp.SizeGiB,
 		BootMode: sp.BootMode, IMDS: sp.IMDS, ENA: sp.ENA, SRIOV: sp.SRIOV, Public: sp.Public, Alias: sp.Alias,
-		Source: records.Source{Cmdline: sp.Cmdline, UEFI: sp.BootMode == "uefi"},
+		Owner: sp.Owner, Source: records.Source{Cmdline: sp.Cmdline, UEFI: sp.BootMode == "uefi"},
 	}
 }
 
@@ -115,7 +116,7 @@ type Part struct {
 func (s *Service) AddImage(
 	ctx context.Context, account string, sp Spec, next func() (Part, error),
 ) (*records.Image, error) {
-	if err := sp.check(); err != nil {
+	if err := cmp.Or(sp.check(), s.checkOwner(ctx, account, &sp)); err != nil {
 		return nil, err
 	}
 	img := sp.image(account, time.Now())
@@ -130,7 +131,8 @@ func (s *Service) AddImage(
 		img.State, img.SizeGiB = records.ImageAvailable, max(img.SizeGiB, 1)
 		err = s.store.Update(ctx, "compute.AddImage", func(v kv.View, b *kv.Batch) error {
 			tags.Put(b, account, img.ID, sp.Tags)
-			return addImage(v, b, img)
+			// The owner's id may have been given to an account during the upload.
+			return cmp.Or(s.checkOwner(ctx, account, &sp), addImage(v, b, img))
 		})
 	}
 	if err == nil {
@@ -139,6 +141,9 @@ func (s *Service) AddImage(
 	if errors.Is(err, kv.ErrUnknownOutcome) {
 		return nil, err
 	}
+	// The failure may be that the client has gone.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
 	for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
 		if blob.Key != "" {
 			err = errors.Join(err, s.objects.Delete(ctx, blob.Key))

@@ -32,7 +32,7 @@ func (s *Service) Image(ctx context.Context, account, id string) (*records.Image
 		return err
 	})
 	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
-		return nil, ids.NotFound(ids.Image, id)
+		return nil, records.NoImage(id)
 	}
 	return img, controlstore.Failed("compute.Image", err)
 }

@@ -25,7 +25,7 @@ const (
 
 // Register makes an image of an object in S3. The image is pending until the object has been copied.
 func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, location string) (*records.Image, error) {
-	if err := sp.check(); err != nil {
+	if err := cmp.Or(sp.check(), s.checkOwner(ctx, who.AccountID, &sp)); err != nil {
 		return nil, err
 	}
 	bucket, key, err := splitLocation(location)

@@ -8,6 +8,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
+// AmazonLinuxParameters returns the usual names of the parameters for Amazon Linux on an architecture. Some templates
+// read such a parameter even if they are given an image.
+func AmazonLinuxParameters(arch string) (names []string) {
+	for _, name := range []string{
+		"al2023-ami-kernel-default-ARCH", "al2023-ami-kernel-6.1-ARCH", "al2023-ami-kernel-6.12-ARCH",
+		"al2023-ami-minimal-kernel-default-ARCH", "amzn2-ami-hvm-ARCH-gp2", "amzn2-ami-kernel-5.10-hvm-ARCH-gp2",
+	} {
+		names = append(names, "/aws/service/ami-amazon-linux-latest/"+strings.Replace(name, "ARCH", arch, 1))
+	}
+	return names
+}
+
 // ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a
 // public image of the root account by giving it a tag whose key is such a name, /aws/service/…. Of several the newest
 // counts.

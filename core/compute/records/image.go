@@ -46,11 +46,28 @@ func GetImage(r Reader, id string) (*Image, kv.Index, error) {
 	return img, v.Revision, Schema.Decode(v.Data, img)
 }
 
+// PlaceholderImage is the value of Amazon Linux's public parameters until the operator publishes an image under them.
+// No image has this id.
+const PlaceholderImage = "ami-00000000000000a12"
+
+// NoImage returns the error for an image that does not exist, or that the caller may not see.
+func NoImage(id string) error {
+	if id == PlaceholderImage {
+		return errs.New(errs.NotFound, "InvalidAMIID.NotFound", "The image id '[%s]' does not exist: this cloud has "+
+			"no Amazon Linux. Name another image, or have the operator publish one under Amazon Linux's parameter.",
+			id).On(id)
+	}
+	return ids.NotFound(ids.Image, id)
+}
+
+// OwnerID returns the account id under which the image is shown and found.
+func (img *Image) OwnerID() string { return cmp.Or(img.Owner, img.Account) }
+
 // LaunchableImage reads an image, and fails if the account may not launch it.
 func LaunchableImage(r Reader, account, id string) (*Image, error) {
 	img, _, err := GetImage(r, id)
 	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
-		return nil, ids.NotFound(ids.Image, id)
+		return nil, NoImage(id)
 	}
 	if err != nil {
 		return nil, err

@@ -41,8 +41,10 @@ func indexImage(id string, value []byte) ([]controlstore.Entry, error) {
 	}
 	viewers := viewersOf(img.Account, img.Public, img.Shared)
 	terms := visibleTerms(visibleImages, viewers, img.Account)
-	if img.Alias != "" {
-		terms = append(terms, visibleTerms(visibleImages, viewers, img.Alias)...)
+	for _, other := range []string{img.Alias, img.Owner} {
+		if other != "" {
+			terms = append(terms, visibleTerms(visibleImages, viewers, other)...)
+		}
 	}
 	used := []string{img.Source.KernelID(), img.Source.RAMDiskID()}
 	for _, m := range img.Mappings() {

@@ -202,6 +202,9 @@ type Image struct {
 	DiskPublic bool     `msg:"dpu,omitempty"`
 	DiskShared []string `msg:"dsh,omitempty"`
 
+	// Owner, if set, is shown as the owner's id instead of Account, and is the id of no account. From version 4 on.
+	Owner string `msg:"ow,omitempty"`
+
 	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
 	FromInstance string    `msg:"fi,omitempty"`
 	FromImage    string    `msg:"fm,omitempty"`

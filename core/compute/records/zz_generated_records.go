@@ -1245,8 +1245,8 @@ func (z HostLease) Msgsize() (s int) {
 func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(30)
+	var zb0001Mask uint32 /* 30 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1300,25 +1300,29 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Deregistered == 0 {
+	if z.Owner == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.FromInstance == "" {
+	if z.Deregistered == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.FromImage == "" {
+	if z.FromInstance == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Disks == nil {
+	if z.FromImage == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
+	if z.Disks == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
+	}
 	if z.FastLaunch == nil {
 		zb0001Len--
-		zb0001Mask |= 0x10000000
+		zb0001Mask |= 0x20000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1454,21 +1458,26 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "ow"
+			o = append(o, 0xa2, 0x6f, 0x77)
+			o = msgp.AppendString(o, z.Owner)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.Deregistered)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "fi"
 			o = append(o, 0xa2, 0x66, 0x69)
 			o = msgp.AppendString(o, z.FromInstance)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "fm"
 			o = append(o, 0xa2, 0x66, 0x6d)
 			o = msgp.AppendString(o, z.FromImage)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
@@ -1487,7 +1496,7 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Source")
 			return
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			if z.FastLaunch == nil {
@@ -1731,6 +1740,12 @@ func (z *Image) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ow":
+			z.Owner, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Owner")
+				return
+			}
 		case "dr":
 			z.Deregistered, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1817,7 +1832,7 @@ func (z *Image) Msgsize() (s int) {
 	for za0002 := range z.DiskShared {
 		s += msgp.StringPrefixSize + len(z.DiskShared[za0002])
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.Owner) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.Disks {
 		s += z.Disks[za0003].Msgsize()
 	}

@@ -5,8 +5,8 @@ import tempfile
 
 from fixture import DENIED, Who, account, allow, fails, main, pages, unique
 
-PATH = "/aws/service/ami-amazon-linux-latest"
-NAME = PATH + "/al2023-ami-kernel-default-x86_64"
+PATH = "/aws/service/lab"
+NAME = PATH + "/first"
 root = Who()
 
 

@@ -1,0 +1,68 @@
+package compute_test
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// kernelThen returns the parts of an image that has only a kernel. last is called after the kernel was stored.
+func kernelThen(last func() error) func() (image.Part, error) {
+	sent := false
+	return func() (image.Part, error) {
+		if sent {
+			return image.Part{}, last()
+		}
+		sent = true
+		return image.Part{Name: "kernel", Body: strings.NewReader("kernel")}, nil
+	}
+}
+
+func TestUploadWhoseClientHasGoneLeavesNoObject(t *testing.T) {
+	c := open(t, 2, 1024, nil)
+	before := len(c.objects.all)
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := c.services.Images.AddImage(ctx, c.who.AccountID, image.Spec{Name: "half"}, kernelThen(func() error {
+		cancel()
+		return ctx.Err()
+	}))
+	if err == nil || len(c.objects.all) != before {
+		t.Errorf("a cancelled upload gave %v and left the objects %v, want an error and %d", err, c.objects.all, before)
+	}
+}
+
+func TestOwnerThatBecomesAnAccountDuringTheUploadIsRefused(t *testing.T) {
+	c, ctx := open(t, 2, 1024, nil), t.Context()
+	sp := image.Spec{Name: "late", Owner: "111122223333"}
+	_, err := c.services.Images.AddImage(ctx, c.who.AccountID, sp, kernelThen(func() error {
+		_, _, err := c.people.CreateUser(ctx, "late", iam.CreateUserOptions{AccountID: sp.Owner})
+		testutil.Must(t, err)
+		return io.EOF
+	}))
+	if errs.KindOf(err) != errs.Conflict {
+		t.Errorf("adding the image gave %v, want a conflict", err)
+	}
+}
+
+// thirdVersionStore is the store of a cluster with a node that would drop the owner of an image.
+type thirdVersionStore struct{ kv.Shared }
+
+func (thirdVersionStore) Version() kv.Version { return kv.ThirdVersion }
+
+func TestOwnerOfAnImageWaitsForTheUpgrade(t *testing.T) {
+	c := open(t, 2, 1024, nil)
+	store := records.NewStore(records.Config{Store: thirdVersionStore{}, Quotas: c.quotas})
+	_, err := image.New(image.Config{Records: store, IAM: c.people}).Register(t.Context(), c.who,
+		image.Spec{Name: "early", Owner: "111122223333"}, "")
+	if err == nil || !strings.Contains(err.Error(), "upgraded") {
+		t.Errorf("an image with an owner in version 3 gave %v, want a refusal that names the upgrade", err)
+	}
+}
