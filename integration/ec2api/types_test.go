@@ -70,3 +70,14 @@ func TestCPUOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestInstanceTypesSayWhetherTheyAreOptimizedForEBS(t *testing.T) {
+	u := newImageUser(t, start(t))
+	for name, want := range map[string]string{
+		"t2.micro": "unsupported", "c1.xlarge": "supported", "m7i.large": "default",
+	} {
+		if got := u.ec2("DescribeInstanceTypes", "InstanceType.1=%s", name).Text("ebsOptimizedSupport"); got != want {
+			t.Errorf("EbsOptimizedSupport of %s is %q, want %q", name, got, want)
+		}
+	}
+}

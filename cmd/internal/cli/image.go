@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"path"
@@ -15,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
 )
@@ -28,7 +28,7 @@ func (p *program) image() *cobra.Command {
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
-	c.AddCommand(p.imageImport(), p.imageTiny(), p.imageWarm())
+	c.AddCommand(p.imagePull(), p.imageImport(), p.imageTiny(), p.imageWarm())
 	return c
 }
 
@@ -56,6 +56,7 @@ Cloud images of the distributions work as they are: take the generic or ec2 flav
 	f.StringVar(&n.Architecture, "arch", "x86_64", "`architecture`: x86_64 or arm64")
 	f.StringVar(&n.BootMode, "boot-mode", "", "`mode`: legacy-bios or uefi")
 	f.BoolVar(&n.Public, "public", false, "let all accounts launch it")
+	f.StringVar(&n.Owner, "owner", "", "account `id` under which searches find it, such as 099720109477; no account may have it")
 	f.StringVar(&n.Alias, "owner-alias", "", "`alias` of the owner; with amazon, queries for Amazon's images find it")
 	f.StringVar(&kernel, "kernel", "", "`file` of a kernel that is booted instead of what the disk holds")
 	f.StringVar(&initrd, "initrd", "", "`file` of its initrd")
@@ -117,18 +118,8 @@ func openImage(ctx context.Context, source string) (io.ReadCloser, error) {
 	if !strings.HasPrefix(source, "http://") && !strings.HasPrefix(source, "https://") {
 		return os.Open(source)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, source, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, errors.Join(fmt.Errorf("%s: %s", source, resp.Status), resp.Body.Close())
-	}
-	return resp.Body, nil
+	const most = 1 << 40
+	return distribution.Open(ctx, source, most)
 }
 
 func (p *program) imageTiny() *cobra.Command {

@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
+	"github.com/aureole-cloud/aureole/core/controller"
+)
+
+// The tags that say what a pulled image was made from.
+const (
+	releaseTag  = "aureole:release"
+	buildTag    = "aureole:build"
+	checksumTag = "aureole:checksum"
+)
+
+func (p *program) imagePull() *cobra.Command {
+	var mirror string
+	c := &cobra.Command{
+		Use:   "pull [NAME]",
+		Short: "Fetch the cloud image of a Linux distribution and print its id, or list the distributions",
+		Long: `Fetch the newest cloud image of a distribution for x86_64, check it against the published checksum, and print its id.
+All accounts can launch it, and find it by the owner, the name and the SSM parameters that it has on AWS.
+If the server has that image or a newer one, nothing is fetched. Without NAME, list the distributions.
+
+  aureole image pull debian-12`,
+		Args: func(c *cobra.Command, given []string) error { return args(min(len(given), 1), "[NAME]")(c, given) },
+		RunE: func(c *cobra.Command, a []string) error {
+			if len(a) == 0 {
+				return p.listReleases()
+			}
+			r, ok := distribution.Find(a[0])
+			if !ok {
+				return fmt.Errorf("%w: there is no image %q to pull; %s lists the names", errUsage, a[0],
+					c.CommandPath())
+			}
+			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+				return p.pull(ctx, cl, &r, mirror)
+			})
+		},
+	}
+	c.Flags().StringVar(&mirror, "mirror", "", "`URL` to use instead of the source that the list shows")
+	for _, r := range distribution.All() {
+		c.ValidArgs = append(c.ValidArgs, r.Name)
+	}
+	return c
+}
+
+func (p *program) listReleases() error {
+	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tLOG IN AS\tOWNER\tSOURCE")
+	for _, r := range distribution.All() {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Name, r.User, r.Owner, r.Base)
+	}
+	return w.Flush()
+}
+
+// pull passes the download on to the server as it comes. A download that fails, also by its checksum, breaks off the
+// request before its end, and the server then keeps nothing.
+func (p *program) pull(ctx context.Context, cl *adminapi.Client, r *distribution.Release, mirror string) error {
+	build, err := r.Newest(ctx, mirror)
+	if err != nil {
+		return fmt.Errorf("%w; check the network, or name another source by --mirror", err)
+	}
+	have, err := cl.Images(ctx)
+	if err != nil {
+		return err
+	}
+	if img := upToDate(have, r, build); img != nil {
+		fmt.Fprintf(p.err, "%s is up to date: %s\n", r.Name, img.Name)
+		_, err = fmt.Fprintln(p.out, img.ID)
+		return err
+	}
+	n := adminapi.NewImage{
+		Name: r.NameOf(build.Version), Description: r.Title + " (" + build.Version + "); log in as " + r.User,
+		BootMode: r.BootMode, RootName: r.RootName, SizeGiB: r.SizeGiB, Public: true, Owner: r.Owner, Alias: r.Alias,
+		Tags: map[string]string{releaseTag: r.Name, buildTag: build.Version, checksumTag: build.Checksum},
+	}
+	for again := 1; slices.ContainsFunc(have, func(img adminapi.Image) bool { return img.Name == n.Name }); again++ {
+		n.Name = r.NameOf(fmt.Sprintf("%s.%d", build.Version, again)) // such as a second build of one day
+	}
+	for _, name := range r.Parameters {
+		n.Tags[name] = ""
+	}
+	d, err := build.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	stop := p.showProgress(ctx, r.Name, d)
+	img, err := cl.AddImage(ctx, n, adminapi.ImagePart{Name: "disk", Body: d})
+	stop()
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(p.err, "%s is ready: %s; log in as %s\n", r.Name, img.Name, r.User)
+	_, err = fmt.Fprintln(p.out, img.ID)
+	return err
+}
+
+// upToDate returns the newest image that was pulled for a release, if the build is the same as one of those images or
+// is older. So a mirror that is behind does not take searches and parameters back to an old image.
+func upToDate(have []adminapi.Image, r *distribution.Release, b distribution.Build) *adminapi.Image {
+	pulled := slices.DeleteFunc(slices.Clone(have), func(img adminapi.Image) bool {
+		return img.Tags[releaseTag] != r.Name || img.Owner != r.Owner
+	})
+	if !slices.ContainsFunc(pulled, func(img adminapi.Image) bool {
+		return img.Tags[checksumTag] == b.Checksum || distribution.CompareVersions(img.Tags[buildTag], b.Version) > 0
+	}) {
+		return nil
+	}
+	return new(slices.MaxFunc(pulled, func(x, y adminapi.Image) int {
+		return distribution.CompareVersions(x.Name, y.Name)
+	}))
+}
+
+// showProgress keeps one line of a terminal up to date until stop is called.
+func (p *program) showProgress(ctx context.Context, name string, d *distribution.Download) (stop func()) {
+	if !isTerminal(p.err) {
+		return func() {}
+	}
+	const clearLine = "\r\x1b[K"
+	ctx, cancel := context.WithCancel(ctx)
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		defer fmt.Fprint(p.err, clearLine)
+		for ok := true; ok; ok = controller.Sleep(ctx, time.Second/4) {
+			switch read, size := d.Progress(); {
+			case read == size:
+				fmt.Fprintf(p.err, "%s%s: checking and storing", clearLine, name)
+			case size > 0:
+				fmt.Fprintf(p.err, "%s%s: %d of %d MiB (%d%%)", clearLine, name, read>>20, size>>20, 100*read/size)
+			default:
+				fmt.Fprintf(p.err, "%s%s: %d MiB", clearLine, name, read>>20)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		showing.Wait()
+	}
+}
