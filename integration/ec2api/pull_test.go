@@ -30,8 +30,8 @@ import (
 
 // No real mirror was tried. These are the sources of what the mirror of these tests serves:
 //
-//   - Paths: lima-vm/lima at 183a60d7, templates/_images/*.yaml. Later than that commit are Fedora 45 and Alpine's names
-//     since 3.24.2; those are as several other public repositories have them.
+//   - Paths: lima-vm/lima at 183a60d7, templates/_images/*.yaml. Later than that commit are Fedora 45 and Alpine's
+//     names since 3.24.2; those are as several other public repositories have them.
 //   - Names and formats of the checksum files, and Alpine's listing: hack/update-template-{ubuntu,almalinux,rocky,
 //     fedora,alpine}.sh of that commit. Debian's SHA512SUMS is the iso_checksum of public templates for Packer.
 //   - Owners, patterns of names and parameters: public modules of Terraform and templates of Packer for AWS.

@@ -24,7 +24,7 @@ const (
 
 // Build is a published image of a release.
 type Build struct {
-	// Version is the part of the file's name that changes. If no part does, it is the day of the checksums' last change.
+	// Version is the part of the file's name that changes. If none does, it is the date of the checksums.
 	Version  string
 	Checksum string // SHA-256 or SHA-512 in lower-case hexadecimal
 	url      *url.URL

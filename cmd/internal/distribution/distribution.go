@@ -125,8 +125,9 @@ func fedora(version, build string) Release {
 		Owner: "125523088429", ImageName: "Fedora-Cloud-Base-AmazonEC2.x86_64-" + version + "-*", BootMode: hybrid,
 
 		// Not download.fedoraproject.org, which would redirect the request for the checksum to a mirror.
-		Base: "https://dl.fedoraproject.org/pub/fedora/linux", directory: "releases/" + version + "/Cloud/x86_64/images",
-		file: "Fedora-Cloud-Base-Generic-" + version + "-*.x86_64.qcow2", build: regexp.QuoteMeta(build),
+		Base:      "https://dl.fedoraproject.org/pub/fedora/linux",
+		directory: "releases/" + version + "/Cloud/x86_64/images",
+		file:      "Fedora-Cloud-Base-Generic-" + version + "-*.x86_64.qcow2", build: regexp.QuoteMeta(build),
 		sums: "Fedora-Cloud-" + version + "-" + build + "-x86_64-CHECKSUM",
 	}
 }

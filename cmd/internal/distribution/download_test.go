@@ -42,7 +42,8 @@ func (d drip) Read(p []byte) (int, error) {
 func TestDownloadsAreBounded(t *testing.T) {
 	body := func(size int64, pause time.Duration, bytes int) transport {
 		return func(r *http.Request) *http.Response {
-			return &http.Response{StatusCode: 200, ContentLength: size, Body: io.NopCloser(drip{r.Context(), pause, bytes})}
+			slow := drip{r.Context(), pause, bytes}
+			return &http.Response{StatusCode: 200, ContentLength: size, Body: io.NopCloser(slow)}
 		}
 	}
 	redirect := func(to string) transport {
