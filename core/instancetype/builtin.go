@@ -19,6 +19,7 @@ func parseTable(table string) (types []Type, err error) {
 		err = cmp.Or(err, bad)
 		return n
 	}
+	types = make([]Type, 0, strings.Count(table, "\n")+strings.Count(table, ","))
 	var architectures, families []string
 	for line := range strings.Lines(table) {
 		f := strings.Fields(line)

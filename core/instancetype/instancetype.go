@@ -61,19 +61,15 @@ func New(more ...Type) (*Catalogue, error) {
 	if err != nil {
 		return nil, fmt.Errorf("instancetype: built-in catalogue: %w", err)
 	}
-	byName := make(map[string]Type, len(own))
-	for _, t := range slices.Concat(own, more) {
+	for _, t := range more {
 		if err := t.check(); err != nil {
 			return nil, err
 		}
-		byName[t.Name] = t
-	}
-	c := &Catalogue{byName: make(map[string]*Type, len(byName)), all: make([]Type, 0, len(byName))}
-	for _, t := range byName {
-		if !t.Hidden {
-			c.all = append(c.all, t)
+		if own = slices.DeleteFunc(own, func(other Type) bool { return other.Name == t.Name }); !t.Hidden {
+			own = append(own, t)
 		}
 	}
+	c := &Catalogue{byName: make(map[string]*Type, len(own)), all: own}
 	slices.SortFunc(c.all, func(a, b Type) int { return strings.Compare(a.Name, b.Name) })
 	for i := range c.all {
 		c.byName[c.all[i].Name] = &c.all[i]

@@ -37,6 +37,9 @@ func TestBuiltinCatalogue(t *testing.T) {
 	if _, ok := c.Get("t3.huge"); ok {
 		t.Error("t3.huge exists")
 	}
+	if again, err := instancetype.New(c.All()...); err != nil || len(again.All()) != len(c.All()) {
+		t.Errorf("the built-in types are not all valid and distinct: %v", err)
+	}
 	if n := len(c.All()); n < 60 {
 		t.Errorf("the catalogue has %d types, want at least 60", n)
 	}
