@@ -25,7 +25,6 @@ import (
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
-	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // No real mirror was tried. These are the sources of what the mirror of these tests serves:
@@ -204,8 +203,10 @@ func imageUserOf(t *testing.T, s *harness.Server, access, secret string) *imageU
 
 // createAccount uses the admin API, which unlike the command can choose the id.
 func createAccount(t *testing.T, s *harness.Server, id string) (status int, body string) {
+	data := testutil.MustGet(os.Open(s.Data[0]))(t) // its path may be too long for a socket
+	defer data.Close()
 	c := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return datadir.DialAdmin(ctx, s.Data[0])
+		return new(net.Dialer).DialContext(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d/admin.sock", data.Fd()))
 	}}}
 	defer c.CloseIdleConnections()
 	resp := testutil.MustGet(c.Post("http://localhost/admin/v1/accounts", "application/json",
