@@ -131,7 +131,8 @@ previous_server() {
 }
 
 system_tier() {
-	debian busybox curl iproute2 nftables nginx-light openssh-client openssl python3 python3-venv restic sqlite3
+	debian busybox curl iproute2 nftables nginx-light ntpsec-ntpdig openssh-client openssl \
+		python3 python3-venv restic sqlite3
 	sh "$here/../hypervisor/setup.sh"
 	requirements=$here/clients/python/requirements.txt
 	once py/bin/aws "$(checksum "$requirements")" venv py -r "$requirements"

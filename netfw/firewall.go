@@ -21,6 +21,7 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 		Peers:    n.overlay.peers,
 		Subnets:  n.filteredSubnets(want, desired),
 	}
+	f.EndpointPort = n.host.cfg.Endpoint.port()
 	if n.taps == nil {
 		n.taps = n.translate(want, desired)
 	}

@@ -104,7 +104,10 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 
 // local returns the addresses of the router itself.
 func (n *network) local(want *Network) []netip.Addr {
-	local := append([]netip.Addr{nft.MetadataAddr}, want.resolvers()...)
+	local := append([]netip.Addr{nft.MetadataAddr, nft.TimeAddr}, want.resolvers()...)
+	if n.host.cfg.Endpoint != nil {
+		local = append(local, nft.EndpointAddr)
+	}
 	for _, s := range want.Subnets {
 		local = append(local, gateway(s.CIDR))
 	}

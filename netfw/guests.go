@@ -52,6 +52,8 @@ type bucket struct {
 
 // guestLimits enforces the limits of all guests.
 type guestLimits struct {
+	perInstance int // the most sockets of an instance
+
 	mu      sync.Mutex
 	free    int              // sockets
 	sockets map[guestKey]int // of accounts and of instances
@@ -62,6 +64,7 @@ type guestLimits struct {
 func newGuestLimits(total int) *guestLimits {
 	return &guestLimits{
 		free: cmp.Or(total, defaultSockets), sockets: map[guestKey]int{}, buckets: map[guestKey]bucket{},
+		perInstance: guestSockets,
 	}
 }
 
@@ -105,7 +108,7 @@ func (l *guestLimits) open(k guestKey) (leave func(), ok bool) {
 	defer l.mu.Unlock()
 	free, account, instance := l.free-1, l.sockets[k.ofAccount()]+1, l.sockets[k.ofInstance()]+1
 	// The account could take half of the difference before it holds more than is free.
-	if free < 0 || account > max(free, 1) || instance > max(min((free-account)/2, guestSockets), 1) {
+	if free < 0 || account > max(free, 1) || instance > max(min((free-account)/2, l.perInstance), 1) {
 		return nil, false
 	}
 	l.count(k, 1)

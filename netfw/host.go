@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 
+	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
@@ -49,6 +50,10 @@ type Config struct {
 	// TokenKey authenticates the tokens of the metadata service. With the same key, tokens stay valid after a restart.
 	// Nil means a random key.
 	TokenKey []byte
+	// Endpoint gets the connections of guests to the API. Nil means that networks have no endpoint.
+	Endpoint *Endpoint
+	// PublicNames lets guests resolve the names of the public addresses of all networks.
+	PublicNames dns.PublicNames
 	// Resolvers are asked for names outside the network. Nil means the resolvers in /etc/resolv.conf.
 	Resolvers []netip.AddrPort
 	// Uplinks is the block from which each network gets an address on the host, which Address.Egress uses. The zero

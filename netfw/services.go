@@ -3,6 +3,7 @@ package netfw
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/nft"
+	"github.com/aureole-cloud/aureole/netfw/ntp"
 )
 
 // serve starts the services of the network, unless they are running. It is called before any guest is plugged.
@@ -19,9 +21,9 @@ func (n *network) serve() error {
 		return nil
 	}
 	var (
-		leases net.PacketConn
-		names  dns.Sockets
-		meta   net.Listener
+		leases, clock  net.PacketConn
+		names          dns.Sockets
+		meta, endpoint net.Listener
 	)
 	ctx := n.host.done
 	err := n.ns.Do(func() (err error) {
@@ -36,21 +38,33 @@ func (n *network) serve() error {
 				return fmt.Errorf("metadata: %w", err)
 			}
 		}
+		if clock, err = ntp.Listen(ctx, nft.TimeAddr); err != nil {
+			return fmt.Errorf("NTP: %w", err)
+		}
+		if e := n.host.cfg.Endpoint; e != nil {
+			if endpoint, err = new(net.ListenConfig).Listen(ctx, "tcp4", e.Addr().String()); err != nil {
+				return fmt.Errorf("endpoint: %w", err)
+			}
+		}
 		return nil
 	})
 	if err != nil {
-		if leases != nil {
-			err = errors.Join(err, leases.Close())
-		}
-		if names.UDP != nil {
-			err = errors.Join(err, names.UDP.Close(), names.TCP.Close())
+		for _, socket := range []io.Closer{leases, names.UDP, names.TCP, meta, clock} {
+			if socket != nil {
+				err = errors.Join(err, socket.Close())
+			}
 		}
 		return err
 	}
+	if endpoint != nil {
+		n.serveEndpoint(endpoint)
+	}
+	mayAsk := func(guest net.Addr) bool { return n.host.guests.packet(n.guestAt(guest)) }
+	n.run("NTP", func() error { return ntp.Serve(clock, mayAsk) }, func() { _ = clock.Close() })
 	n.run("DHCP", func() error { return dhcp.Serve(leases, n.lease, n.host.log) }, func() { _ = leases.Close() })
 	names.TCP = &guestListener{names.TCP, n.guestAt, n.host.guests}
 	resolver := dns.New(names, func() *dns.Zone { return n.view.Load().zone }, n.host.upstream, dns.Limits{
-		Packet: func(guest net.Addr) bool { return n.host.guests.packet(n.guestAt(guest)) },
+		Packet: mayAsk,
 		Socket: func(guest net.Addr) (func(), bool) {
 			return n.host.guests.forward(n.guestAt(guest), guest.Network() == "tcp")
 		},
@@ -95,7 +109,8 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 	}
 	s := v.subnets[i.Subnet]
 	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR),
-		Domain: v.network.domain(), Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr}
+		Domain: v.network.domain(), Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr,
+		NTP: []netip.Addr{nft.TimeAddr}}
 	if !v.network.NoDNS {
 		l.DNS = []netip.Addr{v.network.resolver()}
 	}

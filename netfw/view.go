@@ -16,6 +16,8 @@ type services struct {
 	byIndex map[int]string // link index -> interface id, for plugged taps; guarded by network.mu
 	running []func()       // functions that stop the running services; guarded by network.mu
 	wait    sync.WaitGroup
+
+	endpointClients endpointClients
 }
 
 // view is a state of a network that the services read. It is never changed.
@@ -26,6 +28,7 @@ type view struct {
 	byAddr     map[netip.Addr]string
 	byIndex    map[int]string
 	zone       *dns.Zone
+	bindings   map[netip.Addr]natBinding // by private address; only with an endpoint
 }
 
 // publish replaces the view with one for the desired state.
@@ -49,7 +52,15 @@ func (n *network) publish(want *Network) {
 	}
 	v.byIndex = n.indexes()
 	v.zone = want.zone(n.desired)
+	v.zone.Public = n.host.cfg.PublicNames
+	if e := n.host.cfg.Endpoint; e != nil {
+		v.bindings = n.natBindings()
+		for _, name := range e.cfg.Names {
+			v.zone.Names[name] = []netip.Addr{EndpointAddr()}
+		}
+	}
 	n.view.Store(v)
+	n.cutEndpointClients(v.bindings)
 }
 
 // published reports whether the view has the desired settings. It does not compare the interfaces.

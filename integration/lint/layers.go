@@ -173,6 +173,7 @@ var layers = map[string][]string{
 	"netfw/tunnel":     {},
 	"netfw/dns":        {},
 	"netfw/imds":       {},
+	"netfw/ntp":        {},
 
 	"hypervisor":           {},
 	"hypervisor/acl":       {},

@@ -23,12 +23,15 @@ import (
 type Zone struct {
 	// Domain is the domain of the instances, without a final dot.
 	Domain string
-	// Names maps names, in lower case and without a final dot, to their addresses.
+	// Names maps names, in lower case and without a final dot, to their addresses. A first label "*" matches
+	// any one label.
 	Names map[string][]netip.Addr
 	// Addrs maps addresses to their names.
 	Addrs map[netip.Addr]string
 	// Blocks are the blocks of the network. An address in them that has no name does not exist for the resolver.
 	Blocks []netip.Prefix
+	// Public resolves the names of public addresses that are not in Names.
+	Public PublicNames
 }
 
 // Limits of the resolver of one network.
@@ -81,7 +84,7 @@ type Server struct {
 }
 
 // New returns a Server. zone returns the names of the network, and upstream the addresses, with ports, of the resolvers
-// to forward to. Both are called for every question.
+// to forward to. Both are called for every question. If upstream is nil, nothing is forwarded.
 func New(s Sockets, zone func() *Zone, upstream func() []string, limits Limits) *Server {
 	if limits.Packet == nil {
 		limits.Packet = func(net.Addr) bool { return true }
@@ -172,7 +175,7 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 		return m.SetRcode(q, dns.RcodeNotImplemented)
 	}
 	m.SetReply(q)
-	m.RecursionAvailable = true
+	m.RecursionAvailable = s.upstream != nil
 	ask := q.Question[0]
 	// Other servers allow zone transfers by the source address, which would be that of the host.
 	if ask.Qclass != dns.ClassINET || ask.Qtype == dns.TypeAXFR || ask.Qtype == dns.TypeIXFR {
@@ -181,7 +184,7 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 	z := s.zone()
 	name := strings.ToLower(strings.TrimSuffix(ask.Name, "."))
 	head := dns.RR_Header{Name: ask.Name, Class: dns.ClassINET, Ttl: ttl}
-	if addrs, ok := z.Names[name]; ok {
+	if addrs, ok := z.addresses(name); ok {
 		m.Authoritative = true
 		for _, a := range addrs {
 			switch {
@@ -211,7 +214,7 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 		}
 	}
 	if z.Domain != "" && (name == z.Domain || strings.HasSuffix(name, "."+z.Domain)) {
-		if name == z.Domain {
+		if m.Authoritative = true; name == z.Domain {
 			return m
 		}
 		return m.SetRcode(q, dns.RcodeNameError)
@@ -238,10 +241,10 @@ func reverse(name string) (netip.Addr, bool) {
 func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	fail := func(code int) *dns.Msg {
 		m := new(dns.Msg).SetRcode(q, code)
-		m.RecursionAvailable = true
+		m.RecursionAvailable = s.upstream != nil
 		return m
 	}
-	if !q.RecursionDesired {
+	if !q.RecursionDesired || s.upstream == nil {
 		return fail(dns.RcodeRefused)
 	}
 	select {

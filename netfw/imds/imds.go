@@ -49,6 +49,11 @@ type Instance struct {
 	HostID             string
 	Domain             string // amazonaws.com
 
+	// EC2 has none of the following.
+	Endpoint string                 // URL of the API
+	CABundle func() ([]byte, error) // returns the certificates that clients of Endpoint must trust
+	Volumes  map[string]string      // id -> the device name that the volume was attached by
+
 	Keys         []Key             // public keys, in the order of their indexes
 	BlockDevices map[string]string // ami, root, ebs1, … -> device name
 	Groups       []string          // names of the security groups of the primary interface

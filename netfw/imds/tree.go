@@ -92,6 +92,13 @@ func (i *Instance) metadata(id *Identity, withToken bool) tree {
 	t.putOptional(m+"security-groups", strings.Join(i.Groups, "\n"))
 	t.put(m+"services/domain", or(i.Domain, "amazonaws.com"))
 	t.put(m+"services/partition", "aws")
+	t.putOptional(m+"services/endpoint", i.Endpoint)
+	if i.CABundle != nil {
+		t[m+"services/ca-bundle"] = func(context.Context) ([]byte, error) { return i.CABundle() }
+	}
+	for id, device := range i.Volumes {
+		t.put(m+"volumes/"+id, device)
+	}
 	t.putOptional(m+"placement/availability-zone", i.AvailabilityZone)
 	t.putOptional(m+"placement/availability-zone-id", i.AvailabilityZoneID)
 	t.putOptional(m+"placement/region", i.Region)

@@ -84,6 +84,7 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 		{text: "by the sender's subnet", exprs: match{loadMeta(expr.MetaKeyIIFNAME), verdictOf(aclOut)}},
 		{text: "by the receiver's subnet", exprs: match{loadMeta(expr.MetaKeyOIFNAME), verdictOf(aclIn)}},
 	}}}
+	u.chains = append(u.chains, endpointACLs()...)
 	for _, s := range subnets {
 		var out, in []rule
 		if len(s.Routes) > 0 {

@@ -265,11 +265,16 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	guard = append(guard, verdict("all else", jump(forged)))
 	guardARP = append(guardARP, counted(expr.MetaKeyIIFNAME, spoofed))
 	local = append(local,
-		tooFast("UDP", protocol(UDP)), tooFast("new TCP", protocol(TCP), tracked(expr.CtStateBitNEW)),
+		tooFast("UDP", protocol(UDP)), tooFast("new TCP", protocol(TCP), tracked(expr.CtStateBitNEW)))
+	if f.EndpointPort != 0 {
+		local = append(local, verdict("to the endpoint", jump("endpoint"), ofEndpoint(false)))
+	}
+	local = append(local,
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),
 		// These services know a guest by its address, so each packet must have its own, also with AnySource.
 		accepts("DNS by UDP, bound", fromBound(true, true), inSet(resolvers, true, false), toPort(UDP, 53)),
 		accepts("DNS by TCP, bound", fromBound(true, true), inSet(resolvers, true, false), toPort(TCP, 53)),
+		accepts("NTP, bound", fromBound(true, true), within(netip.PrefixFrom(TimeAddr, 32), false), toPort(UDP, 123)),
 		accepts("replies, bound", fromBound(true, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
 		accepts("ping", ipv4(), icmp(ICMP, 8, Any)),
 		accepts("ping 6", ipv6(), icmp(ICMPv6, 128, Any)),
@@ -297,6 +302,9 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		base(inet, "local", nftables.ChainTypeFilter, nftables.ChainHookInput, 0, nftables.ChainPolicyDrop, local),
 	}}
 	u.sets = sets(slots)
+	if f.EndpointPort != 0 {
+		u.chains = append(u.chains, endpointChains(f.EndpointPort)...)
+	}
 	if f.Overlay {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
 	}

@@ -49,9 +49,11 @@ type Firewall struct {
 	DNS []netip.Addr
 	// Metadata allows access to the metadata service.
 	Metadata bool
-	Groups   []Group
-	Taps     []Tap
-	Subnets  []Subnet // those with an ACL or with routes
+	// EndpointPort is the TCP port of the API endpoint at EndpointAddr. 0 means that there is none.
+	EndpointPort int
+	Groups       []Group
+	Taps         []Tap
+	Subnets      []Subnet // those with an ACL or with routes
 	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
 	Overlay bool
 	Peers   []Peer

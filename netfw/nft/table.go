@@ -129,11 +129,12 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	t.mu.round++
 	slots := slots(f.Taps)
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
+		b.EndpointPort != f.EndpointPort ||
 		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots {
 		u := compileBase(f, slots)
 		base := Firewall{
 			Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS),
-			Blocks: slices.Clone(f.Blocks),
+			Blocks: slices.Clone(f.Blocks), EndpointPort: f.EndpointPort,
 		}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
 	}

@@ -1,0 +1,63 @@
+package dns
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/netutil"
+)
+
+// PublicNames describes the names of public addresses, ec2-A-B-C-D.DOMAIN. A name follows from its address, so every
+// address of the pool has one, whoever uses it, and the names reveal nothing about tenants.
+type PublicNames struct {
+	Domain string // in lower case, without a final dot; empty means no names
+	Pool   []netip.Prefix
+}
+
+// address returns the address of a name.
+func (p PublicNames) address(name string) (netip.Addr, bool) {
+	label, domain, _ := strings.Cut(name, ".")
+	digits, ok := strings.CutPrefix(label, "ec2-")
+	if !ok || p.Domain == "" || domain != p.Domain {
+		return netip.Addr{}, false
+	}
+	a, err := netip.ParseAddr(strings.ReplaceAll(digits, "-", "."))
+	return a, err == nil && slices.ContainsFunc(p.Pool, func(b netip.Prefix) bool { return b.Contains(a) })
+}
+
+// addresses returns the addresses of a name, and whether the zone has the name.
+func (z *Zone) addresses(name string) ([]netip.Addr, bool) {
+	if addrs, ok := z.Names[name]; ok {
+		return addrs, true
+	}
+	if a, ok := z.Public.address(name); ok {
+		return []netip.Addr{a}, true
+	}
+	_, parent, _ := strings.Cut(name, ".")
+	addrs, ok := z.Names["*."+parent]
+	return addrs, ok
+}
+
+// publicConnections is the number of TCP connections that a server of ListenPublic has at a time.
+const publicConnections = 32
+
+// ListenPublic returns a server for clients outside the networks, at a UDP and a TCP port. It answers questions about
+// the domain of the public names, refuses all others, and forwards none.
+func ListenPublic(ctx context.Context, address string, names PublicNames) (*Server, error) {
+	var lc net.ListenConfig
+	udp, err := lc.ListenPacket(ctx, "udp", address)
+	if err != nil {
+		return nil, err
+	}
+	tcp, err := lc.Listen(ctx, "tcp", udp.LocalAddr().String())
+	if err != nil {
+		return nil, errors.Join(err, udp.Close())
+	}
+	zone := &Zone{Domain: names.Domain, Public: names}
+	sockets := Sockets{udp, netutil.LimitListener(tcp, publicConnections)}
+	return New(sockets, func() *Zone { return zone }, nil, Limits{}), nil
+}

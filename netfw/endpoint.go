@@ -1,0 +1,165 @@
+package netfw
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// EndpointConfig holds the settings of an Endpoint.
+type EndpointConfig struct {
+	// Port is the TCP port at EndpointAddr.
+	Port uint16
+	// Names resolve to EndpointAddr in all networks. "*.NAME" stands for the names with one more label.
+	Names []string
+	// Connections is the number of connections that all guests together may have.
+	Connections int
+}
+
+// EndpointAddr returns the address at which guests find the Endpoint.
+func EndpointAddr() netip.Addr { return nft.EndpointAddr }
+
+// Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
+// it opens nothing of the host.
+//
+// A guest can connect if it could connect to the outside: it needs a public address and a route to an internet gateway,
+// and its groups and its ACL must allow it. The remote address of a connection is that public address, because tenants
+// choose their private ones. A connection is closed when its guest loses the address.
+type Endpoint struct {
+	cfg    EndpointConfig
+	limits *guestLimits
+	conns  chan net.Conn
+	closed chan struct{}
+	close  func()
+}
+
+// NewEndpoint returns an Endpoint for Config.Endpoint.
+func NewEndpoint(cfg EndpointConfig) *Endpoint {
+	e := &Endpoint{
+		cfg: cfg, limits: newGuestLimits(cfg.Connections), conns: make(chan net.Conn), closed: make(chan struct{}),
+	}
+	e.limits.perInstance = cmp.Or(cfg.Connections, defaultSockets) // only its share limits an instance
+	e.close = sync.OnceFunc(func() { close(e.closed) })
+	return e
+}
+
+// Accept implements net.Listener.
+func (e *Endpoint) Accept() (net.Conn, error) {
+	select {
+	case c := <-e.conns:
+		return c, nil
+	case <-e.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener. Open connections are not affected.
+func (e *Endpoint) Close() error { e.close(); return nil }
+
+// Addr implements net.Listener.
+func (e *Endpoint) Addr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(nft.EndpointAddr, e.cfg.Port))
+}
+
+// port returns 0 if there is no endpoint.
+func (e *Endpoint) port() int {
+	if e == nil {
+		return 0
+	}
+	return int(e.cfg.Port)
+}
+
+// endpointClients holds the open connections from a network to the endpoint.
+type endpointClients struct {
+	mu    sync.Mutex
+	conns map[*endpointConn]bool
+}
+
+// endpointConn is a connection of a guest to the endpoint.
+type endpointConn struct {
+	*guestConn
+	private netip.AddrPort
+	binding natBinding
+	clients *endpointClients
+}
+
+// RemoteAddr returns the guest's public address.
+func (c *endpointConn) RemoteAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(c.binding.source, c.private.Port()))
+}
+
+// Close closes the connection and forgets it.
+func (c *endpointConn) Close() error {
+	c.clients.mu.Lock()
+	delete(c.clients.conns, c)
+	c.clients.mu.Unlock()
+	return c.guestConn.Close()
+}
+
+// serveEndpoint passes the connections of the network's socket to the endpoint.
+func (n *network) serveEndpoint(socket net.Listener) {
+	e := n.host.cfg.Endpoint
+	l := &guestListener{socket, n.guestAt, e.limits}
+	ctx, cancel := context.WithCancel(context.Background())
+	n.run("endpoint", func() error {
+		defer n.cutEndpointClients(nil)
+		for {
+			accepted, err := l.Accept()
+			if errors.Is(err, net.ErrClosed) {
+				return nil
+			} else if err != nil { // such as too many open files
+				n.host.log.Error("accept a guest at the endpoint", "network", n.id, "err", err)
+				time.Sleep(100 * time.Millisecond)
+				continue
+			}
+			c := n.addEndpointClient(accepted.(*guestConn))
+			if c.binding.source.IsValid() {
+				select {
+				case e.conns <- c:
+					continue
+				case <-e.closed:
+				case <-ctx.Done():
+				}
+			}
+			_ = c.Close()
+		}
+	}, func() { cancel(); _ = socket.Close() })
+}
+
+// addEndpointClient reads the view under the lock, so that cutEndpointClients sees every connection of an older view.
+func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
+	all, from := &n.endpointClients, accepted.RemoteAddr()
+	c := &endpointConn{guestConn: accepted, clients: all}
+	if tcp, ok := from.(*net.TCPAddr); ok {
+		c.private = netip.AddrPortFrom(guestAddr(from), uint16(tcp.Port))
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	c.binding = n.view.Load().bindings[c.private.Addr()]
+	if all.conns == nil {
+		all.conns = map[*endpointConn]bool{}
+	}
+	all.conns[c] = true
+	return c
+}
+
+// cutEndpointClients resets the connections whose guests no longer have the addresses that they connected with. Such a
+// connection would go on under a public address that may be another tenant's by now.
+func (n *network) cutEndpointClients(bindings map[netip.Addr]natBinding) {
+	all := &n.endpointClients
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for c := range all.conns {
+		if bindings[c.private.Addr()] != c.binding {
+			_ = c.SetLinger(0)
+			_ = c.guestConn.Close()
+			delete(all.conns, c)
+		}
+	}
+}
