@@ -53,12 +53,9 @@ func (s *Server) privateName(n *network.Interface, a *network.Address) *string {
 	return new(s.network.PrivateName(a.Private))
 }
 
-// publicName returns the public DNS name of an address, or "" if DNS hostnames are disabled in its VPC.
+// publicName returns the public DNS name of an address, or "" if it has none in its VPC.
 func (s *Server) publicName(n *network.Interface, a netip.Addr) string {
-	if v := s.network.VPC(n.VPC); v == nil || !v.DNSHostnames {
-		return ""
-	}
-	return s.network.PublicName(a)
+	return s.network.PublicName(s.network.VPC(n.VPC), a)
 }
 
 func encodeAttachment(a *network.Attachment) *model.NetworkInterfaceAttachment {

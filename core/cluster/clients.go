@@ -41,6 +41,8 @@ type Clients struct {
 	Name     string // of the endpoint; the same on all nodes
 	Listener net.Listener
 	TLS      *tls.Config // nil for plain HTTP
+	// Additional says that another call of ServeClients has the same Name, and takes the clients of other nodes.
+	Additional bool
 
 	// A restricted node limits the connections that it passes with Limit, and sends Refusal if no node takes one.
 	Limit   func(net.Listener) net.Listener
@@ -57,13 +59,15 @@ func (n *Node) ServeClients(e Endpoint, c Clients) error {
 		defer l.stop()
 		return e.Serve(l)
 	}
-	passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr()}
-	passed.life, passed.stop = context.WithCancel(context.Background())
-	n.passed.Store(c.Name, passed)
-	var serving sync.WaitGroup
-	defer serving.Wait()
-	defer passed.stop()
-	serving.Go(func() { _ = e.Serve(passed) }) // ends when the listener is closed
+	if !c.Additional {
+		passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr()}
+		passed.life, passed.stop = context.WithCancel(context.Background())
+		n.passed.Store(c.Name, passed)
+		var serving sync.WaitGroup
+		defer serving.Wait()
+		defer passed.stop()
+		serving.Go(func() { _ = e.Serve(passed) }) // ends when the listener is closed
+	}
 	if c.TLS != nil {
 		return e.ServeTLS(c.Listener, c.TLS)
 	}

@@ -22,8 +22,7 @@ type Config struct {
 	Zones  []Zone
 	// PublicPool lists the ranges of public addresses. The first and the last address of each range are not used.
 	PublicPool []netip.Prefix
-	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, because tools
-	// try to resolve a name that they get.
+	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names.
 	PublicDomain string
 	Limits       Limits
 }
@@ -183,9 +182,10 @@ func (s *Service) PrivateDomain() string {
 	return s.conf.Region + ".compute.internal"
 }
 
-// PublicName returns the host name of a public address, or an empty string if it has none.
-func (s *Service) PublicName(a netip.Addr) string {
-	if s.conf.PublicDomain == "" || !a.IsValid() {
+// PublicName returns the host name of a public address in a VPC, or an empty string if it has none. As on EC2, the
+// VPC needs both of its DNS attributes.
+func (s *Service) PublicName(v *VPC, a netip.Addr) string {
+	if s.conf.PublicDomain == "" || !a.IsValid() || v == nil || !v.DNSHostnames || !v.DNSSupport {
 		return ""
 	}
 	return "ec2-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.conf.PublicDomain

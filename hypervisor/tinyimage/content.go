@@ -90,6 +90,8 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 		{"etc/init.d/network", "network", 0o755},
 		{"etc/init.d/instance", "instance", 0o755},
 		{"etc/disks", "disks", 0o755},
+		{"etc/disk-names", "disk-names", 0o755},
+		{"bin/aws-call", "aws-call", 0o755},
 		{"etc/udhcpc", "udhcpc", 0o755},
 		{"bin/imds", "imds", 0o755},
 		{"etc/sshd", "sshd", 0o755},

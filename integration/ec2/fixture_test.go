@@ -33,6 +33,7 @@ type cloud struct {
 	*harness.Server
 	*ec2.Client
 	prefix string
+	pool   string // of public addresses
 	image  string
 	virsh  string // the URI that virsh connects to
 	killed string // the instance that the kill test works on
@@ -52,11 +53,11 @@ func startBy(t *testing.T, launcher []string, hypervisor string, args ...string)
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
 	pid := os.Getpid()
 	c := &cloud{virsh: "qemu:///system", prefix: "t" + string(letters[pid%36]) + string(letters[pid/36%36])}
-	pool := fmt.Sprintf("100.%d.%d.0/20", 80+pid/16%40, pid%16*16)
+	c.pool = fmt.Sprintf("100.%d.%d.0/20", 80+pid/16%40, pid%16*16)
 	c.Server = harness.Start(t, harness.Options{
 		Launcher: launcher,
 		Args: append([]string{
-			"--hypervisor", hypervisor, "--host-prefix", c.prefix, "--public-addresses", pool,
+			"--hypervisor", hypervisor, "--host-prefix", c.prefix, "--public-addresses", c.pool,
 		}, args...),
 	})
 	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(c.Region), config.WithBaseEndpoint(c.Endpoint),

@@ -20,18 +20,9 @@ import (
 // Policies see which version of the metadata service issued them. "make roles" shows the same with the AWS CLI in the
 // guest.
 func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
-	c, ctx, name := guests(t, "--role-rotation", "200ms"), t.Context(), aws.String("web")
-	roles := iam.New(iam.Options{
-		Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials,
-	})
-	testutil.MustGet(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(
-		`{"Statement":{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":"sts:AssumeRole"}}`)}))(t)
-	testutil.MustGet(roles.PutRolePolicy(ctx,
-		&iam.PutRolePolicyInput{RoleName: name, PolicyName: name, PolicyDocument: aws.String(
-			`{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::mine","Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)}))(t)
-	testutil.MustGet(roles.CreateInstanceProfile(ctx, &iam.CreateInstanceProfileInput{InstanceProfileName: name}))(t)
-	testutil.MustGet(roles.AddRoleToInstanceProfile(ctx,
-		&iam.AddRoleToInstanceProfileInput{InstanceProfileName: name, RoleName: name}))(t)
+	c, name := guests(t, "--role-rotation", "200ms"), aws.String("web")
+	allow(t, c.roleWithProfile(t, *name), *name,
+		`{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::mine","Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)
 	want := func(who wire.Target, method, path, code string) {
 		t.Helper()
 		who.Endpoint, who.Region = c.Endpoint, c.Region
@@ -68,4 +59,25 @@ func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 	want(second, "GET", "/mine", "")
 	want(second, "GET", "/other", "AccessDenied")
 	want(fetch("wget -q -O - http://169.254.169.254/latest/"), "GET", "/mine", "AccessDenied")
+}
+
+// roleWithProfile creates a role for instances and a profile of the same name, and returns the client that did so.
+func (c *cloud) roleWithProfile(t *testing.T, name string) *iam.Client {
+	t.Helper()
+	ctx, roles := t.Context(), iam.New(iam.Options{
+		Region: c.Region, BaseEndpoint: c.Client.Options().BaseEndpoint, Credentials: c.Client.Options().Credentials,
+	})
+	testutil.MustGet(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: &name, AssumeRolePolicyDocument: aws.String(
+		`{"Statement":{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":"sts:AssumeRole"}}`)}))(t)
+	testutil.MustGet(roles.CreateInstanceProfile(ctx, &iam.CreateInstanceProfileInput{InstanceProfileName: &name}))(t)
+	testutil.MustGet(roles.AddRoleToInstanceProfile(ctx,
+		&iam.AddRoleToInstanceProfileInput{InstanceProfileName: &name, RoleName: &name}))(t)
+	return roles
+}
+
+// allow replaces the policy of a role.
+func allow(t *testing.T, roles *iam.Client, role, policy string) {
+	t.Helper()
+	testutil.MustGet(roles.PutRolePolicy(t.Context(),
+		&iam.PutRolePolicyInput{RoleName: &role, PolicyName: &role, PolicyDocument: &policy}))(t)
 }

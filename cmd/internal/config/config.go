@@ -55,6 +55,9 @@ type Config struct {
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 
 	PublicAddresses []string // ranges of the public addresses for instances
+	PublicDomain    string   // domain of their names, or "off"
+	DNSListen       string   // host:port of a name server for that domain; "" for none
+	GuestEndpoint   string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
 	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
 	ShareWarmImages bool     // instances of other accounts start from the saved memory of a warm image too
 	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
@@ -157,6 +160,8 @@ func Default() Config {
 		DeviceTimeout:     10 * time.Minute,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
+		PublicDomain:    "compute.aureole.internal",
+		GuestEndpoint:   "on",
 		ElectionTimeout: 500 * time.Millisecond,
 		HostLease:       20 * time.Second,
 
@@ -280,7 +285,7 @@ func (c *Config) Validate() error {
 	if c.LifecycleDay < time.Second {
 		return fmt.Errorf("lifecycle-day: %v is below one second", c.LifecycleDay)
 	}
-	if err := c.validateInstances(); err != nil {
+	if err := errors.Join(c.validateInstances(), c.validateGuestNames()); err != nil {
 		return err
 	}
 	return c.validateRoot()

@@ -114,6 +114,13 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.LibvirtSocket }},
 		{Name: "public-addresses", Usage: "`range` that public addresses of instances come from; repeatable",
 			field: func(c *Config) any { return &c.PublicAddresses }},
+		{Name: "public-domain", Usage: "`domain` of the public DNS names of instances, ec2-A-B-C-D.DOMAIN, or off",
+			field: func(c *Config) any { return &c.PublicDomain }},
+		{Name: "dns-listen", Usage: "`address` of a name server for the public DNS names, HOST:PORT; none if empty",
+			field: func(c *Config) any { return &c.DNSListen }},
+		{Name: "guest-endpoint", Usage: "whether instances reach the endpoint in their VPC: on, off, " +
+			"or the host `name` that it has there",
+			field: func(c *Config) any { return &c.GuestEndpoint }},
 		{Name: "host-prefix", Usage: "two or three `letters` that begin the names of taps and namespaces; " +
 			"differs between servers on one host",
 			field: func(c *Config) any { return &c.HostPrefix }},

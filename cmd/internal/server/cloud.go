@@ -34,7 +34,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	for i, name := range s.cfg.ZoneNames() {
 		c.Zones = append(c.Zones, network.Zone{Name: name, ID: network.ZoneID(s.cfg.Region, i)})
 	}
-	c.PublicPool = prefixes(s.cfg.PublicAddresses)
+	c.PublicPool, c.PublicDomain = prefixes(s.cfg.PublicAddresses), s.publicNames().Domain
 	if s.networks, err = network.Open(ctx, c); err != nil {
 		return err
 	}

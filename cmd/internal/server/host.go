@@ -128,7 +128,8 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source, bool) (h
 		}
 		return netfw.Open(ctx, netfw.Config{
 			Owner: s.dir.ID(), HasGuests: hasGuests,
-			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: keys.Tokens,
+			Prefix: s.cfg.HostPrefix, Metadata: s.withEndpoint(metadata), Identity: signer, TokenKey: keys.Tokens,
+			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
 			TunnelSecret: secret, Connections: s.cfg.HostConnections,
 			Pool: prefixes(s.cfg.PublicAddresses), Log: s.log.With("part", "netfw"),

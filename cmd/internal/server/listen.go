@@ -60,7 +60,8 @@ func (s *Server) openTLS(context.Context) error {
 	var src *tlscert.Source
 	var err error
 	if s.cfg.TLSSelfSigned {
-		src, err = tlscert.SelfSigned(s.dir.TLS(), tlscert.Names(s.cfg.Listen, s.cfg.Domains, s.cfg.TLSNames), log)
+		names := tlscert.Names(s.cfg.Listen, s.cfg.Domains, s.certificateNames())
+		src, err = tlscert.SelfSigned(s.dir.TLS(), names, log)
 		s.info.CABundle = tlscert.CAFile(s.dir.TLS())
 	} else {
 		src, err = tlscert.FromFiles(s.cfg.TLSCert, s.cfg.TLSKey, log)

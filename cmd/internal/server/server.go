@@ -89,6 +89,7 @@ type Server struct {
 	host      host.Supervisor
 	hostKeys  host.Keys
 	hostCalls cluster.HostCalls
+	guests    guestEndpoint
 	images    *systembucket.Bucket
 	s3        *s3api.Server
 	identity  *queryserver.Server
@@ -158,7 +159,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
-		s.openStore, s.resumeNode,
+		s.openGuestEndpoint, s.openDNS, s.openStore, s.resumeNode,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode,
@@ -223,6 +224,7 @@ func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 
 // serveAll serves the listeners until they are shut down. If one of them fails, it closes the other as well.
 func (s *Server) serveAll() error {
+	defer s.serveGuests()()
 	ended := make(chan error, 2)
 	serve := func(name string, h *httpd.Server, ln net.Listener) {
 		ended <- s.node.ServeClients(h, cluster.Clients{

@@ -139,10 +139,7 @@ func (h *Network) translateInterface(e *network.Interface, v *network.VPC) netfw
 	for _, ad := range e.Addresses {
 		out := netfw.Address{IP: ad.Private, Name: h.cfg.Network.PrivateName(ad.Private)}
 		if ad.Public.IsValid() {
-			out.Public = ad.Public
-			if v.DNSHostnames {
-				out.PublicName = h.cfg.Network.PublicName(ad.Public)
-			}
+			out.Public, out.PublicName = ad.Public, h.cfg.Network.PublicName(v, ad.Public)
 		}
 		i.Addresses = append(i.Addresses, out)
 	}

@@ -75,7 +75,9 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 		CanHibernate: i.CanHibernate, PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
 		TemporaryKeys: src.cfg.Keys.Of(i.ID),
 	}
+	m.Volumes = make(map[string]string, len(i.Disks))
 	for n := range i.Disks {
+		m.Volumes[i.Disks[n].Volume] = "/dev/" + strings.TrimPrefix(i.Disks[n].Device, "/dev/")
 		if n > 0 { // EC2's names, without /dev/
 			m.BlockDevices["ebs"+strconv.Itoa(n)] = strings.TrimPrefix(i.Disks[n].Device, "/dev/")
 		}
@@ -91,7 +93,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 		m.Hostname = src.cfg.Network.Hostname(e)
 		m.Groups = m.Interfaces[0].GroupNames
 		if p := e.Addresses[0].Public; p.IsValid() {
-			m.PublicIP, m.PublicHostname = p, src.cfg.Network.PublicName(p)
+			m.PublicIP, m.PublicHostname = p, m.Interfaces[0].PublicHostname
 		}
 	}
 	if m.TagsEnabled {
@@ -116,7 +118,7 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 		}
 		if n == 0 {
 			out.LocalHostname = src.cfg.Network.Hostname(e)
-			out.PublicHostname = src.cfg.Network.PublicName(ad.Public)
+			out.PublicHostname = src.cfg.Network.PublicName(src.cfg.Network.VPC(e.VPC), ad.Public)
 		}
 	}
 	for _, id := range e.Groups {

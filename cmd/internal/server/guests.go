@@ -1,0 +1,128 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/dns"
+	"github.com/aureole-cloud/aureole/netfw/imds"
+)
+
+// guestEndpoint is the endpoint as the guests of this host see it. The zero value means that they have none.
+type guestEndpoint struct {
+	listener *netfw.Endpoint
+	url      string
+	tls      bool
+}
+
+// guestEndpointHost returns the name or the address by which guests reach the endpoint, or "" if they do not.
+func (s *Server) guestEndpointHost() string {
+	switch {
+	case !s.RunsVMs() || s.cfg.GuestEndpoint == "off":
+		return ""
+	case s.cfg.GuestEndpoint == "on":
+		return netfw.EndpointAddr().String()
+	}
+	return s.cfg.GuestEndpoint
+}
+
+// certificateNames returns the further names for a self-signed certificate.
+func (s *Server) certificateNames() []string {
+	if host := s.guestEndpointHost(); host != "" {
+		return append(slices.Clone(s.cfg.TLSNames), host)
+	}
+	return s.cfg.TLSNames
+}
+
+// openGuestEndpoint creates the listener that the networks of this host pass their guests' connections to.
+func (s *Server) openGuestEndpoint(context.Context) error {
+	host := s.guestEndpointHost()
+	if host == "" {
+		return nil
+	}
+	c := netfw.EndpointConfig{Port: 80, Connections: max(s.limits.Connections/2, 1)}
+	named := host == s.cfg.GuestEndpoint
+	if named {
+		if c.Names = []string{host}; slices.Contains(s.cfg.Domains, host) {
+			c.Names = append(c.Names, "*."+host)
+		}
+	}
+	// No public authority certifies a link-local address. So with the operator's certificate and without a name, guests
+	// use plain HTTP. Their packets do not leave the host.
+	s.guests = guestEndpoint{url: "http://" + host, tls: s.cfg.TLSSelfSigned || s.tls != nil && named}
+	if s.guests.tls {
+		c.Port, s.guests.url = 443, "https://"+host
+		cert, err := s.tls.GetCertificate(nil)
+		if err == nil {
+			err = cert.Leaf.VerifyHostname(host)
+		}
+		if err != nil {
+			return fmt.Errorf("guest-endpoint: give a name that the certificate has: %w", err)
+		}
+	}
+	s.guests.listener = netfw.NewEndpoint(c)
+	s.onClose("listener of guests", s.guests.listener.Close)
+	return nil
+}
+
+// serveGuests serves the guests' connections in the background. stop closes their listener and waits.
+func (s *Server) serveGuests() (stop func()) {
+	if s.guests.listener == nil {
+		return func() {}
+	}
+	c := cluster.Clients{
+		Name: "api", Additional: true, Listener: s.guests.listener, Limit: s.clients.Listener,
+		Refusal: s.s3.Unreachable(),
+	}
+	if s.guests.tls {
+		c.TLS = s.tls
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = s.node.ServeClients(s.front, c) }) // the listener fails only when it is closed
+	return func() { _ = s.guests.listener.Close(); serving.Wait() }
+}
+
+// withEndpoint adds to the metadata of instances how they reach the endpoint.
+func (s *Server) withEndpoint(source imds.Source) imds.Source {
+	return func(ctx context.Context, network, iface string) (*imds.Instance, error) {
+		i, err := source(ctx, network, iface)
+		if err != nil {
+			return nil, err
+		}
+		if i.Endpoint = s.guests.url; s.guests.tls && s.info.CABundle != "" {
+			i.CABundle = func() ([]byte, error) { return os.ReadFile(s.info.CABundle) }
+		}
+		return i, nil
+	}
+}
+
+// publicNames returns the settings for the names of public addresses.
+func (s *Server) publicNames() dns.PublicNames {
+	if s.cfg.PublicDomain == "off" {
+		return dns.PublicNames{}
+	}
+	return dns.PublicNames{Domain: s.cfg.PublicDomain, Pool: prefixes(s.cfg.PublicAddresses)}
+}
+
+// openDNS starts the name server for the names of public addresses, if the settings ask for it.
+func (s *Server) openDNS(ctx context.Context) error {
+	if s.cfg.DNSListen == "" {
+		return nil
+	}
+	names, err := dns.ListenPublic(ctx, s.cfg.DNSListen, s.publicNames())
+	if err != nil {
+		return fmt.Errorf("dns-listen: %w", err)
+	}
+	s.background("name server", func(ctx context.Context) {
+		context.AfterFunc(ctx, names.Close)
+		if err := names.Serve(); err != nil {
+			s.log.Error("the name server has ended", "err", err)
+		}
+	})
+	return nil
+}
