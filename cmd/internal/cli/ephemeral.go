@@ -29,6 +29,7 @@ func (p *program) exec() *cobra.Command {
 		Short: "Run a command against a new, empty server, and remove the server afterwards",
 		Long: `Start a server as "aureole serve --ephemeral" does, run a command with the variables of "aureole env", and remove the
 server with all its data. The exit status is that of the command. Instances are simulated: they have no guests.
+With --hypervisor libvirt, as root, they are real guests of the tiny image, which are removed too.
 
   aureole exec -- pytest
   aureole exec --region eu-west-1 -- sh -c 'aws s3 mb s3://b && aws s3 ls'
@@ -87,6 +88,11 @@ func (p *program) withEphemeral(
 	if err != nil {
 		return err
 	}
+	release, err := reserveNetwork(&cfg)
+	if err != nil {
+		return err
+	}
+	defer release()
 	defer limitMemory(cfg, p.environ)()
 	s, err := server.Open(c.Context(), cfg, p.serverLogger(cfg))
 	if err != nil {
@@ -103,6 +109,9 @@ func (p *program) withEphemeral(
 		err = errors.Join(err, <-ended)
 	}()
 	if err := s.PrepareEphemeral(serving); err != nil {
+		return err
+	}
+	if err := p.prepareGuests(serving, s, dir); err != nil {
 		return err
 	}
 	keys, err := readCredentials(s.Credentials())
@@ -127,7 +136,7 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 		}
 		info, err := e.Info()
 		if err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() ||
-			time.Since(info.ModTime()) < beforeLock {
+			time.Since(info.ModTime()) < beforeLock && !mayHaveGuests(filepath.Join(parent, e.Name())) {
 			continue
 		}
 		if remove, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
@@ -143,7 +152,8 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 	return dir, remove, nil
 }
 
-// lockDir locks a directory without waiting. remove removes the directory and releases the lock.
+// lockDir locks a directory without waiting. remove removes the guests of its server and then the directory, and
+// releases the lock.
 func lockDir(dir string) (remove func() error, err error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -152,7 +162,12 @@ func lockDir(dir string) (remove func() error, err error) {
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("locking %s: %w", dir, err), f.Close())
 	}
-	return func() error { return errors.Join(os.RemoveAll(dir), f.Close()) }, nil
+	return func() error {
+		if err := purgeGuests(dir); err != nil {
+			return errors.Join(err, f.Close())
+		}
+		return errors.Join(os.RemoveAll(dir), f.Close())
+	}, nil
 }
 
 // commandError is the failure of the command of "aureole exec". Its status becomes that of the program.

@@ -42,8 +42,6 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 		err = errors.New("an ephemeral server takes neither --data nor --instance-dir; TMPDIR chooses its place")
 	case c.Join != "":
 		err = errors.New("an ephemeral server cannot join a cluster; leave out the setting join")
-	case c.Hypervisor == "libvirt":
-		err = errors.New("an ephemeral server cannot run real guests; give --hypervisor test or off")
 	default:
 		c.Data, c.InstanceDir = []string{filepath.Join(dir, "data")}, ""
 		err = c.Validate()

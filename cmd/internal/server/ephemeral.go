@@ -46,5 +46,8 @@ func (s *Server) PrepareEphemeral(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+	if problem := s.host.Problem(); problem != "" && s.RunsVMs() {
+		return fmt.Errorf("no guests can run: %s", problem)
+	}
 	return nil
 }

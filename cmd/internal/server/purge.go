@@ -1,0 +1,46 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/aureole-cloud/aureole/core/agent"
+	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// Footprint says where the things are that a server with real guests has outside of its data directory.
+type Footprint struct {
+	Owner, InstanceDir, LibvirtSocket, HostPrefix string
+}
+
+// Footprint returns the footprint of the server.
+func (s *Server) Footprint() Footprint {
+	return Footprint{s.dir.ID(), s.instanceDir(), s.cfg.LibvirtSocket, s.cfg.HostPrefix}
+}
+
+// Purge removes the guests and the network of a server that has stopped or died. It may be repeated.
+func (f Footprint) Purge(ctx context.Context) error {
+	driver, err := libvirt.Open(ctx, libvirt.Config{Socket: f.LibvirtSocket, Owner: f.Owner})
+	if err != nil {
+		return err
+	}
+	names, err := agent.Purge(ctx, driver, f.InstanceDir)
+	if err = errors.Join(err, driver.Close()); err != nil {
+		return fmt.Errorf("removing the guests: %w", err)
+	}
+	for _, name := range names { // libvirt keeps these files for ever, and has no call that removes them
+		_ = os.Remove(filepath.Join("/var/log/libvirt/qemu", name+".log"))
+	}
+	network, err := netfw.Open(ctx, netfw.Config{Owner: f.Owner, Prefix: f.HostPrefix})
+	if errors.Is(err, netfw.ErrForeign) {
+		return nil // the server that has the prefix now removes its leftovers
+	} else if err != nil {
+		return err
+	}
+	_, err = network.Sweep(ctx) // no network is applied, so everything is a leftover
+	return errors.Join(err, network.Close())
+}
