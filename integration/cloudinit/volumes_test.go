@@ -13,12 +13,13 @@ import (
 
 // watchNames follows the script that installs the rule. It prints the serials behind the names whenever they change.
 const watchNames = `
-exec >/dev/console 2>&1
+set +e
+exec >/dev/null 2>&1 # getty hangs up the console, so each line opens it again
 names() { for name; do [ ! -L $name ] || printf ' %s=%s' ${name##*/} $(lsblk -dno SERIAL $name); done; }
-echo "AT LAUNCH$(names /dev/sdb /dev/xvdb)."
+echo "AT LAUNCH$(names /dev/sdb /dev/xvdb)." >/dev/console
 while sleep 2; do
 	now=$(names /dev/sdf /dev/xvdf /dev/sdg /dev/disk/by-id/nvme-*)
-	[ "$now" = "${last:-}" ] || echo "NAMES$now."
+	[ "$now" = "${last:-}" ] || echo "NAMES$now." >/dev/console
 	last=$now
 done &
 `
