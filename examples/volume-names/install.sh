@@ -17,10 +17,12 @@ ACTION=="remove", RUN+="/bin/rm -f /run/aureole-volumes/%k", GOTO="aureole_end"
 ENV{ID_SERIAL}!="vol*", GOTO="aureole_end"
 
 ENV{DEVTYPE}=="disk", SYMLINK+="disk/by-id/nvme-Amazon_Elastic_Block_Store_$env{ID_SERIAL}", \
-  ENV{SYSTEMD_WANTS}+="aureole-volume@%k.service", IMPORT{file}="/run/aureole-volumes/%k"
-ENV{DEVTYPE}=="partition", SYMLINK+="disk/by-id/nvme-Amazon_Elastic_Block_Store_$env{ID_SERIAL}-part%n", \
-  IMPORT{parent}="VOLUME_*"
+  ENV{SYSTEMD_WANTS}+="aureole-volume@%k.service"
+ENV{DEVTYPE}=="partition", SYMLINK+="disk/by-id/nvme-Amazon_Elastic_Block_Store_$env{ID_SERIAL}-part%n"
 
+# An import that fails, as it does before the service has run, skips the rest of its line.
+ENV{DEVTYPE}=="disk", IMPORT{file}="/run/aureole-volumes/%k"
+ENV{DEVTYPE}=="partition", IMPORT{parent}="VOLUME_*"
 ENV{VOLUME_NAME}=="?*", SYMLINK+="$env{VOLUME_NAME}%n"
 ENV{VOLUME_OTHER_NAME}=="?*", SYMLINK+="$env{VOLUME_OTHER_NAME}%n"
 LABEL="aureole_end"
