@@ -96,8 +96,7 @@ func (c *Condition) holds(r *Request, variables bool) bool {
 	have := r.values(c.Key)
 	present := len(have) > 0
 	if c.Operator.Test == "Null" {
-		want := len(c.Values) > 0 && strings.EqualFold(c.Values[0], "true")
-		return want != present
+		return len(c.Values) > 0 && strings.EqualFold(c.Values[0], "true") != present
 	}
 	t, ok := tests(c.Operator.Test)
 	if !ok {
@@ -201,7 +200,7 @@ func numeric(ok func(int) bool) func(have, want string) bool {
 func dates(ok func(int) bool) func(have, want string) bool {
 	return func(have, want string) bool {
 		h, ok1 := parseDate(have)
-		w, ok2 := parseDate(want)
+		w, ok2 := parseAnyDate(want)
 		return ok1 && ok2 && ok(h.Compare(w))
 	}
 }

@@ -37,7 +37,7 @@ type wireStatement struct {
 	Condition    map[string]map[string]scalarList
 }
 
-// Lenience allows documents that other clouds accept and IAM refuses.
+// Lenience allows documents that Parse refuses.
 type Lenience struct {
 	// Tenants allows any name, or none, as the account of an AWS principal; a name alone is an account. Such a
 	// principal matches nobody, unless the name is an account id.
@@ -50,6 +50,9 @@ type Lenience struct {
 	// Repeats allows objects that have a member twice; the last one counts. It is for documents that are stored
 	// already.
 	Repeats bool
+	// IAM allows what IAM accepts and S3 does not: conditions without values, unknown operators without keys, short
+	// forms of dates, and any text as the name of an action. Programs before cluster version 4 cannot parse these.
+	IAM bool
 }
 
 // Parse parses and validates a document of at most MaxDocument bytes. All errors wrap ErrMalformed.
@@ -211,7 +214,7 @@ func (w *wireStatement) build(kind Kind, may Lenience) (*Statement, error) {
 		return nil, err
 	}
 	for _, a := range s.Actions {
-		if !validAction.MatchString(a) {
+		if !validAction.MatchString(a) && (!may.IAM || actionFault(a) != "") {
 			return nil, malformed("Policy has invalid action %q", a)
 		}
 	}
@@ -233,7 +236,7 @@ func (w *wireStatement) build(kind Kind, may Lenience) (*Statement, error) {
 			return nil, err
 		}
 	}
-	return s, w.conditions(s)
+	return s, w.conditions(s, may)
 }
 
 var validAction = regexp.MustCompile(`^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$`)
@@ -335,14 +338,17 @@ func (ps *PrincipalSet) addAWS(list []string, valid *regexp.Regexp) error {
 	return nil
 }
 
-func (w *wireStatement) conditions(s *Statement) error {
+func (w *wireStatement) conditions(s *Statement, may Lenience) error {
 	for name, keys := range w.Condition {
 		op, t, err := parseOperator(name)
-		if err != nil {
+		if err != nil && (!may.IAM || len(keys) > 0) {
 			return err
 		}
+		if may.IAM && strings.HasPrefix(op.Test, "Date") {
+			t.valid = isAnyDate
+		}
 		for key, values := range keys {
-			if key == "" || len(values) == 0 || len(values) > MaxValues {
+			if key == "" || len(values) == 0 && !may.IAM || len(values) > MaxValues {
 				return malformed("Invalid condition on key %q", key)
 			}
 			for _, v := range values {

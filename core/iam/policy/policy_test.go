@@ -257,8 +257,11 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(
 		`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"ForAnyValue:StringLike":{"a":"${b,'*'}*"}}}}`), "a:b", "")
 	f.Fuzz(func(t *testing.T, data []byte, action, arn string) {
+		if err := policy.CheckGrammar(data, true); err != nil && !errors.Is(err, policy.ErrMalformed) {
+			t.Fatalf("CheckGrammar failed with %v, want ErrMalformed", err)
+		}
 		for _, kind := range []policy.Kind{policy.Identity, policy.Resource} {
-			doc, err := policy.Parse(data, kind)
+			doc, err := policy.ParseLeniently(data, kind, policy.Lenience{IAM: kind == policy.Identity})
 			if err != nil {
 				if !errors.Is(err, policy.ErrMalformed) {
 					t.Fatalf("Parse failed with %v, want ErrMalformed", err)
