@@ -46,7 +46,8 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", c.Action)
 	}
 	return queryserver.New(cfg, queryserver.Service{
-		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Unsigned: "AssumeRoleWithWebIdentity", Run: run,
+		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Run: run,
+		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run refuses the second by name
 	})
 }
 

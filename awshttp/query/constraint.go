@@ -40,7 +40,7 @@ func NewPattern(text string) *Pattern {
 // Check records which constraint a parameter breaks, in the words of services of the dialect AWS.
 func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	kid := cmp.Or(n.kids[name], &Node{name: name, up: n})
-	field, value, rule := queryerr.Name(kid.path()), "'"+errs.Clip(kid.value)+"' ", ""
+	value, rule := "'"+errs.Clip(kid.value)+"' ", ""
 	size, what := utf8.RuneCountInString(kid.value), "length"
 	switch c.Type {
 	case "integer":
@@ -53,7 +53,7 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 		}
 		size = len(members)
 	}
-	if c.Sensitive || c.Type == "list" {
+	if d.HideValues || c.Sensitive || c.Type == "list" {
 		value = ""
 	}
 	switch {
@@ -71,12 +71,31 @@ func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	case c.Pattern.text == `[\w+=,.@-]+`: // IAM has a message of its own for names
 		d.fail(queryerr.New(queryerr.ValidationError,
 			"The specified value for %s is invalid. It must contain only alphanumeric characters and/or the "+
-				"following: +=,.@_-", field))
+				"following: +=,.@_-", fieldName(kid.path())))
 	default:
 		rule = "satisfy regular expression pattern: " + c.Pattern.text
 	}
 	if rule != "" {
+		field := fieldName(kid.path())
+		if list := listItem.FindStringSubmatch(field); list != nil && c.Type == "string" {
+			field, value, rule = list[1], "", "satisfy constraint: [Member must "+rule+"]"
+		}
 		d.broken = append(d.broken,
 			fmt.Sprintf("Value %sat '%s' failed to satisfy constraint: Member must %s", value, field, rule))
 	}
+}
+
+// listItem matches the name of an item of a list. AWS reports the fault of such a string as one of its list.
+var listItem = regexp.MustCompile(`^(.*)\.\d+\.member$`)
+
+// fieldName returns a parameter's name as messages about constraints have it: Tags.member.1.Key is tags.1.member.key.
+func fieldName(path string) string {
+	parts := strings.Split(path, ".")
+	for i := range parts {
+		parts[i] = queryerr.Name(parts[i])
+		if i > 0 && parts[i-1] == "member" && strings.Trim(parts[i], "0123456789") == "" {
+			parts[i-1], parts[i] = parts[i], parts[i-1]
+		}
+	}
+	return strings.Join(parts, ".")
 }

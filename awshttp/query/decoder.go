@@ -17,6 +17,8 @@ import (
 // Decoder reads typed values from a form. It keeps the first error and continues, so that the code that uses it needs
 // no error checks.
 type Decoder struct {
+	HideValues bool // messages about constraints do not show the value, as at IAM
+
 	form   *Form
 	err    *queryerr.Error
 	long   *queryerr.Error // about a list that is too long to be read

@@ -39,8 +39,10 @@ type Service struct {
 	Version  string
 	Actions  []string                                        // all of the API model, sorted
 	Paths    []string                                        // see awshttp.Route
-	Unsigned string                                          // an action that needs no signature
+	Unsigned []string                                        // actions that need no signature
 	Run      func(context.Context, *Request) (Result, error) // must call Request.Decode
+
+	HideValues bool // see query.Decoder
 }
 
 // Result is the content of a successful response. It is nil if the action has none.
@@ -208,11 +210,12 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, err
 	}
 	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
+	r.decoder.HideValues = r.service.HideValues
 	i, known := slices.BinarySearch(r.service.Actions, form.Action)
 	if known {
 		r.Action = r.service.Actions[i]
 	}
-	if r.Action != r.service.Unsigned && !r.Operator {
+	if !slices.Contains(r.service.Unsigned, r.Action) && !r.Operator {
 		var caller queryauth.Caller
 		caller, err = r.auth.Who(ctx, r.fctx, queryauth.Body{Text: body, Kind: queryauth.Form}, r.Time)
 		r.Who, r.scheme = caller.Principal, caller.Scheme
