@@ -134,6 +134,7 @@ func (s *server) addDetail(
 		})
 	default:
 		p, versions, _ := s.iam.ManagedPolicy(ctx, c.Account(), e.ARN)
+		slices.Reverse(versions)
 		out.Policies = append(out.Policies, model.ManagedPolicyDetail{
 			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default,
 			AttachmentCount: &p.Attached, PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true),

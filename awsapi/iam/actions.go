@@ -82,6 +82,10 @@ func (s *server) actions() map[string]action {
 		"UntagRole":                     handle(s.untagRole, "role"),
 		"ListRoleTags":                  handle(listTags[model.ListRoleTagsRequest], "role"),
 
+		"CreateServiceLinkedRole":            handle(s.createServiceLinkedRole, "linked"),
+		"DeleteServiceLinkedRole":            handle(s.deleteServiceLinkedRole, "role"),
+		"GetServiceLinkedRoleDeletionStatus": handle(s.getServiceLinkedRoleDeletionStatus, "task"),
+
 		"CreatePolicy":            handle(s.createPolicy, "policy"),
 		"GetPolicy":               handle(s.getPolicy, "policy"),
 		"DeletePolicy":            handle(s.deletePolicy, "policy"),
@@ -182,10 +186,5 @@ func (s *server) actions() map[string]action {
 			"user"),
 		"DeleteServiceSpecificCredential": handle(absent[model.DeleteServiceSpecificCredentialRequest]("credential"),
 			"user"),
-		"CreateServiceLinkedRole": handle(s.createServiceLinkedRole, "role/"),
-		"DeleteServiceLinkedRole": handle(
-			absent[model.DeleteServiceLinkedRoleRequest]("service-linked role"), "role"),
-		"GetServiceLinkedRoleDeletionStatus": handle(
-			absent[model.GetServiceLinkedRoleDeletionStatusRequest]("deletion task"), "role/"),
 	}
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its
-// end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, and "key" the user of an
-// access key.
+// end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the user of an
+// access key, "linked" a new service-linked role, and "task" the role of a deletion task.
 type resource string
 
 var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)
@@ -67,7 +67,11 @@ func (c *call) checkARNs() error {
 		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider},
 		{"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
 	} {
-		if arn := c.Input().Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
+		switch arn := c.Input().Get(p.name); {
+		case arn == "":
+		case !strings.HasPrefix(arn, "arn:"):
+			return invalid("ARN %s is not valid.", errs.Clip(arn))
+		case kindOfARN(arn) < p.first || kindOfARN(arn) > p.last:
 			return invalidInput("ARN %s is not valid.", errs.Clip(arn))
 		}
 	}
@@ -94,9 +98,18 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case on == "key":
 		key, _ := c.iam.AccessKey(ctx, c.Input().Get("AccessKeyId"))
 		if key.AccountID != c.Account() {
-			return iam.NoAccessKey(c.Input().Get("AccessKeyId"))
+			return errs.New(errs.Denied, iam.AccessDenied,
+				"User: %s is not authorized to perform iam:%s on resource: access key %s",
+				c.Who.ARN, c.Action, c.Input().Get("AccessKeyId"))
 		}
 		k, name, mayBeRoot = iam.KindUser, key.UserName, true
+	case on == "linked":
+		path, name := iam.LinkedRoleName(c.Input().Get("AWSServiceName"), c.Input().Get("CustomSuffix"))
+		c.ask.Resource = iam.KindRole.ARN(c.Account(), path, name)
+		return nil
+	case on == "task":
+		c.ask.Resource, err = c.iam.LinkedRoles.RoleOfTask(c.Account(), c.Input().Get("DeletionTaskId"))
+		return err
 	case k == 0:
 		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) +
 			strings.TrimPrefix(c.Input().Get("PathPrefix"), "/")
@@ -129,10 +142,16 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 func (c *call) conditionKeys() map[string][]string {
 	keys := c.ConditionKeys("us-east-1") // IAM is a global service
 	keys["aws:tagkeys"] = c.Input().Values("TagKeys.member.*")
+	tags := c.entity.Tags
 	c.Input().Tags("Tags.member", func(key, value string) {
-		iam.AddRequestTags(keys, []iam.Tag{{Key: key, Value: value}})
+		iam.AddTagCondition(keys, "aws:requesttag/", key, value)
+		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], key)
+		if c.creates() { // a new entity has the tags that it is created with
+			tags = append(tags, iam.Tag{Key: key, Value: value})
+		}
 	})
-	iam.AddResourceTags(keys, c.entity.Tags)
+	iam.AddResourceTags(keys, tags)
+	keys["iam:awsservicename"] = c.Input().Values("AWSServiceName")
 	if c.on.Kind != iam.KindPolicy {
 		keys["iam:policyarn"] = c.Input().Values("PolicyArn")
 	}

@@ -143,7 +143,7 @@ func (s *server) getServerCertificate(
 	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
 		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body,
-		CertificateChain: optional(cert.Chain), Tags: encodeTags(cert.Tags),
+		CertificateChain: optional(cert.Chain), Tags: convert(cert.Tags, encodeTag),
 	}}, err
 }
 

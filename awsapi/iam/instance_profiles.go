@@ -13,14 +13,18 @@ func (s *server) createInstanceProfile(
 ) (*model.CreateInstanceProfileResponse, error) {
 	p, err := s.iam.CreateInstanceProfile(ctx, c.Account(), *in.InstanceProfileName,
 		decodeOptions(in.Path, in.Tags, nil))
-	return &model.CreateInstanceProfileResponse{InstanceProfile: encodeWholeProfile(p)}, err
+	out := encodeProfile(p)
+	out.Tags = encodeTags(p.Tags)
+	return &model.CreateInstanceProfileResponse{InstanceProfile: &out}, err
 }
 
 func (s *server) getInstanceProfile(
 	ctx context.Context, c *call, _ *model.GetInstanceProfileRequest,
 ) (*model.GetInstanceProfileResponse, error) {
 	p, err := s.iam.InstanceProfile(ctx, c.Account(), c.on.Name)
-	return &model.GetInstanceProfileResponse{InstanceProfile: encodeWholeProfile(p)}, err
+	out := encodeProfile(p)
+	out.Tags = convert(p.Tags, encodeTag)
+	return &model.GetInstanceProfileResponse{InstanceProfile: &out}, err
 }
 
 func (s *server) listInstanceProfiles(
@@ -82,13 +86,9 @@ func encodeProfile(p iam.InstanceProfile) model.InstanceProfile {
 		Roles: []model.Role{},
 	}
 	if p.Role != nil {
-		out.Roles = append(out.Roles, encodeRole(*p.Role))
+		role := encodeRole(*p.Role)
+		role.Description, role.MaxSessionDuration = nil, nil
+		out.Roles = append(out.Roles, role)
 	}
 	return out
-}
-
-func encodeWholeProfile(p iam.InstanceProfile) *model.InstanceProfile {
-	out := encodeProfile(p)
-	out.Tags = encodeTags(p.Tags)
-	return &out
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -23,7 +25,7 @@ func (s *server) createPolicy(
 func (s *server) getPolicy(ctx context.Context, c *call, in *model.GetPolicyRequest) (*model.GetPolicyResponse, error) {
 	p, _, err := s.iam.ManagedPolicy(ctx, c.Account(), *in.PolicyArn)
 	out := encodePolicy(p)
-	out.Description, out.Tags = optional(p.Description), encodeTags(p.Tags)
+	out.Description, out.Tags = optional(p.Description), convert(p.Tags, encodeTag)
 	return &model.GetPolicyResponse{Policy: &out}, err
 }
 
@@ -70,7 +72,8 @@ func (s *server) listPolicyVersions(
 	_, versions, err := s.iam.ManagedPolicy(ctx, c.Account(), *in.PolicyArn)
 	out := new(model.ListPolicyVersionsResponse)
 	out.Versions, out.IsTruncated, out.Marker = page(c, versions, func(v iam.PolicyVersion) string {
-		return fmt.Sprintf("%12s", v.ID)
+		number, _ := strconv.Atoi(v.ID[1:])
+		return fmt.Sprintf("%10d", math.MaxInt32-number) // the newest first
 	}, encodeVersion)
 	return out, err
 }

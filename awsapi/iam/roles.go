@@ -15,7 +15,7 @@ func (s *server) createRole(
 		MaxSession: val(in.MaxSessionDuration),
 	}
 	r, err := s.iam.CreateRole(ctx, c.Account(), *in.RoleName, []byte(*in.AssumeRolePolicyDocument), o)
-	return &model.CreateRoleResponse{Role: encodeWholeRole(r)}, err
+	return &model.CreateRoleResponse{Role: encodeNewRole(r)}, err
 }
 
 func (s *server) getRole(ctx context.Context, c *call, _ *model.GetRoleRequest) (*model.GetRoleResponse, error) {
@@ -54,16 +54,9 @@ func (s *server) updateRoleDescription(
 		return nil, err
 	}
 	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
-	return &model.UpdateRoleDescriptionResponse{Role: encodeWholeRole(r)}, err
-}
-
-// createServiceLinkedRole returns AWS's error for a service that has no service-linked role. No service here has such a
-// role.
-func (s *server) createServiceLinkedRole(
-	_ context.Context, _ *call, in *model.CreateServiceLinkedRoleRequest,
-) (*model.CreateServiceLinkedRoleResponse, error) {
-	return nil, invalidInput("Cannot find Service Linked Role template for %s: the services of this server need none.",
-		*in.AWSServiceName)
+	out := encodeWholeRole(r)
+	out.MaxSessionDuration = nil
+	return &model.UpdateRoleDescriptionResponse{Role: out}, err
 }
 
 func (s *server) roleLastUsed(ctx context.Context, id string) *model.RoleLastUsed {
@@ -71,6 +64,13 @@ func (s *server) roleLastUsed(ctx context.Context, id string) *model.RoleLastUse
 		return &model.RoleLastUsed{LastUsedDate: &u.Time, Region: &s.region}
 	}
 	return new(model.RoleLastUsed)
+}
+
+// encodeNewRole leaves out what AWS leaves out when it has created a role.
+func encodeNewRole(r iam.Role) *model.Role {
+	out := encodeWholeRole(r)
+	out.Description, out.MaxSessionDuration = nil, nil
+	return out
 }
 
 // encodeWholeRole adds what lists of roles do not have.

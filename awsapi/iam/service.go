@@ -38,7 +38,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		return a(ctx, &call{Request: r, iam: s.iam})
 	}
 	return queryserver.New(cfg, queryserver.Service{
-		Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), Run: run,
+		Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), HideValues: true, Run: run,
 	})
 }
 

@@ -74,6 +74,9 @@ func (s *service) createRule(
 	given := decodeTags(in.Tags)
 	facts := requestFacts(given)
 	facts["rbin:request/resourcetype"] = []string{in.ResourceType}
+	for _, t := range given { // a new rule has the tags that it is created with
+		iam.AddTagCondition(facts, "aws:resourcetag/", t.Key, t.Value)
+	}
 	rule := &records.Rule{
 		Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description),
 		Days: *in.RetentionPeriod.RetentionPeriodValue,

@@ -16,9 +16,14 @@ const MaxAttachedPolicies = 10
 // isARN distinguishes the ARN of a policy from the name of an inline one.
 func isARN(name string) bool { return strings.Contains(name, ":") }
 
-func (d *directory) checkAttachable(account, arn string) error {
-	if !isARN(arn) || d.lookup(Holder{KindPolicy, account, arn}) == nil {
+// checkAttachable returns an error if an account does not have a policy at every node. The caller holds s.mu.
+func (s *Service) checkAttachable(account, arn string) error {
+	p, ok := s.mu.dir.lookup(Holder{KindPolicy, account, arn}).(*managedRecord)
+	if !ok || !isARN(arn) {
 		return notFound("Policy %s does not exist or is not attachable.", arn)
+	}
+	if p.builtIn != nil {
+		return needVersion(s.store, p.builtIn.since, "Using the policy "+p.Name)
 	}
 	return nil
 }
@@ -32,7 +37,7 @@ func (s *Service) AttachPolicy(ctx context.Context, h Holder, arn string) error 
 			return overQuota("PoliciesPer"+h.Kind.Title(), MaxAttachedPolicies)
 		}
 		putPolicy(b, h, arn, nil)
-		return cmp.Or(checkNotOwner(r), d.checkAttachable(h.Account, arn))
+		return cmp.Or(checkNotOwner(r), s.checkAttachable(h.Account, arn), checkNotReserved(h, arn))
 	})
 }
 
@@ -75,19 +80,19 @@ func (s *Service) PolicyHolders(_ context.Context, account, arn string) (attache
 
 // SetBoundary sets the permissions boundary of a user or a role. An empty ARN removes it.
 func (s *Service) SetBoundary(ctx context.Context, h Holder, arn string) error {
-	return update(ctx, s, h, func(d *directory, r record) error {
+	return update(ctx, s, h, func(_ *directory, r record) error {
 		e := r.common()
 		if arn == "" && e.Boundary == "" {
 			return notFound("The %s %s has no permissions boundary.", e.kind, e.Name)
 		}
 		e.Boundary = arn
-		return cmp.Or(checkNotOwner(r), d.checkBoundary(e))
+		return cmp.Or(checkNotOwner(r), s.checkBoundary(e))
 	})
 }
 
-func (d *directory) checkBoundary(e *entityRecord) error {
+func (s *Service) checkBoundary(e *entityRecord) error {
 	if e.Boundary == "" {
 		return nil
 	}
-	return d.checkAttachable(e.Account, e.Boundary)
+	return s.checkAttachable(e.Account, e.Boundary)
 }

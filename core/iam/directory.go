@@ -152,6 +152,8 @@ func (d *directory) put(row, value []byte, rev kv.Index) (err error) {
 		}
 	case rowPolicy:
 		err = d.putPolicy(rest, value)
+	case rowAWSPolicy:
+		err = d.putAWSPolicy(rest, value)
 	case rowUsage:
 		err = d.usageOf(rest).merge(value)
 	case rowOwner:
@@ -183,6 +185,8 @@ func (d *directory) remove(row []byte) {
 		delete(d.usage, rest)
 	case rowOwner:
 		delete(d.owners, rest)
+	case rowAWSPolicy:
+		d.removeAWSPolicy(rest)
 	case rowPolicy:
 		if h, name, ok := holderOf(rest); ok {
 			d.policies.delete(h, name)
@@ -302,7 +306,7 @@ func blanket(name string, effect policy.Effect) *policy.Document {
 // contain denials.
 func (d *directory) managedDocument(arn string) *policy.Document {
 	if p, ok := d.byARN[arn].(*managedRecord); ok {
-		return p.doc
+		return p.document()
 	}
 	return blanket(arn, policy.Deny)
 }

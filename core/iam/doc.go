@@ -32,6 +32,7 @@
 //	iam.t<account><role>                     role and its trust policy
 //	iam.u<account><user>                     user
 //	iam.v                                    empty; every change writes it, so that concurrent changes conflict
+//	iam.w<name>                              managed policy of AWS that the operator has added
 //
 // The rows of a user and of its keys are written and removed together.
 package iam

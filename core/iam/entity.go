@@ -225,8 +225,27 @@ func update[R record](ctx context.Context, s *Service, h Holder, f func(*directo
 	})
 }
 
-// change calls plan with a copy of an entity and commits the resulting batch.
+// describe is like update, for the tags and the description, which can be changed even for a service-linked role.
+func describe[R record](ctx context.Context, s *Service, h Holder, f func(R) error) error {
+	return changeAny(ctx, s, h, func(_ *directory, b *kv.Batch, r R) error {
+		err := f(r)
+		putRecord(b, r)
+		return err
+	})
+}
+
+// change calls plan with a copy of an entity and commits the resulting batch. It refuses service-linked roles.
 func change[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
+	return changeAny(ctx, s, h, func(d *directory, b *kv.Batch, r R) error {
+		if err := checkNotLinked(r); err != nil {
+			return err
+		}
+		return plan(d, b, r)
+	})
+}
+
+// changeAny is like change, also for service-linked roles.
+func changeAny[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
 	return s.updateFor(ctx, h.Account, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
 		r, err := find[R](s.mu.dir, h)
 		if err != nil {
@@ -258,7 +277,8 @@ func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
 		Tags: o.Tags, Boundary: o.Boundary,
 	}
 	setARN(r)
-	if err := cmp.Or(err, checkTags(o.Tags), d.checkName(r.common()), d.checkBoundary(r.common())); err != nil {
+	if err := cmp.Or(err, checkTags(o.Tags, tagsHaveCase(s.store, h.Kind)), d.checkName(r.common()),
+		s.checkBoundary(r.common())); err != nil {
 		return err
 	}
 	if len(d.folded[scope{h.Kind, h.Account}]) >= h.Kind.Quota() {

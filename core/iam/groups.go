@@ -45,7 +45,7 @@ func (s *Service) AddToGroup(ctx context.Context, account, name, user string) er
 	return s.setMember(ctx, account, name, user, true)
 }
 
-// RemoveFromGroup removes a user from a group.
+// RemoveFromGroup removes a user from a group. It is no error if the user is no member.
 func (s *Service) RemoveFromGroup(ctx context.Context, account, name, user string) error {
 	return s.setMember(ctx, account, name, user, false)
 }
@@ -59,7 +59,7 @@ func (s *Service) setMember(ctx context.Context, account, name, user string, mem
 		u = clone(u)
 		switch i := slices.Index(u.Groups, g.Name); {
 		case !member && i < 0:
-			return notFound("%q is not in the group %q.", user, name)
+			return nil
 		case !member:
 			u.Groups = slices.Delete(u.Groups, i, i+1)
 		case i >= 0:

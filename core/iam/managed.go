@@ -39,8 +39,8 @@ type PolicyVersion struct {
 }
 
 // checkManaged returns an error if a document cannot be a version of a managed policy.
-func checkManaged(document []byte) error {
-	if err := checkDocument(document); err != nil {
+func (s *Service) checkManaged(document []byte) error {
+	if err := s.checkDocument(document, true); err != nil {
 		return err
 	}
 	if compactLen(document) > MaxManagedBytes {
@@ -60,7 +60,7 @@ func checkDescription(text string) error {
 func (s *Service) CreateManagedPolicy(
 	ctx context.Context, account, name, description string, document []byte, o Options,
 ) (ManagedPolicy, error) {
-	if err := cmp.Or(checkDescription(description), checkManaged(document)); err != nil {
+	if err := cmp.Or(checkDescription(description), s.checkManaged(document)); err != nil {
 		return ManagedPolicy{}, err
 	}
 	p := &managedRecord{
@@ -77,6 +77,9 @@ func (s *Service) ManagedPolicy(
 ) (p ManagedPolicy, versions []PolicyVersion, err error) {
 	p, err = get(s, Holder{KindPolicy, account, arn}, func(d *directory, r *managedRecord) ManagedPolicy {
 		for _, v := range r.Versions {
+			if r.builtIn != nil {
+				v.Document = []byte(r.builtIn.text)
+			}
 			versions = append(versions, v.public(r.Default))
 		}
 		return d.managed(account, r)
@@ -113,7 +116,7 @@ func (s *Service) changeManaged(ctx context.Context, account, arn string, f func
 func (s *Service) CreatePolicyVersion(
 	ctx context.Context, account, arn string, document []byte, inForce bool,
 ) (PolicyVersion, error) {
-	if err := checkManaged(document); err != nil {
+	if err := s.checkManaged(document); err != nil {
 		return PolicyVersion{}, err
 	}
 	var made PolicyVersion

@@ -3,6 +3,7 @@ package iam_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -169,7 +170,9 @@ func TestAWSManagedPolicies(t *testing.T) {
 		"AmazonS3ReadOnlyAccess": "++------", "AmazonEC2FullAccess": "---++---", "AmazonEC2ReadOnlyAccess": "---+----",
 		"ViewOnlyAccess": "-+-+---+",
 	}
-	all := s.ListManagedPolicies(ctx, account)
+	all := slices.DeleteFunc(s.ListManagedPolicies(ctx, account), func(p iam.ManagedPolicy) bool {
+		return want[p.Name] == ""
+	})
 	if len(all) != len(want) {
 		t.Errorf("%d policies, want %d", len(all), len(want))
 	}

@@ -45,21 +45,28 @@ func checkPolicyName(s string) error {
 	return nil
 }
 
-func checkDocument(document []byte) error {
-	_, err := parsePolicy(document, policy.Identity)
+// checkDocument returns an error if a document cannot be a new identity policy.
+func (s *Service) checkDocument(document []byte, managed bool) error {
+	if err := policy.CheckGrammar(document, managed); err != nil {
+		return malformedDocument(err)
+	}
+	_, err := s.parsePolicy(document, policy.Identity)
 	return err
 }
 
-func parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
-	doc, err := policy.Parse(document, kind)
-	if err == nil {
-		err = doc.CheckARNs()
-	}
+// parsePolicy parses a new document. It refuses what an older node of the cluster could not load.
+func (s *Service) parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
+	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{IAM: kv.Reached(s.store, kv.FourthVersion)})
 	if err != nil {
-		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, "%s",
-			strings.ReplaceAll(err.Error(), policy.ErrMalformed.Error()+": ", ""))
+		return nil, malformedDocument(err)
 	}
 	return doc, nil
+}
+
+// malformedDocument converts an error of package policy. IAM's messages do not say which statement is at fault.
+func malformedDocument(err error) error {
+	_, message, _ := strings.Cut(err.Error(), policy.ErrMalformed.Error()+": ")
+	return errs.New(errs.Invalid, MalformedPolicyDocument, "%s", message)
 }
 
 // compactLen returns the length of a document without white space.
@@ -80,7 +87,7 @@ func noPolicy(h Holder, name string) error {
 // parseStored parses a document that was validated when it was stored, perhaps by an older version that accepted more.
 // On an error it also returns a policy that denies everything, because the document may contain denials.
 func parseStored(name string, document []byte, kind policy.Kind) (*policy.Document, error) {
-	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{Repeats: true})
+	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{Repeats: true, IAM: true})
 	if err != nil {
 		return blanket(name, policy.Deny), err
 	}
@@ -100,7 +107,7 @@ func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, do
 	if compactLen(document) > quota {
 		return tooLarge
 	}
-	if err := cmp.Or(checkPolicyName(name), checkDocument(document)); err != nil {
+	if err := cmp.Or(checkPolicyName(name), s.checkDocument(document, false)); err != nil {
 		return err
 	}
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {

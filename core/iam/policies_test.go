@@ -84,7 +84,7 @@ func TestPoliciesAndGroups(t *testing.T) {
 		"member of no group":   {s.AddToGroup(ctx, "", "none", "sam"), iam.NoSuchEntity},
 		"no user as a member":  {s.AddToGroup(ctx, "", "staff", "eve"), iam.NoSuchEntity},
 		"the root as a member": {s.AddToGroup(ctx, "", "staff", "root"), iam.ValidationError},
-		"not a member":         {s.RemoveFromGroup(ctx, "", "staff", "root"), iam.NoSuchEntity},
+		"remove nobody":        {s.RemoveFromGroup(ctx, "", "staff", "nobody"), iam.NoSuchEntity},
 		"group with members":   {s.Delete(ctx, iam.Holder{Kind: iam.KindGroup, Name: "staff"}), iam.DeleteConflict},
 		"too much":             {fill(t, s, sam), iam.LimitExceeded},
 	} {
@@ -133,7 +133,7 @@ func ok(b bool) error {
 	return nil
 }
 
-func second(_ iam.Group, err error) error { return err }
+func second[T any](_ T, err error) error { return err }
 
 // fill adds policies to a holder until it reaches its limit.
 func fill(t *testing.T, s *iam.Service, h iam.Holder) error {

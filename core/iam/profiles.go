@@ -39,7 +39,7 @@ func (s *Service) AddRoleToProfile(ctx context.Context, profile Holder, role str
 			return overQuota("InstanceSessionsPerInstanceProfile", 1)
 		}
 		p.Role = r.Name
-		return nil
+		return checkNotLinked(r)
 	})
 }
 

@@ -134,6 +134,8 @@ type roleRecord struct {
 	// Named holds the ids of the users and roles that Trust names, by ARN. A later user or role of the same name has
 	// another id, so it is not trusted.
 	Named map[string]string `msg:"w"`
+	// Service is the service to which the role is linked, if any; from version 4 on.
+	Service string `msg:"s,omitempty"`
 }
 
 // policyRecord is the row of a policy of a user, a group or a role. If the policy is a managed one that is attached,
@@ -155,6 +157,8 @@ type managedRecord struct {
 	Default      int             `msg:"v"` // number of the version that is in force
 	Last         int             `msg:"l"` // highest number ever given, since numbers are not used again
 	Versions     []versionRecord `msg:"r"` // oldest first
+
+	builtIn *builtIn `msg:"-"` // set instead of doc if the policy is part of the program
 }
 
 // versionRecord is a version of a managed policy. It never changes.

@@ -38,7 +38,7 @@ func (s *Service) checkTrust(document []byte) (map[string]string, error) {
 	malformed := func(format string, args ...any) (map[string]string, error) {
 		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, format, args...)
 	}
-	doc, err := parsePolicy(document, policy.Trust)
+	doc, err := s.parsePolicy(document, policy.Trust)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *Service) CreateRole(ctx context.Context, account, name string, trust []
 	r := &roleRecord{
 		Description: o.Description, Trust: trust, MaxSession: cmp.Or(o.MaxSession, DefaultSession), Named: named,
 	}
-	if err = cmp.Or(r.check(), err); err == nil {
+	if err = cmp.Or(r.check(), checkRolePath(o.Path), err); err == nil {
 		err = s.create(ctx, Holder{KindRole, account, name}, o.Options, r)
 	}
 	return Role{r.entity(), r.Description, string(trust), r.MaxSession}, err
@@ -101,7 +101,10 @@ func (s *Service) ListRoles(_ context.Context, account string) []Role {
 // UpdateRole changes the description and the maximum session length of a role. A nil argument leaves its field
 // unchanged.
 func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string, maxSession *int) error {
-	return update(ctx, s, h, func(_ *directory, r *roleRecord) error {
+	return describe(ctx, s, h, func(r *roleRecord) error {
+		if err := checkNotLinked(r); err != nil && maxSession != nil && *maxSession != r.MaxSession {
+			return err
+		}
 		r.Description, r.MaxSession = *cmp.Or(description, &r.Description), *cmp.Or(maxSession, &r.MaxSession)
 		return r.check()
 	})

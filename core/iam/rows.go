@@ -12,6 +12,7 @@ const RowPrefix = "iam."
 const (
 	rowPrefix    = RowPrefix
 	rowAccount   = "iam.a"
+	rowAWSPolicy = "iam.w"
 	rowCanonical = "iam.c"
 	rowKey       = "iam.k"
 	rowOwner     = "iam.o"
@@ -39,8 +40,8 @@ const schema controlstore.Schema = 2
 
 // Families says whose budget the rows of this package count for.
 func Families() []controlstore.Family {
-	// A user or a key has at most one row of each of the unowned kinds.
-	return append(controlstore.Unowned(rowCanonical, rowOwner, rowRoot, rowUsage, rowVersion),
+	// A user or a key has at most one row of each of the unowned kinds. MaxAddedPolicies limits the operator's.
+	return append(controlstore.Unowned(rowAWSPolicy, rowCanonical, rowOwner, rowRoot, rowUsage, rowVersion),
 		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Parsed},
 		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
 }

@@ -61,8 +61,10 @@ func (c Config) Validate() error {
 // Service manages accounts, users and access keys, and authorizes requests. It is safe for concurrent use. Close it
 // before its store.
 type Service struct {
-	Sessions     *SessionIssuer
-	Certificates *Certificates
+	Sessions      *SessionIssuer
+	Certificates  *Certificates
+	LinkedRoles   *LinkedRoles
+	AddedPolicies *AddedPolicies
 
 	store  kv.Store
 	sealer *Sealer
@@ -102,7 +104,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1),
 	}
 	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
-	s.Certificates = &Certificates{s}
+	s.Certificates, s.LinkedRoles, s.AddedPolicies = &Certificates{s}, &LinkedRoles{s}, &AddedPolicies{s}
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
 		Prefix: rowPrefix, What: "accounts", Load: s.load, Apply: s.apply,

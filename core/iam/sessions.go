@@ -219,7 +219,7 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 		p.ARN, p.UserID, p.UserName, p.Root = ses.arn, ses.userID, "", false
 	}
 	if len(ses.Tags) > 0 {
-		p.Tags = mergeTags(p.Tags, ses.Tags)
+		p.Tags = mergeTags(p.Tags, ses.Tags, false)
 	}
 	return p, true
 }
@@ -234,7 +234,7 @@ func (ses *session) proof(d *directory) []byte {
 var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,256}$`)
 
 // checkOptions returns an error if a session in an account cannot have the options.
-func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *SessionOptions) error {
+func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
 	switch {
 	case len(o.PolicyARNs) > maxSessionPolicies:
 		return invalid("Cannot provide more than %d policy ARNs.", maxSessionPolicies)
@@ -247,11 +247,14 @@ func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *Se
 		return errs.New(errs.Invalid, invalidParameterValue,
 			"The specified transitive tag key must be included in the requested tags.")
 	}
-	if e, ok := errors.AsType[*errs.E](checkTags(o.Tags)); ok {
+	if e, ok := errors.AsType[*errs.E](checkTags(o.Tags, false)); ok {
 		return errs.New(errs.Invalid, invalidParameterValue, "%s", e.Msg)
 	}
 	for _, arn := range o.PolicyARNs {
-		if _, err := si.iam.Entity(ctx, Holder{KindPolicy, account, arn}); err != nil || !isARN(arn) {
+		si.iam.mu.RLock()
+		err := si.iam.checkAttachable(account, arn)
+		si.iam.mu.RUnlock()
+		if err != nil {
 			return errs.New(errs.Invalid, MalformedPolicyDocument,
 				"At least one policy ARN in the PolicyArns parameter does not match an existing IAM Managed Policy ARN")
 		}
@@ -259,7 +262,7 @@ func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *Se
 	if o.Policy == "" {
 		return nil
 	}
-	return checkDocument([]byte(o.Policy))
+	return si.iam.checkDocument([]byte(o.Policy), false)
 }
 
 // issue returns the credentials of a new session of a user or a role.
@@ -268,7 +271,7 @@ func (si *SessionIssuer) issue(
 ) (Credential, error) {
 	key, err := si.iam.make.sessionKeyID(parent.Account)
 	secret, err2 := si.iam.make.secret()
-	if err := cmp.Or(err, err2, si.checkOptions(ctx, parent.Account, &ses.SessionOptions)); err != nil {
+	if err := cmp.Or(err, err2, si.checkOptions(parent.Account, &ses.SessionOptions)); err != nil {
 		return Credential{}, err
 	}
 	now := time.Now()

@@ -61,7 +61,7 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 		}
 	}
 	parse := func(name, text string, kind policy.Kind) *policy.Document {
-		doc, broken := policy.Parse([]byte(text), kind)
+		doc, broken := policy.ParseLeniently([]byte(text), kind, policy.Lenience{IAM: true})
 		if broken != nil {
 			err = cmp.Or(err, invalidInput("%s has invalid content: %v", name, broken))
 			return nil
@@ -129,7 +129,7 @@ type Grant struct {
 func (s *Service) Grants(_ context.Context, h Holder, service string) ([]Grant, error) {
 	return get(s, h, func(d *directory, r record) (all []Grant) {
 		e := r.common()
-		if e.kind == KindPolicy && e.doc.AllowsService(service) {
+		if e.kind == KindPolicy && d.managedDocument(e.arn).AllowsService(service) {
 			return []Grant{{Name: e.arn}}
 		}
 		holders := []Holder{e.holder()}

@@ -2,12 +2,14 @@ package iam
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Limits of tags.
@@ -22,7 +24,13 @@ const InvalidInput errs.Reason = "InvalidInput"
 
 var tagText = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`)
 
-func checkTags(tags []Tag) error {
+// tagsHaveCase reports whether an entity can have tags whose keys differ only in case. Users, roles and sessions
+// cannot. Older nodes would show policies only one of such tags.
+func tagsHaveCase(store kv.Store, k Kind) bool {
+	return k != KindUser && k != KindRole && kv.Reached(store, kv.FourthVersion)
+}
+
+func checkTags(tags []Tag, exact bool) error {
 	if len(tags) > MaxTags {
 		return errs.New(errs.Limit, LimitExceeded, "The number of tags has reached the maximum limit: %d", MaxTags)
 	}
@@ -34,7 +42,9 @@ func checkTags(tags []Tag) error {
 			return invalid("Tags consist of letters, digits, spaces and the characters _.:/=+-@")
 		case strings.HasPrefix(strings.ToLower(t.Key), "aws:"):
 			return invalidInput("Tag keys beginning with aws: are reserved for system use.")
-		case findTag(tags[:i], t.Key) >= 0:
+		case exact && findTagAs(tags[:i], t.Key, true) >= 0:
+			return invalidInput("Duplicate tag keys found.")
+		case !exact && findTag(tags[:i], t.Key) >= 0:
 			return errs.New(errs.Invalid, InvalidInput,
 				"Duplicate tag keys found. Please note that Tag keys are case insensitive.")
 		}
@@ -49,16 +59,23 @@ func sameTagKey(a, b string) bool {
 	return a == b
 }
 
-// findTag returns the index of a tag, or -1. Like IAM, it ignores the case of the key.
-func findTag(tags []Tag, key string) int {
-	return slices.IndexFunc(tags, func(t Tag) bool { return sameTagKey(t.Key, key) })
+// findTag returns the index of a tag, or -1. It ignores the case of the key.
+func findTag(tags []Tag, key string) int { return findTagAs(tags, key, false) }
+
+// findTagAs is like findTag. If exact is true, the case of the key counts.
+func findTagAs(tags []Tag, key string, exact bool) int {
+	return slices.IndexFunc(tags, func(t Tag) bool { return t.hasKey(key, exact) })
+}
+
+func (t Tag) hasKey(key string, exact bool) bool {
+	return t.Key == key || !exact && sameTagKey(t.Key, key)
 }
 
 // mergeTags returns a new list of tags, in which the tags in add replace existing tags with the same keys.
-func mergeTags(have, add []Tag) []Tag {
+func mergeTags(have, add []Tag, exact bool) []Tag {
 	have = slices.Clone(have)
 	for _, t := range add {
-		if i := findTag(have, t.Key); i >= 0 {
+		if i := findTagAs(have, t.Key, exact); i >= 0 {
 			have[i] = t
 		} else {
 			have = append(have, t)
@@ -69,13 +86,14 @@ func mergeTags(have, add []Tag) []Tag {
 
 // Tag adds tags to an entity. They replace those with the same keys.
 func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
-	if err := checkTags(tags); err != nil {
+	exact := tagsHaveCase(s.store, h.Kind)
+	if err := checkTags(tags, exact); err != nil {
 		return err
 	}
-	return update(ctx, s, h, func(_ *directory, r record) error {
+	return describe(ctx, s, h, func(r record) error {
 		e := r.common()
-		if e.Tags = mergeTags(e.Tags, tags); len(e.Tags) > MaxTags {
-			return checkTags(e.Tags)
+		if e.Tags = mergeTags(e.Tags, tags, exact); len(e.Tags) > MaxTags {
+			return checkTags(e.Tags, exact)
 		}
 		return nil
 	})
@@ -83,15 +101,16 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 
 // Untag removes tags from an entity. It is no error if it does not have them.
 func (s *Service) Untag(ctx context.Context, h Holder, keys []string) error {
-	return update(ctx, s, h, func(_ *directory, r record) error {
+	exact := tagsHaveCase(s.store, h.Kind)
+	return describe(ctx, s, h, func(r record) error {
 		r.common().Tags = slices.DeleteFunc(r.common().Tags, func(t Tag) bool {
-			return slices.ContainsFunc(keys, func(k string) bool { return sameTagKey(k, t.Key) })
+			return slices.ContainsFunc(keys, func(k string) bool { return t.hasKey(k, exact) })
 		})
 		return nil
 	})
 }
 
-// AddRequestTags adds the condition keys for the tags in a request to keys.
+// AddRequestTags adds the condition keys for the tags of a new session to keys.
 func AddRequestTags(keys map[string][]string, tags []Tag) {
 	for _, t := range tags {
 		keys["aws:requesttag/"+strings.ToLower(t.Key)] = []string{t.Value}
@@ -101,10 +120,12 @@ func AddRequestTags(keys map[string][]string, tags []Tag) {
 
 // AddResourceTags adds the condition keys for the tags of an entity to keys.
 func AddResourceTags(keys map[string][]string, tags []Tag) {
+	own := map[string][]string{}
 	for _, t := range tags {
-		keys["aws:resourcetag/"+strings.ToLower(t.Key)] = []string{t.Value}
-		keys["iam:resourcetag/"+strings.ToLower(t.Key)] = []string{t.Value}
+		AddTagCondition(own, "aws:resourcetag/", t.Key, t.Value)
+		AddTagCondition(own, "iam:resourcetag/", t.Key, t.Value)
 	}
+	maps.Copy(keys, own)
 }
 
 // AddTagCondition adds a tag to the condition keys of a request. Condition keys ignore case, but the tags of most

@@ -46,7 +46,7 @@ func (o CreateUserOptions) validate(name string) error {
 	if o.AccountID != "" {
 		err = errors.Join(err, CheckAccountID(o.AccountID))
 	}
-	return errors.Join(err, checkTags(o.Tags), checkText("display name", o.DisplayName),
+	return errors.Join(err, checkTags(o.Tags, false), checkText("display name", o.DisplayName),
 		checkText("e-mail address", o.Email))
 }
 

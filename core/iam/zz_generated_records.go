@@ -2381,8 +2381,8 @@ func (z *providerRecord) Msgsize() (s int) {
 func (z *roleRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Path == "" {
 		zb0001Len--
@@ -2399,6 +2399,10 @@ func (z *roleRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Description == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Service == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2458,6 +2462,11 @@ func (z *roleRecord) MarshalMsg(b []byte) (o []byte, err error) {
 		for za0002, za0003 := range z.Named {
 			o = msgp.AppendString(o, za0002)
 			o = msgp.AppendString(o, za0003)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Service)
 		}
 	}
 	return
@@ -2643,6 +2652,12 @@ func (z *roleRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Named[za0002] = za0003
 			}
+		case "s":
+			z.Service, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Service")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2668,6 +2683,7 @@ func (z *roleRecord) Msgsize() (s int) {
 			s += msgp.StringPrefixSize + len(za0002) + msgp.StringPrefixSize + len(za0003)
 		}
 	}
+	s += 2 + msgp.StringPrefixSize + len(z.Service)
 	return
 }
 

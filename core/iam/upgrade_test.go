@@ -1,0 +1,78 @@
+package iam_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// upgradedStore is the store of a cluster that has nodes of version 3 until upgraded is set.
+type upgradedStore struct {
+	kv.Store
+	upgraded atomic.Bool
+}
+
+func (s *upgradedStore) Version() kv.Version {
+	if s.upgraded.Load() {
+		return kv.FourthVersion
+	}
+	return kv.ThirdVersion
+}
+
+func (*upgradedStore) Alone() bool                                               { return true }
+func (*upgradedStore) Coordinate(ctx context.Context, run func(context.Context)) { run(ctx) }
+func (*upgradedStore) Coordinates(context.Context) bool                          { return true }
+func (*upgradedStore) Track(*kv.Subscription, bool)                              {}
+
+func TestWhatOlderNodesWouldMisreadWaitsForTheirUpgrade(t *testing.T) {
+	const aws = "arn:aws:iam::aws:policy/"
+	ctx, c := t.Context(), newCloud()
+	store := &upgradedStore{Store: c.store(t)}
+	s := open(t, c.config(t, store))
+	_, root := s.Root()
+	account := root.Principal.AccountID
+	user, key, err := s.CreateUser(ctx, "sam", iam.CreateUserOptions{AccountID: account})
+	testutil.Must(t, err)
+	sam, who := user.Holder(), testutil.MustGet(s.Secret(ctx, key.ID))(t).Principal
+	testutil.Must(t, s.AttachPolicy(ctx, sam, aws+"PowerUserAccess"))
+	noValues := strings.Replace(string(document("Deny", "*")), `"Action"`, `"Condition":{"Bool":{"a":[]}},"Action"`, 1)
+	for _, upgraded := range []bool{false, true} {
+		store.upgraded.Store(upgraded)
+		for what, err := range map[string]error{
+			"attaching a new policy":   s.AttachPolicy(ctx, sam, aws+"SecurityAudit"),
+			"a condition of no values": s.PutPolicy(ctx, sam, "p", []byte(noValues)),
+			"a session with a new policy": second(s.Sessions.FederationToken(ctx, who, "guest", 900,
+				iam.SessionOptions{PolicyARNs: []string{aws + "SecurityAudit"}}, nil)),
+			"a new policy as a boundary": s.SetBoundary(ctx, sam, aws+"AmazonSSMFullAccess"),
+			"adding a policy":            s.AddedPolicies.Put(ctx, "Added", "", document("Allow", "s3:*")),
+			"a service-linked role":      second(s.LinkedRoles.Create(ctx, account, "spot.amazonaws.com", "", "")),
+			"tags that differ in case": second(s.CreateInstanceProfile(ctx, account, "p",
+				iam.Options{Tags: []iam.Tag{{Key: "a"}, {Key: "A"}}})),
+		} {
+			if (err == nil) != upgraded {
+				t.Errorf("%s while upgraded is %t: got %v, want an error only before the upgrade", what, upgraded, err)
+			}
+		}
+	}
+
+	// All of it is there after a restart.
+	s = open(t, c.config(t, store))
+	if added := s.AddedPolicies.List(ctx); len(added) != 1 || added[0].ARN != aws+"Added" {
+		t.Errorf("after a restart the added policies are %v, want Added", added)
+	}
+	role := testutil.MustGet(s.Role(ctx, account, "AWSServiceRoleForEC2Spot"))(t)
+	for service, want := range map[string]bool{"spot.amazonaws.com": true, "ec2.amazonaws.com": false} {
+		_, err := s.AssumeServiceRole(ctx, iam.ServiceRole{
+			Service: service, Account: account, Role: role.ARN, Session: "s",
+		})
+		if (err == nil) != want {
+			t.Errorf("%s assumes the role of spot.amazonaws.com: got %v, want success to be %t", service, err, want)
+		}
+	}
+	testutil.MustGet(s.LinkedRoles.Delete(ctx, role.Holder()))(t)
+}
