@@ -90,7 +90,7 @@ func (c *script) checkPages(action string, members []string) {
 	}
 	whole, _ := c.call("root", action, members) // the script reports an error
 	var paged, marker []string
-	for range 100 {
+	for range 200 {
 		page, _ := c.call("root", action, slices.Concat(members, marker, []string{"MaxItems=1"}))
 		paged = append(paged, page...)
 		next, more := member(page, "Marker=*")
@@ -196,6 +196,12 @@ root AttachUserPolicy UserName=ann PolicyArn=$p`)
 			members[(i+1+next)%3].run("session s3.ListBuckets" + steps[i%4].outcome)
 		}
 	}
+
+	// So does a policy that the operator adds.
+	first.writePolicy("allow", "Allow(ec2:*;*)")
+	members[1].run("admin policy put Added $allow")
+	members[2].run("root AttachUserPolicy UserName=ann PolicyArn=$aws/Added")
+	first.run("session ec2.DescribeVpcs")
 }
 
 func TestProvidersWithoutTLSNeedTheirOwnSetting(t *testing.T) {

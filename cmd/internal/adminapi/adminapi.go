@@ -26,6 +26,9 @@
 //	GET    /admin/v1/cluster/tokens            list join tokens
 //	DELETE /admin/v1/cluster/tokens/{id}       revoke a join token, or all
 //	POST   /admin/v1/iam/{account}             IAM's protocol, as the root of the account
+//	GET    /admin/v1/policies                  list the managed policies of AWS that the operator has added
+//	PUT    /admin/v1/policies                  add or replace such a policy
+//	DELETE /admin/v1/policies                  delete the policy ?arn=
 //	GET    /admin/v1/denials/{id}              why a request was denied
 //	POST   /admin/v1/authorization-messages    decode an authorization failure message of EC2
 //	GET    /admin/v1/quotas                    list quotas (?all=true: of every account), or show ?bucket= or ?account=

@@ -17,7 +17,7 @@ func (p *program) admin() *cobra.Command {
 	}
 	addRemoteFlags(c)
 	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminUser(), p.adminKMS(), p.adminQuota(),
-		p.adminTarget(), p.adminMasterKey(),
+		p.adminPolicy(), p.adminTarget(), p.adminMasterKey(),
 		p.task("scrub", "Verify every stored replica now, repair what is damaged, and list objects without a body"),
 		p.task("compact", "Return the space of deleted objects now"),
 		p.task("gc", "Remove what deleted objects and broken uploads left behind now"),

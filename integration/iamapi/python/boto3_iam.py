@@ -177,7 +177,7 @@ def managed():
     p = iam.create_policy(PolicyName="work", Path="/", Description="for <work>", PolicyDocument=document("s3:Get*"))["Policy"]
     mine = p["Arn"]
     assert mine == arn + "policy/work" and p["PolicyId"].startswith("ANPA") and p["DefaultVersionId"] == "v1" and p["IsAttachable"], p
-    assert iam.get_policy(PolicyArn=mine)["Policy"] == {**p, "Description": "for <work>"}
+    assert iam.get_policy(PolicyArn=mine)["Policy"] == {**p, "Description": "for <work>", "Tags": []}
     assert iam.list_policies(Scope="Local")["Policies"] == [p]
     refused(409, "EntityAlreadyExists", "A policy called work already exists.", iam.create_policy, PolicyName="work", PolicyDocument=document("s3:*"))
     refused(400, "MalformedPolicyDocument", "", iam.create_policy, PolicyName="bad", PolicyDocument="{}")
@@ -190,7 +190,7 @@ def managed():
         assert v["VersionId"] == f"v{i}" and v["IsDefaultVersion"] == (i == 3), v
     refused(409, "LimitExceeded", "A managed policy can have up to 5 versions.", iam.create_policy_version, PolicyArn=mine, PolicyDocument=document("s3:*"))
     pages = iam.get_paginator("list_policy_versions").paginate(PolicyArn=mine, PaginationConfig={"PageSize": 2})
-    assert [[v["VersionId"] for v in page["Versions"] if not v["IsDefaultVersion"]] for page in pages] == [["v1", "v2"], ["v4"], ["v5"]]
+    assert [[v["VersionId"] for v in page["Versions"] if not v["IsDefaultVersion"]] for page in pages] == [["v5", "v4"], ["v2"], ["v1"]]
     assert iam.get_policy_version(PolicyArn=mine, VersionId="v4")["PolicyVersion"]["Document"]["Statement"][0]["Action"] == ["s3:Put4"]
     iam.set_default_policy_version(PolicyArn=mine, VersionId="v5")
     assert iam.get_policy(PolicyArn=mine)["Policy"]["DefaultVersionId"] == "v5"
@@ -227,8 +227,8 @@ def managed():
     counts = iam.get_account_summary()["SummaryMap"]
     assert (counts["Policies"], counts["PolicyVersionsInUse"], counts["AttachedPoliciesPerUserQuota"]) == (19, 19, 10), counts
     aws = {p["PolicyName"]: p for p in iam.list_policies(Scope="AWS")["Policies"]}
-    assert len(aws) == 10 and aws["ReadOnlyAccess"]["AttachmentCount"] == 2 and aws["AdministratorAccess"]["AttachmentCount"] == 0, aws
-    assert len(iam.list_policies()["Policies"]) == 29 and len(iam.list_policies(OnlyAttached=True)["Policies"]) == 18
+    assert len(aws) == 91 and aws["ReadOnlyAccess"]["AttachmentCount"] == 2 and aws["AdministratorAccess"]["AttachmentCount"] == 0, aws
+    assert len(iam.list_policies(MaxItems=1000)["Policies"]) == len(aws) + 19 and len(iam.list_policies(OnlyAttached=True)["Policies"]) == 18
     assert iam.list_policies(PolicyUsageFilter="PermissionsBoundary")["Policies"] == []
     holders = [(page["PolicyGroups"], page["PolicyUsers"], page["PolicyRoles"])
                for page in iam.get_paginator("list_entities_for_policy").paginate(PolicyArn=mine, PaginationConfig={"PageSize": 1})]
@@ -295,8 +295,9 @@ def trust(principal, **condition):
 def roles():
     user = iam.create_user(UserName="alice")["User"]["Arn"]
     r = iam.create_role(RoleName="writer", AssumeRolePolicyDocument=trust(user), Description="writes", MaxSessionDuration=7200)["Role"]
-    assert r["Arn"] == arn + "role/writer" and r["RoleId"].startswith("AROA") and r["MaxSessionDuration"] == 7200, r
-    assert r["AssumeRolePolicyDocument"] == json.loads(trust(user)) and r["Description"] == "writes", r
+    assert r["Arn"] == arn + "role/writer" and r["RoleId"].startswith("AROA") and not r.keys() & {"Description", "MaxSessionDuration"}, r
+    assert r["AssumeRolePolicyDocument"] == json.loads(trust(user)), r
+    r |= {"Description": "writes", "MaxSessionDuration": 7200}
     assert iam.get_role(RoleName="writer")["Role"] == {**r, "RoleLastUsed": {}} and iam.list_roles()["Roles"] == [r]
     assert iam.list_instance_profiles_for_role(RoleName="writer")["InstanceProfiles"] == []
     refused(409, "EntityAlreadyExists", "Role with name writer already exists.", iam.create_role, RoleName="writer", AssumeRolePolicyDocument=trust(user))
@@ -377,7 +378,7 @@ def roles():
 
     refused(403, "AccessDenied", "Roles may not be assumed by root accounts.", client("sts").assume_role, **as_role)
     refused(400, "ValidationError", "exceeds the MaxSessionDuration set for this role", sts.assume_role, DurationSeconds=7201, **as_role)
-    refused(400, "MalformedPolicyDocument", "invalid action", sts.assume_role, Policy=document("s3"), **as_role)
+    refused(400, "MalformedPolicyDocument", "must be prefaced by a vendor", sts.assume_role, Policy=document("s3"), **as_role)
     denied = "is not authorized to perform: sts:AssumeRole on resource: "
     refused(403, "AccessDenied", denied + arn + "role/none", sts.assume_role, RoleArn=arn + "role/none", RoleSessionName="s1")
     iam.update_assume_role_policy(RoleName="writer", PolicyDocument=trust(user, StringEquals={"sts:ExternalId": "x-1"}))
@@ -451,7 +452,7 @@ def bad_input():
         ("Member must have value less than or equal to 1000", "list_users", {"MaxItems": 1001}),
         ("Member must satisfy enum value set: [Active, Inactive, Expired]", "update_access_key", {"AccessKeyId": "A" * 20, "Status": "Off"}),
         ("2 validation errors detected: ", "put_user_policy", {"UserName": "alice"}),
-        ("Value 'people' at 'pathPrefix' failed", "list_users", {"PathPrefix": "people"}),
+        ("Value at 'pathPrefix' failed", "list_users", {"PathPrefix": "people"}),
     ):
         refused(400, "ValidationError", message, getattr(raw, call), **args)
     refused(404, "NoSuchEntity", "does not exist or is not attachable", iam.create_user,

@@ -83,6 +83,12 @@ resource "aws_iam_instance_profile" "it" {
   role = aws_iam_role.it.name
   tags = { team = var.team }
 }
+resource "aws_iam_service_linked_role" "it" {
+  aws_service_name = "autoscaling.amazonaws.com"
+  custom_suffix    = "photos"
+  description      = "of team ${var.team}"
+  tags             = { team = var.team }
+}
 resource "aws_iam_openid_connect_provider" "it" {
   url             = "https://id.example.test/realm"
   client_id_list  = ["sts.amazonaws.com", var.team]
