@@ -37,6 +37,8 @@ type Config struct {
 	Types     *instancetype.Catalogue
 
 	Endpoint string // host and port that DescribeRegions returns; "" means ec2.REGION.amazonaws.com
+
+	CheckHypervisor func() error // returns why no instance can be launched; may be nil
 }
 
 func (c Config) withDefaults() Config {

@@ -1,8 +1,11 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -11,6 +14,10 @@ import (
 // because it merges them with those of a launch template.
 func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstancesRequest) (*model.Reservation, error) {
 	res, err := s.cfg.Launch.Run(ctx, launch.Request{Caller: s.caller(c), Parameters: c.params(), Token: c.Token()})
+	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Name the cause.
+	if strings.HasPrefix(string(errs.ReasonOf(err)), "InvalidAMIID.") && s.cfg.CheckHypervisor != nil {
+		err = cmp.Or(s.cfg.CheckHypervisor(), err)
+	}
 	if err != nil {
 		return nil, s.encodeDenial(c, err)
 	}

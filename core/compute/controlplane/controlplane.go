@@ -49,6 +49,7 @@ type Config struct {
 	// See [records.Config].
 	Quotas       *quota.Service
 	Disabled     func() string
+	NoHypervisor bool
 	Unresponsive func(host string) bool
 
 	// See [image.Config].
@@ -87,6 +88,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	s := &Services{VolumeKeys: volumekey.New(volumekey.Config{IAM: c.IAM, KMS: c.KMS})}
 	s.Records = records.NewStore(records.Config{
 		Store: c.Store, Network: c.Network, Quotas: c.Quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
+		NoHypervisor: c.NoHypervisor,
 	})
 	if err := s.Records.OpenIndex(ctx, log); err != nil {
 		return nil, err

@@ -20,6 +20,8 @@ type Config struct {
 	// Disabled returns why this region cannot run VMs at the moment, or an empty string if it can. A nil function means
 	// that it always can. Without VMs, instances can be read but not created or changed.
 	Disabled func() string
+	// NoHypervisor says that this server was not asked to run VMs, so that waiting does not help while it is disabled.
+	NoHypervisor bool
 	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
 	Unresponsive func(host string) bool
 }
@@ -160,6 +162,10 @@ func (s *Store) CheckHypervisor() error {
 	why := s.cfg.Disabled()
 	if why == "" {
 		return nil
+	}
+	if s.cfg.NoHypervisor { // not Unavailable, which clients retry
+		return errs.New(errs.Invalid, Unsupported, "This server runs no virtual machines, which need root and "+
+			`libvirt. On its host, "aureole doctor" says how to get real or simulated instances.`)
 	}
 	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable,
 		Msg: fmt.Sprintf("This server runs no machines: %s.", why)}
