@@ -98,6 +98,22 @@ func Revoke(path string, uid uint32) error {
 	return write(path, slices.DeleteFunc(list, func(e entry) bool { return e.tag == tagUser && e.id == uid }))
 }
 
+// HasGroup reports whether the list of a file has an entry for a group.
+func HasGroup(path string, gid uint32) (bool, error) {
+	list, err := read(path)
+	return slices.ContainsFunc(list, func(e entry) bool { return e.tag == tagGroup && e.id == gid }), err
+}
+
+// RevokeGroup is like Revoke, for a group.
+func RevokeGroup(path string, gid uint32) error {
+	defer lock(path)()
+	list, err := read(path)
+	if err != nil {
+		return err
+	}
+	return write(path, slices.DeleteFunc(list, func(e entry) bool { return e.tag == tagGroup && e.id == gid }))
+}
+
 // Replace lets the owner of a file read and write it, gives a user the permissions, and gives all others none.
 func Replace(path string, uid uint32, perm Perm) error {
 	return write(path, []entry{

@@ -105,6 +105,10 @@ func Open(ctx context.Context, cfg Config) (*Driver, error) {
 		d.pool.close()
 		return nil, err
 	}
+	why := d.host.separateUsers()
+	if d.host.ownUsers = why == nil; why != nil {
+		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes has the disks of all", "why", why)
+	}
 	d.hub = newHub(d)
 	return d, nil
 }

@@ -97,14 +97,8 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 			return h, fmt.Errorf("probe libvirt: %w", err)
 		}
 	}
-	if err := h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg); err != nil {
-		return h, err
-	}
-	why := h.separateUsers()
-	if h.ownUsers = why == nil; why != nil {
-		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes has the disks of all", "why", why)
-	}
-	return h, nil
+	err = h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg)
+	return h, err
 }
 
 // chooseAccel sets how guests are executed: as asked, or the fastest way that works.
