@@ -79,6 +79,9 @@ type Manifest struct {
 	Hypervisor  string `json:"hypervisor,omitempty"`
 	InstanceDir string `json:"instanceDir,omitempty"`
 
+	// Served is how the server was last started; see Remember.
+	Served *Served `json:"served,omitempty"`
+
 	// Membership is set if the server is a node of a cluster.
 	Membership *Membership `json:"member,omitempty"`
 

@@ -30,6 +30,7 @@ const maxInlineLimit = 16 << 10
 // Config holds the settings of one server.
 type Config struct {
 	Data        []string // data directories; each has a device, and the first also has the store
+	Remember    bool     // the first data directory remembers how it was served; see LoadServed
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
 	AdminHosts  []string // names allowed in the Host header on the admin listener, besides IP addresses and localhost
@@ -138,6 +139,7 @@ const EncryptionS3 = "AES256"
 func Default() Config {
 	return Config{
 		Data:              []string{"./data"},
+		Remember:          true,
 		Listen:            "127.0.0.1:9000",
 		AdminListen:       "127.0.0.1:9001",
 		Region:            "us-east-1",

@@ -22,7 +22,7 @@ var ErrInvalid = errors.New("invalid configuration")
 // Load returns the settings. They come from the flags of fs that were set, then from environ ("NAME=value"), then from
 // the YAML file that --config or AUREOLE_CONFIG names, and then from the defaults.
 func Load(fs *pflag.FlagSet, environ []string) (Config, error) {
-	c, err := load(fs, environ, Default())
+	c, err := load(fs, environ, Default(), nil)
 	if err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -35,7 +35,7 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 	defaults := Default()
 	defaults.Listen, defaults.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
 	defaults.Hypervisor, defaults.LogLevel = "test", "warn"
-	c, err := load(fs, environ, defaults)
+	c, err := load(fs, environ, defaults, nil)
 	switch {
 	case err != nil:
 	case fs.Changed("data") || fs.Changed("instance-dir"):
@@ -52,8 +52,11 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 	return c, nil
 }
 
-// load replaces the settings of c with those that are given.
-func load(fs *pflag.FlagSet, environ []string, c Config) (Config, error) {
+// load replaces the settings of c with those that are given. If m is not nil, it adds the remembered ones.
+func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, error) {
+	if err := checkEnv(environ); err != nil {
+		return Config{}, err
+	}
 	env := envMap(environ)
 	merged := koanf.New("\x00") // names have no levels, so use a delimiter that none contains
 	origin := map[string]string{}
@@ -105,11 +108,15 @@ func load(fs *pflag.FlagSet, environ []string, c Config) (Config, error) {
 		}
 	}
 	c.HypervisorGiven = origin["hypervisor"] != ""
+	if m != nil && c.Remember && configFile(fs, env) == "" {
+		err := m.recall(&c, origin)
+		return c, err
+	}
 	return c, c.Validate()
 }
 
 // UnknownEnv returns the AUREOLE_* variables that are not settings. They are probably typing errors, but other programs
-// may use such variables, too. So they cause a warning, not an error.
+// may use such variables, too. So only those that nearly match a setting are an error of Load.
 func UnknownEnv(environ []string) []string {
 	known := map[string]bool{"AUREOLE_CONFIG": true, "AUREOLE_BACKUP_PASSPHRASE": true}
 	for _, s := range Settings() {
@@ -162,10 +169,10 @@ func readFile(name string) (*koanf.Koanf, error) {
 		if oneOf(key, known) {
 			continue
 		}
-		if near := nearest(key, known); near != "" {
+		if near := Suggest(key, known); near != "" {
 			return nil, fmt.Errorf("%s: unknown setting %q; did you mean %q?", name, key, near)
 		}
-		return nil, fmt.Errorf("%s: unknown setting %q", name, key)
+		return nil, fmt.Errorf("%s: unknown setting %q; \"aureole serve --help\" lists the settings", name, key)
 	}
 	return k, nil
 }

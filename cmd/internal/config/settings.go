@@ -38,6 +38,9 @@ func Settings() []Setting {
 	return []Setting{
 		{Name: "data", Usage: "data `directory`; repeat for more devices (the first also holds the store)",
 			field: func(c *Config) any { return &c.Data }},
+		{Name: "remember", Usage: "start with the addresses, hypervisor and region of the last start, unless they " +
+			"are given; not with --config",
+			field: func(c *Config) any { return &c.Remember }},
 		{Name: "listen", Usage: "`host:port` of the S3 and EC2 endpoint",
 			field: func(c *Config) any { return &c.Listen }},
 		{Name: "admin-listen", Usage: "`host:port` of health and metrics, or off",
