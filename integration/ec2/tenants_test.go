@@ -225,7 +225,7 @@ func TestGuestKeepsItsNetworkDespiteOtherPrograms(t *testing.T) {
 			return fmt.Sprint(strings.Contains(strings.Join(second.readyz(t), ""), "belongs to another server"))
 		})
 	})
-	out, err := c.Command("serve", "--listen", "127.0.0.1:0").CombinedOutput()
+	out, err := c.Command("serve", "--listen", "127.0.0.1:0", "--remember=false").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "with --hypervisor libvirt") {
 		t.Errorf("a server without --hypervisor ended with %v: %s; want it to name the flag", err, out)
 	}

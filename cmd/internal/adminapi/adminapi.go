@@ -8,6 +8,7 @@
 //
 // and only over the socket:
 //
+//	GET    /admin/v1/compute                   the hypervisor, its capacity and the instances
 //	GET    /admin/v1/ring                      placement and devices
 //	POST   /admin/v1/ring/devices              add a device
 //	POST   /admin/v1/ring/devices/{id}/{verb}  drain, fail or activate a device, or change its weight
@@ -59,7 +60,9 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
@@ -84,6 +87,10 @@ type Services struct {
 	Quotas  *quota.Service
 
 	MasterKey *masterkey.Rotator
+
+	Records    *records.Store
+	Hosting    *hosting.Service
+	Hypervisor string // the setting of this node
 
 	Node     *cluster.Node
 	Cluster  *cluster.Service

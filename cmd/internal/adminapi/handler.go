@@ -24,6 +24,7 @@ func (h *handler) routes() http.Handler {
 	admin := http.NewServeMux()
 	for pattern, f := range map[string]func(*http.Request) (any, error){
 		"GET /admin/v1/cluster":                   h.clusterStatus,
+		"GET /admin/v1/compute":                   h.compute,
 		"POST /admin/v1/cluster/tokens":           h.invite,
 		"GET /admin/v1/cluster/tokens":            h.listTokens,
 		"DELETE /admin/v1/cluster/tokens/{id}":    h.revokeToken,

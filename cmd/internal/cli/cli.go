@@ -70,6 +70,9 @@ func Main(args, environ []string, in, out, stderr *os.File) int {
 	if hint := hintFor(err); hint != "" {
 		fmt.Fprintf(stderr, "%s\n", hint)
 	}
+	if hint := sudoHint(err, args, environ); hint != "" {
+		fmt.Fprintf(stderr, "%s\n", hint)
+	}
 	return status(err)
 }
 
@@ -94,7 +97,7 @@ func (p *program) root() *cobra.Command {
 		return err
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return fmt.Errorf("%w: %w; see %s --help", errUsage, err, c.CommandPath())
+		return fmt.Errorf("%w: %w; %s", errUsage, err, flagAdvice(c, err))
 	})
 	group := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title})
@@ -105,9 +108,10 @@ func (p *program) root() *cobra.Command {
 	}
 	group("Start and use a server:", p.serve(), p.env(), p.exec(), p.image())
 	group("Reach a guest:", p.ssh(), p.console(), p.tunnel())
+	group("Find and solve problems:", p.status(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.ring(), p.cluster())
 	group("Protect and recover data:", p.backup(), p.restore(), p.repair())
-	root.AddCommand(p.version(), p.fence())
+	root.AddCommand(p.version(), p.fence(), p.acl())
 	return root
 }
 

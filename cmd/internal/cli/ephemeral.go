@@ -44,6 +44,7 @@ The settings are those of "aureole serve".`,
 		DisableFlagsInUseLine: true,
 	}
 	config.AddFlags(c.Flags())
+	c.SetUsageFunc(groupedUsage)
 	c.Flags().SetInterspersed(false)
 	c.RunE = func(c *cobra.Command, command []string) error {
 		// The command decides what a signal does, and the server stays until the command has ended.

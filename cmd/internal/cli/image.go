@@ -139,7 +139,7 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 				dir = filepath.Join(cache, "aureole", "tinyimage")
 			}
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
-				built, err := tinyimage.Build(ctx, tinyimage.Config{Dir: dir})
+				built, err := tinyimage.Build(ctx, tinyimage.Config{Dir: dir, Log: p.progress()})
 				if err != nil {
 					return err
 				}

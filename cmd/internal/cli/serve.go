@@ -3,12 +3,12 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -28,27 +28,39 @@ func (p *program) serve() *cobra.Command {
 		Long: `Run the server. Without settings it keeps its data in ./data and listens on 127.0.0.1:9000.
 
 Every setting can be given as a flag, as the environment variable named behind it, or in the YAML file of --config under
-the flag's name; flags win over the environment, the environment over the file.`,
+the flag's name; flags win over the environment, the environment over the file. Without a file, the data directory
+remembers the addresses, the hypervisor and the region of its last start.
+
+  aureole serve                                             S3 and IAM on this machine
+  sudo aureole serve --hypervisor libvirt                   with virtual machines
+  aureole serve --listen 0.0.0.0:9000 --tls-self-signed     for other machines`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags())
 	ephemeral := c.Flags().Bool("ephemeral", false, "for tests: serve on free ports from a temporary directory, "+
 		"with simulated instances, print the variables for AWS tools, and remove all data at the end")
+	inspect := c.Flags().Bool("inspect", false, `check the settings, and print those that "make run" needs`)
+	c.Flag("inspect").Hidden = true
+	c.SetUsageFunc(groupedUsage)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if *ephemeral {
+		if *ephemeral && !*inspect {
 			return p.serveEphemeral(c)
 		}
-		cfg, err := config.Load(c.Flags(), p.environ)
+		cfg, memory, err := config.LoadServed(c.Flags(), p.environ)
 		if err != nil {
 			return err
 		}
+		if *inspect {
+			return printInspection(p.out, cfg, *ephemeral)
+		}
 		defer limitMemory(cfg, p.environ)()
-		log := p.serverLogger(cfg)
+		log, endQuiet := p.startLogger(cfg)
+		defer endQuiet()
 		// Handle signals from here on, so that a slow start can be interrupted.
 		ctx, force, stop := signals(c.Context())
 		defer stop()
 		for {
-			err := p.runServer(ctx, force, cfg, log)
+			err := p.runServer(ctx, force, cfg, memory, log, endQuiet)
 			if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
 				return err
 			}
@@ -59,18 +71,35 @@ the flag's name; flags win over the environment, the environment over the file.`
 	return c
 }
 
-func (p *program) runServer(ctx context.Context, force <-chan struct{}, cfg config.Config, log *slog.Logger) error {
+func (p *program) runServer(
+	ctx context.Context, force <-chan struct{}, cfg config.Config, memory config.Memory, log *slog.Logger,
+	endQuiet func(),
+) error {
+	if len(memory.Recalled) > 0 {
+		log.Info("settings of the last start apply; --remember=false forgets them",
+			"settings", strings.Join(memory.Recalled, " "))
+	}
 	s, err := server.Open(ctx, cfg, log)
 	if err != nil {
-		return err
+		return memory.Explain(err)
+	}
+	if err := s.Dir().Remember(memory.Next); err != nil { // the disk may be full, and the server is needed to empty it
+		log.Warn("the data directory does not remember the settings of this start", "err", err)
 	}
 	info := s.Info()
 	log.Info("serving", "endpoint", info.Endpoint, "admin", info.Admin, "region", info.Region,
 		"data", strings.Join(cfg.Data, ","), "version", buildinfo.Read().Version)
-	if isTerminal(p.out) {
-		banner(p.out, s)
-	}
-	return s.Run(ctx, force)
+	serving, stop := context.WithCancel(ctx)
+	var greeting sync.WaitGroup
+	greeting.Go(func() {
+		p.greet(serving, s, cfg, memory, log)
+		endQuiet()
+	})
+	err = s.Run(ctx, force)
+	stop()
+	greeting.Wait()
+	p.sayWhatRunsOn(context.WithoutCancel(ctx), s, cfg, log)
+	return err
 }
 
 // signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.
@@ -98,68 +127,6 @@ func signals(parent context.Context) (ctx context.Context, force <-chan struct{}
 		}
 	}()
 	return ctx, forced, func() { signal.Stop(caught); close(done); cancel() }
-}
-
-// serverLogger returns the log of a server, and warns there of variables that look like settings.
-func (p *program) serverLogger(cfg config.Config) *slog.Logger {
-	log := newLogger(p.err, cfg)
-	for _, name := range config.UnknownEnv(p.environ) {
-		log.Warn("environment variable names no setting", "name", name)
-	}
-	return log
-}
-
-func newLogger(w io.Writer, cfg config.Config) *slog.Logger {
-	var level slog.Level
-	// Validate has checked the value
-	_ = level.UnmarshalText([]byte(cfg.LogLevel))
-	o := &slog.HandlerOptions{Level: level}
-	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, o))
-	}
-	return slog.New(slog.NewTextHandler(w, o))
-}
-
-// banner prints information for a user who starts the server in a terminal.
-func banner(w io.Writer, s *server.Server) {
-	info := s.Info()
-	fmt.Fprintf(w, `
-  %s
-  endpoint      %s   (region %s)
-  admin         %s
-  credentials   %s
-`, buildinfo.Read(), info.Endpoint, info.Region, orOff(info.Admin), s.Credentials())
-	if info.CABundle != "" {
-		fmt.Fprintf(w, "  authority     %s   (clients must trust it; aureole env sets it)\n", info.CABundle)
-	}
-	fmt.Fprintf(w, "  hypervisor    %s\n", s.Hypervisor())
-	fmt.Fprintf(w, `
-  In another shell:
-    eval "$(%s env%s)"
-    aws s3 mb s3://my-bucket
-    aws s3 cp /etc/os-release s3://my-bucket/
-`, os.Args[0], dataFlag(s))
-	if s.RunsVMs() {
-		fmt.Fprintf(w, `
-  A virtual machine, once "image tiny" has made the first image (make run does that by itself):
-    aws ec2 create-key-pair --key-name me --key-type ed25519 --query KeyMaterial --output text > me.pem && chmod 600 me.pem
-    aws ec2 authorize-security-group-ingress --group-name default --protocol tcp --port 22 --cidr 0.0.0.0/0
-    aws ec2 run-instances --image-id $(%s image tiny%s) --instance-type t3.nano --key-name me
-    ssh -i me.pem root@$(aws ec2 describe-instances --query 'sort_by(Reservations[].Instances[], &LaunchTime)[-1].PublicIpAddress' --output text)
-`, os.Args[0], dataFlag(s))
-	}
-	fmt.Fprint(w, `
-  Ctrl-C stops the server; instances run on.
-
-`)
-}
-
-// dataFlag returns the --data flag that commands need, or an empty string for the default directory.
-func dataFlag(s *server.Server) string {
-	if def := config.Default(); def.Validate() == nil && def.Data[0] == s.Data() {
-		return ""
-	}
-	return " --data " + s.Data()
 }
 
 func orOff(s string) string {

@@ -59,6 +59,7 @@ func (s *Server) enableAdmin() {
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
+		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor,
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {
 			if err := s.node.RequireStore("make a backup"); err != nil {
 				return recovery.Snapshot{}, nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/diskimage"
 	"github.com/aureole-cloud/aureole/core/diskspace"
@@ -63,7 +64,8 @@ func (s *Server) openCompute(ctx context.Context) error {
 		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
 		Objects: images, Upload: images, Inspector: diskimage.Inspector{},
 		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
-		Console: s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
+		NoHypervisor: s.cfg.Hypervisor == "off" && !s.cfg.HypervisorGiven,
+		Console:      s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
 		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()},
 	}
@@ -71,5 +73,6 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return err
 	}
 	s.onClose("instances", func() error { s.compute.Close(); return nil })
+	s.background("events", func(ctx context.Context) { observe.LogEvents(ctx, s.store, s.compute.Records, s.log) })
 	return nil
 }

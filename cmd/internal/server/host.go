@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // instanceDir returns the directory for the disks of instances.
@@ -27,9 +28,6 @@ func (s *Server) instanceDir() string {
 	return s.dir.Instances()
 }
 
-// RunsVMs reports whether instances run as real VMs.
-func (s *Server) RunsVMs() bool { return s.cfg.Hypervisor == "libvirt" }
-
 // Hypervisor returns a description of the hypervisor for the operator.
 func (s *Server) Hypervisor() string {
 	switch s.cfg.Hypervisor {
@@ -38,8 +36,17 @@ func (s *Server) Hypervisor() string {
 	case "test":
 		return "test   (instances are simulated, and have no guests)"
 	}
-	return "off   (--hypervisor libvirt, as root, runs instances)"
+	return `off   (no instances run on this machine; "aureole doctor" says what they need)`
 }
+
+// HostStarting reports whether the first attempt to reach the hypervisor is still running.
+func (s *Server) HostStarting() bool { return s.host.Starting() }
+
+// HostWarnings returns why this host cannot run the instances that it should.
+func (s *Server) HostWarnings() []string { return s.host.Warnings() }
+
+// Dir returns the first data directory.
+func (s *Server) Dir() *datadir.Dir { return s.dir }
 
 // scratchDir returns the directory for images while they are imported. Files that a crash has left there are removed
 // when the instances are opened.

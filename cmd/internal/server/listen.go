@@ -93,7 +93,7 @@ func (s *Server) openFront(context.Context) (err error) {
 	}
 	ready := func() bool { return s.health.Readiness(context.Background()).Ready() }
 	s.front, err = httpd.New(httpd.Config{
-		Handler: awshttp.WithReadiness(router.Handle, s.s3.NamesBucket, ready), Expect: router.Expect,
+		Handler: awshttp.WithReadiness(s.withWelcome(router.Handle), s.s3.NamesBucket, ready), Expect: router.Expect,
 		Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 	})
 	if err == nil && s.websiteListener != nil {

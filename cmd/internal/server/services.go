@@ -77,5 +77,6 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
 		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,
 		Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
+		CheckHypervisor: s.compute.Records.CheckHypervisor,
 	})
 }

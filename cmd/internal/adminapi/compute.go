@@ -1,0 +1,101 @@
+package adminapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// maxListed is how many instances, and how many of their problems, Compute lists.
+const maxListed = 20
+
+// Compute is the state of the hosts and the instances of all accounts.
+type Compute struct {
+	Hypervisor string `json:"hypervisor"` // of this node: libvirt, test or off
+	Simulated  bool   `json:"simulated"`  // some host simulates its instances
+
+	// The capacity of the hosts that are up and run real guests.
+	Hosts     int   `json:"hosts"`
+	VCPUs     int64 `json:"vcpus"`
+	UsedVCPUs int64 `json:"usedVcpus"`
+	MemoryMiB int64 `json:"memoryMiB"`
+	UsedMiB   int64 `json:"usedMiB"`
+
+	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
+	Instances []Instance     `json:"instances"` // the first of them
+	Problems  []string       `json:"problems"`  // of the first instances that have one
+}
+
+// Instance is an instance that is not terminated.
+type Instance struct {
+	ID        string `json:"id"`
+	Account   string `json:"account"`
+	Type      string `json:"type"`
+	State     string `json:"state"`
+	PrivateIP string `json:"privateIp"`
+}
+
+func (h *handler) compute(r *http.Request) (any, error) {
+	all, err := h.Hosting.Hosts(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	c, hosts := Compute{Hypervisor: h.Hypervisor, Simulated: h.Hypervisor == "test"}, map[string]*records.Host{}
+	for _, host := range all {
+		hosts[host.ID] = &host.Host
+		switch {
+		case host.State != records.HostUp, host.ID == h.Node.ID() && h.Hypervisor == "off":
+		case host.Hypervisor == "test":
+			c.Simulated = true
+		default:
+			c.Hosts, c.VCPUs, c.UsedVCPUs = c.Hosts+1, c.VCPUs+host.VCPUs, c.UsedVCPUs+host.UsedVCPUs
+			c.MemoryMiB, c.UsedMiB = c.MemoryMiB+host.MemoryMiB, c.UsedMiB+host.UsedMiB
+		}
+	}
+	err = h.Records.View(r.Context(), func(v kv.View) error {
+		c.States, c.Instances, c.Problems = map[string]int{}, []Instance{}, []string{}
+		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
+			if p := problemOf(i, hosts[i.Host]); p != "" && len(c.Problems) < maxListed {
+				c.Problems = append(c.Problems, p)
+			}
+			if i.State == records.Terminated {
+				return nil
+			}
+			if c.States[i.State.String()]++; len(c.Instances) < maxListed {
+				c.Instances = append(c.Instances, Instance{i.ID, i.Account, i.Type, i.State.String(), i.PrivateIP})
+			}
+			return nil
+		})
+	})
+	return c, err
+}
+
+// problemOf returns what is wrong with an instance, or "". host may be nil.
+func problemOf(i *records.Instance, host *records.Host) string {
+	if strings.HasPrefix(i.Reason.Code, "Server.") {
+		return fmt.Sprintf("%s is %s: %s", i.ID, i.State, i.Reason.Message)
+	}
+	if i.State != records.Running || host == nil {
+		return ""
+	}
+	system, guest, volumes := i.Status(host, time.Now())
+	switch records.CheckFailed {
+	case system.Status:
+		return i.ID + " fails the status check of its host"
+	case guest.Status:
+		return i.ID + " fails the status check of its guest"
+	case volumes.Status:
+		return i.ID + " fails the status check of its volumes"
+	}
+	return ""
+}
+
+// Compute returns the state of the hosts and the instances.
+func (c *Client) Compute(ctx context.Context) (out Compute, err error) {
+	return out, c.call(ctx, http.MethodGet, "compute", nil, &out)
+}

@@ -1,0 +1,184 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+// The results of a check.
+const (
+	passed    = "ok"
+	warning   = "warning"
+	problem   = "problem" // the server cannot do what its settings ask for
+	unchecked = "unchecked"
+)
+
+// finding is the result of one check of the machine.
+type finding struct {
+	Check  string `json:"check"`
+	Result string `json:"result"`
+	What   string `json:"what"`          // what was observed
+	Fix    string `json:"fix,omitempty"` // empty only if the check has passed
+}
+
+func (p *program) doctor() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check this machine, and say how to fix what is wrong",
+		Long: `Check the ports, disks and clock of this machine, and what virtual machines need: root, libvirt, KVM and nftables.
+It needs no server and changes nothing. It takes the settings that "aureole serve" would take.
+
+The exit status is 1 if there is a problem. What virtual machines lack is only a warning, unless the hypervisor is libvirt.`,
+		Args: args(0, ""),
+	}
+	config.AddFlags(c.Flags(), "data", "listen", "admin-listen", "website-listen", "hypervisor", "libvirt-socket",
+		"instance-dir")
+	asJSON := c.Flags().Bool("json", false, "print JSON")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		dir, cfg, err := p.dataDir(c)
+		if err != nil {
+			return err
+		}
+		ctx, cancel := interrupted(c.Context())
+		defer cancel()
+		all := slices.Concat(checkPorts(ctx, dir, cfg), checkDisks(cfg), []finding{checkClock()},
+			checkGuests(ctx, dir, cfg))
+		if *asJSON {
+			err = printJSON(p.out, all)
+		} else {
+			printFindings(p.out, all)
+		}
+		if err == nil && slices.ContainsFunc(all, func(f finding) bool { return f.Result == problem }) {
+			return errors.New("the server cannot work as its settings ask; see the problems above")
+		}
+		return err
+	}
+	return c
+}
+
+func printFindings(w io.Writer, all []finding) {
+	for _, f := range all {
+		fmt.Fprintf(w, "%-9s  %-8s  %s\n", f.Result, f.Check, f.What)
+		if f.Fix != "" {
+			fmt.Fprintf(w, "%21sFix: %s\n", "", f.Fix)
+		}
+	}
+}
+
+// checkPorts tries to listen where the server would.
+func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []finding) {
+	if serverRuns(ctx, dir) {
+		if info, err := datadir.ReadServer(dir); err == nil {
+			return []finding{{"ports", passed, "the server of this data directory runs, at " + info.Endpoint, ""}}
+		}
+		return []finding{{"ports", unchecked, "the server of this data directory is starting", "Try again later."}}
+	}
+	for _, l := range [][2]string{
+		{"listen", cfg.Listen}, {"admin-listen", cfg.AdminListen}, {"website-listen", cfg.WebsiteListen},
+	} {
+		flag, address := l[0], l[1]
+		if address == "" || address == "off" {
+			continue
+		}
+		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+		switch {
+		case err == nil:
+			defer listener.Close() // not at once, so that two settings with the same port are found
+			all = append(all, finding{"ports", passed, address + " is free", ""})
+		case errors.Is(err, syscall.EADDRINUSE):
+			all = append(all, finding{"ports", problem, address + " is in use",
+				`Stop the program that "ss -ltnp" shows there, or choose another address by --` + flag + "."})
+		default:
+			all = append(all, finding{"ports", problem, err.Error(),
+				"Choose an address of this machine by --" + flag + "; ports below 1024 need root."})
+		}
+	}
+	return all
+}
+
+// nearestExisting returns path or, if it cannot be seen, the nearest directory above it that can.
+func nearestExisting(path string) (string, unix.Stat_t) {
+	var st unix.Stat_t
+	for unix.Stat(path, &st) != nil && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return path, st
+}
+
+func checkDisks(cfg config.Config) (all []finding) {
+	dirs := slices.Clone(cfg.Data)
+	if cfg.InstanceDir != "" {
+		dirs = append(dirs, cfg.InstanceDir)
+	}
+	for _, dir := range dirs {
+		all = append(all, checkDisk(dir))
+	}
+	return all
+}
+
+func checkDisk(dir string) finding {
+	at, st := nearestExisting(dir)
+	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return finding{"disks", problem, at + " is no directory", "Name a directory by --data."}
+	}
+	if err := unix.Access(at, unix.W_OK|unix.X_OK); errors.Is(err, fs.ErrPermission) {
+		return finding{"disks", problem,
+			fmt.Sprintf("user %d may not write to %s, which belongs to user %d", os.Getuid(), at, st.Uid),
+			"Run the server and its commands as that user (sudo), or name another directory by --data."}
+	} else if err != nil {
+		return finding{"disks", problem, at + ": " + err.Error(), "Mount it for writing, or name another by --data."}
+	}
+	var system unix.Statfs_t
+	space, err := diskspace.Disk{Dir: at}.Space()
+	if err = errors.Join(err, unix.Statfs(at, &system)); err != nil {
+		return finding{"disks", problem, err.Error(), `Look for errors of the disk in "dmesg".`}
+	}
+	return judgeDisk(dir, space, uint32(system.Type))
+}
+
+// judgeDisk judges a file system by its free space and its type.
+func judgeDisk(dir string, space diskspace.Space, kind uint32) finding {
+	free := fmt.Sprintf("%s has %s free", dir, bytesText(space.Free))
+	const freeSpace, localDisk = "Free some space, or add a disk.", "Name a directory on a local disk by --data."
+	switch {
+	case space.Above(diskspace.Last) <= 0:
+		return finding{"disks", problem, free + ", so objects are refused", freeSpace}
+	case space.Above(diskspace.Shared) <= 0:
+		return finding{"disks", warning, free + ", so little that volumes and images may be refused", freeSpace}
+	case kind == unix.TMPFS_MAGIC, kind == unix.RAMFS_MAGIC:
+		return finding{"disks", warning, dir + " is in memory, and is lost when the machine restarts", localDisk}
+	case kind == unix.NFS_SUPER_MAGIC, kind == unix.CIFS_SUPER_MAGIC, kind == unix.SMB2_SUPER_MAGIC:
+		return finding{"disks", warning, dir + " is on a network file system; the server needs a local one", localDisk}
+	}
+	return finding{"disks", passed, free, ""}
+}
+
+// checkClock asks the kernel whether a time service keeps the clock right.
+func checkClock() finding {
+	var t unix.Timex
+	if _, err := unix.Adjtimex(&t); err != nil {
+		return finding{"clock", unchecked, "the kernel does not tell the state of the clock: " + err.Error(),
+			`Compare "date -u" with the clock of a client.`}
+	}
+	if t.Status&unix.STA_UNSYNC != 0 {
+		return finding{"clock", warning,
+			"the kernel reports no time service; clients whose clocks differ by 15 minutes are refused",
+			`Run "timedatectl set-ntp true", or install chrony. In a container, do that on its host.`}
+	}
+	return finding{"clock", passed, "the kernel reports that the clock is synchronized", ""}
+}

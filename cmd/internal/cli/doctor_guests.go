@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+// checkTimeout is how long libvirt and nft may take. libvirt examines the emulator at its first call.
+const checkTimeout = time.Minute
+
+// checkGuests checks what virtual machines need.
+func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	all := []finding{checkHypervisorSetting(cfg), checkLibvirt(ctx, cfg), checkKVM(), checkNftables(ctx, cfg)}
+	if _, err := exec.LookPath("qemu-img"); err != nil {
+		all = append(all, finding{"qemu-img", problem, "qemu-img is not on the PATH; images and volumes need it",
+			"Install it (Debian: apt-get install qemu-utils)."})
+	}
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
+		all = append(all, finding{"network", problem, err.Error(),
+			`Run "modprobe tun". Give a container the device /dev/net/tun.`})
+	}
+	for n := range all {
+		if all[n].Result == problem && cfg.Hypervisor != "libvirt" {
+			all[n].Result = warning
+		}
+	}
+	m, _ := datadir.ReadManifest(dir) // without a data directory, all guests are those of others
+	for _, left := range abandoned(ctx, guestsOfMachine(ctx, cfg), m.ID) {
+		all = append(all, finding{"guests", warning, left.What, left.Fix})
+	}
+	return all
+}
+
+func checkHypervisorSetting(cfg config.Config) finding {
+	const real = `For virtual machines: "make run" in the source tree, or "sudo aureole serve --hypervisor libvirt".`
+	switch {
+	case cfg.Hypervisor == "off":
+		return finding{"guests", warning, "the settings name no hypervisor, so no instances can be launched",
+			real + ` For simulated instances, without root: "aureole serve --hypervisor test".`}
+	case cfg.Hypervisor == "test":
+		return finding{"guests", warning, "with these settings, instances are simulated and have no guests", real}
+	case os.Geteuid() != 0:
+		return finding{"guests", problem, fmt.Sprintf("virtual machines need root, and this is user %d", os.Geteuid()),
+			"Run the server, and this check, with sudo."}
+	}
+	return finding{"guests", passed, "the hypervisor is libvirt, and this is root", ""}
+}
+
+func checkLibvirt(ctx context.Context, cfg config.Config) finding {
+	const install = "Install and start it (Debian: apt-get install libvirt-daemon-system qemu-system-x86, then " +
+		"systemctl start libvirtd), or name its socket by --libvirt-socket."
+	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
+		return finding{"libvirt", problem, "there is no socket " + cfg.LibvirtSocket, install}
+	}
+	if os.Geteuid() != 0 {
+		return finding{"libvirt", unchecked, "only root can ask libvirt", "Run this check with sudo."}
+	}
+	version, accel, err := libvirt.Probe(ctx, cfg.LibvirtSocket)
+	if err != nil {
+		return finding{"libvirt", problem, err.Error(), install}
+	}
+	if accel != hypervisor.AccelKVM && checkKVM().Result == passed {
+		return finding{"libvirt", warning, version + " responds, but does not offer KVM, so guests are slow",
+			`Run "chgrp kvm /dev/kvm && chmod g+rw /dev/kvm", and restart libvirtd.`}
+	}
+	return finding{"libvirt", passed, version + " responds", ""}
+}
+
+func checkKVM() finding {
+	const slow = "; guests are emulated, and many times slower"
+	if !libvirt.HasVirtualization() {
+		return finding{"KVM", warning, "the processor offers neither VT-x nor AMD-V" + slow,
+			"Enable virtualization in the firmware. In a virtual machine, enable nested virtualization."}
+	}
+	if _, err := os.Stat("/dev/kvm"); err != nil {
+		return finding{"KVM", warning, err.Error() + slow,
+			`Run "modprobe kvm_intel" or "modprobe kvm_amd". Give a container the device /dev/kvm.`}
+	}
+	return finding{"KVM", passed, "the processor can virtualize, and /dev/kvm exists", ""}
+}
+
+func checkNftables(ctx context.Context, cfg config.Config) finding {
+	if os.Geteuid() != 0 {
+		return finding{"nftables", unchecked, "only root can read the firewall", "Run this check with sudo."}
+	}
+	table := nft.New("aureole_"+cfg.HostPrefix, 0)
+	defer table.Close()
+	if _, err := table.Exists(); err != nil {
+		return finding{"nftables", problem, "the kernel does not list its tables: " + err.Error(),
+			`Run "modprobe nf_tables". Give a container the capability NET_ADMIN.`}
+	}
+	chains, err := exec.CommandContext(ctx, "nft", "list", "chains").Output()
+	if err != nil {
+		return finding{"nftables", unchecked, "the kernel has nftables, but other firewalls were not looked for: " +
+			err.Error(), "Install the program nft (Debian: apt-get install nftables)."}
+	}
+	return judgeFirewall(string(chains), cfg.HostPrefix)
+}
+
+// judgeFirewall looks in the output of "nft list chains" for a firewall that drops forwarded packets, as Docker's does.
+func judgeFirewall(chains, prefix string) finding {
+	table, drops := "", regexp.MustCompile(`hook forward .*policy drop`)
+	for line := range strings.Lines(chains) {
+		if name, ok := strings.CutPrefix(line, "table "); ok {
+			table = strings.TrimRight(name, " {\n")
+		}
+		if drops.MatchString(line) && !strings.Contains(table, " aureole") {
+			return finding{"nftables", warning,
+				fmt.Sprintf("the table %q drops forwarded packets by default, maybe those of guests too", table),
+				fmt.Sprintf("Let it accept packets from and to the interfaces %[1]su*, unless it does. With Docker: "+
+					"iptables -I DOCKER-USER -i %[1]su+ -j ACCEPT, and the same with -o.", prefix)}
+		}
+	}
+	return finding{"nftables", passed, "no other table of nftables drops forwarded packets by default", ""}
+}

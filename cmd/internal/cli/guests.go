@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+// surveyTimeout is how long libvirt may take to list guests for a remark.
+const surveyTimeout = 3 * time.Second
+
+// guestsOfMachine returns the guests of all servers on this machine, or none if they cannot be listed. Only root asks,
+// because libvirt would prompt other users for a password.
+func guestsOfMachine(ctx context.Context, cfg config.Config) []libvirt.Guest {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	guests, _ := libvirt.Guests(ctx, cfg.LibvirtSocket) // a server that needs libvirt reports that it is missing
+	return guests
+}
+
+// instanceDirOf returns the directory of instances that has the files of a guest, or "" if that is not known.
+func instanceDirOf(g libvirt.Guest) string {
+	if parent := filepath.Dir(filepath.Dir(g.ConsoleLog)); filepath.Base(parent) == "instances" {
+		return filepath.Dir(parent)
+	}
+	return ""
+}
+
+// instanceDir returns the directory of instances of a server.
+func instanceDir(cfg config.Config) string {
+	return cmp.Or(cfg.InstanceDir, filepath.Join(datadir.Home(cfg.Data), "machines"))
+}
+
+// abandoned describes the running guests that belong neither to the server self nor to another one that is seen to run.
+func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []health.Problem) {
+	counts, dirs := map[string]int{}, map[string]string{}
+	for _, g := range guests {
+		if g.Running && g.Owner != self {
+			counts[g.Owner]++
+			dirs[g.Owner] = cmp.Or(dirs[g.Owner], instanceDirOf(g))
+		}
+	}
+	for _, owner := range slices.Sorted(maps.Keys(counts)) {
+		dir, data := dirs[owner], filepath.Dir(dirs[owner])
+		p := health.Problem{
+			Kind: health.KindOther,
+			What: fmt.Sprintf("Guests of another data directory run on this machine: %d, with their files in %s.",
+				counts[owner], cmp.Or(dir, "an unknown place")),
+			Fix: "If their server is not running, start it and terminate them.",
+		}
+		switch m, err := datadir.ReadManifest(data); {
+		case filepath.Base(dir) != "machines": // their data directory is not known
+		case err != nil || m.ID != owner:
+			p.Fix = "Their data directory was removed or replaced. Stop any server on it, and power them off: " +
+				"aureole remove-guests --data " + shellWord(data)
+		case serverRuns(ctx, data):
+			continue
+		default:
+			p.Fix = fmt.Sprintf("Serve them: aureole serve --data %[1]s; or power them off: "+
+				"aureole remove-guests --data %[1]s", shellWord(data))
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+func serverRuns(ctx context.Context, dataDir string) bool {
+	conn, err := datadir.DialAdmin(ctx, dataDir)
+	return err == nil && conn.Close() == nil
+}
+
+func (p *program) removeGuests() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "remove-guests",
+		Short: "Power off the guests that a stopped server has left, and remove their network",
+		Long: `Power off the guests of a data directory at once, remove them from libvirt, and remove their network from this machine.
+Their disks stay, so a server on the directory can start the instances again. The directory need not exist any more.
+This needs root, and refuses while a server runs on the directory.`,
+		Args: args(0, ""),
+	}
+	config.AddFlags(c.Flags(), "data", "instance-dir", "host-prefix", "libvirt-socket")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		path, cfg, err := p.dataDir(c)
+		if err != nil {
+			return err
+		}
+		if _, err := os.Stat(filepath.Join(path, "aureole.json")); !errors.Is(err, os.ErrNotExist) {
+			dir, err := datadir.OpenExisting(path)
+			if errors.Is(err, datadir.ErrInUse) {
+				return fmt.Errorf("a server runs on %s; stop it first", path)
+			}
+			if err != nil {
+				return err
+			}
+			defer dir.Close()
+		}
+		if os.Geteuid() != 0 {
+			return errors.New("removing guests needs root; put sudo before the command")
+		}
+		ctx, cancel := interrupted(c.Context())
+		defer cancel()
+		if err := p.powerOff(ctx, cfg); err != nil {
+			return err
+		}
+		return sweepNetwork(ctx, cfg)
+	}
+	return c
+}
+
+// powerOff removes the guests whose files are in the directory of instances. It does not go by their owner: a copy of a
+// data directory has the same id as the original, and a new directory at the same path has another.
+func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
+	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
+		fmt.Fprintln(p.out, "libvirt is not running; no guests were looked for")
+		return nil
+	}
+	guests, err := libvirt.Guests(ctx, cfg.LibvirtSocket)
+	if err != nil {
+		return err
+	}
+	dir, byOwner, removed := instanceDir(cfg), map[string][]string{}, 0
+	for _, g := range guests {
+		if samePlace(instanceDirOf(g), dir) {
+			byOwner[g.Owner] = append(byOwner[g.Owner], g.Name)
+		}
+	}
+	for owner, names := range byOwner {
+		driver, err := libvirt.Open(ctx, libvirt.Config{Socket: cfg.LibvirtSocket, Owner: owner})
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			err = errors.Join(err, driver.Destroy(ctx, name), driver.Undefine(ctx, name))
+		}
+		if err := errors.Join(err, driver.Close()); err != nil {
+			return err
+		}
+		removed += len(names)
+	}
+	_, err = fmt.Fprintln(p.out, "guests removed:", removed)
+	return err
+}
+
+// samePlace reports whether two paths are equal, or lead to the same file.
+func samePlace(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return a == b || errA == nil && errB == nil && os.SameFile(x, y)
+}
+
+// sweepNetwork removes the namespaces, devices and rules with the server's prefix, unless they are in use.
+func sweepNetwork(ctx context.Context, cfg config.Config) error {
+	h, err := netfw.Open(ctx, netfw.Config{Prefix: cfg.HostPrefix, Owner: "none"})
+	if errors.Is(err, netfw.ErrForeign) || errors.Is(err, netfw.ErrPrivilege) || errors.Is(err, netfw.ErrUnsupported) {
+		return nil // another server has the prefix, or no server can have made a network here
+	}
+	if err != nil {
+		return err
+	}
+	_, err = h.Sweep(ctx)
+	return errors.Join(err, h.Close())
+}

@@ -1,0 +1,176 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+)
+
+// statusTimeout is how long a server may take to report its status.
+const statusTimeout = 30 * time.Second
+
+// report is what "aureole status" shows.
+type report struct {
+	Endpoint  string            `json:"endpoint"`
+	Admin     string            `json:"admin,omitempty"`
+	Region    string            `json:"region"`
+	Data      string            `json:"data"`
+	Ready     bool              `json:"ready"`
+	Nodes     int               `json:"nodes"`
+	NodesUp   int               `json:"nodesUp"`
+	Devices   []adminapi.Device `json:"devices"` // null if they cannot be read
+	Compute   *adminapi.Compute `json:"compute"` // null if it cannot be read
+	Attention []health.Problem  `json:"attention"`
+}
+
+func (p *program) status() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status",
+		Short: "Show the endpoint, capacity and instances of the server, and what needs attention",
+		Long: `Show the endpoint, capacity and instances of the server on the data directory, and what needs attention.
+
+The exit status is 0 even if something needs attention, and 1 if the server is stopped or still starting.`,
+		Args: args(0, ""),
+	}
+	addRemoteFlags(c)
+	asJSON := c.Flags().Bool("json", false, "print JSON")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		dir, cfg, err := p.dataDir(c)
+		if err != nil {
+			return err
+		}
+		return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+			r, err := readReport(ctx, cl, dir, cfg)
+			if err != nil {
+				return err
+			}
+			if *asJSON {
+				return printJSON(p.out, r)
+			}
+			return printReport(p.out, r)
+		})
+	}
+	return c
+}
+
+func readReport(ctx context.Context, cl *adminapi.Client, dir string, cfg config.Config) (report, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	state, err := cl.Cluster(ctx)
+	if err != nil {
+		return report{}, err
+	}
+	info, err := datadir.ReadServer(dir)
+	if err != nil {
+		return report{}, fmt.Errorf("the server is starting or stopping: %w", err)
+	}
+	r := report{
+		Endpoint: info.Endpoint, Admin: info.Admin, Region: info.Region, Data: dir, Ready: state.Problem == "",
+		Nodes: len(state.Nodes), Attention: append([]health.Problem{}, state.Problems...),
+	}
+	for _, n := range state.Nodes {
+		if n.Up {
+			r.NodesUp++
+		}
+	}
+	if r.Nodes == 0 {
+		r.Nodes, r.NodesUp = 1, 1
+	}
+	add := func(what, fix string) {
+		r.Attention = append(r.Attention, health.Problem{Kind: health.KindOther, What: what, Fix: fix})
+	}
+	if !r.Ready && len(r.Attention) == 0 {
+		add(state.Problem, "")
+	}
+	if ring, err := cl.Ring(ctx); err != nil {
+		add("The devices cannot be read: "+err.Error(), "")
+	} else {
+		r.Devices = ring.Devices
+	}
+	if compute, err := cl.Compute(ctx); err != nil {
+		add("The instances cannot be read: "+err.Error(), "")
+	} else {
+		r.Compute = &compute
+		for _, what := range compute.Problems {
+			add(what, `See the server's log, and "aws ec2 get-console-output".`)
+		}
+	}
+	if m, err := datadir.ReadManifest(dir); err == nil && (r.Compute == nil || r.Compute.Hypervisor != "test") {
+		r.Attention = append(r.Attention, abandoned(ctx, guestsOfMachine(ctx, cfg), m.ID)...)
+	}
+	return r, nil
+}
+
+func printReport(w io.Writer, r report) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	ready := "ready"
+	if !r.Ready {
+		ready = "NOT READY"
+	}
+	fmt.Fprintf(t, "endpoint\t%s   (region %s, %s)\n", r.Endpoint, r.Region, ready)
+	fmt.Fprintf(t, "metrics\t%s\ndata\t%s\n", orOff(r.Admin), r.Data)
+	if r.Nodes > 1 {
+		fmt.Fprintf(t, "nodes\t%d of %d are up\n", r.NodesUp, r.Nodes)
+	}
+	for _, d := range r.Devices {
+		fmt.Fprintf(t, "device %d\t%s free, %s in large objects, %s   (%s)\n", d.ID, bytesText(d.FreeBytes),
+			bytesText(d.Bytes), d.Health, d.Path)
+	}
+	if r.Compute != nil {
+		printCompute(t, r.Compute)
+	}
+	if len(r.Attention) == 0 {
+		fmt.Fprintln(t, "\nNothing needs attention.")
+		return t.Flush()
+	}
+	fmt.Fprintln(t, "\nNeeds attention:")
+	for _, p := range r.Attention {
+		fmt.Fprintf(t, "* %s\n", p.What)
+		if p.Fix != "" {
+			fmt.Fprintf(t, "    %s\n", p.Fix)
+		}
+	}
+	return t.Flush()
+}
+
+func printCompute(t io.Writer, c *adminapi.Compute) {
+	switch {
+	case c.Simulated:
+		fmt.Fprintln(t, "hypervisor\tinstances are SIMULATED: they have no guests, and nothing runs in them")
+	case c.Hosts == 0 && c.Hypervisor == "off":
+		fmt.Fprintln(t, "hypervisor\tnone: no instances can be launched; \"aureole doctor\" says what they need")
+	case c.Hosts == 0:
+		fmt.Fprintf(t, "hypervisor\t%s, but no host is up\n", c.Hypervisor)
+	}
+	if c.Hosts > 0 {
+		fmt.Fprintf(t, "capacity\t%d of %d vCPUs and %s of %s of memory are in use   (hosts with libvirt: %d)\n",
+			c.UsedVCPUs, c.VCPUs, bytesText(c.UsedMiB<<20), bytesText(c.MemoryMiB<<20), c.Hosts)
+	}
+	total, counts := 0, []string{}
+	for _, state := range slices.Sorted(maps.Keys(c.States)) {
+		total, counts = total+c.States[state], append(counts, fmt.Sprint(c.States[state], " ", state))
+	}
+	if total == 0 {
+		fmt.Fprintln(t, "instances\tnone")
+		return
+	}
+	fmt.Fprintf(t, "instances\t%s\n\nINSTANCE\tACCOUNT\tTYPE\tSTATE\tPRIVATE ADDRESS\n", strings.Join(counts, ", "))
+	for _, i := range c.Instances {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", i.ID, i.Account, i.Type, i.State, i.PrivateIP)
+	}
+	if total > len(c.Instances) {
+		fmt.Fprintf(t, "and %d more\n", total-len(c.Instances))
+	}
+}

@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+)
+
+// flagGroup is a task, and the flags for it in the order of the help.
+type flagGroup struct{ title, flags string }
+
+func flagGroups() []flagGroup {
+	return []flagGroup{
+		{"Get started", "data listen hypervisor region config remember ephemeral help"},
+		{"Serve other machines", "tls-self-signed tls-name tls-cert tls-key domain website-domain website-listen " +
+			"trusted-proxy shared-addresses max-connections"},
+		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
+			"share-warm-images role-rotation terminated-for"},
+		{"Connect instances", "public-addresses public-routed host-service host-prefix host-connections " +
+			"encrypt-overlay"},
+		{"Use several disks and machines", "replicas store-replicas join compute-only node-name node-zone host-zone " +
+			"cluster-address cluster-peers election-timeout host-lease device-timeout"},
+		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
+			"default-transition-size"},
+		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only oidc-addresses oidc-plain-http " +
+			"quota quota-instances quota-vcpus quota-volumes"},
+		{"Watch the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
+			"audit-interval pprof"},
+		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace"},
+	}
+}
+
+// groupedUsage prints the flags of a command that starts a server, grouped by task.
+func groupedUsage(c *cobra.Command) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
+	var all, shown []string
+	c.Flags().VisitAll(func(f *pflag.Flag) { all = append(all, f.Name) })
+	for _, g := range append(flagGroups(), flagGroup{"Other", strings.Join(all, " ")}) {
+		set := pflag.NewFlagSet(g.title, pflag.ContinueOnError)
+		set.SortFlags = false
+		for name := range strings.FieldsSeq(g.flags) {
+			if f := c.Flag(name); f != nil && !slices.Contains(shown, name) {
+				set.AddFlag(f)
+				shown = append(shown, name)
+			}
+		}
+		if set.HasAvailableFlags() {
+			fmt.Fprintf(&b, "\n%s:\n%s", g.title, set.FlagUsages())
+		}
+	}
+	_, err := fmt.Fprint(c.OutOrStderr(), b.String())
+	return err
+}
+
+// flagAdvice returns what to type instead of a flag that was refused.
+func flagAdvice(c *cobra.Command, err error) string {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		name := unknown.GetSpecifiedName()
+		if word, _, _ := strings.Cut(unknown.GetSpecifiedShortnames(), "="); word != "" { // -data for --data
+			name = word
+		}
+		for _, s := range config.Settings() {
+			if s.NoFlag && s.Name == name && c.Flag("admin-listen") != nil {
+				return "this setting has no flag; set the variable " + s.Env()
+			}
+		}
+		var known []string
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				known = append(known, f.Name)
+			}
+		})
+		if near := config.Suggest(name, known); near != "" {
+			return "did you mean --" + near + "?"
+		}
+	}
+	return "see " + c.CommandPath() + " --help"
+}
+
+// sudoHint returns what to type if a command has failed on the files of a server that runs as root, or else "". It
+// repeats the arguments only of commands that take no secrets.
+func sudoHint(err error, args, environ []string) string {
+	denied, ok := errors.AsType[*fs.PathError](err)
+	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0 || len(args) == 0 {
+		return ""
+	}
+	line := "sudo " + shellWord(os.Args[0])
+	switch {
+	case ok && args[0] == "env" && belongsToRoot(denied.Path), args[0] == "status":
+		for _, a := range args {
+			line += " " + shellWord(a)
+		}
+	case args[0] == "env", args[0] == "serve", args[0] == "exec":
+		return ""
+	default:
+		return "If the server runs as root, put sudo before the command."
+	}
+	if data := variableOf(environ, "AUREOLE_DATA"); data != "" && !strings.Contains(line, " --data") {
+		line += " --data " + shellWord(strings.Split(data, ",")[0]) // sudo drops the variable
+	}
+	if args[0] == "env" && !strings.Contains(line, " --shell") && !strings.Contains(line, " --terraform") {
+		line = `eval "$(` + line + `)"`
+	}
+	return "If the server runs as root, type: " + line
+}
+
+// belongsToRoot reports whether root owns a file or, if the file cannot be seen, the nearest directory above it.
+func belongsToRoot(path string) bool {
+	_, st := nearestExisting(path)
+	return st.Uid == 0
+}
+
+// variableOf returns the value of a variable of the environment.
+func variableOf(environ []string, name string) (value string) {
+	for _, e := range environ {
+		if v, ok := strings.CutPrefix(e, name+"="); ok {
+			value = v
+		}
+	}
+	return value
+}
+
+// shellWord returns s as one word of a shell.
+func shellWord(s string) string {
+	if plain, _ := regexp.MatchString(`^[\w./:=@,+-]+$`, s); plain {
+		return s
+	}
+	return quote(s, `'\''`)
+}

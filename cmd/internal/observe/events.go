@@ -1,0 +1,124 @@
+package observe
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// LogEvents logs each change of the state of an instance or a snapshot, until ctx is done. It reads the commits of the
+// store, so it sees every change, whatever has caused it. In a cluster, the coordinator logs for all nodes.
+func LogEvents(ctx context.Context, store kv.Store, rows *records.Store, log *slog.Logger) {
+	kv.Coordinate(ctx, store, func(ctx context.Context) {
+		e := &events{rows: rows, log: log, since: records.Millis(time.Now())}
+		sub := kv.Subscription{Store: store, Logger: log, List: e.list, Apply: e.apply}
+		sub.Run(ctx)
+	})
+}
+
+type events struct {
+	rows   *records.Store
+	log    *slog.Logger
+	since  int64             // changes before this time are no news
+	states map[string]string // by row; the last state that was seen
+}
+
+// list reads all states. After the first time, it logs the changes that the watch has missed.
+func (e *events) list(ctx context.Context) error {
+	return e.rows.View(ctx, func(v kv.View) error {
+		first := e.states == nil
+		if first {
+			e.states = map[string]string{}
+		}
+		present := map[string]bool{}
+		for _, prefix := range []string{records.InstancePrefix, records.SnapshotPrefix} {
+			it := v.Scan(records.PrefixRange(prefix))
+			for ok := it.First(); ok; ok = it.Next() {
+				present[string(it.Key())] = true
+				e.put(it.Key(), it.Value(), first)
+			}
+			if err := it.Close(); err != nil {
+				return err
+			}
+		}
+		for row := range e.states {
+			if !present[row] {
+				e.deleted(row)
+			}
+		}
+		return nil
+	})
+}
+
+func (e *events) apply(_ context.Context, commit kv.Event) error {
+	for _, put := range commit.Puts {
+		e.put(put.Key, put.Value, false)
+	}
+	for _, row := range commit.Deletes {
+		e.deleted(string(row))
+	}
+	return nil
+}
+
+// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it.
+func (e *events) put(row, value []byte, firstList bool) {
+	isNews := func(state string, changed int64) bool {
+		before := e.states[string(row)]
+		e.states[string(row)] = state
+		return before != state && (!firstList || changed >= e.since)
+	}
+	switch {
+	case bytes.HasPrefix(row, []byte(records.InstancePrefix)):
+		var i records.Instance
+		if records.Schema.Decode(value, &i) == nil && isNews(i.State.String(), i.Changed) {
+			e.logInstance(&i)
+		}
+	case bytes.HasPrefix(row, []byte(records.SnapshotPrefix)):
+		var s records.Snapshot
+		if records.Schema.Decode(value, &s) != nil {
+			return
+		}
+		state := s.State
+		if s.Recycled {
+			state = "recycled"
+		}
+		if isNews(state, max(s.Started, s.Completed)) {
+			e.logSnapshot(&s, state)
+		}
+	}
+}
+
+func (e *events) logInstance(i *records.Instance) {
+	level, message, more := slog.LevelInfo, "instance "+i.State.String(), []any{"instance", i.ID, "account", i.Account}
+	if i.State == records.Pending && !i.HasRun {
+		message, more = "instance launched", append(more, "type", i.Type, "image", i.Image)
+	}
+	if i.Reason.Code != "" && !i.Active() {
+		more = append(more, "reason", i.Reason.Message)
+		if i.Reason.Code == records.ReasonInternal {
+			level = slog.LevelWarn
+		}
+	}
+	e.log.Log(context.Background(), level, message, more...)
+}
+
+func (e *events) logSnapshot(s *records.Snapshot, state string) {
+	more := []any{"snapshot", s.ID, "account", s.Account, "volume", s.Volume}
+	if state == records.SnapshotError {
+		e.log.Warn("snapshot failed", append(more, "reason", s.Message)...)
+		return
+	}
+	e.log.Info("snapshot "+state, more...)
+}
+
+func (e *events) deleted(row string) {
+	if id, ok := strings.CutPrefix(row, records.SnapshotPrefix); ok && e.states[row] != "" {
+		e.log.Info("snapshot deleted", "snapshot", id)
+	}
+	delete(e.states, row)
+}
