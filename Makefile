@@ -28,7 +28,7 @@ FASTER := '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' -gcflags=all=-dwarf=false \
 
 # Every go command gets the flags of "make build", so that all targets share the compiled packages.
 export CGO_ENABLED := 0
-export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS) -trimpath
+export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 .DEFAULT_GOAL := build
 .PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean
@@ -38,11 +38,22 @@ export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS) -trimpath
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 15
 
-# As root it also installs and starts what virtual machines need, and builds a machine image. AUREOLE_HYPERVISOR=off: S3 only.
-run: build ## build and serve, by default from ./data on 127.0.0.1:9000
+# Under sudo, the owner of the source tree builds: root has no Go on its PATH, and would leave files of its own.
+BUILD := $(if $(and $(SUDO_USER),$(filter 0,$(shell id -u)),$(filter-out root,$(filter $(SUDO_USER),$(shell stat -c %U .)))),build-as-user,build)
+
+.PHONY: build-as-user uninstall
+build-as-user:
+	@runuser -u $(SUDO_USER) -- env -u GOFLAGS sh -lc 'PATH=$$PATH:/usr/local/go/bin exec make -C "$$0" build' '$(CURDIR)' || \
+		{ echo 'The build as $(SUDO_USER) has failed. Run make without sudo: "make run" asks for root when it needs it.' >&2; exit 1; }
+
+# It offers to install and start what virtual machines need; YES=1 skips the question. AUREOLE_HYPERVISOR=off: no offer.
+run: $(BUILD) ## build and serve, by default from ./data on 127.0.0.1:9000
 	@exec sh cmd/aureole/run.sh ./$(BIN) $(ARGS)
 
-cluster: build ## three simulated hosts on this machine, from ./data-cluster; as root
+uninstall: $(BUILD) ## undo what "make run" has installed and changed on this machine; the data stays
+	@exec sh cmd/aureole/uninstall.sh ./$(BIN)
+
+cluster: $(BUILD) ## three simulated hosts on this machine, from ./data-cluster; as root
 	@exec sh cmd/aureole/cluster.sh ./$(BIN) $(ARGS)
 
 # One static binary: no C compiler is needed, and it runs on any Linux of the architecture.

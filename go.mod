@@ -2,6 +2,12 @@ module github.com/aureole-cloud/aureole
 
 go 1.26.0
 
+// The data of "make run" and "make cluster", which only root may be able to read.
+ignore (
+	./data
+	./data-cluster
+)
+
 require (
 	github.com/RaduBerinde/btreemap v0.0.0-20250419174037-3d62b7205d54
 	github.com/anishathalye/porcupine v1.3.1

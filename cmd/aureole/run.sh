@@ -1,59 +1,110 @@
 #!/bin/sh
-# What "make run" does: run.sh BINARY [ARGUMENTS OF serve...]. As root it prepares the host for VMs, serves
-# S3 and EC2, and creates the tiny machine image. Without root or support for VMs, it says why and serves only S3.
-# If --hypervisor or AUREOLE_HYPERVISOR is set, the script uses that value and installs nothing.
+# What "make run" does: run.sh BINARY [ARGUMENTS OF serve...]. It says what virtual machines need on this machine, and
+# asks. If the user agrees, it goes on as root: it makes and records the changes, serves, and makes the tiny image.
+# Otherwise it serves without instances. If the user has chosen a hypervisor, it installs nothing.
 set -eu
-
 bin=$1
 shift
 top=$(cd "$(dirname "$0")/../.." && pwd)
+. "$top/hypervisor/journal.sh"
 
-say() { printf 'make run: %s\n' "$*" >&2; }
+settings=$("$bin" serve --inspect "$@") # wrong settings end the script before it has changed anything
+setting() { printf '%s\n' "$settings" | sed -n "s/^$1=//p"; }
+data=$(setting data | head -n 1) instances=$(setting instances) chosen=$(setting hypervisor)
+cache=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/aureole
+[ -n "$data" ] || exec "$bin" serve "$@"                                 # --help
+! "$bin" status --data "$data" >/dev/null 2>&1 || exec "$bin" serve "$@" # which says that a server runs
 
-data=${AUREOLE_DATA:-}
-data=${data%%[, ]*}
-chosen=${AUREOLE_HYPERVISOR:-}
-previous=
-for a in "$@"; do
-	case $previous in
-	--data) [ -n "$data" ] || data=$a ;;
-	--hypervisor) chosen=$a ;;
-	esac
-	case $a in
-	--data=*) [ -n "$data" ] || data=${a#--data=} ;;
-	--hypervisor=*) chosen=${a#--hypervisor=} ;;
-	esac
-	previous=$a
-done
+# closed prints the directories on the way to the disks of instances that not all users may pass through, except
+# those inside the data directory.
+closed() {
+	at=$(realpath -m "$instances")
+	while [ "$at" != / ]; do
+		case $at:$(stat -c %A "$at" 2>/dev/null) in *[xt] | "$data"/*) ;; *) printf '%s\n' "$at" ;; esac
+		at=$(dirname "$at")
+	done
+}
+
+# of_users prints the data directories that exist and do not belong to root.
+of_users() {
+	setting data | while read -r dir; do
+		[ ! -e "$dir/aureole-device.json" ] || [ "$(stat -L -c %u "$dir")" = 0 ] || printf '%s\n' "$dir"
+	done
+}
+
+# agreed says what would change, and reports whether the user agrees to that.
+agreed() {
+	[ -z "${AGREED:-}" ] || return 0
+	plan=$(sh "$top/hypervisor/setup.sh" plan) || return 1
+	users=$(of_users)
+	if ! entries guests | cut -f2 | grep -qxF -- "$data" || [ -n "$plan$users" ]; then
+		say ""
+		say "Virtual machines need these changes of this machine, as root:"
+		{
+			[ -z "$plan" ] || printf '%s\n' "$plan"
+			[ -z "$users" ] || printf '%s\n' "$users" | sed 's/.*/give & to root/'
+			echo "run the server as root; its data in $data then belongs to root"
+			closed | sed "s/.*/let the emulators' group pass through &/"
+			[ ! -e "$root/dev/kvm" ] || echo "let the emulators' group use /dev/kvm"
+			echo "while guests exist: network namespaces, firewall rules, and forwarding for guests only"
+			echo "download Debian packages, and make a small machine image of them in root's ~/.cache/aureole"
+		} | sed 's/^/  * /' >&2
+		say '"make uninstall" undoes them. Without them, S3 and IAM work, but no instance can be launched.'
+	elif [ -e "$data" ] && { [ "$(id -u)" = 0 ] || command -v sudo >/dev/null; }; then
+		return 0 # as before
+	fi
+	if [ "$(id -u)" = 0 ]; then
+		confirm "Make these changes?"
+	elif command -v sudo >/dev/null; then
+		confirm "Go on as root, with sudo?"
+	else
+		say 'There is no sudo; for virtual machines, run "make run" as root.'
+		return 1
+	fi
+}
+
+# prepare makes the changes, and records those that the server will make.
+prepare() {
+	sh "$top/hypervisor/setup.sh" || fail 'Nothing is served. To serve without instances: AUREOLE_HYPERVISOR=off make run'
+	note guests "$(setting prefix)" "$data" "$instances"
+	of_users | while read -r dir; do
+		note owner "$(stat -L -c %u:%g "$dir")" "$dir"
+		chown -Rh 0:0 "$dir/"
+	done
+	for gid in $(getent group libvirt-qemu kvm | cut -d: -f3); do
+		{ closed && echo "$root/dev/kvm"; } | while read -r file; do
+			[ "$("$bin" acl has "$gid" "$file")" = true ] || note acl "$gid" "$file"
+		done
+	done
+	[ -e "$cache/tinyimage" ] || note directory "$cache/tinyimage"
+}
+
+# make_image waits for the server, which takes this process over, and gives it the tiny image.
+make_image() {
+	until "$bin" status --data "$data" >/dev/null 2>&1; do
+		kill -0 $$ 2>/dev/null || return 0
+		sleep 1
+	done
+	new=false
+	[ -e "$cache/tinyimage" ] || new=true
+	! $new || say "==> Making a small machine image, which takes about a minute. The server works meanwhile."
+	apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1 || apt-get update -qq || true
+	if image=$("$bin" image tiny --data "$data"); then
+		! $new || say "==> The machine image $image is ready."
+	else
+		say '==> There is no machine image, for the reason above; "aureole image tiny" tries again.'
+	fi
+}
 
 if [ -z "$chosen" ]; then
-	chosen=off
-	if [ "$(id -u)" != 0 ]; then
-		say "not root: no virtual machines, S3 only"
-	elif sh "$top/hypervisor/setup.sh"; then
+	if agreed; then
+		[ "$(id -u)" = 0 ] || as_root "$0" "$bin" "$@"
+		prepare
+		export AUREOLE_HYPERVISOR=libvirt
 		chosen=libvirt
 	else
-		say "no virtual machines here, for the reason above; S3 only"
+		say "Going on without changing this machine."
 	fi
-	export AUREOLE_HYPERVISOR=$chosen
 fi
-
-if [ "$chosen" = libvirt ]; then
-	server=$$ # the server takes this process over
-	(
-		if ! apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1; then apt-get update -qq || true; fi
-		while kill -0 $server 2>/dev/null; do
-			sleep 1
-			if out=$("$bin" image tiny ${data:+--data "$data"} 2>&1); then
-				say "machine image $out is ready to launch: aws ec2 run-instances --image-id $out --instance-type t3.nano"
-				break
-			fi
-			case $out in
-			*"no server runs"* | *"no data directory"* | *"connection refused"* | *"is starting"*) continue ;; # it is starting
-			esac
-			say "the tiny machine image could not be made: $out"
-			break
-		done
-	) </dev/null &
-fi
+if [ "$chosen" = libvirt ] && [ "$(id -u)" = 0 ]; then make_image </dev/null & fi
 exec "$bin" serve "$@"

@@ -23,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/aureole-cloud/aureole/hypervisor/acl"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -57,6 +58,7 @@ func runScripts(t *testing.T, dir string) {
 			"random":       random,
 			"until":        until,
 			"unprivileged": unprivileged,
+			"grant":        grant,
 		},
 		UpdateScripts: os.Getenv("UPDATE_SCRIPTS") != "",
 	})
@@ -160,6 +162,17 @@ func unprivileged(ts *testscript.TestScript, neg bool, args []string) {
 	if err := ts.Exec(args[0], args[1:]...); (err != nil) != neg {
 		ts.Fatalf("%v: %v", args, err)
 	}
+}
+
+// grant GID FILE gives a group an entry in the access control list of a file, as a server does for emulators.
+func grant(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: grant GID FILE")
+	}
+	gid, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	_, err = acl.GrantGroup(ts.MkAbs(args[1]), uint32(gid), acl.Execute)
+	ts.Check(err)
 }
 
 // random FILE SIZE COUNT writes COUNT files FILE1, FILE2, … of SIZE bytes, each with different content.
