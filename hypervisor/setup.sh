@@ -27,9 +27,9 @@ kvm_is_closed() {
 socket=$root/var/run/libvirt/libvirt-sock
 responds() {
 	[ -e "$socket" ] || return 1
-	if [ "$(id -u)" = 0 ]; then
+	if [ "$(id -u)" = 0 ] && command -v virsh >/dev/null; then
 		virsh -q -c qemu:///system version >/dev/null 2>&1
-	else # other users would be asked for a password
+	else # virsh would ask other users for a password
 		[ -d "$root/run/systemd/system" ] || pgrep -x libvirtd >/dev/null
 	fi
 }
