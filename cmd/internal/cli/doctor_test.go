@@ -21,7 +21,7 @@ func TestDoctorJudgesDisks(t *testing.T) {
 	} {
 		f := judgeDisk("/data", diskspace.Space{Free: tc.free, Size: 100 << 30}, tc.kind)
 		if f.Result != tc.want || (f.Fix == "") != (tc.want == passed) {
-			t.Errorf("%d bytes free on type %#x: %+v, want %s, and a fix unless it passes", tc.free, tc.kind, f, tc.want)
+			t.Errorf("%d bytes free on type %#x: %+v, want %s, with a fix unless ok", tc.free, tc.kind, f, tc.want)
 		}
 	}
 }
