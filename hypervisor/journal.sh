@@ -9,7 +9,7 @@
 #   daemon NAME PID                it was started without systemd; this line is written afterwards
 #   unit NAME                      it was started by systemd
 #   kvm GID MODE                   /dev/kvm had these
-#   tun                            /dev/net/tun was created
+#   tun [directory]                /dev/net/tun was created, and its directory too
 #   package NAME purge|remove      it was installed; "remove" keeps configuration files that were there before
 
 root=${AUREOLE_TEST_ROOT:-} # tests give a directory that stands for /
@@ -118,7 +118,10 @@ undo_kvm() {
 	done
 }
 
-undo_tun() { [ "$(entries tun | wc -l)" = 0 ] || rm -f "$root/dev/net/tun"; }
+undo_tun() {
+	[ "$(entries tun | wc -l)" = 0 ] || rm -f "$root/dev/net/tun" || return
+	[ -z "$(entries tun)" ] || rmdir "$root/dev/net" 2>/dev/null || true
+}
 
 # undo_setup undoes what setup.sh has changed. After a failure, the journal has what is left to undo.
 undo_setup() {

@@ -69,7 +69,7 @@ if [ -n "$missing" ]; then
 fi
 
 if [ ! -e "$root/dev/net/tun" ]; then
-	note tun
+	if [ -d "$root/dev/net" ]; then note tun; else note tun directory; fi
 	mkdir -p "$root/dev/net"
 	mknod -m 666 "$root/dev/net/tun" c 10 200 || fail "There are no tap devices: /dev/net/tun cannot be created."
 fi
