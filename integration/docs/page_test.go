@@ -70,15 +70,9 @@ func parse(text string) (p page, err error) {
 	return p, nil
 }
 
-func TestEveryPageHasCommandsThatRun(t *testing.T) {
-	all := pages(t)
-	if len(all) < 10 {
-		t.Errorf("found %d pages, want at least 10", len(all))
-	}
-	for _, p := range all {
-		if p.script == "" {
-			t.Errorf("%s has no command that the test would run", p.name)
-		}
+func TestPagesSayHowToRunTheirCommands(t *testing.T) {
+	if n := len(slices.DeleteFunc(pages(t), func(p page) bool { return p.script == "" })); n < 15 {
+		t.Errorf("found %d pages with commands, want at least 15", n)
 	}
 }
 

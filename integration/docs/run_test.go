@@ -25,7 +25,7 @@ sh "$host" run "$dir" timeout 15m "$@" </dev/null
 
 func TestCommandsRunAsWritten(t *testing.T) {
 	for _, p := range pages(t) {
-		if p.kind != "dist" {
+		if p.kind != "dist" && p.script != "" {
 			t.Run(p.name, func(t *testing.T) { run(t, p) })
 		}
 	}

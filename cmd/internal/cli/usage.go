@@ -26,7 +26,7 @@ func flagGroups() []flagGroup {
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
 			"share-warm-images role-rotation terminated-for"},
 		{"Connect instances", "public-addresses public-routed host-service host-prefix host-connections " +
-			"encrypt-overlay"},
+			"encrypt-overlay guest-endpoint public-domain dns-listen"},
 		{"Use several disks and machines", "replicas store-replicas join compute-only node-name node-zone host-zone " +
 			"cluster-address cluster-peers election-timeout host-lease device-timeout"},
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
