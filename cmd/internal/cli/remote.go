@@ -18,7 +18,7 @@ func addRemoteFlags(c *cobra.Command) { config.AddFlags(c.PersistentFlags(), "da
 
 // dataDir returns the first data directory, which has the files that commands need, and the settings.
 func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
-	cfg, _, err := config.LoadServed(c.Flags(), p.environ)
+	cfg, _, err := config.LoadServed(c.Flags(), p.environToFindServer(c))
 	if err != nil {
 		return "", cfg, err
 	}

@@ -79,7 +79,9 @@ func (p *program) runServer(
 		log.Info("settings of the last start apply; --remember=false forgets them",
 			"settings", strings.Join(memory.Recalled, " "))
 	}
+	started := p.reportStart()
 	s, err := server.Open(ctx, cfg, log)
+	started(err)
 	if err != nil {
 		return memory.Explain(err)
 	}

@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+)
+
+// Where the .deb and the .rpm install the program and the settings of its service.
+const (
+	packagedProgram  = "/usr/bin/aureole"
+	packagedSettings = "/etc/aureole/aureole.yaml"
+)
+
+// Commands returns the tree of commands, from which the manual is made.
+func Commands() *cobra.Command { return new(program).root() }
+
+// environToFindServer returns the environment of a command that looks for a server. The packaged program takes the
+// settings of the packaged service, unless the user has named another server or ./data is a data directory. No other
+// copy of the program does so: a developer's commands must not reach the machine's own server by accident.
+func (p *program) environToFindServer(c *cobra.Command) []string {
+	exists := func(name string) bool { _, err := os.Stat(name); return !os.IsNotExist(err) }
+	self, _ := os.Executable()
+	if self != packagedProgram || c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" ||
+		p.getenv("AUREOLE_CONFIG") != "" || !exists(packagedSettings) ||
+		exists(filepath.Join(config.Default().Data[0], "aureole.json")) {
+		return p.environ
+	}
+	return append(slices.Clip(p.environ), "AUREOLE_CONFIG="+packagedSettings)
+}
+
+// notifySystemd sends a message of sd_notify(3), if systemd has asked for them.
+func (p *program) notifySystemd(message string) {
+	if socket := p.getenv("NOTIFY_SOCKET"); socket != "" {
+		if conn, err := net.Dial("unixgram", socket); err == nil { // otherwise systemd reports a timeout
+			_, _ = conn.Write([]byte(message))
+			_ = conn.Close()
+		}
+	}
+}
+
+// reportStart lets "systemctl start" wait for the server, so that it can report a failure. The caller passes the result
+// of the start to done. A node may wait for other nodes without any limit. systemd must neither kill such a node nor
+// delay the machine's boot, so it waits for half a minute at most.
+func (p *program) reportStart() (done func(error)) {
+	slow := time.AfterFunc(30*time.Second, func() { p.notifySystemd("READY=1\nSTATUS=still starting; see the log") })
+	return func(err error) {
+		slow.Stop()
+		if err == nil {
+			p.notifySystemd("READY=1\nSTATUS=serving")
+		}
+	}
+}
