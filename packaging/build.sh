@@ -1,0 +1,47 @@
+#!/bin/sh
+# What "make dist" does: build.sh ARCHITECTURE... It replaces the directory dist, and only if everything was built.
+#
+# The same commit and the same version of Go give the same bytes. Outside a git repository, set DIST_VERSION and
+# SOURCE_DATE_EPOCH.
+set -eu
+cd "$(dirname "$0")/.."
+
+fail() { printf 'make dist: %s\n' "$*" >&2; exit 1; }
+
+[ $# -gt 0 ] || fail "ARCHS is empty; choose from amd64 and arm64"
+for arch; do
+	case $arch in
+	amd64 | arm64) ;;
+	*) fail "there are no packages for $arch; choose ARCHS from amd64 and arm64" ;;
+	esac
+done
+go=${GO:-go}
+version=${DIST_VERSION:-$(sh packaging/version.sh)} || fail "git knows no version; set DIST_VERSION"
+time=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)} || fail "git knows no time; set SOURCE_DATE_EPOCH"
+commit=$(git rev-parse HEAD 2>/dev/null) || commit=unknown
+case $version in
+[!0-9]* | *[!0-9A-Za-z.+~]*) fail "\"$version\" is no version for dpkg and rpm, such as 1.2.0, 1.2.0+5 or 1.3.0~rc1" ;;
+esac
+
+mkdir -p bin
+work=$(mktemp -d "$PWD/bin/dist.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
+mkdir "$work/out"
+
+export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
+info=$($go list -m)/cmd/internal/buildinfo
+for arch; do
+	echo "building aureole $version for $arch"
+	GOOS=linux GOARCH=$arch $go build -trimpath -buildvcs=false -o "$work/$arch/aureole" \
+		-ldflags "-s -w -X $info.version=$version -X $info.commit=$commit" ./cmd/aureole
+	GOOS=linux GOARCH=$arch $go list -buildvcs=false -deps \
+		-f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/aureole >"$work/$arch/modules"
+done
+echo "packing"
+$go run ./cmd/internal/manual -version "$version" -time "$time" "$work/manual"
+$go -C packaging run . -source "$PWD" -built "$work" -out "$work/out" \
+	-version "$version" -commit "$commit" -time "$time" "$@"
+rm -rf dist
+mv "$work/out" dist
+ls -1 dist/*

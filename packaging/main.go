@@ -1,0 +1,136 @@
+// Command packaging turns built programs into archives, lists of their parts, Debian and RPM packages, and container
+// images. build.sh builds the programs and runs this command.
+//
+// Equal inputs give equal bytes: no time, owner or mode comes from the machine. The command is a module of its own, so
+// that the server does not depend on its libraries.
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+)
+
+// release is what all files of one architecture are made from.
+type release struct {
+	source string // the repository
+	built  string // has manual/, and ARCH/aureole and ARCH/modules for each architecture
+	out    string
+
+	version, commit, arch string
+	time                  time.Time
+}
+
+// file is a file of a package or an archive.
+type file struct {
+	name   string // in the package
+	source string // on this machine
+	mode   fs.FileMode
+}
+
+const summary = "Your own AWS region in one process"
+
+func main() {
+	var r release
+	flag.StringVar(&r.source, "source", "", "the repository's `directory`")
+	flag.StringVar(&r.built, "built", "", "`directory` of the programs and the manual")
+	flag.StringVar(&r.out, "out", "", "empty `directory` for the results")
+	flag.StringVar(&r.version, "version", "", "version of the packages")
+	flag.StringVar(&r.commit, "commit", "", "commit of the source")
+	seconds := flag.Int64("time", 0, "time of all files, in `seconds` since 1970")
+	flag.Parse()
+	r.time = time.Unix(*seconds, 0).UTC()
+	if err := run(r, flag.Args()); err != nil {
+		fmt.Fprintln(os.Stderr, "packaging:", err)
+		os.Exit(1)
+	}
+}
+
+func run(r release, architectures []string) error {
+	for _, r.arch = range architectures {
+		if err := r.writeAll(); err != nil {
+			return fmt.Errorf("%s: %w", r.arch, err)
+		}
+	}
+	return r.writeChecksums()
+}
+
+func (r release) writeAll() error {
+	if err := r.writeLicenses(); err != nil {
+		return err
+	}
+	if err := r.write(r.name(".cdx.json"), r.sbom); err != nil {
+		return err
+	}
+	return errors.Join(
+		r.write(r.name(".tar.gz"), r.archive),
+		r.write(r.name(".image.tar"), r.image),
+		r.writePackages(),
+	)
+}
+
+func (r release) name(suffix string) string {
+	return fmt.Sprintf("aureole_%s_linux_%s%s", r.version, r.arch, suffix)
+}
+
+func (r release) program() string { return filepath.Join(r.built, r.arch, "aureole") }
+
+func (r release) write(name string, content func(io.Writer) error) error {
+	f, err := os.Create(filepath.Join(r.out, name))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(content(f), f.Close()); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// essentials returns the program and the legal documents, with names relative to a prefix such as /usr.
+func (r release) essentials() []file {
+	return []file{
+		{"bin/aureole", r.program(), 0o755},
+		{"share/doc/aureole/LICENSE", filepath.Join(r.source, "LICENSE"), 0o644},
+		{"share/doc/aureole/NOTICE", filepath.Join(r.source, "NOTICE"), 0o644},
+		{"share/doc/aureole/THIRD-PARTY-LICENSES", r.licenses(), 0o644},
+		{"share/doc/aureole/sbom.cdx.json", filepath.Join(r.out, r.name(".cdx.json")), 0o644},
+	}
+}
+
+// files returns the essentials, the manual and the completion scripts.
+func (r release) files() ([]file, error) {
+	all, manual := r.essentials(), filepath.Join(r.built, "manual")
+	err := fs.WalkDir(os.DirFS(manual), ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			all = append(all, file{path.Join("share", name), filepath.Join(manual, name), 0o644})
+		}
+		return err
+	})
+	return all, err
+}
+
+func (r release) writeChecksums() error {
+	entries, err := os.ReadDir(r.out)
+	if err != nil {
+		return err
+	}
+	return r.write("SHA256SUMS", func(w io.Writer) error {
+		for _, e := range entries {
+			data, err := os.ReadFile(filepath.Join(r.out, e.Name()))
+			if err != nil {
+				return err
+			}
+			if _, err := fmt.Fprintf(w, "%x  %s\n", sha256.Sum256(data), e.Name()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"debug/buildinfo"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	cdx "github.com/CycloneDX/cyclonedx-go"
+)
+
+// sbom writes the modules that the linker has recorded in the program, in the format of CycloneDX.
+func (r release) sbom(w io.Writer) error {
+	program, err := os.ReadFile(r.program())
+	if err != nil {
+		return err
+	}
+	info, err := buildinfo.Read(bytes.NewReader(program))
+	if err != nil {
+		return err
+	}
+	libraries := []cdx.Component{library("stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
+	for _, m := range info.Deps {
+		if m.Replace != nil {
+			m = m.Replace
+		}
+		libraries = append(libraries, library(m.Path, m.Version))
+	}
+	var refs []string
+	for _, l := range libraries {
+		refs = append(refs, l.BOMRef)
+	}
+	bom := cdx.NewBOM()
+	bom.Metadata = &cdx.Metadata{Timestamp: r.time.Format(time.RFC3339), Component: &cdx.Component{
+		BOMRef: "aureole", Type: cdx.ComponentTypeApplication, Name: "aureole", Version: r.version,
+		Licenses: &cdx.Licenses{{License: &cdx.License{ID: "Apache-2.0"}}},
+		Hashes:   &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: fmt.Sprintf("%x", sha256.Sum256(program))}},
+	}}
+	bom.Components, bom.Dependencies = &libraries, &[]cdx.Dependency{{Ref: "aureole", Dependencies: &refs}}
+	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
+}
+
+func library(path, version string) cdx.Component {
+	url := "pkg:golang/" + path + "@" + strings.ReplaceAll(version, "+", "%2B")
+	return cdx.Component{BOMRef: url, PackageURL: url, Type: cdx.ComponentTypeLibrary, Name: path, Version: version}
+}
+
+func (r release) licenses() string { return filepath.Join(r.built, r.arch, "licenses") }
+
+var licenseName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-_.]|$)`)
+
+// writeLicenses collects the licenses of the libraries, which must accompany the program. Each line of the file
+// "modules" has the name and the directory of a library.
+func (r release) writeLicenses() error {
+	list, err := os.ReadFile(filepath.Join(r.built, r.arch, "modules"))
+	if err != nil {
+		return err
+	}
+	modules := map[string]string{}
+	for line := range strings.Lines(string(list)) {
+		name, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		modules[name] = dir
+	}
+	// Some distributions remove the license from Go's directory. Go's own modules have the same one.
+	modules["Go"] = modules["golang.org/x/sys"]
+	var all []byte
+	for _, name := range slices.Sorted(maps.Keys(modules)) {
+		entries, err := os.ReadDir(modules[name])
+		if err != nil {
+			return err
+		}
+		entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
+			return e.IsDir() || !licenseName.MatchString(e.Name())
+		})
+		if len(entries) == 0 {
+			return fmt.Errorf("%s has no license file", name)
+		}
+		for _, e := range entries {
+			text, err := os.ReadFile(filepath.Join(modules[name], e.Name()))
+			if err != nil {
+				return err
+			}
+			all = fmt.Appendf(all, "======== %s: %s\n\n%s\n\n", name, e.Name(), text)
+		}
+	}
+	return os.WriteFile(r.licenses(), all, 0o644)
+}
