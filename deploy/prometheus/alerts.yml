@@ -1,0 +1,122 @@
+# Alert rules for Prometheus. See docs/how-to/monitor.md.
+groups:
+  - name: aureole
+    rules:
+      - alert: AureoleDown
+        expr: up{job="aureole"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond to Prometheus."
+          description: Start the server, or read its log. Status 421 means that it needs --admin-host.
+
+      - alert: AureoleNotReady
+        expr: aureole_health_ready == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve requests."
+          description: /readyz and "aureole cluster status" name the reasons.
+
+      - alert: AureoleProblem
+        expr: aureole_health_problems > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}."
+          description: '"aureole cluster status" lists each problem with its remedy.'
+
+      # Only in a cluster: a single server has no aureole_cluster_member_up.
+      - alert: AureoleNoNodeMayFail
+        expr: aureole_health_tolerated_failures == 0 and on (job, instance) aureole_cluster_member_up
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} would not survive the loss of a node."
+          description: Stop no node. "aureole cluster status" says what is missing.
+
+      - alert: AureoleNodeUnreachable
+        expr: aureole_cluster_member_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the node {{ $labels.member }}."
+          description: Start that node, or check the network. If it is lost, run "aureole cluster remove --force".
+
+      - alert: AureoleNoLeader
+        expr: min by (job, instance) (aureole_cluster_has_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of a shard."
+          description: A majority of the nodes must run and reach each other.
+
+      - alert: AureoleStoresDiffer
+        expr: aureole_cluster_differing_shards > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found that the stores of the nodes differ."
+          description: Make a backup, check the disks and the memory, and run "aureole admin scrub".
+
+      - alert: AureoleStoreDamaged
+        expr: aureole_store_damaged_files > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.instance }} has damaged files."
+          description: Check the disk. Stop a single server, and run "aureole repair".
+
+      - alert: AureoleReplicasLost
+        expr: aureole_repair_lost_copies > 0 or increase(aureole_repair_unrepairable_copies_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged bodies without a good replica."
+          description: Run "aureole admin scrub", and restore the objects from a backup.
+
+      - alert: AureoleDeviceUnhealthy
+        expr: aureole_device_state{health!="healthy"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The device {{ $labels.path }} of {{ $labels.instance }} is {{ $labels.health }}."
+          description: Mount or replace the disk. "aureole ring" shows the devices.
+
+      - alert: AureoleDeviceAlmostFull
+        expr: aureole_device_free_bytes / aureole_device_total_bytes < 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The device {{ $labels.path }} of {{ $labels.instance }} has less than 10% free."
+          description: Add a disk by "aureole ring add", or delete objects and run "aureole admin compact".
+
+      - alert: AureoleStoreAlmostFull
+        expr: aureole_store_free_bytes < 1024 * 1024 * 1024
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.instance }} has less than 1 GiB free."
+          description: Free space on the disk of the first data directory. Writes stop at 128 MiB.
+
+      - alert: AureoleS3Errors
+        expr: |
+          sum by (job, instance) (rate(aureole_s3_requests_total{status="5xx"}[5m]))
+            / sum by (job, instance) (rate(aureole_s3_requests_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "More than 5% of the requests to S3 on {{ $labels.instance }} fail with 5xx."
+          description: The dashboard shows the error codes, and the log shows the requests.
+
+      - alert: AureoleBackgroundWorkFails
+        expr: increase(aureole_controller_failures_total[30m]) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The job {{ $labels.controller }} of {{ $labels.instance }} keeps failing."
+          description: The server's log has the error.
+
+      - alert: AureoleAuditLosesRecords
+        expr: increase(aureole_audit_lost_records_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit of {{ $labels.instance }} has lost records ({{ $labels.reason }})."
+          description: Check the free space and --audit-bucket, or raise --audit-size.
