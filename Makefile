@@ -138,6 +138,19 @@ faults: setup ## the long fault runs of a cluster, and the mutants that the test
 	$(GO) test -tags system,long -timeout 1h -v -run TestCatchUpUnderLoad ./integration/cluster -catchup.objects 80000 -catchup.ready 15s
 	sh integration/cluster/mutants.sh
 
+# The architectures of "make dist".
+ARCHS ?= amd64 arm64
+
+.PHONY: dist test-dist
+dist: ## archives, .deb, .rpm and container images in ./dist; ARCHS=amd64 builds for one architecture
+	GO='$(GO)' sh packaging/build.sh $(ARCHS)
+
+# TESTFLAGS=-dist.cold compiles the second build with an empty cache.
+test-dist: dist ## the packages under systemd in a fresh Debian, the image, the files of deploy/, and equal bytes; as root
+	sh integration/setup.sh dist
+	$(GO) -C packaging vet .
+	$(GO) test -tags system,long,dist -count=1 -timeout 1h -v ./integration/dist $(TESTFLAGS)
+
 fuzz: ## each fuzz target for FUZZTIME seconds
 	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
 

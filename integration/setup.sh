@@ -5,6 +5,8 @@
 #   long        all other clients; kopia and the previous version of the server are built from their sources
 #   automation  Ansible with its collections, and Packer's builder for EC2
 #
+# setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
+#
 # The script needs root on Debian, and micromamba. Programs that do not come from Debian go into the test cache:
 # AUREOLE_TEST_CACHE, or aureole-test in the user's cache directory. A second run leaves alone what is installed.
 set -eu
@@ -165,13 +167,51 @@ automation_tier() {
 	once bin/packer-ebs "$(checksum "$packer/main.go" "$packer/go.sum")" go_build packer-ebs "$packer"
 }
 
+dist_tools() {
+	rm -rf "$cache/dist-tools"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/dist-tools" \
+		--override-channels --channel conda-forge "$@" >/dev/null
+}
+
+# Debian's Prometheus is only unpacked, because its installation would start a service.
+prometheus() {
+	work=$(mktemp -d)
+	chown _apt "$work" # apt downloads as a user of its own
+	(cd "$work" && retry apt-get download -qq prometheus && dpkg-deb -x prometheus_*.deb "$cache/prometheus")
+	rm -rf "$work"
+}
+
+# dist_root INSTALLED DOWNLOADED makes a Debian with the first list of packages, on which apt-get can install the second
+# list without a network.
+dist_root() {
+	root=$cache/dist-root
+	rm -rf --one-file-system "$root"
+	mmdebstrap --quiet --variant=minbase --include="$1" --skip=cleanup/apt \
+		--customize-hook="chroot \"\$1\" sh -c 'apt-get clean && apt-get install -qq -d --no-install-recommends $2'" \
+		bookworm "$root"
+}
+
+dist_tier() {
+	debian curl iproute2 mmdebstrap openssl procps rpm skopeo systemd-container umoci
+	set -- docker-compose=5.5.1 etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-server=1.34.3
+	once dist-tools/bin/kubectl "$*" dist_tools "$@"
+	once prometheus/usr/bin/promtool 1 prometheus
+	set -- awscli,ca-certificates,curl,dbus,man-db,rpm,sudo,systemd-sysv \
+		"$(sed -n 's/^sudo apt-get install -y --no-install-recommends //p' "$here/../docs/how-to/install.md")"
+	once dist-root/usr/bin/dpkg "$*" dist_root "$@"
+}
+
 case $tier in
-system | long | automation) ;;
-*) fail "usage: setup.sh system|long|automation" ;;
+system | long | automation | dist) ;;
+*) fail "usage: setup.sh system|long|automation|dist" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
+if [ "$tier" = dist ]; then
+	dist_tier
+	exit
+fi
 system_tier
 [ "$tier" = system ] || long_tier
 [ "$tier" != automation ] || automation_tier
