@@ -25,7 +25,7 @@ func Commands() *cobra.Command { return new(program).root() }
 // settings of the packaged service, unless the user has named another server or ./data is a data directory. No other
 // copy of the program does so: a developer's commands must not reach the machine's own server by accident.
 func (p *program) environToFindServer(c *cobra.Command) []string {
-	exists := func(name string) bool { _, err := os.Stat(name); return !os.IsNotExist(err) }
+	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
 	self, _ := os.Executable()
 	if self != packagedProgram || c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" ||
 		p.getenv("AUREOLE_CONFIG") != "" || !exists(packagedSettings) ||
