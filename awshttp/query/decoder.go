@@ -266,7 +266,8 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 	return b
 }
 
-// List returns the members of a list, sorted by their numbers, or nil if the request has no such list.
+// List returns the members of a list, sorted by their numbers, or nil if the request has no such list. In EC2 the
+// only member of a list needs no number, and gets the number 1 in the input.
 func (d *Decoder) List(n *Node, name string) []*Node {
 	kid := n.kids[name]
 	if kid == nil {
@@ -277,6 +278,10 @@ func (d *Decoder) List(n *Node, name string) []*Node {
 	}
 	if d.form.dialect == AWS {
 		kid = cmp.Or(kid.kids["member"], &Node{})
+	}
+	if d.form.dialect == EC2 && kid.unnumbered() {
+		kid.rename(kid.as + ".1")
+		return []*Node{kid}
 	}
 	list, _ := kid.members() // a member without a number stays unread, so Err reports it
 	if len(list) > MaxList && d.form.dialect == EC2 {

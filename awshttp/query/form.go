@@ -3,7 +3,8 @@
 //
 // # Guarantees
 //
-//   - The order of parameters does not matter. The numbers of list members may begin anywhere and have gaps.
+//   - The order of parameters does not matter. The numbers of list members may begin anywhere and have gaps. In
+//     EC2, the only member of a list needs no number.
 //   - The size, number and depth of parameters are limited, and parsing takes linear time.
 //   - In EC2, a parameter with an empty value counts as missing, unless an empty value has a meaning.
 //   - No other parameter is ignored: [Decoder.Err] reports those that the action's decoder has not read.

@@ -103,6 +103,12 @@ func (n *Node) members() (list []*Node, bad *Node) {
 	return list, nil
 }
 
+// unnumbered reports whether the node of a list is itself a member: it has a value or fields, and no numbered member.
+func (n *Node) unnumbered() bool {
+	numbered := func(kid *Node) bool { return kid.name[0] >= '0' && kid.name[0] <= '9' }
+	return (n.value != "" || len(n.order) > 0) && !slices.ContainsFunc(n.order, numbered)
+}
+
 // unread returns a parameter that was not read, or nil if there is none.
 func (n *Node) unread() *Node {
 	if n.set && !n.read && n.up != nil {
