@@ -107,6 +107,8 @@ func Require(k Kind, list ...string) error {
 	for _, id := range list {
 		switch shown := errs.Clip(id); {
 		case Check(k, id) == nil:
+		case k.Names().Malformed == "":
+			return NotFound(k, shown)
 		case k == Volume: // as in cloudavail/aws-missing-tools#59
 			return errs.New(errs.Invalid, "", "Value (%s) for parameter volumeId is invalid. Expected: 'vol-...'.",
 				shown)

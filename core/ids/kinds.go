@@ -9,7 +9,7 @@ import (
 // Names has EC2's names for a kind. They differ in spelling, and clients compare error codes exactly.
 type Names struct {
 	Type      string      // in ARNs, tag specifications and filters; empty if resources of this kind cannot have tags
-	Malformed errs.Reason // error code for malformed IDs
+	Malformed errs.Reason // error code for malformed IDs; empty if EC2 says that they do not exist
 	Absent    errs.Reason // error code for IDs that do not exist
 	Noun      string      // in messages: "The vpc ID 'vpc-1' does not exist"
 }
@@ -38,10 +38,10 @@ var kinds = map[Kind]Names{
 	Snapshot:              {"snapshot", "InvalidSnapshotID.Malformed", "InvalidSnapshot.NotFound", "snapshot"},
 	IAMProfileAssociation: {"", "InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound", "association ID"},
 
-	VPC: {"vpc", "InvalidVpcID.Malformed", "InvalidVpcID.NotFound", "vpc ID"},
+	VPC: {"vpc", "", "InvalidVpcID.NotFound", "vpc ID"},
 	VPCCIDRAssociation: {"", "InvalidVpcCidrBlockAssociationId.Malformed",
 		"InvalidVpcCidrBlockAssociationID.NotFound", "vpc cidr block association ID"},
-	Subnet:                {"subnet", "InvalidSubnetID.Malformed", "InvalidSubnetID.NotFound", "subnet ID"},
+	Subnet:                {"subnet", "", "InvalidSubnetID.NotFound", "subnet ID"},
 	SubnetCIDRAssociation: {},
 	SecurityGroup:         {"security-group", "InvalidGroupId.Malformed", "InvalidGroup.NotFound", "security group"},
 	SecurityGroupRule: {"security-group-rule", "InvalidSecurityGroupRuleId.Malformed",

@@ -19,6 +19,9 @@ func checkID(k ids.Kind, id string) error {
 	}
 	const shown = 128
 	id = id[:min(len(id), shown)]
+	if k.Names().Malformed == "" {
+		return ids.NotFound(k, id)
+	}
 	return errs.New(errs.Invalid, k.Names().Malformed, "Invalid id: \"%s\" (expecting \"%s-...\")", id, k).On(id)
 }
 

@@ -40,7 +40,7 @@ func TestGroupNamesAreValidatedAndUnique(t *testing.T) {
 		"no description":   {GroupSpec{Name: "a"}, InvalidValue},
 		"long description": {GroupSpec{Name: "a", Description: strings.Repeat("x", 256)}, InvalidValue},
 		"odd description":  {GroupSpec{Name: "a", Description: "a\nb"}, InvalidValue},
-		"malformed VPC":    {GroupSpec{VPC: "vpc-1", Name: "a", Description: "d"}, "InvalidVpcID.Malformed"},
+		"malformed VPC":    {GroupSpec{VPC: "vpc-1", Name: "a", Description: "d"}, "InvalidVpcID.NotFound"},
 		"absent VPC": {GroupSpec{VPC: "vpc-00000000000000000", Name: "a", Description: "d"},
 			"InvalidVpcID.NotFound"},
 		"somebody else's": {GroupSpec{VPC: s.DefaultVPC(alice).ID, Name: "a", Description: "d"},

@@ -85,7 +85,7 @@ func TestInvalidSubnetsAreRefused(t *testing.T) {
 		"zones differ": {SubnetSpec{
 			VPC: sub.VPC, CIDR: prefix("10.0.1.0/24"), Zone: "us-east-1a", ZoneID: "use1-az2",
 		}, InvalidValue},
-		"malformed VPC": {SubnetSpec{VPC: "vpc-x", CIDR: prefix("10.0.1.0/24")}, "InvalidVpcID.Malformed"},
+		"malformed VPC": {SubnetSpec{VPC: "vpc-x", CIDR: prefix("10.0.1.0/24")}, "InvalidVpcID.NotFound"},
 		"absent VPC": {SubnetSpec{VPC: "vpc-00000000000000000", CIDR: prefix("10.0.1.0/24")},
 			"InvalidVpcID.NotFound"},
 	} {

@@ -72,7 +72,7 @@ func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 		"DeleteVpc in use": {"DependencyViolation", call(c.DeleteVpc, ec2.DeleteVpcInput{VpcId: vpc})},
 		"DeleteVpc absent": {"InvalidVpcID.NotFound",
 			call(c.DeleteVpc, ec2.DeleteVpcInput{VpcId: str("vpc-" + none)})},
-		"DeleteVpc malformed": {"InvalidVpcID.Malformed", call(c.DeleteVpc, ec2.DeleteVpcInput{VpcId: str("vpc")})},
+		"DeleteVpc malformed": {"InvalidVpcID.NotFound", call(c.DeleteVpc, ec2.DeleteVpcInput{VpcId: str("vpc")})},
 		"ModifyVpcAttribute none": {"MissingParameter",
 			call(c.ModifyVpcAttribute, ec2.ModifyVpcAttributeInput{VpcId: vpc})},
 		"ModifyVpcAttribute two": {"InvalidParameterCombination",
