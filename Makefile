@@ -111,9 +111,9 @@ test-docs: setup ## the commands of the tutorial and the how-tos, as written; as
 	sh integration/provider.sh $(PROVIDER)
 	$(GO) test -tags system,long,docs -count=1 -timeout 1h -v ./integration/docs
 
-automation: setup ## Ansible's collection and Packer's builder for AWS against EC2, with real guests too
+automation: setup ## Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
-	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestPacker' -v ./integration/ec2api ./integration/ec2
+	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestSalt|TestPacker' -v ./integration/ec2api ./integration/ec2
 
 roles: setup ## the AWS CLI in a Debian guest, with the role of its instance; some minutes
 	$(GO) test -tags system,long,roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit

@@ -3,7 +3,7 @@
 #
 #   system      libvirt and qemu, network tools, restic, boto3 and the AWS CLI v1, OpenTofu, rclone, litestream
 #   long        all other clients; kopia and the previous version of the server are built from their sources
-#   automation  Ansible with its collections, and Packer's builder for EC2
+#   automation  Ansible with its collections, salt-cloud, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
 #
@@ -18,6 +18,7 @@ conda_packages="opentofu=1.11.5 rclone=1.73.3 litestream=0.5.10"
 vault_package=vault=2.0.1
 cosign_package=cosign=3.0.4
 ansible_version=12.3.0
+salt_version=3007.16
 kopia_version=v0.22.3
 # The commit that TestUpgrade upgrades from.
 previous_commit=865d02177b2b8af8fc51093b1cfcbacc2398b18f
@@ -163,6 +164,8 @@ automation_tier() {
 	debian packer
 	once ansible/bin/ansible-playbook $ansible_version venv ansible "ansible==$ansible_version" boto3
 	ln -sf ../ansible/bin/ansible-playbook "$cache/bin/ansible-playbook"
+	once salt/bin/salt-cloud $salt_version venv salt "salt==$salt_version"
+	ln -sf ../salt/bin/salt-cloud "$cache/bin/salt-cloud"
 	packer=$here/ec2/testdata/packer
 	once bin/packer-ebs "$(checksum "$packer/main.go" "$packer/go.sum")" go_build packer-ebs "$packer"
 }
