@@ -51,6 +51,8 @@ func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tag
 			return err
 		}
 		attributes = attributeKeys(c, p)
+	} else { // the attributes of a setting of the account
+		maps.Copy(caller.Keys, attributeKeys(c, &permission{}))
 	}
 	if len(resources) == 0 {
 		if err := s.cfg.Policy.Authorize(ctx, caller, c.Action); err != nil {

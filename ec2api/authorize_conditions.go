@@ -142,7 +142,7 @@ func attributeKeys(c *Call, p *permission) ec2policy.Keys {
 		case "Attribute": // the form Attribute=name&Value=value
 			name, params = in.Get(name), []string{"Value"}
 			name = strings.ToUpper(name[:1]) + name[1:]
-		case "OperationType", "UserId", "UserGroup": // the older form of sharing
+		case "OperationType", "UserId", "UserGroup", "OrganizationArn", "OrganizationalUnitArn": // the older form
 			if name, params = "LaunchPermission", nil; c.Action == "ModifySnapshotAttribute" {
 				name = "CreateVolumePermission"
 			}

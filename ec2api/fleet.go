@@ -16,7 +16,7 @@ const onDemand = "on-demand"
 
 var fleetTagKinds = []string{"fleet", "instance", "volume", "network-interface"}
 
-// createFleet launches an instant fleet.
+// createFleet launches an instant fleet. The decoder refuses spot capacity, so spot options apply to no instance.
 func (s *Server) createFleet(
 	ctx context.Context, c *Call, in *model.CreateFleetRequest,
 ) (*model.CreateFleetResult, error) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/image"
@@ -38,7 +39,7 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name),
 		RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
 		VirtualizationType: new("hvm"), BootMode: orNil(img.BootMode), ImdsSupport: orNil(img.IMDS),
-		DeregistrationProtection: new("disabled"),
+		DeregistrationProtection: new(img.ProtectionState(time.Now())),
 	}
 	out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
 	out.SourceImageId, out.SourceInstanceId = orNil(img.FromImage), orNil(img.FromInstance)
@@ -130,15 +131,17 @@ func ownedBy(img *records.Image, owners []string, account string) bool {
 }
 
 // executableBy reports whether one of the users in a request has launch permission for an image.
-func executableBy(img *records.Image, users []string, account string) bool {
+func (s *Server) executableBy(img *records.Image, users []string, account string) bool {
 	return len(users) == 0 || slices.ContainsFunc(users, func(u string) bool {
-		switch u {
+		switch organization, arn := s.cfg.Images.Organization(); u {
 		case "all":
 			return img.Public
 		case "self":
-			return slices.Contains(img.Shared, account)
+			return img.SharedWith(account, s.iam.Organization(account))
+		case arn:
+			return img.SharedWith(organization)
 		}
-		return slices.Contains(img.Shared, u)
+		return img.SharedWith(u)
 	})
 }
 
@@ -264,7 +267,7 @@ func (s *Server) describeImages(
 		exclusive: "imagesSet", hidden: func(i *imageView) bool {
 			// For a while EC2 returns an empty list for a deregistered image, which Ansible's ec2_ami waits for.
 			if i.core.Recycled || i.core.Deregistered != 0 || !ownedBy(i.core, in.Owners, c.Account()) ||
-				!executableBy(i.core, in.ExecutableUsers, c.Account()) {
+				!s.executableBy(i.core, in.ExecutableUsers, c.Account()) {
 				return true
 			}
 			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) &&

@@ -2,10 +2,12 @@ package ec2api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -36,8 +38,13 @@ func (s *Server) describeImageAttribute(
 		if img.Public {
 			out.LaunchPermissions = append(out.LaunchPermissions, model.LaunchPermission{Group: new("all")})
 		}
-		for _, account := range img.Shared {
-			out.LaunchPermissions = append(out.LaunchPermissions, model.LaunchPermission{UserId: new(account)})
+		organization, arn := s.cfg.Images.Organization()
+		for _, grantee := range img.Shared {
+			p := model.LaunchPermission{UserId: &grantee}
+			if grantee == organization {
+				p = model.LaunchPermission{OrganizationArn: &arn}
+			}
+			out.LaunchPermissions = append(out.LaunchPermissions, p)
 		}
 	case "blockDeviceMapping":
 		out.BlockDeviceMappings = encodeImageDisks(img)
@@ -54,7 +61,7 @@ func (s *Server) describeImageAttribute(
 	case "sriovNetSupport":
 		out.SriovNetSupport = text(model.Val(encodeImage(img, nil).SriovNetSupport))
 	case "deregistrationProtection":
-		out.DeregistrationProtection = text("disabled")
+		out.DeregistrationProtection = text(img.ProtectionState(c.Time))
 	case "tpmSupport": // no image has it
 		out.TpmSupport = text("")
 	case "uefiData":
@@ -92,21 +99,19 @@ func (s *Server) modifyImageAttribute(
 	case a != "" && a != "description" && a != "imdsSupport" && a != "launchPermission":
 		return nil, queryerr.Value("attribute", a)
 	}
-	if len(in.OrganizationArns)+len(in.OrganizationalUnitArns) > 0 {
-		return nil, queryerr.Unsupported("Organizations are not built.")
-	}
-	if err := permissions(&change, in); err != nil {
+	if err := s.readSharing(&change, in); err != nil {
 		return nil, err
 	}
-	if change.Description == nil && change.IMDS == nil && change.Public == nil &&
+	if change.Description == nil && change.IMDS == nil && change.Public == nil && change.Organization == nil &&
 		len(change.Share)+len(change.Unshare) == 0 {
 		return nil, queryerr.New(queryerr.InvalidParameterCombination, "No attributes specified.")
 	}
 	return &model.Done{}, s.cfg.Images.ModifyImage(ctx, c.Account(), id, change)
 }
 
-// permissions reads changes to launch permissions, which requests can specify in two ways.
-func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) error {
+// readSharing reads changes to launch permissions, which requests can specify in two ways. A permission that is both
+// added and removed is removed.
+func (s *Server) readSharing(change *image.Change, in *model.ModifyImageAttributeRequest) error {
 	var add, remove []model.LaunchPermission
 	if p := in.LaunchPermission; p != nil {
 		add, remove = p.Add, p.Remove
@@ -118,6 +123,12 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 	for _, g := range in.UserGroups {
 		flat = append(flat, model.LaunchPermission{Group: new(g)})
 	}
+	for _, arn := range in.OrganizationArns {
+		flat = append(flat, model.LaunchPermission{OrganizationArn: new(arn)})
+	}
+	for _, arn := range in.OrganizationalUnitArns {
+		flat = append(flat, model.LaunchPermission{OrganizationalUnitArn: new(arn)})
+	}
 	switch op := model.Val(in.OperationType); {
 	case op == "add":
 		add = append(add, flat...)
@@ -126,22 +137,27 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 	case op != "" || len(flat) > 0:
 		return queryerr.Value("operationType", op)
 	}
-	for on, list := range map[bool][]model.LaunchPermission{true: add, false: remove} {
-		for i := range list {
-			p := &list[i]
-			switch {
-			case p.OrganizationArn != nil || p.OrganizationalUnitArn != nil:
-				return queryerr.Unsupported("Organizations are not built.")
-			case p.Group != nil && *p.Group != "all":
-				return queryerr.New("InvalidAMIAttributeItemValue",
-					"Invalid attribute item value \"%s\" for userGroup item type.", errs.Clip(*p.Group))
-			case p.Group != nil:
-				change.Public = new(on)
-			case p.UserId != nil && on:
-				change.Share = append(change.Share, *p.UserId)
-			case p.UserId != nil:
-				change.Unshare = append(change.Unshare, *p.UserId)
-			}
+	invalid := func(value, itemType string) error {
+		return queryerr.New("InvalidAMIAttributeItemValue", "Invalid attribute item value \"%s\" for %s item type.",
+			errs.Clip(value), itemType)
+	}
+	_, organization := s.cfg.Images.Organization()
+	for n, p := range slices.Concat(add, remove) {
+		switch on := n < len(add); {
+		case p.OrganizationalUnitArn != nil: // the organization has no units
+			return invalid(*p.OrganizationalUnitArn, "organizationalUnitArn")
+		case p.OrganizationArn != nil && *p.OrganizationArn != organization:
+			return invalid(*p.OrganizationArn, "organizationArn")
+		case p.Group != nil && *p.Group != "all":
+			return invalid(*p.Group, "userGroup")
+		case p.Group != nil:
+			change.Public = new(on)
+		case p.UserId != nil && on:
+			change.Share = append(change.Share, *p.UserId)
+		case p.UserId != nil:
+			change.Unshare = append(change.Unshare, *p.UserId)
+		case p.OrganizationArn != nil:
+			change.Organization = new(on)
 		}
 	}
 	return nil
@@ -205,4 +221,31 @@ func (s *Server) disableImageDeprecation(
 	}
 	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id,
 		time.Time{})
+}
+
+// enableImageDeregistrationProtection keeps an image from being deregistered.
+func (s *Server) enableImageDeregistrationProtection(
+	ctx context.Context, c *Call, in *model.EnableImageDeregistrationProtectionRequest,
+) (*model.EnableImageDeregistrationProtectionResult, error) {
+	id, protection := model.Val(in.ImageId), records.ProtectedWithoutCooldown
+	if err := ids.Require(ids.Image, id); err != nil {
+		return nil, err
+	}
+	if model.Val(in.WithCooldown) {
+		protection = records.ProtectedWithCooldown
+	}
+	state, err := s.cfg.Images.SetProtection(ctx, c.Account(), id, protection)
+	return &model.EnableImageDeregistrationProtectionResult{Return: &state}, err
+}
+
+// disableImageDeregistrationProtection ends the protection of an image, at once or after its cooldown.
+func (s *Server) disableImageDeregistrationProtection(
+	ctx context.Context, c *Call, in *model.DisableImageDeregistrationProtectionRequest,
+) (*model.DisableImageDeregistrationProtectionResult, error) {
+	id := model.Val(in.ImageId)
+	if err := ids.Require(ids.Image, id); err != nil {
+		return nil, err
+	}
+	state, err := s.cfg.Images.SetProtection(ctx, c.Account(), id, "")
+	return &model.DisableImageDeregistrationProtectionResult{Return: &state}, err
 }

@@ -22,9 +22,6 @@ func (s *Server) importImage(
 	switch {
 	case len(in.DiskContainers) == 0:
 		return nil, queryerr.New(queryerr.InvalidParameterValue, "At least one disk container must be specified.")
-	case model.Val(in.Encrypted) || in.KmsKeyId != nil:
-		return nil, queryerr.Unsupported(
-			"ImportImage takes no key. Enable EBS encryption by default, or copy the image to encrypt it.")
 	case in.Platform != nil && !strings.EqualFold(*in.Platform, "Linux"):
 		return nil, queryerr.Unsupported("The platform %s is not built.", errs.Clip(*in.Platform))
 	case in.LicenseType != nil && *in.LicenseType != "BYOL", len(in.LicenseSpecifications) > 0:
@@ -48,6 +45,7 @@ func (s *Server) importImage(
 	task := image.ImportInput{
 		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
 		Platform: "Linux", BootMode: model.Val(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
+		Encryption: encryption(in.Encrypted, in.KmsKeyId),
 	}
 	if task.Tags, err = tagsFor(in.TagSpecifications, "import-image-task"); err != nil {
 		return nil, err
@@ -65,6 +63,7 @@ func (s *Server) importImage(
 		Architecture: shown.Architecture, Description: shown.Description, ImportTaskId: shown.ImportTaskId,
 		Platform: shown.Platform, Progress: shown.Progress, SnapshotDetails: shown.SnapshotDetails,
 		Status: shown.Status, StatusMessage: shown.StatusMessage, Tags: shown.Tags,
+		Encrypted: shown.Encrypted, KmsKeyId: shown.KmsKeyId,
 	}, nil
 }
 
@@ -102,6 +101,9 @@ func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 		Architecture: orNil(t.Architecture), Description: orNil(t.Description), ImportTaskId: new(t.ID),
 		Platform: orNil(t.Platform), LicenseType: new("BYOL"), Status: new(t.Status), StatusMessage: orNil(t.Message),
 		Tags: encodeTags(tagged), UsageOperation: new("RunInstances"),
+	}
+	if t.KeyARN != "" {
+		out.Encrypted, out.KmsKeyId = new(true), &t.KeyARN
 	}
 	for _, l := range t.Locations() {
 		out.SnapshotDetails = append(out.SnapshotDetails, model.SnapshotDetail{

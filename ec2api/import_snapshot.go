@@ -31,7 +31,8 @@ func (s *Server) importSnapshot(
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.cfg.Images.ImportSnapshot(ctx, who, task, encryption(in.Encrypted, in.KmsKeyId))
+	task.Encryption = encryption(in.Encrypted, in.KmsKeyId)
+	t, err := s.cfg.Images.ImportSnapshot(ctx, who, task)
 	if err != nil {
 		return nil, err
 	}

@@ -225,6 +225,9 @@ func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 // encodeCPU returns the CPU options of an instance. If its type is no longer in the catalogue, they are those that the
 // type had.
 func (s *Server) encodeCPU(i *records.Instance) *model.CpuOptions {
+	if !i.CPU.IsZero() {
+		return &model.CpuOptions{CoreCount: &i.CPU.Cores, ThreadsPerCore: &i.CPU.ThreadsPerCore}
+	}
 	if t, ok := s.cfg.Types.Get(i.Type); ok && t.VCPUs == i.VCPUs {
 		return &model.CpuOptions{CoreCount: new(t.Cores()), ThreadsPerCore: new(t.ThreadsPerCore)}
 	}

@@ -17,7 +17,7 @@ import (
 var instanceFilters = filter.Set[instanceView]{
 	Tags: (*instanceView).tags,
 	Fields: mergeFields(map[string]func(*instanceView) []string{
-		"affinity": nil, "availability-zone-id": nil, "boot-mode": nil, "capacity-reservation-id": nil,
+		"affinity": nil, "capacity-reservation-id": nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-id":                 nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
 		"host-id": nil, "instance-lifecycle": nil, "ipv6-address": nil,
@@ -31,7 +31,10 @@ var instanceFilters = filter.Set[instanceView]{
 		"hibernation-options.configured": func(i *instanceView) []string {
 			return []string{strconv.FormatBool(i.core.CanHibernate)}
 		},
-		"maintenance-options.auto-recovery": constant[instanceView]("default"),
+		"availability-zone-id": func(i *instanceView) []string { return nonEmpty(i.srv.network.ZoneID(i.core.Zone)) },
+		"boot-mode":            func(i *instanceView) []string { return nonEmpty(model.Val(i.form().BootMode)) },
+
+		"maintenance-options.auto-recovery": func(i *instanceView) []string { return []string{autoRecovery(i.core)} },
 		"operator.managed":                  constant[instanceView]("false"),
 		"private-dns-name-options.enable-resource-name-dns-aaaa-record": constant[instanceView]("false"),
 		"hypervisor":          constant[instanceView]("xen"),

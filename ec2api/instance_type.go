@@ -25,8 +25,7 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 		ProcessorInfo:                &model.ProcessorInfo{SupportedArchitectures: t.Architectures},
 		VCpuInfo: &model.VCpuInfo{
 			DefaultVCpus: new(t.VCPUs), DefaultCores: new(t.Cores()), DefaultThreadsPerCore: new(t.ThreadsPerCore),
-			// the CPU options cannot be changed
-			ValidCores: []int{t.Cores()}, ValidThreadsPerCore: []int{t.ThreadsPerCore},
+			ValidCores: oneTo(t.Cores()), ValidThreadsPerCore: oneTo(t.ThreadsPerCore),
 		},
 		MemoryInfo:               &model.MemoryInfo{SizeInMiB: new(int64(t.MemoryMiB))},
 		InstanceStorageSupported: new(false),

@@ -7,13 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launch"
@@ -64,7 +67,16 @@ func encodeTemplate(t launchtemplate.Template) *model.LaunchTemplate {
 	}
 }
 
-func encodeTemplateVersion(t launchtemplate.Template, v launchtemplate.Version) (*model.LaunchTemplateVersion, error) {
+// encodeTemplateVersion returns a version. With resolveAlias, it shows the image that a public parameter stands for.
+func (s *Server) encodeTemplateVersion(
+	ctx context.Context, t launchtemplate.Template, v launchtemplate.Version, resolveAlias *bool,
+) (*model.LaunchTemplateVersion, error) {
+	if model.Val(resolveAlias) {
+		v.Parameters = maps.Clone(v.Parameters)
+		if err := s.cfg.Launch.ResolveImage(ctx, v.Parameters); ec2policy.StoreFailure(err) != nil {
+			return nil, err // a parameter that does not exist is shown by its name
+		}
+	}
 	data, err := decodeParams[model.RequestLaunchTemplateData](v.Parameters)
 	if err != nil {
 		return nil, err
@@ -137,7 +149,7 @@ func (s *Server) createLaunchTemplateVersion(
 	if err != nil {
 		return nil, err
 	}
-	shown, err := encodeTemplateVersion(t, v)
+	shown, err := s.encodeTemplateVersion(ctx, t, v, in.ResolveAlias)
 	return &model.CreateLaunchTemplateVersionResult{LaunchTemplateVersion: shown}, err
 }
 
@@ -311,7 +323,7 @@ func (s *Server) describeLaunchTemplateVersions(
 		}
 		return s.cfg.Templates.EachVersion(ctx, sel,
 			func(t launchtemplate.Template, v launchtemplate.Version) (bool, error) {
-				shown, err := encodeTemplateVersion(t, v)
+				shown, err := s.encodeTemplateVersion(ctx, t, v, in.ResolveAlias)
 				return err == nil && yield(*shown), err
 			})
 	}
@@ -343,9 +355,24 @@ func (s *Server) getLaunchTemplateData(
 		UserData:                          orNil(base64.StdEncoding.EncodeToString(userData)),
 		Monitoring:                        &model.LaunchTemplatesMonitoring{Enabled: &i.Monitoring},
 		Placement: &model.LaunchTemplatePlacement{
-			AvailabilityZone: &i.Zone, Tenancy: new("default"),
+			AvailabilityZone: &i.Zone, Tenancy: new("default"), GroupName: orNil(i.Placement.Name),
+			PartitionNumber: countOrNil(i.Placement.Partition),
 		},
+		MaintenanceOptions: &model.LaunchTemplateInstanceMaintenanceOptions{AutoRecovery: new(autoRecovery(i))},
 		HibernationOptions: &model.LaunchTemplateHibernationOptions{Configured: &i.CanHibernate},
+	}
+	tagged, err := s.cfg.Compute.Tags(ctx, c.Account(), i.ID)
+	if err != nil {
+		return nil, err
+	}
+	reserved := func(t model.Tag) bool { return strings.HasPrefix(*t.Key, "aws:") } // a launch would refuse these
+	if own := slices.DeleteFunc(encodeTags(tagged), reserved); len(own) > 0 {
+		data.TagSpecifications = []model.LaunchTemplateTagSpecification{{ResourceType: new("instance"), Tags: own}}
+	}
+	if !i.CPU.IsZero() {
+		data.CpuOptions = &model.LaunchTemplateCpuOptions{
+			CoreCount: &i.CPU.Cores, ThreadsPerCore: &i.CPU.ThreadsPerCore,
+		}
 	}
 	if i.CPUCredits != "" {
 		data.CreditSpecification = &model.CreditSpecification{CpuCredits: &i.CPUCredits}
@@ -363,10 +390,14 @@ func (s *Server) getLaunchTemplateData(
 		}
 		if len(found) > 0 {
 			v := s.encodeVolume(&found[0])
+			if kind := model.Val(v.VolumeType); kind != "gp3" && !strings.HasPrefix(kind, "io") {
+				v.Iops = nil // follows from the size, and a launch would refuse it
+			}
 			data.BlockDeviceMappings = append(data.BlockDeviceMappings,
 				model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{
 					DeleteOnTermination: &d.Delete, VolumeSize: v.Size, VolumeType: v.VolumeType,
 					Encrypted: v.Encrypted, KmsKeyId: v.KmsKeyId, SnapshotId: orNil(model.Val(v.SnapshotId)),
+					Iops: v.Iops, Throughput: v.Throughput,
 				}})
 		}
 	}
@@ -374,5 +405,6 @@ func (s *Server) getLaunchTemplateData(
 	options.State = nil // a template has none
 	return &model.GetLaunchTemplateDataResult{LaunchTemplateData: data},
 		errors.Join(copyMembers(&data.MetadataOptions, options),
+			copyMembers(&data.PrivateDnsNameOptions, s.encodeInstance(i, nil).PrivateDnsNameOptions),
 			copyMembers(&data.IamInstanceProfile, encodeProfile(i)))
 }

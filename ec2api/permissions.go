@@ -28,6 +28,9 @@ var aboutResources = map[string]string{
 	"ResetInstanceAttribute":            "instance=InstanceId",
 	"ModifyInstanceCreditSpecification": "instance=InstanceCreditSpecification.*.InstanceId",
 	"ModifyInstanceMetadataOptions":     "instance=InstanceId",
+	"ModifyInstanceMaintenanceOptions":  "instance=InstanceId",
+	"ModifyInstanceCpuOptions":          "instance=InstanceId",
+	"ModifyPrivateDnsNameOptions":       "instance=InstanceId",
 
 	"DeleteVolume":            "volume=VolumeId",
 	"DescribeVolumeAttribute": "volume=VolumeId",
@@ -73,6 +76,9 @@ var aboutResources = map[string]string{
 	"ImportImage":          "+image +import-image-task",
 	"ImportSnapshot":       "+snapshot +import-snapshot-task",
 	"CancelImportTask":     "import-image-task=ImportTaskId",
+
+	"EnableImageDeregistrationProtection":  "image=ImageId",
+	"DisableImageDeregistrationProtection": "image=ImageId",
 
 	"DescribeImageAttribute":    "image=ImageId",
 	"DescribeSnapshotAttribute": "snapshot=SnapshotId",

@@ -63,7 +63,7 @@ func (s *Server) modifySnapshotAttribute(
 	}
 	var to image.Change
 	asked := model.Val(in.CreateVolumePermission)
-	err := permissions(&to, &model.ModifyImageAttributeRequest{
+	err := s.readSharing(&to, &model.ModifyImageAttributeRequest{
 		LaunchPermission: &model.LaunchPermissionModifications{Add: convert(asked.Add), Remove: convert(asked.Remove)},
 		OperationType:    in.OperationType, UserIds: in.UserIds, UserGroups: in.GroupNames,
 	})

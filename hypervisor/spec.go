@@ -32,6 +32,8 @@ type Spec struct {
 	UUID string
 	// VCPUs is the number of virtual processors.
 	VCPUs int
+	// ThreadsPerCore, if set, arranges the processors as the cores of one socket. It must divide VCPUs.
+	ThreadsPerCore int
 	// Memory is the memory size in bytes, a multiple of 1 MiB.
 	Memory int64
 	// MemoryFile, if set, is the absolute path of a file of the size Memory that holds the memory. After Start the VM
@@ -188,6 +190,9 @@ func (s *Spec) Validate() error {
 	}
 	if s.VCPUs < 1 || s.VCPUs > MaxVCPUs {
 		bad("vcpus %d: 1 to %d", s.VCPUs, MaxVCPUs)
+	}
+	if s.ThreadsPerCore < 0 || s.VCPUs%max(s.ThreadsPerCore, 1) != 0 {
+		bad("threads per core %d: a divisor of the vcpus", s.ThreadsPerCore)
 	}
 	if s.Memory < MinMemory || s.Memory > MaxMemory || s.Memory%(1<<20) != 0 {
 		bad("memory %d: a multiple of 1 MiB from 32 MiB to 24 TiB", s.Memory)

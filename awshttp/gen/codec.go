@@ -62,6 +62,12 @@ func (g *generator) constraint(name string) string {
 	return "valid" + upper(name)
 }
 
+// missingAs has the names that EC2 gives to missing parameters, where they differ from the names in requests.
+var missingAs = map[string]string{
+	"CreateTagsRequest.Resources": "resourceIdSet", "CreateTagsRequest.Tags": "tagSet",
+	"DeleteTagsRequest.Resources": "resourceIdSet",
+}
+
 func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 	field, q := "v."+upper(m.name), m.queryName()
 	if defaults, ok := g.unsupported[name+"."+m.name]; ok {
@@ -133,7 +139,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		if t.Type == "string" {
 			there += " && *" + field + ` != ""`
 		}
-		fmt.Fprintf(b, "d.Required(n, %q, %s)\n", q, there)
+		fmt.Fprintf(b, "d.Required(n, %q, %s)\n", cmp.Or(missingAs[name+"."+m.name], q), there)
 	}
 }
 

@@ -22,6 +22,10 @@ type InstanceChange struct {
 	CPUCredits       *string
 	Metadata         *records.MetadataOptions // empty fields stay as they are
 	Disks            map[string]bool          // by device name: whether the volume is deleted with the instance
+	CPU              CPUChange
+	NoRecovery       *bool
+	HostnameType     *string // see network.Attach
+	ResourceNameA    *bool
 }
 
 // Modify changes attributes of an instance. Attributes of the virtual hardware can change only while the instance is
@@ -40,11 +44,11 @@ func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChan
 		if i.State == records.Terminated || i.State == records.ShuttingDown {
 			return records.InstanceStateError(i, "modified")
 		}
-		if (c.Type != nil || c.UserData != nil || c.EBSOptimized != nil) && i.State != records.Stopped {
-			return errs.New(errs.Conflict, records.IncorrectState,
-				"The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
+		hardware := c.Type != nil || c.CPU != CPUChange{}
+		if (hardware || c.UserData != nil || c.EBSOptimized != nil) && i.State != records.Stopped {
+			return notStopped(i)
 		}
-		if c.Type != nil && i.Hibernated {
+		if hardware && i.Hibernated {
 			return i.HibernatedError()
 		}
 		if err := s.modify(i, &c); err != nil {
@@ -52,12 +56,38 @@ func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChan
 		}
 		out = i
 		ch := s.store.Begin(v, b, account)
+		if c.Metadata != nil {
+			if err := checkTokens(ch, c.Metadata.Tokens, "set httpTokens to 'optional'"); err != nil {
+				return err
+			}
+		}
+		if err := modifyHostname(ch, i, &c); err != nil {
+			return err
+		}
 		if err := ch.PutInstance(&before, found[0].Revision, i); err != nil {
 			return err
 		}
 		return ch.Finish()
 	})
 	return out, err
+}
+
+func notStopped(i *records.Instance) error {
+	return errs.New(errs.Conflict, records.IncorrectState,
+		"The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
+}
+
+// modifyHostname changes the private DNS names of an instance. A guest learns its host name when it boots, so the type
+// of that name can change only while the instance is stopped.
+func modifyHostname(tx *records.Tx, i *records.Instance, c *InstanceChange) error {
+	if c.HostnameType == nil && c.ResourceNameA == nil {
+		return nil
+	}
+	renamed, err := tx.Network().SetHostname(i.Interface, c.HostnameType, c.ResourceNameA)
+	if renamed && i.State != records.Stopped {
+		return notStopped(i)
+	}
+	return err
 }
 
 func (c *InstanceChange) check() error {
@@ -92,6 +122,25 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB
 		i.CPUCredits = t.Credits
+		if t.checkCPU(i.CPU) != nil { // as in EC2, CPU options stay if the new type can have them
+			i.CPU = records.CPUOptions{}
+		}
+	}
+	if c.CPU != (CPUChange{}) {
+		t, ok := s.cfg.Types(i.Type)
+		if !ok || t.VCPUs != i.VCPUs {
+			return records.Unsupportedf("The instance type %s has been removed or changed. Set the type first.", i.Type)
+		}
+		if err := s.setCPU(i, t, c.CPU); err != nil {
+			return err
+		}
+	}
+	if c.NoRecovery != nil {
+		// An older coordinator would recover every fenced instance.
+		if err := s.store.RequireVersion(kv.FourthVersion, "A change of automatic recovery"); err != nil {
+			return err
+		}
+		i.NoRecovery = *c.NoRecovery
 	}
 	if c.CPUCredits != nil {
 		if i.CPUCredits == "" {

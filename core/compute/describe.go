@@ -185,7 +185,7 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 	case ids.Image:
 		var img *records.Image
 		row = records.ImageRow(id)
-		if img, _, err = records.GetImage(v, id); err == nil && !img.VisibleTo(account) {
+		if img, _, err = records.GetImage(v, id); err == nil && !s.store.ImageVisible(img, account) {
 			err = kv.ErrNotFound
 		}
 	case ids.Volume:

@@ -45,6 +45,7 @@ type RunInput struct {
 	Monitoring       bool
 	EBSOptimized     bool
 	CPUCredits       string
+	CPU              CPUChange
 
 	InstanceTags, VolumeTags, InterfaceTags tags.Set
 
@@ -141,6 +142,9 @@ func (s *Service) run(
 	}
 	b.IfExists(records.ImageRow(img.ID))
 	tx := s.store.Begin(v, b, account)
+	if err := checkTokens(tx, model.Metadata.Tokens, "launch instances with IMDSv1"); err != nil {
+		return nil, err
+	}
 	disks, err := launchDisks(tx, img, in.Disks)
 	if err != nil {
 		return nil, err
@@ -267,7 +271,7 @@ func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput) error {
 
 // Prototype returns an instance with the fields that all instances of the call share, and its image.
 func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.Instance, *records.Image, error) {
-	img, err := records.LaunchableImage(v, account, in.Image)
+	img, err := s.store.LaunchableImage(v, account, in.Image)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -295,6 +299,9 @@ func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.I
 		NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
 		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: records.Pending,
 		Desired: records.Running, Boot: 1,
+	}
+	if err := s.setCPU(i, t, in.CPU); err != nil {
+		return nil, nil, err
 	}
 	if t.Credits != "" {
 		i.CPUCredits = cmp.Or(in.CPUCredits, t.Credits)

@@ -72,6 +72,8 @@ type InstanceType struct {
 	Architectures []string
 	Credits       string // default CPU credit option of burstable types; empty for others
 	MaxInterfaces int    // network interfaces of an instance; 0 means that only the limit of all types applies
+
+	ThreadsPerCore int // 0 means 1
 }
 
 // checkInterfaces returns an error if an instance of the type cannot have that many network interfaces.

@@ -116,7 +116,7 @@ func TestExportsAndCopiesDoNotWaitForThoseOfAnotherAccount(t *testing.T) {
 			afterImport()
 			var img *records.Image
 			testutil.Must(t, c.services.Records.View(ctx, func(v kv.View) (err error) {
-				img, err = records.LaunchableImage(v, who.AccountID, task.Image)
+				img, err = c.services.Records.LaunchableImage(v, who.AccountID, task.Image)
 				return err
 			}))
 			for range 5 {

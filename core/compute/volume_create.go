@@ -82,7 +82,7 @@ func ResolveDisk(tx *records.Tx, r *DiskRequest, img *records.Image, tooSmall er
 	if r.Snapshot == "" {
 		if r.SizeGiB == nil {
 			return errs.New(errs.Invalid, records.MissingParameter,
-				"The request must contain the parameter size or snapshotId")
+				"The request must contain the parameter size/snapshot")
 		}
 		return r.check()
 	}

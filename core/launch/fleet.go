@@ -152,6 +152,7 @@ func (c Choice) parameters() Parameters {
 	maps.Copy(p, c.Overrides)
 	delete(p, "Priority")
 	delete(p, "WeightedCapacity")
+	delete(p, "MaxPrice") // applies only to spot instances
 	p.Put("Placement.AvailabilityZone", p.Take("AvailabilityZone"))
 	p.Put("Placement.AvailabilityZoneId", p.Take("AvailabilityZoneId"))
 	return p

@@ -13,7 +13,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -23,7 +22,6 @@ import (
 type Config struct {
 	Policy    *ec2policy.Authorizer
 	Templates *launchtemplate.Service
-	Types     *instancetype.Catalogue
 	Network   *network.Service
 	Compute   *compute.Service
 	Images    *image.Service
@@ -102,10 +100,12 @@ func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
 	maps.Copy(l.Parameters, r.Parameters)
 	templateTags, err := s.applyTemplate(ctx, r.Caller.AccountID, l)
 	if err == nil {
-		err = s.resolveImage(ctx, l.Parameters)
+		err = s.ResolveImage(ctx, l.Parameters)
 	}
 	err = cmp.Or(err, s.parse(l))
-	l.Input.Token = r.Token
+	// The defaults are read once, so that the instances get the options that policies have seen.
+	metadata, unread := s.cfg.Compute.WithMetadataDefaults(ctx, r.Caller.AccountID, l.Input.Metadata)
+	l.Input.Metadata, l.Input.Token, err = metadata, r.Token, cmp.Or(err, unread)
 	if system := append(templateTags, r.SystemTags...); len(system) > 0 {
 		l.Input.InstanceTags = l.Input.InstanceTags.WithReserved(system)
 	}
@@ -186,8 +186,8 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	}, nil
 }
 
-// resolveImage replaces an ImageId that names a public parameter by the parameter's image.
-func (s *Service) resolveImage(ctx context.Context, p Parameters) error {
+// ResolveImage replaces an ImageId that names a public parameter by the parameter's image.
+func (s *Service) ResolveImage(ctx context.Context, p Parameters) error {
 	name, ok := strings.CutPrefix(p["ImageId"], "resolve:ssm:")
 	if !ok {
 		return nil

@@ -118,6 +118,7 @@ func newRegion(t *testing.T) *region {
 			it, ok := types.Get(name)
 			return compute.InstanceType{
 				Name: name, VCPUs: it.VCPUs, MemoryMiB: 512, Architectures: it.Architectures,
+				ThreadsPerCore: it.ThreadsPerCore,
 			}, ok
 		},
 		Keys: func(kv.View, string, string) (compute.KeyPair, error) { return compute.KeyPair{}, nil },
@@ -148,7 +149,7 @@ func newRegion(t *testing.T) *region {
 		Compute: services.Instances, Images: services.Images, Snapshots: services.Snapshots,
 	})
 	r.service = launch.NewService(launch.Config{
-		Policy: policy, Templates: r.templates, Types: types, Network: nets,
+		Policy: policy, Templates: r.templates, Network: nets,
 		Compute: services.Instances, Images: services.Images,
 	})
 	vpc := nets.DefaultVPC(account)

@@ -19,7 +19,7 @@ func (s *Service) parse(l *Launch) error {
 	r.has("ClientToken", "DryRun") // they reach compute as the token and in the context
 	refuseUnsupported(r)
 	in.Image, in.Type, in.Key = r.text("ImageId"), r.text("InstanceType"), r.text("KeyName")
-	s.checkCPUOptions(r.member("CpuOptions"), cmp.Or(in.Type, compute.DefaultType))
+	in.CPU = readCPUOptions(r.member("CpuOptions"))
 	r.fail(requireOptionalID(ids.Image, in.Image))
 	in.Min, in.Max = r.int("MinCount"), r.int("MaxCount")
 	in.ShutdownBehavior = r.text("InstanceInitiatedShutdownBehavior")
@@ -94,16 +94,10 @@ func refuseUnsupported(r *reader) {
 
 const noIPv6 = "IPv6 is not built yet."
 
-// checkCPUOptions records an error for CPU options other than those of the instance type. compute reports an unknown
-// instance type.
-func (s *Service) checkCPUOptions(r *reader, instanceType string) {
+func readCPUOptions(r *reader) compute.CPUChange {
 	r.allow("NestedVirtualization", "disabled")
-	cores, threads, sev := r.optionalInt("CoreCount"), r.optionalInt("ThreadsPerCore"), r.text("AmdSevSnp")
-	t, known := s.cfg.Types.Get(instanceType)
-	differs := func(requested *int, has int) bool { return requested != nil && *requested != has }
-	if known && (differs(cores, t.Cores()) || differs(threads, t.ThreadsPerCore)) || sev == "enabled" {
-		r.fail(unsupported("CPU options other than those of the instance type are not built."))
-	}
+	r.allow("AmdSevSnp", "disabled")
+	return compute.CPUChange{Cores: r.optionalInt("CoreCount"), ThreadsPerCore: r.optionalInt("ThreadsPerCore")}
 }
 
 // Placement returns the placement in a group that is named by its ID or by its name.

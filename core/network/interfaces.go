@@ -186,6 +186,29 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 	return nic, nil
 }
 
+// SetHostname changes what [Attach] has set for the names of an instance's primary interface. Nil values stay as they
+// are. renamed reports whether the host name has changed.
+func (tx *Tx) SetHostname(eni string, hostnameType *string, resourceNameA *bool) (renamed bool, err error) {
+	err = tx.locked(func() error {
+		nic, err := tx.ownInterface(eni)
+		if err != nil {
+			return err
+		}
+		if nic.Attachment == nil {
+			return invalid("The network interface '%s' is not attached.", eni)
+		}
+		c := nic.edit()
+		if hostnameType != nil {
+			c.Attachment.ResourceName = *hostnameType == ResourceName
+		}
+		set(&c.Attachment.ResourceNameA, resourceNameA)
+		renamed = c.Attachment.ResourceName != nic.Attachment.ResourceName
+		update(tx, tx.state().interfaces, eni, c)
+		return nil
+	})
+	return renamed, err
+}
+
 // takeAutoPublic assigns an automatic public address to an interface that is to have one and has none.
 func (tx *Tx) takeAutoPublic(nic *Interface) error {
 	if !nic.AutoPublic || nic.Addresses[0].Public.IsValid() {

@@ -166,7 +166,7 @@ func CheckNames(filters []model.Filter, names []string) error {
 		name := model.Val(filters[i].Name)
 		switch {
 		case name == "":
-			return queryerr.Missing("Filter.Name")
+			return Invalid("null")
 		case name != "tag" && slices.Contains(names, name):
 		case strings.HasPrefix(name, "tag:") && len(name) > len("tag:") && tagged(names):
 		case name == "tag-key" || name == "tag-value":

@@ -493,6 +493,11 @@ func (v *DisableImageDeprecationRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *DisableImageDeregistrationProtectionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *DisableSnapshotBlockPublicAccessRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
@@ -538,6 +543,11 @@ func (v *EnableImageDeprecationRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *EnableImageDeregistrationProtectionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *EnableSnapshotBlockPublicAccessRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
@@ -569,6 +579,11 @@ func (v *GetEbsEncryptionByDefaultRequest) Common() Common {
 
 // Common returns the parameters that mean the same in every action.
 func (v *GetImageBlockPublicAccessStateRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *GetInstanceMetadataDefaultsRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
 
@@ -633,8 +648,23 @@ func (v *ModifyInstanceAttributeRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *ModifyInstanceCpuOptionsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *ModifyInstanceCreditSpecificationRequest) Common() Common {
 	return Common{DryRun: v.DryRun, ClientToken: v.ClientToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyInstanceMaintenanceOptionsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyInstanceMetadataDefaultsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
 }
 
 // Common returns the parameters that mean the same in every action.
@@ -649,6 +679,11 @@ func (v *ModifyInstancePlacementRequest) Common() Common {
 
 // Common returns the parameters that mean the same in every action.
 func (v *ModifyNetworkInterfaceAttributeRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyPrivateDnsNameOptionsRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
 

@@ -263,7 +263,7 @@ func (v *CreateDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) 
 func (v *CreateFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.ClientToken = d.String(n, "ClientToken")
-	d.Unsupported(n, "SpotOptions")
+	v.SpotOptions = query.Object[SpotOptionsRequest](d, n, "SpotOptions")
 	v.OnDemandOptions = query.Object[OnDemandOptionsRequest](d, n, "OnDemandOptions")
 	d.Unsupported(n, "ReservedCapacityOptions")
 	d.Unsupported(n, "ExcessCapacityTerminationPolicy", "termination", "no-termination")
@@ -335,7 +335,7 @@ func (v *CreateLaunchTemplateVersionRequest) DecodeQuery(d *query.Decoder, n *qu
 	v.VersionDescription = d.Sized(n, "VersionDescription", 0, 255)
 	v.LaunchTemplateData = query.Object[RequestLaunchTemplateData](d, n, "LaunchTemplateData")
 	d.Required(n, "LaunchTemplateData", v.LaunchTemplateData != nil)
-	d.Unsupported(n, "ResolveAlias", "false")
+	v.ResolveAlias = d.Bool(n, "ResolveAlias")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -512,9 +512,9 @@ func (v *CreateSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *CreateTagsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.Resources = d.Strings(n, "ResourceId")
-	d.Required(n, "ResourceId", v.Resources != nil)
+	d.Required(n, "resourceIdSet", v.Resources != nil)
 	v.Tags = query.Objects[Tag](d, n, "Tag")
-	d.Required(n, "Tag", v.Tags != nil)
+	d.Required(n, "tagSet", v.Tags != nil)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -695,7 +695,7 @@ func (v *DeleteSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *DeleteTagsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.Resources = d.Strings(n, "ResourceId")
-	d.Required(n, "ResourceId", v.Resources != nil)
+	d.Required(n, "resourceIdSet", v.Resources != nil)
 	v.Tags = query.Objects[Tag](d, n, "Tag")
 }
 
@@ -933,7 +933,7 @@ func (v *DescribeLaunchTemplateVersionsRequest) DecodeQuery(d *query.Decoder, n 
 	v.NextToken = d.String(n, "NextToken")
 	v.MaxResults = d.Int(n, "MaxResults")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
-	d.Unsupported(n, "ResolveAlias", "false")
+	v.ResolveAlias = d.Bool(n, "ResolveAlias")
 	d.Unsupported(n, "IncludeManagedResources", "true", "false")
 }
 
@@ -1193,6 +1193,13 @@ func (v *DisableImageDeprecationRequest) DecodeQuery(d *query.Decoder, n *query.
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DisableImageDeregistrationProtectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ImageId = d.String(n, "ImageId")
+	d.Required(n, "ImageId", v.ImageId != nil && *v.ImageId != "")
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DisableImageRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ImageId = d.String(n, "ImageId")
 	d.Required(n, "ImageId", v.ImageId != nil && *v.ImageId != "")
@@ -1332,6 +1339,14 @@ func (v *EnableImageDeprecationRequest) DecodeQuery(d *query.Decoder, n *query.N
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *EnableImageDeregistrationProtectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ImageId = d.String(n, "ImageId")
+	d.Required(n, "ImageId", v.ImageId != nil && *v.ImageId != "")
+	v.WithCooldown = d.Bool(n, "WithCooldown")
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *EnableImageRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ImageId = d.String(n, "ImageId")
 	d.Required(n, "ImageId", v.ImageId != nil && *v.ImageId != "")
@@ -1441,7 +1456,7 @@ func (v *FleetLaunchTemplateConfigRequest) DecodeQuery(d *query.Decoder, n *quer
 // DecodeQuery reads the structure from a form.
 func (v *FleetLaunchTemplateOverridesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.InstanceType = d.String(n, "InstanceType")
-	d.Unsupported(n, "MaxPrice")
+	v.MaxPrice = d.String(n, "MaxPrice")
 	v.SubnetId = d.String(n, "SubnetId")
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
 	d.Unsupported(n, "WeightedCapacity", "1", "1.0")
@@ -1462,6 +1477,17 @@ func (v *FleetLaunchTemplateSpecificationRequest) DecodeQuery(d *query.Decoder, 
 	v.LaunchTemplateName = d.Sized(n, "LaunchTemplateName", 3, 128)
 	v.Version = d.String(n, "Version")
 	d.Unsupported(n, "LaunchTemplateSpecificationUserData")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *FleetSpotCapacityRebalanceRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ReplacementStrategy = d.Enum(n, "ReplacementStrategy", isFleetReplacementStrategy)
+	v.TerminationDelay = d.Int(n, "TerminationDelay")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *FleetSpotMaintenanceStrategiesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.CapacityRebalance = query.Object[FleetSpotCapacityRebalanceRequest](d, n, "CapacityRebalance")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1492,6 +1518,11 @@ func (v *GetEbsEncryptionByDefaultRequest) DecodeQuery(d *query.Decoder, n *quer
 
 // DecodeQuery reads the structure from a form.
 func (v *GetImageBlockPublicAccessStateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *GetInstanceMetadataDefaultsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 }
 
@@ -1973,11 +2004,40 @@ func (v *ModifyInstanceAttributeRequest) DecodeQuery(d *query.Decoder, n *query.
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *ModifyInstanceCpuOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.CoreCount = d.Int(n, "CoreCount")
+	v.ThreadsPerCore = d.Int(n, "ThreadsPerCore")
+	v.NestedVirtualization = d.Enum(n, "NestedVirtualization", isNestedVirtualizationSpecification)
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *ModifyInstanceCreditSpecificationRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.ClientToken = d.String(n, "ClientToken")
 	v.InstanceCreditSpecifications = query.Objects[InstanceCreditSpecificationRequest](d, n, "InstanceCreditSpecification")
 	d.Required(n, "InstanceCreditSpecification", v.InstanceCreditSpecifications != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyInstanceMaintenanceOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.AutoRecovery = d.Enum(n, "AutoRecovery", isInstanceAutoRecoveryState)
+	d.Unsupported(n, "RebootMigration", "default")
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyInstanceMetadataDefaultsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.HttpTokens = d.Enum(n, "HttpTokens", isMetadataDefaultHttpTokensState)
+	v.HttpPutResponseHopLimit = d.Int(n, "HttpPutResponseHopLimit")
+	v.HttpEndpoint = d.Enum(n, "HttpEndpoint", isDefaultInstanceMetadataEndpointState)
+	v.InstanceMetadataTags = d.Enum(n, "InstanceMetadataTags", isDefaultInstanceMetadataTagsState)
+	v.DryRun = d.Bool(n, "DryRun")
+	v.HttpTokensEnforced = d.Enum(n, "HttpTokensEnforced", isDefaultHttpTokensEnforcedState)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2028,6 +2088,16 @@ func (v *ModifyNetworkInterfaceAttributeRequest) DecodeQuery(d *query.Decoder, n
 	v.SourceDestCheck = query.Object[AttributeBooleanValue](d, n, "SourceDestCheck")
 	v.Groups = d.Strings(n, "SecurityGroupId")
 	v.Attachment = query.Object[NetworkInterfaceAttachmentChanges](d, n, "Attachment")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyPrivateDnsNameOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.PrivateDnsHostnameType = d.Enum(n, "PrivateDnsHostnameType", isHostnameType)
+	v.EnableResourceNameDnsARecord = d.Bool(n, "EnableResourceNameDnsARecord")
+	d.Unsupported(n, "EnableResourceNameDnsAAAARecord", "false")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2537,6 +2607,18 @@ func (v *SpotMarketOptions) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.BlockDurationMinutes = d.Int(n, "BlockDurationMinutes")
 	v.ValidUntil = d.Time(n, "ValidUntil")
 	v.InstanceInterruptionBehavior = d.Enum(n, "InstanceInterruptionBehavior", isInstanceInterruptionBehavior)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AllocationStrategy = d.Enum(n, "AllocationStrategy", isSpotAllocationStrategy)
+	v.MaintenanceStrategies = query.Object[FleetSpotMaintenanceStrategiesRequest](d, n, "MaintenanceStrategies")
+	v.InstanceInterruptionBehavior = d.Enum(n, "InstanceInterruptionBehavior", isSpotInstanceInterruptionBehavior)
+	v.InstancePoolsToUseCount = d.Int(n, "InstancePoolsToUseCount")
+	v.SingleInstanceType = d.Bool(n, "SingleInstanceType")
+	v.SingleAvailabilityZone = d.Bool(n, "SingleAvailabilityZone")
+	v.MinTargetCapacity = d.Int(n, "MinTargetCapacity")
+	v.MaxTotalPrice = d.String(n, "MaxTotalPrice")
 }
 
 // DecodeQuery reads the structure from a form.

@@ -1214,6 +1214,11 @@ func (v *DisableImageDeprecationResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DisableImageDeregistrationProtectionResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("return", v.Return)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DisableImageResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 }
@@ -1478,6 +1483,11 @@ func (v *EnableImageDeprecationResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *EnableImageDeregistrationProtectionResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("return", v.Return)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *EnableImageResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 }
@@ -1692,6 +1702,15 @@ func (v *GetEbsEncryptionByDefaultResult) EncodeXML(w *queryxml.Writer) {
 func (v *GetImageBlockPublicAccessStateResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("imageBlockPublicAccessState", v.ImageBlockPublicAccessState)
 	w.Str("managedBy", v.ManagedBy)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *GetInstanceMetadataDefaultsResult) EncodeXML(w *queryxml.Writer) {
+	if v.AccountLevel != nil {
+		w.Open("accountLevel")
+		v.AccountLevel.EncodeXML(w)
+		w.Close("accountLevel")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -2271,6 +2290,17 @@ func (v *InstanceIpv6Prefix) EncodeXML(w *queryxml.Writer) {
 func (v *InstanceMaintenanceOptions) EncodeXML(w *queryxml.Writer) {
 	w.Str("autoRecovery", v.AutoRecovery)
 	w.Str("rebootMigration", v.RebootMigration)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *InstanceMetadataDefaultsResponse) EncodeXML(w *queryxml.Writer) {
+	w.Str("httpTokens", v.HttpTokens)
+	w.Int("httpPutResponseHopLimit", v.HttpPutResponseHopLimit)
+	w.Str("httpEndpoint", v.HttpEndpoint)
+	w.Str("instanceMetadataTags", v.InstanceMetadataTags)
+	w.Str("managedBy", v.ManagedBy)
+	w.Str("managedExceptionMessage", v.ManagedExceptionMessage)
+	w.Str("httpTokensEnforced", v.HttpTokensEnforced)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3143,9 +3173,29 @@ func (v *ModifyEbsDefaultKmsKeyIdResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyInstanceCpuOptionsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceId", v.InstanceId)
+	w.Int("coreCount", v.CoreCount)
+	w.Int("threadsPerCore", v.ThreadsPerCore)
+	w.Str("nestedVirtualization", v.NestedVirtualization)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ModifyInstanceCreditSpecificationResult) EncodeXML(w *queryxml.Writer) {
 	queryxml.List(w, "successfulInstanceCreditSpecificationSet", "item", v.SuccessfulInstanceCreditSpecifications)
 	queryxml.List(w, "unsuccessfulInstanceCreditSpecificationSet", "item", v.UnsuccessfulInstanceCreditSpecifications)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ModifyInstanceMaintenanceOptionsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceId", v.InstanceId)
+	w.Str("autoRecovery", v.AutoRecovery)
+	w.Str("rebootMigration", v.RebootMigration)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ModifyInstanceMetadataDefaultsResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3170,6 +3220,11 @@ func (v *ModifyLaunchTemplateResult) EncodeXML(w *queryxml.Writer) {
 		v.LaunchTemplate.EncodeXML(w)
 		w.Close("launchTemplate")
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ModifyPrivateDnsNameOptionsResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
 }
 
 // EncodeXML writes the members of the structure.

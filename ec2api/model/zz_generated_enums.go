@@ -174,6 +174,27 @@ const (
 	CpuManufacturerApple             = "apple"
 )
 
+// Values of DefaultHttpTokensEnforcedState.
+const (
+	DefaultHttpTokensEnforcedStateDisabled     = "disabled"
+	DefaultHttpTokensEnforcedStateEnabled      = "enabled"
+	DefaultHttpTokensEnforcedStateNoPreference = "no-preference"
+)
+
+// Values of DefaultInstanceMetadataEndpointState.
+const (
+	DefaultInstanceMetadataEndpointStateDisabled     = "disabled"
+	DefaultInstanceMetadataEndpointStateEnabled      = "enabled"
+	DefaultInstanceMetadataEndpointStateNoPreference = "no-preference"
+)
+
+// Values of DefaultInstanceMetadataTagsState.
+const (
+	DefaultInstanceMetadataTagsStateDisabled     = "disabled"
+	DefaultInstanceMetadataTagsStateEnabled      = "enabled"
+	DefaultInstanceMetadataTagsStateNoPreference = "no-preference"
+)
+
 // Values of DefaultTargetCapacityType.
 const (
 	DefaultTargetCapacityTypeSpot             = "spot"
@@ -387,6 +408,12 @@ const (
 const (
 	HostnameTypeIpName       = "ip-name"
 	HostnameTypeResourceName = "resource-name"
+)
+
+// Values of HttpTokensEnforcedState.
+const (
+	HttpTokensEnforcedStateDisabled = "disabled"
+	HttpTokensEnforcedStateEnabled  = "enabled"
 )
 
 // Values of HttpTokensState.
@@ -712,6 +739,13 @@ const (
 	MaxRulesUpdateStatusCodeModifyInProgress = "modify-in-progress"
 	MaxRulesUpdateStatusCodeModifyComplete   = "modify-complete"
 	MaxRulesUpdateStatusCodeModifyFailed     = "modify-failed"
+)
+
+// Values of MetadataDefaultHttpTokensState.
+const (
+	MetadataDefaultHttpTokensStateOptional     = "optional"
+	MetadataDefaultHttpTokensStateRequired     = "required"
+	MetadataDefaultHttpTokensStateNoPreference = "no-preference"
 )
 
 // Values of MonitoringState.
@@ -1330,6 +1364,30 @@ func isCopyTagsFromSource(s string) bool {
 	return false
 }
 
+func isDefaultHttpTokensEnforcedState(s string) bool {
+	switch s {
+	case "disabled", "enabled", "no-preference":
+		return true
+	}
+	return false
+}
+
+func isDefaultInstanceMetadataEndpointState(s string) bool {
+	switch s {
+	case "disabled", "enabled", "no-preference":
+		return true
+	}
+	return false
+}
+
+func isDefaultInstanceMetadataTagsState(s string) bool {
+	switch s {
+	case "disabled", "enabled", "no-preference":
+		return true
+	}
+	return false
+}
+
 func isDiskImageFormat(s string) bool {
 	switch s {
 	case "VMDK", "RAW", "VHD":
@@ -1365,6 +1423,14 @@ func isFleetInstanceMetadataEndpointState(s string) bool {
 func isFleetOnDemandAllocationStrategy(s string) bool {
 	switch s {
 	case "lowest-price", "prioritized":
+		return true
+	}
+	return false
+}
+
+func isFleetReplacementStrategy(s string) bool {
+	switch s {
+	case "launch", "launch-before-terminate":
 		return true
 	}
 	return false
@@ -1562,6 +1628,14 @@ func isMarketType(s string) bool {
 	return false
 }
 
+func isMetadataDefaultHttpTokensState(s string) bool {
+	switch s {
+	case "optional", "required", "no-preference":
+		return true
+	}
+	return false
+}
+
 func isMultiAzConfigurationType(s string) bool {
 	switch s {
 	case "multi-az-1":
@@ -1645,6 +1719,22 @@ func isSnapshotAttributeName(s string) bool {
 func isSnapshotBlockPublicAccessState(s string) bool {
 	switch s {
 	case "block-all-sharing", "block-new-sharing", "unblocked":
+		return true
+	}
+	return false
+}
+
+func isSpotAllocationStrategy(s string) bool {
+	switch s {
+	case "lowest-price", "diversified", "capacity-optimized", "capacity-optimized-prioritized", "price-capacity-optimized":
+		return true
+	}
+	return false
+}
+
+func isSpotInstanceInterruptionBehavior(s string) bool {
+	switch s {
+	case "hibernate", "stop", "terminate":
 		return true
 	}
 	return false

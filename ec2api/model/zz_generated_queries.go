@@ -375,8 +375,6 @@ func queryText(action string) string {
 		return "!ImageId:string DryRun:boolean>imageAncestryEntrySet"
 	case "GetImageFindings":
 		return "!ImageId:string MaxResults:integer(1,1000) NextToken:string DryRun:boolean>imageFindingSet"
-	case "GetInstanceMetadataDefaults":
-		return "DryRun:boolean>"
 	case "GetInstanceTpmEkPub":
 		return "!InstanceId:string !KeyType:(rsa-2048|ecc-sec-p384) !KeyFormat:(der|tpmt) DryRun:boolean>"
 	case "GetInstanceTypesFromInstanceRequirements":

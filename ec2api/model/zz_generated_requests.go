@@ -232,6 +232,7 @@ type CreateDhcpOptionsRequest struct {
 type CreateFleetRequest struct {
 	DryRun                      *bool
 	ClientToken                 *string
+	SpotOptions                 *SpotOptionsRequest
 	OnDemandOptions             *OnDemandOptionsRequest
 	LaunchTemplateConfigs       []FleetLaunchTemplateConfigRequest
 	TargetCapacitySpecification *TargetCapacitySpecificationRequest
@@ -284,6 +285,7 @@ type CreateLaunchTemplateVersionRequest struct {
 	SourceVersion      *string
 	VersionDescription *string
 	LaunchTemplateData *RequestLaunchTemplateData
+	ResolveAlias       *bool
 }
 
 // CreateNetworkAclEntryRequest is the structure of that name in the API model.
@@ -820,6 +822,7 @@ type DescribeLaunchTemplateVersionsRequest struct {
 	NextToken          *string
 	MaxResults         *int
 	Filters            []Filter
+	ResolveAlias       *bool
 }
 
 // DescribeLaunchTemplatesRequest is the structure of that name in the API model.
@@ -1059,6 +1062,12 @@ type DisableImageDeprecationRequest struct {
 	DryRun  *bool
 }
 
+// DisableImageDeregistrationProtectionRequest is the structure of that name in the API model.
+type DisableImageDeregistrationProtectionRequest struct {
+	ImageId *string
+	DryRun  *bool
+}
+
 // DisableImageRequest is the structure of that name in the API model.
 type DisableImageRequest struct {
 	ImageId *string
@@ -1186,6 +1195,13 @@ type EnableImageDeprecationRequest struct {
 	DryRun      *bool
 }
 
+// EnableImageDeregistrationProtectionRequest is the structure of that name in the API model.
+type EnableImageDeregistrationProtectionRequest struct {
+	ImageId      *string
+	WithCooldown *bool
+	DryRun       *bool
+}
+
 // EnableImageRequest is the structure of that name in the API model.
 type EnableImageRequest struct {
 	ImageId *string
@@ -1288,6 +1304,7 @@ type FleetLaunchTemplateConfigRequest struct {
 // FleetLaunchTemplateOverridesRequest is the structure of that name in the API model.
 type FleetLaunchTemplateOverridesRequest struct {
 	InstanceType        *string
+	MaxPrice            *string
 	SubnetId            *string
 	AvailabilityZone    *string
 	Priority            *float64
@@ -1305,6 +1322,17 @@ type FleetLaunchTemplateSpecificationRequest struct {
 	LaunchTemplateId   *string
 	LaunchTemplateName *string
 	Version            *string
+}
+
+// FleetSpotCapacityRebalanceRequest is the structure of that name in the API model.
+type FleetSpotCapacityRebalanceRequest struct {
+	ReplacementStrategy *string
+	TerminationDelay    *int
+}
+
+// FleetSpotMaintenanceStrategiesRequest is the structure of that name in the API model.
+type FleetSpotMaintenanceStrategiesRequest struct {
+	CapacityRebalance *FleetSpotCapacityRebalanceRequest
 }
 
 // GetConsoleOutputRequest is the structure of that name in the API model.
@@ -1333,6 +1361,11 @@ type GetEbsEncryptionByDefaultRequest struct {
 
 // GetImageBlockPublicAccessStateRequest is the structure of that name in the API model.
 type GetImageBlockPublicAccessStateRequest struct {
+	DryRun *bool
+}
+
+// GetInstanceMetadataDefaultsRequest is the structure of that name in the API model.
+type GetInstanceMetadataDefaultsRequest struct {
 	DryRun *bool
 }
 
@@ -1799,11 +1832,37 @@ type ModifyInstanceAttributeRequest struct {
 	EnaSupport                        *AttributeBooleanValue
 }
 
+// ModifyInstanceCpuOptionsRequest is the structure of that name in the API model.
+type ModifyInstanceCpuOptionsRequest struct {
+	InstanceId           *string
+	CoreCount            *int
+	ThreadsPerCore       *int
+	NestedVirtualization *string
+	DryRun               *bool
+}
+
 // ModifyInstanceCreditSpecificationRequest is the structure of that name in the API model.
 type ModifyInstanceCreditSpecificationRequest struct {
 	DryRun                       *bool
 	ClientToken                  *string
 	InstanceCreditSpecifications []InstanceCreditSpecificationRequest
+}
+
+// ModifyInstanceMaintenanceOptionsRequest is the structure of that name in the API model.
+type ModifyInstanceMaintenanceOptionsRequest struct {
+	InstanceId   *string
+	AutoRecovery *string
+	DryRun       *bool
+}
+
+// ModifyInstanceMetadataDefaultsRequest is the structure of that name in the API model.
+type ModifyInstanceMetadataDefaultsRequest struct {
+	HttpTokens              *string
+	HttpPutResponseHopLimit *int
+	HttpEndpoint            *string
+	InstanceMetadataTags    *string
+	DryRun                  *bool
+	HttpTokensEnforced      *string
 }
 
 // ModifyInstanceMetadataOptionsRequest is the structure of that name in the API model.
@@ -1850,6 +1909,14 @@ type ModifyNetworkInterfaceAttributeRequest struct {
 	SourceDestCheck                 *AttributeBooleanValue
 	Groups                          []string
 	Attachment                      *NetworkInterfaceAttachmentChanges
+}
+
+// ModifyPrivateDnsNameOptionsRequest is the structure of that name in the API model.
+type ModifyPrivateDnsNameOptionsRequest struct {
+	DryRun                       *bool
+	InstanceId                   *string
+	PrivateDnsHostnameType       *string
+	EnableResourceNameDnsARecord *bool
 }
 
 // ModifySecurityGroupRulesRequest is the structure of that name in the API model.
@@ -2307,6 +2374,18 @@ type SpotMarketOptions struct {
 	BlockDurationMinutes         *int
 	ValidUntil                   *time.Time
 	InstanceInterruptionBehavior *string
+}
+
+// SpotOptionsRequest is the structure of that name in the API model.
+type SpotOptionsRequest struct {
+	AllocationStrategy           *string
+	MaintenanceStrategies        *FleetSpotMaintenanceStrategiesRequest
+	InstanceInterruptionBehavior *string
+	InstancePoolsToUseCount      *int
+	SingleInstanceType           *bool
+	SingleAvailabilityZone       *bool
+	MinTargetCapacity            *int
+	MaxTotalPrice                *string
 }
 
 // StandbyVolumeAvailabilityZoneRequest is the structure of that name in the API model.

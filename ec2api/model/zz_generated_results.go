@@ -865,6 +865,11 @@ type DisableImageDeprecationResult struct {
 	Return *bool
 }
 
+// DisableImageDeregistrationProtectionResult is the structure of that name in the API model.
+type DisableImageDeregistrationProtectionResult struct {
+	Return *string
+}
+
 // DisableImageResult is the structure of that name in the API model.
 type DisableImageResult struct {
 	Return *bool
@@ -1062,6 +1067,11 @@ type EnableImageDeprecationResult struct {
 	Return *bool
 }
 
+// EnableImageDeregistrationProtectionResult is the structure of that name in the API model.
+type EnableImageDeregistrationProtectionResult struct {
+	Return *string
+}
+
 // EnableImageResult is the structure of that name in the API model.
 type EnableImageResult struct {
 	Return *bool
@@ -1233,6 +1243,11 @@ type GetEbsEncryptionByDefaultResult struct {
 type GetImageBlockPublicAccessStateResult struct {
 	ImageBlockPublicAccessState *string
 	ManagedBy                   *string
+}
+
+// GetInstanceMetadataDefaultsResult is the structure of that name in the API model.
+type GetInstanceMetadataDefaultsResult struct {
+	AccountLevel *InstanceMetadataDefaultsResponse
 }
 
 // GetLaunchTemplateDataResult is the structure of that name in the API model.
@@ -1608,6 +1623,17 @@ type InstanceIpv6Prefix struct {
 type InstanceMaintenanceOptions struct {
 	AutoRecovery    *string
 	RebootMigration *string
+}
+
+// InstanceMetadataDefaultsResponse is the structure of that name in the API model.
+type InstanceMetadataDefaultsResponse struct {
+	HttpTokens              *string
+	HttpPutResponseHopLimit *int
+	HttpEndpoint            *string
+	InstanceMetadataTags    *string
+	ManagedBy               *string
+	ManagedExceptionMessage *string
+	HttpTokensEnforced      *string
 }
 
 // InstanceMetadataOptionsResponse is the structure of that name in the API model.
@@ -2236,10 +2262,30 @@ type ModifyEbsDefaultKmsKeyIdResult struct {
 	KmsKeyId *string
 }
 
+// ModifyInstanceCpuOptionsResult is the structure of that name in the API model.
+type ModifyInstanceCpuOptionsResult struct {
+	InstanceId           *string
+	CoreCount            *int
+	ThreadsPerCore       *int
+	NestedVirtualization *string
+}
+
 // ModifyInstanceCreditSpecificationResult is the structure of that name in the API model.
 type ModifyInstanceCreditSpecificationResult struct {
 	SuccessfulInstanceCreditSpecifications   []SuccessfulInstanceCreditSpecificationItem
 	UnsuccessfulInstanceCreditSpecifications []UnsuccessfulInstanceCreditSpecificationItem
+}
+
+// ModifyInstanceMaintenanceOptionsResult is the structure of that name in the API model.
+type ModifyInstanceMaintenanceOptionsResult struct {
+	InstanceId      *string
+	AutoRecovery    *string
+	RebootMigration *string
+}
+
+// ModifyInstanceMetadataDefaultsResult is the structure of that name in the API model.
+type ModifyInstanceMetadataDefaultsResult struct {
+	Return *bool
 }
 
 // ModifyInstanceMetadataOptionsResult is the structure of that name in the API model.
@@ -2256,6 +2302,11 @@ type ModifyInstancePlacementResult struct {
 // ModifyLaunchTemplateResult is the structure of that name in the API model.
 type ModifyLaunchTemplateResult struct {
 	LaunchTemplate *LaunchTemplate
+}
+
+// ModifyPrivateDnsNameOptionsResult is the structure of that name in the API model.
+type ModifyPrivateDnsNameOptionsResult struct {
+	Return *bool
 }
 
 // ModifySecurityGroupRulesResult is the structure of that name in the API model.

@@ -83,6 +83,9 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 			TBCache: &lx.DomainFeatureTCGTBCache{Unit: "MiB", Size: uint(d.cfg.TranslationCache)},
 		}
 	}
+	if n := s.ThreadsPerCore; n > 0 && x.CPU != nil {
+		x.CPU.Topology = &lx.DomainCPUTopology{Sockets: 1, Cores: s.VCPUs / n, Threads: n}
+	}
 	return &x, nil
 }
 

@@ -461,7 +461,7 @@ func (f *fixture) quiet() {
 	f.describeRequests = append(f.describeRequests,
 		f.fill(t, "Action=DescribeImageAttribute&ImageId={image}&Attribute=launchPermission"),
 		f.fill(t, "Action=DescribeInstanceCreditSpecifications&InstanceId.1={running}"),
-		"Action=DescribeInstanceStatus&IncludeAllInstances=true")
+		"Action=DescribeInstanceStatus&IncludeAllInstances=true", "Action=GetInstanceMetadataDefaults")
 	f.describeRequests = append(f.describeRequests,
 		f.fill(t, "Action=DescribeLaunchTemplateVersions&LaunchTemplateId={lt}"))
 	if len(f.describeRequests) < 40 {

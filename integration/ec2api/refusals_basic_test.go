@@ -136,9 +136,11 @@ var basicRefusals = map[string]refusals{
 	"DescribeKeyPairs": {good: "?KeyPairId.1={key}", rows: []bad{
 		{"KeyName.1=absent", "InvalidKeyPair.NotFound", "The key pair 'absent' does not exist"},
 		{"KeyName.1=hers", "InvalidKeyPair.NotFound", ""},
-		{"Filter.1.Value.1=x", "MissingParameter", ""},
+		{"Filter.1.Value.1=x", "InvalidParameterValue", "The filter 'null' is invalid"},
 	}},
 	"CreateTags": {good: "ResourceId.1={vpc}&Tag.1.Key=a", malformed: map[string]string{"*": "InvalidID"}, rows: []bad{
+		{"Tag.1.Key=a", "MissingParameter", "the parameter resourceIdSet"},
+		{"ResourceId.1={vpc}", "MissingParameter", "the parameter tagSet"},
 		{"ResourceId.1=there&Tag.1.Key=a", "InvalidID", "The ID 'there' is not valid"},
 		{"ResourceId.1=i-0123456789abcdef0&Tag.1.Key=a", "InvalidInstanceID.NotFound", ""},
 		{"ResourceId.1=key-0123456789abcdef0&Tag.1.Key=a", "InvalidKeyPair.NotFound", ""},
@@ -152,6 +154,7 @@ var basicRefusals = map[string]refusals{
 		{"ResourceId.1={vpc}" + manyTags(), "TagLimitExceeded", ""},
 	}},
 	"DeleteTags": {good: "ResourceId.1={vpc}&?Tag.1.Key=a", malformed: map[string]string{"*": "InvalidID"}, rows: []bad{
+		{"Tag.1.Key=a", "MissingParameter", "the parameter resourceIdSet"},
 		{"ResourceId.1=subnet-0123456789abcdef0&Tag.1.Key=a", "InvalidSubnetID.NotFound", ""},
 		{"ResourceId.1={vpc}&Tag.1.Key=aws:a", "InvalidParameterValue", "aws:"},
 	}},

@@ -82,3 +82,18 @@ func TestTerraformManagesALaunchTemplate(t *testing.T) {
 	same(t, "t3.micro", tf.Output("type"))
 	tf.Destroy()
 }
+
+// TestTerraformChangesOptions changes the options of an instance and the account's defaults. The provider has no
+// resource for deregistration protection.
+func TestTerraformChangesOptions(t *testing.T) {
+	s := startTest(t, "--host-prefix", ownPrefix("p"))
+	tf := harness.NewTerraform(t, s, "testdata/terraform/options.tf")
+	tf.Vars["image"] = importEmpty(t, s)
+	tf.Apply("Apply complete! Resources: 2 added, 0 changed, 0 destroyed.")
+	same(t, "3", tf.Output("hops"))
+	tf.Vars["changed"] = true
+	tf.Apply("Apply complete! Resources: 0 added, 2 changed, 0 destroyed.")
+	tf.Vars["threads"] = 2 // version 6 of the provider calls ModifyInstanceCpuOptions; version 5 replaces the instance
+	tf.Apply("Apply complete!")
+	tf.Destroy()
+}

@@ -70,7 +70,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	})
 	s.ec2Policy = policy
 	launcher := launch.NewService(launch.Config{
-		Policy: policy, Templates: templates, Types: s.types, Network: s.networks,
+		Policy: policy, Templates: templates, Network: s.networks,
 		Compute: s.compute.Instances, Images: s.compute.Images,
 	})
 	return ec2api.New(ec2api.Config{

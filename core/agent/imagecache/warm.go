@@ -138,7 +138,8 @@ func (s *Store) CopyWarmDisk(
 	ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string,
 ) (string, error) {
 	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
-	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB {
+	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB ||
+		!i.CPU.IsZero() {
 		return "", err
 	}
 	// Copies have the same layout of memory, so the owner of one would know the addresses in the kernels of all.

@@ -89,6 +89,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	s.Records = records.NewStore(records.Config{
 		Store: c.Store, Network: c.Network, Quotas: c.Quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
 		NoHypervisor: c.NoHypervisor,
+		Organization: c.IAM.Organization,
 	})
 	if err := s.Records.OpenIndex(ctx, log); err != nil {
 		return nil, err

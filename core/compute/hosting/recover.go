@@ -90,7 +90,7 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 	case i.Desired == records.Stopped && !i.Restart:
 		return observe(tx, i, records.Observation{Kind: records.ObservedStopped, Boot: i.Boot})
 	}
-	if i.Fenced {
+	if i.Recoverable() {
 		if changed, err = placement.TakeOver(tx, i); changed || err != nil {
 			i.Enter(records.Stopped, tx.Now)
 			_, _ = i.Start(tx.Now) // a stopped instance can always start
@@ -116,7 +116,7 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 	return hosts, s.store.View(ctx, func(v kv.View) error {
 		tx := s.store.Begin(v, new(kv.Batch), "")
 		for _, i := range controller.InTurns(instances, instanceAccount) { // as reconcileLostHost does
-			if !i.Fenced && i.State != records.Stopped {
+			if !i.Recoverable() && i.State != records.Stopped {
 				continue
 			}
 			to, err := placement.RecoveryHost(tx, i)

@@ -57,7 +57,7 @@ func mapAll(tx *records.Tx, requests []compute.DiskRequest) (all []records.Mappi
 
 // setKernel gives a new image the kernel, with its command line, and the RAM disk of images that the account may
 // launch.
-func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error {
+func (s *Service) setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error {
 	switch {
 	case kernel == "" && ramDisk == "":
 		return nil
@@ -66,7 +66,7 @@ func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error
 	}
 	src := &img.Source
 	take := func(other *records.Image) error {
-		if !other.VisibleTo(tx.Account) || other.State != records.ImageAvailable {
+		if !s.store.ImageVisible(other, tx.Account) || other.State != records.ImageAvailable {
 			return nil
 		}
 		if src.KernelID() != kernel && other.Source.KernelID() == kernel {
@@ -111,7 +111,7 @@ func (s *Service) RegisterSnapshots(
 		if img.Disks, err = mapAll(tx, all); err != nil {
 			return err
 		}
-		if err := setKernel(tx, img, sp.Kernel, sp.RAMDisk); err != nil {
+		if err := s.setKernel(tx, img, sp.Kernel, sp.RAMDisk); err != nil {
 			return err
 		}
 		return cmp.Or(all[0].CheckRoot(), addSnapshotImage(tx, img, sp.Tags))
@@ -245,7 +245,7 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 			id = strings.Join(createdIDs, "")
 			return err
 		}
-		from, err := records.LaunchableImage(v, who.AccountID, in.Source)
+		from, err := s.store.LaunchableImage(v, who.AccountID, in.Source)
 		if err != nil {
 			return err
 		}

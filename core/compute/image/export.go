@@ -79,7 +79,7 @@ func (s *Service) Export(
 func (s *Service) exportable(
 	ctx context.Context, v kv.View, who iam.Principal, t *records.Export,
 ) (img *records.Image, disks []*records.Snapshot, err error) {
-	if img, err = records.LaunchableImage(v, t.Account, t.Image); err != nil {
+	if img, err = s.store.LaunchableImage(v, t.Account, t.Image); err != nil {
 		return nil, nil, err
 	}
 	if img.Account != t.Account {

@@ -14,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -31,7 +30,7 @@ func (s *Service) Image(ctx context.Context, account, id string) (*records.Image
 		img, _, err = records.GetImage(v, id)
 		return err
 	})
-	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
+	if errors.Is(err, kv.ErrNotFound) || err == nil && !s.store.ImageVisible(img, account) {
 		return nil, records.NoImage(id)
 	}
 	return img, controlstore.Failed("compute.Image", err)
@@ -43,8 +42,8 @@ func (s *Service) changeImage(
 ) error {
 	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
 		img, rev, err := records.GetImage(v, id)
-		if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
-			return ids.NotFound(ids.Image, id)
+		if errors.Is(err, kv.ErrNotFound) || err == nil && !s.store.ImageVisible(img, account) {
+			return records.NoImage(id)
 		}
 		if err != nil {
 			return err
@@ -89,6 +88,10 @@ func (s *Service) DeregisterWithSnapshots(
 
 // dropImage frees the name of an image, and removes the image unless it goes to the Recycle Bin.
 func (s *Service) dropImage(v kv.View, b *kv.Batch, img *records.Image) (err error) {
+	if state := img.ProtectionState(time.Now()); state != records.Unprotected {
+		return errs.New(errs.Conflict, records.OperationNotPermitted, "%s can't be deregistered because "+
+			"deregistration protection is %s. Please disable protection and try again.", img.ID, state).On(img.ID)
+	}
 	b.Delete(records.ImageNameRow(img.Account, img.Name))
 	if img.State == records.ImageAvailable || img.State == records.ImageDisabled {
 		img.FastLaunch = nil
@@ -131,12 +134,25 @@ type Change struct {
 	Public      *bool
 	Share       []string // accounts that get launch permission
 	Unshare     []string
+	// Organization gives launch permission to all present and future members of the server's organization, or takes
+	// that permission away.
+	Organization *bool
 }
 
 // ModifyImage changes attributes of an image.
 func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change) error {
 	if err := snapshot.CheckAccounts(slices.Concat(c.Share, c.Unshare)); err != nil {
 		return err
+	}
+	if c.Organization != nil {
+		if err := s.store.RequireVersion(kv.FourthVersion, "Sharing with an organization"); err != nil {
+			return err
+		}
+		if organization, _ := s.Organization(); *c.Organization {
+			c.Share = append(slices.Clip(c.Share), organization)
+		} else {
+			c.Unshare = append(slices.Clip(c.Unshare), organization)
+		}
 	}
 	if c.IMDS != nil && *c.IMDS != "v2.0" {
 		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.",
@@ -189,6 +205,14 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil
 	})
+}
+
+// Organization returns the id and the ARN of the server's only organization.
+func (s *Service) Organization() (id, arn string) {
+	_, root := s.iam.Root()
+	management := root.Principal.AccountID
+	id = s.iam.Organization(management)
+	return id, "arn:aws:organizations::" + management + ":organization/" + id
 }
 
 // ResetLaunchPermission removes all launch permissions, so that only the owner can launch the image.

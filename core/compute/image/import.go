@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
@@ -68,6 +69,7 @@ type ImportInput struct {
 	Location       string   // BUCKET/KEY
 	OtherLocations []string // the locations of further disks
 	Tags           tags.Set
+	Encryption     volumekey.Encryption
 }
 
 // Import makes an image of an object in S3. It returns the task that shows the progress.
@@ -113,6 +115,13 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 				return err
 			}
 			return records.Schema.Decode(val.Data, task)
+		}
+		if in.Encryption != (volumekey.Encryption{}) { // each disk gets its own data key later
+			key, err := s.keys.NewKey(ctx, v, who, img.ID, in.Encryption, &records.Content{})
+			if err := cmp.Or(err, s.store.RequireVersion(kv.FourthVersion, "An encrypted import")); err != nil {
+				return err
+			}
+			task.KeyARN = key.ARN
 		}
 		in.Token.Record(b, task.ID)
 		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))

@@ -20,7 +20,7 @@ import (
 // ImportSnapshot makes a snapshot of a disk image in S3, which is read with the permissions of who. It returns the task
 // that shows the progress. It does not look at the fields of in that describe an image.
 func (s *Service) ImportSnapshot(
-	ctx context.Context, who iam.Principal, in ImportInput, e volumekey.Encryption,
+	ctx context.Context, who iam.Principal, in ImportInput,
 ) (task *records.Import, err error) {
 	task = &records.Import{
 		ID: ids.New(ids.ImportSnapshotTask), Account: who.AccountID, Snapshot: ids.New(ids.Snapshot),
@@ -43,7 +43,7 @@ func (s *Service) ImportSnapshot(
 			return cmp.Or(err, records.Schema.Decode(val.Data, task))
 		}
 		p := &records.Snapshot{ID: task.Snapshot, Description: cmp.Or(in.Description, "Created for "+task.ID)}
-		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, e, &records.Content{}); err != nil {
+		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, in.Encryption, &records.Content{}); err != nil {
 			return err
 		}
 		task.KeyARN = p.Key.ARN
@@ -132,8 +132,8 @@ func (s *Service) snapshotFor(
 			return nil
 		}
 		p := &records.Snapshot{ID: ids.New(ids.Snapshot), Description: "Created for " + t.Image}
-		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, volumekey.Encryption{On: encrypted},
-			&records.Content{}); err != nil {
+		e := volumekey.Encryption{On: encrypted || t.KeyARN != "", Key: t.KeyARN}
+		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, e, &records.Content{}); err != nil {
 			return err
 		}
 		id, t.Snapshots = p.ID, append(t.Snapshots, p.ID)

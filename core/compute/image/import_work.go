@@ -159,7 +159,8 @@ func (s *Service) fetchImport(
 	case img == nil:
 		format, err = s.convertSnapshot(ctx, t, t.Snapshot, u.disks[0])
 	// Only snapshots are encrypted.
-	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Snapshots) > 0 || settings.Encrypt && !t.Register:
+	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Snapshots) > 0 || t.KeyARN != "" ||
+		settings.Encrypt && !t.Register:
 		format, err = s.convertSet(ctx, who, t, img, u.disks)
 	default:
 		format, err = s.convertDisk(ctx, img, u.disks[0], func(path string) error {

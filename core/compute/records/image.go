@@ -29,6 +29,21 @@ const (
 	ImageDisabled  = "disabled"
 )
 
+// The states of deregistration protection, besides that of a cooldown.
+const (
+	Unprotected              = "disabled"
+	ProtectedWithCooldown    = "enabled-with-cooldown"
+	ProtectedWithoutCooldown = "enabled-without-cooldown"
+)
+
+// ProtectionState returns the state of the image's deregistration protection, in the words of EC2.
+func (img *Image) ProtectionState(now time.Time) string {
+	if until := Time(img.ProtectedUntil); img.Protection == "" && now.Before(until) {
+		return "disabled-until " + until.Format(time.RFC3339)
+	}
+	return cmp.Or(img.Protection, Unprotected)
+}
+
 // The states of an import.
 const (
 	ImportActive    = "active"
@@ -64,9 +79,9 @@ func NoImage(id string) error {
 func (img *Image) OwnerID() string { return cmp.Or(img.Owner, img.Account) }
 
 // LaunchableImage reads an image, and fails if the account may not launch it.
-func LaunchableImage(r Reader, account, id string) (*Image, error) {
+func (s *Store) LaunchableImage(r Reader, account, id string) (*Image, error) {
 	img, _, err := GetImage(r, id)
-	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
+	if errors.Is(err, kv.ErrNotFound) || err == nil && !s.ImageVisible(img, account) {
 		return nil, NoImage(id)
 	}
 	if err != nil {
@@ -79,9 +94,24 @@ func LaunchableImage(r Reader, account, id string) (*Image, error) {
 	return img, nil
 }
 
-// VisibleTo reports whether an account may see and launch the image.
-func (img *Image) VisibleTo(account string) bool {
-	return !img.Recycled && (img.Account == account || img.Public || slices.Contains(img.Shared, account))
+// ImageVisible reports whether an account may see and launch an image.
+func (s *Store) ImageVisible(img *Image, account string) bool {
+	return !img.Recycled && (img.Account == account || img.Public || img.SharedWith(s.namesOf(account)...))
+}
+
+// SharedWith reports whether one of the accounts or organizations has launch permission by its id.
+func (img *Image) SharedWith(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(img.Shared, name) })
+}
+
+// namesOf returns the ids under which something can be shared with an account: its own, and that of its organization.
+func (s *Store) namesOf(account string) []string {
+	if s.cfg.Organization != nil {
+		if id := s.cfg.Organization(account); id != "" {
+			return []string{account, id}
+		}
+	}
+	return []string{account}
 }
 
 // Mappings returns the block device mappings of an image, that of the root device first.

@@ -108,11 +108,14 @@ func (s *Store) each(v kv.View, kind string, sel Selection, f func(id string) (b
 		return eachID(sel.IDs, f)
 	}
 	var paths []string
+	viewers := append(s.namesOf(sel.Account), everybody)
 	for _, owner := range sel.Owners {
-		paths = append(paths, visibleTerms(kind, []string{sel.Account, everybody}, owner)...)
+		paths = append(paths, visibleTerms(kind, viewers, owner)...)
 	}
 	if paths == nil {
-		paths = []string{kind + "/" + sel.Account, kind + "/" + everybody}
+		for _, viewer := range viewers {
+			paths = append(paths, kind+"/"+viewer)
+		}
 	}
 	return s.index.Each(v, paths, sel.After, f)
 }
@@ -149,7 +152,7 @@ func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tag
 				return true, IgnoreNotFound(err)
 			case img.Recycled || img.Deregistered != 0:
 				return sel.IDs == nil || img.Account != sel.Account || f(img, nil), nil
-			case !img.VisibleTo(sel.Account):
+			case !s.ImageVisible(img, sel.Account):
 				return true, nil
 			}
 			set, err := tagged.Of(id)

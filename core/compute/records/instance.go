@@ -152,6 +152,10 @@ func (m MetadataOptions) OrDefault(img *Image) MetadataOptions {
 	return m
 }
 
+// Recoverable reports whether the instance may start on another host when its own is lost. An instance stays fenced
+// if its owner turns recovery off while it runs.
+func (i *Instance) Recoverable() bool { return i.Fenced && !i.NoRecovery }
+
 // HasAllPorts reports whether the VM has a port for every volume that an instance can have. Each port slows the start
 // and takes memory of the host, so the small instance types have fewer.
 func (i *Instance) HasAllPorts() bool { return i.MemoryMiB >= 2048 }

@@ -34,6 +34,9 @@ type Instance struct {
 	Interface    string `msg:"ni,omitempty"` // the primary network interface
 	PrivateIP    string `msg:"ip,omitempty"` // its private address, kept for host names after the interface is gone
 
+	// From version 4 on. Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
+	CPU CPUOptions `msg:"cp,omitzero"`
+
 	Profile *Profile `msg:"pf,omitempty"`
 
 	KeyName   string `msg:"kn,omitempty"`
@@ -91,6 +94,15 @@ type Instance struct {
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 }
+
+// CPUOptions are the processors that the owner has chosen for a guest. The zero value means those of the type.
+type CPUOptions struct {
+	Cores          int `msg:"c"`
+	ThreadsPerCore int `msg:"t"`
+}
+
+// IsZero reports whether the owner has chosen nothing.
+func (c CPUOptions) IsZero() bool { return c == CPUOptions{} }
 
 // StatusChecks are the results of the checks that a host has made during one run of a guest.
 type StatusChecks struct {
@@ -193,7 +205,7 @@ type Image struct {
 	ENA          bool     `msg:"en,omitempty"`
 	SRIOV        bool     `msg:"sr,omitempty"`
 	Public       bool     `msg:"pu,omitempty"`
-	Shared       []string `msg:"sh,omitempty"` // accounts with launch permission
+	Shared       []string `msg:"sh,omitempty"` // accounts with launch permission; from version 4 on, organizations too
 	Alias        string   `msg:"al,omitempty"` // of the owner, such as amazon
 	Deprecated   int64    `msg:"dp,omitempty"` // unix milliseconds
 	Recycled     bool     `msg:"rc,omitempty"` // it is in the Recycle Bin
@@ -204,6 +216,10 @@ type Image struct {
 
 	// Owner, if set, is shown as the owner's id instead of Account, and is the id of no account. From version 4 on.
 	Owner string `msg:"ow,omitempty"`
+
+	// Deregistration protection; from version 4 on.
+	Protection     string `msg:"pr,omitempty"` // ProtectedWithCooldown, ProtectedWithoutCooldown or empty
+	ProtectedUntil int64  `msg:"pe,omitempty"` // the end of the last cooldown, in unix milliseconds
 
 	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
 	FromInstance string    `msg:"fi,omitempty"`

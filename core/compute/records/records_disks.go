@@ -190,14 +190,28 @@ type Mapping struct {
 	Encrypted  bool   `msg:"e,omitempty"`
 }
 
-// Settings are an account's choices for all its volumes, snapshots and images.
+// Settings are an account's choices for all its instances, volumes, snapshots and images.
 type Settings struct {
 	Encrypt        bool   `msg:"e,omitempty"` // new volumes and copies are encrypted
 	Key            string `msg:"k,omitempty"` // ARN of the key for that; empty means DefaultKey
 	BlockSnapshots string `msg:"s,omitempty"` // block-all-sharing, block-new-sharing, or empty
 	BlockImages    bool   `msg:"i,omitempty"` // images cannot be made public
 	Mirror         bool   `msg:"m,omitempty"` // new volumes are mirrored
+
+	Metadata MetadataDefaults `msg:"md,omitzero"` // from version 4 on
 }
+
+// MetadataDefaults are the metadata options for launches that name none. Empty fields mean no preference.
+type MetadataDefaults struct {
+	Tokens   string `msg:"t,omitempty"`
+	HopLimit int    `msg:"h,omitempty"`
+	Endpoint string `msg:"e,omitempty"`
+	Tags     string `msg:"g,omitempty"`
+	Enforced string `msg:"f,omitempty"` // enabled: no instance may be given optional tokens
+}
+
+// IsZero reports whether the account has no preference at all.
+func (d MetadataDefaults) IsZero() bool { return d == MetadataDefaults{} }
 
 // Rule is a retention rule of the Recycle Bin.
 type Rule struct {

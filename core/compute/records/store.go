@@ -24,6 +24,8 @@ type Config struct {
 	NoHypervisor bool
 	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
 	Unresponsive func(host string) bool
+	// Organization returns the id of an account's organization, or an empty string. It may be nil.
+	Organization func(account string) string
 }
 
 // Store reads and changes the records in the control shard. It is safe for concurrent use.
@@ -47,6 +49,14 @@ func (s *Store) Network() *network.Service { return s.cfg.Network }
 
 // Reached reports whether the cluster has reached a version; see [kv.Reached].
 func (s *Store) Reached(v kv.Version) bool { return kv.Reached(s.kv, v) }
+
+// RequireVersion refuses a feature until the cluster has reached a version.
+func (s *Store) RequireVersion(v kv.Version, feature string) error {
+	if s.Reached(v) {
+		return nil
+	}
+	return Unsupportedf("%s needs cluster version %d. Upgrade all nodes first.", feature, v)
+}
 
 // Quotas returns the quotas of accounts.
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }

@@ -194,6 +194,71 @@ func (z Blob) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z CPUOptions) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "c"
+	o = append(o, 0x82, 0xa1, 0x63)
+	o = msgp.AppendInt(o, z.Cores)
+	// string "t"
+	o = append(o, 0xa1, 0x74)
+	o = msgp.AppendInt(o, z.ThreadsPerCore)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *CPUOptions) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "c":
+			z.Cores, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Cores")
+				return
+			}
+		case "t":
+			z.ThreadsPerCore, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ThreadsPerCore")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z CPUOptions) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z Check) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1245,8 +1310,8 @@ func (z HostLease) Msgsize() (s int) {
 func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(30)
-	var zb0001Mask uint32 /* 30 bits */
+	zb0001Len := uint32(32)
+	var zb0001Mask uint32 /* 32 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1304,25 +1369,33 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Deregistered == 0 {
+	if z.Protection == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.FromInstance == "" {
+	if z.ProtectedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.FromImage == "" {
+	if z.Deregistered == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Disks == nil {
+	if z.FromInstance == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.FastLaunch == nil {
+	if z.FromImage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
+	}
+	if z.Disks == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
+	}
+	if z.FastLaunch == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1463,21 +1536,31 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Owner)
 		}
 		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "pr"
+			o = append(o, 0xa2, 0x70, 0x72)
+			o = msgp.AppendString(o, z.Protection)
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+			// string "pe"
+			o = append(o, 0xa2, 0x70, 0x65)
+			o = msgp.AppendInt64(o, z.ProtectedUntil)
+		}
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.Deregistered)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "fi"
 			o = append(o, 0xa2, 0x66, 0x69)
 			o = msgp.AppendString(o, z.FromInstance)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "fm"
 			o = append(o, 0xa2, 0x66, 0x6d)
 			o = msgp.AppendString(o, z.FromImage)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
@@ -1496,7 +1579,7 @@ func (z *Image) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Source")
 			return
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			if z.FastLaunch == nil {
@@ -1746,6 +1829,18 @@ func (z *Image) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Owner")
 				return
 			}
+		case "pr":
+			z.Protection, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Protection")
+				return
+			}
+		case "pe":
+			z.ProtectedUntil, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ProtectedUntil")
+				return
+			}
 		case "dr":
 			z.Deregistered, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1832,7 +1927,7 @@ func (z *Image) Msgsize() (s int) {
 	for za0002 := range z.DiskShared {
 		s += msgp.StringPrefixSize + len(z.DiskShared[za0002])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Owner) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.Owner) + 3 + msgp.StringPrefixSize + len(z.Protection) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.FromInstance) + 3 + msgp.StringPrefixSize + len(z.FromImage) + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.Disks {
 		s += z.Disks[za0003].Msgsize()
 	}
@@ -2331,8 +2426,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(55)
-	var zb0001Mask uint64 /* 55 bits */
+	zb0001Len := uint32(56)
+	var zb0001Mask uint64 /* 56 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -2358,129 +2453,133 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Profile == nil {
+	if z.CPU.IsZero() {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.KeyName == "" {
+	if z.Profile == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.PublicKey == "" {
+	if z.KeyName == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.PlainUserData == nil {
+	if z.PublicKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.SealedUserData == nil {
+	if z.PlainUserData == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
+	if z.SealedUserData == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100000
+	}
 	if z.Disks == nil {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x400000
 	}
 	if z.ShutdownBehavior == "" {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
+		zb0001Mask |= 0x2000000
 	}
 	if z.NoTerminate == false {
 		zb0001Len--
-		zb0001Mask |= 0x2000000
+		zb0001Mask |= 0x4000000
 	}
 	if z.NoStop == false {
 		zb0001Len--
-		zb0001Mask |= 0x4000000
+		zb0001Mask |= 0x8000000
 	}
 	if z.NoRecovery == false {
 		zb0001Len--
-		zb0001Mask |= 0x8000000
+		zb0001Mask |= 0x10000000
 	}
 	if z.Monitoring == false {
 		zb0001Len--
-		zb0001Mask |= 0x10000000
+		zb0001Mask |= 0x20000000
 	}
 	if z.EBSOptimized == false {
 		zb0001Len--
-		zb0001Mask |= 0x20000000
+		zb0001Mask |= 0x40000000
 	}
 	if z.CPUCredits == "" {
 		zb0001Len--
-		zb0001Mask |= 0x40000000
+		zb0001Mask |= 0x80000000
 	}
 	if z.CanHibernate == false {
 		zb0001Len--
-		zb0001Mask |= 0x80000000
+		zb0001Mask |= 0x100000000
 	}
 	if z.Hibernated == false {
 		zb0001Len--
-		zb0001Mask |= 0x100000000
+		zb0001Mask |= 0x200000000
 	}
 	if z.Force == false {
 		zb0001Len--
-		zb0001Mask |= 0x1000000000
+		zb0001Mask |= 0x2000000000
 	}
 	if z.Reboots == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000
+		zb0001Mask |= 0x8000000000
 	}
 	if z.Imaging == "" {
 		zb0001Len--
-		zb0001Mask |= 0x8000000000
+		zb0001Mask |= 0x10000000000
 	}
 	if z.Host == "" {
 		zb0001Len--
-		zb0001Mask |= 0x20000000000
+		zb0001Mask |= 0x40000000000
 	}
 	if z.HasRun == false {
 		zb0001Len--
-		zb0001Mask |= 0x40000000000
+		zb0001Mask |= 0x80000000000
 	}
 	if z.Rebooted == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80000000000
+		zb0001Mask |= 0x100000000000
 	}
 	if z.Changed == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200000000000
+		zb0001Mask |= 0x400000000000
 	}
 	if z.TransitionReason == "" {
 		zb0001Len--
-		zb0001Mask |= 0x400000000000
+		zb0001Mask |= 0x800000000000
 	}
 	if z.Placement.IsZero() {
 		zb0001Len--
-		zb0001Mask |= 0x800000000000
+		zb0001Mask |= 0x1000000000000
 	}
 	if z.Fenced == false {
 		zb0001Len--
-		zb0001Mask |= 0x1000000000000
+		zb0001Mask |= 0x2000000000000
 	}
 	if z.MoveTo == "" {
 		zb0001Len--
-		zb0001Mask |= 0x2000000000000
+		zb0001Mask |= 0x4000000000000
 	}
 	if z.MoveNumber == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000000
+		zb0001Mask |= 0x8000000000000
 	}
 	if z.MoveError == "" {
 		zb0001Len--
-		zb0001Mask |= 0x8000000000000
+		zb0001Mask |= 0x10000000000000
 	}
 	if z.FailedDrain == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10000000000000
+		zb0001Mask |= 0x20000000000000
 	}
 	if z.Restart == false {
 		zb0001Len--
-		zb0001Mask |= 0x20000000000000
+		zb0001Mask |= 0x40000000000000
 	}
 	if z.Checks.IsZero() {
 		zb0001Len--
-		zb0001Mask |= 0x40000000000000
+		zb0001Mask |= 0x80000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2545,6 +2644,17 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.PrivateIP)
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "cp"
+			o = append(o, 0xa2, 0x63, 0x70)
+			// map header, size 2
+			// string "c"
+			o = append(o, 0x82, 0xa1, 0x63)
+			o = msgp.AppendInt(o, z.CPU.Cores)
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt(o, z.CPU.ThreadsPerCore)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "pf"
 			o = append(o, 0xa2, 0x70, 0x66)
 			if z.Profile == nil {
@@ -2562,22 +2672,22 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Profile.Association)
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "kn"
 			o = append(o, 0xa2, 0x6b, 0x6e)
 			o = msgp.AppendString(o, z.KeyName)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "pk"
 			o = append(o, 0xa2, 0x70, 0x6b)
 			o = msgp.AppendString(o, z.PublicKey)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBytes(o, z.PlainUserData)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "sud"
 			o = append(o, 0xa3, 0x73, 0x75, 0x64)
 			o = msgp.AppendBytes(o, z.SealedUserData)
@@ -2585,7 +2695,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "rn"
 		o = append(o, 0xa2, 0x72, 0x6e)
 		o = msgp.AppendString(o, z.RootName)
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "dk"
 			o = append(o, 0xa2, 0x64, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Disks)))
@@ -2611,47 +2721,47 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Metadata")
 			return
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "sb"
 			o = append(o, 0xa2, 0x73, 0x62)
 			o = msgp.AppendString(o, z.ShutdownBehavior)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "nt"
 			o = append(o, 0xa2, 0x6e, 0x74)
 			o = msgp.AppendBool(o, z.NoTerminate)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "ns"
 			o = append(o, 0xa2, 0x6e, 0x73)
 			o = msgp.AppendBool(o, z.NoStop)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "nr"
 			o = append(o, 0xa2, 0x6e, 0x72)
 			o = msgp.AppendBool(o, z.NoRecovery)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "mn"
 			o = append(o, 0xa2, 0x6d, 0x6e)
 			o = msgp.AppendBool(o, z.Monitoring)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "eo"
 			o = append(o, 0xa2, 0x65, 0x6f)
 			o = msgp.AppendBool(o, z.EBSOptimized)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendString(o, z.CPUCredits)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "hc"
 			o = append(o, 0xa2, 0x68, 0x63)
 			o = msgp.AppendBool(o, z.CanHibernate)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "hb"
 			o = append(o, 0xa2, 0x68, 0x62)
 			o = msgp.AppendBool(o, z.Hibernated)
@@ -2665,7 +2775,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ds"
 		o = append(o, 0xa2, 0x64, 0x73)
 		o = msgp.AppendUint8(o, uint8(z.Desired))
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "fo"
 			o = append(o, 0xa2, 0x66, 0x6f)
 			o = msgp.AppendBool(o, z.Force)
@@ -2673,12 +2783,12 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "bo"
 		o = append(o, 0xa2, 0x62, 0x6f)
 		o = msgp.AppendUint32(o, z.Boot)
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "rb"
 			o = append(o, 0xa2, 0x72, 0x62)
 			o = msgp.AppendUint32(o, z.Reboots)
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "ig"
 			o = append(o, 0xa2, 0x69, 0x67)
 			o = msgp.AppendString(o, z.Imaging)
@@ -2686,17 +2796,17 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.State))
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "ho"
 			o = append(o, 0xa2, 0x68, 0x6f)
 			o = msgp.AppendString(o, z.Host)
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendBool(o, z.HasRun)
 		}
-		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "rd"
 			o = append(o, 0xa2, 0x72, 0x64)
 			o = msgp.AppendUint32(o, z.Rebooted)
@@ -2704,103 +2814,103 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "re"
 		o = append(o, 0xa2, 0x72, 0x65)
 		// check for omitted fields
-		zb0003Len := uint32(2)
-		var zb0003Mask uint8 /* 2 bits */
-		_ = zb0003Mask
+		zb0004Len := uint32(2)
+		var zb0004Mask uint8 /* 2 bits */
+		_ = zb0004Mask
 		if z.Reason.Code == "" {
-			zb0003Len--
-			zb0003Mask |= 0x1
+			zb0004Len--
+			zb0004Mask |= 0x1
 		}
 		if z.Reason.Message == "" {
-			zb0003Len--
-			zb0003Mask |= 0x2
+			zb0004Len--
+			zb0004Mask |= 0x2
 		}
-		// variable map header, size zb0003Len
-		o = append(o, 0x80|uint8(zb0003Len))
+		// variable map header, size zb0004Len
+		o = append(o, 0x80|uint8(zb0004Len))
 
 		// skip if no fields are to be emitted
-		if zb0003Len != 0 {
-			if (zb0003Mask & 0x1) == 0 { // if not omitted
+		if zb0004Len != 0 {
+			if (zb0004Mask & 0x1) == 0 { // if not omitted
 				// string "c"
 				o = append(o, 0xa1, 0x63)
 				o = msgp.AppendString(o, z.Reason.Code)
 			}
-			if (zb0003Mask & 0x2) == 0 { // if not omitted
+			if (zb0004Mask & 0x2) == 0 { // if not omitted
 				// string "m"
 				o = append(o, 0xa1, 0x6d)
 				o = msgp.AppendString(o, z.Reason.Message)
 			}
 		}
-		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			o = msgp.AppendInt64(o, z.Changed)
 		}
-		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
 			// string "tt"
 			o = append(o, 0xa2, 0x74, 0x74)
 			o = msgp.AppendString(o, z.TransitionReason)
 		}
-		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
 			// string "pg"
 			o = append(o, 0xa2, 0x70, 0x67)
 			// check for omitted fields
-			zb0004Len := uint32(3)
-			var zb0004Mask uint8 /* 3 bits */
-			_ = zb0004Mask
+			zb0005Len := uint32(3)
+			var zb0005Mask uint8 /* 3 bits */
+			_ = zb0005Mask
 			if z.Placement.Partition == 0 {
-				zb0004Len--
-				zb0004Mask |= 0x4
+				zb0005Len--
+				zb0005Mask |= 0x4
 			}
-			// variable map header, size zb0004Len
-			o = append(o, 0x80|uint8(zb0004Len))
+			// variable map header, size zb0005Len
+			o = append(o, 0x80|uint8(zb0005Len))
 
 			// skip if no fields are to be emitted
-			if zb0004Len != 0 {
+			if zb0005Len != 0 {
 				// string "g"
 				o = append(o, 0xa1, 0x67)
 				o = msgp.AppendString(o, z.Placement.Group)
 				// string "n"
 				o = append(o, 0xa1, 0x6e)
 				o = msgp.AppendString(o, z.Placement.Name)
-				if (zb0004Mask & 0x4) == 0 { // if not omitted
+				if (zb0005Mask & 0x4) == 0 { // if not omitted
 					// string "p"
 					o = append(o, 0xa1, 0x70)
 					o = msgp.AppendInt(o, z.Placement.Partition)
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "fe"
 			o = append(o, 0xa2, 0x66, 0x65)
 			o = msgp.AppendBool(o, z.Fenced)
 		}
-		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
 			// string "mt"
 			o = append(o, 0xa2, 0x6d, 0x74)
 			o = msgp.AppendString(o, z.MoveTo)
 		}
-		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "mu"
 			o = append(o, 0xa2, 0x6d, 0x75)
 			o = msgp.AppendUint32(o, z.MoveNumber)
 		}
-		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "me"
 			o = append(o, 0xa2, 0x6d, 0x65)
 			o = msgp.AppendString(o, z.MoveError)
 		}
-		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
 			// string "fd"
 			o = append(o, 0xa2, 0x66, 0x64)
 			o = msgp.AppendInt64(o, z.FailedDrain)
 		}
-		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendBool(o, z.Restart)
 		}
-		if (zb0001Mask & 0x40000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o, err = z.Checks.MarshalMsg(o)
@@ -2925,6 +3035,45 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PrivateIP")
 				return
 			}
+		case "cp":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CPU")
+				return
+			}
+			if zb0002 > z26707251limitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			for zb0002 > 0 {
+				zb0002--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CPU")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "c":
+					z.CPU.Cores, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "CPU", "Cores")
+						return
+					}
+				case "t":
+					z.CPU.ThreadsPerCore, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "CPU", "ThreadsPerCore")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "CPU")
+						return
+					}
+				}
+			}
 		case "pf":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -2936,18 +3085,18 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Profile == nil {
 					z.Profile = new(Profile)
 				}
-				var zb0002 uint32
-				zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Profile")
 					return
 				}
-				if zb0002 > z26707251limitMaps {
+				if zb0003 > z26707251limitMaps {
 					err = msgp.ErrLimitExceeded
 					return
 				}
-				for zb0002 > 0 {
-					zb0002--
+				for zb0003 > 0 {
+					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Profile")
@@ -2994,49 +3143,49 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ud":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadBytesHeader(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "PlainUserData")
-				return
-			}
-			if zb0003 > z26707251limitArrays {
-				err = msgp.ErrLimitExceeded
-				return
-			}
-			if z.PlainUserData == nil || uint32(cap(z.PlainUserData)) < zb0003 {
-				z.PlainUserData = make([]byte, zb0003)
-			} else {
-				z.PlainUserData = z.PlainUserData[:zb0003]
-			}
-			if uint32(len(bts)) < zb0003 {
-				err = msgp.ErrShortBytes
-				return
-			}
-			copy(z.PlainUserData, bts[:zb0003])
-			bts = bts[zb0003:]
-		case "sud":
 			var zb0004 uint32
 			zb0004, bts, err = msgp.ReadBytesHeader(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SealedUserData")
+				err = msgp.WrapError(err, "PlainUserData")
 				return
 			}
 			if zb0004 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if z.SealedUserData == nil || uint32(cap(z.SealedUserData)) < zb0004 {
-				z.SealedUserData = make([]byte, zb0004)
+			if z.PlainUserData == nil || uint32(cap(z.PlainUserData)) < zb0004 {
+				z.PlainUserData = make([]byte, zb0004)
 			} else {
-				z.SealedUserData = z.SealedUserData[:zb0004]
+				z.PlainUserData = z.PlainUserData[:zb0004]
 			}
 			if uint32(len(bts)) < zb0004 {
 				err = msgp.ErrShortBytes
 				return
 			}
-			copy(z.SealedUserData, bts[:zb0004])
+			copy(z.PlainUserData, bts[:zb0004])
 			bts = bts[zb0004:]
+		case "sud":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SealedUserData")
+				return
+			}
+			if zb0005 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.SealedUserData == nil || uint32(cap(z.SealedUserData)) < zb0005 {
+				z.SealedUserData = make([]byte, zb0005)
+			} else {
+				z.SealedUserData = z.SealedUserData[:zb0005]
+			}
+			if uint32(len(bts)) < zb0005 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.SealedUserData, bts[:zb0005])
+			bts = bts[zb0005:]
 		case "rn":
 			z.RootName, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -3044,20 +3193,20 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "dk":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Disks")
 				return
 			}
-			if zb0005 > z26707251limitArrays {
+			if zb0006 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Disks) >= int(zb0005) {
-				z.Disks = (z.Disks)[:zb0005]
+			if cap(z.Disks) >= int(zb0006) {
+				z.Disks = (z.Disks)[:zb0006]
 			} else {
-				z.Disks = make([]Disk, zb0005)
+				z.Disks = make([]Disk, zb0006)
 			}
 			for za0001 := range z.Disks {
 				bts, err = z.Disks[za0001].UnmarshalMsg(bts)
@@ -3146,13 +3295,13 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ds":
 			{
-				var zb0006 uint8
-				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint8
+				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Desired")
 					return
 				}
-				z.Desired = State(zb0006)
+				z.Desired = State(zb0007)
 			}
 		case "fo":
 			z.Force, bts, err = msgp.ReadBoolBytes(bts)
@@ -3180,13 +3329,13 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "st":
 			{
-				var zb0007 uint8
-				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0008 uint8
+				zb0008, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "State")
 					return
 				}
-				z.State = State(zb0007)
+				z.State = State(zb0008)
 			}
 		case "ho":
 			z.Host, bts, err = msgp.ReadStringBytes(bts)
@@ -3207,18 +3356,18 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "re":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
 				return
 			}
-			if zb0008 > z26707251limitMaps {
+			if zb0009 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			for zb0008 > 0 {
-				zb0008--
+			for zb0009 > 0 {
+				zb0009--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Reason")
@@ -3258,18 +3407,18 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "pg":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Placement")
 				return
 			}
-			if zb0009 > z26707251limitMaps {
+			if zb0010 > z26707251limitMaps {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			for zb0009 > 0 {
-				zb0009--
+			for zb0010 > 0 {
+				zb0010--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Placement")
@@ -3358,7 +3507,7 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Instance) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Account) + 3 + msgp.StringPrefixSize + len(z.Reservation) + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.ClientToken) + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Zone) + 3 + msgp.StringPrefixSize + len(z.VPC) + 3 + msgp.StringPrefixSize + len(z.Subnet) + 3 + msgp.StringPrefixSize + len(z.Interface) + 3 + msgp.StringPrefixSize + len(z.PrivateIP) + 3
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Account) + 3 + msgp.StringPrefixSize + len(z.Reservation) + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.ClientToken) + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Zone) + 3 + msgp.StringPrefixSize + len(z.VPC) + 3 + msgp.StringPrefixSize + len(z.Subnet) + 3 + msgp.StringPrefixSize + len(z.Interface) + 3 + msgp.StringPrefixSize + len(z.PrivateIP) + 3 + 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 3
 	if z.Profile == nil {
 		s += msgp.NilSize
 	} else {

@@ -23,7 +23,8 @@ import (
 // NewSpec returns the VM of an instance, without its files and interfaces.
 func NewSpec(i *records.Instance) *hypervisor.Spec {
 	return &hypervisor.Spec{
-		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), VCPUs: i.VCPUs, Memory: int64(i.MemoryMiB) << 20,
+		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), Memory: int64(i.MemoryMiB) << 20,
+		VCPUs: cmp.Or(i.CPU.Cores*i.CPU.ThreadsPerCore, i.VCPUs), ThreadsPerCore: i.CPU.ThreadsPerCore,
 		AllPorts: i.HasAllPorts(),
 		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: i.Type, Asset: i.ID},
 		Display:  i.Architecture == "x86_64",

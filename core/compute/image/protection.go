@@ -1,0 +1,40 @@
+package image
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// cooldown is how long an image stays protected after its protection with a cooldown has ended.
+const cooldown = 24 * time.Hour
+
+// SetProtection sets the deregistration protection of an image to a value of [records.Image.Protection], and returns
+// the new state. The cooldown also begins with a change to protection without a cooldown, and nothing ends it early.
+func (s *Service) SetProtection(ctx context.Context, account, id, protection string) (state string, err error) {
+	if protection != "" {
+		if err := s.store.RequireVersion(kv.FourthVersion, "Deregistration protection"); err != nil {
+			return "", err
+		}
+	}
+	err = s.changeImage(ctx, "compute.SetProtection", account, id, func(
+		_ kv.View, b *kv.Batch, img *records.Image,
+	) error {
+		if img.State != records.ImageAvailable && img.State != records.ImageDisabled {
+			return errs.New(errs.Conflict, records.ImageUnavailable,
+				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+		}
+		now := time.Now()
+		if img.Protection == records.ProtectedWithCooldown && protection != img.Protection {
+			img.ProtectedUntil = records.Millis(now.Add(cooldown))
+		}
+		img.Protection = protection
+		state = img.ProtectionState(now)
+		b.Put(records.ImageRow(id), records.Schema.Encode(img))
+		return nil
+	})
+	return state, err
+}
