@@ -66,7 +66,7 @@ func coverage(tab table) string {
 	}
 	return fmt.Sprintf(`# EC2 actions
 
-A test of ec2api generates this page from the action table. See also [how to add an action](ec2-add-an-action.md).
+A test of ec2api generates this page from the action table. See also [how to add an action](../explanation/ec2-add-an-action.md).
 
 Of the %d actions of EC2, %d are built and %d are built in part. Another %d return empty lists, because their
 resources cannot be created, and %d return the default value of a setting that cannot be changed. All others return
