@@ -73,7 +73,7 @@ func (s *Server) encodeTemplateVersion(
 ) (*model.LaunchTemplateVersion, error) {
 	if model.Val(resolveAlias) {
 		v.Parameters = maps.Clone(v.Parameters)
-		if err := s.cfg.Launch.ResolveImage(ctx, v.Parameters); ec2policy.StoreFailure(err) != nil {
+		if err := s.cfg.Launch.ReplaceImageAlias(ctx, v.Parameters); ec2policy.StoreFailure(err) != nil {
 			return nil, err // a parameter that does not exist is shown by its name
 		}
 	}

@@ -100,7 +100,7 @@ func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
 	maps.Copy(l.Parameters, r.Parameters)
 	templateTags, err := s.applyTemplate(ctx, r.Caller.AccountID, l)
 	if err == nil {
-		err = s.ResolveImage(ctx, l.Parameters)
+		err = s.ReplaceImageAlias(ctx, l.Parameters)
 	}
 	err = cmp.Or(err, s.parse(l))
 	// The defaults are read once, so that the instances get the options that policies have seen.
@@ -186,8 +186,8 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	}, nil
 }
 
-// ResolveImage replaces an ImageId that names a public parameter by the parameter's image.
-func (s *Service) ResolveImage(ctx context.Context, p Parameters) error {
+// ReplaceImageAlias replaces an ImageId that names a public parameter by the parameter's image.
+func (s *Service) ReplaceImageAlias(ctx context.Context, p Parameters) error {
 	name, ok := strings.CutPrefix(p["ImageId"], "resolve:ssm:")
 	if !ok {
 		return nil
