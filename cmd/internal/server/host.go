@@ -28,6 +28,9 @@ func (s *Server) instanceDir() string {
 	return s.dir.Instances()
 }
 
+// RunsVMs reports whether instances run as real VMs.
+func (s *Server) RunsVMs() bool { return s.cfg.Hypervisor == "libvirt" }
+
 // Hypervisor returns a description of the hypervisor for the operator.
 func (s *Server) Hypervisor() string {
 	switch s.cfg.Hypervisor {
