@@ -91,8 +91,8 @@ func tests(name string) (test, bool) {
 	return test{}, false
 }
 
-// holds reports whether the condition is true for r.
-func (c *Condition) holds(r *Request, variables bool) bool {
+// holds reports whether the condition of a statement with the given effect is true for r.
+func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 	have := r.values(c.Key)
 	present := len(have) > 0
 	if c.Operator.Test == "Null" {
@@ -107,30 +107,18 @@ func (c *Condition) holds(r *Request, variables bool) bool {
 		// the empty set.
 		return c.Operator.IfExists || c.Operator.Set == ForAllValues || t.negated && c.Operator.Set != ForAnyValue
 	}
-	one := func(v string) bool { return c.one(&t, v, r, variables) }
-	if c.Operator.Set == ForAllValues {
-		for _, v := range have {
-			if !one(v) {
-				return false
-			}
-		}
-		return true
-	}
-	if c.Operator.Set == SingleValue && t.negated {
-		// Without a set qualifier, a negated operator requires that none of the request's values matches.
-		for _, v := range have {
-			if !one(v) {
-				return false
-			}
-		}
-		return true
+	// Without a set qualifier, a negated operator requires that none of the request's values matches.
+	every := c.Operator.Set == ForAllValues || c.Operator.Set == SingleValue && t.negated
+	if len(have) > 1 && strings.Contains(strings.ToLower(c.Key), "tag/") {
+		// These are tags whose keys differ only in case. Adding such a tag must neither earn an Allow nor escape a Deny.
+		every = effect == Allow
 	}
 	for _, v := range have {
-		if one(v) {
-			return true
+		if c.one(&t, v, r, variables) != every {
+			return !every
 		}
 	}
-	return false
+	return every
 }
 
 // one compares one value of the request with all values of the policy.

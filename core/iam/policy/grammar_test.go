@@ -95,3 +95,21 @@ func TestConditionsThatOnlyIAMAcceptsHaveAMeaning(t *testing.T) {
 		}
 	}
 }
+
+func TestATagInAnotherCaseGainsNothing(t *testing.T) {
+	const all = `"Action":"*","Resource":"*"`
+	for _, statements := range []string{
+		`{"Effect":"Allow",` + all + `,"Condition":{"StringEquals":{"aws:ResourceTag/team":"dev"}}}`,
+		`{"Effect":"Allow",` + all + `},{"Effect":"Deny",` + all +
+			`,"Condition":{"StringNotEquals":{"aws:ResourceTag/team":"dev"}}}`,
+	} {
+		text := []byte(`{"Statement":[` + statements + `]}`)
+		doc := testutil.MustGet(policy.ParseLeniently(text, policy.Identity, policy.Lenience{IAM: true}))(t)
+		for _, values := range [][]string{{"dev", "dev"}, {"finance", "dev"}, {"dev", "finance"}} {
+			r := policy.Request{Action: "s3:GetObject", Context: map[string][]string{"aws:resourcetag/team": values}}
+			if got, want := doc.Evaluate(&r) == policy.Allowed, values[0] == values[1]; got != want {
+				t.Errorf("%s for the values %q: allowed = %t, want %t", statements, values, got, want)
+			}
+		}
+	}
+}

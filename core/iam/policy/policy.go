@@ -239,7 +239,7 @@ func (s *Statement) hasResource(r *Request, variables bool) bool {
 // failedCondition returns the first condition that is false, or nil.
 func (s *Statement) failedCondition(r *Request, variables bool) *Condition {
 	for i := range s.Conditions {
-		if !s.Conditions[i].holds(r, variables) {
+		if !s.Conditions[i].holds(r, s.Effect, variables) {
 			return &s.Conditions[i]
 		}
 	}
