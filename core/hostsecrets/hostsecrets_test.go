@@ -77,7 +77,11 @@ func TestHostOpensOnlyTheDataKeysOfDisks(t *testing.T) {
 			t.Errorf("opening the data key for %q returned %v, want allowed = %t", context, err, allowed)
 		}
 	}
-	if _, err := host.kms.Encrypt(ctx, key.ID, nil, nil); err == nil {
+	onHost, err := host.kms.Resolve(ctx, root.Principal.AccountID, key.ID)
+	if err == nil {
+		_, err = host.kms.Encrypt(onHost, kms.Use{Principal: &root.Principal, Action: "kms:Encrypt"}, nil)
+	}
+	if err == nil {
 		t.Error("the host has encrypted with a key of an account")
 	}
 	want, sealed, err := host.kms.Generate(ctx, kms.ManagedKey, nil)
