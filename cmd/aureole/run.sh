@@ -68,8 +68,12 @@ prepare() {
 	sh "$top/hypervisor/setup.sh" || fail 'Nothing is served. To serve without instances: AUREOLE_HYPERVISOR=off make run'
 	note guests "$(setting prefix)" "$data" "$instances"
 	of_users | while read -r dir; do
-		note owner "$(stat -L -c %u:%g "$dir")" "$dir"
-		chown -Rh 0:0 "$dir/"
+		( # Its owner can put a link to another directory in its place at any time.
+			cd -P "$dir"
+			[ "$(stat -c %u .)" != 0 ] || exit 0
+			note owner "$(stat -c %u:%g .)" "$dir" "$(stat -c %i .)"
+			chown -Rh 0:0 .
+		)
 	done
 	for gid in $(getent group libvirt-qemu kvm | cut -d: -f3); do
 		{ closed && echo "$root/dev/kvm"; } | while read -r file; do

@@ -15,7 +15,7 @@ if [ -z "${AGREED:-}" ]; then
 	{
 		entries guests | cut -f2 | sed 's/.*/power off the guests of &, and remove their network; the data stays/'
 		entries acl | cut -f2 | sort -u | sed "s/.*/take back the access of the emulators' group to &/"
-		entries owner | sed "s/\(.*\)$tab\(.*\)/give \2 back to user \1/"
+		entries owner | cut -f1,2 | sed "s/\(.*\)$tab\(.*\)/give \2 back to user \1/"
 		entries directory | sed 's/^/remove /'
 		{ entries daemon && entries unit; } | cut -f1 | sort -u | sed 's/^/stop /'
 		entries kvm | head -n 1 | sed "s|\(.*\)$tab\(.*\)|give /dev/kvm the group \1 and the mode \2 again|"
@@ -42,8 +42,15 @@ forget guests
 
 entries acl | while IFS=$tab read -r gid file; do "$bin" acl revoke "$gid" "$file"; done
 forget acl
-entries owner | while IFS=$tab read -r owner dir; do
-	[ ! -e "$dir/aureole-device.json" ] || chown -Rh "$owner" "$dir/"
+entries owner | while IFS=$tab read -r owner dir inode; do
+	[ ! -e "$dir/aureole-device.json" ] || (
+		cd -P "$dir"
+		if [ "$(stat -c %i .)" = "$inode" ]; then
+			chown -Rh "$owner" .
+		else
+			say "$dir is no longer the directory that was given to root, and keeps its owner."
+		fi
+	)
 done
 forget owner
 entries directory | while read -r dir; do

@@ -136,8 +136,7 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 			continue
 		}
 		info, err := e.Info()
-		if err != nil || int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid() ||
-			time.Since(info.ModTime()) < beforeLock && !mayHaveGuests(filepath.Join(parent, e.Name())) {
+		if err != nil || time.Since(info.ModTime()) < beforeLock && !mayHaveGuests(filepath.Join(parent, e.Name())) {
 			continue
 		}
 		if remove, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
@@ -154,11 +153,15 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 }
 
 // lockDir locks a directory without waiting. remove removes the guests of its server and then the directory, and
-// releases the lock.
+// releases the lock. The files of the directory say what to remove, so no other user may be able to write there.
 func lockDir(dir string) (remove func() error, err error) {
-	f, err := os.Open(dir)
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil, err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil || int(st.Uid) != os.Geteuid() || st.Mode&0o022 != 0 {
+		return nil, errors.Join(fmt.Errorf("other users can write to %s", dir), err, f.Close())
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("locking %s: %w", dir, err), f.Close())

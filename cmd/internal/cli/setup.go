@@ -6,6 +6,8 @@ import (
 	"io"
 	"io/fs"
 	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +26,11 @@ func printInspection(w io.Writer, cfg config.Config, ephemeral bool) error {
 		chosen = "test"
 	case cfg.HypervisorGiven:
 		chosen = cfg.Hypervisor
+	}
+	for _, dir := range append([]string{instanceDir(cfg)}, cfg.Data...) {
+		if strings.ContainsFunc(dir, unicode.IsControl) { // the scripts read and record lines of fields
+			return fmt.Errorf("%w: the directory %q has a control character in its name", config.ErrInvalid, dir)
+		}
 	}
 	for _, dir := range cfg.Data {
 		fmt.Fprintf(w, "data=%s\n", dir)
