@@ -3,7 +3,6 @@ package compute
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -114,8 +113,9 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 			return errs.New(errs.Invalid, records.InvalidAttribute, "Invalid value '%s' for InstanceType.", *c.Type)
 		}
 		if !t.supports(i.Architecture) {
-			return records.InvalidValuef("The architecture '%s' of the instance type %s does not match that of the "+
-				"instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
+			return errs.New(errs.Invalid, records.InvalidAttribute,
+				"'%s' is not a valid instance type for instance '%s' of architecture '%s'.",
+				t.Name, i.ID, i.Architecture)
 		}
 		if err := t.checkInterfaces(len(s.store.Network().InterfacesOf(i.ID))); err != nil {
 			return err

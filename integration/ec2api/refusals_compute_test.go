@@ -45,7 +45,7 @@ var computeRefusals = map[string]refusals{
 		{"ImageId={image}&MinCount=one&MaxCount=1&InstanceType=t3.nano", "InvalidParameterValue", ""},
 		{"ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t9.huge", "InvalidParameterValue",
 			"Invalid value 't9.huge' for InstanceType."},
-		{"ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t4g.micro", "InvalidParameterValue", "t4g.micro"},
+		{"ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t4g.micro", "InvalidParameterValue", "architecture 'arm64'"},
 		{"ImageId={image}&MinCount=4&MaxCount=4&InstanceType=t2.nano", "InstanceLimitExceeded",
 			"You have requested more instances"},
 		{"ImageId={image}&MinCount=1&MaxCount=1&InstanceType=m5.4xlarge", "VcpuLimitExceeded",
