@@ -20,19 +20,25 @@ host=$1 dir=$2; shift 2
 ip link add docs type bridge && ip address add 198.19.252.254/24 dev docs && ip link set docs up
 trap 'sh "$host" off "$dir"' EXIT
 AUREOLE_HYPERVISOR=$HYPERVISOR sh "$host" on "$dir" docs docs1 198.19.252.1/24 198.19.252.254
-sh "$host" run "$dir" timeout 15m "$@" </dev/null
+sh "$host" run "$dir" timeout 8m "$@" </dev/null
 `
 
 func TestCommandsRunAsWritten(t *testing.T) {
+	// The pages cannot download Debian's packages, so they find the tiny image in the cache.
+	cache := "XDG_CACHE_HOME=" + filepath.Join(testutil.MustGet(testutil.Cache())(t), "docs")
+	program := testutil.MustGet(harness.Build())(t)
+	harness.Run(t, harness.Command{
+		Path: program, Args: []string{"exec", "--", program, "image", "tiny"}, Env: append(os.Environ(), cache),
+		Timeout: 10 * time.Minute,
+	})
 	for _, p := range pages(t) {
 		if p.kind != "dist" && p.script != "" {
-			t.Run(p.name, func(t *testing.T) { run(t, p) })
+			t.Run(p.name, func(t *testing.T) { run(t, p, cache) })
 		}
 	}
 }
 
-func run(t *testing.T, p page) {
-	cache := testutil.MustGet(testutil.Cache())(t)
+func run(t *testing.T, p page, cache string) {
 	dir := filepath.Join(shortTempDir(t), "host")
 	work, bin := filepath.Join(dir, "work"), filepath.Join(dir, "bin")
 	harness.CopyTree(t, filepath.Join(work, "examples"), filepath.Join(root, "examples"))
@@ -59,13 +65,12 @@ func run(t *testing.T, p page) {
 	text := prelude + "trap 'echo \"failed: $BASH_COMMAND\" >&2' ERR\n" + p.script + "echo " + finished + "\n"
 	testutil.Must(t, os.WriteFile(script, []byte(text), 0o644))
 
-	env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HYPERVISOR=" + hypervisor, "HOME=" + dir, "TMPDIR=" + dir,
-		"XDG_CACHE_HOME=" + filepath.Join(cache, "docs")}
-	env = append(env, harness.TerraformEnv(t)...)
+	env := []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HYPERVISOR=" + hypervisor, "HOME=" + dir, "TMPDIR=" + dir}
+	env = append(append(env, cache), harness.TerraformEnv(t)...)
 	host := testutil.MustGet(filepath.Abs(filepath.Join(root, "cmd/aureole/host.sh")))(t)
 	out := harness.Run(t, harness.Command{
 		Path: "unshare", Args: append([]string{"--net", "sh", "-ec", onHost, "sh", host, dir}, command...),
-		Dir: work, Env: env, Timeout: 20 * time.Minute,
+		Dir: work, Env: env, Timeout: 10 * time.Minute,
 	})
 	if !strings.Contains(out, finished) {
 		t.Errorf("the commands ended early:\n%s", out)

@@ -110,7 +110,7 @@ func (c *Condition) holds(r *Request, effect Effect, variables bool) bool {
 	// Without a set qualifier, a negated operator requires that none of the request's values matches.
 	every := c.Operator.Set == ForAllValues || c.Operator.Set == SingleValue && t.negated
 	if len(have) > 1 && strings.Contains(strings.ToLower(c.Key), "tag/") {
-		// These are tags whose keys differ only in case. Adding such a tag must neither earn an Allow nor escape a Deny.
+		// The keys of these tags differ only in case. Adding such a tag must neither earn an Allow nor escape a Deny.
 		every = effect == Allow
 	}
 	for _, v := range have {
