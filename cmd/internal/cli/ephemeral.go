@@ -51,11 +51,32 @@ The settings are those of "aureole serve".`,
 		caught := make(chan os.Signal, 2)
 		signal.Notify(caught, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer signal.Stop(caught)
-		return p.withEphemeral(c, func(_ context.Context, _ *server.Server, vars []variable) error {
+		return p.withEphemeral(c, func(_ context.Context, s *server.Server, vars []variable) error {
+			if aws, err := exec.LookPath("aws"); err == nil {
+				dir := filepath.Join(filepath.Dir(s.Data()), "bin")
+				if err := wrapCLI(dir, aws); err != nil {
+					return err
+				}
+				vars = append(vars, variable{"PATH", dir + ":" + p.getenv("PATH")})
+				if command[0] == "aws" {
+					command[0] = filepath.Join(dir, "aws")
+				}
+			}
 			return p.runCommand(command, vars, caught)
 		})
 	}
 	return c
+}
+
+// wrapCLI creates dir with a program "aws" that passes the endpoint to the AWS CLI at the given path. Before version
+// 2.13, the CLI ignores AWS_ENDPOINT_URL and would call Amazon.
+func wrapCLI(dir, path string) error {
+	script := fmt.Sprintf("#!/bin/sh\nexec '%s' ${AWS_ENDPOINT_URL:+--endpoint-url \"$AWS_ENDPOINT_URL\"} \"$@\"\n",
+		strings.ReplaceAll(path, "'", `'\''`))
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "aws"), []byte(script), 0o700)
 }
 
 // serveEphemeral prints the variables of an ephemeral server, and serves until a signal arrives.
