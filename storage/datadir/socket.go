@@ -76,7 +76,7 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 			return nil, fmt.Errorf("%s is no data directory of a server that was started; "+
 				"name it by --data or AUREOLE_DATA", path)
 		}
-		return nil, fmt.Errorf("%w on %s; start it with its usual settings: aureole serve --data %s ...",
+		return nil, fmt.Errorf("%w on %s; its guests, if any, still run; start it by: aureole serve --data %s",
 			ErrNoServer, path, path)
 	case err != nil:
 		return nil, fmt.Errorf("admin API of %s: %w", path, err)

@@ -41,7 +41,7 @@ func (p *program) banner(s *server.Server, cfg config.Config, memory config.Memo
 	fmt.Fprintf(&b, "\n  Aureole %s is serving.\n\n", buildinfo.Read().Version)
 	row("endpoint", info.Endpoint+"   (region "+info.Region+")")
 	if s.Dir().Fresh() {
-		data += "   (new; if it should not be, stop and mount its disk)"
+		data += "   (new; if you expected data here, stop and mount its disk)"
 	}
 	row("data", data)
 	row("hypervisor", s.Hypervisor())

@@ -50,7 +50,7 @@ func checkHypervisorSetting(cfg config.Config) finding {
 	switch {
 	case cfg.Hypervisor == "off":
 		return finding{"guests", warning, "the settings name no hypervisor, so no instances can be launched",
-			real + ` For simulated instances, without root: "aureole serve --hypervisor test".`}
+			real + ` For simulated instances, without root: "aureole serve --ephemeral".`}
 	case cfg.Hypervisor == "test":
 		return finding{"guests", warning, "with these settings, instances are simulated and have no guests", real}
 	case os.Geteuid() != 0:

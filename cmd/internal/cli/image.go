@@ -141,7 +141,7 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
 				built, err := tinyimage.Build(ctx, tinyimage.Config{Dir: dir, Log: p.progress()})
 				if err != nil {
-					return err
+					return fmt.Errorf("%w\nThe build needs Debian, its mirror, and current lists (apt-get update)", err)
 				}
 				built.Cmdline = strings.TrimSpace(built.Cmdline + " " + cmdline)
 				return p.addTiny(ctx, cl, built)
