@@ -1,6 +1,7 @@
 package awshttp
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -22,10 +23,17 @@ const (
 // Amazon's servers are too far away for this race. On one machine, every third large response was lost. The delay uses
 // no CPU time.
 func DelayResponse(fctx *fasthttp.RequestCtx, start time.Time) {
-	if !fctx.IsPost() || len(fctx.Response.Body()) <= OneRead {
+	if !fctx.IsPost() || len(fctx.Response.Body()) <= OneRead || !MayBeGoSDK(fctx.UserAgent()) {
 		return
 	}
 	if wait := leastAge - time.Since(start); wait > 0 {
 		time.Sleep(wait)
 	}
+}
+
+// MayBeGoSDK reports whether a client may have the race that DelayResponse describes. AWS's SDKs name their language in
+// the User-Agent. A client that names none may be a program such as rclone, which replaces the header of the Go SDK.
+func MayBeGoSDK(userAgent []byte) bool {
+	_, language, named := bytes.Cut(userAgent, []byte(" lang/"))
+	return !named || bytes.HasPrefix(language, []byte("go"))
 }

@@ -3,6 +3,8 @@ package s3api
 import (
 	"net/http"
 	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp"
 )
 
 const (
@@ -21,7 +23,8 @@ const (
 // and closes the connection while the response is still being read ("use of closed network connection"). Responses from
 // Amazon arrive too late to cause this.
 func (r *request) delayResponse(size int) {
-	if r.method == http.MethodGet || r.method == http.MethodHead || size >= 0 && size <= oneRead {
+	if r.method == http.MethodGet || r.method == http.MethodHead || size >= 0 && size <= oneRead ||
+		!awshttp.MayBeGoSDK(r.fctx.UserAgent()) {
 		return
 	}
 	if wait := minResponseDelay - time.Since(r.start); wait > 0 {
