@@ -71,8 +71,8 @@ The settings are those of "aureole serve".`,
 // wrapCLI creates dir with a program "aws" that passes the endpoint to the AWS CLI at the given path. Before version
 // 2.13, the CLI ignores AWS_ENDPOINT_URL and would call Amazon.
 func wrapCLI(dir, path string) error {
-	script := fmt.Sprintf("#!/bin/sh\nexec '%s' ${AWS_ENDPOINT_URL:+--endpoint-url \"$AWS_ENDPOINT_URL\"} \"$@\"\n",
-		strings.ReplaceAll(path, "'", `'\''`))
+	script := fmt.Sprintf("#!/bin/sh\nexec %s ${AWS_ENDPOINT_URL:+--endpoint-url \"$AWS_ENDPOINT_URL\"} \"$@\"\n",
+		quote(path, `'\''`))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
