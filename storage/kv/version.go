@@ -16,9 +16,11 @@ const (
 	ThirdVersion Version = 3
 	// FourthVersion has the fields and rows that the changelog marks with "version 4".
 	FourthVersion Version = 4
+	// FifthVersion has the fields and rows that the changelog marks with "version 5".
+	FifthVersion Version = 5
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = FourthVersion
+	ProgramVersion = FifthVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
