@@ -73,7 +73,7 @@ func startWithDebian(
 			Args: append([]string{"--output", "text", service}, args...),
 		}))
 	}
-	if _, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tinyimage")); err != nil {
+	if _, err := s.CLI("image", "tiny", "--force", "--dir", filepath.Join(cache, "tinyimage")); err != nil {
 		t.Fatal(err)
 	}
 	tiny := filepath.Join(cache, "tinyimage",

@@ -28,8 +28,8 @@ func TestCommandsRunAsWritten(t *testing.T) {
 	cache := "XDG_CACHE_HOME=" + filepath.Join(testutil.MustGet(testutil.Cache())(t), "docs")
 	program := testutil.MustGet(harness.Build())(t)
 	harness.Run(t, harness.Command{
-		Path: program, Args: []string{"exec", "--", program, "image", "tiny"}, Env: append(os.Environ(), cache),
-		Timeout: 10 * time.Minute,
+		Path: program, Args: []string{"exec", "--", program, "image", "tiny", "--force"},
+		Env: append(os.Environ(), cache), Timeout: 10 * time.Minute,
 	})
 	for _, p := range pages(t) {
 		if p.kind != "dist" && p.script != "" {

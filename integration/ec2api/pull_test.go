@@ -337,16 +337,16 @@ func TestNoAccountHasTheIDOfAnImagesOwner(t *testing.T) {
 // terraform-aws-modules/ec2-instance 6.4.0 reads this parameter even if it is given an image (main.tf, line 31).
 const amazonLinux = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64"
 
-func TestAmazonLinuxParameterExistsOnANewServer(t *testing.T) {
+func TestAmazonLinuxParameterExistsWithoutAnImage(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("z"))
-	u := newImageUser(t, s)
+	u, operator := newImageUser(t, s), imageUserOf(t, s, s.AccessKey, s.SecretKey)
+	operator.ec2("DeregisterImage", "ImageId=%s", u.parameter(amazonLinux)) // the image of simulated instances
 	_, err := u.Do(tenant.Query("ec2", "RunInstances", "ImageId=%s&MinCount=1&MaxCount=1", u.parameter(amazonLinux)))
 	if err == nil || !strings.Contains(err.Error(), "InvalidAMIID.NotFound") ||
 		!strings.Contains(err.Error(), "no Amazon Linux") {
 		t.Errorf("a launch from the parameter's value gave %v, want InvalidAMIID.NotFound with the reason", err)
 	}
 	id := importEmpty(t, s, "--public")
-	operator := imageUserOf(t, s, s.AccessKey, s.SecretKey)
 	operator.ec2("CreateTags", "ResourceId.1=%s&Tag.1.Key=%s", id, amazonLinux)
 	if got := u.parameter(amazonLinux); got != id {
 		t.Errorf("the parameter is %s after the operator has published %s", got, id)

@@ -87,7 +87,7 @@ func buildTiny(dir string) (string, error) {
 		return "", err
 	}
 	defer s.Kill()
-	if _, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny")); err != nil {
+	if _, err := s.CLI("image", "tiny", "--force", "--dir", filepath.Join(cache, "tiny")); err != nil {
 		return "", err
 	}
 	out, err := (&host{Server: s}).client().DescribeImages(context.Background(), &ec2.DescribeImagesInput{})

@@ -124,11 +124,13 @@ func openImage(ctx context.Context, source string) (io.ReadCloser, error) {
 
 func (p *program) imageTiny() *cobra.Command {
 	var dir, cmdline string
+	var force bool
 	c := &cobra.Command{
 		Use:   "tiny",
 		Short: "Build a small Linux image from Debian packages, make it a public machine image, and print its id",
 		Long: `Build a small Linux image from the packages of the Debian release that this runs on, and make it a public machine image
-unless it is one already. It boots in seconds, knows ssh, user data and instance metadata, and suits tests and first steps.`,
+unless it is one already. It boots in seconds, knows ssh, user data and instance metadata, and suits tests and first steps.
+If the server only simulates instances, nothing is built, and the id is that of the image aureole-simulated.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" {
@@ -139,6 +141,16 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 				dir = filepath.Join(cache, "aureole", "tinyimage")
 			}
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+				switch hosts, err := cl.Compute(ctx); {
+				case err != nil:
+					return err
+				case force || hosts.Hypervisor == "libvirt" || hosts.Hosts > 0:
+				case hosts.Simulated:
+					return p.addSimulated(ctx, cl)
+				default:
+					return errors.New(`no host of this server runs instances, so no image was built; ` +
+						`"aureole doctor" says what they need, and --force builds the image all the same`)
+				}
 				built, err := tinyimage.Build(ctx, tinyimage.Config{Dir: dir, Log: p.progress()})
 				if err != nil {
 					return fmt.Errorf("%w\nThe build needs Debian, its mirror, and current lists (apt-get update)", err)
@@ -151,7 +163,22 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 	c.Flags().StringVar(&dir, "dir", "",
 		"`directory` to build in, kept for the next time; in the user's cache when not given")
 	c.Flags().StringVar(&cmdline, "cmdline", "", "additional `arguments` of the kernel, if the image is new")
+	c.Flags().BoolVar(&force, "force", false, "build the image even if no host of the server runs real guests")
 	return c
+}
+
+// addSimulated prints the id of the image for simulated instances, which it adds if the server does not have it.
+func (p *program) addSimulated(ctx context.Context, cl *adminapi.Client) error {
+	spec, kernel := image.Simulated()
+	n := adminapi.NewImage{
+		Name: spec.Name, Description: spec.Description, Public: spec.Public, Alias: spec.Alias, SizeGiB: spec.SizeGiB,
+		Tags: map[string]string{}, Existing: true,
+	}
+	for _, t := range spec.Tags {
+		n.Tags[t.Key] = t.Value
+	}
+	fmt.Fprintf(p.err, "Instances are simulated and have no guests, so this is the image %s.\n", spec.Name)
+	return p.addImage(ctx, cl, n, adminapi.ImagePart{Name: kernel.Name, Body: kernel.Body})
 }
 
 func (p *program) addTiny(ctx context.Context, cl *adminapi.Client, built *tinyimage.Image) error {
