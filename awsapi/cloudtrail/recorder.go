@@ -136,8 +136,12 @@ func aboutObjects(e *awshttp.Event) bool {
 	return false
 }
 
-// operatorReads reports whether a call is one of the many by which the operator's commands look through all accounts.
+// operatorReads reports whether a call is one of the many by which the operator's commands look through all accounts,
+// or by which the console follows the state of the server.
 func operatorReads(e *awshttp.Event) bool {
+	if e.Service == "admin" {
+		return e.Method == "GET" && e.Code == ""
+	}
 	action, ok := strings.CutPrefix(e.Operation, "IAM:")
 	return ok && e.AccessKey == "" && readOnly(action)
 }

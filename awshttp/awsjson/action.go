@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -49,7 +50,7 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 				return nil, err
 			}
 		}
-		r.input = in
+		r.input = awshttp.Struct{Value: in}
 		var at, must string
 		if r.routed {
 			at, must = r.decodeLocated(reflect.ValueOf(in).Elem())

@@ -27,10 +27,14 @@ type exception struct {
 
 func (x *exception) Error() string { return x.code + ": " + x.message }
 
-// write sets the header of the response and returns its body.
-func (x *exception) write(fctx *fasthttp.RequestCtx) []byte {
+// write gives x the service's form: it sets the status of x and the header of the response, and returns the body.
+func (s *Server) write(fctx *fasthttp.RequestCtx, x *exception) []byte {
 	fctx.Response.Header.Set("x-amzn-ErrorType", x.code)
-	members := map[string]string{"__type": x.code, "message": x.message}
+	code := "__type"
+	if s.api.Own != "" {
+		code, x.status = "code", ownStatus(x)
+	}
+	members := map[string]string{code: x.code, "message": x.message}
 	maps.Copy(members, x.detail)
 	body, _ := json.Marshal(members) // strings cannot fail
 	return body

@@ -14,6 +14,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -33,7 +34,7 @@ type Request struct {
 	data     bool // the body is data, not JSON
 	routed   bool // the method and the path name the action
 	signed   func(header string) bool
-	input    any    // the decoded structure
+	input    awshttp.Input
 	resource string // ARN of what the request was allowed to act on
 }
 

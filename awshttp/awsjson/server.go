@@ -56,6 +56,10 @@ type API struct {
 	Model
 	Invalid string            // exception for input that violates a constraint; "" means ValidationException
 	Actions map[string]Action // one for each of the model's Operations
+
+	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
+	// and its errors have the members "code" and "message".
+	Own string
 }
 
 // Server handles the requests of a service. It implements awshttp.Service.
@@ -94,7 +98,7 @@ func (s *Server) Route() awshttp.Route {
 // Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	r := &Request{ID: uuid.NewString(), Start: time.Now(), server: s, fctx: fctx, body: string(body)}
-	e := awshttp.Event{Service: cmp.Or(s.api.SigningName, "json"), Operation: "Unknown"}
+	e := awshttp.Event{Service: cmp.Or(s.api.Own, s.api.SigningName, "json"), Operation: "Unknown"}
 	out, err := s.run(r, &e, tooLarge)
 	reply, ok := out.(*Reply)
 	if ok && err == nil {
@@ -104,7 +108,9 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if session != nil {
 		out = None{}
 	}
-	if err == nil {
+	if err == nil && out == nil && s.api.Own != "" {
+		e.Status = fasthttp.StatusNoContent
+	} else if err == nil {
 		e.Output, err = json.Marshal(out)
 	}
 	if err != nil {
@@ -113,16 +119,14 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 			x.code = s.api.quotaException()
 		}
 		x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
+		e.Output = s.write(fctx, x)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
-		e.Output = x.write(fctx)
 	}
-	respond(fctx, r.ID, e.Status, e.Output)
+	s.respond(fctx, r.ID, e.Status, e.Output)
 	if ok && err == nil {
 		reply.write(fctx)
 	}
-	if r.input != nil {
-		e.Input = awshttp.Struct{Value: r.input}
-	}
+	e.Input = r.input
 	awshttp.DelayResponse(fctx, r.Start)
 	e.RequestID, e.Method, e.UserAgent, e.Remote =
 		r.ID, string(fctx.Method()), string(fctx.UserAgent()), httpd.OriginOf(fctx).Addr
@@ -136,20 +140,24 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 }
 
 // Throttle implements awshttp.Service.
-func (s *Server) Throttle(fctx *fasthttp.RequestCtx) {
-	x := throttled()
-	respond(fctx, uuid.NewString(), x.status, x.write(fctx))
-}
+func (s *Server) Throttle(fctx *fasthttp.RequestCtx) { s.refuse(fctx, throttled()) }
 
 // Unavailable implements awshttp.Service.
 func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
-	x := exception{status: 503, code: "ServiceUnavailable", message: message}
-	respond(fctx, uuid.NewString(), x.status, x.write(fctx))
+	s.refuse(fctx, &exception{status: 503, code: "ServiceUnavailable", message: message})
 }
 
-func respond(fctx *fasthttp.RequestCtx, id string, status int, body []byte) {
+func (s *Server) refuse(fctx *fasthttp.RequestCtx, x *exception) {
+	body := s.write(fctx, x)
+	s.respond(fctx, uuid.NewString(), x.status, body)
+}
+
+func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body []byte) {
 	fctx.SetStatusCode(status)
-	fctx.SetContentType("application/x-amz-json-1.1")
+	if fctx.SetContentType("application/x-amz-json-1.1"); s.api.Own != "" {
+		fctx.SetContentType("application/json")
+		fctx.Response.Header.Set("Cache-Control", "no-store")
+	}
 	fctx.Response.Header.Set("x-amzn-RequestId", id)
 	fctx.SetBody(body)
 }
@@ -191,6 +199,9 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		return nil, unauthenticated(err)
 	}
 	if action == nil {
+		if s.api.Own != "" {
+			target = string(r.fctx.Method()) + " " + string(r.fctx.Path())
+		}
 		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.",
 			errs.Clip(target))
 	}

@@ -26,8 +26,8 @@ func (r *Request) WebSocket() (*websocket.Conn, error) {
 	return c, nil
 }
 
-// runSession runs a session to its end. e is the event of the request that has opened it.
-func (s *Server) runSession(r *Request, run Session, e awshttp.Event) {
+// untilStop returns a context that is done when the server stops. The caller must call end.
+func (r *Request) untilStop() (ctx context.Context, end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopping := r.fctx.Done()
 	var watching sync.WaitGroup
@@ -38,9 +38,14 @@ func (s *Server) runSession(r *Request, run Session, e awshttp.Event) {
 		case <-ctx.Done():
 		}
 	})
+	return ctx, func() { cancel(); watching.Wait() }
+}
+
+// runSession runs a session to its end. e is the event of the request that has opened it.
+func (s *Server) runSession(r *Request, run Session, e awshttp.Event) {
+	ctx, end := r.untilStop()
 	result := run(ctx)
-	cancel()
-	watching.Wait()
+	end()
 	e.Operation, e.Start, e.Duration = strings.Replace(e.Operation, ":Open", ":Close", 1), time.Now(), 0
 	e.Output, e.Err = json.Marshal(result)
 	s.cfg.Observer.Observe(&e)

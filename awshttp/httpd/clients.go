@@ -115,6 +115,13 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	return admitted
 }
 
+// GiveUpTurn lets another call of the request's account be worked on, while the request waits for background work.
+func GiveUpTurn(ctx *fasthttp.RequestCtx) {
+	if c := connOf(ctx); c != nil {
+		c.call.Pause()
+	}
+}
+
 // Competing reports whether the request's account has to share the server at the moment. A request has one turn, so it
 // should then not keep many goroutines busy. Any goroutine of the request may call Competing.
 func Competing(ctx *fasthttp.RequestCtx) bool {

@@ -38,12 +38,19 @@ func (n *Node) serveAudit(m peer.Method, serve func(ctx context.Context, request
 
 // AskAudits implements audit.Nodes. It asks no node before the cluster has its third version.
 func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
-	p := n.Peer()
-	if p == nil || !kv.Reached(n.store.KV, kv.ThirdVersion) {
-		return 0
-	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
+	return n.askAll(ctx, methodAudit, kv.ThirdVersion, request, accept)
+}
+
+// askAll calls a method of all other nodes, if the cluster has reached the version that has the method.
+func (n *Node) askAll(
+	ctx context.Context, method peer.Method, since kv.Version, request []byte, accept func(response []byte) error,
+) (missing int) {
+	p := n.Peer()
+	if p == nil || !kv.Reached(n.store.KV, since) {
+		return 0
+	}
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, auditCalls)
@@ -54,7 +61,7 @@ func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(respon
 		slots <- struct{}{}
 		calls.Go(func() {
 			defer func() { <-slots }()
-			response, err := p.Call(ctx, m.ID, methodAudit, request)
+			response, err := p.Call(ctx, m.ID, method, request)
 			mu.Lock()
 			defer mu.Unlock()
 			// A node that is still joining has served no calls.

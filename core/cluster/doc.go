@@ -34,4 +34,5 @@ const (
 	methodCommand    peer.Method = 13
 	methodAudit      peer.Method = 30
 	methodAuditCopy  peer.Method = 31
+	methodDenial     peer.Method = 32
 )

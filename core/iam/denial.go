@@ -18,8 +18,11 @@ type Denial struct {
 	Principal string // ARN
 	Action    string
 	Resource  string
-	Explicit  bool        // a statement denies the request; otherwise none allows it
-	By        policy.Type // the type of policy that denies it, or that does not allow it
+	// the accounts of the principal, if it has one, of the resource, and of the resource's policy
+	Account, ResourceAccount, PolicyAccount string
+
+	Explicit bool        // a statement denies the request; otherwise none allows it
+	By       policy.Type // the type of policy that denies it, or that does not allow it
 	// statements that match the action: first those that deny, then those that allow, then the rest
 	Statements []policy.Match
 	// the condition keys that the statements use; nil for keys that the request does not have
@@ -65,7 +68,8 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	d := &Denial{
 		Principal: cmp.Or(e.Principal.ARN, q.Service, q.Provider, "anonymous"), Action: e.Action, Resource: e.Resource,
 		Explicit: decision == policy.ExplicitDeny, By: by, Statements: all[:min(len(all), maxExplained)],
-		Context: e.seen,
+		Context: e.seen, Account: e.Principal.AccountID, ResourceAccount: e.ResourceAccount,
+		PolicyAccount: cmp.Or(e.PolicyAccount, e.ResourceAccount),
 	}
 	message := d.Error()
 	if by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {

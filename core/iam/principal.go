@@ -104,6 +104,8 @@ type Request struct {
 	Existing func() (map[string][]string, error)
 	// Policy is the resource policy; nil if there is none.
 	Policy *policy.Document
+	// PolicyAccount is the owner of Policy. Empty means ResourceAccount.
+	PolicyAccount string
 	// Named holds what [Service.Named] returned when Policy was stored.
 	Named map[string]string
 	// Granted says that an access control list of the resource allows the request. It counts like an allow in a

@@ -11,15 +11,15 @@ import (
 // meterAccounts shows what the buckets of accounts hold as the usage of their quotas.
 func (s *QuotaService) meterAccounts() {
 	s.accounts.AddMeter(quota.Objects, func(ctx context.Context, account string) (int64, error) {
-		sum, err := s.sumAccountUsage(ctx, account)
+		sum, err := s.AccountUsage(ctx, account)
 		return sum.Versions, err
 	})
 	s.accounts.AddMeter(quota.Uploads, func(ctx context.Context, account string) (int64, error) {
-		sum, err := s.sumAccountUsage(ctx, account)
+		sum, err := s.AccountUsage(ctx, account)
 		return sum.Uploads, err
 	})
 	s.accounts.AddMeter(quota.Bytes, func(ctx context.Context, account string) (int64, error) {
-		sum, err := s.sumAccountUsage(ctx, account)
+		sum, err := s.AccountUsage(ctx, account)
 		return sum.quota().Bytes, err
 	})
 }
@@ -39,8 +39,8 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 	return func(ok bool) { bytesDone(ok); objectsDone(ok) }, nil
 }
 
-// sumAccountUsage returns the sum of what the buckets of an account hold.
-func (s *QuotaService) sumAccountUsage(ctx context.Context, account string) (Usage, error) {
+// AccountUsage returns the sum of what the buckets of an account hold. It does not authorize.
+func (s *QuotaService) AccountUsage(ctx context.Context, account string) (Usage, error) {
 	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
 	if err != nil {
 		return Usage{}, err

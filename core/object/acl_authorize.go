@@ -52,7 +52,7 @@ func (az *authorizer) allowedByACL(
 		if list, owner, err = az.aclOf(ctx, b, q); err != nil {
 			return err
 		}
-		r.ResourceAccount = owner.AccountID
+		r.ResourceAccount, r.PolicyAccount = owner.AccountID, b.Owner.AccountID
 	}
 	r.Policy = b.policyFor(who, q.action)
 	if owner.AccountID != b.Owner.AccountID && r.Policy != nil {

@@ -156,8 +156,8 @@ func TestOperatorCommandsAreRecordedWithoutSecrets(t *testing.T) {
 	owner, id := f.newAccount("owner")
 	token := testutil.MustGet(f.server.Token())(t)
 	testutil.MustGet(f.server.CLI("admin", "quota", "set", "--account", id, "--bytes", "1MiB"))(t)
-	all := f.find(f.root, "POST /admin/v1/accounts", `"name":"owner"`, id, `"eventSource":"admin.aureole"`) +
-		f.find(f.root, "POST /admin/v1/cluster/tokens") + f.find(f.root, "PUT /admin/v1/quotas", id, "1048576")
+	all := f.find(f.root, "CreateAccount", `"name":"owner"`, id, `"eventSource":"admin.aureole"`) +
+		f.find(f.root, "CreateJoinToken") + f.find(f.root, "SetQuota", id, "1048576")
 	if strings.Contains(all, owner.Secret) || strings.Contains(all, token[len(token)-20:]) {
 		t.Errorf("the records contain the account's secret or the token: %s", all)
 	}

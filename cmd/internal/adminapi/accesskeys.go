@@ -21,12 +21,12 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 	// form encoding takes up to three bytes for each byte of a document
 	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4*maxBody))
 	if err != nil {
-		writeJSON(w, http.StatusBadRequest, failure{err.Error()})
+		writeError(w, http.StatusBadRequest, err.Error())
 		return
 	}
 	status, response, err := h.performAsRoot(r.Context(), strings.TrimPrefix(r.PathValue("account"), "-"), form)
 	if err != nil {
-		writeJSON(w, statusOf(err), failure{message(err)})
+		h.fail(w, r, err)
 		return
 	}
 	w.Header().Set("Content-Type", "text/xml")
@@ -77,7 +77,7 @@ type iamResult struct {
 func (c *Client) iam(ctx context.Context, account, action string, form url.Values) (iamResult, error) {
 	form.Set("Action", action)
 	form.Set("Version", "2010-05-08")
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"iam/"+url.PathEscape(account),
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"iam/"+url.PathEscape(account),
 		strings.NewReader(form.Encode()))
 	if err != nil {
 		return iamResult{}, err

@@ -180,7 +180,8 @@ func TestFailuresKeepTheirKindAndMessage(t *testing.T) {
 		{&errs.E{Kind: errs.Internal, Msg: "cannot", Err: errors.New("disk on fire")}, 500, "disk on fire"},
 		{errors.New("plain"), 500, "plain"},
 	} {
-		c, _ := serve(t, settings(), adminapi.Services{Why: func(string) ([]byte, error) { return nil, tc.err }})
+		why := func(context.Context, string, string) ([]byte, error) { return nil, tc.err }
+		c, _ := serve(t, settings(), adminapi.Services{Why: why})
 		_, err := c.Why(t.Context(), "id")
 		var e *adminapi.Error
 		if !errors.As(err, &e) || e.Status != tc.status || !strings.Contains(e.Message, tc.text) {
@@ -201,6 +202,9 @@ func TestBadRequestsReachNoService(t *testing.T) {
 		{"POST", "/admin/v1/ring/devices/0/drain", "", 400},
 		{"POST", "/admin/v1/ring/devices/70000/drain", "", 400},
 		{"POST", "/admin/v1/ring/devices/1/explode", "", 404},
+		{"POST", "/admin/v1/ring/devices/1/remove", "", 404}, // has an action of its own
+		{"POST", "/admin/v1/accounts?name=decoy", `{"name":"x"}`, 400},
+		{"DELETE", "/admin/v1/policies?arn=a&arn=b", "", 400},
 		{"POST", "/admin/v1/keys/explode", "{}", 404},
 		{"PUT", "/admin/v1/quotas", `{"maxBytes":1}`, 400},
 		{"PUT", "/admin/v1/quotas", `{"bucket":"b","account":"a"}`, 400},

@@ -7,102 +7,41 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// auditedCall records a call just before its status is sent. So a call that lasts as long as its connection, such as
-// the snapshot for a backup, is recorded when it begins.
-type auditedCall struct {
-	http.ResponseWriter
-	h             *handler
-	r             *http.Request
-	start         time.Time
-	input, result any
-	recorded      bool
+// call is a request for a route. It is the awshttp.Input of the request's record.
+type call struct {
+	route   *Route
+	request *http.Request
+	account string // of the caller on the endpoint; empty on the socket
+	input   any    // the decoded body
 }
 
-type auditedCallKey struct{}
+type callKey struct{}
 
-// serveAudited passes a request to next, and records the call if it may change something. IAM's front end records the
-// calls of its protocol itself.
-func (h *handler) serveAudited(next http.Handler, w http.ResponseWriter, r *http.Request) {
-	if h.Audit == nil || r.Method == http.MethodGet || r.Method == http.MethodHead ||
-		strings.HasPrefix(r.URL.Path, "/admin/v1/iam/") {
-		next.ServeHTTP(w, r)
-		return
-	}
-	c := &auditedCall{ResponseWriter: w, h: h, r: r, start: time.Now()}
-	defer c.record(http.StatusInternalServerError) // after a panic
-	next.ServeHTTP(c, r.WithContext(context.WithValue(r.Context(), auditedCallKey{}, c)))
-	c.record(http.StatusOK)
+// bind makes r the request of the call.
+func (c *call) bind(ctx context.Context, r *http.Request) {
+	c.request = r.WithContext(context.WithValue(ctx, callKey{}, c))
 }
 
-// noteInput gives the audit the decoded body of a request.
-func noteInput(r *http.Request, input any) {
-	if c, ok := r.Context().Value(auditedCallKey{}).(*auditedCall); ok {
-		c.input = input
-	}
-}
+// callOf returns the call of a request that a route's function has got.
+func callOf(r *http.Request) *call { return r.Context().Value(callKey{}).(*call) }
 
-// noteResult gives the audit the body of a response.
-func noteResult(w http.ResponseWriter, result any) {
-	if c, ok := w.(*auditedCall); ok {
-		c.result = result
-	}
-}
-
-// Unwrap is for http.ResponseController.
-func (c *auditedCall) Unwrap() http.ResponseWriter { return c.ResponseWriter }
-
-// WriteHeader implements http.ResponseWriter.
-func (c *auditedCall) WriteHeader(status int) {
-	c.record(status)
-	c.ResponseWriter.WriteHeader(status)
-}
-
-// Write implements http.ResponseWriter.
-func (c *auditedCall) Write(p []byte) (int, error) {
-	c.record(http.StatusOK)
-	return c.ResponseWriter.Write(p)
-}
-
-func (c *auditedCall) record(status int) {
-	if c.recorded {
-		return
-	}
-	c.recorded = true
-	_, root := c.h.IAM.Root()
-	id := root.Principal.AccountID
-	e := awshttp.Event{
-		Service: "admin", Operation: "admin:" + c.r.Method + " " + c.r.URL.Path, RequestID: uuid.NewString(),
-		Method: c.r.Method, UserAgent: "aureole admin", Account: id, Status: status, Start: c.start, Input: c,
-		Principal: &iam.Principal{AccountID: id, UserID: id, ARN: root.Principal.ARN, Root: true},
-	}
-	if status >= http.StatusBadRequest {
-		f, _ := c.result.(failure)
-		e.Code, e.Message = strings.ReplaceAll(http.StatusText(status), " ", ""), f.Error
-	} else {
-		// Responses carry tokens and keys, so only the members that say what was made are recorded.
-		made := membersOf(c.result)
-		maps.DeleteFunc(made, func(name string, _ any) bool {
-			return name != "id" && name != "arn" && name != "name" && name != "account"
-		})
-		e.Output, _ = json.Marshal(made) // the values were decoded from JSON
-	}
-	c.h.Audit.Observe(&e)
-}
-
-// Members implements awshttp.Input.
-func (c *auditedCall) Members() map[string]any {
+// Members implements awshttp.Input. As for the actions, the path and the query override the body.
+func (c *call) Members() map[string]any {
 	members := membersOf(c.input)
-	for name, values := range c.r.URL.Query() {
-		members[name] = values[0]
+	query := c.request.URL.Query()
+	for _, name := range c.route.query {
+		if query.Has(name) {
+			members[name] = query.Get(name)
+		}
+	}
+	for _, name := range c.route.wildcards() {
+		members[name] = c.request.PathValue(name)
 	}
 	if text, ok := members["url"].(string); ok { // any other part of a webhook's URL may be a credential
 		members["url"] = nil
@@ -124,4 +63,75 @@ func membersOf(v any) map[string]any {
 		return members
 	}
 	return map[string]any{"value": decoded}
+}
+
+// auditedWriter records a call on the socket just before its status is sent. So a call that lasts as long as its
+// connection, such as the snapshot for a backup, is recorded when it begins.
+type auditedWriter struct {
+	http.ResponseWriter
+	h        *handler
+	call     *call
+	start    time.Time
+	result   any
+	recorded bool
+}
+
+// serveAudited calls serve, and records the call if it may change something.
+func (h *handler) serveAudited(c *call, w http.ResponseWriter, serve func(http.ResponseWriter)) {
+	if h.Audit == nil || c.route.Method == http.MethodGet || c.route.Action == callIAM {
+		serve(w)
+		return
+	}
+	a := &auditedWriter{ResponseWriter: w, h: h, call: c, start: time.Now()}
+	defer a.record(http.StatusInternalServerError) // after a panic
+	serve(a)
+	a.record(http.StatusOK)
+}
+
+// noteResult gives the audit the body of a response.
+func noteResult(w http.ResponseWriter, result any) {
+	if a, ok := w.(*auditedWriter); ok {
+		a.result = result
+	}
+}
+
+// Unwrap is for http.ResponseController.
+func (a *auditedWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+// WriteHeader implements http.ResponseWriter.
+func (a *auditedWriter) WriteHeader(status int) {
+	a.record(status)
+	a.ResponseWriter.WriteHeader(status)
+}
+
+// Write implements http.ResponseWriter.
+func (a *auditedWriter) Write(p []byte) (int, error) {
+	a.record(http.StatusOK)
+	return a.ResponseWriter.Write(p)
+}
+
+func (a *auditedWriter) record(status int) {
+	if a.recorded {
+		return
+	}
+	a.recorded = true
+	_, root := a.h.IAM.Root()
+	id, rt := root.Principal.AccountID, a.call.route
+	e := awshttp.Event{
+		Service: serviceName, Operation: SigningName + ":" + rt.Action, RequestID: a.Header().Get(requestIDHeader),
+		Method: rt.Method, UserAgent: userAgent, Account: id, Status: status, Start: a.start, Input: a.call,
+		Principal: &iam.Principal{AccountID: id, UserID: id, ARN: root.Principal.ARN, Root: true},
+	}
+	if status >= http.StatusBadRequest {
+		f, _ := a.result.(failure)
+		e.Code, e.Message = codeOf(status), f.Message
+	} else {
+		// Responses carry tokens and keys, so only the members that say what was made are recorded.
+		made := membersOf(a.result)
+		maps.DeleteFunc(made, func(name string, _ any) bool {
+			return name != "id" && name != "arn" && name != "name" && name != "account"
+		})
+		e.Output, _ = json.Marshal(made) // the values were decoded from JSON
+	}
+	a.h.Audit.Observe(&e)
 }

@@ -12,29 +12,39 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 )
 
 // Client calls the admin API of a running server.
 type Client struct {
-	dial func(context.Context) (net.Conn, error)
-	http *http.Client
+	base      string // prefix of all URLs
+	transport Transport
 }
 
-// NewClient returns a client that uses dial to connect.
+// Transport sends the requests of a Client. *http.Client implements it.
+type Transport interface {
+	Do(*http.Request) (*http.Response, error)
+	CloseIdleConnections()
+}
+
+// NewClient returns a client that uses dial to connect to the socket.
 func NewClient(dial func(context.Context) (net.Conn, error)) *Client {
-	c := &Client{dial: dial}
 	// Use no proxy from the environment, and do not resolve the host name.
-	c.http = &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dial(ctx) },
-	}}
-	return c
+	return NewEndpointClient("http://localhost", &http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+	}})
+}
+
+// NewEndpointClient returns a client for the endpoint with a URL. t must sign the requests for SigningName.
+func NewEndpointClient(endpoint string, t Transport) *Client {
+	return &Client{strings.TrimSuffix(endpoint, "/") + prefix, t}
 }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// base is the prefix of all URLs. The host name is never resolved.
-const base = "http://localhost/admin/v1/"
+// userAgent names the commands in the audit.
+const userAgent = "aureole admin"
 
 // Error is an error response of the server.
 type Error struct {
@@ -82,7 +92,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 		}
 		body = bytes.NewReader(data)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return err
 	}
@@ -114,7 +124,8 @@ func (c *Client) do(req *http.Request, out any) error {
 
 // send sends a request. It returns an *Error for an error response. The caller closes the body.
 func (c *Client) send(req *http.Request) (*http.Response, error) {
-	resp, err := c.http.Do(req)
+	req.Header.Set("User-Agent", userAgent)
+	resp, err := c.transport.Do(req)
 	if err != nil {
 		var call *url.Error // it contains the URL, which would only confuse the user
 		if errors.As(err, &call) {
@@ -130,9 +141,11 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("response of the server: %w", err)
 	}
-	var f failure
-	if json.Unmarshal(data, &f) != nil || f.Error == "" {
-		f.Error = cmp.Or(iamMessage(data), fmt.Sprintf("the server responded %s to %s", resp.Status, req.URL.Path))
+	var f struct {
+		failure
+		Error string // the message of an older server
 	}
-	return nil, &Error{Status: resp.StatusCode, Message: f.Error}
+	_ = json.Unmarshal(data, &f) // other bodies have no message
+	return nil, &Error{Status: resp.StatusCode, Message: cmp.Or(f.Message, f.Error, iamMessage(data),
+		fmt.Sprintf("the server responded %s to %s", resp.Status, req.URL.Path))}
 }

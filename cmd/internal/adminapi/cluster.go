@@ -7,8 +7,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 )
 
-const clusterPath = "/admin/v1/cluster"
-
 func (h *handler) clusterStatus(r *http.Request) (any, error) { return h.Cluster.Status(r.Context()) }
 
 func (h *handler) invite(r *http.Request) (any, error) {

@@ -40,10 +40,12 @@ type Instance struct {
 	PrivateIP string `json:"privateIp"`
 }
 
-func (h *handler) compute(r *http.Request) (any, error) {
-	all, err := h.Hosting.Hosts(r.Context())
+func (h *handler) compute(r *http.Request) (any, error) { return h.describeCompute(r.Context()) }
+
+func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
+	all, err := h.Hosting.Hosts(ctx)
 	if err != nil {
-		return nil, err
+		return Compute{}, err
 	}
 	c, hosts := Compute{Hypervisor: h.Hypervisor, Simulated: h.Hypervisor == "test"}, map[string]*records.Host{}
 	for _, host := range all {
@@ -57,7 +59,7 @@ func (h *handler) compute(r *http.Request) (any, error) {
 			c.MemoryMiB, c.UsedMiB = c.MemoryMiB+host.MemoryMiB, c.UsedMiB+host.UsedMiB
 		}
 	}
-	err = h.Records.View(r.Context(), func(v kv.View) error {
+	err = h.Records.View(ctx, func(v kv.View) error {
 		c.States, c.Instances, c.Problems = map[string]int{}, []Instance{}, []string{}
 		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
 			if p := problemOf(i, hosts[i.Host]); p != "" && len(c.Problems) < maxListed {

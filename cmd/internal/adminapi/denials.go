@@ -8,7 +8,7 @@ import (
 )
 
 func (h *handler) why(r *http.Request) (any, error) {
-	text, err := h.Why(r.PathValue("id"))
+	text, err := h.Why(r.Context(), callOf(r).account, r.PathValue("id"))
 	return json.RawMessage(text), err
 }
 

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strings"
+
+	"github.com/google/uuid"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -19,80 +22,70 @@ type handler struct {
 	Logger *slog.Logger
 }
 
-// routes returns the handler for all paths below /admin/.
+const requestIDHeader = "x-amzn-RequestId"
+
+// routes returns the socket's handler for all paths below /admin/.
 func (h *handler) routes() http.Handler {
-	admin := http.NewServeMux()
-	for pattern, f := range map[string]func(*http.Request) (any, error){
-		"GET /admin/v1/cluster":                   h.clusterStatus,
-		"GET /admin/v1/compute":                   h.compute,
-		"POST /admin/v1/cluster/tokens":           h.invite,
-		"GET /admin/v1/cluster/tokens":            h.listTokens,
-		"DELETE /admin/v1/cluster/tokens/{id}":    h.revokeToken,
-		"POST /admin/v1/cluster/changes":          h.changeNode,
-		"GET /admin/v1/master-key":                h.masterKey,
-		"POST /admin/v1/master-key/versions":      h.rotateMasterKey,
-		"GET /admin/v1/ring":                      h.ring,
-		"POST /admin/v1/ring/devices":             h.addDevice,
-		"POST /admin/v1/ring/devices/{id}/{verb}": h.changeDevice,
-		"DELETE /admin/v1/ring/devices/{id}":      h.changeDevice,
-		"POST /admin/v1/ring/plan":                h.plan,
-		"GET /admin/v1/policies":                  h.listPolicies,
-		"PUT /admin/v1/policies":                  h.putPolicy,
-		"DELETE /admin/v1/policies":               h.deletePolicy,
-		"GET /admin/v1/targets":                   h.listTargets,
-		"PUT /admin/v1/targets/{name}":            h.putTarget,
-		"DELETE /admin/v1/targets/{name}":         h.deleteTarget,
-		"POST /admin/v1/tasks/{name}":             h.runTask,
-		"GET /admin/v1/accounts":                  h.listAccounts,
-		"POST /admin/v1/accounts":                 h.createAccount,
-		"DELETE /admin/v1/accounts/{id}/root":     h.deleteRoot,
-		"GET /admin/v1/denials/{id}":              h.why,
-		"PUT /admin/v1/accounts/{id}/closed":      h.setAccountClosed,
-		"PUT /admin/v1/accounts/{id}/mirror":      h.setAccountMirror,
-		"GET /admin/v1/images":                    h.listImages,
-		"PUT /admin/v1/images/{id}/warm":          h.warmImage,
-		"GET /admin/v1/keys":                      h.listKeys,
-		"POST /admin/v1/keys":                     h.createKey,
-		"POST /admin/v1/authorization-messages":   h.decodeMessage,
-		"GET /admin/v1/quotas":                    h.quota,
-		"PUT /admin/v1/quotas":                    h.setQuota,
-		"POST /admin/v1/keys/{verb}":              h.changeKey,
-	} {
-		admin.HandleFunc(pattern, h.respond(f))
-	}
-	admin.HandleFunc("POST /admin/v1/iam/{account}", h.iam)
-	admin.HandleFunc("POST /admin/v1/images", h.addImage)
-	admin.HandleFunc("POST /admin/v1/snapshots", h.snapshot)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != clusterPath { // the status of the cluster is needed most when there is no majority
-			if err := h.CatchUp(r.Context()); err != nil {
-				writeJSON(w, http.StatusServiceUnavailable, failure{message(err)})
-				return
+	mux := http.NewServeMux()
+	for _, rt := range Routes() {
+		mux.HandleFunc(rt.Method+" "+prefix+rt.Path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(requestIDHeader, uuid.NewString())
+			if !isStatus(r.URL.Path) {
+				if err := h.CatchUp(r.Context()); err != nil {
+					writeError(w, http.StatusServiceUnavailable, message(err))
+					return
+				}
 			}
-		}
-		h.serveAudited(admin, w, r)
-	})
+			c := &call{route: &rt}
+			c.bind(r.Context(), r)
+			h.serveAudited(c, w, func(w http.ResponseWriter) { h.respond(w, c) })
+		})
+	}
+	return mux
 }
 
-// respond returns a handler that encodes the result of f as JSON, or its error as a status and a message.
-func (h *handler) respond(f func(*http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-		v, err := f(r)
-		if err != nil {
-			status := statusOf(err)
-			if status == http.StatusInternalServerError {
-				h.Logger.Error("admin request failed", "method", r.Method, "path", r.URL.Path, "err", err)
-			}
-			writeJSON(w, status, failure{message(err)})
-			return
-		}
-		if v == nil {
-			w.WriteHeader(http.StatusNoContent)
-			return
-		}
+// isStatus reports whether a path is for the state of the server, which is needed most when there is no majority.
+func isStatus(path string) bool { return path == prefix+"cluster" || path == prefix+"status" }
+
+// perform calls the function of a route that is no stream.
+func (h *handler) perform(c *call) (any, error) {
+	if err := c.route.checkQuery(c.request.URL.Query()); err != nil {
+		return nil, err
+	}
+	c.request.Body = http.MaxBytesReader(nil, c.request.Body, maxBody)
+	return c.route.call(h, c.request)
+}
+
+// respond performs a call on the socket. It encodes the result as JSON, or the error as a status and a message.
+func (h *handler) respond(w http.ResponseWriter, c *call) {
+	if c.route.stream != nil {
+		c.route.stream(h, w, c.request)
+		return
+	}
+	switch v, err := h.perform(c); {
+	case err != nil:
+		h.fail(w, c.request, err)
+	case v == nil:
+		w.WriteHeader(http.StatusNoContent)
+	default:
 		writeJSON(w, http.StatusOK, v)
 	}
+}
+
+// fail writes the response for an error on the socket.
+func (h *handler) fail(w http.ResponseWriter, r *http.Request, err error) {
+	status := statusOf(err)
+	if status == http.StatusInternalServerError {
+		h.Logger.Error("admin request failed", "method", r.Method, "path", r.URL.Path, "err", err)
+	}
+	writeError(w, status, message(err))
+}
+
+// codeOf returns the code of an error with a status, such as NotFound.
+func codeOf(status int) string { return strings.ReplaceAll(http.StatusText(status), " ", "") }
+
+func writeError(w http.ResponseWriter, status int, message string) {
+	writeJSON(w, status, failure{codeOf(status), message})
 }
 
 func statusOf(err error) int {
@@ -119,7 +112,7 @@ func message(err error) string {
 	return withCauses(err)
 }
 
-// withCauses includes the causes of an error, since the operator has access to the host anyway.
+// withCauses includes the causes of an error, which only the operator may see.
 func withCauses(err error) string {
 	var e *errs.E
 	switch {
@@ -140,7 +133,7 @@ func readJSON(r *http.Request, v any) error {
 	if err := d.Decode(v); err != nil {
 		return errs.New(errs.Invalid, "", "the body is not the expected JSON: %v", err)
 	}
-	noteInput(r, v)
+	callOf(r).input = v
 	return nil
 }
 

@@ -56,10 +56,7 @@ func (h *handler) addImage(w http.ResponseWriter, r *http.Request) {
 	}
 	img, err := h.readImage(r)
 	if err != nil {
-		if statusOf(err) == http.StatusInternalServerError {
-			h.Logger.Error("admin request failed", "method", r.Method, "path", r.URL.Path, "err", err)
-		}
-		writeJSON(w, statusOf(err), failure{message(err)})
+		h.fail(w, r, err)
 		return
 	}
 	writeJSON(w, http.StatusOK, img)
@@ -80,7 +77,7 @@ func (h *handler) readImage(r *http.Request) (Image, error) {
 	if err := d.Decode(&n); err != nil {
 		return Image{}, errs.New(errs.Invalid, "", "the description is not the expected JSON: %v", err)
 	}
-	noteInput(r, n)
+	callOf(r).input = n
 	return h.createImage(r.Context(), n, func() (string, io.Reader, error) {
 		p, err := parts.NextPart()
 		if err != nil {
@@ -201,7 +198,7 @@ func (c *Client) AddImage(ctx context.Context, n NewImage, parts ...ImagePart) (
 	form := multipart.NewWriter(pw)
 	go func() { pw.CloseWithError(writeImage(form, n, parts)) }()
 	defer pr.Close()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"images", pr)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"images", pr)
 	if err != nil {
 		return img, err
 	}

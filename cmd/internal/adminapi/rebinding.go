@@ -16,8 +16,8 @@ import (
 func checkHost(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/healthz" && !knownHost(r.Host, names) {
-			writeJSON(w, http.StatusMisdirectedRequest,
-				failure{fmt.Sprintf("this server is not known as %q; --admin-host adds a name", r.Host)})
+			writeError(w, http.StatusMisdirectedRequest,
+				fmt.Sprintf("this server is not known as %q; --admin-host adds a name", r.Host))
 			return
 		}
 		next.ServeHTTP(w, r)

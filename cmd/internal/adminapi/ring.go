@@ -144,15 +144,29 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	return d, err
 }
 
-func (h *handler) changeDevice(r *http.Request) (any, error) {
+// deviceOf returns the number of the device in the path of a request.
+func deviceOf(r *http.Request) (uint16, error) {
 	id, err := strconv.ParseUint(r.PathValue("id"), 10, 16)
 	if err != nil || id == 0 {
-		return nil, errs.New(errs.Invalid, "", "%q is not the number of a device", r.PathValue("id"))
+		return 0, errs.New(errs.Invalid, "", "%q is not the number of a device", errs.Clip(r.PathValue("id")))
 	}
-	c := Change{Verb: r.PathValue("verb"), ID: uint16(id)}
-	if r.Method == http.MethodDelete {
-		c.Verb = "remove"
+	return uint16(id), nil
+}
+
+func (h *handler) removeDevice(r *http.Request) (any, error) {
+	id, err := deviceOf(r)
+	if err != nil {
+		return nil, err
 	}
+	return h.applyChange(r.Context(), Change{Verb: "remove", ID: id})
+}
+
+func (h *handler) changeDevice(r *http.Request) (any, error) {
+	id, err := deviceOf(r)
+	if err != nil {
+		return nil, err
+	}
+	c := Change{Verb: r.PathValue("verb"), ID: id}
 	switch c.Verb {
 	case "weight":
 		var body Change
@@ -160,9 +174,10 @@ func (h *handler) changeDevice(r *http.Request) (any, error) {
 			return nil, err
 		}
 		c.Weight = body.Weight
-	case "drain", "fail", "activate", "remove":
+	case "drain", "fail", "activate":
 	default:
-		return nil, errs.New(errs.NotFound, "", "devices know drain, fail, activate, weight and remove, not %q", c.Verb)
+		return nil, errs.New(errs.NotFound, "", "devices know drain, fail, activate and weight, not %q",
+			errs.Clip(c.Verb))
 	}
 	return h.applyChange(r.Context(), c)
 }
@@ -200,6 +215,9 @@ func (h *handler) plan(r *http.Request) (any, error) {
 	if c.Verb == "add" {
 		if c.Device == nil {
 			return nil, errs.New(errs.Invalid, "", "a device to add is missing")
+		}
+		if callOf(r).account != "" { // the plan would tell about any path of the server
+			return nil, errs.New(errs.Invalid, "", "this addition cannot be planned, because "+socketOnly)
 		}
 		var err error
 		if d, err = h.Devices.Candidate(c.Device.Path, c.Device.Zone, c.Device.Weight); err != nil {

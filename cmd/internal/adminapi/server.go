@@ -52,10 +52,10 @@ func (s *Server) ServeAPI(l net.Listener) {
 			(*api).ServeHTTP(w, r)
 		} else {
 			lines := []string{"the server is starting"}
-			if r.URL.Path == clusterPath {
+			if isStatus(r.URL.Path) {
 				lines = append(lines, s.cfg.WaitingFor(r.Context())...)
 			}
-			writeJSON(w, http.StatusServiceUnavailable, failure{strings.Join(lines, "\n* ")})
+			writeError(w, http.StatusServiceUnavailable, strings.Join(lines, "\n* "))
 		}
 	})
 	s.serve(mux, l)

@@ -23,7 +23,7 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		h.Logger.Error("snapshot failed", "err", err)
-		writeJSON(w, statusOf(err), failure{message(err)})
+		writeError(w, statusOf(err), message(err))
 		return
 	}
 	defer release()
@@ -58,7 +58,7 @@ func (c *Client) Snapshot(ctx context.Context) (s recovery.Snapshot, held contex
 			cancel(nil)
 		}
 	}()
-	req, err := http.NewRequestWithContext(held, http.MethodPost, base+"snapshots", nil)
+	req, err := http.NewRequestWithContext(held, http.MethodPost, c.base+"snapshots", nil)
 	if err != nil {
 		return s, nil, nil, err
 	}

@@ -122,7 +122,7 @@ The keys of the server (node.key and its certificates) open users' secrets and e
 or they are left out (--keys none; keep node.key elsewhere, no restore is of use without it), or written as they are (--keys clear).`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
-	addRemoteFlags(c)
+	addDataFlag(c)
 	f.define(c, "")
 	c.Flags().StringVar(&f.rate, "rate", autoRate,
 		"`size` that is read a second at most, 0 for no limit; auto is 32MiB, "+
@@ -224,7 +224,7 @@ func (p *program) snapshot(
 	if !errors.Is(err, datadir.ErrInUse) {
 		return s, ctx, release, err
 	}
-	cl, err := p.client(c)
+	cl, err := p.socketClient(c)
 	if err != nil {
 		return s, nil, nil, err
 	}

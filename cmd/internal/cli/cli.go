@@ -4,7 +4,7 @@
 // Only results are written to standard output. An error is one line on standard error that says what to do. The exit
 // status tells the class of the error (see the constants).
 //
-// Commands for a running server use its admin API, which they find in the data directory.
+// Commands for a running server use its admin API, through the socket in the data directory or at an endpoint.
 package cli
 
 import (

@@ -17,7 +17,7 @@ func (p *program) clusterInit() *cobra.Command {
 A server with --cluster-address, --node-name or --node-zone does not start on an empty directory without --join, because
 it may be a node that has lost its disk. Run this command once, by hand, as the user that runs the server. Do not put it
 into a unit file or a start script: there it would found a second, empty region after the loss of a disk.`,
-		Args: args(0, ""),
+		Args: args(0, ""), PreRunE: refuseEndpoint,
 		RunE: func(c *cobra.Command, _ []string) error {
 			path, _, err := p.dataDir(c)
 			if err == nil {

@@ -17,7 +17,6 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/remote"
 	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -43,21 +42,7 @@ func (p *program) newGuestCommand(c *cobra.Command) *guestCommand {
 	c.Flags().StringVar(&g.options.Profile, "profile", "", "`name` of a profile of AWS's tools")
 	c.Flags().StringVar(&g.options.Endpoint, "endpoint-url", "", "`URL` of the server")
 	c.Flags().DurationVar(&g.wait, "wait", 3*time.Minute, "how long to wait for an instance that is starting")
-	g.options.Local = func() (remote.Local, error) {
-		dir, cfg, err := p.dataDir(c)
-		if err != nil {
-			return remote.Local{}, err
-		}
-		keys, err := readCredentials(datadir.CredentialsFile(dir))
-		if err != nil {
-			return remote.Local{}, err
-		}
-		s, err := locate(dir, cfg)
-		return remote.Local{
-			Endpoint: s.Endpoint, Region: s.Region, CABundle: s.CABundle,
-			AccessKey: keys.accessKey, SecretKey: keys.secretKey,
-		}, err
-	}
+	g.options.Local = func() (remote.Local, error) { return p.localServer(c) }
 	return g
 }
 

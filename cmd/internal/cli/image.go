@@ -27,7 +27,7 @@ func (p *program) image() *cobra.Command {
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	addRemoteFlags(c)
+	addDataFlag(c)
 	c.AddCommand(p.imagePull(), p.imageImport(), p.imageTiny(), p.imageWarm())
 	return c
 }

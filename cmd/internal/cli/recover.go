@@ -31,7 +31,7 @@ survivor has, are lost. Of a cluster of two nothing is lost. New nodes can join 
 ` + lostNodesWarning + `
 
 If the command is interrupted, repeat it with the same directories.`,
-		Args: args(0, ""),
+		Args: args(0, ""), PreRunE: refuseEndpoint,
 	}
 	accept := c.Flags().Bool("accept-loss", false, "go on without what only other nodes have")
 	survivors := c.Flags().StringArray("survivor", nil, "data `directory` of another stopped node; repeatable")

@@ -2,19 +2,49 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/cmd/internal/remote"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// addRemoteFlags adds the flags that a command needs to find the server.
-func addRemoteFlags(c *cobra.Command) { config.AddFlags(c.PersistentFlags(), "data") }
+// addDataFlag adds the flag by which a command finds the server of this machine.
+func addDataFlag(c *cobra.Command) { config.AddFlags(c.PersistentFlags(), "data") }
+
+// addRemoteFlags adds the flags by which a command finds a server on any machine.
+func addRemoteFlags(c *cobra.Command) {
+	addDataFlag(c)
+	c.PersistentFlags().String("endpoint-url", "", "`URL` of a server to call with AWS's credentials, instead of the "+
+		"server of the data directory")
+	c.PersistentFlags().String("profile", "", "`name` of a profile of AWS's tools, with an endpoint and credentials")
+}
+
+// namedEndpoint returns the flags of addRemoteFlags. ok is false if the command does not have them.
+func namedEndpoint(c *cobra.Command) (o remote.Options, ok bool) {
+	endpoint, profile := c.Flag("endpoint-url"), c.Flag("profile")
+	if endpoint == nil || profile == nil {
+		return o, false
+	}
+	return remote.Options{Endpoint: endpoint.Value.String(), Profile: profile.Value.String()}, true
+}
+
+// refuseEndpoint is the PreRunE of a command that works on the files of a data directory, but inherits the flags of
+// addRemoteFlags.
+func refuseEndpoint(c *cobra.Command, _ []string) error {
+	if o, _ := namedEndpoint(c); o.Endpoint+o.Profile != "" {
+		return fmt.Errorf("%w: %s works on a data directory of this machine, not through an endpoint", errUsage,
+			c.CommandPath())
+	}
+	return nil
+}
 
 // dataDir returns the first data directory, which has the files that commands need, and the settings.
 func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
@@ -25,8 +55,68 @@ func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
 	return datadir.Home(cfg.Data), cfg, nil
 }
 
-// client returns a client for the server of the data directory. It uses the socket in that directory.
+// localServer returns the endpoint and the root's keys of the data directory.
+func (p *program) localServer(c *cobra.Command) (remote.Local, error) {
+	dir, cfg, err := p.dataDir(c)
+	if err != nil {
+		return remote.Local{}, err
+	}
+	keys, err := readCredentials(datadir.CredentialsFile(dir))
+	if err != nil {
+		return remote.Local{}, err
+	}
+	s, err := locate(dir, cfg)
+	return remote.Local{
+		Endpoint: s.Endpoint, Region: s.Region, CABundle: s.CABundle,
+		AccessKey: keys.accessKey, SecretKey: keys.secretKey,
+	}, err
+}
+
+// hasDataDir reports whether the user has named a data directory, or whether the default directory is one.
+func (p *program) hasDataDir(c *cobra.Command) bool {
+	if c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" || p.getenv("AUREOLE_CONFIG") != "" {
+		return true
+	}
+	dir, _, err := p.dataDir(c)
+	if err == nil {
+		_, err = os.Stat(filepath.Join(dir, "aureole.json"))
+	}
+	return err == nil
+}
+
+// endpoint returns the endpoint that a command must call, or nil for the socket. A data directory wins over AWS's
+// variables, because "aureole env" sets those, and only the socket serves all actions, also without a majority.
+func (p *program) endpoint(c *cobra.Command) (*remote.Client, error) {
+	o, ok := namedEndpoint(c)
+	named := o.Endpoint+o.Profile != ""
+	if !ok || !named && p.hasDataDir(c) {
+		return nil, nil
+	}
+	o.Local = func() (remote.Local, error) { return p.localServer(c) }
+	r, err := remote.New(c.Context(), o)
+	if !named && errors.Is(err, remote.ErrNoEndpoint) {
+		return nil, nil // the socket's error says what is wrong with the directory
+	}
+	return r, err
+}
+
+func endpointClient(r *remote.Client) *adminapi.Client {
+	return adminapi.NewEndpointClient(r.Endpoint(), r.Service(adminapi.SigningName))
+}
+
+// client returns a client for the server that a command is for.
 func (p *program) client(c *cobra.Command) (*adminapi.Client, error) {
+	switch r, err := p.endpoint(c); {
+	case err != nil:
+		return nil, err
+	case r != nil:
+		return endpointClient(r), nil
+	}
+	return p.socketClient(c)
+}
+
+// socketClient returns a client for the server of the data directory. It uses the socket in that directory.
+func (p *program) socketClient(c *cobra.Command) (*adminapi.Client, error) {
 	dir, _, err := p.dataDir(c)
 	if err != nil {
 		return nil, err

@@ -13,33 +13,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // statusTimeout is how long a server may take to report its status.
 const statusTimeout = 30 * time.Second
 
-// report is what "aureole status" shows.
-type report struct {
-	Endpoint  string            `json:"endpoint"`
-	Admin     string            `json:"admin,omitempty"`
-	Region    string            `json:"region"`
-	Data      string            `json:"data"`
-	Ready     bool              `json:"ready"`
-	Nodes     int               `json:"nodes"`
-	NodesUp   int               `json:"nodesUp"`
-	Devices   []adminapi.Device `json:"devices"` // null if they cannot be read
-	Compute   *adminapi.Compute `json:"compute"` // null if it cannot be read
-	Attention []health.Problem  `json:"attention"`
-}
-
 func (p *program) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the endpoint, capacity and instances of the server, and what needs attention",
-		Long: `Show the endpoint, capacity and instances of the server on the data directory, and what needs attention.
+		Long: `Show the endpoint, capacity and instances of the server, and what needs attention.
 
 The exit status is 0 even if something needs attention, and 1 if the server is stopped or still starting.`,
 		Args: args(0, ""),
@@ -47,73 +31,54 @@ The exit status is 0 even if something needs attention, and 1 if the server is s
 	addRemoteFlags(c)
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		dir, cfg, err := p.dataDir(c)
+		r, err := p.readStatus(c)
 		if err != nil {
 			return err
 		}
-		return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
-			r, err := readReport(ctx, cl, dir, cfg)
-			if err != nil {
-				return err
-			}
-			if *asJSON {
-				return printJSON(p.out, r)
-			}
-			return printReport(p.out, r)
-		})
+		if *asJSON {
+			return printJSON(p.out, r)
+		}
+		return printReport(p.out, r)
 	}
 	return c
 }
 
-func readReport(ctx context.Context, cl *adminapi.Client, dir string, cfg config.Config) (report, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+// readStatus returns the status of the server. For the server of a data directory, it adds the guests of this machine
+// that no server looks after.
+func (p *program) readStatus(c *cobra.Command) (r adminapi.Status, err error) {
+	ctx, cancel := context.WithTimeout(c.Context(), statusTimeout)
 	defer cancel()
-	state, err := cl.Cluster(ctx)
+	switch endpoint, err := p.endpoint(c); {
+	case err != nil:
+		return r, err
+	case endpoint != nil:
+		r, err = endpointClient(endpoint).Status(ctx)
+		r.Endpoint = endpoint.Endpoint()
+		return r, err
+	}
+	dir, cfg, err := p.dataDir(c)
 	if err != nil {
-		return report{}, err
+		return r, err
 	}
-	info, err := datadir.ReadServer(dir)
+	cl, err := p.socketClient(c)
 	if err != nil {
-		return report{}, fmt.Errorf("the server is starting or stopping: %w", err)
+		return r, err
 	}
-	r := report{
-		Endpoint: info.Endpoint, Admin: info.Admin, Region: info.Region, Data: dir, Ready: state.Problem == "",
-		Nodes: len(state.Nodes), Attention: append([]health.Problem{}, state.Problems...),
+	defer cl.Close()
+	if r, err = cl.Status(ctx); err != nil {
+		return r, err
 	}
-	for _, n := range state.Nodes {
-		if n.Up {
-			r.NodesUp++
-		}
+	if _, err := datadir.ReadServer(dir); err != nil {
+		return r, fmt.Errorf("the server is starting or stopping: %w", err)
 	}
-	if r.Nodes == 0 {
-		r.Nodes, r.NodesUp = 1, 1
-	}
-	add := func(what, fix string) {
-		r.Attention = append(r.Attention, health.Problem{Kind: health.KindOther, What: what, Fix: fix})
-	}
-	if !r.Ready && len(r.Attention) == 0 {
-		add(state.Problem, "")
-	}
-	if ring, err := cl.Ring(ctx); err != nil {
-		add("The devices cannot be read: "+err.Error(), "")
-	} else {
-		r.Devices = ring.Devices
-	}
-	if compute, err := cl.Compute(ctx); err != nil {
-		add("The instances cannot be read: "+err.Error(), "")
-	} else {
-		r.Compute = &compute
-		for _, what := range compute.Problems {
-			add(what, `See the server's log, and "aws ec2 get-console-output".`)
-		}
-	}
+	r.Data = dir
 	if m, err := datadir.ReadManifest(dir); err == nil && (r.Compute == nil || r.Compute.Hypervisor != "test") {
 		r.Attention = append(r.Attention, abandoned(ctx, guestsOfMachine(ctx, cfg), m.ID)...)
 	}
 	return r, nil
 }
 
-func printReport(w io.Writer, r report) error {
+func printReport(w io.Writer, r adminapi.Status) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	ready := "ready"
 	if !r.Ready {

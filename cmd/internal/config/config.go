@@ -43,6 +43,7 @@ type Config struct {
 	Region         string   // the region that the server reports
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
+	RemoteAdmin    bool     // serve the operator's actions of the admin API on the endpoint
 	S3Dialect      string   // whose behaviour S3 follows where servers differ: aws or ceph
 	Zones          int      // number of availability zones: REGIONa, REGIONb, …
 	Domains        []string // domains for virtual-host addressing: BUCKET.NAME
@@ -140,6 +141,7 @@ func Default() Config {
 	return Config{
 		Data:              []string{"./data"},
 		Remember:          true,
+		RemoteAdmin:       true,
 		Listen:            "127.0.0.1:9000",
 		AdminListen:       "127.0.0.1:9001",
 		Region:            "us-east-1",

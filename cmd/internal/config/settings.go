@@ -95,6 +95,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.StrictRegion }},
 		{Name: "sigv4-only", Usage: "refuse signatures of Version 2, which leave parts of a request unsigned",
 			field: func(c *Config) any { return &c.SigV4Only }},
+		{Name: "remote-admin", Usage: "serve the operator's actions of the admin API on the endpoint, if IAM allows them",
+			field: func(c *Config) any { return &c.RemoteAdmin }},
 		{Name: "s3-dialect", Usage: "whose `responses` S3 gives where servers differ: " +
 			"aws (Amazon S3) or ceph (Ceph's RADOS Gateway)",
 			field: func(c *Config) any { return &c.S3Dialect }},

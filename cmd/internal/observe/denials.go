@@ -1,17 +1,17 @@
 package observe
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
 // Limits of what Denials keeps.
@@ -20,44 +20,31 @@ const (
 	maxDenialBytes = 8 << 20
 )
 
-// Denials remembers why the latest requests were denied. The zero value is ready for use.
+// Denials remembers why the latest requests were denied. When it is full, the account that has the most loses its
+// oldest denial. The zero value is ready for use.
 type Denials struct {
-	mu    sync.Mutex
+	nodes DenialNodes // nil until Share is called
+
+	mu        sync.Mutex
+	byAccount map[string]*denialQueue // by the account of the caller; "" if that is not known
+	bytes     int
+	serial    uint64 // of the latest denial
+}
+
+type denialQueue struct {
 	all   []denial // oldest first
 	bytes int
 }
 
+// denial holds explanations in JSON, which shares no memory with the request.
 type denial struct {
 	requestID string
-	text      []byte // JSON, which shares no memory with the request
+	serial    uint64
+	whole     []byte
+	own       []byte // what the caller's account may see; nil if that is the whole
 }
 
-type explanation struct {
-	RequestID  string      `json:"requestId"`
-	Time       time.Time   `json:"time"`
-	Operation  string      `json:"operation"`
-	Code       string      `json:"code"`
-	Message    string      `json:"message"`
-	Decision   string      `json:"decision,omitempty"`
-	PolicyType policy.Type `json:"policyType,omitempty"`
-	Principal  string      `json:"principal,omitempty"`
-	Action     string      `json:"action,omitempty"`
-	Resource   string      `json:"resource,omitempty"`
-	Matched    []statement `json:"matchedStatements,omitempty"`
-	// statements that match the action but do not apply to the request
-	Unmatched []statement         `json:"unmatchedStatements,omitempty"`
-	Context   map[string][]string `json:"context,omitempty"`
-}
-
-type statement struct {
-	PolicyType policy.Type         `json:"policyType"`
-	Policy     string              `json:"policy,omitempty"`
-	Sid        string              `json:"sid,omitempty"`
-	Line       int                 `json:"line"`
-	Effect     string              `json:"effect"`
-	Elements   map[string][]string `json:"elements"`
-	Failed     string              `json:"failedOn,omitempty"`
-}
+func (d *denial) size() int { return max(len(d.whole)+len(d.own), maxDenialBytes/maxDenials) }
 
 // Observe implements awshttp.Observer.
 func (d *Denials) Observe(e *awshttp.Event) {
@@ -67,65 +54,131 @@ func (d *Denials) Observe(e *awshttp.Event) {
 	x := explanation{
 		RequestID: e.RequestID, Time: e.Start.UTC(), Operation: e.Operation, Code: e.Code, Message: e.Message,
 	}
+	var own *explanation
 	switch why := iam.DenialOf(e.Err); {
 	case why != nil:
-		x.add(why)
-	// the client does not learn why the provider could not be reached
+		own = x.withoutOtherAccounts(why, e.Account)
+		x.add(why, why.Statements)
+		x.Message, x.Context = why.Error(), why.Context
+	// the client, which has no account, does not learn why the provider could not be reached
 	case e.Code == "InvalidIdentityToken" && e.Err != nil:
+		own = new(x)
 		x.Message += ": " + e.Err.Error()
 	case e.Status != http.StatusForbidden && e.Status != http.StatusUnauthorized:
 		return
 	}
-	text, err := json.Marshal(x)
-	if err != nil {
-		return // encoding fails only for a time after the year 9999
+	one := denial{requestID: strings.Clone(e.RequestID)}
+	var err error
+	if one.whole, err = json.Marshal(x); err == nil && own != nil {
+		one.own, err = json.Marshal(own)
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.all, d.bytes = append(d.all, denial{strings.Clone(e.RequestID), text}), d.bytes+len(text)
-	for len(d.all) > maxDenials || d.bytes > maxDenialBytes {
-		d.bytes -= len(d.all[0].text)
-		d.all[0] = denial{}
-		d.all = d.all[1:]
+	if err == nil { // encoding fails only for a time after the year 9999
+		d.keep(e.Account, one)
 	}
 }
 
-func (x *explanation) add(d *iam.Denial) {
-	x.Message, x.PolicyType, x.Principal, x.Action, x.Resource, x.Context =
-		d.Error(), d.By, d.Principal, d.Action, d.Resource, d.Context
-	if x.Decision = "implicitDeny"; d.Explicit {
-		x.Decision = "explicitDeny"
+func (d *Denials) keep(account string, one denial) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	q := d.byAccount[account]
+	if q == nil {
+		if q = new(denialQueue); d.byAccount == nil {
+			d.byAccount = map[string]*denialQueue{}
+		}
+		d.byAccount[strings.Clone(account)] = q
 	}
-	not := map[bool]string{true: "Not"}
-	for _, m := range d.Statements {
-		s := statement{
-			PolicyType: m.Type, Policy: m.Policy, Sid: m.Sid, Line: m.Start.Line, Effect: "Allow", Failed: m.Failed,
-		}
-		s.Elements = map[string][]string{not[m.NotAction] + "Action": m.Actions,
-			not[m.NotResource] + "Resource": m.Resources}
-		for _, c := range m.Conditions {
-			s.Elements[c.Operator.String()+" "+c.Name] = c.Values
-		}
-		if m.Effect == policy.Deny {
-			s.Effect = "Deny"
-		}
-		if m.Failed == "" {
-			x.Matched = append(x.Matched, s)
-		} else {
-			x.Unmatched = append(x.Unmatched, s)
-		}
+	d.serial++
+	one.serial = d.serial
+	q.all, q.bytes, d.bytes = append(q.all, one), q.bytes+one.size(), d.bytes+one.size()
+	for d.bytes > maxDenialBytes {
+		d.dropOldestOfLargest()
 	}
 }
 
-// Why returns the explanation for a request as JSON. The id "last" means the latest.
-func (d *Denials) Why(requestID string) ([]byte, error) {
+func (d *Denials) dropOldestOfLargest() {
+	account, largest := "", new(denialQueue)
+	for id, q := range d.byAccount {
+		if q.bytes > largest.bytes {
+			account, largest = id, q
+		}
+	}
+	size := largest.all[0].size()
+	largest.all[0] = denial{}
+	largest.all, largest.bytes, d.bytes = largest.all[1:], largest.bytes-size, d.bytes-size
+	if len(largest.all) == 0 {
+		delete(d.byAccount, account)
+	}
+}
+
+// lastDenial, as the id of a request, means the latest that this node has denied.
+const lastDenial = "last"
+
+// denialQuery is a message between nodes.
+type denialQuery struct {
+	Account   string `json:"account"`
+	RequestID string `json:"requestId"`
+}
+
+// find returns the explanation that this node has, or nil.
+func (d *Denials) find(q denialQuery) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, one := range slices.Backward(d.all) {
-		if one.requestID == requestID || requestID == "last" {
-			return one.text, nil
+	var found denial
+	for account, queue := range d.byAccount {
+		if q.Account != "" && q.Account != account {
+			continue
 		}
+		for _, one := range slices.Backward(queue.all) {
+			if one.serial > found.serial && (one.requestID == q.RequestID || q.RequestID == lastDenial) {
+				found = one
+			}
+		}
+	}
+	if q.Account != "" && found.own != nil {
+		return found.own
+	}
+	return found.whole
+}
+
+// DenialNodes reaches the denials of the other nodes of a cluster.
+type DenialNodes interface {
+	ServeDenials(serve func(ctx context.Context, request []byte) ([]byte, error))
+	AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
+}
+
+// Share lets Why find the denials of other nodes, and those nodes the denials of this node. Call it before Why.
+func (d *Denials) Share(nodes DenialNodes) {
+	d.nodes = nodes
+	nodes.ServeDenials(func(_ context.Context, request []byte) ([]byte, error) {
+		var q denialQuery
+		if err := json.Unmarshal(request, &q); err != nil {
+			return nil, fmt.Errorf("query for a denial: %w", err)
+		}
+		return d.find(q), nil
+	})
+}
+
+// Why returns the explanation for a request as JSON. It finds only the requests of an account, and leaves out the
+// policies of other accounts. An empty account means the operator on the socket, who sees everything.
+func (d *Denials) Why(ctx context.Context, account, requestID string) ([]byte, error) {
+	q := denialQuery{account, errs.Clip(requestID)}
+	text, missing := d.find(q), 0
+	if text == nil && d.nodes != nil && requestID != lastDenial {
+		request, _ := json.Marshal(q) // strings cannot fail
+		missing = d.nodes.AskDenials(ctx, request, func(response []byte) error {
+			if len(response) > 0 {
+				text = slices.Clone(response)
+			}
+			return nil
+		})
+	}
+	if text != nil {
+		return text, nil
+	}
+	hint := ""
+	if missing > 0 {
+		hint = " A node that does not respond may have it."
 	}
 	return nil, errs.New(errs.NotFound, "",
-		"The request %q is not among the last %d that this server has denied since its start.", requestID, len(d.all))
+		"The request %q is not among the last that this server has denied since its start.%s", q.RequestID, hint)
 }

@@ -9,6 +9,7 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -21,6 +22,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/smithy-go/logging"
 )
+
+// ErrNoEndpoint means that neither the settings of AWS's tools nor a data directory name an endpoint.
+var ErrNoEndpoint = errors.New("no endpoint is known")
 
 // Local is the server of a data directory, with the keys of its root.
 type Local struct{ Endpoint, Region, CABundle, AccessKey, SecretKey string }
@@ -54,8 +58,8 @@ func New(ctx context.Context, o Options) (*Client, error) {
 	if noEndpoint := aws.ToString(cfg.BaseEndpoint) == ""; noEndpoint || noKeys {
 		local, err := o.Local()
 		if err != nil && noEndpoint {
-			return nil, fmt.Errorf("no endpoint is known; set AWS_ENDPOINT_URL, or endpoint_url in a profile, or name "+
-				"the data directory of a server by --data (%v)", err)
+			return nil, fmt.Errorf("%w; set AWS_ENDPOINT_URL, or endpoint_url in a profile, or name "+
+				"the data directory of a server by --data (%v)", ErrNoEndpoint, err)
 		}
 		if err == nil {
 			if cfg, err = withLocal(ctx, load, local, o, noEndpoint, noKeys); err != nil {

@@ -3,7 +3,6 @@ package remote
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/coder/websocket"
 )
 
@@ -37,16 +35,8 @@ func Starting(err error) bool {
 	return ok && (e.State == "pending" || e.Type == "EC2InstanceUnavailableException")
 }
 
-// sign signs a request of EC2 Instance Connect.
-func (c *Client) sign(ctx context.Context, r *http.Request, body []byte) error {
-	keys, err := c.credentials.Retrieve(ctx)
-	if err != nil {
-		return fmt.Errorf("no keys were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE (%v)",
-			err)
-	}
-	hash := fmt.Sprintf("%x", sha256.Sum256(body))
-	return v4.NewSigner().SignHTTP(ctx, keys, r, hash, "ec2-instance-connect", c.region, time.Now())
-}
+// connectService is the signing name of EC2 Instance Connect.
+const connectService = "ec2-instance-connect"
 
 // failure returns the error for a response, or for err if there is no response. It does not wrap err, because the
 // program's advice about errors of the network is for listeners.
@@ -74,7 +64,7 @@ func (c *Client) SendKey(ctx context.Context, instance, user, key string) error 
 	}
 	r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	r.Header.Set("X-Amz-Target", "AWSEC2InstanceConnectService.SendSSHPublicKey")
-	if err := c.sign(ctx, r, body); err != nil {
+	if err := c.sign(r, connectService, body); err != nil {
 		return err
 	}
 	response, err := c.http.Do(r)
@@ -109,7 +99,7 @@ func (c *Client) open(ctx context.Context, path string, query url.Values) (*Stre
 	if err != nil {
 		return nil, err
 	}
-	if err := c.sign(ctx, r, nil); err != nil {
+	if err := c.sign(r, connectService, nil); err != nil {
 		return nil, err
 	}
 	ws, response, err := websocket.Dial(ctx, r.URL.String(),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/recovery"
@@ -50,12 +51,17 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	return nil
 }
 
-// enableAdmin gives the admin API its services, once all of them are open.
-func (s *Server) enableAdmin() {
+// adminServices returns what the admin API calls. All of it must be open.
+func (s *Server) adminServices() adminapi.Services {
 	snapshots := &recovery.Snapshotter{Store: s.store, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
 	snapshots.SyncKeys = s.node.Keyring().Sync
-	s.admin.Enable(adminapi.Services{
-		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
+	return adminapi.Services{
+		Identity: adminapi.Identity{
+			Endpoint: s.info.Endpoint, Admin: s.info.Admin, Region: s.info.Region, Data: s.dir.Path(),
+			Version: buildinfo.Read().Version,
+		},
+		SocketOnly: !s.cfg.RemoteAdmin,
+		IAM:        s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
@@ -66,7 +72,7 @@ func (s *Server) enableAdmin() {
 			}
 			return snapshots.Take(ctx)
 		},
-	})
+	}
 }
 
 // process returns the state of this server, for the verdict on its health.

@@ -169,7 +169,7 @@ func (s *Server) open(ctx context.Context) error {
 	if err := errors.Join(s.registerMetrics(), s.storeFiles.RecordStart(ctx)); err != nil {
 		return err
 	}
-	s.enableAdmin()
+	s.admin.Enable(s.adminServices())
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/connect"
@@ -40,6 +41,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		return nil, err
 	}
 	s.identity, err = iam.New(c)
+	s.denials.Share(s.node)
 	return r, errors.Join(
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
@@ -52,6 +54,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
 		r.Add(ssm.New(c, s.compute.Images)),
 		r.Add(sts.New(c)),
+		r.Add(adminapi.NewService(c, s.adminServices())),
 		r.Add(awsjson.NewFallback(c)),
 	)
 }

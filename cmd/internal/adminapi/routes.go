@@ -1,0 +1,118 @@
+package adminapi
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+)
+
+// prefix begins the path of every route.
+const prefix = "/admin/v1/"
+
+// Reach says who may call a route on the endpoint, if IAM allows its action. The socket serves all routes.
+type Reach string
+
+// The reaches.
+const (
+	AnyAccount Reach = "any account" // the route is about the caller's own account
+	Operator   Reach = "operator"    // principals of the account of the server's root
+	SocketOnly Reach = "socket"      // nobody
+)
+
+// Route is an action of the admin API.
+type Route struct {
+	Action string // policies put "aureole:" before it
+	Method string
+	Path   string // below /admin/v1/, with the wildcards of http.ServeMux
+	Reach  Reach
+
+	query  []string                                           // the parameters that it takes
+	call   func(*handler, *http.Request) (any, error)         // returns the body of the response
+	stream func(*handler, http.ResponseWriter, *http.Request) // instead of call
+}
+
+// Routes returns all routes. docs/reference/admin-api.md describes them, and says why some are for the socket only.
+func Routes() []Route {
+	type h = *handler
+	route := func(action, request string, reach Reach, call func(h, *http.Request) (any, error)) Route {
+		method, target, _ := strings.Cut(request, " ")
+		path, query, _ := strings.Cut(target, "?")
+		return Route{action, method, path, reach, strings.Fields(strings.ReplaceAll(query, "&", " ")), call, nil}
+	}
+	stream := func(action, path string, f func(h, http.ResponseWriter, *http.Request)) Route {
+		return Route{Action: action, Method: http.MethodPost, Path: path, Reach: SocketOnly, stream: f}
+	}
+	return []Route{
+		route("GetAccountUsage", "GET usage", AnyAccount, h.usage),
+		route("GetDenial", "GET denials/{id}", AnyAccount, h.why),
+
+		route("GetStatus", "GET status", Operator, h.status),
+		route("GetCompute", "GET compute", Operator, h.compute),
+		route("GetCluster", "GET cluster", Operator, h.clusterStatus),
+		route("ChangeNode", "POST cluster/changes", Operator, h.changeNode),
+		route("CreateJoinToken", "POST cluster/tokens", Operator, h.invite),
+		route("ListJoinTokens", "GET cluster/tokens", Operator, h.listTokens),
+		route("RevokeJoinToken", "DELETE cluster/tokens/{id}", Operator, h.revokeToken),
+		route("GetRing", "GET ring", Operator, h.ring),
+		route("SimulateRingChange", "POST ring/plan", Operator, h.plan),
+		route("ChangeDevice", "POST ring/devices/{id}/{verb}", Operator, h.changeDevice),
+		route("RemoveDevice", "DELETE ring/devices/{id}", Operator, h.removeDevice),
+		route("RunTask", "POST tasks/{name}", Operator, h.runTask),
+		route("ListAccounts", "GET accounts", Operator, h.listAccounts),
+		route("CreateAccount", "POST accounts", Operator, h.createAccount),
+		route("DeleteAccountRoot", "DELETE accounts/{id}/root", Operator, h.deleteRoot),
+		route("SetAccountClosed", "PUT accounts/{id}/closed", Operator, h.setAccountClosed),
+		route("SetAccountMirror", "PUT accounts/{id}/mirror", Operator, h.setAccountMirror),
+		route("GetQuotas", "GET quotas?account&bucket&all", Operator, h.quota),
+		route("SetQuota", "PUT quotas", Operator, h.setQuota),
+		route("ListKeys", "GET keys?account", Operator, h.listKeys),
+		route("CreateKey", "POST keys", Operator, h.createKey),
+		route("ChangeKey", "POST keys/{verb}", Operator, h.changeKey),
+		route("ListPolicies", "GET policies", Operator, h.listPolicies),
+		route("PutPolicy", "PUT policies", Operator, h.putPolicy),
+		route("DeletePolicy", "DELETE policies?arn", Operator, h.deletePolicy),
+		route("ListTargets", "GET targets", Operator, h.listTargets),
+		route("PutTarget", "PUT targets/{name}", Operator, h.putTarget),
+		route("DeleteTarget", "DELETE targets/{name}", Operator, h.deleteTarget),
+		route("DecodeAuthorizationMessage", "POST authorization-messages", Operator, h.decodeMessage),
+		route("GetMasterKey", "GET master-key", Operator, h.masterKey),
+
+		route("RotateMasterKey", "POST master-key/versions", SocketOnly, h.rotateMasterKey),
+		route("AddDevice", "POST ring/devices", SocketOnly, h.addDevice),
+		route("ListImages", "GET images", SocketOnly, h.listImages),
+		route("WarmImage", "PUT images/{id}/warm?type", SocketOnly, h.warmImage),
+		stream("AddImage", "images", h.addImage),
+		stream("CreateBackupSnapshot", "snapshots", h.snapshot),
+		stream(callIAM, "iam/{account}", h.iam),
+	}
+}
+
+// callIAM is the action whose calls IAM's front end records itself.
+const callIAM = "CallIAM"
+
+// wildcards returns the names of the wildcards of the path, by their position in the whole path.
+func (rt *Route) wildcards() map[int]string {
+	names := map[int]string{}
+	for i, part := range strings.Split(prefix+rt.Path, "/") {
+		if strings.HasPrefix(part, "{") {
+			names[i] = strings.Trim(part, "{}")
+		}
+	}
+	return names
+}
+
+// checkQuery refuses parameters that would have no effect, so that the audit cannot show what the action has not used.
+func (rt *Route) checkQuery(query url.Values) error {
+	for name, values := range query {
+		if !slices.Contains(rt.query, name) {
+			return errs.New(errs.Invalid, "", "%s has no parameter %q", rt.Action, errs.Clip(name))
+		}
+		if len(values) > 1 {
+			return errs.New(errs.Invalid, "", "the parameter %s has several values", name)
+		}
+	}
+	return nil
+}

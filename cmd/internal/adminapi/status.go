@@ -1,0 +1,74 @@
+package adminapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/aureole-cloud/aureole/core/cluster/health"
+)
+
+// Identity says where a server is.
+type Identity struct {
+	Endpoint string `json:"endpoint"`        // as clients on the server's machine reach it
+	Admin    string `json:"admin,omitempty"` // URL of health and metrics
+	Region   string `json:"region"`
+	Data     string `json:"data"` // the first data directory
+	Version  string `json:"version"`
+}
+
+// Status is what "aureole status" shows.
+type Status struct {
+	Identity
+	Ready     bool             `json:"ready"`
+	Nodes     int              `json:"nodes"`
+	NodesUp   int              `json:"nodesUp"`
+	Devices   []Device         `json:"devices"` // null if they cannot be read
+	Compute   *Compute         `json:"compute"` // null if it cannot be read
+	Attention []health.Problem `json:"attention"`
+}
+
+func (h *handler) status(r *http.Request) (any, error) {
+	ctx := r.Context()
+	state, err := h.Cluster.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := Status{
+		Identity: h.Identity, Ready: state.Problem == "", Nodes: len(state.Nodes),
+		Attention: append([]health.Problem{}, state.Problems...),
+	}
+	for _, n := range state.Nodes {
+		if n.Up {
+			s.NodesUp++
+		}
+	}
+	if s.Nodes == 0 {
+		s.Nodes, s.NodesUp = 1, 1
+	}
+	add := func(what, fix string) {
+		s.Attention = append(s.Attention, health.Problem{Kind: health.KindOther, What: what, Fix: fix})
+	}
+	if !s.Ready && len(s.Attention) == 0 {
+		add(state.Problem, "")
+	}
+	if err := h.CatchUp(ctx); err != nil {
+		add("The devices and the instances cannot be read: "+message(err), "")
+		return s, nil
+	}
+	s.Devices = h.describeRing(ctx).Devices
+	compute, err := h.describeCompute(ctx)
+	if err != nil {
+		add("The instances cannot be read: "+message(err), "")
+		return s, nil
+	}
+	s.Compute = &compute
+	for _, what := range compute.Problems {
+		add(what, `See the server's log, and "aws ec2 get-console-output".`)
+	}
+	return s, nil
+}
+
+// Status returns the state of the server, and what needs attention.
+func (c *Client) Status(ctx context.Context) (s Status, err error) {
+	return s, c.call(ctx, http.MethodGet, "status", nil, &s)
+}
