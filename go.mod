@@ -2,8 +2,9 @@ module github.com/aureole-cloud/aureole
 
 go 1.26.0
 
-// The data of "make run" and "make cluster", which only root may be able to read.
+// The console's packages, and the data of "make run" and "make cluster", which only root may be able to read.
 ignore (
+	./console/node_modules
 	./data
 	./data-cluster
 )

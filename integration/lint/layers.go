@@ -10,7 +10,9 @@ import (
 // is an error, so each new package needs a decision about its imports.
 var layers = map[string][]string{
 	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "awsapi/...", "core/...", "storage/...",
-		"hypervisor/...", "netfw/..."},
+		"hypervisor/...", "netfw/...", "console"},
+
+	"console": {"awshttp/httpd"},
 
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},

@@ -57,6 +57,7 @@ type Server struct {
 	PID      int    `json:"pid"`
 	Endpoint string `json:"endpoint"`           // URL of the API
 	Admin    string `json:"admin,omitempty"`    // URL of the admin API
+	Console  string `json:"console,omitempty"`  // URL of the web console
 	CABundle string `json:"caBundle,omitempty"` // file of the certificate authority, if the certificate is self-signed
 	Region   string `json:"region"`
 }

@@ -40,6 +40,9 @@ func (p *program) banner(s *server.Server, cfg config.Config, memory config.Memo
 	row := func(name, value string) { fmt.Fprintf(&b, "  %-11s %s\n", name, value) }
 	fmt.Fprintf(&b, "\n  Aureole %s is serving.\n\n", buildinfo.Read().Version)
 	row("endpoint", info.Endpoint+"   (region "+info.Region+")")
+	if info.Console != "" {
+		row("console", info.Console)
+	}
 	if s.Dir().Fresh() {
 		data += "   (new; if you expected data here, stop and mount its disk)"
 	}

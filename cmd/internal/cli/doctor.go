@@ -46,7 +46,8 @@ It needs no server and changes nothing. It takes the settings that "aureole serv
 The exit status is 1 if there is a problem. What virtual machines lack is only a warning, unless the hypervisor is libvirt.`,
 		Args: args(0, ""),
 	}
-	config.AddFlags(c.Flags(), "data", "listen", "admin-listen", "website-listen", "hypervisor", "libvirt-socket",
+	config.AddFlags(c.Flags(), "data", "listen", "admin-listen", "website-listen", "console-listen",
+		"hypervisor", "libvirt-socket",
 		"instance-dir")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -90,9 +91,10 @@ func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []findi
 	}
 	for _, l := range [][2]string{
 		{"listen", cfg.Listen}, {"admin-listen", cfg.AdminListen}, {"website-listen", cfg.WebsiteListen},
+		{"console-listen", cfg.ConsoleListen},
 	} {
 		flag, address := l[0], l[1]
-		if address == "" || address == "off" {
+		if address == "" || address == "off" || address == "auto" {
 			continue
 		}
 		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)

@@ -90,6 +90,7 @@ func (p *program) runServer(
 	}
 	info := s.Info()
 	log.Info("serving", "endpoint", info.Endpoint, "admin", info.Admin, "region", info.Region,
+		"console", info.Console,
 		"data", strings.Join(cfg.Data, ","), "version", buildinfo.Read().Version)
 	serving, stop := context.WithCancel(ctx)
 	var greeting sync.WaitGroup

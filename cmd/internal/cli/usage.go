@@ -23,6 +23,7 @@ func flagGroups() []flagGroup {
 		{"Get started", "data listen hypervisor region config remember ephemeral help"},
 		{"Serve other machines", "tls-self-signed tls-name tls-cert tls-key domain website-domain website-listen " +
 			"trusted-proxy shared-addresses max-connections"},
+		{"Serve the web console", "console-listen console-url console-endpoint console-dir"},
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
 			"share-warm-images role-rotation terminated-for"},
 		{"Connect instances", "public-addresses public-routed host-service host-prefix host-connections " +

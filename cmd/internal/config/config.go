@@ -35,6 +35,11 @@ type Config struct {
 	AdminListen string   // host:port of health and metrics; "off" for none
 	AdminHosts  []string // names allowed in the Host header on the admin listener, besides IP addresses and localhost
 
+	ConsoleListen   string // host:port of the web console; "auto" for a port on the host of Listen; "off" for none
+	ConsoleURL      string // origin at which browsers reach the console; "" for its port on the host that they use
+	ConsoleEndpoint string // the same for the endpoint
+	ConsoleDir      string // directory with a build of the console; "" for the embedded build
+
 	MaxConnections  int      // connections at a time; 0 means as many as memory and file descriptors allow
 	SharedAddresses []string // address ranges of proxies and gateways, which may use all connections
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
@@ -143,6 +148,7 @@ func Default() Config {
 		Remember:          true,
 		RemoteAdmin:       true,
 		Listen:            "127.0.0.1:9000",
+		ConsoleListen:     "auto",
 		AdminListen:       "127.0.0.1:9001",
 		Region:            "us-east-1",
 		S3Dialect:         compat.NameAmazon,
@@ -210,6 +216,9 @@ func (c *Config) Validate() error {
 		if err := checkAddress("admin-listen", c.AdminListen); err != nil {
 			return err
 		}
+	}
+	if err := c.validateConsole(); err != nil {
+		return err
 	}
 	if c.MaxConnections < 0 || c.MaxConnections > 1<<20 {
 		return fmt.Errorf("max-connections: %d is outside 0 (automatic) to %d", c.MaxConnections, 1<<20)

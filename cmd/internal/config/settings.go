@@ -43,6 +43,15 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.Remember }},
 		{Name: "listen", Usage: "`host:port` of the S3 and EC2 endpoint",
 			field: func(c *Config) any { return &c.Listen }},
+		{Name: "console-listen", Usage: "`host:port` of the web console, or off; auto is port 9003 on the host of " +
+			"--listen, or a free port if 9003 is in use",
+			field: func(c *Config) any { return &c.ConsoleListen }},
+		{Name: "console-url", Usage: "`URL` at which browsers reach the console through a proxy",
+			field: func(c *Config) any { return &c.ConsoleURL }},
+		{Name: "console-endpoint", Usage: "`URL` at which browsers reach the endpoint through a proxy",
+			field: func(c *Config) any { return &c.ConsoleEndpoint }},
+		{Name: "console-dir", Usage: "`directory` with a build of the console to serve instead of the embedded one",
+			field: func(c *Config) any { return &c.ConsoleDir }},
 		{Name: "admin-listen", Usage: "`host:port` of health and metrics, or off",
 			field: func(c *Config) any { return &c.AdminListen }},
 		{Name: "admin-host", Usage: "`name` in the addresses by which metrics and health are asked for, " +

@@ -92,8 +92,12 @@ func (s *Server) openFront(context.Context) (err error) {
 		return err
 	}
 	ready := func() bool { return s.health.Readiness(context.Background()).Ready() }
+	handler := awshttp.WithReadiness(s.withWelcome(router.Handle), s.s3.NamesBucket, ready)
+	if s.console != nil {
+		handler = s.console.Allow(handler)
+	}
 	s.front, err = httpd.New(httpd.Config{
-		Handler: awshttp.WithReadiness(s.withWelcome(router.Handle), s.s3.NamesBucket, ready), Expect: router.Expect,
+		Handler: handler, Expect: router.Expect,
 		Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 	})
 	if err == nil && s.websiteListener != nil {

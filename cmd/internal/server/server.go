@@ -33,6 +33,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
@@ -97,11 +98,12 @@ type Server struct {
 	front     *httpd.Server
 	website   *httpd.Server // nil if websites have no listener of their own
 
+	console  *console.Console // nil if this node serves no console
 	requests *observe.Requests
 
-	listener, adminListener, websiteListener net.Listener
-	tls                                      *tls.Config
-	info                                     datadir.Server
+	listener, adminListener, websiteListener, consoleListener net.Listener
+	tls                                                       *tls.Config
+	info                                                      datadir.Server
 
 	audit       *audit.Trail
 	limits      config.Limits
@@ -154,7 +156,8 @@ func (s *Server) open(ctx context.Context) error {
 	s.log.Debug("limits", "limits", s.limits)
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses)).
 		Behind(prefixes(s.cfg.TrustedProxies))
-	if err := runSteps(ctx, s.openDir, s.checkHypervisor, s.listen, s.openAdmin, s.join, s.openTLS); err != nil {
+	if err := runSteps(ctx, s.openDir, s.checkHypervisor, s.listen, s.listenConsole, s.openAdmin, s.join,
+		s.openTLS, s.openConsole); err != nil {
 		return err
 	}
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster

@@ -10,7 +10,7 @@ import (
 const welcomePage = `<!doctype html>
 <html lang="en"><meta charset="utf-8"><title>Aureole</title>
 <h1>Aureole</h1>
-<p>This is an endpoint for AWS tools: S3, EC2, IAM and more. It has no web console.
+<p>This is an endpoint for AWS tools: S3, EC2, IAM and more. Its web console is switched off.
 <p>On the server's machine:
 <pre>
 eval "$(aureole env)"     # the endpoint and the keys for AWS tools
@@ -20,8 +20,8 @@ aureole status            # capacity, instances, and what needs attention
 <p>On another machine, get an access key from the operator, and pass this address as <code>--endpoint-url</code>.
 `
 
-// withWelcome returns a handler that shows a page to a browser which opens the endpoint itself, and passes all other
-// requests to next.
+// withWelcome returns a handler that sends a browser which opens the endpoint itself to the console, or shows it a page
+// if there is no console. The handler passes all other requests to next.
 func (s *Server) withWelcome(next fiber.Handler) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		fctx := c.Context()
@@ -34,6 +34,9 @@ func (s *Server) withWelcome(next fiber.Handler) fiber.Handler {
 			return next(c)
 		}
 		fctx.Response.Header.Set("Cache-Control", "no-store")
+		if s.console != nil && s.console.URL(fctx.Host()) != "" {
+			return c.Redirect(s.console.URL(fctx.Host()) + "/")
+		}
 		fctx.SetContentType("text/html; charset=utf-8")
 		fctx.SetBodyString(welcomePage)
 		return nil

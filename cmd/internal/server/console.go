@@ -1,0 +1,84 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"syscall"
+
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/console"
+)
+
+// defaultConsolePort follows the ports of the endpoint, the metrics and the cluster.
+const defaultConsolePort = "9003"
+
+// listenConsole opens the listener of the web console. Unless the operator has named its address, a port in use does
+// not stop the start, so that several servers on one machine need no setting.
+func (s *Server) listenConsole(ctx context.Context) (err error) {
+	var lc net.ListenConfig
+	switch s.cfg.ConsoleListen {
+	case "off":
+		return nil
+	case "auto":
+		host, port, _ := net.SplitHostPort(s.cfg.Listen)
+		if port != "0" {
+			port = defaultConsolePort
+		}
+		s.consoleListener, err = lc.Listen(ctx, "tcp", net.JoinHostPort(host, port))
+		if errors.Is(err, syscall.EADDRINUSE) {
+			s.consoleListener, err = lc.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
+		}
+	default:
+		s.consoleListener, err = lc.Listen(ctx, "tcp", s.cfg.ConsoleListen)
+	}
+	if err != nil {
+		return fmt.Errorf("console-listen: %w", err)
+	}
+	s.onClose("console listener", s.consoleListener.Close)
+	return nil
+}
+
+// openConsole serves the console's files. They need no other part, so a browser can say that the server is starting.
+func (s *Server) openConsole(context.Context) error {
+	if s.consoleListener == nil {
+		return nil
+	}
+	if s.node.RequireStore("serve the console") != nil { // other nodes respond at the endpoint of this node
+		return s.consoleListener.Close()
+	}
+	origin := func(url string, l net.Listener) console.Origin {
+		return console.Origin{URL: url, TLS: s.tls != nil, Port: l.Addr().(*net.TCPAddr).Port}
+	}
+	s.console = console.New(console.Config{
+		Console: origin(s.cfg.ConsoleURL, s.consoleListener), Endpoint: origin(s.cfg.ConsoleEndpoint, s.listener),
+		Region: s.cfg.Region, Dir: s.cfg.ConsoleDir,
+	})
+	s.info.Console = s.console.URL([]byte(reachable(s.consoleListener.Addr())))
+	log := s.log.With("part", "console")
+	server, err := httpd.New(httpd.Config{
+		Handler: s.console.Handle, Broken: console.Broken, Clients: s.clients, Logger: log,
+	})
+	if err != nil {
+		return err
+	}
+	s.background("console", func(ctx context.Context) {
+		var serving sync.WaitGroup
+		serving.Go(func() {
+			serve := server.Serve
+			if s.tls != nil {
+				serve = func(l net.Listener) error { return server.ServeTLS(l, s.tls) }
+			}
+			if err := serve(s.consoleListener); ctx.Err() == nil {
+				log.Error("the console's listener failed", "err", err)
+			}
+		})
+		<-ctx.Done()
+		_ = server.Shutdown(ctx)      // at once: a browser asks for a file again
+		_ = s.consoleListener.Close() // in case Serve had only just begun
+		serving.Wait()
+	})
+	return nil
+}
