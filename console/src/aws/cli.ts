@@ -1,0 +1,49 @@
+/** Quotes a word for a POSIX shell, if it needs quotes. */
+export const quote = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+
+/** Spells a name of the API as the AWS CLI does: SSEKMSKeyId is ssekms-key-id, and ClientIDList is client-id-list. */
+const kebab = (name: string) =>
+  name
+    .replace(/([A-Z]{2,})s$/, (_, acronym) => `${acronym}S`)
+    .replace(/(.)([A-Z][a-z]+)/g, '$1-$2')
+    .replace(/([a-z0-9])([A-Z])/g, '$1-$2')
+    .toLowerCase();
+
+function word(value: unknown): string {
+  if (value instanceof Date) return value.toISOString();
+  if (value instanceof Uint8Array) return btoa(String.fromCharCode(...value));
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
+}
+
+/** Parameters that are never shown. A shell variable stands for each. */
+const secrets: Record<string, string> = {
+  Password: '"$PASSWORD"',
+  OldPassword: '"$OLD_PASSWORD"',
+  NewPassword: '"$NEW_PASSWORD"',
+};
+
+function option(name: string, value: unknown): string[] {
+  const flag = kebab(name);
+  if (value === undefined || value === null) return [];
+  if (name in secrets) return [`--${flag} ${secrets[name]}`];
+  if (typeof value === 'boolean') return [value ? `--${flag}` : `--no-${flag}`];
+  if (Array.isArray(value) && value.length > 0 && value.every((v) => typeof v === 'string' && /^[^-[]/.test(v))) {
+    return [`--${flag} ${value.map(quote).join(' ')}`];
+  }
+  const text = word(value);
+  return [`--${flag}${text.startsWith('-') ? '=' : ' '}${quote(text)}`];
+}
+
+/** Returns the command of the AWS CLI that sends the same request. */
+export function commandLine(service: string, operation: string, input: object): string {
+  // The CLI reads a value that begins with file:// from a file, and names in the account come from other people.
+  if (
+    Object.values(input)
+      .flat()
+      .some((value) => typeof value === 'string' && /^fileb?:\/\//.test(value))
+  ) {
+    return `aws ${service} ${kebab(operation)} --cli-input-json ${quote(JSON.stringify(input))}`;
+  }
+  const options = Object.entries(input).flatMap(([name, value]) => option(name, value));
+  return ['aws', service, kebab(operation), ...options].join(' ');
+}

@@ -1,0 +1,110 @@
+import AppLayout from '@cloudscape-design/components/app-layout-toolbar';
+import BreadcrumbGroup from '@cloudscape-design/components/breadcrumb-group';
+import SideNavigation, { type SideNavigationProps } from '@cloudscape-design/components/side-navigation';
+import TopNavigation from '@cloudscape-design/components/top-navigation';
+import { type ReactNode, type SyntheticEvent, useState } from 'react';
+import { Route, Switch } from 'wouter';
+import { usePathname } from 'wouter/use-browser-location';
+import { type Action, OpenContext } from './parts/action';
+import { ErrorBoundary } from './parts/lazy';
+import { Notice, NotifyContext } from './parts/notices';
+import { Page } from './parts/page';
+import type { View } from './section';
+import { sections } from './sections';
+import type { Session } from './session';
+import { settings } from './settings';
+import { accountMenu } from './signin/account-menu';
+import { useDarkMode } from './theme';
+
+const views: View[] = sections.flatMap((section) => section.views);
+
+const navigation: SideNavigationProps.Item[] = sections.map(({ title, views }) => ({
+  type: 'section',
+  text: title,
+  items: views.flatMap(({ path, label }) => (label ? { type: 'link' as const, text: label, href: path } : [])),
+}));
+
+/** Returns the view in the navigation that a path belongs to. */
+const listOf = (path: string) => views.findLast((view) => view.label && `${path}/`.startsWith(`${view.path}/`));
+
+/** Loads the code of a view while the user is about to follow a link to it. */
+function preload(event: SyntheticEvent) {
+  const path = (event.target as Element).closest('a')?.getAttribute('href');
+  // A failure is reported when the view is opened.
+  if (path) listOf(path)?.page.preload().catch(Boolean);
+}
+
+function Breadcrumbs({ path }: { path: string }) {
+  const list = listOf(path);
+  if (!list?.label || list.path === path) return null;
+  const last = path.slice(list.path.length + 1).replace(/(%[0-7][0-9a-f])/gi, decodeURIComponent);
+  const items = [
+    { text: list.label, href: list.path },
+    { text: last, href: path },
+  ];
+  return <BreadcrumbGroup items={items} ariaLabel="Breadcrumbs" />;
+}
+
+/** What surrounds every page: the bar at the top, the navigation, the last notice and the open dialog. */
+export function Frame({ session }: { session: Session }) {
+  const path = usePathname();
+  const [dark, toggleDark] = useDarkMode();
+  const [open, setOpen] = useState<Action>();
+  const [notice, setNotice] = useState<{ message: ReactNode; path: string }>();
+  const notify = (message: ReactNode) => setNotice({ message, path: location.pathname });
+  const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')?.href ?? '';
+  const content = (
+    <ErrorBoundary key={path}>
+      <Switch>
+        {views.map((view) => (
+          <Route key={view.path} path={view.path}>
+            <view.page />
+          </Route>
+        ))}
+        <Page title="Page not found">The console has no page at this address.</Page>
+      </Switch>
+    </ErrorBoundary>
+  );
+  return (
+    <NotifyContext value={notify}>
+      <OpenContext value={setOpen}>
+        <div id="top">
+          <TopNavigation
+            identity={{ href: '/', title: 'Aureole', logo: { src: icon, alt: '' } }}
+            i18nStrings={{ overflowMenuTriggerText: 'More', overflowMenuDismissIconAriaLabel: 'Close' }}
+            utilities={[
+              { type: 'button', text: dark ? 'Light mode' : 'Dark mode', onClick: toggleDark },
+              accountMenu(session, setOpen),
+            ]}
+          />
+        </div>
+        <div onPointerOverCapture={preload} onFocusCapture={preload}>
+          <AppLayout
+            headerSelector="#top"
+            toolsHide
+            navigationWidth={240}
+            maxContentWidth={Number.MAX_VALUE}
+            ariaLabels={{
+              navigation: 'Services',
+              navigationToggle: 'Open the navigation',
+              navigationClose: 'Close the navigation',
+              notifications: 'Notices',
+            }}
+            navigation={
+              <SideNavigation
+                header={{ text: settings.region, href: '/' }}
+                activeHref={listOf(path)?.path}
+                items={navigation}
+              />
+            }
+            breadcrumbs={<Breadcrumbs path={path} />}
+            notifications={notice?.path === path && <Notice {...notice} onDismiss={() => setNotice(undefined)} />}
+            stickyNotifications
+            content={content}
+          />
+        </div>
+        {open && <ErrorBoundary>{open.dialog?.(() => setOpen(undefined))}</ErrorBoundary>}
+      </OpenContext>
+    </NotifyContext>
+  );
+}

@@ -1,0 +1,38 @@
+import '@cloudscape-design/global-styles/index.css';
+import { createRoot } from 'react-dom/client';
+import { SWRConfig } from 'swr';
+import { Frame } from './frame';
+import { ErrorBoundary } from './parts/lazy';
+import { navigate } from './parts/url';
+import { useSession } from './session';
+import { SignIn } from './signin/sign-in';
+import { applyTheme } from './theme';
+
+function App() {
+  const session = useSession();
+  // The URL stays while the user signs in, so the same view follows. Each session has a cache of its own.
+  if (!session) return <SignIn />;
+  return (
+    <SWRConfig key={session.accessKeyId} value={{ provider: () => new Map() }}>
+      <Frame session={session} />
+    </SWRConfig>
+  );
+}
+
+// Every link within the console is followed without loading the page again.
+document.addEventListener('click', (event) => {
+  const link = event.composedPath().find((e): e is Element => e instanceof Element && e.matches('a[href^="/"]'));
+  const modified = event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
+  if (!link || modified || event.defaultPrevented || link.hasAttribute('target')) return;
+  event.preventDefault();
+  navigate(link.getAttribute('href') ?? '/');
+  scrollTo(0, 0);
+});
+
+applyTheme();
+matchMedia('(prefers-color-scheme: dark)').addEventListener('change', applyTheme);
+createRoot(document.getElementById('root') as HTMLElement).render(
+  <ErrorBoundary>
+    <App />
+  </ErrorBoundary>,
+);

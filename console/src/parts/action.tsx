@@ -1,0 +1,186 @@
+import Alert from '@cloudscape-design/components/alert';
+import Box from '@cloudscape-design/components/box';
+import Button from '@cloudscape-design/components/button';
+import ButtonDropdown from '@cloudscape-design/components/button-dropdown';
+import Modal from '@cloudscape-design/components/modal';
+import SpaceBetween from '@cloudscape-design/components/space-between';
+import { createContext, type ReactNode, useContext, useId, useState } from 'react';
+import type { Call } from '../aws/call';
+import { Failure } from './failure';
+import { type Form, useForm } from './fields';
+import { Code } from './format';
+import { useReloadAll } from './load';
+import { useNotify } from './notices';
+import { navigate } from './url';
+
+interface Definition<V, R> {
+  /** The text of the button, and the title of the dialog: "Create key pair". */
+  label: string;
+  /** The initial values of the form. */
+  initial?: V;
+  /** The fields of the form, or a sentence about the effect. */
+  fields?: (form: Form<V>) => ReactNode;
+  /** The calls, which are made in order. If it throws, the dialog shows the message and cannot be submitted. */
+  calls: (values: V) => Call<R> | Call<R>[];
+  /** The names of what the action destroys. */
+  destroys?: string[];
+  /** The sentence that reports the success. */
+  done: string | ((result: R, values: V) => string);
+  /** What the dialog shows afterwards, such as a secret that cannot be read again. */
+  result?: (result: R, values: V) => ReactNode;
+  /** The URL to open afterwards. */
+  next?: string | ((result: R, values: V) => string);
+  disabled?: boolean;
+  /** Shows the action as the main button. */
+  primary?: boolean;
+  wide?: boolean;
+}
+
+/** A button or menu item. It opens a dialog or a URL. */
+export interface Action {
+  label: string;
+  disabled?: boolean | undefined;
+  primary?: boolean | undefined;
+  href?: string;
+  dialog?: (close: () => void) => ReactNode;
+}
+
+/** Defines an action whose dialog shows a form and the command line, and makes the calls. */
+export function action<V = object, R = unknown>(definition: Definition<V, R>): Action {
+  const { label, disabled, primary } = definition;
+  return { label, disabled, primary, dialog: (close) => <Dialog {...definition} close={close} /> };
+}
+
+/** Shows the command lines of calls. */
+export function CommandLine({ calls }: { calls: Call<unknown>[] }) {
+  return (
+    <div>
+      <Box variant="awsui-key-label">Command line</Box>
+      <Code name="command line" text={calls.map((call) => call.cli).join('\n')} />
+    </div>
+  );
+}
+
+function plan<V, R>(calls: Definition<V, R>['calls'], values: V): { calls: Call<R>[]; problem?: string } {
+  try {
+    return { calls: [calls(values)].flat() };
+  } catch (error) {
+    return { calls: [], problem: (error as Error).message };
+  }
+}
+
+function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definition<V, R> & { close: () => void }) {
+  const form = useForm(props.initial as V);
+  const [state, setState] = useState<{ busy?: boolean; error?: Error; result?: ReactNode }>({});
+  // Calls that have succeeded are not repeated when a later call fails and the user submits again.
+  const [succeeded] = useState(() => new Map<string, R>());
+  const [formId, reloadAll, notify] = [useId(), useReloadAll(), useNotify()];
+  const { calls, problem } = plan(props.calls, form.values);
+
+  async function submit() {
+    if (state.busy || calls.length === 0) return;
+    setState({ busy: true });
+    try {
+      let last = undefined as R;
+      for (const call of calls) {
+        if (!succeeded.has(call.key)) succeeded.set(call.key, await call.run());
+        last = succeeded.get(call.key) as R;
+      }
+      if (next) navigate(typeof next === 'string' ? next : next(last, form.values));
+      notify(typeof done === 'string' ? done : done(last, form.values));
+      const result = props.result?.(last, form.values);
+      if (result) setState({ result });
+      else close();
+    } catch (error) {
+      setState({ error: error as Error });
+    }
+    reloadAll();
+  }
+
+  const buttons = state.result ? (
+    <Button variant="primary" onClick={close}>
+      Done
+    </Button>
+  ) : (
+    <SpaceBetween direction="horizontal" size="xs">
+      <Button variant="link" onClick={close}>
+        Cancel
+      </Button>
+      <Button variant="primary" form={formId} loading={state.busy} disabled={calls.length === 0}>
+        {label}
+      </Button>
+    </SpaceBetween>
+  );
+  return (
+    <Modal
+      visible
+      header={label}
+      size={props.wide ? 'large' : 'medium'}
+      closeAriaLabel="Close"
+      // A click beside the dialog must not discard what was typed, or a secret.
+      onDismiss={({ detail }) => detail.reason !== 'overlay' && close()}
+      footer={<Box float="right">{buttons}</Box>}
+    >
+      {state.result ?? (
+        <form
+          id={formId}
+          style={{ display: 'grid', gap: 16, gridTemplateColumns: 'minmax(0, 1fr)' }}
+          onSubmit={(event) => {
+            event.preventDefault();
+            // Every button of a field submits the form unless it says otherwise.
+            if (!event.currentTarget.contains((event.nativeEvent as SubmitEvent).submitter)) void submit();
+          }}
+        >
+          {destroys && (
+            <Alert type="warning" header="This cannot be undone. It destroys:">
+              <pre className="text">{destroys.join('\n')}</pre>
+            </Alert>
+          )}
+          {props.fields?.(form)}
+          {problem ? <Box color="text-body-secondary">{problem}</Box> : <CommandLine calls={calls} />}
+          {state.error && <Failure error={state.error} />}
+        </form>
+      )}
+    </Modal>
+  );
+}
+
+/** Opens the dialog of an action. The frame shows it, so it stays when the row or page behind it goes. */
+export const OpenContext = createContext((_action: Action) => {});
+
+export const useOpen = () => useContext(OpenContext);
+
+/** Shows actions as buttons. More than three go into a menu "Actions", except the primary ones. */
+export function Actions({ actions, before }: { actions: Action[]; before?: ReactNode }) {
+  const open = useOpen();
+  const inMenu = actions.length > 3 ? actions.filter((a) => !a.primary) : [];
+  const buttons = actions.filter((a) => !inMenu.includes(a)).sort((a, b) => +!!a.primary - +!!b.primary);
+  return (
+    <SpaceBetween direction="horizontal" size="xs">
+      {before}
+      {inMenu.length > 0 && (
+        <ButtonDropdown
+          expandToViewport
+          items={inMenu.map((a, i) => ({ id: `${i}`, text: a.label, disabled: a.disabled, href: a.href }))}
+          onItemClick={({ detail }) => {
+            const chosen = inMenu[Number(detail.id)];
+            if (chosen?.dialog) open(chosen);
+          }}
+        >
+          Actions
+        </ButtonDropdown>
+      )}
+      {buttons.map((a) => (
+        <Button
+          key={a.label}
+          variant={a.primary ? 'primary' : 'normal'}
+          href={a.href}
+          disabled={a.disabled}
+          onClick={() => a.dialog && open(a)}
+        >
+          {a.label}
+        </Button>
+      ))}
+    </SpaceBetween>
+  );
+}

@@ -1,0 +1,134 @@
+import Checkbox from '@cloudscape-design/components/checkbox';
+import FormField from '@cloudscape-design/components/form-field';
+import Input from '@cloudscape-design/components/input';
+import Multiselect from '@cloudscape-design/components/multiselect';
+import Select from '@cloudscape-design/components/select';
+import SpaceBetween from '@cloudscape-design/components/space-between';
+import Textarea from '@cloudscape-design/components/textarea';
+import { type ReactNode, useState } from 'react';
+import { Call } from '../aws/call';
+import { Failure } from './failure';
+import { useCall } from './load';
+
+/** A value and its setter. */
+export interface Binding<T> {
+  value: T;
+  onChange: (value: T) => void;
+}
+
+/** The values of a form. `<TextField label="Name" {...form.bind('name')} />` edits one of them. */
+export interface Form<V> {
+  values: V;
+  set: (changes: Partial<V>) => void;
+  bind: <K extends keyof V>(name: K) => Binding<V[K]>;
+}
+
+export function useForm<V>(initial: V): Form<V> {
+  const [values, setValues] = useState(initial);
+  const set = (changes: Partial<V>) => setValues((old) => ({ ...old, ...changes }));
+  const bind = <K extends keyof V>(name: K) => ({
+    value: values[name],
+    onChange: (value: V[K]) => setValues((old) => ({ ...old, [name]: value })),
+  });
+  return { values, set, bind };
+}
+
+export interface FieldProps<T> extends Binding<T> {
+  label: string;
+  description?: ReactNode;
+  errorText?: ReactNode;
+}
+
+interface TextProps extends FieldProps<string> {
+  placeholder?: string;
+  type?: 'text' | 'password' | 'number';
+  /** Makes the field a text area with this many rows. */
+  rows?: number;
+}
+
+export function TextField({ value, onChange, placeholder, type, rows, ...field }: TextProps) {
+  const common = { value, placeholder, spellcheck: false, autoComplete: false };
+  return (
+    <FormField {...field} stretch>
+      {rows ? (
+        <Textarea {...common} rows={rows} onChange={({ detail }) => onChange(detail.value)} />
+      ) : (
+        <Input {...common} type={type} onChange={({ detail }) => onChange(detail.value)} />
+      )}
+    </FormField>
+  );
+}
+
+export function CheckField({ label, description, value, onChange }: FieldProps<boolean>) {
+  return (
+    <Checkbox checked={value} description={description} onChange={({ detail }) => onChange(detail.checked)}>
+      {label}
+    </Checkbox>
+  );
+}
+
+export interface Choice {
+  value: string;
+  label?: string;
+  description?: string;
+}
+
+/** Fixed choices, or a call that finds them. */
+export type Choices = readonly (string | Choice)[] | Call<(string | Choice)[]>;
+
+function useChoices(choices: Choices) {
+  const { data, error, loading, reload } = useCall(choices instanceof Call ? choices : undefined);
+  const all = choices instanceof Call ? (data ?? []) : choices;
+  const options = all.map((choice) => (typeof choice === 'string' ? { value: choice } : choice));
+  return {
+    find: (value: string) => options.find((option) => option.value === value) ?? (value ? { value } : null),
+    failure: error && <Failure error={error} retry={reload} />,
+    props: {
+      options,
+      placeholder: 'Choose',
+      empty: 'There is nothing to choose',
+      loadingText: 'Loading',
+      filteringAriaLabel: 'Filter',
+      statusType: loading ? ('loading' as const) : ('finished' as const),
+      filteringType: options.length > 12 ? ('auto' as const) : ('none' as const),
+      virtualScroll: options.length > 200,
+      expandToViewport: true,
+    },
+  };
+}
+
+export function SelectField<T extends string>(props: FieldProps<T> & { choices: Choices }) {
+  const { value, onChange, choices, ...field } = props;
+  const { find, failure, props: select } = useChoices(choices);
+  // A user who may not list the choices may still know the right one.
+  if (failure) {
+    return (
+      <SpaceBetween size="xs">
+        <TextField {...field} value={value} onChange={(text) => onChange(text as T)} />
+        {failure}
+      </SpaceBetween>
+    );
+  }
+  return (
+    <FormField {...field} stretch>
+      <Select {...select} selectedOption={find(value)} onChange={(e) => onChange(e.detail.selectedOption.value as T)} />
+    </FormField>
+  );
+}
+
+export function MultiselectField({ value, onChange, choices, ...field }: FieldProps<string[]> & { choices: Choices }) {
+  const { find, failure, props: select } = useChoices(choices);
+  return (
+    <FormField {...field} stretch>
+      {failure || (
+        <Multiselect
+          {...select}
+          keepOpen={false}
+          selectedOptions={value.flatMap((v) => find(v) ?? [])}
+          deselectAriaLabel={(option) => `Remove ${option.label ?? option.value}`}
+          onChange={({ detail }) => onChange(detail.selectedOptions.flatMap((option) => option.value ?? []))}
+        />
+      )}
+    </FormField>
+  );
+}

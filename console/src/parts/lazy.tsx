@@ -1,0 +1,36 @@
+import { Component, type ComponentType, type ReactNode, useEffect, useState } from 'react';
+import { Failure } from './failure';
+import { Loading } from './load';
+
+/** A component whose code is loaded when it is first shown, or earlier by preload. */
+export type Lazy = ComponentType & { preload: () => Promise<void> };
+
+/** Like React's lazy, whose Suspense would delay each page by 300 ms. `name` is an export of the module. */
+export function lazy<Name extends string>(load: () => Promise<Record<Name, ComponentType>>, name: Name): Lazy {
+  let Loaded: ComponentType | undefined;
+  const preload = async () => {
+    Loaded = (await load())[name];
+  };
+  function Placeholder() {
+    const [outcome, setOutcome] = useState<Error | 'loaded'>();
+    useEffect(() => {
+      if (!Loaded) preload().then(() => setOutcome('loaded'), setOutcome);
+    }, []);
+    if (Loaded) return <Loaded />;
+    // After an upgrade of the server, the files have other names.
+    return outcome instanceof Error ? <Failure error={outcome} retry={() => location.reload()} /> : <Loading />;
+  }
+  return Object.assign(Placeholder, { preload });
+}
+
+/** Shows the error of a page that cannot be rendered, instead of a blank window. */
+export class ErrorBoundary extends Component<{ children: ReactNode }, { error?: Error }> {
+  override state: { error?: Error } = {};
+
+  static getDerivedStateFromError = (error: Error) => ({ error });
+
+  override render() {
+    const { error } = this.state;
+    return error ? <Failure error={error} retry={() => location.reload()} /> : this.props.children;
+  }
+}

@@ -1,0 +1,27 @@
+import type { Call } from './aws/call';
+import type { Lazy } from './parts/lazy';
+
+/** A view with a URL. Views with a label are in the navigation. */
+export interface View {
+  /** A pattern of wouter: /ec2/volumes/:id. */
+  path: string;
+  label?: string;
+  page: Lazy;
+}
+
+/** A resource that the search has found. */
+export interface Hit {
+  id: string;
+  name?: string | undefined;
+  href: string;
+}
+
+/** Returns the calls that find resources by ID, name or tag, by the plural names of the resources. */
+export type Search = (text: string) => Record<string, Call<Hit[]>>;
+
+/** A group of the navigation. Its module must not import a client of the SDK, since every page loads the module. */
+export interface Section {
+  title: string;
+  views: View[];
+  search?: () => Promise<{ search: Search }>;
+}

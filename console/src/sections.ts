@@ -1,0 +1,10 @@
+import { ebs } from './ebs';
+import { ec2 } from './ec2';
+import { iam } from './iam';
+import { kms } from './kms';
+import { operator } from './operator';
+import { s3 } from './s3';
+import { vpc } from './vpc';
+
+/** The sections in the order of the navigation. */
+export const sections = [s3, ec2, ebs, vpc, iam, kms, operator].filter((section) => section.views.length > 0);
