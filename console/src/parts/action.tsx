@@ -4,7 +4,8 @@ import Button from '@cloudscape-design/components/button';
 import ButtonDropdown from '@cloudscape-design/components/button-dropdown';
 import Modal from '@cloudscape-design/components/modal';
 import SpaceBetween from '@cloudscape-design/components/space-between';
-import { createContext, type ReactNode, useContext, useId, useState } from 'react';
+import StatusIndicator from '@cloudscape-design/components/status-indicator';
+import { createContext, type ReactNode, useContext, useEffect, useId, useState } from 'react';
 import type { Call } from '../aws/call';
 import { Failure } from './failure';
 import { type Form, useForm } from './fields';
@@ -12,6 +13,9 @@ import { Code } from './format';
 import { useReloadAll } from './load';
 import { useNotify } from './notices';
 import { navigate } from './url';
+
+/** Shows how far a long action has come. */
+export type Report = (progress: string) => void;
 
 interface Definition<V, R> {
   /** The text of the button, and the title of the dialog: "Create key pair". */
@@ -21,7 +25,9 @@ interface Definition<V, R> {
   /** The fields of the form, or a sentence about the effect. */
   fields?: (form: Form<V>) => ReactNode;
   /** The calls, which are made in order. If it throws, the dialog shows the message and cannot be submitted. */
-  calls: (values: V) => Call<R> | Call<R>[];
+  calls: (values: V, report: Report) => Call<R> | Call<R>[];
+  /** The calls may take any time, so they limit each of their requests. Closing the dialog stops them. */
+  long?: boolean;
   /** The names of what the action destroys. */
   destroys?: string[];
   /** The sentence that reports the success. */
@@ -61,9 +67,9 @@ export function CommandLine({ calls }: { calls: Call<unknown>[] }) {
   );
 }
 
-function plan<V, R>(calls: Definition<V, R>['calls'], values: V): { calls: Call<R>[]; problem?: string } {
+function plan<R>(calls: () => Call<R> | Call<R>[]): { calls: Call<R>[]; problem?: string } {
   try {
-    return { calls: [calls(values)].flat() };
+    return { calls: [calls()].flat() };
   } catch (error) {
     return { calls: [], problem: (error as Error).message };
   }
@@ -75,15 +81,19 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
   // Calls that have succeeded are not repeated when a later call fails and the user submits again.
   const [succeeded] = useState(() => new Map<string, R>());
   const [formId, reloadAll, notify] = [useId(), useReloadAll(), useNotify()];
-  const { calls, problem } = plan(props.calls, form.values);
+  const [progress, setProgress] = useState('');
+  const { calls, problem } = plan(() => props.calls(form.values, setProgress));
+  const [closed] = useState(() => new AbortController());
+  useEffect(() => () => closed.abort(), [closed]);
 
   async function submit() {
     if (state.busy || calls.length === 0) return;
     setState({ busy: true });
+    setProgress('');
     try {
       let last = undefined as R;
       for (const call of calls) {
-        if (!succeeded.has(call.key)) succeeded.set(call.key, await call.run());
+        if (!succeeded.has(call.key)) succeeded.set(call.key, await call.run(props.long ? closed.signal : undefined));
         last = succeeded.get(call.key) as R;
       }
       if (next) navigate(typeof next === 'string' ? next : next(last, form.values));
@@ -138,6 +148,7 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
           )}
           {props.fields?.(form)}
           {problem ? <Box color="text-body-secondary">{problem}</Box> : <CommandLine calls={calls} />}
+          {state.busy && progress && <StatusIndicator type="in-progress">{progress}</StatusIndicator>}
           {state.error && <Failure error={state.error} />}
         </form>
       )}
