@@ -1,3 +1,11 @@
+import { lazy } from '../parts/lazy';
 import type { Section } from '../section';
 
-export const s3: Section = { title: 'S3', views: [] };
+export const s3: Section = {
+  title: 'S3',
+  views: [
+    { path: '/s3/buckets', label: 'Buckets', page: lazy(() => import('./buckets'), 'Buckets') },
+    { path: '/s3/buckets/:name', page: lazy(() => import('./bucket'), 'Bucket') },
+  ],
+  search: () => import('./search'),
+};

@@ -1,0 +1,76 @@
+import { ListBucketsCommand, ListObjectsV2Command, ListObjectVersionsCommand } from '@aws-sdk/client-s3';
+import type { Call, Page } from '../aws/call';
+import { s3 } from '../aws/s3';
+import { type Address, limited } from './keys';
+
+/** A row of a listing. The key of a directory is its prefix. */
+export interface Entry extends Address {
+  kind: 'directory' | 'object' | 'delete marker';
+  Size?: number | undefined;
+  ETag?: string | undefined;
+  LastModified?: Date | undefined;
+  StorageClass?: string | undefined;
+  IsLatest?: boolean | undefined;
+}
+
+interface Query {
+  Bucket: string;
+  Prefix: string;
+  Delimiter?: '/';
+  MaxKeys?: number;
+}
+
+export type Listing = (query: Query, token?: string) => Call<Page<Entry>>;
+
+export const listBuckets = (prefix: string, MaxBuckets: number, ContinuationToken?: string) =>
+  s3(ListBucketsCommand, { Prefix: prefix || undefined, MaxBuckets, ContinuationToken }).map((out) => ({
+    items: out.Buckets ?? [],
+    next: out.ContinuationToken,
+  }));
+
+// Keys are listed in URL encoding, because XML cannot hold every character.
+const decode = (key = '') => decodeURIComponent(key.replaceAll('+', ' '));
+
+function entries(Bucket: string, kind: Entry['kind'], rows: { Key?: string; Prefix?: string }[] = []): Entry[] {
+  return rows.map((row) => ({ ...row, Bucket, kind, Key: decode(row.Key ?? row.Prefix) }));
+}
+
+export const listObjects: Listing = (query, ContinuationToken) =>
+  s3(ListObjectsV2Command, { ...query, ContinuationToken, EncodingType: 'url' }).map((out) => ({
+    items: [
+      ...entries(query.Bucket, 'directory', out.CommonPrefixes),
+      ...entries(query.Bucket, 'object', out.Contents),
+    ],
+    next: out.NextContinuationToken,
+  }));
+
+/** A response has versions and delete markers in two lists. */
+function byKeyThenNewest(a: Entry, b: Entry) {
+  if (a.Key !== b.Key) return a.Key < b.Key ? -1 : 1;
+  return Number(b.IsLatest) - Number(a.IsLatest) || Number(b.LastModified) - Number(a.LastModified);
+}
+
+export const listVersions: Listing = (query, token) => {
+  const [KeyMarker, VersionIdMarker]: string[] = JSON.parse(token ?? '[]');
+  const markers = { KeyMarker, VersionIdMarker: VersionIdMarker || undefined };
+  return s3(ListObjectVersionsCommand, { ...query, ...markers, EncodingType: 'url' }).map((out) => ({
+    items: [
+      ...entries(query.Bucket, 'directory', out.CommonPrefixes),
+      ...entries(query.Bucket, 'object', out.Versions)
+        .concat(entries(query.Bucket, 'delete marker', out.DeleteMarkers))
+        .sort(byKeyThenNewest),
+    ],
+    next: out.IsTruncated ? JSON.stringify([decode(out.NextKeyMarker), out.NextVersionIdMarker]) : undefined,
+  }));
+};
+
+/** Yields all pages of a listing. It reads one page ahead, so the caller may delete the row that a token names. */
+export async function* walk(list: Listing, query: Query, signal: AbortSignal) {
+  let page = await list(query).run(limited(signal));
+  while (page.next) {
+    const { items } = page;
+    page = await list(query, page.next).run(limited(signal));
+    yield items;
+  }
+  yield page.items;
+}
