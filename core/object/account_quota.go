@@ -64,3 +64,9 @@ func (s *QuotaService) AccountUsage(ctx context.Context, account string) (Usage,
 	}
 	return sum, nil
 }
+
+// BucketCount returns the number of an account's buckets.
+func (s *QuotaService) BucketCount(ctx context.Context, account string) (int, error) {
+	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
+	return len(names), err
+}

@@ -11,6 +11,7 @@ import (
 type Usage struct {
 	AccountID string `json:"account"`
 	Operator  bool   `json:"operator"` // it is the operator's account
+	Buckets   int    `json:"buckets"`
 	// Objects and Bytes count the versions in the account's buckets, without delete markers and unfinished uploads.
 	Objects int64        `json:"objects"`
 	Bytes   int64        `json:"bytes"`
@@ -34,6 +35,9 @@ func (h *handler) usage(r *http.Request) (any, error) {
 	}
 	u := Usage{
 		AccountID: account, Operator: account == h.operatorAccount(), Objects: stored.Objects, Bytes: stored.Bytes,
+	}
+	if u.Buckets, err = h.Objects.Quotas.BucketCount(r.Context(), account); err != nil {
+		return nil, err
 	}
 	all, err := h.Quotas.Status(r.Context(), account)
 	for _, s := range all {

@@ -212,7 +212,7 @@ func TestUsageIsThatOfTheCallersAccount(t *testing.T) {
 	small.must(tenant.REST("s3", "PUT", "/counted", nil))
 	small.must(tenant.REST("s3", "PUT", "/counted/key", make([]byte, 1000)))
 	if u := usage(small); u.AccountID != small.Account || u.Operator || u.Objects != before.Objects+1 ||
-		u.Bytes != before.Bytes+1000 {
+		u.Bytes != before.Bytes+1000 || u.Buckets != before.Buckets+1 {
 		t.Errorf("after an object of 1000 bytes the usage is %+v; before it was %+v", u, before)
 	}
 	want := adminapi.QuotaUsage{Name: "instances", Unit: "count", Used: 3, Limit: 7}
