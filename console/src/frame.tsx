@@ -2,11 +2,16 @@ import AppLayout from '@cloudscape-design/components/app-layout-toolbar';
 import BreadcrumbGroup from '@cloudscape-design/components/breadcrumb-group';
 import SideNavigation, { type SideNavigationProps } from '@cloudscape-design/components/side-navigation';
 import TopNavigation from '@cloudscape-design/components/top-navigation';
-import { type ReactNode, type SyntheticEvent, useState } from 'react';
+import { type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
 import { Route, Switch } from 'wouter';
 import { usePathname } from 'wouter/use-browser-location';
+import { homeViews } from './home';
+import { SearchBox } from './home/search-box';
+import { usage } from './home/usage';
+import { operator } from './operator';
 import { type Action, OpenContext } from './parts/action';
 import { ErrorBoundary } from './parts/lazy';
+import { useCall } from './parts/load';
 import { Notice, NotifyContext } from './parts/notices';
 import { Page } from './parts/page';
 import type { View } from './section';
@@ -16,13 +21,35 @@ import { settings } from './settings';
 import { accountMenu } from './signin/account-menu';
 import { useDarkMode } from './theme';
 
-const views: View[] = sections.flatMap((section) => section.views);
+const views: View[] = [...homeViews, ...sections.flatMap((section) => section.views)];
 
-const navigation: SideNavigationProps.Item[] = sections.map(({ title, views }) => ({
-  type: 'section',
-  text: title,
-  items: views.flatMap(({ path, label }) => (label ? { type: 'link' as const, text: label, href: path } : [])),
-}));
+const links = (some: View[]) =>
+  some.flatMap(({ path, label }) => (label ? { type: 'link' as const, text: label, href: path } : []));
+
+function Navigation({ active }: { active: string | undefined }) {
+  // Whoever may not read the usage sees the operator's pages, which then say what is not allowed.
+  const tenant = useCall(usage).data?.operator === false;
+  const groups = sections
+    .filter((section) => !tenant || section !== operator)
+    .map(({ title, views }): SideNavigationProps.Item => ({ type: 'section', text: title, items: links(views) }));
+  return (
+    <SideNavigation
+      header={{ text: settings.region, href: '/' }}
+      activeHref={active}
+      items={[...links(homeViews), ...groups]}
+    />
+  );
+}
+
+/** Keeps the navigation open in a wide window, unless the user closes it. */
+function useNavigationOpen() {
+  const [wide] = useState(() => matchMedia('(min-width: 1000px)'));
+  const [open, setOpen] = useState(wide.matches);
+  useEffect(() => {
+    wide.onchange = () => setOpen(wide.matches);
+  }, [wide]);
+  return { navigationOpen: open, onNavigationChange: (e: { detail: { open: boolean } }) => setOpen(e.detail.open) };
+}
 
 /** Returns the view in the navigation that a path belongs to. */
 const listOf = (path: string) => views.findLast((view) => view.label && `${path}/`.startsWith(`${view.path}/`));
@@ -49,6 +76,7 @@ function Breadcrumbs({ path }: { path: string }) {
 export function Frame({ session }: { session: Session }) {
   const path = usePathname();
   const [dark, toggleDark] = useDarkMode();
+  const navigationState = useNavigationOpen();
   const [open, setOpen] = useState<Action>();
   const [notice, setNotice] = useState<{ message: ReactNode; path: string }>();
   const notify = (message: ReactNode) => setNotice({ message, path: location.pathname });
@@ -71,7 +99,13 @@ export function Frame({ session }: { session: Session }) {
         <div id="top">
           <TopNavigation
             identity={{ href: '/', title: 'Aureole', logo: { src: icon, alt: '' } }}
-            i18nStrings={{ overflowMenuTriggerText: 'More', overflowMenuDismissIconAriaLabel: 'Close' }}
+            search={<SearchBox />}
+            i18nStrings={{
+              searchIconAriaLabel: 'Open the search',
+              searchDismissIconAriaLabel: 'Close the search',
+              overflowMenuTriggerText: 'More',
+              overflowMenuDismissIconAriaLabel: 'Close',
+            }}
             utilities={[
               { type: 'button', text: dark ? 'Light mode' : 'Dark mode', onClick: toggleDark },
               accountMenu(session, setOpen),
@@ -90,13 +124,8 @@ export function Frame({ session }: { session: Session }) {
               navigationClose: 'Close the navigation',
               notifications: 'Notices',
             }}
-            navigation={
-              <SideNavigation
-                header={{ text: settings.region, href: '/' }}
-                activeHref={listOf(path)?.path}
-                items={navigation}
-              />
-            }
+            navigation={<Navigation active={listOf(path)?.path} />}
+            {...navigationState}
             breadcrumbs={<Breadcrumbs path={path} />}
             notifications={notice?.path === path && <Notice {...notice} onDismiss={() => setNotice(undefined)} />}
             stickyNotifications

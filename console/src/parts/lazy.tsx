@@ -1,6 +1,6 @@
 import { Component, type ComponentType, type ReactNode, useEffect, useState } from 'react';
 import { Failure } from './failure';
-import { Loading } from './load';
+import { Loading, readTimeout } from './load';
 
 /** A component whose code is loaded when it is first shown, or earlier by preload. */
 export type Lazy = ComponentType & { preload: () => Promise<void> };
@@ -14,7 +14,9 @@ export function lazy<Name extends string>(load: () => Promise<Record<Name, Compo
   function Placeholder() {
     const [outcome, setOutcome] = useState<Error | 'loaded'>();
     useEffect(() => {
-      if (!Loaded) preload().then(() => setOutcome('loaded'), setOutcome);
+      preload().then(() => setOutcome('loaded'), setOutcome);
+      const timer = setTimeout(() => Loaded || setOutcome(new DOMException('', 'TimeoutError')), readTimeout);
+      return () => clearTimeout(timer);
     }, []);
     if (Loaded) return <Loaded />;
     // After an upgrade of the server, the files have other names.

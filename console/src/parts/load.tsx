@@ -5,7 +5,7 @@ import type { Call } from '../aws/call';
 import { Failure } from './failure';
 
 /** How long a page waits for the server, in milliseconds. */
-const readTimeout = 15_000;
+export const readTimeout = 15_000;
 
 /** Milliseconds between reloads, or a function that chooses them from the result; 0 means no reloads. */
 export type Refresh<T> = number | ((result: T | undefined) => number);

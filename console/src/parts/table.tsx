@@ -39,6 +39,8 @@ interface Props<T> {
   /** The placeholder of the filter: "Find by prefix". */
   filter?: string;
   empty?: ReactNode;
+  /** The URL of the whole list, if the table shows only its beginning. */
+  excerptOf?: string;
 }
 
 /** Returns the text that a cell shows or that its element is given. */
@@ -72,7 +74,7 @@ function useRows<T>({ rows, refresh }: Props<T>, filter: string) {
 
 /** A list of resources, with a filter, pages, selection and actions. */
 export function ResourceTable<T>(props: Props<T>) {
-  const { title, page, id, href, actions } = props;
+  const { title, page, id, href, actions, excerptOf } = props;
   useTitle(page ? title : undefined);
   // The filter is in the URL if the table is the page. Tables that share a page keep their own.
   const [inURL, local] = [useParameter('q'), useState('')];
@@ -101,14 +103,16 @@ export function ResourceTable<T>(props: Props<T>) {
   const pagination = serverPages ?? collection.paginationProps;
   // An action never applies to a row that the user does not see.
   const selected = collection.items.filter((row) => selectedIds.includes(id(row)));
-  const allActions = actions?.(selected) ?? [];
+  const allActions = actions?.(selected) ?? (excerptOf ? [{ label: 'Show all', href: excerptOf }] : []);
   const selectable = actions?.([]).some((a) => a.disabled);
 
   const header = (
     <Header
       variant={page ? 'h1' : 'h2'}
       description={props.description}
-      counter={loading || error || (serverPages && pagination.pagesCount > 1) ? undefined : `(${matching.length})`}
+      counter={
+        loading || error || excerptOf || (serverPages && pagination.pagesCount > 1) ? undefined : `(${matching.length})`
+      }
       actions={<Actions actions={allActions} before={page && <Reload />} />}
     >
       {title}

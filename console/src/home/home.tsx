@@ -1,0 +1,144 @@
+import Box from '@cloudscape-design/components/box';
+import Button from '@cloudscape-design/components/button';
+import Link from '@cloudscape-design/components/link';
+import ProgressBar from '@cloudscape-design/components/progress-bar';
+import StatusIndicator from '@cloudscape-design/components/status-indicator';
+import type { ReactNode } from 'react';
+import { admin } from '../aws/admin';
+import { bytes } from '../parts/format';
+import { lazy } from '../parts/lazy';
+import { Load } from '../parts/load';
+import { Page, Panel, Stack } from '../parts/page';
+import { type Quota, type Usage, usage } from './usage';
+
+// These parts need large clients of the SDK, for which the rest of the page does not wait.
+const Instances = lazy(() => import('./instances'), 'Instances');
+const ImpairedInstances = lazy(() => import('./instances'), 'ImpairedInstances');
+const Events = lazy(() => import('./events'), 'Events');
+
+const status = admin<{ attention: { what: string; fix?: string }[] }>('GET', '/status');
+
+const used = ({ quotas }: Usage, name: string) => quotas.find((quota) => quota.name === name)?.used ?? 0;
+const share = (quota: Quota) => (quota.limit < 0 || quota.used === 0 ? 0 : quota.used / quota.limit);
+const amount = (quota: Quota, n: number) => (quota.unit === 'bytes' ? bytes(n) : n.toLocaleString());
+const useOf = (quota: Quota) => `${amount(quota, quota.used)} of ${amount(quota, quota.limit)}`;
+
+/** Puts its children side by side, as far as each gets the width in pixels. */
+function Columns({ width, children }: { width: number; children: ReactNode }) {
+  const gridTemplateColumns = `repeat(auto-fit, minmax(min(${width}px, 100%), 1fr))`;
+  return <div style={{ display: 'grid', gap: 20, gridTemplateColumns }}>{children}</div>;
+}
+
+function Figure({ label, value, href }: { label: string; value: ReactNode; href: string }) {
+  return (
+    <div>
+      <Box variant="awsui-key-label">{label}</Box>
+      <Link variant="awsui-value-large" href={href} ariaLabel={`${label}: ${value}`}>
+        {value}
+      </Link>
+    </div>
+  );
+}
+
+function Figures({ of }: { of: Usage }) {
+  const [buckets, instances] = [of.buckets, used(of, 'instances')];
+  return (
+    <Stack>
+      <Columns width={130}>
+        <Figure label="Instances" value={instances.toLocaleString()} href="/ec2/instances" />
+        <Figure label="Volumes" value={used(of, 'volumes').toLocaleString()} href="/ec2/volumes" />
+        <Figure label="Buckets" value={buckets.toLocaleString()} href="/s3/buckets" />
+        <Figure label="Objects" value={of.objects.toLocaleString()} href="/s3/buckets" />
+        <Figure label="Stored" value={bytes(of.bytes)} href="/s3/buckets" />
+      </Columns>
+      {(buckets === 0 || instances === 0) && (
+        <Columns width={280}>
+          {buckets === 0 && (
+            <div>
+              <Box variant="p">A bucket holds files, for you and for any tool that speaks S3.</Box>
+              <Button variant="primary" href="/s3/buckets">
+                Create your first bucket
+              </Button>
+            </div>
+          )}
+          {instances === 0 && (
+            <div>
+              <Box variant="p">An instance is a virtual machine. The defaults give one that you can log in to.</Box>
+              <Button href="/ec2/launch">Launch your first instance</Button>
+            </div>
+          )}
+        </Columns>
+      )}
+    </Stack>
+  );
+}
+
+function Quotas({ quotas }: Usage) {
+  const fullest = quotas.filter((quota) => share(quota) > 0).sort((a, b) => share(b) - share(a));
+  if (fullest.length === 0) return 'Nothing that has a limit is in use.';
+  return (
+    <Columns width={180}>
+      {fullest.slice(0, 6).map((quota) => (
+        <ProgressBar key={quota.name} label={quota.name} value={100 * share(quota)} additionalInfo={useOf(quota)} />
+      ))}
+    </Columns>
+  );
+}
+
+function Attention({ of }: { of: Usage }) {
+  const nearlyFull = of.quotas.filter((quota) => share(quota) >= 0.8);
+  return (
+    <div style={{ display: 'grid', gap: 8 }}>
+      {nearlyFull.map((quota) => (
+        <StatusIndicator key={quota.name} type="warning">
+          The quota {quota.name} is {share(quota) < 1 ? 'nearly ' : ''}used up: {useOf(quota)}.
+        </StatusIndicator>
+      ))}
+      {nearlyFull.length === 0 && <StatusIndicator>No quota is nearly used up.</StatusIndicator>}
+      <ImpairedInstances />
+      {of.operator && (
+        <Load call={status} refresh={30_000}>
+          {({ attention }) =>
+            attention.length === 0 ? (
+              <StatusIndicator>The nodes and devices report no problem.</StatusIndicator>
+            ) : (
+              attention.map(({ what, fix }) => (
+                <StatusIndicator key={what} type="warning">
+                  <Link href="/operator/nodes">{what}</Link> {fix}
+                </StatusIndicator>
+              ))
+            )
+          }
+        </Load>
+      )}
+    </div>
+  );
+}
+
+export function Home() {
+  return (
+    <Page title="Home">
+      <Load call={usage}>
+        {(of) => (
+          <>
+            <Panel title="This account">
+              <Figures of={of} />
+            </Panel>
+            <Columns width={380}>
+              <Panel title="Needs attention">
+                <Attention of={of} />
+              </Panel>
+              <Panel title="Quotas">
+                <Quotas {...of} />
+              </Panel>
+            </Columns>
+          </>
+        )}
+      </Load>
+      <Columns width={480}>
+        <Instances />
+        <Events />
+      </Columns>
+    </Page>
+  );
+}
