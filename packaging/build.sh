@@ -1,8 +1,8 @@
 #!/bin/sh
 # What "make dist" does: build.sh ARCHITECTURE... It replaces the directory dist, and only if everything was built.
 #
-# The same commit and the same version of Go give the same bytes. Outside a git repository, set DIST_VERSION and
-# SOURCE_DATE_EPOCH.
+# The same commit and the same versions of Go and Node.js give the same bytes. Outside a git repository, set
+# DIST_VERSION and SOURCE_DATE_EPOCH.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -28,6 +28,10 @@ work=$(mktemp -d "$PWD/bin/dist.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 mkdir "$work/out"
+
+echo "building the console"
+sh console/make.sh build || fail "packages always have the console"
+(cd console && node build.mjs "$work/console.json")
 
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
 info=$($go list -m)/cmd/internal/buildinfo

@@ -40,7 +40,7 @@ func (r release) image(w io.Writer) error {
 			},
 			WorkingDir:   "/",
 			Volumes:      map[string]struct{}{"/var/lib/aureole": {}},
-			ExposedPorts: map[string]struct{}{"9000/tcp": {}},
+			ExposedPorts: map[string]struct{}{"9000/tcp": {}, "9003/tcp": {}},
 			Labels: map[string]string{
 				"org.opencontainers.image.title":       "Aureole",
 				"org.opencontainers.image.description": summary,

@@ -21,7 +21,7 @@ import (
 // release is what all files of one architecture are made from.
 type release struct {
 	source string // the repository
-	built  string // has manual/, and ARCH/aureole and ARCH/modules for each architecture
+	built  string // has manual/, console.json, and ARCH/aureole and ARCH/modules for each architecture
 	out    string
 
 	version, commit, arch string

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"debug/buildinfo"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -17,7 +18,23 @@ import (
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbom writes the modules that the linker has recorded in the program, in the format of CycloneDX.
+// npmPackage is a package in the bundle of the web console.
+type npmPackage struct {
+	Name, Version string
+	License       string // an identifier of SPDX
+	Dir           string // relative to the directory console
+}
+
+func (r release) npmPackages() (all []npmPackage, err error) {
+	list, err := os.ReadFile(filepath.Join(r.built, "console.json"))
+	if err == nil {
+		err = json.Unmarshal(list, &all)
+	}
+	return all, err
+}
+
+// sbom writes the modules that the linker has recorded in the program, and the packages of the console, in the format
+// of CycloneDX.
 func (r release) sbom(w io.Writer) error {
 	program, err := os.ReadFile(r.program())
 	if err != nil {
@@ -27,12 +44,23 @@ func (r release) sbom(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	libraries := []cdx.Component{library("stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
+	libraries := []cdx.Component{library("golang", "stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
 	for _, m := range info.Deps {
 		if m.Replace != nil {
 			m = m.Replace
 		}
-		libraries = append(libraries, library(m.Path, m.Version))
+		libraries = append(libraries, library("golang", m.Path, m.Version))
+	}
+	packages, err := r.npmPackages()
+	if err != nil {
+		return err
+	}
+	for _, p := range packages {
+		if l := library("npm", p.Name, p.Version); !slices.ContainsFunc(libraries, func(other cdx.Component) bool {
+			return other.BOMRef == l.BOMRef // npm may install one version in several directories
+		}) {
+			libraries = append(libraries, l)
+		}
 	}
 	var refs []string
 	for _, l := range libraries {
@@ -48,8 +76,9 @@ func (r release) sbom(w io.Writer) error {
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 }
 
-func library(path, version string) cdx.Component {
-	url := "pkg:golang/" + path + "@" + strings.ReplaceAll(version, "+", "%2B")
+func library(ecosystem, path, version string) cdx.Component {
+	escape := strings.NewReplacer("+", "%2B", "@", "%40").Replace
+	url := "pkg:" + ecosystem + "/" + escape(path) + "@" + escape(version)
 	return cdx.Component{BOMRef: url, PackageURL: url, Type: cdx.ComponentTypeLibrary, Name: path, Version: version}
 }
 
@@ -71,6 +100,14 @@ func (r release) writeLicenses() error {
 	}
 	// Some distributions remove the license from Go's directory. Go's own modules have the same one.
 	modules["Go"] = modules["golang.org/x/sys"]
+	packages, err := r.npmPackages()
+	if err != nil {
+		return err
+	}
+	declared := map[string]string{}
+	for _, p := range packages {
+		modules[p.Name], declared[p.Name] = filepath.Join(r.source, "console", p.Dir), p.License
+	}
 	var all []byte
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
 		entries, err := os.ReadDir(modules[name])
@@ -81,7 +118,10 @@ func (r release) writeLicenses() error {
 			return e.IsDir() || !licenseName.MatchString(e.Name())
 		})
 		if len(entries) == 0 {
-			return fmt.Errorf("%s has no license file", name)
+			if declared[name] == "" {
+				return fmt.Errorf("%s has no license file", name)
+			}
+			all = fmt.Appendf(all, "======== %s: package.json\n\nLicense: %s\n\n", name, declared[name])
 		}
 		for _, e := range entries {
 			text, err := os.ReadFile(filepath.Join(modules[name], e.Name()))

@@ -27,7 +27,7 @@ services:
       <<: *settings
       AUREOLE_NODE_NAME: a
       AUREOLE_CLUSTER_ADDRESS: a:9002
-    ports: ["127.0.0.1:9000:9000", "127.0.0.1:9001:9001"]
+    ports: ["127.0.0.1:9000:9000", "127.0.0.1:9001:9001", "127.0.0.1:9003:9003"]
     volumes: ["data-a:/var/lib/aureole"]
   b:
     <<: *node

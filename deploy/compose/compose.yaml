@@ -17,6 +17,7 @@ services:
     ports:
       - 127.0.0.1:9000:9000 # the endpoint
       - 127.0.0.1:9001:9001 # health and metrics, without authentication
+      - 127.0.0.1:9003:9003 # the web console
     volumes:
       - data:/var/lib/aureole
 

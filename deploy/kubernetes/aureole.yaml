@@ -8,6 +8,7 @@ spec:
     app.kubernetes.io/name: aureole
   ports:
     - {name: endpoint, port: 9000, targetPort: endpoint}
+    - {name: console, port: 9003, targetPort: console}
 ---
 # Gives each node a name that stays when its pod gets another address.
 apiVersion: v1
@@ -43,7 +44,7 @@ spec:
       app.kubernetes.io/name: aureole
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: endpoint}]
+    - ports: [{port: endpoint}, {port: console}]
     - ports: [{port: admin}] # needs no authentication; narrow this to the namespace of your Prometheus
       from:
         - namespaceSelector: {}
@@ -111,6 +112,7 @@ spec:
             - {name: endpoint, containerPort: 9000}
             - {name: admin, containerPort: 9001}
             - {name: cluster, containerPort: 9002}
+            - {name: console, containerPort: 9003}
           # No liveness probe: a restart does not help a node that waits for the others.
           readinessProbe:
             httpGet: {path: /readyz, port: admin}

@@ -130,8 +130,16 @@ func TestAllFilesHaveTheProgramThatTheSBOMDescribes(t *testing.T) {
 			fmt.Sprintf("[{%x}]", sha256.Sum256([]byte(read(t, program)))))
 		licenses := read(t, filepath.Join(dir, "tar/share/doc/aureole/THIRD-PARTY-LICENSES"))
 		modules := testutil.MustGet(buildinfo.ReadFile(program))(t).Deps
-		if len(bom.Components) != len(modules)+1 || len(modules) == 0 {
-			t.Errorf("the SBOM has %d parts, want Go and %d modules", len(bom.Components), len(modules))
+		if len(bom.Components) <= len(modules) || len(modules) == 0 {
+			t.Errorf("the SBOM has %d parts, want Go, %d modules and the console's", len(bom.Components), len(modules))
+		}
+		for _, name := range []string{"react", "@xterm/xterm", "@aws-sdk/client-s3"} {
+			if !strings.Contains(fmt.Sprint(bom.Components), "{"+name+" ") || !strings.Contains(licenses, "= "+name+": ") {
+				t.Errorf("the console's package %s is not in the SBOM, or its license is missing", name)
+			}
+		}
+		if !strings.Contains(read(t, program), `<meta name="settings"`) {
+			t.Error("the program lacks the page of the console")
 		}
 		for _, m := range modules {
 			if !strings.Contains(fmt.Sprint(bom.Components), "{"+m.Path+" "+m.Version+"}") ||

@@ -9,6 +9,9 @@ data:
 # The endpoint. 0.0.0.0:9000 serves other machines too; use TLS then.
 listen: 127.0.0.1:9000
 
+# The web console. The default is port 9003 on the host of the endpoint.
+#console-listen: off
+
 # Health and metrics, without authentication.
 admin-listen: 127.0.0.1:9001
 
