@@ -57,7 +57,8 @@ cluster: $(BUILD) ## three simulated hosts on this machine, from ./data-cluster;
 	@exec sh cmd/aureole/cluster.sh ./$(BIN) $(ARGS)
 
 # One static binary: no C compiler is needed, and it runs on any Linux of the architecture.
-build: ## build bin/aureole
+build: ## build bin/aureole; with the web console if Node.js is installed
+	@sh console/make.sh optional
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/aureole
 
 build-race: ## build bin/aureole-race, the server with the race detector
@@ -87,6 +88,24 @@ setup-system: ## install what "make test-system" needs
 setup: ## install what "make test-long" needs
 	bash .ci/compiler
 	sh integration/setup.sh long
+
+.PHONY: console setup-console test-console test-console-long bench-console
+console: ## bundle the web console, or fail without Node.js; "make build" embeds the bundle
+	sh console/make.sh build
+
+setup-console: ## install Node.js and Chromium; as root
+	sh integration/setup.sh console
+
+test-console: console build ## the console in Chromium against a real server; needs what setup-console installs
+	WORKERS=2 sh console/make.sh test $(ARGS)
+
+test-console-long: console build setup ## the console's long flows, a real guest, and its command lines; as root
+	rm -f bin/command-lines
+	COMMAND_LINES=$(CURDIR)/bin/command-lines TAGS='^(?!.*@bench)' sh console/make.sh test $(ARGS)
+	python3 console/tests/command_lines.py bin/command-lines
+
+bench-console: console build ## the console's speed in Chromium, also with 1,000,000 objects and 5,000 instances
+	TAGS=@bench sh console/make.sh test $(ARGS)
 
 mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
@@ -166,8 +185,9 @@ bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"
 	$(GO) test -tags system,long,diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)
 
-lint: ## formatting, vet, staticcheck and the house rules
+lint: ## formatting, vet, staticcheck and the house rules; with Node.js also the console
+	sh console/make.sh lint
 	bash .ci/lint
 
 clean:
-	rm -rf bin
+	rm -rf bin console/dist/app console/node_modules

@@ -6,6 +6,7 @@
 #   automation  Ansible with its collections, salt-cloud, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
+# setup.sh console includes none either. It installs Node.js and Chromium.
 #
 # The script needs root on Debian, and micromamba. Programs that do not come from Debian go into the test cache:
 # AUREOLE_TEST_CACHE, or aureole-test in the user's cache directory. A second run leaves alone what is installed.
@@ -204,15 +205,20 @@ dist_tier() {
 	once dist-root/usr/bin/dpkg "$*" dist_root "$@"
 }
 
+console_tier() {
+	debian chromium curl fonts-dejavu-core
+	command -v npm >/dev/null || debian nodejs npm
+}
+
 case $tier in
-system | long | automation | dist) ;;
-*) fail "usage: setup.sh system|long|automation|dist" ;;
+system | long | automation | dist | console) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
-if [ "$tier" = dist ]; then
-	dist_tier
+if [ "$tier" = dist ] || [ "$tier" = console ]; then
+	"${tier}_tier"
 	exit
 fi
 system_tier
