@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gofiber/fiber/v2"
@@ -61,7 +62,7 @@ func (r *Router) Add(s Service, err error) error {
 	claim(r.bySigningName, route.SigningName)
 	claim(r.byTarget, route.Target)
 	claim(r.byVersion, route.Version)
-	for _, path := range route.Paths {
+	for _, path := range slices.Concat(route.Paths, route.UnsignedPaths) {
 		claim(r.byPath, path)
 	}
 	return err
@@ -153,6 +154,9 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	path := fctx.Path()
 	for prefix, s := range r.byPath {
 		if rest, ok := bytes.CutPrefix(path, []byte(prefix)); ok && (len(rest) == 0 || rest[0] == '/') {
+			if slices.Contains(s.Route().UnsignedPaths, prefix) && r.s3.NamesBucket(string(fctx.Host())) {
+				return nil, false
+			}
 			return s, false
 		}
 	}

@@ -33,8 +33,10 @@ func (c Config) WithDefaults() Config {
 type Route struct {
 	SigningName string   // the service in the credential scope of a SigV4 signature: "kms"
 	Paths       []string // paths that belong to the service, with everything below them: "/services/compute"
-	Target      string   // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
-	Version     string   // Query protocol: the value of the parameter Version: "2010-05-08"
+	// UnsignedPaths are like Paths, except on the host name of a bucket, where they are keys of objects.
+	UnsignedPaths []string
+	Target        string // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
+	Version       string // Query protocol: the value of the parameter Version: "2010-05-08"
 }
 
 // Any, as the Target or the Version of a [Route], matches the requests of that protocol that no other service claims.
@@ -60,6 +62,8 @@ type S3 interface {
 	Expect(fctx *fasthttp.RequestCtx) int
 	// Website reports whether a host name is that of a bucket's website.
 	Website(host string) bool
+	// NamesBucket reports whether a host name is that of a bucket or of its website.
+	NamesBucket(host string) bool
 	// Unavailable writes S3's error with the status 503.
 	Unavailable(fctx *fasthttp.RequestCtx, message string)
 }

@@ -17,6 +17,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/aureole-test}
 conda_packages="opentofu=1.11.5 rclone=1.73.3 litestream=0.5.10"
 vault_package=vault=2.0.1
+awscli_package=awscli=2.36.47
 cosign_package=cosign=3.0.4
 ansible_version=12.3.0
 salt_version=3007.16
@@ -80,6 +81,14 @@ conda_programs() {
 	# shellcheck disable=SC2086 # the list is meant to be split
 	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/conda" \
 		--override-channels --channel conda-forge $conda_packages >/dev/null
+}
+
+# Debian's AWS CLI is older than "aws login".
+awscli_program() {
+	rm -rf "$cache/awscli"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/awscli" \
+		--override-channels --channel conda-forge $awscli_package >/dev/null
+	ln -sf ../awscli/bin/aws "$cache/bin/aws-current"
 }
 
 vault_program() {
@@ -154,6 +163,7 @@ long_tier() {
 	once py-long/bin/python "$(checksum "$requirements" "$extra")" venv py-long -r "$requirements" -r "$extra"
 	once js/node_modules/@aws-sdk/client-s3 "$(checksum "$here/clients/js/package.json")" javascript_sdk
 	once bin/aureole-previous $previous_commit previous_server
+	once bin/aws-current $awscli_package awscli_program
 	once bin/vault $vault_package vault_program
 	once bin/cosign $cosign_package cosign_program
 	once bin/kopia $kopia_version kopia

@@ -49,6 +49,9 @@ func secret(name string) bool {
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
+// signInSecrets are the members that hold secrets only in calls for signing in.
+var signInSecrets = []string{"code", "codeverifier", "dpop"}
+
 // mayBeURL matches the names of the members of requests that take URLs. Other members are never redacted for their
 // content, because a caller could then hide a name or a policy.
 var mayBeURL = regexp.MustCompile(`(?i)url|location`)
@@ -108,7 +111,8 @@ func (c *cleaner) clean(name string, value any) any {
 		return nil
 	}
 	// In other services, a message is the text of a status.
-	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") {
+	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") ||
+		c.record.Source == "signin.amazonaws.com" && slices.Contains(signInSecrets, strings.ToLower(name)) {
 		c.hid = true
 		return hidden
 	}

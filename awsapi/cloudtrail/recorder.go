@@ -188,6 +188,9 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 			addWebIdentity(r)
 		}
 	}
+	if e.Operation == "signin:ConsoleLogin" {
+		addLoginResult(r)
+	}
 	if r.ErrorMessage = clip(e.Message); e.Code != "" && e.Status != 403 && w.hid {
 		r.ErrorMessage = hidden // it may quote a secret
 	}
@@ -226,6 +229,15 @@ func addWebIdentity(r *audit.Record) {
 	r.Identity = audit.Identity{Type: "WebIdentityUser", UserName: response.SubjectFromWebIdentityToken}
 }
 
+// addLoginResult gives a record what alarms about AWS's console look for.
+func addLoginResult(r *audit.Record) {
+	response := map[string]any{"ConsoleLogin": "Failure"}
+	if members, ok := r.Response.(map[string]any); ok {
+		response = map[string]any{"ConsoleLogin": "Success", "accessKeyId": members["accessKeyId"]}
+	}
+	r.Type, r.Response = "AwsConsoleSignIn", response
+}
+
 // readOnly reports whether an action changes nothing. The responses of such actions are not recorded.
 func readOnly(action string) bool {
 	if action == "GetSessionToken" || action == "GetFederationToken" { // their responses say whose an access key is
@@ -255,6 +267,8 @@ func identity(p *iam.Principal) audit.Identity {
 		}
 	case strings.Contains(p.ARN, ":federated-user/"):
 		id.Type = "FederatedUser"
+	case p.ARN == "" && p.UserName == "": // somebody whom an identity provider of the account has vouched for
+		id.Type = "WebIdentityUser"
 	case p.Root:
 		id.Type = "Root"
 	default:

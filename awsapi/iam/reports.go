@@ -86,6 +86,9 @@ func (s *server) reportRow(ctx context.Context, u iam.User, name string) []strin
 			next = u.Login.Changed.AddDate(0, 0, u.Account.Passwords.MaxAge)
 		}
 	}
+	if !u.PasswordUsed.IsZero() {
+		used = date(u.PasswordUsed)
+	}
 	row := []string{
 		name, u.ARN, date(u.Created), strconv.FormatBool(u.Login != nil), used, date(val(u.Login).Changed), date(next),
 		"false",

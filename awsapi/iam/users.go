@@ -46,7 +46,10 @@ func encodeUser(u iam.User) model.User {
 	if u.Owner { // like AWS, without a name
 		return model.User{UserId: &u.Account.ID, Arn: &u.ARN, CreateDate: &u.Created}
 	}
-	return model.User{Path: &u.Path, UserName: &u.Name, UserId: &u.ID, Arn: &u.ARN, CreateDate: &u.Created}
+	return model.User{
+		Path: &u.Path, UserName: &u.Name, UserId: &u.ID, Arn: &u.ARN, CreateDate: &u.Created,
+		PasswordLastUsed: optional(u.PasswordUsed),
+	}
 }
 
 // encodeWholeUser adds what lists of users do not have.

@@ -35,7 +35,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		"GetCallerIdentity":          queryserver.Handler(anybody, s.getCallerIdentity),
 	}
 	run := func(ctx context.Context, c *call) (queryserver.Result, error) {
-		if c.Who.Temporary() && c.Who.RoleName == "" && c.Action != "GetCallerIdentity" &&
+		if c.Who.Temporary() && c.Who.RoleName == "" && !c.Who.SignedIn() && c.Action != "GetCallerIdentity" &&
 			(c.Action != "AssumeRole" || c.Who.UserName == "") {
 			// Federated users may only ask who they are. Sessions of users may also assume roles.
 			return nil, errs.New(errs.Denied, iam.AccessDenied, "Cannot call %s with session credentials", c.Action)

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"math"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
@@ -21,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// Request is a request whose signature is valid.
+// Request is a request whose signature is valid, unless its [Operation] is unsigned.
 type Request struct {
 	ID     string
 	Action string // as policies name it: "kms:Encrypt"
@@ -53,6 +54,12 @@ func (r *Request) Conditions() map[string][]string {
 	}
 	return c
 }
+
+// Source returns the address of the client.
+func (r *Request) Source() netip.Addr { return httpd.OriginOf(r.fctx).IP() }
+
+// Host returns the host and the port by which the client has reached the server.
+func (r *Request) Host() string { return string(r.fctx.Host()) }
 
 // Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of
 // the request, and its resource "*".

@@ -49,12 +49,16 @@ type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
 	Status int    // of a successful response; 0 means 200
 	Data   bool   // the body of the request is data, not parameters
+	// Unsigned says that the action gets every request, and no caller. It may set [Request.Who] for the audit.
+	Unsigned bool
+	Event    string // name of the action in events, if it is not its own
 }
 
 // API is a service.
 type API struct {
 	Model
 	Invalid string            // exception for input that violates a constraint; "" means ValidationException
+	Paths   []string          // paths of unsigned requests, which have no signing name; see awshttp.Route.UnsignedPaths
 	Actions map[string]Action // one for each of the model's Operations
 
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
@@ -92,7 +96,7 @@ func NewFallback(c awshttp.Config) (*Server, error) {
 
 // Route implements awshttp.Service.
 func (s *Server) Route() awshttp.Route {
-	return awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target}
+	return awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target, UnsignedPaths: s.api.Paths}
 }
 
 // Handle implements awshttp.Service.
@@ -172,10 +176,10 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}()
 	target := string(r.fctx.Request.Header.Peek("X-Amz-Target"))
 	name := s.actionName(r.fctx, target)
-	action := s.api.Actions[name]
+	action, op := s.api.Actions[name], s.api.Operations[name]
 	if action != nil {
 		r.Action = s.api.SigningName + ":" + name
-		e.Operation, e.Status = r.Action, cmp.Or(s.api.Operations[name].Status, fasthttp.StatusOK)
+		e.Operation, e.Status = s.api.SigningName+":"+cmp.Or(op.Event, name), cmp.Or(op.Status, fasthttp.StatusOK)
 	}
 	if tooLarge {
 		return nil, &exception{
@@ -185,9 +189,15 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}
 	ctx := context.Background() // a change is committed even if the client disconnects
 	body := queryauth.Body{Text: r.body}
-	r.routed = s.api.Operations[name].Route != ""
-	if r.data = s.api.Operations[name].Data; r.data {
+	r.routed = op.Route != ""
+	if r.data = op.Data; r.data {
 		body.Kind = queryauth.Data
+	}
+	if op.Unsigned {
+		if r.signed = func(string) bool { return true }; !httpd.Admit(r.fctx, throttle.Anonymous, throttle.Streamed) {
+			return nil, throttled()
+		}
+		return action(ctx, r)
 	}
 	caller, err := s.auth.Who(ctx, r.fctx, body, r.Start)
 	r.Who, e.Scheme, r.signed = caller.Principal, caller.Scheme, caller.Signed

@@ -47,6 +47,7 @@ var exempt = [...]string{
 	"Cancel", "Complete", "Delete", "Deregister", "Detach", "Disable", "Disassociate", "Reboot", "Release", "Remove",
 	"Retire", "Revoke", "ScheduleKeyDeletion", "StartInstances", "Stop", "Terminate", "Unassign", "Untag",
 	"UpdateAccessKey",
+	"CreateSignInLink", "SignIn", "SignOut", // needed to delete by the console; core/iam limits their rows
 }
 
 // For returns the context for an account's call of an action, such as "CreateRole".

@@ -109,7 +109,13 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 			return errs.New(errs.Conflict, DeleteConflict,
 				"The key of the root of this cloud cannot be turned off.").On(id)
 		}
-		k.Off = !on
+		if k.Off = !on; k.Off { // activating the key again must not revive what a thief has begun with it
+			for other, r := range s.mu.dir.signIns[k.Account] {
+				if r.Key == id {
+					b.Delete(signInRow(k.Account, other))
+				}
+			}
+		}
 		b.Put(keyRow(id), schema.Encode(&k))
 		return nil
 	})

@@ -60,7 +60,11 @@ func (si *SessionIssuer) issueForRole(
 	if a.Seconds > r.MaxSession {
 		return Credential{}, invalid("The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	}
-	return si.issue(ctx, r.common(), session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}, a.Seconds)
+	ses := session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}
+	if a.Principal.SignedIn() {
+		ses.SignIn = a.Principal.session.SignIn
+	}
+	return si.issue(ctx, r.common(), ses, a.Seconds)
 }
 
 // inherit adds the attributes that pass unchanged along a chain of sessions: the source identity and transitive tags.

@@ -7,6 +7,7 @@ import (
 	_ "embed"
 	"encoding/base32"
 	"maps"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -44,7 +45,9 @@ var awsPolicies = sync.OnceValue(func() map[string]*managedRecord {
 		}
 		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		p, b := newAWSPolicy(columns[0]), &builtIn{text: columns[3], since: kv.FourthVersion}
-		if columns[1] != "" {
+		if version, err := strconv.Atoi(columns[1]); err == nil {
+			b.since = kv.Version(version)
+		} else if columns[1] != "" {
 			p.ID, b.since = columns[1], kv.FirstVersion
 		}
 		b.parsed = sync.OnceValue(func() *policy.Document {

@@ -26,6 +26,8 @@ type directory struct {
 	creds    map[string]Credential // by access key id, for keys that can be used
 	usage    map[string]*usage     // by the id of a key, a user or a role
 
+	signIns index[string, string, *signInRecord] // by account and id
+
 	entities index[scope, string, record] // by name
 	folded   index[scope, string, record] // by name in lower case; without owners
 	byID     map[string]record
@@ -156,6 +158,11 @@ func (d *directory) put(row, value []byte, rev kv.Index) (err error) {
 		err = d.putAWSPolicy(rest, value)
 	case rowUsage:
 		err = d.usageOf(rest).merge(value)
+	case rowSignIn:
+		r := new(signInRecord)
+		if err = schema.Decode(value, r); err == nil && len(rest) > accountLen {
+			d.signIns.set(rest[:accountLen], rest[accountLen:], r)
+		}
 	case rowOwner:
 		d.owners[rest] = string(value)
 	case rowRoot:
@@ -183,6 +190,10 @@ func (d *directory) remove(row []byte) {
 		delete(d.keys, rest)
 		delete(d.creds, rest)
 		delete(d.usage, rest)
+	case rowSignIn:
+		if len(rest) > accountLen {
+			d.signIns.delete(rest[:accountLen], rest[accountLen:])
+		}
 	case rowOwner:
 		delete(d.owners, rest)
 	case rowAWSPolicy:

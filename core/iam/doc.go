@@ -29,6 +29,7 @@
 //	iam.o<user>                              the account that the user owns, so that owners' names are unique
 //	iam.p<account><kind><holder>NUL<name>    policy of a user, a group or a role; a managed one that is attached has its ARN as name
 //	iam.r                                    which account and key are the root's
+//	iam.s<account><id>                       sign-in, or a link or an authorization code that can be used once
 //	iam.t<account><role>                     role and its trust policy
 //	iam.u<account><user>                     user
 //	iam.v                                    empty; every change writes it, so that concurrent changes conflict

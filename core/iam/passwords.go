@@ -43,12 +43,18 @@ func NoLoginProfile(user string) error {
 
 // SetLogin creates or changes the login profile of a user.
 func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
+	_, err := s.setLogin(ctx, user, l)
+	return err
+}
+
+// setLogin also returns the profile as it was committed.
+func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginRecord, err error) {
 	e, err := s.Entity(ctx, user)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	old, hash, now := s.hashPassword(e.ID, l.Old), s.hashPassword(e.ID, l.Password), time.Now().Unix()
-	return update(ctx, s, user, func(d *directory, u *userRecord) error {
+	err = update(ctx, s, user, func(d *directory, u *userRecord) error {
 		switch {
 		case u.ID != e.ID, !l.Create && u.Login == nil:
 			return NoLoginProfile(u.Name)
@@ -61,7 +67,8 @@ func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
 		case old != nil && subtle.ConstantTimeCompare(old, u.Login.Hashes[0]) != 1:
 			return errs.New(errs.Denied, AccessDenied, "The old password was incorrect.")
 		}
-		r, rules := u.Login, d.accounts[u.Account].Passwords
+		r = u.Login
+		rules := d.accounts[u.Account].Passwords
 		if r.ResetRequired = *cmp.Or(l.ResetRequired, &r.ResetRequired); hash == nil {
 			return nil
 		}
@@ -73,6 +80,7 @@ func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
 		r.Hashes, r.Changed = append([][]byte{hash}, r.Hashes[:min(len(r.Hashes), maxRemembered-1)]...), now
 		return rules.check(l.Password.Reveal())
 	})
+	return r, err
 }
 
 // DeleteLogin deletes the password of a user.

@@ -26,7 +26,7 @@ func (p *Principal) Ref() PrincipalRef {
 	ref := PrincipalRef{AccountID: p.AccountID, UserName: p.UserName, UserID: p.UserID, RoleName: p.RoleName}
 	if p.session != nil {
 		ses := *p.session
-		ses.Key, ses.Secret, ses.ParentProof = "", "", nil
+		ses.Key, ses.Secret, ses.ParentProof, ses.SignIn = "", "", nil, nil // the work goes on after signing out
 		ref.Session = ses.encode()
 	}
 	return ref

@@ -113,6 +113,18 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	if err != nil {
 		return c, who, err
 	}
+	r, kept, err := si.trustIdentity(&a, &p, id)
+	if err == nil {
+		c, err = si.issueForRole(ctx, r, &a, kept)
+	}
+	return c, WebIdentity{p.ARN, id.Subject, id.Audience}, err
+}
+
+// trustIdentity returns the role that a asks for if the role trusts an identity, and the condition keys of the session.
+// It gives a the tags and the source identity of the token.
+func (si *SessionIssuer) trustIdentity(
+	a *AssumeRole, p *Provider, id *oidc.Identity,
+) (*roleRecord, map[string][]string, error) {
 	prefix := strings.ToLower(p.Name) + ":"
 	keys, kept := map[string][]string{}, map[string][]string{"aws:federatedprovider": {p.ARN}}
 	for claim, values := range id.Claims {
@@ -127,9 +139,6 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	for _, key := range slices.Sorted(maps.Keys(id.Tags)) {
 		a.Tags = append(a.Tags, Tag{key, id.Tags[key]})
 	}
-	r, err := si.checkTrusted(&a, "sts:AssumeRoleWithWebIdentity", &policy.Principal{Provider: p.ARN, ByName: true})
-	if err == nil {
-		c, err = si.issueForRole(ctx, r, &a, kept)
-	}
-	return c, WebIdentity{p.ARN, id.Subject, id.Audience}, err
+	r, err := si.checkTrusted(a, "sts:AssumeRoleWithWebIdentity", &policy.Principal{Provider: p.ARN, ByName: true})
+	return r, kept, err
 }

@@ -53,6 +53,16 @@ type userRecord struct {
 	OldTags      []Tag        `msg:"l,omitempty"` // where schema 1 has the tags
 	Login        *loginRecord `msg:"p,omitempty"`
 	PublicKeys   []PublicKey  `msg:"s,omitempty"`
+	PasswordUsed int64        `msg:"w,omitempty"` // when the user last signed in with a password; from version 5 on
+}
+
+// signInRecord is the row of a sign-in or of a grant; from version 5 on.
+type signInRecord struct {
+	Holder  string `msg:"h"`           // whose limit the row counts for
+	Key     string `msg:"k,omitempty"` // the access key that the sign-in or the link began with
+	Created int64  `msg:"t"`           // unix nanoseconds
+	Ends    int64  `msg:"e"`           // unix seconds
+	Grant   []byte `msg:"g,omitempty"` // sealed with a key that only the holder of the token has
 }
 
 // loginRecord is the password of a user.

@@ -18,6 +18,7 @@ const (
 	rowOwner     = "iam.o"
 	rowPolicy    = "iam.p"
 	rowRoot      = "iam.r"
+	rowSignIn    = "iam.s"
 	rowUsage     = "iam.l"
 	rowVersion   = "iam.v"
 )
@@ -27,6 +28,11 @@ func canonicalRow(id string) []byte { return []byte(rowCanonical + id) }
 func keyRow(id string) []byte       { return []byte(rowKey + id) }
 func ownerRow(name string) []byte   { return []byte(rowOwner + name) }
 func rootRow() []byte               { return []byte(rowRoot) }
+
+func signInRow(account, id string) []byte { return []byte(rowSignIn + account + id) }
+
+// accountLen is the length of an account id.
+const accountLen = 12
 
 // policyRow puts a NUL after the holder's name, since names contain none. The name is that of an inline policy or the
 // ARN of an attached one; only the latter has colons. A program that does not know attached policies cannot parse the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam/attempts"
 	"github.com/aureole-cloud/aureole/core/iam/oidc"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -62,6 +63,7 @@ func (c Config) Validate() error {
 // before its store.
 type Service struct {
 	Sessions      *SessionIssuer
+	SignIns       *SignIns
 	Certificates  *Certificates
 	LinkedRoles   *LinkedRoles
 	AddedPolicies *AddedPolicies
@@ -104,6 +106,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1),
 	}
 	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
+	s.SignIns = &SignIns{s, attempts.NewLimiter(), attempts.NewLimiter()}
 	s.Certificates, s.LinkedRoles, s.AddedPolicies = &Certificates{s}, &LinkedRoles{s}, &AddedPolicies{s}
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{

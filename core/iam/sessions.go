@@ -44,7 +44,7 @@ const (
 	packedMark         = "z" // begins the content of a token if it is compressed
 )
 
-// session is the content of a session token, as JSON. The token holds the whole state of a session: nothing is stored.
+// session is the content of a session token, as JSON. The token holds the whole state of a session.
 type session struct {
 	Key       string `json:",omitempty"`
 	Secret    string `json:",omitempty"`
@@ -58,7 +58,8 @@ type session struct {
 	Millis      int64  `json:",omitempty"` // after Issued
 	Expires     int64
 	SessionOptions
-	Keys map[string][]string `json:",omitempty"` // condition keys of all its requests
+	Keys   map[string][]string `json:",omitempty"` // condition keys of all its requests
+	SignIn *signIn             `json:",omitempty"` // nil unless the session belongs to a sign-in
 
 	// parseSession sets these.
 	inline      []*policy.Document
@@ -207,7 +208,8 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 		ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
 		return p, false
 	}
-	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) {
+	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) ||
+		ses.SignIn != nil && !d.signedIn(ses.SignIn) {
 		return p, false
 	}
 	p = d.principal(r)
@@ -276,7 +278,12 @@ func (si *SessionIssuer) issue(
 	}
 	now := time.Now()
 	ses.Key, ses.Secret, ses.Parent = key, secret.Reveal(), parent.ID
-	ses.Issued, ses.Millis, ses.Expires = now.Unix(), now.UnixMilli()%1000, now.Unix()+int64(seconds)
+	if ses.Issued == 0 { // a refresh keeps the time, so that it does not get past a policy that revokes older sessions
+		ses.Issued, ses.Millis = now.Unix(), now.UnixMilli()%1000
+	}
+	if ses.Expires = now.Unix() + int64(seconds); ses.SignIn != nil {
+		ses.Expires = min(ses.Expires, ses.SignIn.Ends)
+	}
 	if ses.ParentKey != "" {
 		si.iam.mu.RLock()
 		ses.ParentProof = ses.proof(si.iam.mu.dir)

@@ -20,6 +20,8 @@ type User struct {
 	Groups     []string      // group names
 	Login      *LoginProfile // nil without a password
 	PublicKeys []PublicKey
+	// PasswordUsed is when the user last signed in with a password, or zero.
+	PasswordUsed time.Time
 }
 
 // CreateUserOptions holds the optional parameters of CreateUser.
@@ -153,6 +155,9 @@ func (d *directory) user(r *userRecord) User {
 		Entity: r.entity(), Owner: r.Owner, Account: d.accounts[r.Account].public(), AccessKeys: slices.Clone(r.Keys),
 		Groups:     slices.Clone(r.Groups),
 		PublicKeys: slices.Clone(r.PublicKeys),
+	}
+	if r.PasswordUsed != 0 {
+		u.PasswordUsed = unixTime(r.PasswordUsed)
 	}
 	if l := r.Login; l != nil {
 		u.Login = &LoginProfile{

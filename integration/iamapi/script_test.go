@@ -159,6 +159,8 @@ func (c *script) call(caller, action string, members []string) ([]string, error)
 		return nil, c.callEC2(wire.Target{
 			Endpoint: c.server.Endpoint, Access: key, Secret: secret, Token: token, Region: cfg.Region,
 		}, name, members)
+	case "signin":
+		return c.callSignIn(caller, name, members)
 	case "s3":
 		client, action = s3.NewFromConfig(cfg), name
 	case "sts":

@@ -24,7 +24,7 @@ func (p *program) greet(
 				return
 			}
 		}
-		fmt.Fprint(p.out, p.banner(s, cfg, memory))
+		fmt.Fprint(p.out, p.banner(ctx, s, cfg, memory))
 	} else if cfg.Hypervisor != "libvirt" {
 		return
 	}
@@ -34,14 +34,20 @@ func (p *program) greet(
 }
 
 // banner returns the text for a user who starts the server on a terminal.
-func (p *program) banner(s *server.Server, cfg config.Config, memory config.Memory) string {
+func (p *program) banner(ctx context.Context, s *server.Server, cfg config.Config, memory config.Memory) string {
 	var b strings.Builder
 	info, data := s.Info(), s.Data()
 	row := func(name, value string) { fmt.Fprintf(&b, "  %-11s %s\n", name, value) }
 	fmt.Fprintf(&b, "\n  Aureole %s is serving.\n\n", buildinfo.Read().Version)
 	row("endpoint", info.Endpoint+"   (region "+info.Region+")")
 	if info.Console != "" {
-		row("console", info.Console)
+		// The banner goes only to a terminal, so no log has the link.
+		if link, err := s.SignInLink(ctx); err == nil {
+			row("console", link)
+			row("", "(signs you in as the root, once; for a new link: aureole sign-in)")
+		} else { // such as during an upgrade; "aureole sign-in" shows the reason
+			row("console", info.Console)
+		}
 	}
 	if s.Dir().Fresh() {
 		data += "   (new; if you expected data here, stop and mount its disk)"

@@ -37,13 +37,18 @@ type guestCommand struct {
 
 func (p *program) newGuestCommand(c *cobra.Command) *guestCommand {
 	g := &guestCommand{program: p}
+	p.addEndpointFlags(c, &g.options)
+	c.Flags().DurationVar(&g.wait, "wait", 3*time.Minute, "how long to wait for an instance that is starting")
+	return g
+}
+
+// addEndpointFlags adds the flags by which a command finds an endpoint and its keys.
+func (p *program) addEndpointFlags(c *cobra.Command, o *remote.Options) {
 	c.Long += findsServer
 	config.AddFlags(c.Flags(), "data")
-	c.Flags().StringVar(&g.options.Profile, "profile", "", "`name` of a profile of AWS's tools")
-	c.Flags().StringVar(&g.options.Endpoint, "endpoint-url", "", "`URL` of the server")
-	c.Flags().DurationVar(&g.wait, "wait", 3*time.Minute, "how long to wait for an instance that is starting")
-	g.options.Local = func() (remote.Local, error) { return p.localServer(c) }
-	return g
+	c.Flags().StringVar(&o.Profile, "profile", "", "`name` of a profile of AWS's tools")
+	c.Flags().StringVar(&o.Endpoint, "endpoint-url", "", "`URL` of the server")
+	o.Local = func() (remote.Local, error) { return p.localServer(c) }
 }
 
 func (g *guestCommand) addDurationFlag(c *cobra.Command) {

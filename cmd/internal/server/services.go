@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/kms"
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
+	"github.com/aureole-cloud/aureole/awsapi/signin"
 	"github.com/aureole-cloud/aureole/awsapi/ssm"
 	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -52,6 +53,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
+		r.Add(signin.New(c, s.consoleFor)),
 		r.Add(ssm.New(c, s.compute.Images)),
 		r.Add(sts.New(c)),
 		r.Add(adminapi.NewService(c, s.adminServices())),

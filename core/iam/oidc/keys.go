@@ -51,9 +51,10 @@ type keySet struct {
 }
 
 type fetched struct {
-	began time.Time
-	keys  []jose.JSONWebKey
-	err   error
+	began     time.Time
+	keys      []jose.JSONWebKey
+	endpoints endpoints
+	err       error
 }
 
 // CheckURL returns an error if a provider cannot have the URL.
@@ -121,29 +122,32 @@ func (s *keySet) fetchSince(ctx context.Context, p *Provider, since time.Time) *
 	if f.began.Before(since) {
 		time.Sleep(fetchInterval - min(time.Since(f.began), fetchInterval))
 		f = &fetched{began: time.Now()}
-		f.keys, f.err = p.fetchKeys(ctx)
+		f.keys, f.err = p.fetchKeys(ctx, &f.endpoints)
 		s.last.Store(f)
 	}
 	return f
 }
 
-// fetchKeys returns the public signing keys of the provider (OpenID Connect Discovery 1.0, section 4).
-func (p *Provider) fetchKeys(ctx context.Context) (keys []jose.JSONWebKey, err error) {
+// fetchKeys returns the public signing keys of the provider (OpenID Connect Discovery 1.0, section 4), and sets
+// its endpoints.
+func (p *Provider) fetchKeys(ctx context.Context, e *endpoints) (keys []jose.JSONWebKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	var config struct {
+		endpoints
 		Issuer string
 		Keys   string `json:"jwks_uri"`
 	}
 	base := strings.TrimSuffix(p.URL, "/")
-	if err := p.get(ctx, base+"/.well-known/openid-configuration", &config); err != nil {
+	if err := p.call(ctx, base+"/.well-known/openid-configuration", nil, &config); err != nil {
 		return nil, err
 	}
 	if strings.TrimSuffix(config.Issuer, "/") != base {
 		return nil, fmt.Errorf("oidc: %s calls itself %.255q", base, config.Issuer)
 	}
+	*e = config.endpoints
 	var set struct{ Keys []json.RawMessage }
-	err = p.get(ctx, config.Keys, &set)
+	err = p.call(ctx, config.Keys, nil, &set)
 	for _, text := range set.Keys[:min(len(set.Keys), maxKeys)] {
 		var k jose.JSONWebKey
 		if k.UnmarshalJSON(text) == nil && k.IsPublic() && k.Use != "enc" {
@@ -154,13 +158,22 @@ func (p *Provider) fetchKeys(ctx context.Context) (keys []jose.JSONWebKey, err e
 	return keys, err
 }
 
-// get reads a JSON document. It follows no redirect, and uses plain HTTP only for the provider's own address.
-func (p *Provider) get(ctx context.Context, address string, into any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+// secure reports whether an address has HTTPS, or plain HTTP at the provider's own address.
+func (p *Provider) secure(u *url.URL) bool {
+	return u.Scheme == "https" || u.Scheme == "http" && strings.HasPrefix(p.URL+"/", "http://"+u.Host+"/")
+}
+
+// call reads a JSON document from a secure address, by a POST if there is a form. It follows no redirect.
+func (p *Provider) call(ctx context.Context, address string, form url.Values, into any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, strings.NewReader(form.Encode()))
 	if err != nil {
 		return fmt.Errorf("oidc: %w", err)
 	}
-	if req.URL.Scheme != "https" && !strings.HasPrefix(p.URL+"/", "http://"+req.URL.Host+"/") {
+	if form != nil {
+		req.Method = http.MethodPost
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	}
+	if !p.secure(req.URL) {
 		return fmt.Errorf("oidc: %.255q is not an HTTPS address", address)
 	}
 	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxDocument,

@@ -1,4 +1,5 @@
-// Package oidc verifies ID tokens of OpenID Connect providers, as STS does.
+// Package oidc verifies ID tokens of OpenID Connect providers, as STS does, and obtains them by the authorization code
+// flow.
 //
 // A token is accepted only if a key that its issuer publishes has signed it with an asymmetric algorithm, if it is for
 // a registered client, and if it is valid now. Keys and URLs in the token are never used. The package connects only to

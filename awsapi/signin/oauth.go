@@ -1,0 +1,125 @@
+package signin
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/iam/dpop"
+)
+
+const (
+	authorizePath = "/v1/authorize"
+	tokenPath     = "/v1/token"
+)
+
+type authorizeRequest struct {
+	ResponseType        string `json:"-" in:"query=response_type" check:"required,enum=code"`
+	ClientID            string `json:"-" in:"query=client_id" check:"required"`
+	RedirectURI         string `json:"-" in:"query=redirect_uri" check:"max=2048"`
+	State               string `json:"-" in:"query=state" check:"required,max=128"`
+	CodeChallenge       string `json:"-" in:"query=code_challenge" check:"required"`
+	CodeChallengeMethod string `json:"-" in:"query=code_challenge_method" check:"required,enum=SHA-256|S256"`
+}
+
+// askForConsent sends a browser to the console, whose origin has the session.
+func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *authorizeRequest) (*awsjson.Reply, error) {
+	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
+	if err := a.Check(); err != nil {
+		return nil, err
+	}
+	console, err := s.consoleOf(r)
+	reply := private(awsjson.None{})
+	reply.Header["Location"] = console + consentPage + "?" + url.Values{
+		"client_id": {a.ClientID}, "redirect_uri": {a.RedirectURI}, "code_challenge": {a.Challenge},
+		"state": {in.State},
+	}.Encode()
+	return reply, err
+}
+
+type consentRequest struct {
+	ClientID      string `check:"required"`
+	RedirectURI   string `check:"max=2048"`
+	CodeChallenge string `check:"required"`
+}
+
+func (s *service) consent(ctx context.Context, r *awsjson.Request, in *consentRequest) (*awsjson.Reply, error) {
+	code, err := s.iam.SignIns.Authorize(ctx, r.Who, s.region, iam.Authorization{
+		ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge,
+	})
+	return private(map[string]string{"code": code.Reveal()}), err
+}
+
+type tokenRequest struct {
+	DPoP         string `json:"-" in:"header=DPoP" check:"required,max=2048"`
+	ClientID     string `check:"required,max=128"`
+	GrantType    string `check:"required,enum=authorization_code|refresh_token"`
+	Code         string `check:"max=512"`
+	RedirectURI  string `check:"max=2048"`
+	CodeVerifier string `check:"min=43,max=128"`
+	RefreshToken string `check:"max=65536"` // has the session's policies and tags
+}
+
+func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *tokenRequest) (*awsjson.Reply, error) {
+	key, err := dpop.Verify(in.DPoP, r.Host(), tokenPath, r.Start)
+	if err != nil {
+		return nil, invalidRequest("The DPoP proof is not valid: " + err.Error() + ".")
+	}
+	if refresh := in.GrantType == "refresh_token"; refresh != (in.RefreshToken != "") || refresh == (in.Code != "") ||
+		refresh == (in.CodeVerifier != "") {
+		return nil, invalidRequest("The grant type needs either a code and a code verifier, or a refresh token.")
+	}
+	c, refresh, err := s.iam.SignIns.Token(ctx, iam.TokenRequest{
+		ClientID: in.ClientID, RedirectURI: in.RedirectURI, Code: iam.NewSecret(in.Code),
+		Verifier: iam.NewSecret(in.CodeVerifier), RefreshToken: iam.NewSecret(in.RefreshToken), DPoPKey: key,
+		Region: s.region, Facts: r,
+	})
+	if r.Who = c.Principal; err != nil {
+		return nil, oauthError(err)
+	}
+	out := map[string]any{
+		"accessToken": keysOf(&c), "tokenType": "aws_sigv4", "refreshToken": refresh.Reveal(),
+		"expiresIn": max(1, int(time.Until(c.Expires).Seconds())),
+	}
+	if in.Code != "" {
+		out["idToken"] = idToken(&c, in.ClientID)
+	}
+	return private(out), nil
+}
+
+// idToken tells the client who has signed in. It is not signed, since it proves nothing to anybody else.
+func idToken(c *iam.Credential, client string) string {
+	claims, _ := json.Marshal(map[string]any{ // strings and numbers
+		"sub": c.Principal.ARN, "aud": client, "iat": time.Now().Unix(), "exp": c.Expires.Unix(),
+	})
+	encode := base64.RawURLEncoding.EncodeToString
+	return encode([]byte(`{"alg":"none"}`)) + "." + encode(claims) + "."
+}
+
+func invalidRequest(message string) error {
+	return &errs.E{
+		Kind: errs.Invalid, Reason: "ValidationException", Msg: message,
+		Detail: map[string]string{"error": "INVALID_REQUEST"},
+	}
+}
+
+// oauthError gives a refusal the member "error", by which AWS's clients tell their user what to do.
+func oauthError(err error) error {
+	e, ok := errors.AsType[*errs.E](err)
+	if !ok || e.Kind != errs.Denied {
+		return err
+	}
+	code := string(e.Reason)
+	if e.Reason == iam.AccessDenied {
+		code = "INSUFFICIENT_PERMISSIONS"
+	}
+	return &errs.E{
+		Kind: e.Kind, Reason: awsjson.AccessDenied, Msg: e.Msg, Err: e.Err, Detail: map[string]string{"error": code},
+	}
+}

@@ -1,0 +1,164 @@
+// Package signin serves the endpoints by which people get session keys: those of the console below /_aureole/signin,
+// and those of AWS Sign-In that "aws login" uses. docs/reference/sign-in.md describes them, and iam.SignIns has the
+// rules. No endpoint sets or reads a cookie.
+package signin
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// Prefix begins the paths of the console's endpoints.
+const Prefix = "/_aureole/signin"
+
+// Pages of the console.
+const (
+	linkPage     = "/signin/link"
+	callbackPage = "/signin/oidc/"
+	consentPage  = "/signin/authorize"
+)
+
+type service struct {
+	iam     *iam.Service
+	region  string
+	console func(host string) string
+}
+
+// New returns the front end. console returns the URL of the console for a client that has reached the endpoint by a
+// host, or "" if there is no console.
+func New(c awshttp.Config, console func(host string) string) (awshttp.Service, error) {
+	s := &service{c.IAM, c.Region, console}
+	api := awsjson.API{
+		Model: awsjson.Model{
+			SigningName: "signin", Operations: map[string]awsjson.Operation{},
+			Status: map[errs.Reason]int{
+				iam.AuthenticationFailed: 403, iam.PasswordChangeRequired: 403, iam.PasswordExpired: 403,
+				iam.AccessDenied: 403, awsjson.AccessDenied: 403, iam.NoSuchEntity: 404, iam.TooManyAttempts: 429,
+			},
+		},
+		Paths: []string{Prefix, authorizePath, tokenPath}, Actions: map[string]awsjson.Action{},
+	}
+	const login, post = "ConsoleLogin", "POST " + Prefix
+	type op = awsjson.Operation
+	for name, row := range map[string]struct {
+		op
+		awsjson.Action
+	}{
+		"SignInWithAccessKey": {op{Route: post + "/access-key", Event: login}, awsjson.Do(s.byAccessKey)},
+		"SignInWithPassword":  {op{Route: post + "/password", Event: login, Unsigned: true}, awsjson.Do(s.byPassword)},
+		"SignInWithLink":      {op{Route: post + "/link", Event: login, Unsigned: true}, awsjson.Do(s.byLink)},
+		"SignInWithProvider":  {op{Route: post + "/oidc", Event: login, Unsigned: true}, awsjson.Do(s.byProvider)},
+		"GetProviderRedirect": {op{Route: post + "/oidc/start", Unsigned: true}, awsjson.Do(s.startWithProvider)},
+		"ListProviderRoles":   {op{Route: post + "/oidc/roles", Unsigned: true}, awsjson.Do(s.rolesOfCode)},
+		"CreateSignInLink":    {op{Route: post + "/links"}, awsjson.Do(s.createLink)},
+		"SignOut":             {op{Route: post + "/sign-out"}, awsjson.Do(s.signOut)},
+
+		"GetConsentPage": {op{Route: "GET " + authorizePath, Status: 302, Unsigned: true}, awsjson.Do(s.askForConsent)},
+
+		"AuthorizeOAuth2Access": {op{Route: post + "/consent"}, awsjson.Do(s.consent)},
+		"CreateOAuth2Token":     {op{Route: "POST " + tokenPath, Unsigned: true}, awsjson.Do(s.createToken)},
+	} {
+		api.Operations[name], api.Actions[name] = row.op, row.Action
+	}
+	return awsjson.New(c, api)
+}
+
+// Link returns the address at which a console uses the token of a link. The token is in the fragment, which browsers
+// send to no server.
+func Link(console string, token iam.Secret) string { return console + linkPage + "#" + token.Reveal() }
+
+type keys struct {
+	AccessKeyID     string `json:"accessKeyId"`
+	SecretAccessKey string `json:"secretAccessKey"`
+	SessionToken    string `json:"sessionToken"`
+}
+
+func keysOf(c *iam.Credential) keys {
+	return keys{c.Principal.AccessKeyID, c.Secret.Reveal(), c.SessionToken.Reveal()}
+}
+
+// session is the result of every way of signing in.
+type session struct {
+	keys
+	Expiration time.Time `json:"expiration"`
+	ARN        string    `json:"arn"`
+}
+
+// private returns a response that no cache may keep.
+func private(body any) *awsjson.Reply {
+	return &awsjson.Reply{Header: map[string]string{"Cache-Control": "no-store"}, JSON: body}
+}
+
+// signedIn returns the response to a sign-in, and names the caller of an unsigned request for the audit.
+func signedIn(r *awsjson.Request, c iam.Credential, err error) (*awsjson.Reply, error) {
+	if err != nil {
+		return nil, err
+	}
+	if r.Who.AccessKeyID == "" {
+		r.Who = c.Principal
+	}
+	return private(session{keysOf(&c), c.Expires.UTC(), c.Principal.ARN}), nil
+}
+
+func (s *service) byAccessKey(ctx context.Context, r *awsjson.Request, _ *awsjson.None) (*awsjson.Reply, error) {
+	c, err := s.iam.SignIns.WithKey(ctx, r.Who)
+	return signedIn(r, c, err)
+}
+
+type passwordRequest struct {
+	// A page of another site can send this type only with the server's consent (CORS). So such a page cannot use up the
+	// attempts of its visitor's address.
+	ContentType string `json:"-" in:"header=Content-Type" check:"required,enum=application/json"`
+	Account     string `check:"required,max=63"`
+	UserName    string `check:"required,max=64"`
+	Password    string `check:"required,max=128"`
+	NewPassword string `check:"max=128"`
+}
+
+func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwordRequest) (*awsjson.Reply, error) {
+	c, who, err := s.iam.SignIns.WithPassword(ctx, iam.PasswordSignIn{
+		Account: in.Account, User: in.UserName, Password: iam.NewSecret(in.Password),
+		NewPassword: iam.NewSecret(in.NewPassword), Source: r.Source(), Facts: r,
+	})
+	if r.Who = who; who.UserName == "" { // as at AWS, because people type their password into the wrong field
+		r.Who.UserName, in.UserName = "HIDDEN_DUE_TO_SECURITY_REASONS", ""
+	}
+	return signedIn(r, c, err)
+}
+
+type linkRequest struct {
+	Token string `check:"required,max=128"`
+}
+
+func (s *service) byLink(ctx context.Context, r *awsjson.Request, in *linkRequest) (*awsjson.Reply, error) {
+	c, err := s.iam.SignIns.WithLink(ctx, iam.NewSecret(in.Token))
+	return signedIn(r, c, err)
+}
+
+// consoleOf returns the URL of the console for a request.
+func (s *service) consoleOf(r *awsjson.Request) (string, error) {
+	if console := s.console(r.Host()); console != "" {
+		return console, nil
+	}
+	return "", errs.New(errs.NotFound, iam.NoSuchEntity, "This server has no console: see --console-listen.")
+}
+
+func (s *service) createLink(ctx context.Context, r *awsjson.Request, _ *awsjson.None) (*awsjson.Reply, error) {
+	console, err := s.consoleOf(r)
+	if err != nil {
+		return nil, err
+	}
+	token, err := s.iam.SignIns.CreateLink(ctx, r.Who)
+	return private(map[string]any{
+		"secretUrl": Link(console, token), "expiresIn": int(iam.LinkLifetime.Seconds()),
+	}), err
+}
+
+func (s *service) signOut(ctx context.Context, r *awsjson.Request, _ *awsjson.None) (awsjson.None, error) {
+	return awsjson.None{}, s.iam.SignIns.SignOut(ctx, r.Who)
+}
