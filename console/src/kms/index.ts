@@ -1,3 +1,11 @@
+import { lazy } from '../parts/lazy';
 import type { Section } from '../section';
 
-export const kms: Section = { title: 'KMS', views: [] };
+export const kms: Section = {
+  title: 'KMS',
+  views: [
+    { path: '/kms/keys', label: 'Keys', page: lazy(() => import('./keys'), 'Keys') },
+    { path: '/kms/keys/:id', page: lazy(() => import('./key'), 'Key') },
+  ],
+  search: () => import('./search'),
+};
