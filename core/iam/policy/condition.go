@@ -193,9 +193,9 @@ func dates(ok func(int) bool) func(have, want string) bool {
 	}
 }
 
-// parseDate parses epoch seconds and the W3C formats of ISO 8601 that IAM accepts.
+// parseDate parses epoch seconds and the W3C formats of ISO 8601 that IAM accepts. Four digits are a year.
 func parseDate(s string) (time.Time, bool) {
-	for _, layout := range [...]string{time.RFC3339Nano, "2006-01-02T15:04Z07:00", "2006-01-02"} {
+	for _, layout := range [...]string{time.RFC3339Nano, "2006-01-02T15:04Z07:00", "2006-01-02", "2006"} {
 		if t, err := time.Parse(layout, s); err == nil {
 			return t, true
 		}

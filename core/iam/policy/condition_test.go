@@ -211,6 +211,10 @@ func TestConditions(t *testing.T) {
 		{"NotIpAddress", "10.0.0.0/8", "11.1.1.1,10.1.1.1", false},
 		// The date formats that IAM accepts, including epoch seconds.
 		{"DateEquals", "1767322800", "2026-01-02T03:00:00Z", true},
+		{"DateEquals", "2027", "2027-01-01T00:00:00Z", true},
+		{"DateLessThan", "2027", "2026-12-31T23:59:59Z", true},
+		{"DateGreaterThan", "2027", "1767322800", false},
+		{"DateEquals", "86400", "1970-01-02", true},
 		{"DateLessThan", "2026-01-02T03:04Z", "2026-01-02T03:03:59Z", true},
 		// Both sides of the qualifiers, for every kind of operator.
 		{"ForAnyValue:StringEqualsIgnoreCase", "A", "b,a", true},
