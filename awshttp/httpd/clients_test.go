@@ -53,7 +53,7 @@ func TestOneAddressCannotTakeAllConnections(t *testing.T) {
 		}
 		greedy = append(greedy, c)
 	}
-	if got := status(t, dialFrom(t, s, "127.0.0.2"), ""); got != 503 {
+	if got := status(t, dialFrom(t, s, "127.0.0.2"), hello); got != 503 {
 		t.Errorf("more than half: %d", got)
 	}
 	for i := range 2 {
@@ -74,6 +74,18 @@ func TestOneAddressCannotTakeAllConnections(t *testing.T) {
 	}
 }
 
+// A client that sends nothing is refused too, but not before it has had a second to begin its request.
+func TestRefusalWaitsForTheRequest(t *testing.T) {
+	s := start(t, httpd.Limits{MaxConns: 2}, nil)
+	if got := status(t, dialFrom(t, s, "127.0.0.2"), hello); got != 200 {
+		t.Fatalf("the first connection got %d, want 200", got)
+	}
+	began := time.Now()
+	if got := status(t, dialFrom(t, s, "127.0.0.2"), ""); got != 503 || time.Since(began) < time.Second {
+		t.Errorf("a silent client got %d after %v, want 503 after a second", got, time.Since(began))
+	}
+}
+
 // The address of a proxy with many clients is limited only by the total.
 func TestProxyAddressHasNoLimitOfItsOwn(t *testing.T) {
 	s := startWith(t, httpd.Config{
@@ -84,7 +96,7 @@ func TestProxyAddressHasNoLimitOfItsOwn(t *testing.T) {
 			t.Fatalf("connection %d: %d", i, got)
 		}
 	}
-	if got := status(t, dialFrom(t, s, "127.0.0.3"), ""); got != 503 {
+	if got := status(t, dialFrom(t, s, "127.0.0.3"), hello); got != 503 {
 		t.Errorf("beyond the total: %d", got)
 	}
 }

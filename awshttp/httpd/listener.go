@@ -6,7 +6,14 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
+)
+
+// At most maxRefused connections beyond the limit stay open, for at most refusedWait, until their requests begin.
+const (
+	maxRefused  = 16
+	refusedWait = time.Second
 )
 
 // listener accepts connections as conns and refuses those that exceed a limit. If Accept fails temporarily, for example
@@ -20,6 +27,9 @@ type listener struct {
 	log     *slog.Logger
 	stop    chan struct{}
 	once    sync.Once
+
+	refusing sync.WaitGroup // Accept waits for these goroutines before it reports the end
+	waiting  atomic.Int32   // their number
 
 	mu struct {
 		sync.Mutex
@@ -39,11 +49,13 @@ func (l *listener) Accept() (net.Conn, error) {
 		nc, err := l.Listener.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
+				l.refusing.Wait()
 				return nil, err
 			}
 			l.log.Error("accept", "err", err)
 			select {
 			case <-l.stop:
+				l.refusing.Wait()
 				return nil, net.ErrClosed
 			case <-time.After(delay):
 			}
@@ -60,11 +72,30 @@ func (l *listener) Accept() (net.Conn, error) {
 			l.remember(c)
 			return c, nil
 		}
+		l.refuse(nc)
+	}
+}
+
+// refuse sends the busy response and closes the connection. Go's client does not report the status of a response that
+// comes before its request, so refuse waits for the request in the background, unless too many connections do.
+func (l *listener) refuse(nc net.Conn) {
+	respond := func() {
 		// The send buffer is empty, so this does not block.
 		_ = nc.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 		_, _ = nc.Write(l.busy)
 		_ = nc.Close()
 	}
+	if len(l.busy) == 0 || l.waiting.Load() >= maxRefused {
+		respond()
+		return
+	}
+	l.waiting.Add(1)
+	l.refusing.Go(func() {
+		defer l.waiting.Add(-1)
+		_ = nc.SetReadDeadline(time.Now().Add(refusedWait))
+		_, _ = nc.Read(make([]byte, 16<<10)) // all of a usual header, because closing with unread bytes sends a reset
+		respond()
+	})
 }
 
 func (l *listener) remember(c *conn) {

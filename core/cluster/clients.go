@@ -22,7 +22,8 @@ import (
 const methodClient peer.Method = 22
 
 const (
-	// handshakeTimeout bounds the TLS handshake of a client. Afterwards the timeouts of the serving node apply.
+	// handshakeTimeout bounds the TLS handshake of a client, and the wait for a request that will be refused. Otherwise
+	// the timeouts of the serving node apply.
 	handshakeTimeout = 10 * time.Second
 	// writeTimeout is how long a client may refuse to read a response.
 	writeTimeout = time.Minute
@@ -109,9 +110,7 @@ func (l *passingListener) pass(raw net.Conn) {
 	}
 	call := l.open(raw.RemoteAddr(), &state)
 	if call == nil {
-		_ = raw.SetDeadline(time.Now().Add(lingerTime))
-		_, _ = client.Write(l.clients.Refusal)
-		_, _ = io.Copy(io.Discard, client)
+		l.refuse(client)
 		return
 	}
 	defer call.Close()
@@ -129,6 +128,18 @@ func (l *passingListener) pass(raw net.Conn) {
 	}
 	_ = raw.SetReadDeadline(time.Now().Add(lingerTime))
 	_ = server.SetWriteDeadline(time.Now().Add(lingerTime))
+}
+
+// refuse sends the refusal when the client has begun its request. Go's client takes an earlier response for a fault of
+// the connection, and does not report its status.
+func (l *passingListener) refuse(client net.Conn) {
+	_ = client.SetDeadline(time.Now().Add(handshakeTimeout))
+	if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
+		return
+	}
+	_ = client.SetDeadline(time.Now().Add(lingerTime))
+	_, _ = client.Write(l.clients.Refusal)
+	_, _ = io.Copy(io.Discard, client)
 }
 
 // open returns a call whose node has taken the client, or nil.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/tls"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -75,6 +77,19 @@ func TestComputeOnlyNodeHasNoMasterKey(t *testing.T) {
 		b.Put([]byte(iam.RowPrefix+"x"), nil)
 		if _, err := c.store.Commit(ctx, kv.Control, b); err == nil {
 			t.Error("it has written a row of IAM")
+		}
+	})
+	t.Run("it refuses a client only after the request has begun", func(t *testing.T) {
+		conn := testutil.MustGet(net.Dial("tcp", c.serveClients(t, "c")))(t)
+		defer conn.Close()
+		testutil.Must(t, conn.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
+		if early, err := io.ReadAll(conn); len(early) > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("before its request the client got %q, %v; want nothing", early, err)
+		}
+		testutil.Must(t, conn.SetReadDeadline(time.Time{}))
+		fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: c\r\n\r\n")
+		if r := testutil.MustGet(http.ReadResponse(bufio.NewReader(conn), nil))(t); r.StatusCode != 503 {
+			t.Errorf("the request got %s, want 503", r.Status)
 		}
 	})
 	t.Run("it passes its clients on", func(t *testing.T) {
