@@ -22,9 +22,11 @@ type Config struct {
 	Zones  []Zone
 	// PublicPool lists the ranges of public addresses. The first and the last address of each range are not used.
 	PublicPool []netip.Prefix
-	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names.
-	PublicDomain string
-	Limits       Limits
+	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, unless
+	// AddressAsName makes each address its own name, which needs no resolver.
+	PublicDomain  string
+	AddressAsName bool
+	Limits        Limits
 }
 
 // Zone is an availability zone.
@@ -185,10 +187,14 @@ func (s *Service) PrivateDomain() string {
 // PublicName returns the host name of a public address in a VPC, or an empty string if it has none. As on EC2, the
 // VPC needs both of its DNS attributes.
 func (s *Service) PublicName(v *VPC, a netip.Addr) string {
-	if s.conf.PublicDomain == "" || !a.IsValid() || v == nil || !v.DNSHostnames || !v.DNSSupport {
-		return ""
+	switch {
+	case !a.IsValid() || v == nil || !v.DNSHostnames || !v.DNSSupport:
+	case s.conf.PublicDomain != "":
+		return "ec2-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.conf.PublicDomain
+	case s.conf.AddressAsName:
+		return a.String()
 	}
-	return "ec2-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.conf.PublicDomain
+	return ""
 }
 
 // lookUp returns a record of any account, or nil if there is none.

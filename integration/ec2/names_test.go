@@ -78,7 +78,7 @@ func TestPublicNamesFollowTheVPCAndResolve(t *testing.T) {
 
 // One guest shows what it can find by name: the endpoint, its public address, and its volumes.
 func TestGuestFindsEndpointNamesAndVolumes(t *testing.T) {
-	c, ctx := guests(t), t.Context()
+	c, ctx := guests(t, "--public-domain", "compute.example"), t.Context()
 	m := &testVM{cloud: c, between: func() {}}
 	m.key, m.group = c.keyAndGroup(t, "names")
 	roles := c.roleWithProfile(t, "names")
@@ -107,7 +107,7 @@ func TestGuestFindsEndpointNamesAndVolumes(t *testing.T) {
 		t.Errorf("GetCallerIdentity in the guest gives %q, want the session of the instance", got)
 	}
 
-	name := publicName(*i.PublicIpAddress, "compute.aureole.internal")
+	name := publicName(*i.PublicIpAddress, "compute.example")
 	resolve := "nslookup -type=a " + name + " | awk '/^Address: / {print $2}'"
 	want := name + "\n" + *i.PrivateIpAddress
 	if got := m.do(t, "imds meta-data/public-hostname; echo; "+resolve); got != want {

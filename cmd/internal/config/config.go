@@ -62,7 +62,7 @@ type Config struct {
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 
 	PublicAddresses []string // ranges of the public addresses for instances
-	PublicDomain    string   // domain of their names, or "off"
+	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
 	GuestEndpoint   string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
 	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
@@ -170,7 +170,6 @@ func Default() Config {
 		DeviceTimeout:     10 * time.Minute,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
-		PublicDomain:    "compute.aureole.internal",
 		GuestEndpoint:   "on",
 		ElectionTimeout: 500 * time.Millisecond,
 		HostLease:       20 * time.Second,

@@ -19,13 +19,13 @@ func (c *Config) validateGuestNames() error {
 	case c.GuestEndpoint != "on" && c.GuestEndpoint != "off" && !valid(c.GuestEndpoint):
 		return fmt.Errorf("guest-endpoint: %q is not on, off or a host name in lower case such as cloud.example.org",
 			c.GuestEndpoint)
-	case c.PublicDomain != "off" && !valid(c.PublicDomain):
+	case c.PublicDomain != "" && c.PublicDomain != "off" && !valid(c.PublicDomain):
 		return fmt.Errorf("public-domain: %q is not off or a domain in lower case such as compute.example.org",
 			c.PublicDomain)
 	case c.DNSListen == "":
 		return nil
-	case c.PublicDomain == "off":
-		return errors.New("dns-listen: with public-domain off there are no names to serve")
+	case c.PublicDomain == "" || c.PublicDomain == "off":
+		return errors.New("dns-listen: there are no names to serve unless public-domain names a domain")
 	}
 	return checkAddress("dns-listen", c.DNSListen)
 }

@@ -128,7 +128,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.LibvirtSocket }},
 		{Name: "public-addresses", Usage: "`range` that public addresses of instances come from; repeatable",
 			field: func(c *Config) any { return &c.PublicAddresses }},
-		{Name: "public-domain", Usage: "`domain` of the public DNS names of instances, ec2-A-B-C-D.DOMAIN, or off",
+		{Name: "public-domain", Usage: "`domain` of the public DNS names of instances, ec2-A-B-C-D.DOMAIN, " +
+			"or off; if empty, the name is the public address",
 			field: func(c *Config) any { return &c.PublicDomain }},
 		{Name: "dns-listen", Usage: "`address` of a name server for the public DNS names, HOST:PORT; none if empty",
 			field: func(c *Config) any { return &c.DNSListen }},

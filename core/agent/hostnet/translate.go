@@ -139,7 +139,10 @@ func (h *Network) translateInterface(e *network.Interface, v *network.VPC) netfw
 	for _, ad := range e.Addresses {
 		out := netfw.Address{IP: ad.Private, Name: h.cfg.Network.PrivateName(ad.Private)}
 		if ad.Public.IsValid() {
-			out.Public, out.PublicName = ad.Public, h.cfg.Network.PublicName(v, ad.Public)
+			out.Public = ad.Public
+			if name := h.cfg.Network.PublicName(v, ad.Public); name != ad.Public.String() { // DNS has no such name
+				out.PublicName = name
+			}
 		}
 		i.Addresses = append(i.Addresses, out)
 	}
