@@ -49,6 +49,7 @@ func TestUdevRuleNamesVolumes(t *testing.T) {
 			}
 		}
 	}
+	aws("wait", "instance-running", "--instance-ids", id) // a pending instance shows no volumes
 	zone, first, _ := strings.Cut(aws("describe-instances", "--instance-ids", id, "--query",
 		"Reservations[0].Instances[0].[Placement.AvailabilityZone,BlockDeviceMappings[1].Ebs.VolumeId]"), "\t")
 	first = strings.Replace(first, "-", "", 1)

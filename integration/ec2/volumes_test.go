@@ -81,7 +81,7 @@ func TestLaunchVolumesFollowTheirMappings(t *testing.T) {
 	}
 	slices.Sort(disks)
 	if got := sh.do(t,
-		"for d in $(ls /dev/disk/by-id); do echo $d $(blockdev --getsize64 /dev/disk/by-id/$d); done | sort"); got !=
+		"cd /dev/disk/by-id; for d in virtio-*; do echo $d $(blockdev --getsize64 $d); done | sort"); got !=
 		strings.Join(disks, "\n") {
 		t.Errorf("the guest has the disks\n%s\nwant %v", got, disks)
 	}
