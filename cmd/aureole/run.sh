@@ -96,7 +96,7 @@ make_image() {
 	if image=$("$bin" image tiny --data "$data"); then
 		! $new || say "==> The machine image $image is ready."
 	else
-		say '==> There is no machine image, for the reason above; "aureole image tiny" tries again.'
+		say "==> There is no machine image, for the reason above. To try again: ${SUDO_USER:+sudo }$bin image tiny --data '$data'"
 	fi
 }
 

@@ -62,5 +62,5 @@ undo_setup || fail 'Not all could be undone; "make uninstall" tries again.'
 
 say "The changes are undone."
 printf '%s\n' "$kept" | while read -r data; do
-	[ ! -e "$data" ] || say "The data stays in $data; to delete it: sudo rm -r '$data'"
+	[ ! -e "$data" ] || say "The data stays in $data; to delete it: ${SUDO_USER:+sudo }rm -r '$data'"
 done

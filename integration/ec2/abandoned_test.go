@@ -24,7 +24,7 @@ func TestGuestsOfAStoppedServerAreMentionedAndCanBeRemoved(t *testing.T) {
 		out, _ := exec.Command(c.Command().Path, append(args, "--data", data)...).CombinedOutput()
 		return string(out)
 	}
-	advice := "aureole remove-guests --data " + c.Data[0]
+	advice := " remove-guests --data " + c.Data[0]
 	if out := in(other, "doctor"); strings.Contains(out, advice) {
 		t.Errorf("the doctor takes the guest of a running server for abandoned:\n%s", out)
 	}

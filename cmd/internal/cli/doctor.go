@@ -57,6 +57,12 @@ The exit status is 1 if there is a problem. What virtual machines lack is only a
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
+		// Without access to the directory, the checks would miss its server and its remembered settings.
+		if conn, err := datadir.DialAdmin(ctx, dir); err == nil {
+			_ = conn.Close()
+		} else if errors.Is(err, fs.ErrPermission) {
+			return err
+		}
 		all := slices.Concat(checkPorts(ctx, dir, cfg), checkDisks(cfg), []finding{checkClock()},
 			checkGuests(ctx, dir, cfg))
 		if *asJSON {

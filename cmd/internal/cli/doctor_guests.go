@@ -46,11 +46,12 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 }
 
 func checkHypervisorSetting(cfg config.Config) finding {
-	const real = `For virtual machines: "make run" in the source tree, or "sudo aureole serve --hypervisor libvirt".`
+	self := shellWord(os.Args[0])
+	real := `For virtual machines: "make run" in the source tree, or as root "` + self + ` serve --hypervisor libvirt".`
 	switch {
 	case cfg.Hypervisor == "off":
 		return finding{"guests", warning, "the settings name no hypervisor, so no instances can be launched",
-			real + ` For simulated instances, without root: "aureole serve --ephemeral".`}
+			real + ` For simulated instances, without root: "` + self + ` serve --ephemeral".`}
 	case cfg.Hypervisor == "test":
 		return finding{"guests", warning, "with these settings, instances are simulated and have no guests", real}
 	case os.Geteuid() != 0:

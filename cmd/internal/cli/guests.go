@@ -57,6 +57,7 @@ func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []
 			dirs[g.Owner] = cmp.Or(dirs[g.Owner], instanceDirOf(g))
 		}
 	}
+	command := shellWord(os.Args[0])
 	for _, owner := range slices.Sorted(maps.Keys(counts)) {
 		dir, data := dirs[owner], filepath.Dir(dirs[owner])
 		p := health.Problem{
@@ -68,13 +69,13 @@ func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []
 		switch m, err := datadir.ReadManifest(data); {
 		case filepath.Base(dir) != "machines": // their data directory is not known
 		case err != nil || m.ID != owner:
-			p.Fix = "Their data directory was removed or replaced. Stop any server on it, and power them off: " +
-				"aureole remove-guests --data " + shellWord(data)
+			p.Fix = "Their data directory was removed or replaced. Stop any server on it, and power them off as root: " +
+				command + " remove-guests --data " + shellWord(data)
 		case serverRuns(ctx, data):
 			continue
 		default:
-			p.Fix = fmt.Sprintf("Serve them: aureole serve --data %[1]s; or power them off: "+
-				"aureole remove-guests --data %[1]s", shellWord(data))
+			p.Fix = fmt.Sprintf("As root, serve them: %[1]s serve --data %[2]s; or power them off: "+
+				"%[1]s remove-guests --data %[2]s", command, shellWord(data))
 		}
 		all = append(all, p)
 	}

@@ -97,7 +97,7 @@ func sudoHint(err error, args, environ []string) string {
 	}
 	line := "sudo " + shellWord(os.Args[0])
 	switch {
-	case ok && args[0] == "env" && belongsToRoot(denied.Path), args[0] == "status":
+	case ok && args[0] == "env" && belongsToRoot(denied.Path), args[0] == "status", args[0] == "doctor":
 		for _, a := range args {
 			line += " " + shellWord(a)
 		}
