@@ -134,7 +134,8 @@ func TestAllFilesHaveTheProgramThatTheSBOMDescribes(t *testing.T) {
 			t.Errorf("the SBOM has %d parts, want Go, %d modules and the console's", len(bom.Components), len(modules))
 		}
 		for _, name := range []string{"react", "@xterm/xterm", "@aws-sdk/client-s3"} {
-			if !strings.Contains(fmt.Sprint(bom.Components), "{"+name+" ") || !strings.Contains(licenses, "= "+name+": ") {
+			if !strings.Contains(fmt.Sprint(bom.Components), "{"+name+" ") ||
+				!strings.Contains(licenses, "= "+name+": ") {
 				t.Errorf("the console's package %s is not in the SBOM, or its license is missing", name)
 			}
 		}

@@ -201,8 +201,8 @@ var layers = map[string][]string{
 var libraries = map[string][]string{
 	"github.com/hashicorp/raft":        {"storage/kv/replicated"},
 	"github.com/cockroachdb/pebble/v2": {"storage/..."},
-	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server"},
-	"github.com/valyala/fasthttp": {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server",
+	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server"},
+	"github.com/valyala/fasthttp": {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server",
 		"integration/bench"},
 	"github.com/spf13/":            {"cmd/..."},
 	"github.com/knadh/":            {"cmd/..."},
@@ -295,7 +295,8 @@ func matches(path string, patterns []string) bool {
 // and of lower ones. integration has the lowest number, because the tests of all packages may use it.
 func rank(path string) int {
 	for i, prefix := range []string{
-		"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "awsapi", "s3api", "cmd",
+		"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "awsapi", "s3api", "console",
+		"cmd",
 	} {
 		if path == prefix || strings.HasPrefix(path, prefix+"/") {
 			return i
