@@ -2,7 +2,7 @@
 // these files call it.
 //
 // The console has an origin of its own, because the endpoint serves the HTML of tenants. The package guarantees that
-// the console's pages load nothing from other origins, connect only to the endpoint, and run no inline script. It must
+// the console's pages reach no other origin than the endpoint, and run no script but the console's own files. It must
 // not know any service or credential: the browser signs ordinary requests. README.md describes the browser's side.
 package console
 
@@ -114,14 +114,14 @@ func (c *Console) servePage(fctx *fasthttp.RequestCtx, endpoint string) {
 }
 
 // securityPolicy returns the content security policy. Inline styles are allowed because the terminal needs them; they
-// can load nothing from elsewhere.
+// can load nothing from elsewhere. Previews and downloads of objects come from the endpoint, and so keep its origin.
 func securityPolicy(endpoint string) string {
 	if before, rest, ok := strings.Cut(endpoint, "["); ok { // a policy cannot name an IPv6 address
 		_, port, _ := strings.Cut(rest, "]")
 		endpoint = before + "*" + port
 	}
 	return "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; font-src 'self'; " +
-		"img-src 'self' data: blob:; media-src blob:; frame-src blob:; " +
+		"img-src 'self' data: blob: " + endpoint + "; media-src " + endpoint + "; frame-src " + endpoint + "; " +
 		"connect-src " + endpoint + " ws" + strings.TrimPrefix(endpoint, "http") + "; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 }
