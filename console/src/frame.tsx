@@ -10,6 +10,7 @@ import { SearchBox } from './home/search-box';
 import { usage } from './home/usage';
 import { operator } from './operator';
 import { type Action, OpenContext } from './parts/action';
+import { useBackgroundWork } from './parts/background';
 import { ErrorBoundary } from './parts/lazy';
 import { useCall } from './parts/load';
 import { Notice, NotifyContext } from './parts/notices';
@@ -79,6 +80,13 @@ export function Frame({ session }: { session: Session }) {
   const navigationState = useNavigationOpen();
   const [open, setOpen] = useState<Action>();
   const [notice, setNotice] = useState<{ message: ReactNode; path: string }>();
+  const background = useBackgroundWork();
+  const notices = (background || notice?.path === path) && (
+    <div style={{ display: 'grid', gap: 4, gridTemplateColumns: 'minmax(0, 1fr)' }}>
+      {background}
+      {notice?.path === path && <Notice {...notice} onDismiss={() => setNotice(undefined)} />}
+    </div>
+  );
   const notify = (message: ReactNode) => setNotice({ message, path: location.pathname });
   const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')?.href ?? '';
   const content = (
@@ -127,7 +135,7 @@ export function Frame({ session }: { session: Session }) {
             navigation={<Navigation active={listOf(path)?.path} />}
             {...navigationState}
             breadcrumbs={<Breadcrumbs path={path} />}
-            notifications={notice?.path === path && <Notice {...notice} onDismiss={() => setNotice(undefined)} />}
+            notifications={notices}
             stickyNotifications
             content={content}
           />

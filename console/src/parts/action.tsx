@@ -30,7 +30,7 @@ interface Definition<V, R> {
   long?: boolean;
   /** The names of what the action destroys. */
   destroys?: string[];
-  /** The sentence that reports the success. */
+  /** The sentence that reports the success. It is empty if the next page or the result says enough. */
   done: string | ((result: R, values: V) => string);
   /** What the dialog shows afterwards, such as a secret that cannot be read again. */
   result?: (result: R, values: V) => ReactNode;
@@ -97,7 +97,7 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
         last = succeeded.get(call.key) as R;
       }
       if (next) navigate(typeof next === 'string' ? next : next(last, form.values));
-      notify(typeof done === 'string' ? done : done(last, form.values));
+      if (done) notify(typeof done === 'string' ? done : done(last, form.values));
       const result = props.result?.(last, form.values);
       if (result) setState({ result });
       else close();

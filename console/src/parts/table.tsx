@@ -36,8 +36,8 @@ interface Props<T> {
   href?: (row: T) => string | undefined;
   /** The actions for the selected rows, which may be none. */
   actions?: (selected: T[]) => Action[];
-  /** The placeholder of the filter: "Find by prefix". */
-  filter?: string;
+  /** The placeholder of the filter: "Find by prefix". With false, there is no filter. */
+  filter?: string | false;
   empty?: ReactNode;
   /** The URL of the whole list, if the table shows only its beginning. */
   excerptOf?: string;
@@ -149,6 +149,7 @@ export function ResourceTable<T>(props: Props<T>) {
           itemSelectionLabel: (_, row) => `Select ${id(row)}`,
         }}
         filter={
+          props.filter !== false &&
           (page || props.filter || filter || items.length > 10) && (
             <TextFilter
               filteringText={typed ?? filter}
