@@ -13,6 +13,12 @@ const { outputFiles, metafile } = await build({
   outdir: `${out}/assets`,
   entryNames: '[name]-[hash]',
   loader: { '.svg': 'copy' },
+  // The names of the tokens' variables end with a hash, which differs between releases of the two packages. With a name
+  // that the components do not define, a color would stay light in dark mode.
+  alias: {
+    '@cloudscape-design/design-tokens':
+      './node_modules/@cloudscape-design/components/internal/generated/styles/tokens.js',
+  },
   bundle: true,
   splitting: true,
   minify: true,
