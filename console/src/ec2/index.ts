@@ -4,7 +4,13 @@ import type { Section } from '../section';
 export const ec2: Section = {
   title: 'EC2',
   views: [
+    { path: '/ec2/instances', label: 'Instances', page: lazy(() => import('./instances'), 'Instances') },
+    { path: '/ec2/instances/:id', page: lazy(() => import('./instance'), 'InstancePage') },
+    { path: '/ec2/launch', page: lazy(() => import('./launch'), 'Launch') },
+    { path: '/ec2/launch-templates', label: 'Launch templates', page: lazy(() => import('./templates'), 'Templates') },
+    { path: '/ec2/launch-templates/:id', page: lazy(() => import('./templates'), 'Template') },
     { path: '/ec2/key-pairs', label: 'Key pairs', page: lazy(() => import('./key-pairs'), 'KeyPairs') },
     { path: '/ec2/key-pairs/:id', page: lazy(() => import('./key-pairs'), 'KeyPair') },
   ],
+  search: () => import('./search'),
 };

@@ -18,27 +18,33 @@ import { EC2Tags } from './tags';
 
 export const keyPairs = ec2(DescribeKeyPairsCommand, {}).map((out) => out.KeyPairs ?? []);
 
-export const createKeyPair = action({
-  label: 'Create key pair',
-  primary: true,
-  initial: { KeyName: '', KeyType: 'ed25519' as KeyType },
-  fields: (form) => (
-    <>
-      <TextField label="Name" {...form.bind('KeyName')} />
-      <SelectField label="Type" choices={['ed25519', 'rsa']} {...form.bind('KeyType')} />
-    </>
-  ),
-  calls: (values) => ec2(CreateKeyPairCommand, values),
-  done: (key) => `The key pair ${key.KeyName} is created.`,
-  result: (key) => (
-    <Stack>
-      Save the private key now. It cannot be read again.
-      <Button iconName="download" onClick={() => saveFile(`${key.KeyName}.pem`, key.KeyMaterial ?? '')}>
-        Save the private key
-      </Button>
-    </Stack>
-  ),
-});
+/** `created` gets the name of the new key pair. */
+export const createKeyPair = (created?: (name: string) => void) =>
+  action({
+    label: 'Create key pair',
+    primary: true,
+    initial: { KeyName: '', KeyType: 'ed25519' as KeyType },
+    fields: (form) => (
+      <>
+        <TextField label="Name" {...form.bind('KeyName')} />
+        <SelectField label="Type" choices={['ed25519', 'rsa']} {...form.bind('KeyType')} />
+      </>
+    ),
+    calls: (values) =>
+      ec2(CreateKeyPairCommand, values).map((key) => {
+        created?.(values.KeyName);
+        return key;
+      }),
+    done: (key) => `The key pair ${key.KeyName} is created.`,
+    result: (key) => (
+      <Stack>
+        Save the private key now. It cannot be read again.
+        <Button iconName="download" onClick={() => saveFile(`${key.KeyName}.pem`, key.KeyMaterial ?? '')}>
+          Save the private key
+        </Button>
+      </Stack>
+    ),
+  });
 
 const importKeyPair = action({
   label: 'Import key pair',
@@ -77,7 +83,7 @@ export function KeyPairs() {
         Type: (key) => key.KeyType,
         Created: (key) => time(key.CreateTime),
       }}
-      actions={(keys) => [deleteKeyPairs(keys), importKeyPair, createKeyPair]}
+      actions={(keys) => [deleteKeyPairs(keys), importKeyPair, createKeyPair()]}
     />
   );
 }

@@ -1,0 +1,164 @@
+import {
+  DescribeInstanceStatusCommand,
+  DescribeVolumesCommand,
+  type Instance,
+  type IpPermission,
+} from '@aws-sdk/client-ec2';
+import Link from '@cloudscape-design/components/link';
+import { useParams } from 'wouter';
+import { ec2 } from '../aws/ec2';
+import { State, time, yesNo } from '../parts/format';
+import { Load } from '../parts/load';
+import { DetailPage, Panel, Properties, Stack } from '../parts/page';
+import { ResourceTable } from '../parts/table';
+import { instances, securityGroups, where } from './calls';
+import { profileName } from './choices';
+import { Connect } from './connect';
+import { changeGroups, groupIds, instanceActions, statePeriod } from './instance-actions';
+import { Screenshot, SystemLog } from './output';
+import { SerialConsole } from './serial-console';
+import { EC2Tags, nameOf } from './tags';
+
+const link = (list: string, id: string | undefined) => id && <Link href={`${list}/${id}`}>{id}</Link>;
+
+function Storage({ instance: i }: { instance: Instance }) {
+  const mappings = new Map(i.BlockDeviceMappings?.map((mapping) => [mapping.Ebs?.VolumeId ?? '', mapping]));
+  const volumes = ec2(DescribeVolumesCommand, { VolumeIds: [...mappings.keys()] }).map(({ Volumes = [] }) =>
+    Volumes.map((volume) => ({ ...volume, ...mappings.get(volume.VolumeId ?? '') })),
+  );
+  return (
+    <ResourceTable
+      title="Volumes"
+      rows={mappings.size > 0 ? volumes : []}
+      id={(v) => v.VolumeId ?? ''}
+      href={(v) => `/ec2/volumes/${v.VolumeId}`}
+      columns={{
+        ID: (v) => v.VolumeId,
+        Device: (v) => (v.DeviceName === i.RootDeviceName ? `${v.DeviceName} (root)` : v.DeviceName),
+        Size: (v) => `${v.Size} GiB`,
+        Type: (v) => v.VolumeType,
+        State: (v) => <State value={v.Ebs?.Status} />,
+        Encrypted: (v) => yesNo(v.Encrypted),
+        'Deleted on termination': (v) => yesNo(v.Ebs?.DeleteOnTermination),
+      }}
+    />
+  );
+}
+
+function ports({ IpProtocol, FromPort, ToPort }: IpPermission) {
+  if (IpProtocol !== 'tcp' && IpProtocol !== 'udp') return IpProtocol === '-1' ? 'All traffic' : IpProtocol;
+  return `${IpProtocol} ${FromPort}${FromPort === ToPort ? '' : `–${ToPort}`}`;
+}
+
+function Network({ instance: i }: { instance: Instance }) {
+  if (groupIds(i).length === 0) return <Panel title="Network">The instance has no network interface.</Panel>;
+  const inbound = (rule: IpPermission) => {
+    const sources = [rule.IpRanges?.map((r) => r.CidrIp), rule.UserIdGroupPairs?.map((pair) => pair.GroupId)];
+    return `${ports(rule)} from ${sources.flat().filter(Boolean).join(', ')}`;
+  };
+  return (
+    <Stack>
+      <Panel title="Network">
+        <Properties
+          of={{
+            VPC: link('/vpc/vpcs', i.VpcId),
+            Subnet: link('/vpc/subnets', i.SubnetId),
+            'Source and destination check': yesNo(i.SourceDestCheck),
+            'Private DNS name': i.PrivateDnsName,
+            'Public DNS name': i.PublicDnsName,
+          }}
+        />
+      </Panel>
+      <ResourceTable
+        title="Security groups"
+        rows={securityGroups(where('group-id', ...groupIds(i)))}
+        id={(group) => group.GroupId ?? ''}
+        href={(group) => `/ec2/security-groups/${group.GroupId}`}
+        columns={{
+          Name: (group) => group.GroupName,
+          ID: (group) => group.GroupId,
+          'Inbound rules': (group) => <pre className="text">{group.IpPermissions?.map(inbound).join('\n') || '–'}</pre>,
+        }}
+        actions={() => [changeGroups(i)]}
+      />
+      <ResourceTable
+        title="Network interfaces"
+        rows={i.NetworkInterfaces ?? []}
+        id={(n) => n.NetworkInterfaceId ?? ''}
+        columns={{
+          ID: (n) => n.NetworkInterfaceId,
+          Index: (n) => n.Attachment?.DeviceIndex,
+          'Private addresses': (n) => n.PrivateIpAddresses?.map((a) => a.PrivateIpAddress).join(', '),
+          'Public address': (n) => n.Association?.PublicIp,
+          'MAC address': (n) => n.MacAddress,
+          Subnet: (n) => link('/vpc/subnets', n.SubnetId),
+        }}
+      />
+    </Stack>
+  );
+}
+
+function StatusChecks({ id }: { id: string }) {
+  const call = ec2(DescribeInstanceStatusCommand, { InstanceIds: [id], IncludeAllInstances: true });
+  return (
+    <Load call={call.map((out) => out.InstanceStatuses?.[0] ?? {})} refresh={5000}>
+      {(status) => (
+        <Stack>
+          <Panel title="Status checks" description="The checks apply while the instance runs.">
+            <Properties
+              of={{
+                'System (the host)': <State value={status.SystemStatus?.Status} />,
+                'Instance (the guest)': <State value={status.InstanceStatus?.Status} />,
+                'Attached volumes': <State value={status.AttachedEbsStatus?.Status} />,
+              }}
+            />
+          </Panel>
+          <ResourceTable
+            title="Scheduled events"
+            rows={status.Events ?? []}
+            id={(event) => event.InstanceEventId ?? ''}
+            columns={{ Event: (e) => e.Code, Description: (e) => e.Description, From: (e) => time(e.NotBefore) }}
+          />
+        </Stack>
+      )}
+    </Load>
+  );
+}
+
+export function InstancePage() {
+  const { id } = useParams<{ id: string }>();
+  return (
+    <DetailPage
+      title={id}
+      call={instances({ InstanceIds: [id] }).map(({ items }) => items[0])}
+      refresh={(i) => statePeriod(i && [i])}
+      properties={(i) => ({
+        Name: nameOf(i),
+        State: (
+          <>
+            <State value={i.State?.Name} />
+            <div>{i.StateReason?.Message}</div>
+          </>
+        ),
+        'Type and zone': `${i.InstanceType} in ${i.Placement?.AvailabilityZone}`,
+        'Public address': i.PublicIpAddress,
+        'Private address': i.PrivateIpAddress,
+        Image: link('/ec2/images', i.ImageId),
+        'Key pair': i.KeyName,
+        'IAM instance profile': profileName(i.IamInstanceProfile),
+        Launched: time(i.LaunchTime),
+      })}
+      actions={(i) => instanceActions([i])}
+      tabs={(i) => ({
+        Connect: <Connect instance={i} />,
+        'Serial console': <SerialConsole instance={i} />,
+        Screenshot: <Screenshot instance={i} />,
+        'System log': <SystemLog id={id} />,
+        Storage: <Storage instance={i} />,
+        Network: <Network instance={i} />,
+        'Status checks': <StatusChecks id={id} />,
+        Tags: <EC2Tags id={id} tags={i.Tags} />,
+      })}
+    />
+  );
+}
