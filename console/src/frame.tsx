@@ -2,7 +2,7 @@ import AppLayout from '@cloudscape-design/components/app-layout-toolbar';
 import BreadcrumbGroup from '@cloudscape-design/components/breadcrumb-group';
 import SideNavigation, { type SideNavigationProps } from '@cloudscape-design/components/side-navigation';
 import TopNavigation from '@cloudscape-design/components/top-navigation';
-import { type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
+import { type MouseEvent, type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
 import { Route, Switch } from 'wouter';
 import { usePathname } from 'wouter/use-browser-location';
 import { homeViews } from './home';
@@ -61,6 +61,10 @@ function preload(event: SyntheticEvent) {
   // A failure is reported when the view is opened.
   if (path) listOf(path)?.page.preload().catch(Boolean);
 }
+
+/** Reports whether a click opens another view in this tab. A dialog, as with the link "why?", would cover that view. */
+const leavesPage = ({ target, ctrlKey, metaKey, shiftKey, altKey }: MouseEvent) =>
+  !(ctrlKey || metaKey || shiftKey || altKey) && (target as Element).closest('a[href^="/"]:not([target])');
 
 function Breadcrumbs({ path }: { path: string }) {
   const list = listOf(path);
@@ -140,7 +144,9 @@ export function Frame({ session }: { session: Session }) {
             content={content}
           />
         </div>
-        {open && <ErrorBoundary>{open.dialog?.(() => setOpen(undefined))}</ErrorBoundary>}
+        <div onClickCapture={(event) => leavesPage(event) && setOpen(undefined)}>
+          {open && <ErrorBoundary>{open.dialog?.(() => setOpen(undefined))}</ErrorBoundary>}
+        </div>
       </OpenContext>
     </NotifyContext>
   );
