@@ -1,0 +1,22 @@
+import type { Tag } from '@aws-sdk/client-iam';
+import type { Call } from '../aws/call';
+import { TagsPanel, toTags } from '../parts/tags';
+
+interface Props {
+  tags: Tag[] | undefined;
+  tag: (Tags: Tag[]) => Call<unknown>;
+  untag: (TagKeys: string[]) => Call<unknown>;
+}
+
+/** Shows and edits the tags of a resource of IAM. Removal comes first, because some keys ignore case. */
+export function IAMTags({ tags, tag, untag }: Props) {
+  return (
+    <TagsPanel
+      tags={toTags(tags)}
+      save={({ changed, removed }) => [
+        ...(removed.length ? [untag(removed)] : []),
+        ...(changed.length ? [tag(changed)] : []),
+      ]}
+    />
+  );
+}
