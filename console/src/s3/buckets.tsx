@@ -42,8 +42,7 @@ export const createBucket = action({
     </>
   ),
   calls: ({ Bucket, versioning, lock }): Call<unknown>[] => {
-    // The name becomes a part of a URL, where other characters could name an object in another bucket.
-    if (!/^\w[\w.-]*$/.test(Bucket)) throw new Error('Enter a name of letters, digits, dots and hyphens.');
+    if (!Bucket) throw new Error('Enter a name.');
     const LocationConstraint = settings.region as BucketLocationConstraint;
     const create = s3(CreateBucketCommand, {
       Bucket,
@@ -82,7 +81,7 @@ const openBucket = action({
     if (!Bucket) throw new Error('Enter the name of a bucket.');
     return s3(GetBucketLocationCommand, { Bucket }).optional('AccessDenied');
   },
-  done: (_, { Bucket }) => `This is the bucket ${Bucket}.`,
+  done: '',
   next: (_, { Bucket }) => bucketURL(Bucket),
 });
 

@@ -1,16 +1,11 @@
-import {
-  AbortMultipartUploadCommand,
-  DeleteObjectCommand,
-  DeleteObjectsCommand,
-  ListMultipartUploadsCommand,
-} from '@aws-sdk/client-s3';
+import { AbortMultipartUploadCommand, DeleteObjectCommand, DeleteObjectsCommand } from '@aws-sdk/client-s3';
 import { Call } from '../aws/call';
 import { quote } from '../aws/cli';
 import { s3 } from '../aws/s3';
 import { action, type Report } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
 import { type Address, count, limited, quotedURI, s3URI } from './keys';
-import { type Entry, listObjects, listVersions, walk } from './listing';
+import { type Entry, listObjects, listUploads, listVersions, walk } from './listing';
 
 /** The characters that a document of DeleteObjects cannot hold. */
 const outsideXML = /[^\t\n\r\u0020-\ufffd]/;
@@ -124,12 +119,11 @@ export const deleteObjects = (entries: Entry[], versions: boolean, next?: string
 
 async function abortUploads(Bucket: string, signal: AbortSignal) {
   for (let more = true; more; ) {
-    const page = await s3(ListMultipartUploadsCommand, { Bucket, EncodingType: 'url' }).run(limited(signal));
-    for (const { Key = '', UploadId } of page.Uploads ?? []) {
-      const abort = s3(AbortMultipartUploadCommand, { Bucket, Key: decodeURIComponent(Key), UploadId });
-      await abort.optional('NoSuchUpload').run(limited(signal));
+    const page = await listUploads({ Bucket }).run(limited(signal));
+    for (const { Key, UploadId } of page.items) {
+      await s3(AbortMultipartUploadCommand, { Bucket, Key, UploadId }).optional('NoSuchUpload').run(limited(signal));
     }
-    more = page.IsTruncated ?? false;
+    more = !!page.next;
   }
 }
 

@@ -6,6 +6,7 @@ export const s3: Section = {
   views: [
     { path: '/s3/buckets', label: 'Buckets', page: lazy(() => import('./buckets'), 'Buckets') },
     { path: '/s3/buckets/:name', page: lazy(() => import('./bucket'), 'Bucket') },
+    { path: '/s3/uploads', label: 'Uploads', page: lazy(() => import('./upload/progress'), 'Uploads') },
   ],
   search: () => import('./search'),
 };

@@ -28,3 +28,6 @@ export const count = (n: number, thing: string) => `${n.toLocaleString('en')} ${
 /** Limits one request of a long operation. */
 export const limited = (signal: AbortSignal, milliseconds = 60_000) =>
   AbortSignal.any([signal, AbortSignal.timeout(milliseconds)]);
+
+/** Returns the size of the parts of an object, which may have 10,000. */
+export const partSize = (size: number, least = 8 << 20) => Math.max(least, Math.ceil(size / 10_000));

@@ -1,4 +1,9 @@
-import { ListBucketsCommand, ListObjectsV2Command, ListObjectVersionsCommand } from '@aws-sdk/client-s3';
+import {
+  ListBucketsCommand,
+  ListMultipartUploadsCommand,
+  ListObjectsV2Command,
+  ListObjectVersionsCommand,
+} from '@aws-sdk/client-s3';
 import type { Call, Page } from '../aws/call';
 import { s3 } from '../aws/s3';
 import { type Address, limited } from './keys';
@@ -27,6 +32,9 @@ export const listBuckets = (prefix: string, MaxBuckets: number, ContinuationToke
     items: out.Buckets ?? [],
     next: out.ContinuationToken,
   }));
+
+/** The names of the account's buckets. A page has at most 10,000, which is far more than the default quota. */
+export const bucketNames = listBuckets('', 10_000).map((page) => page.items.map((bucket) => bucket.Name ?? ''));
 
 // Keys are listed in URL encoding, because XML cannot hold every character.
 const decode = (key = '') => decodeURIComponent(key.replaceAll('+', ' '));
@@ -63,6 +71,14 @@ export const listVersions: Listing = (query, token) => {
     next: out.IsTruncated ? JSON.stringify([decode(out.NextKeyMarker), out.NextVersionIdMarker]) : undefined,
   }));
 };
+
+export function listUploads(query: { Bucket: string; Prefix?: string; MaxUploads?: number }, token?: string) {
+  const [KeyMarker, UploadIdMarker]: string[] = JSON.parse(token ?? '[]');
+  return s3(ListMultipartUploadsCommand, { ...query, KeyMarker, UploadIdMarker, EncodingType: 'url' }).map((out) => ({
+    items: (out.Uploads ?? []).map((upload) => ({ ...upload, Key: decode(upload.Key) })),
+    next: out.IsTruncated ? JSON.stringify([decode(out.NextKeyMarker), out.NextUploadIdMarker]) : undefined,
+  }));
+}
 
 /** Yields all pages of a listing. It reads one page ahead, so the caller may delete the row that a token names. */
 export async function* walk(list: Listing, query: Query, signal: AbortSignal) {
