@@ -73,10 +73,15 @@ export interface Choice {
   description?: string;
 }
 
-/** Fixed choices, or a call that finds them. */
-export type Choices = readonly (string | Choice)[] | Call<(string | Choice)[]>;
+type FoundChoices = Call<(string | Choice)[]>;
 
-function useChoices(choices: Choices) {
+/** Fixed choices, or a call that finds them. If there may be many, a function that lets the server filter them. */
+export type Choices = readonly (string | Choice)[] | FoundChoices | ((filter: string) => FoundChoices);
+
+function useChoices(source: Choices) {
+  const [filter, setFilter] = useState('');
+  const byServer = typeof source === 'function';
+  const choices = byServer ? source(filter) : source;
   const { data, error, loading, reload } = useCall(choices instanceof Call ? choices : undefined);
   const all = choices instanceof Call ? (data ?? []) : choices;
   const options = all.map((choice) => (typeof choice === 'string' ? { value: choice } : choice));
@@ -90,7 +95,8 @@ function useChoices(choices: Choices) {
       loadingText: 'Loading',
       filteringAriaLabel: 'Filter',
       statusType: loading ? ('loading' as const) : ('finished' as const),
-      filteringType: options.length > 12 ? ('auto' as const) : ('none' as const),
+      filteringType: byServer ? ('manual' as const) : options.length > 12 ? ('auto' as const) : ('none' as const),
+      onLoadItems: (event: { detail: { filteringText: string } }) => setFilter(event.detail.filteringText),
       virtualScroll: options.length > 200,
       expandToViewport: true,
     },
