@@ -75,6 +75,9 @@ function plan<R>(calls: () => Call<R> | Call<R>[]): { calls: Call<R>[]; problem?
   }
 }
 
+/** Scrolls to an element when it appears. The end of a long form is out of sight. */
+const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: 'center' });
+
 function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definition<V, R> & { close: () => void }) {
   const form = useForm(props.initial as V);
   const [state, setState] = useState<{ busy?: boolean; error?: Error; result?: ReactNode }>({});
@@ -149,7 +152,11 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
           {props.fields?.(form)}
           {problem ? <Box color="text-body-secondary">{problem}</Box> : <CommandLine calls={calls} />}
           {state.busy && progress && <StatusIndicator type="in-progress">{progress}</StatusIndicator>}
-          {state.error && <Failure error={state.error} />}
+          {state.error && (
+            <div ref={reveal}>
+              <Failure error={state.error} />
+            </div>
+          )}
         </form>
       )}
     </Modal>
