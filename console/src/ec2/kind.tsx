@@ -1,0 +1,144 @@
+import type { Filter, Tag } from '@aws-sdk/client-ec2';
+import Link from '@cloudscape-design/components/link';
+import { Fragment } from 'react';
+import { allPages, type Call, type Page } from '../aws/call';
+import { action } from '../parts/action';
+import type { Choice } from '../parts/fields';
+import { pageSize } from '../parts/table';
+import type { Hit } from '../section';
+import { nameOf } from './tags';
+
+/** The values of filters by their names: `{ 'vpc-id': id }`. */
+export type Where = Record<string, string | string[]>;
+
+interface Query {
+  Filters?: Filter[] | undefined;
+  MaxResults?: number;
+  NextToken?: string | undefined;
+}
+
+interface Definition<T> {
+  /** The singular name of the resource: "route table". */
+  noun: string;
+  /** The URL of the list. */
+  path: string;
+  /** What an ID begins with, and the name of the filter for IDs. */
+  prefix: string;
+  idFilter: string;
+  /** The filter for names, if the resource has a name besides its tags. */
+  nameFilter?: string;
+  id: (row: T) => string | undefined;
+  name?: (row: T) => string | undefined;
+  /** What tells a resource from others among choices. */
+  summary: (row: T) => (string | undefined)[];
+  describe: (query: Query, ids?: string[]) => Call<Page<T>>;
+}
+
+export function filters(where: Where): Filter[] | undefined {
+  const all = Object.entries(where).map(([Name, values]) => ({ Name, Values: [values].flat() }));
+  return all.length > 0 ? all : undefined;
+}
+
+/** A type of resource of EC2. All types are listed, filtered, chosen, linked and deleted in the same way. */
+export class Kind<T extends { Tags?: Tag[] | undefined }> {
+  constructor(private readonly definition: Definition<T>) {}
+
+  /** The placeholder of a filter whose text goes to `pages`. */
+  readonly hint = 'Find by ID, name or tag (key=value)';
+
+  id = (row: T) => this.definition.id(row) ?? '';
+  name = (row: T) => (this.definition.name ?? nameOf)(row);
+  label = (row: T) => this.name(row) || this.id(row);
+  url = (id = '') => `${this.definition.path}/${encodeURIComponent(id)}`;
+  href = (row: T) => this.url(this.id(row));
+
+  /** Returns links to the resources with the IDs, or undefined if there are none. */
+  link(...ids: (string | undefined)[]) {
+    const links = ids.filter(Boolean).map((id, i) => (
+      <Fragment key={id}>
+        {i > 0 && ', '}
+        <Link href={this.url(id)}>{id}</Link>
+      </Fragment>
+    ));
+    return links.length > 0 ? links : undefined;
+  }
+
+  one = (id: string) => this.definition.describe({}, [id]).map((page) => page.items[0]);
+
+  page = (where: Where, MaxResults = pageSize, NextToken?: string) =>
+    this.definition.describe({ Filters: filters(where), MaxResults, NextToken });
+
+  /** Reads the whole list. Use it only where a quota keeps the list short. */
+  all = (where: Where = {}) =>
+    allPages((NextToken) => this.definition.describe({ Filters: filters(where), NextToken }));
+
+  /** Returns the rows of a table whose pages the server makes and filters. */
+  pages =
+    (where: Where = {}) =>
+    (text: string, token?: string) =>
+      this.page({ ...where, ...this.matching(text) }, pageSize, token);
+
+  /** Returns the choices of a field, which the server filters. */
+  choices =
+    (where: Where = {}) =>
+    (text: string) =>
+      this.page({ ...where, ...this.matching(text) }, 50).map((page) => page.items.map(this.choice));
+
+  choice = (row: T): Choice => ({
+    value: this.id(row),
+    label: this.label(row),
+    description: [this.name(row) && this.id(row), ...this.definition.summary(row)].filter(Boolean).join(', '),
+  });
+
+  /** Returns the calls of the search. EC2 has no "or" between filters, so names and tags take a call each. */
+  search(title: string, text: string): Record<string, Call<Hit[]>> {
+    const find = (where: Where) =>
+      this.page(where, 10).map(({ items }) =>
+        items.map((row) => ({ id: this.id(row), name: this.name(row), href: this.href(row) })),
+      );
+    const where = this.matching(text);
+    const byName = (this.definition.nameFilter ?? '') in where;
+    return { [title]: find(where), ...(byName && { [`${title} by tag`]: find({ 'tag-value': `*${text}*` }) }) };
+  }
+
+  /** Names resources in a warning: "volume vol-1 (data)". */
+  names = (rows: T[]) =>
+    rows.map((row) => `${this.definition.noun} ${this.id(row)}${this.name(row) ? ` (${this.name(row)})` : ''}`);
+
+  /** Returns the action that deletes resources. `note` says what the deletion needs or causes. */
+  deletion(rows: T[], call: (id: string, row: T) => Call<unknown> | Call<unknown>[], note?: string) {
+    return action({
+      label: 'Delete',
+      disabled: rows.length === 0,
+      destroys: this.names(rows),
+      fields: () => note,
+      calls: () => rows.flatMap((row) => call(this.id(row), row)),
+      done: `Deleted: ${rows.map(this.label).join(', ')}.`,
+      next: this.definition.path,
+    });
+  }
+
+  private matching(typed: string): Where {
+    const { prefix, idFilter, nameFilter = 'tag-value' } = this.definition;
+    const text = typed.trim();
+    const [, key, value] = text.match(/^([^=]+)=(.*)$/s) ?? [];
+    if (!text) return {};
+    if (new RegExp(`^${prefix}-[0-9a-f]*$`).test(text)) return { [idFilter]: `${text}*` };
+    return key ? { [`tag:${key}`]: `${value}*` } : { [nameFilter]: `*${text}*` };
+  }
+}
+
+/** Returns the selected row if exactly one is selected. */
+export const only = <T,>(rows: T[]) => (rows.length === 1 ? rows[0] : undefined);
+
+/** Returns the value of a field, or throws the sentence that a dialog shows while the field is empty. */
+export function required(value: string, sentence: string) {
+  if (!value.trim()) throw new Error(sentence);
+  return value.trim();
+}
+
+/** Returns the number in a field, or undefined if the field is empty. */
+export function integer(text: string, what: string) {
+  if (!/^\d{0,9}$/.test(text.trim())) throw new Error(`${what} must be a whole number.`);
+  return text.trim() ? Number(text) : undefined;
+}

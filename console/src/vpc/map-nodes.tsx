@@ -1,0 +1,131 @@
+import type { Instance, InternetGateway, RouteTable, Subnet } from '@aws-sdk/client-ec2';
+import Icon from '@cloudscape-design/components/icon';
+import Link from '@cloudscape-design/components/link';
+import type { Page } from '../aws/call';
+import { Failure } from '../parts/failure';
+import { Loading, useCall } from '../parts/load';
+import { usableAddresses } from './cidr';
+import { gateways, instances, isMain, isPublic, routeTables, subnets } from './kinds';
+import { destinationOf } from './routes';
+
+/** A subnet shows this many instances, and a route table this many routes. */
+const maxInstances = 6;
+const maxRoutes = 6;
+
+/** The filter for instances that have not ended. */
+export const existing = { 'instance-state-name': ['pending', 'running', 'stopping', 'stopped', 'shutting-down'] };
+
+/** Reloads often while an instance changes its state. */
+export const refreshInstances = (page: Page<Instance> | undefined) =>
+  page?.items.some((instance) => !/^(running|stopped)$/.test(instance.State?.Name ?? '')) ? 2000 : 15_000;
+
+export const byLabel =
+  <T,>(label: (row: T) => string) =>
+  (a: T, b: T) =>
+    label(a).localeCompare(label(b), undefined, { numeric: true });
+
+function InstanceNode({ instance }: { instance: Instance }) {
+  const { State, PrivateIpAddress, PublicIpAddress } = instance;
+  const label = instances.label(instance);
+  const running = State?.Name === 'running';
+  const title = [label, State?.Name, PrivateIpAddress, PublicIpAddress].filter(Boolean).join(', ');
+  return (
+    <li>
+      <a className="map-instance" href={instances.href(instance)} data-state={State?.Name} title={title}>
+        <b>{label}</b> <small>{running ? PrivateIpAddress : State?.Name}</small>
+        {PublicIpAddress && <Icon name="globe" variant="success" ariaLabel={`public address ${PublicIpAddress}`} />}
+      </a>
+    </li>
+  );
+}
+
+interface SubnetProps {
+  subnet: Subnet;
+  table: RouteTable | undefined;
+  /** The first page of the VPC's instances. */
+  ofVpc: Page<Instance> | undefined;
+}
+
+export function SubnetNode({ subnet, table, ofVpc }: SubnetProps) {
+  const id = subnets.id(subnet);
+  // If the VPC has more instances than one page, each subnet with addresses in use asks for its own.
+  const asks = ofVpc?.next && subnet.AvailableIpAddressCount !== usableAddresses(subnet.CidrBlock);
+  const own = useCall(
+    asks ? instances.page({ 'subnet-id': id, ...existing }, maxInstances) : undefined,
+    refreshInstances,
+  );
+  const found = asks ? own.data?.items : ofVpc?.items.filter((instance) => instance.SubnetId === id);
+  const access = table && (isPublic(table) ? 'Public' : 'Private');
+  const hidden = (found?.length ?? 0) - maxInstances;
+  return (
+    <li className="map-node map-subnet" data-node={id} data-access={access} aria-label={subnets.label(subnet)}>
+      <div className="map-title">
+        <Link href={subnets.href(subnet)}>
+          <b>{subnets.label(subnet)}</b>
+        </Link>
+        <code>{subnet.CidrBlock}</code>
+        {access && (
+          <span className="map-badge">
+            <Icon name={access === 'Public' ? 'globe' : 'lock-private'} size="small" /> {access}
+          </span>
+        )}
+      </div>
+      {table && <small className="map-table-name">Route table: {routeTables.label(table)}</small>}
+      {own.loading && <Loading />}
+      {own.error && <Failure error={own.error} retry={own.reload} />}
+      {found?.length === 0 && <small>No instances</small>}
+      {!!found?.length && (
+        <ul className="map-instances" aria-label="Instances">
+          {found
+            .toSorted(byLabel(instances.label))
+            .slice(0, maxInstances)
+            .map((instance) => (
+              <InstanceNode key={instance.InstanceId} instance={instance} />
+            ))}
+        </ul>
+      )}
+      {(hidden > 0 || own.data?.next) && (
+        <Link href={subnets.href(subnet)} variant="primary" fontSize="body-s">
+          {hidden > 0 ? `All ${found?.length} instances` : 'More instances'}
+        </Link>
+      )}
+    </li>
+  );
+}
+
+/** `names` has the labels of gateways by their IDs. */
+export function TableNode({ table, names }: { table: RouteTable; names: Map<string, string> }) {
+  const routes = table.Routes ?? [];
+  return (
+    <li className="map-node map-table" data-node={table.RouteTableId} aria-label={routeTables.label(table)}>
+      <div className="map-title">
+        <Link href={routeTables.href(table)}>
+          <b>{routeTables.label(table)}</b>
+        </Link>
+        {isMain(table) && <span className="map-badge">Main</span>}
+      </div>
+      <ul className="map-routes" aria-label="Routes">
+        {routes.slice(0, maxRoutes).map((route) => (
+          <li key={destinationOf(route)} data-state={route.State}>
+            <code>{destinationOf(route)}</code> →{' '}
+            <span>
+              {route.State === 'active' ? (names.get(route.GatewayId ?? '') ?? route.GatewayId) : route.State}
+            </span>
+          </li>
+        ))}
+      </ul>
+      {routes.length > maxRoutes && <small>and {routes.length - maxRoutes} more</small>}
+    </li>
+  );
+}
+
+export function GatewayNode({ gateway }: { gateway: InternetGateway }) {
+  return (
+    <li className="map-node map-gateway" data-node={gateway.InternetGatewayId} aria-label={gateways.label(gateway)}>
+      <Link href={gateways.href(gateway)}>
+        <b>{gateways.label(gateway)}</b>
+      </Link>
+      <small>Internet gateway</small>
+    </li>
+  );
+}

@@ -1,0 +1,182 @@
+import {
+  CreateDefaultVpcCommand,
+  CreateVpcCommand,
+  DeleteVpcCommand,
+  DescribeVpcAttributeCommand,
+  ModifyVpcAttributeCommand,
+  type Vpc,
+} from '@aws-sdk/client-ec2';
+import { useParams } from 'wouter';
+import { ec2 } from '../aws/ec2';
+import { required } from '../ec2/kind';
+import { EC2Tags, named } from '../ec2/tags';
+import { action } from '../parts/action';
+import { Failure, notFound } from '../parts/failure';
+import { CheckField, TextField } from '../parts/fields';
+import { State, yesNo } from '../parts/format';
+import { Load, Loading, useCall } from '../parts/load';
+import { Page, PageTabs, Panel, Properties, Stack } from '../parts/page';
+import { ResourceTable } from '../parts/table';
+import { freeBlock } from './cidr';
+import { attachGateway, createGateway } from './gateways';
+import { GroupTable } from './groups';
+import { subnets, vpcs } from './kinds';
+import { VpcMap } from './map';
+import { createRouteTable } from './route-tables';
+import { createSubnet, SubnetTable } from './subnets';
+
+const blocksOf = (vpc: Vpc) =>
+  vpc.CidrBlockAssociationSet?.filter((a) => a.CidrBlockState?.State === 'associated')
+    .map((a) => a.CidrBlock)
+    .join(', ');
+
+const createVpc = action({
+  label: 'Create VPC',
+  primary: true,
+  initial: { name: '', block: '10.0.0.0/16' },
+  fields: (form) => (
+    <>
+      <TextField label="Name" {...form.bind('name')} />
+      <TextField label="IPv4 CIDR block" description="From /16 to /28." {...form.bind('block')} />
+    </>
+  ),
+  calls: ({ name, block }) =>
+    ec2(CreateVpcCommand, {
+      CidrBlock: required(block, 'Enter a CIDR block.'),
+      TagSpecifications: named('vpc', name),
+    }),
+  done: 'The VPC is created. Give it subnets, and an internet gateway if it is to be reached from outside.',
+  next: (out) => vpcs.url(out.Vpc?.VpcId),
+});
+
+const createDefaultVpc = action({
+  label: 'Create default VPC',
+  fields: () => 'The default VPC has a public subnet in each zone. A launch that names no subnet uses this VPC.',
+  calls: () => ec2(CreateDefaultVpcCommand, {}),
+  done: 'The default VPC is created.',
+  next: (out) => vpcs.url(out.Vpc?.VpcId),
+});
+
+const deleteVpcs = (rows: Vpc[]) =>
+  vpcs.deletion(
+    rows,
+    (VpcId) => ec2(DeleteVpcCommand, { VpcId }),
+    'First delete the subnets and what else was created in the VPC, and detach its internet gateway.',
+  );
+
+export function Vpcs() {
+  const lacksDefault = useCall(vpcs.all()).data?.every((vpc) => !vpc.IsDefault);
+  return (
+    <ResourceTable
+      page
+      title="VPCs"
+      description="A virtual private cloud is a network of its own for instances. Open a VPC to see its map."
+      rows={vpcs.all()}
+      id={vpcs.id}
+      href={vpcs.href}
+      columns={{
+        ID: vpcs.id,
+        Name: vpcs.name,
+        State: (vpc) => <State value={vpc.State} />,
+        'CIDR blocks': blocksOf,
+        Default: (vpc) => yesNo(vpc.IsDefault),
+      }}
+      actions={(rows) => [deleteVpcs(rows), ...(lacksDefault ? [createDefaultVpc] : []), createVpc]}
+    />
+  );
+}
+
+function Dns({ VpcId }: { VpcId: string }) {
+  const attribute = (Attribute: 'enableDnsSupport' | 'enableDnsHostnames') =>
+    ec2(DescribeVpcAttributeCommand, { VpcId, Attribute });
+  const call = attribute('enableDnsSupport').chain('hostnames', async (first, signal) => ({
+    EnableDnsSupport: !!first.EnableDnsSupport?.Value,
+    EnableDnsHostnames: !!(await attribute('enableDnsHostnames').run(signal)).EnableDnsHostnames?.Value,
+  }));
+  const old = useCall(call).data;
+  const edit =
+    old &&
+    action({
+      label: 'Edit DNS settings',
+      initial: old,
+      fields: (form) => (
+        <>
+          <CheckField
+            label="DNS resolution"
+            description="Instances can use the resolver of the VPC."
+            {...form.bind('EnableDnsSupport')}
+          />
+          <CheckField
+            label="DNS host names"
+            description="Instances with a public address get a public name."
+            {...form.bind('EnableDnsHostnames')}
+          />
+        </>
+      ),
+      calls: (values) => {
+        const changed = (['EnableDnsSupport', 'EnableDnsHostnames'] as const).filter((n) => values[n] !== old[n]);
+        if (changed.length === 0) throw new Error('Nothing has changed yet.');
+        return changed.map((name) => ec2(ModifyVpcAttributeCommand, { VpcId, [name]: { Value: values[name] } }));
+      },
+      done: 'The DNS settings are saved.',
+    });
+  return (
+    <Panel title="DNS" actions={edit && [edit]}>
+      <Load call={call}>
+        {(dns) => (
+          <Properties
+            of={{ 'DNS resolution': yesNo(dns.EnableDnsSupport), 'DNS host names': yesNo(dns.EnableDnsHostnames) }}
+          />
+        )}
+      </Load>
+    </Panel>
+  );
+}
+
+/** The page of a VPC begins with its map, so the details are a tab. */
+export function VpcPage() {
+  const { id } = useParams<{ id: string }>();
+  const { data: vpc, error, loading, reload } = useCall(vpcs.one(id));
+  const used = useCall(subnets.all({ 'vpc-id': id })).data?.map((subnet) => subnet.CidrBlock ?? '');
+  if (!vpc) {
+    return <Page title={id}>{loading ? <Loading /> : <Failure error={error ?? notFound(id)} retry={reload} />}</Page>;
+  }
+  const details = {
+    ID: id,
+    Name: vpcs.name(vpc),
+    State: <State value={vpc.State} />,
+    'CIDR blocks': blocksOf(vpc),
+    Default: yesNo(vpc.IsDefault),
+    'DHCP options': vpc.DhcpOptionsId,
+  };
+  return (
+    <Page
+      title={vpcs.label(vpc)}
+      description={[vpc.IsDefault && 'Default VPC', vpcs.name(vpc) && id, blocksOf(vpc)].filter(Boolean).join(' · ')}
+      actions={[
+        createRouteTable(id),
+        createGateway(id),
+        attachGateway({ vpc: id }),
+        deleteVpcs([vpc]),
+        createSubnet(id, used && freeBlock(vpc.CidrBlock ?? '', used)),
+      ]}
+    >
+      <PageTabs
+        tabs={{
+          Map: <VpcMap id={id} />,
+          Details: (
+            <Stack>
+              <Panel title="Details">
+                <Properties of={details} />
+              </Panel>
+              <Dns VpcId={id} />
+            </Stack>
+          ),
+          Subnets: <SubnetTable vpc={id} />,
+          'Security groups': <GroupTable vpc={id} />,
+          Tags: <EC2Tags id={id} tags={vpc.Tags} />,
+        }}
+      />
+    </Page>
+  );
+}
