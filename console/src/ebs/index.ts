@@ -1,3 +1,15 @@
+import { lazy } from '../parts/lazy';
 import type { Section } from '../section';
 
-export const ebs: Section = { title: 'Volumes and images', views: [] };
+export const ebs: Section = {
+  title: 'Volumes and images',
+  views: [
+    { path: '/ec2/volumes', label: 'Volumes', page: lazy(() => import('./volumes'), 'Volumes') },
+    { path: '/ec2/volumes/:id', page: lazy(() => import('./volumes'), 'VolumePage') },
+    { path: '/ec2/snapshots', label: 'Snapshots', page: lazy(() => import('./snapshots'), 'Snapshots') },
+    { path: '/ec2/snapshots/:id', page: lazy(() => import('./snapshots'), 'SnapshotPage') },
+    { path: '/ec2/images', label: 'Images', page: lazy(() => import('./images'), 'Images') },
+    { path: '/ec2/images/:id', page: lazy(() => import('./images'), 'ImagePage') },
+  ],
+  search: () => import('./search'),
+};

@@ -1,0 +1,46 @@
+import { ListAliasesCommand, ListKeysCommand } from '@aws-sdk/client-kms';
+import Link from '@cloudscape-design/components/link';
+import { kms } from '../aws/kms';
+import { type Binding, CheckField, SelectField } from '../parts/fields';
+
+/** The parameters of a request that ask for encryption. Without them, the source or the account's default decides. */
+export interface Encryption {
+  Encrypted?: true;
+  KmsKeyId?: string | undefined;
+}
+
+const keys = kms(ListKeysCommand, { Limit: 1000 }).chain('with aliases', async ({ Keys = [] }, signal) => {
+  const { Aliases = [] } = await kms(ListAliasesCommand, { Limit: 100 }).run(signal);
+  const own = Keys.map(({ KeyId = '' }) => ({
+    value: KeyId,
+    label: Aliases.find((alias) => alias.TargetKeyId === KeyId)?.AliasName,
+  })).filter(({ label }) => !label?.startsWith('alias/aws/'));
+  return [{ value: '', label: 'The default key for volumes' }, ...own];
+});
+
+export function EncryptionFields({ value, onChange }: Binding<Encryption>) {
+  return (
+    <>
+      <CheckField
+        label="Encrypt"
+        description="What is made from an encrypted source is always encrypted."
+        value={!!value.Encrypted}
+        onChange={(checked) => onChange(checked ? { Encrypted: true } : {})}
+      />
+      {value.Encrypted && (
+        <SelectField
+          label="KMS key"
+          choices={keys}
+          value={value.KmsKeyId ?? ''}
+          onChange={(key) => onChange({ Encrypted: true, KmsKeyId: key || undefined })}
+        />
+      )}
+    </>
+  );
+}
+
+/** Returns a link to the key of a volume or snapshot, or says that it has none. */
+export function keyLink({ KmsKeyId }: { KmsKeyId?: string | undefined }) {
+  const id = KmsKeyId?.split('/').at(-1);
+  return id ? <Link href={`/kms/keys/${encodeURIComponent(id)}`}>{id}</Link> : 'Not encrypted';
+}
