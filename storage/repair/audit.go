@@ -30,10 +30,12 @@ func (r *Repairer) AuditOnce(ctx context.Context) (AuditResult, error) {
 	parts := r.pool.Ring().Partitions()
 	first := rand.IntN(parts)
 	for i := range parts {
+		r.counters.AuditPosition.Store(int64(i))
 		if err := r.auditPartition(ctx, blobref.Partition((first+i)%parts), &res); err != nil {
 			return res, fmt.Errorf("repair: audit: %w", err)
 		}
 	}
+	r.counters.AuditPosition.Store(int64(parts))
 	r.counters.AuditPasses.Add(1)
 	r.counters.Lost.Store(res.Unrepairable)
 	return res, nil

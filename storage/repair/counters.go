@@ -14,6 +14,7 @@ type Counters struct {
 	// version of the ring at the start of the last pass; Misplaced does not apply to a newer one
 	PassVersion      atomic.Uint64
 	AuditPasses      atomic.Int64
+	AuditPosition    atomic.Int64 // partitions that the running or the last pass has verified
 	AuditedBlobs     atomic.Int64
 	AuditedBytes     atomic.Int64
 	DamageReports    atomic.Int64 // reports from reads and writes

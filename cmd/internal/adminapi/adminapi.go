@@ -69,6 +69,7 @@ type Services struct {
 	Store    *membership.Store
 	Devices  *datadir.Devices
 	Repairer *repair.Repairer
+	Tasks    *Tasks
 
 	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// TaskResult is the result of a task, or says that it was started.
+// TaskResult is the result of a task.
 type TaskResult struct {
 	Task    string           `json:"task"`
 	Seconds float64          `json:"seconds"`
@@ -18,9 +18,32 @@ type TaskResult struct {
 	Missing []MissingBody `json:"missing,omitempty"`
 }
 
+// runTask responds with the result of a task or, with the parameter wait=false, as soon as the task has begun.
 func (h *handler) runTask(r *http.Request) (any, error) {
-	ctx := r.Context()
-	name := r.PathValue("name")
+	name, wait := r.PathValue("name"), r.URL.Query().Get("wait")
+	if wait != "" && wait != "true" && wait != "false" {
+		return nil, errs.New(errs.Invalid, "", "the parameter wait is true or false")
+	}
+	end, err := h.Tasks.begin(name, wait == "false")
+	if err != nil {
+		return nil, err
+	}
+	if wait != "false" {
+		result, err := h.performTask(r.Context(), name)
+		end(result, err)
+		return result, err
+	}
+	select {
+	case h.Tasks.start <- func(ctx context.Context) { end(h.performTask(ctx, name)) }:
+		return nil, nil
+	case <-r.Context().Done():
+		err := errs.Wrap("admin."+name, errs.Canceled, r.Context().Err())
+		end(TaskResult{}, err)
+		return nil, err
+	}
+}
+
+func (h *handler) performTask(ctx context.Context, name string) (TaskResult, error) {
 	start := time.Now()
 	counts, err := h.countTask(ctx, name)
 	var missing []MissingBody
@@ -30,14 +53,14 @@ func (h *handler) runTask(r *http.Request) (any, error) {
 	if err != nil {
 		var known *errs.E
 		if errors.As(err, &known) {
-			return nil, err
+			return TaskResult{}, err
 		}
-		return nil, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
+		return TaskResult{}, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
 	}
 	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts, Missing: missing}, nil
 }
 
-// countTask runs a task and returns the counts of what it did.
+// countTask runs one of the tasks of NewTasks and returns the counts of what it did.
 func (h *handler) countTask(ctx context.Context, name string) (map[string]int64, error) {
 	switch name {
 	case "scrub":
@@ -73,12 +96,10 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 			"entries": int64(c.Entries), "blobs": int64(c.Blobs), "postponed": int64(c.Postponed),
 			"orphansChecked": o.Checked, "orphansRemoved": o.Removed, "orphansUnknown": o.Unknown,
 		}, err
-	case "lifecycle":
-		r, err := h.Objects.Lifecycle.RunOnce(ctx)
-		return map[string]int64{
-			"buckets": r.Buckets, "versions": r.Versions, "expired": r.Expired, "noncurrent": r.Noncurrent,
-			"transitioned": r.Transitioned, "aborted": r.Aborted, "kept": r.Kept,
-		}, err
 	}
-	return nil, errs.New(errs.NotFound, "", "there is no task %q: scrub, compact, gc and lifecycle are", name)
+	r, err := h.Objects.Lifecycle.RunOnce(ctx)
+	return map[string]int64{
+		"buckets": r.Buckets, "versions": r.Versions, "expired": r.Expired, "noncurrent": r.Noncurrent,
+		"transitioned": r.Transitioned, "aborted": r.Aborted, "kept": r.Kept,
+	}, err
 }

@@ -18,6 +18,8 @@ func (p *program) admin() *cobra.Command {
 	addRemoteFlags(c)
 	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminUser(), p.adminKMS(), p.adminQuota(),
 		p.adminPolicy(), p.adminTarget(), p.adminMasterKey(),
+		p.call("tasks", "Show which of scrub, compact, gc and lifecycle run now, and how their last runs have ended", 0,
+			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
 		p.task("scrub", "Verify every stored replica now, repair what is damaged, and list objects without a body"),
 		p.task("compact", "Return the space of deleted objects now"),
 		p.task("gc", "Remove what deleted objects and broken uploads left behind now"),

@@ -306,3 +306,21 @@ func TestDenialIsFoundThroughAnotherNode(t *testing.T) {
 		t.Errorf("the other node explains %s", text)
 	}
 }
+
+func TestTaskGoesOnAfterItsRequest(t *testing.T) {
+	s := startCloud(t, settings(t.TempDir()))
+	operator := s.operator()
+	operator.must(tenant.REST("s3", "PUT", "/bucket", nil))
+	operator.must(tenant.REST("s3", "PUT", "/bucket/key", randomBytes(1<<20)))
+	if reply := operator.send(adminCall("POST", "tasks/scrub?wait=false", "")); reply.Status != http.StatusNoContent {
+		t.Fatalf("starting a scrub: got %d %s, want 204", reply.Status, reply.Body)
+	}
+	var scrub adminapi.TaskState
+	testutil.Eventually(t, "the scrub has ended", func() bool {
+		scrub = testutil.MustGet(s.admin.ListTasks(t.Context()))(t)[0]
+		return !scrub.Running
+	})
+	if scrub.Result == nil || scrub.Result.Counts["bytes"] < 1<<20 || scrub.Error != "" {
+		t.Errorf("the scrub has ended as %+v, want a result with the object's bytes", scrub)
+	}
+}

@@ -111,6 +111,7 @@ type Server struct {
 	registry    *prometheus.Registry
 	controllers controller.Metrics
 	admin       *adminapi.Server
+	tasks       *adminapi.Tasks
 
 	announced atomic.Bool // server.json exists
 	draining  atomic.Bool

@@ -43,6 +43,8 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	}
 	s.identity, err = iam.New(c)
 	s.denials.Share(s.node)
+	s.tasks = adminapi.NewTasks()
+	s.background("tasks of the operator", s.tasks.Run)
 	return r, errors.Join(
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
