@@ -29,8 +29,8 @@ export async function readJSON<T>(response: Response): Promise<T> {
 }
 
 /** Returns a call of the admin API. `path` follows /admin/v1. Use shownAs if a command of aureole does the same. */
-export function admin<T>(method: string, path: string, input?: object): Call<T> {
-  const body = input && JSON.stringify(input);
+export function admin<T>(method: string, path: string, input?: unknown): Call<T> {
+  const body = input === undefined ? undefined : JSON.stringify(input);
   const url = `${settings.endpoint}/admin/v1${path}`;
   const cli =
     `curl --aws-sigv4 aws:amz:${settings.region}:aureole --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" ` +

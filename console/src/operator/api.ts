@@ -1,0 +1,143 @@
+// The operator's part of the admin API: see docs/reference/admin-api.md.
+
+import { admin } from '../aws/admin';
+import { quote } from '../aws/cli';
+import { settings } from '../settings';
+
+/** Milliseconds between reloads of what the server reports about itself. */
+export const live = 3000;
+
+/**
+ * Returns a call with the command of aureole that does the same. The command names the endpoint, since a data directory
+ * of the user's machine would otherwise be preferred. Words that are false are left out.
+ */
+export function command<T>(words: (string | number | boolean)[], method: string, path: string, input?: unknown) {
+  const line = ['aureole', ...words, '--endpoint-url', settings.endpoint].filter((word) => word !== false);
+  return admin<T>(method, path, input).shownAs(line.map((word) => quote(`${word}`)).join(' '));
+}
+
+export interface Problem {
+  what: string;
+  fix?: string;
+  unready?: boolean;
+}
+
+export interface Device {
+  id: number;
+  path: string;
+  zone?: string;
+  weight: number;
+  state: string;
+  health: string;
+  /** The replicas of partitions that the ring gives to the device. */
+  partitions: number;
+  blobs: number;
+  bytes: number;
+  diskBytes: number;
+  freeBytes: number;
+  removable: boolean;
+}
+
+export interface Compute {
+  hypervisor: string;
+  simulated: boolean;
+  hosts: number;
+  vcpus: number;
+  usedVcpus: number;
+  memoryMiB: number;
+  usedMiB: number;
+  states: Record<string, number>;
+}
+
+export interface Status {
+  region: string;
+  data: string;
+  version: string;
+  ready: boolean;
+  nodes: number;
+  nodesUp: number;
+  devices: Device[] | null;
+  compute: Compute | null;
+  attention: Problem[];
+}
+
+export interface ClusterNode {
+  id: string;
+  name: string;
+  address: string;
+  zone?: string;
+  state: string;
+  up: boolean;
+  failure?: string;
+  version?: string;
+  host: boolean;
+  computeOnly: boolean;
+  coordinator: boolean;
+  votes: number;
+  leads: number;
+  devices: number[] | null;
+  blobs: number;
+  bytes: number;
+}
+
+export interface Host {
+  id: string;
+  name: string;
+  zones: string[] | null;
+  architecture: string;
+  hypervisor: string;
+  state: string;
+  problem?: string;
+  cordoned: boolean;
+  draining: boolean;
+  vcpus: number;
+  usedVcpus: number;
+  memoryMiB: number;
+  usedMiB: number;
+  volumes: number;
+  instances: { id: string; state: string; recoversOn?: string; movesTo?: string; moveError?: string }[];
+}
+
+export interface Cluster {
+  /** Null for a server that is alone. */
+  members: ClusterNode[] | null;
+  hosts?: Host[];
+  problems?: Problem[];
+  summary?: string;
+  tolerates: number;
+  pendingVotes: number;
+  clusterVersion: number;
+}
+
+export interface Ring {
+  version: number;
+  partitions: number;
+  replicas: number;
+  width: number;
+  quorum: number;
+  balance: number;
+  pendingMoves: number;
+  /** -1 until this version of the ring was checked. */
+  pendingCopies: number;
+  devices: Device[] | null;
+}
+
+export interface Account {
+  id: string;
+  name?: string;
+  email?: string;
+  closed: boolean;
+  canonicalId?: string;
+  root?: { name: string; created: string; accessKeys?: string[] };
+}
+
+export const accounts = command<Account[]>(['admin', 'account', 'list'], 'GET', '/accounts');
+export const status = command<Status>(['status'], 'GET', '/status');
+export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
+export const ring = command<Ring>(['ring', 'show'], 'GET', '/ring');
+
+export const nodeURL = (name: string) => `/operator/nodes/${encodeURIComponent(name)}`;
+
+/** Returns the node that has a device, if the server is in a cluster. */
+export const nodeOf = (state: Cluster | undefined, device: Device) =>
+  state?.members?.find((node) => node.devices?.includes(device.id));

@@ -1,0 +1,131 @@
+import ProgressBar from '@cloudscape-design/components/progress-bar';
+import StatusIndicator from '@cloudscape-design/components/status-indicator';
+import { action } from '../parts/action';
+import { bytes, time } from '../parts/format';
+import { Load } from '../parts/load';
+import { Page, Panel, Properties, Stack } from '../parts/page';
+import { ResourceTable } from '../parts/table';
+import { command, live, ring } from './api';
+import { capitalize, count, Remaining } from './gauges';
+
+interface Task {
+  task: string;
+  running: boolean;
+  progress?: number;
+  ended?: string;
+  error?: string;
+  result?: {
+    seconds: number;
+    counts?: Record<string, number>;
+    missing?: { bucket: string; key: string; versionId?: string; uploadId?: string; unreachable?: boolean }[];
+  };
+}
+
+const descriptions: Record<string, [title: string, effect: string]> = {
+  scrub: ['Scrub', 'Verifies every replica, repairs what is damaged, and lists objects without a body.'],
+  compact: ['Compaction', 'Returns the space of deleted objects to the file system.'],
+  gc: ['Garbage collection', 'Removes what deleted objects and broken uploads have left behind.'],
+  lifecycle: ['Lifecycle', 'Carries out the lifecycle rules of all buckets, which may delete objects.'],
+};
+
+/** The counts of a scrub that mean harm which it could not repair. */
+const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering', 'bodiesLost', 'bodiesUnreachable'];
+
+const labels: Record<string, string> = {
+  blobsChecked: 'Bodies checked',
+  bytes: 'Size of the replicas',
+  copies: 'Replicas verified',
+  corrupt: 'Damaged replicas',
+  repaired: 'Repaired replicas',
+  storeTables: 'Files of the store verified',
+  storeDamaged: 'Damaged files of the store',
+  unreadable: 'Unreadable replicas',
+  unrepairable: 'Unrepairable replicas',
+};
+
+/** Names a count. Without a label, storeReclaimedBytes is "Store reclaimed bytes". */
+const labelOf = (name: string) => labels[name] ?? capitalize(name.replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`));
+
+function Outcome({ task: { running, progress, ended, error, result } }: { task: Task }) {
+  if (progress !== undefined) return <ProgressBar label="Partitions verified" value={100 * progress} />;
+  if (running) return <StatusIndicator type="in-progress">Running</StatusIndicator>;
+  if (error) return <StatusIndicator type="error">{`Failed on ${time(ended)}: ${error}`}</StatusIndicator>;
+  if (!result) return 'Nobody has run it since this node started.';
+  const counts = Object.entries(result.counts ?? {}).filter(([name, n]) => n > 0 || !harmful.includes(name));
+  const harm = counts.some(([name]) => harmful.includes(name));
+  return (
+    <Stack>
+      <StatusIndicator type={harm ? 'error' : 'success'}>
+        Ended on {time(ended)}, after {result.seconds.toFixed(1)} s{harm && ', and found damage that remains'}
+      </StatusIndicator>
+      <Properties
+        of={Object.fromEntries(counts.map(([name, n]) => [labelOf(name), /bytes$/i.test(name) ? bytes(n) : count(n)]))}
+      />
+      {result.missing && (
+        <ResourceTable
+          title="Objects without a body"
+          description="The first hundred. The log of the server has all."
+          rows={result.missing}
+          id={(body) => JSON.stringify(body)}
+          columns={{
+            Bucket: (body) => body.bucket,
+            Key: (body) => body.key,
+            'Version or upload': (body) => body.versionId ?? body.uploadId,
+            Body: (body) => (body.unreachable ? 'may be on a device that does not respond' : 'lost'),
+          }}
+        />
+      )}
+    </Stack>
+  );
+}
+
+function TaskPanel({ task }: { task: Task }) {
+  const [title, effect] = descriptions[task.task] ?? [task.task, ''];
+  const run = action({
+    label: 'Run now',
+    disabled: task.running,
+    fields: () => effect,
+    calls: () => command(['admin', task.task], 'POST', `/tasks/${task.task}?wait=false`),
+    done: `${title} has begun.`,
+  });
+  return (
+    <Panel title={title} description={effect} actions={[run]}>
+      <Outcome task={task} />
+    </Panel>
+  );
+}
+
+/** Shows how far the replicas are from where the ring wants them. */
+function Replicas() {
+  return (
+    <Load call={ring} refresh={live}>
+      {({ pendingMoves, pendingCopies }) => (
+        <Stack>
+          <Remaining label="Replicas of partitions to assign" left={pendingMoves} />
+          {pendingCopies < 0 ? (
+            <StatusIndicator type="in-progress">Copying and counting blobs for the new ring</StatusIndicator>
+          ) : (
+            <Remaining label="Replicas of blobs to create or remove" left={pendingCopies} />
+          )}
+        </Stack>
+      )}
+    </Load>
+  );
+}
+
+export function Repair() {
+  const tasks = command<Task[]>(['admin', 'tasks'], 'GET', '/tasks');
+  return (
+    <Page
+      title="Repair"
+      description="The server does all of this by itself. In a cluster, a task runs on the node that gets the request."
+    >
+      <Panel title="Replicas" description="After a failure or a change of the ring, blobs are copied to their devices.">
+        <Replicas />
+      </Panel>
+      <Load call={tasks} refresh={(all) => (all?.some((task) => task.running) ? 1000 : live)}>
+        {(all) => all.map((task) => <TaskPanel key={task.task} task={task} />)}
+      </Load>
+    </Page>
+  );
+}

@@ -1,0 +1,44 @@
+import Link from '@cloudscape-design/components/link';
+import { bytes, State } from '../parts/format';
+import { Load } from '../parts/load';
+import { Page, Panel, Properties } from '../parts/page';
+import { settings } from '../settings';
+import { cluster, live, status } from './api';
+import { DeviceTable } from './devices';
+import { Problems } from './gauges';
+import { ComputeCapacity } from './hosts';
+
+export function StatusPage() {
+  return (
+    <Page title="Status" description={<code>{status.cli}</code>}>
+      <Load call={status} refresh={live}>
+        {({ devices, compute, ...server }) => (
+          <>
+            <Panel title="Needs attention">
+              <Problems problems={server.attention} />
+            </Panel>
+            <Panel title="Server">
+              <Properties
+                of={{
+                  State: <State value={server.ready ? 'ready' : 'impaired'} />,
+                  Nodes: (
+                    <Link variant="primary" href="/operator/nodes">
+                      {server.nodesUp} of {server.nodes} up
+                    </Link>
+                  ),
+                  Endpoint: settings.endpoint,
+                  Region: server.region,
+                  Version: server.version,
+                  'Data directory': server.data,
+                  'Replicas of large objects': bytes(devices?.reduce((sum, device) => sum + device.bytes, 0)),
+                }}
+              />
+            </Panel>
+            {compute && <ComputeCapacity compute={compute} />}
+            {devices && <DeviceTable devices={devices} nodes={server.nodes > 1 ? cluster : undefined} />}
+          </>
+        )}
+      </Load>
+    </Page>
+  );
+}
