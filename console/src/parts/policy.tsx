@@ -55,11 +55,10 @@ export function PolicyField({ value, onChange, kind, ...field }: FieldProps<stri
           <Textarea
             value={value}
             rows={Math.min(18, Math.max(10, numbers.length + 1))}
-            invalid={errors.length > 0}
             spellcheck={false}
             autoComplete={false}
             disableBrowserAutocorrect
-            nativeTextareaAttributes={{ wrap: 'off', style: { font: `13px/${lineHeight}px monospace` } }}
+            nativeTextareaAttributes={{ style: { font: `13px/${lineHeight}px monospace`, whiteSpace: 'pre' } }}
             onChange={({ detail }) => onChange(detail.value)}
           />
         </div>
@@ -69,12 +68,11 @@ export function PolicyField({ value, onChange, kind, ...field }: FieldProps<stri
           {findings.length === 0 && <StatusIndicator>No errors found</StatusIndicator>}
           {findings.slice(0, maxFindings).map((finding) => (
             <div key={`${finding.at} ${finding.message}`}>
-              <StatusIndicator type={finding.severity} iconAriaLabel={finding.severity}>
-                <Link variant="primary" onFollow={() => goTo(finding)}>
-                  Line {finding.line}, column {finding.column}
-                </Link>
-                : {finding.message}
-              </StatusIndicator>
+              <StatusIndicator type={finding.severity} iconAriaLabel={finding.severity} />
+              <Link variant="primary" onFollow={() => goTo(finding)}>
+                Line {finding.line}, column {finding.column}
+              </Link>
+              : {finding.message}
             </div>
           ))}
           {findings.length > maxFindings && <Box variant="small">and {findings.length - maxFindings} more</Box>}
