@@ -78,8 +78,11 @@ test('a lifecycle rule is edited, and all that the form does not touch stays', a
 
   await change(ui, 'Lifecycle rules', 'Create lifecycle rule', 'Expire after 400 days', async () => {
     await ui.fill('Name', 'new');
-    await ui.fill('Expire after days', '400');
+    await ui.fill('Expire after days', '4');
     await ui.act('Add transition', ui.dialog);
+    await ui.submit('Create lifecycle rule');
+    await expect(ui.dialog.getByRole('alert').filter({ hasText: 'must be greater' })).toBeInViewport();
+    await ui.fill('Expire after days', '400');
     await ui.choose('Move to', 'DEEP_ARCHIVE');
     await ui.fill('Delete after days', '7');
     await ui.fill('Abort incomplete uploads after days', '2');

@@ -151,11 +151,17 @@ test('keys for signatures and MACs are created, and found in a long list @long',
   );
   expect(verify('sha256', Message, pem, signed.Signature ?? Buffer.of())).toBe(true);
 
+  await kms.send(new CreateKeyCommand({ Tags: [{ TagKey: 'team', TagValue: 'release' }] }));
+  await ui.open('/search?for=release');
+  await expect(ui.region('Results').getByRole('link')).toHaveCount(2);
+  await ui.row('alias/releases').getByRole('link').click();
+  await expect(ui.region('Details')).toContainText('ECC_NIST_P256');
+
   await ui.open('/kms/keys', await server.user('lister', { Effect: 'Allow', Action: 'kms:List*', Resource: '*' }));
   const undescribed = ui.row('You may not describe this key');
   await expect(undescribed).toHaveCount(25);
   await ui.act('Next page');
-  await expect(undescribed).toHaveCount(7);
+  await expect(undescribed).toHaveCount(8);
   await page.getByPlaceholder('Find by alias or ID').fill('RELEASE');
   await expect(undescribed).toHaveText([/alias\/releases/]);
 });
