@@ -195,7 +195,7 @@ func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 }
 
 func TestBlocksCountAgainstTheQuotaOfBytesAlsoAfterAKill(t *testing.T) {
-	c, ctx := start(t, "test", "--quota", "bytes=1MiB"), t.Context()
+	c, ctx := start(t, "off", "--quota", "bytes=1MiB"), t.Context()
 	d := directOf(c.Server, c.AccessKey, c.SecretKey)
 	id := testutil.MustGet(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t).SnapshotId
 	for n := range int32(2) {
