@@ -38,7 +38,8 @@ def refusal(command):
 with open(sys.argv[1], encoding="utf-8") as file:
     lines = [line for text in map(json.loads, file) for line in re.split(r"\n(?=aws |aureole |curl |#)", text)]
 # One command stands for all with the same operation and options.
-commands = {(*c.split()[:3], *re.findall(r" --[a-z-]+", c)): c for c in lines if c.startswith("aws ")}
+lines = [line for line in lines if re.match(r"(\w+=\$\()?aws ", line)]
+commands = {(*c.split()[:3], *re.findall(r" --[a-z-]+", c)): c for c in lines}
 with ThreadPoolExecutor(2) as pool:
     refusals = list(filter(None, pool.map(refusal, commands.values())))
 print(*refusals, f"{len(commands) - len(refusals)} passed, {len(refusals)} failed", sep="\n")

@@ -1,4 +1,5 @@
 import {
+  CreateKeyPairCommand,
   CreateLaunchTemplateCommand,
   CreateSecurityGroupCommand,
   DescribeImagesCommand,
@@ -328,6 +329,29 @@ test('settings of a template that have no field survive a version and a launch @
   const launched = await instance(await launch(ui));
   expect(launched.SecurityGroups?.map((group) => group.GroupName).sort()).toEqual(['launch-wizard-ssh', 'web']);
   expect(launched.NetworkInterfaces).toMatchObject([{ Description: 'front' }]);
+});
+
+test('the search finds instances, templates and key pairs @long', async ({ ui, page, server }) => {
+  const { ec2, instance, run } = sdk(server);
+  const [id] = await Promise.all([run('my-shop'), run('other')]);
+  const { KeyPairId } = await ec2.send(new CreateKeyPairCommand({ KeyName: 'shop-key' }));
+  const template = { LaunchTemplateName: 'shops', LaunchTemplateData: { KeyName: 'shop-key' } };
+  const { LaunchTemplate: { LaunchTemplateId } = {} } = await ec2.send(new CreateLaunchTemplateCommand(template));
+  const hits = page.locator(['instances', 'launch-templates', 'key-pairs'].map((l) => `a[href^="/ec2/${l}/"]`).join());
+  await ui.open('/search');
+  for (const [text, ...found] of [
+    ['shop', id, KeyPairId, LaunchTemplateId],
+    [id, id],
+    [LaunchTemplateId, LaunchTemplateId],
+    [(await instance(id)).PrivateIpAddress, id],
+    [KeyPairId, KeyPairId],
+  ]) {
+    await page.getByRole('searchbox', { name: 'Search' }).fill(`${text}`);
+    await page.keyboard.press('Enter');
+    const ids = () => hits.evaluateAll((links) => links.map((a) => a.getAttribute('href')?.split('/').at(-1)));
+    await expect.poll(ids).toEqual(found);
+    await expect(page.getByText('could not be searched')).toHaveCount(0);
+  }
 });
 
 test.describe('without a hypervisor', () => {

@@ -14,7 +14,7 @@ import Button from '@cloudscape-design/components/button';
 import { ec2 } from '../aws/ec2';
 import { CheckField, SelectField, TextField } from '../parts/fields';
 import { useCall } from '../parts/load';
-import { imageOf, where } from './calls';
+import { where } from './calls';
 import { GroupsField, none, profileName, RoleField, TypeField } from './choices';
 import { keyPairs } from './key-pairs';
 import { fromBase64 } from './output';
@@ -28,8 +28,6 @@ export interface Props {
   /** The image that the data names. */
   image: Image | undefined;
 }
-
-export const useImage = (data: Data) => useCall(imageOf(data.ImageId)).data;
 
 const unlessEmpty = <T,>(list: T[] | undefined) => (list?.length ? list : undefined);
 

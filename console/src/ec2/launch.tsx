@@ -15,7 +15,7 @@ import { useNotify } from '../parts/notices';
 import { Page, Panel, Stack } from '../parts/page';
 import { navigate, url, useParameter } from '../parts/url';
 import { getSession } from '../session';
-import { admitsSSH, isSimulated, isTiny, securityGroups, templates, templateVersion, where } from './calls';
+import { admitsSSH, imageOf, isSimulated, isTiny, securityGroups, templates, templateVersion, where } from './calls';
 import { commonTypes, fits, none } from './choices';
 import { createKeyPair, keyPairs } from './key-pairs';
 import { launchCall, sshGroupName } from './launch-calls';
@@ -30,7 +30,6 @@ import {
   NetworkFields,
   primaryOf,
   subnets,
-  useImage,
   VolumesField,
   volumesOf,
 } from './launch-fields';
@@ -48,7 +47,7 @@ function useSettings(template: LaunchTemplateVersion | undefined) {
   const [allImages, types, keys] = [useCall(images), useCall(commonTypes), useCall(keyPairs)];
   const chosen = { ...(template?.LaunchTemplateData as Data), ...changes };
   const ImageId = chosen.ImageId ?? (wanted || defaultImage(allImages.data)?.ImageId);
-  const image = useImage({ ImageId });
+  const { data: image, loading } = useCall(imageOf(ImageId));
   const keyless = isTiny(image) || isSimulated(image);
   const fitting = types.data?.filter((type) => fits(type, image?.Architecture));
   const type = fitting?.find((t) => (t.MemoryInfo?.SizeInMiB ?? 0) >= (keyless ? 512 : 1024)) ?? fitting?.at(-1);
@@ -58,7 +57,7 @@ function useSettings(template: LaunchTemplateVersion | undefined) {
   return {
     fields: { data, set, image },
     needsKey: !template && !keyless && !KeyName && !('KeyName' in changes),
-    loading: allImages.loading || types.loading || keys.loading,
+    loading: loading || allImages.loading || types.loading || keys.loading,
   };
 }
 
@@ -130,6 +129,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
   const vpc = findSubnet(allSubnets.data, primaryOf(data).SubnetId)?.VpcId;
   const groups = useCall(vpc ? securityGroups(where('vpc-id', vpc), where('group-name', sshGroupName)) : undefined);
   const group = groups.data?.[0];
+  const hasRule = group && admitsSSH(group);
   const ssh = form.values.ssh && vpc && groups.data ? { vpc, group, from: form.values.from } : undefined;
 
   const { value: call, problem } = attempt(() => {
@@ -160,6 +160,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
     Type: data.InstanceType,
     Volumes: volumes.join(', '),
     'Key pair': data.KeyName ?? 'None',
+    SSH: ssh ? (hasRule ? `As ${sshGroupName} allows` : `From ${ssh.from}`) : 'As the security groups allow',
   };
   return (
     <Grid gridDefinition={[{ colspan: { default: 12, s: 7 } }, { colspan: { default: 12, s: 5 } }]}>
@@ -197,7 +198,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
               {...form.bind('ssh')}
             />
           )}
-          {ssh && !(group && admitsSSH(group)) && (
+          {ssh && !hasRule && (
             <TextField label="Allow SSH from" description="0.0.0.0/0 is every address." {...form.bind('from')} />
           )}
         </Section>

@@ -45,6 +45,6 @@ export const search: Search = (text) => {
           .optional('InvalidLaunchTemplateId.NotFound')
           .map((hits) => hits ?? [])
       : anyOf((Filters) => findTemplates({ Filters, MaxResults }), by('launch-template-name'), ...tag),
-    'Key pairs': anyOf(findKeyPairs, by('key-name'), ...tag, where('key-pair-id', `${exactly(text)}*`)),
+    'Key pairs': anyOf(findKeyPairs, by('key-name'), ...tag, where('key-pair-id', exactly(text))),
   };
 };

@@ -14,11 +14,11 @@ import { type Action, action } from '../parts/action';
 import { Failure, notFound } from '../parts/failure';
 import { type Binding, TextField } from '../parts/fields';
 import { Code, time, yesNo } from '../parts/format';
-import { Load } from '../parts/load';
+import { Load, useCall } from '../parts/load';
 import { DetailPage, Panel, Properties, Stack } from '../parts/page';
 import { pageSize, ResourceTable } from '../parts/table';
 import { url, useParameter } from '../parts/url';
-import { containing, templates, templateVersion, where } from './calls';
+import { containing, imageOf, templates, templateVersion, where } from './calls';
 import {
   AdvancedFields,
   type Data,
@@ -26,7 +26,6 @@ import {
   KeyField,
   NameField,
   NetworkFields,
-  useImage,
   userDataOf,
   VolumesField,
 } from './launch-fields';
@@ -35,7 +34,11 @@ import { EC2Tags } from './tags';
 const list = '/ec2/launch-templates';
 
 function DataFields({ value: data, onChange }: Binding<Data>) {
-  const fields = { data, image: useImage(data), set: (changes: Data) => onChange({ ...data, ...changes }) };
+  const fields = {
+    data,
+    image: useCall(imageOf(data.ImageId)).data,
+    set: (changes: Data) => onChange({ ...data, ...changes }),
+  };
   return (
     <>
       <ImageFields {...fields} />
