@@ -47,20 +47,9 @@ test('a real guest is launched with the defaults, and used on its serial console
 
   const tab = (name: string) => page.getByRole('tab', { name }).click();
   await tab('System log');
-  await expect(ui.region('System log')).toContainText('login:', boot);
+  await expect(ui.region('System log')).toContainText('aureole-tiny: ready', boot);
 
-  // The command of the tab Connect works as it is shown. The guest opens its port a little after the login prompt.
-  expect((await run('ip', ['route', 'show', 'root', addresses])).stdout, 'the route to the guest').not.toBe('');
-  const options = [
-    '-F/dev/null',
-    '-oUserKnownHostsFile=/dev/null',
-    '-oStrictHostKeyChecking=no',
-    '-oBatchMode=yes',
-    '-oConnectionAttempts=120',
-  ];
-  const login = await run('ssh', [...options, ...ssh.split(' ').slice(1), 'whoami'], { cwd: server.dir });
-  expect(login.stdout).toBe('ec2-user\n');
-
+  await page.getByRole('button', { name: 'Dismiss' }).click();
   await tab('Serial console');
   const panel = ui.region('Serial console');
   const screen = panel.getByRole('list');
@@ -71,7 +60,7 @@ test('a real guest is launched with the defaults, and used on its serial console
   await ui.act('Connect', panel);
   await expect(panel.getByRole('status')).toHaveText('Connected');
   await type('root', '~ #');
-  await type('uname -sr; free -m; echo $((6 * 7))th', '42th');
+  await type('uname -sr; free -m; df -h /; echo $((6 * 7))', /Mounted on.*42/s);
   await ui.inspect('serial-console');
 
   // The guest prints markup, a link, a title, and counts that would keep the terminal busy.
@@ -109,6 +98,12 @@ test('a real guest is launched with the defaults, and used on its serial console
   const picture = page.getByRole('img', { name: 'The screen of the guest' });
   await expect.poll(() => picture.evaluate((img: HTMLImageElement) => img.naturalWidth)).toBeGreaterThan(300);
   await ui.inspect('screenshot');
+
+  // The command of the tab Connect works as it is shown.
+  expect((await run('ip', ['route', 'show', 'root', addresses])).stdout, 'the route to the guest').not.toBe('');
+  const options = ['-F/dev/null', '-oUserKnownHostsFile=/dev/null', '-oStrictHostKeyChecking=no', '-oBatchMode=yes'];
+  const login = await run('ssh', [...options, ...ssh.split(' ').slice(1), 'whoami'], { cwd: server.dir });
+  expect(login.stdout).toBe('ec2-user\n');
 
   await ui.act('Terminate');
   await ui.submit('Terminate', 'Terminating');

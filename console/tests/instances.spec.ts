@@ -80,6 +80,8 @@ test('the wizard launches an instance, whose page shows it until it is terminate
   await expect(commandLine(ui)).toContainText(
     /^group=\$\(aws ec2 create-security-group .*ingress --group-id "\$group" .*run-instances .*"\$group" --count 1/s,
   );
+  await page.getByRole('button', { name: 'Dismiss' }).click();
+  await page.getByRole('heading', { name: 'Launch instances' }).scrollIntoViewIfNeeded();
   await ui.inspect('launch');
   const id = await launch(ui);
 

@@ -114,6 +114,10 @@ export function SerialConsole({ instance: { InstanceId = '', ImageId } }: { inst
   const session = useSession(InstanceId, isSimulated(image) ? simulated : unreachable);
   const { phase, reason, error } = session;
   const open = phase === 'open';
+  const panel = useRef<HTMLElement>(null);
+  useEffect(() => {
+    if (open) panel.current?.scrollIntoView({ block: 'end' });
+  }, [open]);
   const login = isTiny(image) ? 'Log in as root, without a password.' : 'To log in, a user needs a password.';
   const header = (
     <Header
@@ -133,7 +137,7 @@ export function SerialConsole({ instance: { InstanceId = '', ImageId } }: { inst
   );
   const shown = phase !== 'idle' && !error;
   return (
-    <section aria-label="Serial console">
+    <section ref={panel} aria-label="Serial console" style={{ scrollMarginBottom: 16 }}>
       <Container header={header}>
         <Stack>
           <div role="status">
