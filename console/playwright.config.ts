@@ -26,7 +26,7 @@ export default defineConfig({
     reducedMotion: 'reduce',
     screenshot: 'only-on-failure',
     launchOptions: {
-      executablePath: process.env.CHROMIUM ?? onPath('chromium'),
+      executablePath: process.env.CHROMIUM ?? onPath('chromium-headless-shell') ?? onPath('chromium'),
       args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP *.test 127.0.0.1'],
     },
   },

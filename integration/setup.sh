@@ -216,7 +216,7 @@ dist_tier() {
 }
 
 console_tier() {
-	debian chromium curl fonts-dejavu-core
+	debian chromium-headless-shell curl fonts-dejavu-core
 	command -v npm >/dev/null || debian nodejs npm
 }
 
