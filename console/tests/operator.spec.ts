@@ -145,6 +145,10 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await ui.act('Activate');
   await ui.submit('Activate', 'Device 3 is active');
   await expect(ui.region('Needs attention')).toContainText('Nothing needs attention');
+  await ui.act('Set weight');
+  await ui.fill('Weight', '12.5');
+  await ui.submit('Set weight', 'The weight of device 3 is changed');
+  expect(JSON.parse(aureole(server, 'ring', '--json')).devices[2].weight).toBe(12.5);
 });
 
 test('a scrub runs in the background and names the objects that are lost', async ({ ui, server }) => {
@@ -218,10 +222,14 @@ test.describe('in a cluster', () => {
     await expect(ui.row('third')).toContainText('cordoned');
     await expect(ui.region('Compute')).toContainText('8 running');
     await ui.inspect('operator-hosts');
+    await ui.act('Drain instances');
+    await expect(ui.dialog).toContainText('aureole cluster drain third --instances-only');
+    await ui.submit('Drain instances', 'third gives up its instances');
+    await expect(ui.region('Drain')).toContainText('Instances: none left');
     await ui.act('Promote');
     await ui.submit('Promote', 'third is promoted');
 
-    await page.getByRole('link', { name: 'second' }).click();
+    await ui.open('/operator/nodes/second');
     await ui.act('Drain');
     await expect(ui.dialog).toContainText('Afterwards the cluster has 3 voters');
     await expect(ui.dialog).toContainText('aureole cluster drain second');
@@ -243,5 +251,11 @@ test.describe('in a cluster', () => {
       /missing|broken|suspect/,
     );
     await ui.inspect('operator-ring-cluster');
+    await ui.open('/operator/nodes/third');
+    await ui.act('Remove as lost');
+    await expect(ui.dialog).toContainText('aureole cluster remove third --force');
+    await ui.submit('Remove as lost', 'third is removed');
+    await expect(ui.region('Members')).toContainText('Members (2)');
+    await check();
   });
 });
