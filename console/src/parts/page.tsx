@@ -62,7 +62,7 @@ export function Panel({ title, description, actions, children }: HeadedProps) {
 /** Shows values by their labels. */
 export function Properties({ of }: { of: Record<string, ReactNode> }) {
   const items = Object.entries(of).map(([label, value]) => ({ label, value: value === 0 ? 0 : value || '–' }));
-  return <KeyValuePairs columns={3} items={items} />;
+  return <KeyValuePairs columns={3} minColumnWidth={200} items={items} />;
 }
 
 /** Shows one of several views by their labels. The URL names the view; the other views make no calls. */
