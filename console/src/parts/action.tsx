@@ -155,6 +155,9 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
           {state.error && (
             <div ref={reveal}>
               <Failure error={state.error} />
+              {succeeded.size > 0 && (
+                <Box variant="p">The commands before the one that failed have taken effect, and are not repeated.</Box>
+              )}
             </div>
           )}
         </form>
