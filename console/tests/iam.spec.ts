@@ -2,8 +2,10 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import {
   CreateGroupCommand,
+  CreateOpenIDConnectProviderCommand,
   CreatePolicyCommand,
   CreatePolicyVersionCommand,
+  CreateRoleCommand,
   CreateServiceLinkedRoleCommand,
   CreateUserCommand,
   GetAccountPasswordPolicyCommand,
@@ -79,6 +81,7 @@ test('a user gets rights and a key, and is deleted with all that depends on it',
   await ui.fill('Console password', 'short');
   await ui.submit('Create user');
   await expect(ui.dialog.getByRole('alert')).toContainText('minimum length');
+  await expect(ui.dialog).toContainText('The commands before the one that failed have taken effect');
   await ui.fill('Console password', 'Long-enough-1');
   await expect(ui.dialog).not.toContainText('Long-enough-1');
   await ui.submit('Create user', 'is created');
@@ -474,4 +477,28 @@ test('the alias and the password policy of the account are set and deleted @long
   await ui.act('Delete alias');
   await ui.submit('Delete alias', 'is deleted');
   expect(await aliases()).toEqual([]);
+});
+
+test('the search finds entities by name, ID and tag @long', async ({ ui, page, server }) => {
+  const iam = new IAMClient(server.config());
+  const trust = policy({ Effect: 'Allow', Principal: { Service: 'ec2.amazonaws.com' }, Action: 'sts:AssumeRole' });
+  const { User } = await iam.send(new CreateUserCommand({ UserName: 'ann', Tags: tags }));
+  await iam.send(new CreateRoleCommand({ RoleName: 'web', AssumeRolePolicyDocument: trust, Tags: tags }));
+  await iam.send(new CreateGroupCommand({ GroupName: 'Blue-team' }));
+  await iam.send(new CreatePolicyCommand({ PolicyName: 'blue', Path: '/a/', PolicyDocument: policy(allow('s3:*')) }));
+  await iam.send(new CreateOpenIDConnectProviderCommand({ Url: 'https://blue.example.com/id', ClientIDList: ['a'] }));
+  const lister = await server.user('lister', allow('iam:ListUsers'));
+  const found = ui.region('Results').getByRole('link');
+
+  await ui.open('/search?for=blue');
+  await expect(found).toHaveCount(5);
+  for (const kind of ['Users', 'Groups', 'Roles', 'Policies', 'Identity providers']) {
+    await ui.row(kind).getByRole('link').click();
+    await expect(ui.region('Details')).toContainText('arn:aws:iam::');
+    await page.goBack();
+  }
+
+  // Tags need GetAccountAuthorizationDetails. Without that right, names and IDs are still found.
+  await ui.open(`/search?for=${User?.UserId}`, lister);
+  await expect(found).toHaveText([User?.UserId ?? '']);
 });

@@ -92,6 +92,9 @@ function plan(values: Values) {
   return { call, documents, principal: custom ? undefined : values.principal };
 }
 
+/** Scrolls to the results, which the form may push out of sight. */
+const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: 'nearest' });
+
 export function Simulator() {
   const form = useForm(fromURL());
   const { source, actions, resources, context, withResourcePolicy } = form.values;
@@ -168,7 +171,11 @@ export function Simulator() {
       {current && (
         <Panel title="Results">
           <Load call={planned.call}>
-            {(results) => <Results results={results} principal={planned.principal} documents={planned.documents} />}
+            {(results) => (
+              <div ref={reveal} style={{ scrollMargin: '180px 0 240px' }}>
+                <Results results={results} principal={planned.principal} documents={planned.documents} />
+              </div>
+            )}
           </Load>
         </Panel>
       )}

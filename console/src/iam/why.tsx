@@ -143,13 +143,6 @@ function Explanation({ denial }: { denial: Denial }) {
         />
       </Panel>
       <Statements title="The statement that decided" of={denying.slice(0, 1)} denial={denial} />
-      <Statements title="Further statements that deny" of={denying.slice(1)} denial={denial} />
-      <Statements
-        title="Statements that allow, but do not suffice"
-        of={matched.filter((s) => s.effect === 'Allow')}
-        denial={denial}
-      />
-      <Statements title="Statements about the action that do not apply" of={unmatched} denial={denial} />
       {denial.decision === 'implicitDeny' && denial.policyType !== 'resource-based policy' && (
         <Panel
           title="The statement that is missing"
@@ -158,6 +151,13 @@ function Explanation({ denial }: { denial: Denial }) {
           <PolicyDocument document={JSON.stringify({ Effect: 'Allow', Action: action, Resource: resource }, null, 2)} />
         </Panel>
       )}
+      <Statements title="Further statements that deny" of={denying.slice(1)} denial={denial} />
+      <Statements
+        title="Statements that allow, but do not suffice"
+        of={matched.filter((s) => s.effect === 'Allow')}
+        denial={denial}
+      />
+      <Statements title="Statements about the action that do not apply" of={unmatched} denial={denial} />
     </>
   );
 }
