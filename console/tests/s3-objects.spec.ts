@@ -45,6 +45,10 @@ test('a bucket is created, browsed, copied from, emptied and deleted', async ({ 
   await ui.submit('Delete', 'Deleted: 30 objects');
   expect(await bucket.keys()).toEqual([markup, 'new/', ...names.map((name) => `new/${name}`)]);
 
+  await page.goto(`${server.console}/search?for=s3://photos/new/2026/07`);
+  await page.getByRole('link', { name: 's3://photos/new/2026/07.jpg' }).click();
+  await expect(ui.region('Preview')).toContainText('2026/07.jpg');
+
   await s3.createMultipartUpload({ Bucket, Key: 'half done' });
   await page.getByRole('link', { name: 'Buckets' }).first().click();
   await ui.select(Bucket);
@@ -219,7 +223,7 @@ test('a user who may read one bucket previews what it has', { tag: '@long' }, as
   await bucket.put('log', log, { ContentEncoding: 'gzip' });
   await bucket.put('sound', wave(), { ContentType: 'audio/wav' });
   await bucket.put('binary', wave());
-  await bucket.put('empty', '');
+  await bucket.put('empty', Buffer.alloc(0));
   await bucket.put('archived', 'thawed', { StorageClass: 'GLACIER' });
   await bucket.put('secret');
   const keys = await server.user(

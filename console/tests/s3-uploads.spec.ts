@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { expect, markup, test } from './fixtures';
-import { pick, TestBucket } from './s3';
+import { download, pick, TestBucket } from './s3';
 import type { Server } from './server';
 
 function write(server: Server, path: string, content: string | Buffer = path) {
@@ -60,7 +60,11 @@ test('files and directories are picked, dropped, retried and canceled', async ({
   expect((await bucket.head('in/dropped/deep/a b.txt')).ContentType).toBe('text/plain');
 
   // The second parts of two files are refused, and the user retries one and cancels the other.
-  await page.route(/partNumber=2/, (route) => route.continue({ url: `${route.request().url()}&unsigned=1` }));
+  const firstPart = page.waitForEvent('requestfinished', (request) => /first.*partNumber=1/.test(request.url()));
+  await page.route(/partNumber=2/, async (route) => {
+    await firstPart;
+    await route.continue({ url: `${route.request().url()}&unsigned=1` });
+  });
   const [first, second] = [writeRandom(server, 'first', 9), writeRandom(server, 'second', 9)];
   await ui.act('Upload');
   await pick(ui, 'Add files', [first.path, second.path]);
@@ -69,10 +73,13 @@ test('files and directories are picked, dropped, retried and canceled', async ({
   await expect(ui.row('in/first')).toContainText(/SignatureDoesNotMatch, request ID/);
   await ui.inspect('uploads');
   await page.unrouteAll();
+  const repeated: string[] = [];
+  page.on('request', (request) => repeated.push(...(request.url().match(/partNumber=\d+/) ?? [])));
   await ui.act('Retry', ui.row('in/first'));
   await ui.act('Cancel', ui.row('in/second'));
   await expect(page.getByText('Uploads: 1 completed, 1 canceled')).toBeVisible();
   expect(await digestOf(bucket, 'in/first')).toBe(first.digest);
+  expect(repeated).toEqual(['partNumber=2']);
   expect(await bucket.unfinished()).toEqual([]);
 
   await s3.createMultipartUpload({ Bucket, Key: markup });
@@ -196,14 +203,21 @@ proxied('an upload is canceled while it is under way', { tag: '@long' }, async (
   expect([await bucket.keys(), await bucket.unfinished()]).toEqual([[], []]);
 });
 
-test('an upload works without Web Crypto', { tag: '@long' }, async ({ ui, page, server }) => {
+test('a browser without Web Crypto and with a wrong clock uploads and downloads', { tag: '@long' }, async ({
+  ui,
+  page,
+  server,
+}) => {
   const bucket = await TestBucket.create(server, 'plain');
   const { path, digest } = writeRandom(server, 'file', 9);
   server.console = server.console.replace('127.0.0.1', 'cloud.test');
+  await page.clock.setSystemTime(Date.now() + 3 * 3600_000);
   await ui.open(bucket.url());
   expect(await page.evaluate(() => isSecureContext)).toBe(false);
   await ui.act('Upload');
   await pick(ui, 'Add files', path);
   await ui.submit('Upload', 'Uploads: 1 completed');
-  expect(await digestOf(bucket, 'file')).toBe(digest);
+  await ui.select('file');
+  const { content } = await download(ui);
+  expect(createHash('sha256').update(content).digest('hex')).toBe(digest);
 });

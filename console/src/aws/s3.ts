@@ -32,4 +32,12 @@ export function newS3Client(config?: S3ClientConfig) {
   return client;
 }
 
-export const s3 = service('s3api', newS3Client);
+let current: S3Client | undefined;
+
+export const s3 = service('s3api', () => {
+  current = newS3Client();
+  return current;
+});
+
+/** Returns the time of the server, as far as calls have shown that the clock of the browser is wrong. */
+export const serverTime = () => new Date(Date.now() + (current?.config.systemClockOffset ?? 0));

@@ -120,12 +120,15 @@ export function copyObjects(entries: Entry[], prefix = parentOf(entries[0]?.Key 
         <SelectField label="Destination bucket" choices={bucketNames} {...form.bind('Bucket')} />
         <TextField
           label={single ? 'Destination key' : 'Destination directory'}
-          description="A copy replaces an object of the same name. It keeps metadata and tags, and gets the default encryption of its bucket."
+          description="A copy replaces an object of the same name."
           {...form.bind('to')}
         />
+        A copy keeps metadata and tags, and gets the default encryption of its bucket.
       </>
     ),
     calls: ({ Bucket, to }, report) => {
+      if (new Set(entries.map((entry) => entry.Key)).size < entries.length)
+        throw new Error('Select only one version of each object.');
       const directory = to === '' || to.endsWith('/') ? to : `${to}/`;
       const keyOf = (entry: Entry) => (single && to !== directory ? to : directory + entry.Key.slice(prefix.length));
       return entries.map((entry) => copy(entry, { Bucket, Key: keyOf(entry) }, report));

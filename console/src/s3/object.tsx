@@ -14,7 +14,7 @@ import { Page, PageTabs, Panel, Properties, Stack } from '../parts/page';
 import { TagsPanel, toTags } from '../parts/tags';
 import { copyObjects } from './copy';
 import { deleteObjects } from './delete';
-import { type Address, bucketURL, nameOf, parentOf, s3URI } from './keys';
+import { type Address, bucketURL, count, nameOf, parentOf, s3URI } from './keys';
 import type { Entry } from './listing';
 import { ObjectLock } from './lock';
 import { Encryption, Metadata } from './metadata';
@@ -50,6 +50,7 @@ function actions(object: Address, head: HeadObjectOutput) {
 const expiryOf = (header?: string) => time(header?.match(/expiry-date="(.*?)"/)?.[1]);
 
 function Details({ object, head }: { object: Address; head: HeadObjectOutput }) {
+  const size = head.ContentLength ?? 0;
   const optional = {
     'Version ID': head.VersionId,
     Expires: expiryOf(head.Expiration),
@@ -60,11 +61,11 @@ function Details({ object, head }: { object: Address; head: HeadObjectOutput }) 
     <Panel title="Details">
       <Properties
         of={{
-          Size: `${bytes(head.ContentLength)} (${head.ContentLength?.toLocaleString('en')} bytes)`,
+          Size: size < 1024 ? bytes(size) : `${bytes(size)} (${count(size, 'byte')})`,
           Type: head.ContentType,
           Modified: time(head.LastModified),
           'S3 URI': <Code name="S3 URI" text={s3URI(object.Bucket, object.Key)} />,
-          ETag: head.ETag,
+          ETag: head.ETag?.replaceAll('"', ''),
           'Storage class': head.StorageClass ?? 'STANDARD',
           ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value)),
         }}

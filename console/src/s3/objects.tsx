@@ -40,7 +40,9 @@ const createDirectory = (Bucket: string, prefix: string) =>
 function Name({ entry, prefix }: { entry: Entry; prefix: string }) {
   return (
     <span style={{ whiteSpace: 'pre' }}>
-      <Icon name={entry.kind === 'directory' ? 'folder' : 'file'} />{' '}
+      <span style={{ marginRight: 6 }}>
+        <Icon name={entry.kind === 'directory' ? 'folder' : 'file'} />
+      </span>
       {entry.Key.slice(prefix.length) || '(this directory)'}
     </span>
   );

@@ -44,7 +44,7 @@ function Text({ text, cut, html }: { text: string; cut: boolean; html: boolean }
   const [view, setView] = useState('page');
   if (!text) return <Note>The object is empty.</Note>;
   if (looksBinary(text)) return <Note>There is no preview of this kind of object. Download it instead.</Note>;
-  const policy = `<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:">`;
+  const policy = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
   return (
     <Stack>
       {html && (
@@ -62,7 +62,7 @@ function Text({ text, cut, html }: { text: string; cut: boolean; html: boolean }
         <iframe
           title="Content"
           sandbox=""
-          srcDoc={`<!doctype html>${policy}${text}`}
+          srcDoc={`<!doctype html><meta http-equiv="Content-Security-Policy" content="${policy}">${text}`}
           style={{ width: '100%', height: '60vh', border: 0, background: 'white', colorScheme: 'light' }}
         />
       ) : (

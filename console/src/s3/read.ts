@@ -1,7 +1,7 @@
 import { GetObjectCommand, type GetObjectCommandInput, HeadObjectCommand } from '@aws-sdk/client-s3';
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner';
 import { Call } from '../aws/call';
-import { newS3Client, s3 } from '../aws/s3';
+import { newS3Client, s3, serverTime } from '../aws/s3';
 import type { Address } from './keys';
 
 /** Returns only the fields that name an object, so that no other field of a row gets into a request. */
@@ -26,4 +26,4 @@ export function headObject(object: Address) {
 
 /** Returns a URL of the endpoint that reads an object without further credentials. */
 export const presign = (input: GetObjectCommandInput, expiresIn: number) =>
-  getSignedUrl(newS3Client(), new GetObjectCommand(input), { expiresIn });
+  getSignedUrl(newS3Client(), new GetObjectCommand(input), { expiresIn, signingDate: serverTime() });

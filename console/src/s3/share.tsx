@@ -1,6 +1,6 @@
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { quote } from '../aws/cli';
-import { s3 } from '../aws/s3';
+import { s3, serverTime } from '../aws/s3';
 import { action } from '../parts/action';
 import { SelectField } from '../parts/fields';
 import { Code, time } from '../parts/format';
@@ -48,12 +48,12 @@ const durations = [
 
 function sessionNote() {
   const end = time(getSession()?.expiration);
-  return `The link is signed with the keys of your session, and ends with them${end ? ` on ${end}` : ''} at the latest.`;
+  return `The link is signed with your session's keys, and ends with them${end ? ` on ${end}` : ''} at the latest.`;
 }
 
 function endOf(seconds: number) {
   const { expiration } = getSession() ?? {};
-  return new Date(Math.min(Date.now() + seconds * 1000, expiration ? Date.parse(expiration) : Infinity));
+  return new Date(Math.min(serverTime().getTime() + seconds * 1000, expiration ? Date.parse(expiration) : Infinity));
 }
 
 /** Makes a presigned link to the current version of an object. */

@@ -49,7 +49,7 @@ export function UploadBanner() {
       value={(100 * sent) / (size || 1)}
     />
   );
-  const ended = having(uploads, 'Failed').length > 0 ? 'error' : 'success';
+  const ended = having(uploads, 'Failed').length > 0 ? 'error' : counted.length > 0 ? 'success' : 'info';
   return (
     <Flashbar
       items={[
@@ -71,7 +71,12 @@ export function UploadBanner() {
 }
 
 function status(upload: Upload) {
-  if (upload.error) return <Failure error={upload.error} />;
+  if (upload.error)
+    return (
+      <div style={{ whiteSpace: 'normal', minWidth: 280 }}>
+        <Failure error={upload.error} />
+      </div>
+    );
   if (upload.status === 'Skipped') return <StatusIndicator type="info">Skipped: the object exists</StatusIndicator>;
   return <State value={upload.status} />;
 }
@@ -100,10 +105,7 @@ export function Uploads() {
   const name = ({ target }: Upload) => s3URI(target.Bucket, target.Key);
   const urgent = ['Failed', 'Uploading', 'Canceling', 'Waiting', 'Canceled', 'Skipped', 'Completed'] as const;
   return (
-    <Page
-      title="Uploads"
-      description="The uploads of this browser tab. A broken request is repeated, and a retry keeps the parts that have arrived."
-    >
+    <Page title="Uploads" description="The uploads of this browser tab. A retry keeps the parts that have arrived.">
       {uploads.length > 1 && <Controls uploads={uploads.filter((u) => u.status !== 'Canceled')} suffix=" all" />}
       <ResourceTable
         title="Files"

@@ -77,26 +77,10 @@ export class Transport {
     const session = getSession();
     if (session?.arn !== owner) throw new Error('The upload has stopped because its session has ended.');
     if (!this.client || session !== this.session) {
-      [this.client, this.session] = [this.newClient(), session];
+      [this.client, this.session] = [newS3Client({ maxAttempts: 1, requestHandler: { handle } }), session];
     }
     const { client } = this;
     // A Call notices expired keys.
     return Call.of('', () => f(client)).run(new AbortController().signal);
-  }
-
-  private newClient() {
-    const client = newS3Client({ maxAttempts: 1, requestHandler: { handle } });
-    // Without Web Crypto, SHA-256 would block the page. The signature still covers the CRC32 of the body.
-    if (!isSecureContext) {
-      client.middlewareStack.add(
-        (next) => (args) => {
-          const { method, headers } = args.request as Request;
-          if (method === 'PUT') headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
-          return next(args);
-        },
-        { step: 'build' },
-      );
-    }
-    return client;
   }
 }

@@ -9,9 +9,10 @@ import {
 } from '@aws-sdk/client-s3';
 import { getSession } from '../../session';
 import { partSize } from '../keys';
+import { crc32 } from './checksum';
 import { type Options, Transport } from './transport';
 
-/** The requests at a time. Each has one part in memory. A browser has six connections, and pages need some too. */
+/** The requests at a time. A browser has six connections, and pages need some too. */
 const concurrency = 4;
 
 /** The seconds before each automatic retry of a request. */
@@ -150,11 +151,11 @@ export class Upload {
     }
   }
 
-  /** Reads a part of the file when a request is free, and sends it. */
+  /** Sends a part when a request is free. The browser streams it from the file, and the server checks its CRC32. */
   private sendPart<T>(
     index: number,
     abortSignal: AbortSignal,
-    send: (client: S3Client, body: Uint8Array, options: Options) => Promise<T>,
+    send: (client: S3Client, body: { Body: Blob; ChecksumCRC32: string }, options: Options) => Promise<T>,
   ) {
     const onProgress = (sent: number) => {
       this.progress[index] = sent;
@@ -163,10 +164,13 @@ export class Upload {
     return this.pool.parts(async () => {
       abortSignal.throwIfAborted();
       const size = partSize(this.file.size);
-      const body = new Uint8Array(await this.file.slice(index * size, (index + 1) * size).arrayBuffer());
+      const Body = this.file.slice(index * size, (index + 1) * size);
+      // Each attempt reads the part, so that a file which has changed is not taken for a broken connection.
+      const attempt = async (client: S3Client) =>
+        send(client, { Body, ChecksumCRC32: await crc32(Body) }, { abortSignal, onProgress });
       try {
-        const result = await this.request((client) => send(client, body, { abortSignal, onProgress }), abortSignal);
-        onProgress(body.length);
+        const result = await this.request(attempt, abortSignal);
+        onProgress(Body.size);
         return result;
       } catch (error) {
         onProgress(0);
@@ -184,8 +188,8 @@ export class Upload {
   }
 
   private putWhole(signal: AbortSignal) {
-    return this.sendPart(0, signal, (client, Body, options) =>
-      client.send(new PutObjectCommand({ ...this.description, ...this.condition, Body }), options),
+    return this.sendPart(0, signal, (client, body, options) =>
+      client.send(new PutObjectCommand({ ...this.description, ...this.condition, ...body }), options),
     );
   }
 
@@ -201,8 +205,8 @@ export class Upload {
     const work = async () => {
       for (let index = missing.shift(); index !== undefined; index = missing.shift()) {
         const PartNumber = index + 1;
-        const { ETag, ChecksumCRC32 } = await this.sendPart(index, stop, (client, Body, options) =>
-          client.send(new UploadPartCommand({ ...upload, PartNumber, Body, ChecksumAlgorithm: 'CRC32' }), options),
+        const { ETag, ChecksumCRC32 } = await this.sendPart(index, stop, (client, body, options) =>
+          client.send(new UploadPartCommand({ ...upload, PartNumber, ...body }), options),
         );
         this.parts[index] = { PartNumber, ETag, ChecksumCRC32 };
       }
