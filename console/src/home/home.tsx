@@ -78,7 +78,7 @@ function Quotas({ quotas }: Usage) {
   if (fullest.length === 0) return 'Nothing that has a limit is in use.';
   return (
     <Columns width={180}>
-      {fullest.slice(0, 6).map((quota) => (
+      {fullest.slice(0, 4).map((quota) => (
         <ProgressBar key={quota.name} label={quota.name} value={100 * share(quota)} additionalInfo={useOf(quota)} />
       ))}
     </Columns>
@@ -124,11 +124,11 @@ export function Home() {
             <Panel title="This account">
               <Figures of={of} />
             </Panel>
-            <Columns width={380}>
-              <Panel title="Needs attention">
+            <Columns width={480}>
+              <Panel title="Needs attention" fitHeight>
                 <Attention of={of} />
               </Panel>
-              <Panel title="Quotas">
+              <Panel title="Quotas" fitHeight>
                 <Quotas {...of} />
               </Panel>
             </Columns>

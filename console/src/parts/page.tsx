@@ -45,8 +45,8 @@ export function Page({ title, description, actions = [], children }: HeadedProps
   );
 }
 
-/** A part of a page, with a heading. */
-export function Panel({ title, description, actions, children }: HeadedProps) {
+/** A part of a page, with a heading. With fitHeight, it is as high as its neighbor in a grid. */
+export function Panel({ title, description, actions, children, fitHeight }: HeadedProps & { fitHeight?: boolean }) {
   const header = (
     <Header description={description} actions={actions && <Actions actions={actions} />}>
       {title}
@@ -54,7 +54,9 @@ export function Panel({ title, description, actions, children }: HeadedProps) {
   );
   return (
     <section aria-label={title}>
-      <Container header={header}>{children}</Container>
+      <Container header={header} fitHeight={fitHeight}>
+        {children}
+      </Container>
     </section>
   );
 }
