@@ -214,3 +214,35 @@ test('an Elastic IP address moves from an instance to an interface @long', async
   await ui.submit('Delete', `Deleted: ${nic}`);
   await expect(net.ec2.describeNetworkInterfaces({ NetworkInterfaceIds: [nic] })).rejects.toThrow('does not exist');
 });
+
+test('the search finds networks, volumes and images by tag, name and ID @long', async ({ ui, page, server }) => {
+  const net = new Network(server);
+  const { ec2 } = net;
+  const VpcId = await net.vpc('shop');
+  const SubnetId = await net.subnet(VpcId, 'shop', '10.0.0.0/24');
+  const { VolumeId } = await ec2.createVolume({ AvailabilityZone: 'us-east-1a', Size: 1 });
+  const Resources = [
+    VpcId,
+    SubnetId,
+    VolumeId,
+    await net.table(VpcId, 'shop'),
+    await net.gateway(VpcId, 'shop'),
+    (await ec2.createSecurityGroup({ VpcId, GroupName: 'tills', Description: 'tills' })).GroupId,
+    (await ec2.createNetworkAcl({ VpcId })).NetworkAcl?.NetworkAclId,
+    (await ec2.createNetworkInterface({ SubnetId })).NetworkInterface?.NetworkInterfaceId,
+    (await ec2.allocateAddress()).AllocationId,
+    (await ec2.createSnapshot({ VolumeId })).SnapshotId,
+    (await ec2.describeImages()).Images?.[0]?.ImageId,
+  ].map(String);
+  await ec2.createTags({ Resources, Tags: [{ Key: 'team', Value: 'payments' }] });
+  const found = async (text: string) => {
+    await ui.open(`/search?for=${text}`);
+    await expect(ui.region('Results')).toBeVisible();
+    await expect(page.getByRole('alert')).toHaveCount(0);
+    return (await ui.region('Results').getByRole('link').allInnerTexts()).sort();
+  };
+  expect(await found('paym')).toEqual(Resources.toSorted());
+  expect(await found('till')).toEqual([Resources[5]]);
+  expect(await found(VolumeId?.slice(0, 12) ?? '')).toEqual([VolumeId]);
+  for (const id of Resources) expect(await found(id)).toContain(id);
+});

@@ -14,6 +14,7 @@ import {
 } from '@aws-sdk/client-ec2';
 import { Call } from '../aws/call';
 import { ec2 } from '../aws/ec2';
+import type { Hit } from '../section';
 
 export const where = (Name: string, ...Values: string[]): Filter => ({ Name, Values });
 
@@ -25,6 +26,14 @@ export const containing = (text: string) => `*${exactly(text)}*`;
 /** Returns the filter for an ID or its beginning. The server finds a whole ID without reading other instances. */
 export const byInstanceId = (text: string) =>
   /^i-[0-9a-f]*$/.test(text) ? where('instance-id', text.length < 19 ? `${text}*` : text) : undefined;
+
+/** Finds what matches any of the filters. The filters of one request must all match. */
+export function anyOf(find: (Filters: Filter[]) => Call<Hit[]>, first: Filter, ...others: Filter[]) {
+  return find([first]).chain(JSON.stringify(others), async (hits, signal) => {
+    const more = await Promise.all(others.map((filter) => find([filter]).run(signal)));
+    return [...new Map([hits, ...more].flat().map((hit) => [hit.id, hit])).values()].slice(0, 20);
+  });
+}
 
 export const instances = (request: DescribeInstancesRequest) =>
   ec2(DescribeInstancesCommand, request).map((out) => ({

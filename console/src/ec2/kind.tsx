@@ -6,6 +6,7 @@ import { action } from '../parts/action';
 import type { Choice } from '../parts/fields';
 import { pageSize } from '../parts/table';
 import type { Hit } from '../section';
+import { anyOf, containing, exactly } from './calls';
 import { nameOf } from './tags';
 
 /** The values of filters by their names: `{ 'vpc-id': id }`. */
@@ -90,15 +91,14 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
     description: [this.name(row) && this.id(row), ...this.definition.summary(row)].filter(Boolean).join(', '),
   });
 
-  /** Returns the calls of the search. EC2 has no "or" between filters, so names and tags take a call each. */
-  search(title: string, text: string): Record<string, Call<Hit[]>> {
-    const find = (where: Where) =>
-      this.page(where, 10).map(({ items }) =>
-        items.map((row) => ({ id: this.id(row), name: this.name(row), href: this.href(row) })),
-      );
-    const where = this.matching(text);
-    const byName = (this.definition.nameFilter ?? '') in where;
-    return { [title]: find(where), ...(byName && { [`${title} by tag`]: find({ 'tag-value': `*${text}*` }) }) };
+  /** Finds resources by ID, name, or the key or value of a tag. */
+  search(text: string): Call<Hit[]> {
+    const find = (Filters: Filter[]) =>
+      this.definition
+        .describe({ Filters, MaxResults: 20 })
+        .map(({ items }) => items.map((row) => ({ id: this.id(row), name: this.name(row), href: this.href(row) })));
+    const others = filters({ 'tag-value': containing(text), ...this.matching(text) }) ?? [];
+    return anyOf(find, { Name: 'tag-key', Values: [exactly(text)] }, ...others);
   }
 
   /** Names resources in a warning: "volume vol-1 (data)". */
@@ -121,10 +121,10 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
   private matching(typed: string): Where {
     const { prefix, idFilter, nameFilter = 'tag-value' } = this.definition;
     const text = typed.trim();
-    const [, key, value] = text.match(/^([^=]+)=(.*)$/s) ?? [];
+    const [, key, value = ''] = text.match(/^([^=]+)=(.*)$/s) ?? [];
     if (!text) return {};
     if (new RegExp(`^${prefix}-[0-9a-f]*$`).test(text)) return { [idFilter]: `${text}*` };
-    return key ? { [`tag:${key}`]: `${value}*` } : { [nameFilter]: `*${text}*` };
+    return key ? { [`tag:${key}`]: `${exactly(value)}*` } : { [nameFilter]: containing(text) };
   }
 }
 

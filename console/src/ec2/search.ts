@@ -1,19 +1,10 @@
 import { DescribeKeyPairsCommand, type Filter } from '@aws-sdk/client-ec2';
-import type { Call } from '../aws/call';
 import { ec2 } from '../aws/ec2';
-import type { Hit, Search } from '../section';
-import { byInstanceId, containing, exactly, instances, templates, where } from './calls';
+import type { Search } from '../section';
+import { anyOf, byInstanceId, containing, exactly, instances, templates, where } from './calls';
 import { nameOf } from './tags';
 
 const MaxResults = 20;
-
-/** Finds what matches any of the filters. The filters of one request must all match. */
-function anyOf(find: (Filters: Filter[]) => Call<Hit[]>, first: Filter, ...others: Filter[]) {
-  return find([first]).chain(JSON.stringify(others), async (hits, signal) => {
-    const more = await Promise.all(others.map((filter) => find([filter]).run(signal)));
-    return [...new Map([hits, ...more].flat().map((hit) => [hit.id, hit])).values()].slice(0, MaxResults);
-  });
-}
 
 const findInstances = (Filters: Filter[]) =>
   instances({ Filters, MaxResults }).map(({ items }) =>

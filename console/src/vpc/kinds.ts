@@ -2,7 +2,6 @@ import {
   type Address,
   DescribeAddressesCommand,
   DescribeAvailabilityZonesCommand,
-  DescribeInstancesCommand,
   DescribeInternetGatewaysCommand,
   DescribeNetworkAclsCommand,
   DescribeNetworkInterfacesCommand,
@@ -21,6 +20,7 @@ import {
   type Vpc,
 } from '@aws-sdk/client-ec2';
 import { ec2 } from '../aws/ec2';
+import { instances as describeInstances } from '../ec2/calls';
 import { Kind } from '../ec2/kind';
 
 export const page = <T>(items: T[] = [], next?: string) => ({ items, next });
@@ -147,11 +147,5 @@ export const instances = new Kind<Instance>({
   idFilter: 'instance-id',
   id: (instance) => instance.InstanceId,
   summary: (instance) => [instance.State?.Name, instance.PrivateIpAddress],
-  describe: (query, InstanceIds) =>
-    ec2(DescribeInstancesCommand, { ...query, InstanceIds }).map((out) =>
-      page(
-        out.Reservations?.flatMap((reservation) => reservation.Instances ?? []),
-        out.NextToken,
-      ),
-    ),
+  describe: (query, InstanceIds) => describeInstances({ ...query, InstanceIds }),
 });

@@ -2,12 +2,12 @@ import type { Search } from '../section';
 import { acls, addresses, gateways, groups, interfaces, routeTables, subnets, vpcs } from './kinds';
 
 export const search: Search = (text) => ({
-  ...vpcs.search('VPCs', text),
-  ...subnets.search('Subnets', text),
-  ...routeTables.search('Route tables', text),
-  ...gateways.search('Internet gateways', text),
-  ...groups.search('Security groups', text),
-  ...acls.search('Network ACLs', text),
-  ...addresses.search('Elastic IP addresses', text),
-  ...interfaces.search('Network interfaces', text),
+  VPCs: vpcs.search(text),
+  Subnets: subnets.search(text),
+  'Route tables': routeTables.search(text),
+  'Internet gateways': gateways.search(text),
+  'Security groups': groups.search(text),
+  'Network ACLs': acls.search(text),
+  'Elastic IP addresses': addresses.search(text),
+  'Network interfaces': interfaces.search(text),
 });
