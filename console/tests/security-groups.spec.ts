@@ -30,7 +30,9 @@ test('a security group is edited as rules, and only the difference is saved', as
   await expect(ui.dialog).toContainText('Rule 3: Enter a port from 0 to 65535');
   await ui.fill('Ports', '8000-8080');
   await source.last().fill('bal');
-  await page.getByRole('option', { name: 'balancers' }).click();
+  await expect(page.getByRole('option')).toHaveText([/balancers/]);
+  await page.keyboard.press('ArrowDown');
+  await page.keyboard.press('Enter');
   await ui.fill('Description', 'from the balancers');
   await ui.inspect('security-group-rules');
   await ui.submit('Edit inbound rules', 'The inbound rules are saved');

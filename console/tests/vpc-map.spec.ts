@@ -86,7 +86,7 @@ test('the map of a large VPC is bounded, and a user with few rights sees a part 
 
   await ui.open(`/vpc/vpcs/${vpc}`);
   const [first, last] = [node(page, `s0 ${markup}`), node(page, `s8 ${markup}`)];
-  await expect(first.getByRole('listitem')).toHaveCount(6);
+  await expect(first.getByRole('listitem')).toHaveCount(8);
   await expect(ui.region('Gateways')).toContainText('No internet gateway is attached');
   await expect(last).toHaveCount(0);
   await ui.inspect('vpc-map-large');

@@ -85,7 +85,6 @@ export function SnapshotTable({ where, scope }: { where: Where; scope?: ReactNod
         State: stateOf,
         'Volume size': (snapshot) => gib(snapshot.VolumeSize),
         Started: (snapshot) => time(snapshot.StartTime),
-        ...(scope ? { Volume: volumeOf } : {}),
         Description: (snapshot) => snapshot.Description,
       }}
       actions={scope ? (rows) => [...actionsOf(rows), createSnapshot()] : undefined}

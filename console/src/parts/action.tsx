@@ -39,7 +39,7 @@ interface Definition<V, R> {
   disabled?: boolean;
   /** Shows the action as the main button. */
   primary?: boolean;
-  wide?: boolean;
+  wide?: boolean | 'very';
 }
 
 /** A button or menu item. It opens a dialog or a URL. */
@@ -128,7 +128,7 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
     <Modal
       visible
       header={label}
-      size={props.wide ? 'large' : 'medium'}
+      size={props.wide === 'very' ? 'x-large' : props.wide ? 'large' : 'medium'}
       closeAriaLabel="Close"
       // A click beside the dialog must not discard what was typed, or a secret.
       onDismiss={({ detail }) => detail.reason !== 'overlay' && close()}

@@ -110,7 +110,7 @@ function Rules({ group, egress }: { group: SecurityGroup; egress: boolean }) {
     stored &&
     action({
       label: `Edit ${direction} rules`,
-      wide: true,
+      wide: 'very',
       initial: { drafts: stored.map(toDraft) },
       fields: (form) => <RuleEditor vpc={group.VpcId ?? ''} egress={egress} {...form.bind('drafts')} />,
       calls: ({ drafts }) => difference(id, egress, stored, drafts),

@@ -9,7 +9,7 @@ import { gateways, instances, isMain, isPublic, routeTables, subnets } from './k
 import { destinationOf } from './routes';
 
 /** A subnet shows this many instances, and a route table this many routes. */
-const maxInstances = 6;
+const maxInstances = 8;
 const maxRoutes = 6;
 
 /** The filter for instances that have not ended. */
