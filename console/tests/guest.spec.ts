@@ -60,7 +60,7 @@ test('a real guest is launched with the defaults, and used on its serial console
   await ui.act('Connect', panel);
   await expect(panel.getByRole('status')).toHaveText('Connected');
   await type('root', '~ #');
-  await type('uname -sr; free -m; df -h /; echo $((6 * 7))', /Mounted on.*42/s);
+  await type('clear; uname -sr; free -m; df -h /; echo $((6 * 7))', /Mounted on.*42/s);
   await ui.inspect('serial-console');
 
   // The guest prints markup, a link, a title, and counts that would keep the terminal busy.

@@ -283,6 +283,10 @@ test('a launch template gets versions, is launched and deleted', async ({ ui, pa
   expect(versions.LaunchTemplateVersions).toMatchObject([{ VersionNumber: 2, DefaultVersion: true }]);
 
   await ui.act('Launch instances');
+  await ui.choose('Launch template', 'No template');
+  await expect(commandLine(ui)).toContainText('--image-id');
+  await ui.choose('Launch template', 'web');
+  await expect(commandLine(ui)).toContainText('--launch-template');
   await ui.choose('Instance type', 't3.medium');
   await expect(commandLine(ui)).toContainText(
     /--launch-template '\S+"Version":"2"}' --instance-type t3.medium --count/,

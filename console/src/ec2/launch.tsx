@@ -15,7 +15,17 @@ import { useNotify } from '../parts/notices';
 import { Page, Panel, Stack } from '../parts/page';
 import { navigate, url, useParameter } from '../parts/url';
 import { getSession } from '../session';
-import { admitsSSH, imageOf, isSimulated, isTiny, securityGroups, templates, templateVersion, where } from './calls';
+import {
+  admitsSSH,
+  containing,
+  imageOf,
+  isSimulated,
+  isTiny,
+  securityGroups,
+  templates,
+  templateVersion,
+  where,
+} from './calls';
 import { commonTypes, fits, none } from './choices';
 import { createKeyPair, keyPairs } from './key-pairs';
 import { launchCall, sshGroupName } from './launch-calls';
@@ -95,10 +105,11 @@ const Section = ({ title, children }: { title: string; children: ReactNode }) =>
 );
 
 function TemplateField({ template }: { template: LaunchTemplateVersion | undefined }) {
-  const choices = templates({ MaxResults: 200 }).map(({ items }) => [
-    { value: none, label: 'No template' },
-    ...items.map((t) => ({ value: t.LaunchTemplateId ?? '', label: t.LaunchTemplateName })),
-  ]);
+  const choices = (text: string) =>
+    templates({ Filters: [where('launch-template-name', containing(text))], MaxResults: 50 }).map(({ items }) => [
+      { value: none, label: 'No template' },
+      ...items.map((t) => ({ value: t.LaunchTemplateId ?? '', label: t.LaunchTemplateName })),
+    ]);
   return (
     <SelectField
       label="Launch template"
