@@ -61,7 +61,7 @@ type items[T any] struct {
 // encodedVerdict returns an encrypted message that says why a call was refused. Only principals with permission to
 // decode it can read it.
 func (s *Server) encodedVerdict(c *Call, action, arn string, facts map[string][]string, err error) string {
-	denial := cmp.Or(iam.DenialOf(err), new(iam.Denial))
+	denial := cmp.Or(iam.DenialOf(err), new(iam.Denial)).ForCaller()
 	v := verdict{
 		ExplicitDeny: denial.Explicit, MatchedStatements: items[statement]{[]statement{}},
 		Failures: items[string]{[]string{}},

@@ -183,5 +183,5 @@ func fields(raw string) []sigv4.Field {
 // Why returns the end of AWS's message for a refusal by core/iam. It says whether a policy denies the action or none
 // allows it.
 func Why(err error, action string) string {
-	return cmp.Or(iam.DenialOf(err), &iam.Denial{Action: action, By: "identity-based policy"}).Why()
+	return cmp.Or(iam.DenialOf(err), &iam.Denial{Action: action, By: "identity-based policy"}).ForCaller().Why()
 }

@@ -134,7 +134,7 @@ func trustError(d *Denial, outsider *policy.Principal) error {
 	e := &errs.E{Op: "iam.AssumeRole", Kind: errs.Denied, Reason: AccessDenied, Msg: d.refusal(), Err: d}
 	if d.By == policy.ResourceBased {
 		d.By = "role trust policy"
-	} else if d.Explicit {
+	} else if d.ForCaller().Explicit {
 		e.Msg = d.Error()
 	}
 	if outsider != nil && outsider.Provider != "" {

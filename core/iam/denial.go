@@ -21,6 +21,10 @@ type Denial struct {
 	// the accounts of the principal, if it has one, of the resource, and of the resource's policy
 	Account, ResourceAccount, PolicyAccount string
 
+	// Foreign says that another account than the principal's has the resource or its policy, and does not allow the
+	// request. See [Denial.ForCaller].
+	Foreign bool
+
 	Explicit bool        // a statement denies the request; otherwise none allows it
 	By       policy.Type // the type of policy that denies it, or that does not allow it
 	// statements that match the action: first those that deny, then those that allow, then the rest
@@ -33,6 +37,18 @@ type Denial struct {
 func DenialOf(err error) *Denial {
 	d, _ := errors.AsType[*Denial](err)
 	return d
+}
+
+// ForCaller returns what the account of the principal may know. If another account refuses the request, that is nothing
+// but the refusal. Even the effect of the principal's own policies is left out, because their conditions can test
+// whether the resource exists, and can guess its tags letter by letter.
+func (d *Denial) ForCaller() *Denial {
+	if !d.Foreign {
+		return d
+	}
+	told := *d
+	told.Explicit, told.By, told.Statements, told.Context = false, policy.ResourceBased, nil, nil
+	return &told
 }
 
 // Why returns the end of AWS's message.
@@ -60,6 +76,7 @@ func (d *Denial) refusal() string {
 // denied returns the error for a refused request. Its message says nothing about the policies of another account.
 func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	q := &e.query.Principal
+	foreign := e.refusedByOtherAccount()
 	e.seen = map[string][]string{}
 	all := e.docs.Explain(&e.query)
 	slices.SortStableFunc(all, func(a, b policy.Match) int {
@@ -69,10 +86,10 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 		Principal: cmp.Or(e.Principal.ARN, q.Service, q.Provider, "anonymous"), Action: e.Action, Resource: e.Resource,
 		Explicit: decision == policy.ExplicitDeny, By: by, Statements: all[:min(len(all), maxExplained)],
 		Context: e.seen, Account: e.Principal.AccountID, ResourceAccount: e.ResourceAccount,
-		PolicyAccount: cmp.Or(e.PolicyAccount, e.ResourceAccount),
+		PolicyAccount: cmp.Or(e.PolicyAccount, e.ResourceAccount), Foreign: foreign,
 	}
 	message := d.Error()
-	if by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
+	if foreign || by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
 		if message = d.refusal(); strings.HasPrefix(e.Action, "s3:") {
 			message = "Access Denied"
 		}
@@ -80,6 +97,18 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	return &errs.E{
 		Op: "iam.Authorize", Kind: errs.Denied, Reason: AccessDenied, Resource: e.Resource, Msg: message, Err: d,
 	}
+}
+
+// refusedByOtherAccount reports whether another account refuses the request, whatever the principal's policies say.
+func (e *evaluation) refusedByOtherAccount() bool {
+	other := func(account string) bool { return e.Principal.AccountID != "" && account != e.Principal.AccountID }
+	otherPolicy := other(cmp.Or(e.PolicyAccount, e.ResourceAccount))
+	if !otherPolicy && !other(e.ResourceAccount) {
+		return false
+	}
+	decision := e.Policy.Evaluate(&e.query)
+	return otherPolicy && decision == policy.ExplicitDeny ||
+		other(e.ResourceAccount) && decision != policy.Allowed && !e.Granted
 }
 
 // ExplicitlyDenied reports whether err is a refusal because a policy denies the request, and not because none allows

@@ -64,10 +64,11 @@ func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explan
 	if x.OtherAccount = true; d.Account != account {
 		return &x
 	}
+	d = d.ForCaller()
 	x.add(d, slices.DeleteFunc(slices.Clone(d.Statements), func(m policy.Match) bool {
 		return m.Type == policy.ResourceBased && d.PolicyAccount != account
 	}))
-	if d.By == policy.ResourceBased && d.PolicyAccount != account {
+	if d.Foreign {
 		x.Decision = "" // whether that policy denies the request or only does not allow it
 	}
 	return &x

@@ -291,8 +291,45 @@ func TestDenialIsExplainedOnlyToItsAccount(t *testing.T) {
 			"Effect":"Deny","Principal":"*","Action":"s3:PutObject*","Resource":"arn:aws:s3:::%s/*",
 			"Condition":{"StringNotEquals":{"aws:Referer":"password"}}}}`, bucket)))
 		id := ann.deniedID(tenant.REST("s3", "PUT", "/"+bucket+"/key", nil))
-		has(red.why(id), `"otherAccount":true`, "Mine", "!Theirs", "!password", "!eferer", `!"decision"`)
+		has(red.why(id), `"otherAccount":true`, "!Mine", "!Theirs", "!password", "!eferer", `!"decision"`)
 		has(string(testutil.MustGet(s.admin.Why(t.Context(), id))(t)), "Theirs", "password")
+	}
+}
+
+func TestRefusalRevealsNothingAboutTheResourceOfAnotherAccount(t *testing.T) {
+	s := startCloud(t, settings(t.TempDir()))
+	red, blue := s.newResident("red", 1), s.newResident("blue", 1)
+	ann := s.newUser(red, "ann")
+	blue.must(tenant.REST("s3", "PUT", "/private", nil))
+	put := tenant.REST("s3", "PUT", "/private/key", nil)
+	put.Request.Set("x-amz-tagging", "patient=alice")
+	blue.must(put)
+	role := blue.must(tenant.Query("iam", "CreateRole",
+		"RoleName=r&Tags.member.1.Key=patient&Tags.member.1.Value=alice&AssumeRolePolicyDocument=%s",
+		url.QueryEscape(`{"Statement":{"Effect":"Deny","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}`))).Text("Arn")
+	assume := func(arn string) tenant.Call {
+		return tenant.Query("sts", "AssumeRole", "RoleSessionName=ann&RoleArn=%s", arn)
+	}
+	varying := regexp.MustCompile(`"(requestId|time)":"[^"]*"|role/\w|private/\w+`)
+	// The second call of each pair is for a resource that does not exist.
+	for _, calls := range [][]tenant.Call{
+		{tenant.REST("s3", "GET", "/private/key", nil), tenant.REST("s3", "GET", "/private/none", nil)},
+		{assume(role), assume(strings.TrimSuffix(role, "r") + "x")},
+	} {
+		seen := map[string]bool{} // an explanation has the message of the response too
+		for _, effect := range []string{"Allow", "Deny"} {
+			for _, guess := range []string{"a*", "b*"} {
+				const statement = `{"Effect":%q,"Action":"*","Resource":"*","Condition":{"StringLike":{%q:%q}}}`
+				red.setPolicy("ann", fmt.Sprintf(statement, effect, "s3:ExistingObjectTag/patient", guess),
+					fmt.Sprintf(statement, effect, "aws:ResourceTag/patient", guess))
+				for _, call := range calls {
+					seen[varying.ReplaceAllString(red.why(ann.deniedID(call)), "")] = true
+				}
+			}
+		}
+		if len(seen) != 1 {
+			t.Errorf("%s: the refusals differ: %v", calls[0].Name, seen)
+		}
 	}
 }
 
