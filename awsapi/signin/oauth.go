@@ -1,11 +1,13 @@
 package signin
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -31,7 +33,7 @@ type authorizeRequest struct {
 // askForConsent sends a browser to the console, whose origin has the session.
 func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *authorizeRequest) (*awsjson.Reply, error) {
 	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
-	if err := a.Check(); err != nil {
+	if err := cmp.Or(a.Check(), checkNotEndpoint(r, a.RedirectURI)); err != nil {
 		return nil, err
 	}
 	console, err := s.consoleOf(r)
@@ -43,6 +45,18 @@ func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *autho
 	return reply, err
 }
 
+// checkNotEndpoint refuses a redirect URI with the port of the endpoint. On the server's machine or through a tunnel,
+// the code would go to the object "callback" of the bucket "oauth", which any tenant can create.
+func checkNotEndpoint(r *awsjson.Request, redirectURI string) error {
+	port := func(host string) string { // browsers ignore leading zeros
+		return cmp.Or(strings.TrimLeft((&url.URL{Host: host}).Port(), "0"), "80")
+	}
+	if to, err := url.Parse(redirectURI); err == nil && to.Scheme == "http" && port(to.Host) == port(r.Host()) {
+		return errs.New(errs.Invalid, iam.ValidationError, "The redirect URI must not have the port of this server.")
+	}
+	return nil
+}
+
 type consentRequest struct {
 	ClientID      string `check:"required"`
 	RedirectURI   string `check:"max=2048"`
@@ -50,6 +64,9 @@ type consentRequest struct {
 }
 
 func (s *service) consent(ctx context.Context, r *awsjson.Request, in *consentRequest) (*awsjson.Reply, error) {
+	if err := checkNotEndpoint(r, in.RedirectURI); err != nil {
+		return nil, err
+	}
 	code, err := s.iam.SignIns.Authorize(ctx, r.Who, s.region, iam.Authorization{
 		ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge,
 	})

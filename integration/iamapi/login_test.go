@@ -84,6 +84,7 @@ anonymous signin.password account=$account userName=ann password=First-password-
 	for _, redirect := range []string{
 		"https://evil.test/oauth/callback", "http://127.0.0.1.evil.test/oauth/callback",
 		"http://127.0.0.1:1@evil.test/oauth/callback", "http://127.0.0.1:9000/bucket/page.html", "",
+		c.server.Endpoint + "/oauth/callback", // an object of any tenant
 	} {
 		if authorize(redirect) != nil {
 			t.Errorf("the redirect URI %q is accepted", redirect)
