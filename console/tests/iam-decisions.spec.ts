@@ -112,6 +112,7 @@ test('the simulator shows each decision with its statement @long', async ({ ui, 
   await ui.submit('Simulate');
   await expect(result('s3:GetObject')).toContainText('Denied: no statement allows it');
   await expect(result('s3:PutObject')).toContainText(/Denied by a statement.*aws:SourceIp.*rights.*"Sid": "Office"/s);
+  await expect(result('s3:PutObject').getByText('Denied by a statement')).toBeInViewport();
   await ui.fill('Context', 'aws:SourceIp=192.0.2.7');
   await expect(ui.region('Results')).toHaveCount(0);
   await ui.submit('Simulate');
