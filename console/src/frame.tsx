@@ -14,12 +14,13 @@ import { useBackgroundWork } from './parts/background';
 import { ErrorBoundary } from './parts/lazy';
 import { useCall } from './parts/load';
 import { Notice, NotifyContext } from './parts/notices';
-import { Page } from './parts/page';
+import { Page, Stack } from './parts/page';
 import type { View } from './section';
 import { sections } from './sections';
 import type { Session } from './session';
 import { settings } from './settings';
 import { accountMenu } from './signin/account-menu';
+import { Warnings } from './signin/warnings';
 import { useDarkMode } from './theme';
 
 const views: View[] = [...homeViews, ...sections.flatMap((section) => section.views)];
@@ -141,7 +142,12 @@ export function Frame({ session }: { session: Session }) {
             breadcrumbs={<Breadcrumbs path={path} />}
             notifications={notices}
             stickyNotifications
-            content={content}
+            content={
+              <Stack>
+                <Warnings />
+                <div>{content}</div>
+              </Stack>
+            }
           />
         </div>
         <div onClickCapture={(event) => leavesPage(event) && setOpen(undefined)}>

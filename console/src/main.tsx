@@ -1,17 +1,19 @@
 import '@cloudscape-design/global-styles/index.css';
 import { createRoot } from 'react-dom/client';
 import { SWRConfig } from 'swr';
+import { usePathname } from 'wouter/use-browser-location';
 import { Frame } from './frame';
 import { ErrorBoundary } from './parts/lazy';
 import { navigate } from './parts/url';
 import { useSession } from './session';
-import { SignIn } from './signin/sign-in';
+import { preloadSignIn, signInPage } from './signin';
 import { applyTheme } from './theme';
 
 function App() {
   const session = useSession();
-  // The URL stays while the user signs in, so the same view follows. Each session has a cache of its own.
-  if (!session) return <SignIn />;
+  const Page = signInPage(usePathname(), session);
+  if (Page || !session) return Page && <Page />;
+  // Each session has a cache of its own.
   return (
     <SWRConfig key={session.accessKeyId} value={{ provider: () => new Map() }}>
       <Frame session={session} />
@@ -30,6 +32,7 @@ document.addEventListener('click', (event) => {
 });
 
 applyTheme();
+void preloadSignIn();
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', applyTheme);
 createRoot(document.getElementById('root') as HTMLElement).render(
   <ErrorBoundary>

@@ -9,12 +9,14 @@ export interface Session {
   expiration?: string;
   account: string;
   arn: string;
+  /** The session that has signed in, if the user has switched to a role. */
+  base?: Session;
 }
 
 const storageKey = 'session';
 const listeners = new Set<() => void>();
 let current = read();
-let expired = false;
+let notice = '';
 
 function read(): Session | undefined {
   try {
@@ -38,21 +40,24 @@ export const getSession = () => current;
 
 /** Signs in, or out without an argument. */
 export function setSession(session?: Session) {
-  expired = false;
+  notice = '';
   if (session) localStorage.setItem(storageKey, JSON.stringify(session));
   else localStorage.removeItem(storageKey);
   publish();
 }
 
-/** Signs out because the server no longer takes the credentials. */
+/** Leaves the role, or signs out, because the server no longer takes the credentials. */
 export function expireSession() {
-  expired = true;
-  localStorage.removeItem(storageKey);
-  publish();
+  const base = current?.base;
+  setSession(base);
+  setNotice(base ? `The session of the role has ended. You are ${base.arn} again.` : 'Your session has ended.');
 }
 
-/** Reports whether the last session was ended by the server. */
-export const sessionExpired = () => expired;
+/** Tells the user what has happened to the session. */
+export function setNotice(text: string) {
+  notice = text;
+  for (const listener of listeners) listener();
+}
 
 function subscribe(listener: () => void) {
   listeners.add(listener);
@@ -60,3 +65,5 @@ function subscribe(listener: () => void) {
 }
 
 export const useSession = () => useSyncExternalStore(subscribe, getSession);
+
+export const useNotice = () => useSyncExternalStore(subscribe, () => notice);

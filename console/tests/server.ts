@@ -4,8 +4,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Sha256 } from '@aws-crypto/sha256-js';
 import { CreateAccessKeyCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam';
-import { GetCallerIdentityCommand, STSClient } from '@aws-sdk/client-sts';
+import { SignatureV4 } from '@smithy/signature-v4';
 import type { Session } from '../src/session';
 
 export const binary = resolve(process.env.AUREOLE_TEST_BINARY ?? '../bin/aureole');
@@ -88,7 +89,12 @@ export class Server {
 
   /** Returns what the browser stores when the owner of the keys is signed in. */
   async signIn(keys = this.root): Promise<Session> {
-    const { Account = '', Arn = '' } = await new STSClient(this.config(keys)).send(new GetCallerIdentityCommand());
-    return { ...keys, account: Account, arn: Arn };
+    const { protocol, hostname, host, pathname: path, href } = new URL(`${this.endpoint}/_aureole/signin/access-key`);
+    const signer = new SignatureV4({ ...this.config(keys), service: 'signin', sha256: Sha256 });
+    const request = await signer.sign({ method: 'POST', protocol, hostname, path, headers: { host } });
+    const response = await fetch(href, { method: 'POST', headers: request.headers });
+    if (!response.ok) throw new Error(`signing in has failed: ${await response.text()}`);
+    const session: Session = await response.json();
+    return { ...session, account: session.arn.split(':')[4] ?? '' };
   }
 }

@@ -42,12 +42,14 @@ export interface FieldProps<T> extends Binding<T> {
 interface TextProps extends FieldProps<string> {
   placeholder?: string;
   type?: 'text' | 'password' | 'number';
+  /** Lets a password manager fill the field: "username", "current-password". */
+  autoComplete?: string;
   /** Makes the field a text area with this many rows. */
   rows?: number;
 }
 
-export function TextField({ value, onChange, placeholder, type, rows, ...field }: TextProps) {
-  const common = { value, placeholder, spellcheck: false, autoComplete: false };
+export function TextField({ value, onChange, placeholder, type, rows, autoComplete, ...field }: TextProps) {
+  const common = { value, placeholder, spellcheck: false, autoComplete: autoComplete ?? false };
   return (
     <FormField {...field} stretch>
       {rows ? (

@@ -1,0 +1,100 @@
+import type { TopNavigationProps } from '@cloudscape-design/components/top-navigation';
+import { Call, clientConfig } from '../aws/call';
+import { commandLine } from '../aws/cli';
+import { type Action, action } from '../parts/action';
+import { TextField } from '../parts/fields';
+import { type Session, setNotice, setSession } from '../session';
+import { newSession, post } from './api';
+import { isConfirmed, NewPassword, noNewPassword } from './new-password';
+
+const lastName = (arn: string) => arn.split(/[:/]/).at(-1) ?? '';
+
+/** Returns the name of the role, or else of the user. */
+const nameOf = ({ arn }: Session) => arn.match(/:assumed-role\/([^/]+)/)?.[1] ?? lastName(arn);
+
+/** Always assumes the role as the session that has signed in, as AWS does. */
+const switchRole = (base: Session) =>
+  action({
+    label: 'Switch role',
+    initial: { account: base.account, role: '' },
+    fields: (form) => (
+      <>
+        <TextField label="Account ID" {...form.bind('account')} />
+        <TextField label="Role name" description="With its path, if it has one." {...form.bind('role')} />
+      </>
+    ),
+    calls: (values) => {
+      const [account, role] = [values.account.trim(), values.role.trim().replace(/^\//, '')];
+      if (!account || !role) throw new Error('Enter the account and the role.');
+      const RoleSessionName = lastName(base.arn).padEnd(2, '-');
+      const input = { RoleArn: `arn:aws:iam::${account}:role/${role}`, RoleSessionName };
+      return Call.of(commandLine('sts', 'AssumeRole', input), async (abortSignal) => {
+        const { AssumeRoleCommand, STSClient } = await import('@aws-sdk/client-sts');
+        const { accessKeyId, secretAccessKey, sessionToken } = base;
+        const sts = new STSClient({ ...clientConfig(), credentials: { accessKeyId, secretAccessKey, sessionToken } });
+        const { Credentials: keys, AssumedRoleUser } = await sts.send(new AssumeRoleCommand(input), { abortSignal });
+        setSession({
+          accessKeyId: keys?.AccessKeyId ?? '',
+          secretAccessKey: keys?.SecretAccessKey ?? '',
+          sessionToken: keys?.SessionToken,
+          expiration: keys?.Expiration?.toISOString(),
+          arn: AssumedRoleUser?.Arn ?? '',
+          account,
+          base,
+        });
+      });
+    },
+    done: 'The role is switched.',
+  });
+
+/** The change ends the sessions of the old password, so it signs in again in the same request. */
+const changePassword = ({ account, arn }: Session) =>
+  action({
+    label: 'Change password',
+    initial: { password: '', ...noNewPassword },
+    fields: (form) => (
+      <>
+        <TextField label="Old password" type="password" autoComplete="current-password" {...form.bind('password')} />
+        <NewPassword form={form} />
+      </>
+    ),
+    calls: (values) => {
+      const { password, newPassword } = values;
+      if (!password || !isConfirmed(values)) throw new Error('Enter the old password, and the new one twice.');
+      return Call.of('aws iam change-password --old-password OLD --new-password NEW', async () => {
+        setSession(await newSession('password', { account, userName: lastName(arn), password, newPassword }));
+        setNotice('Your password is changed.');
+      });
+    },
+    done: 'Your password is changed.',
+  });
+
+/** The browser forgets the keys even if the server cannot be told. */
+function signOut(base: Session) {
+  setSession();
+  post('sign-out', {}, base).catch((error) => {
+    if (/^(UnrecognizedClient|ExpiredToken)/.test(error.name)) return;
+    const end = new Date(base.expiration ?? '').toLocaleString();
+    setNotice(`This browser has forgotten your session, but the server could not end it. It expires at ${end}.`);
+  });
+}
+
+/** Returns the menu that says who is signed in. */
+export function accountMenu(session: Session, open: (action: Action) => void): TopNavigationProps.Utility {
+  const base = session.base ?? session;
+  const choices: Record<string, () => void> = {};
+  if (!base.arn.endsWith(':root')) choices['Switch role'] = () => open(switchRole(base));
+  if (session.base) choices[`Switch back to ${nameOf(base)}`] = () => setSession(base);
+  if (session.arn.includes(':user/')) choices['Change password'] = () => open(changePassword(session));
+  choices['Sign out'] = () => signOut(base);
+  const text = `${nameOf(session)} @ ${session.account}`;
+  return {
+    type: 'menu-dropdown',
+    iconName: session.base ? 'group-active' : 'user-profile',
+    text,
+    ariaLabel: text,
+    description: session.arn,
+    items: Object.keys(choices).map((choice) => ({ id: choice, text: choice })),
+    onItemClick: ({ detail }) => choices[detail.id]?.(),
+  };
+}
