@@ -104,7 +104,9 @@ func (a *Authenticator) Who(
 	}
 	auth, err := a.verifier.Parse(&r)
 	if err != nil {
-		return who, err
+		// The router does not read the body if the key is unknown or has expired. That is then the fault to report, and
+		// not that the body lacks the hash which the client has named.
+		return who, cmp.Or(a.CheckKey(ctx, fctx, now), err)
 	}
 	who.Scheme = auth.Scheme.String()
 	if !auth.Signed() {

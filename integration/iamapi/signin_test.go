@@ -102,6 +102,11 @@ func (c *script) wantEvents(secrets []string, wanted ...[]string) {
 func TestSignIn(t *testing.T) {
 	c := newScript(t, "AUREOLE_LOG_LEVEL=debug")
 	c.runFile("signin.txt")
+	// Like the SDK for JavaScript, and unlike that for Go, post names the hash of the body in a header.
+	if out, _ := c.post("linked", "signin", &wire.Request{Path: "/_aureole/signin/sign-out"}, nil); out["__type"] !=
+		"UnrecognizedClientException" {
+		t.Errorf("a session that has ended gets %v, want UnrecognizedClientException", out)
+	}
 	const login = `"eventName":"ConsoleLogin"`
 	c.wantEvents([]string{"Canary", "$link", "$linked_secret", "$linked_token"},
 		[]string{login, `"ConsoleLogin":"Success"`, `"userName":"ann"`, `"accessKeyId":"$linked_key"`},
