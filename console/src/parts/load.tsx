@@ -2,6 +2,7 @@ import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { type ReactNode, useState } from 'react';
 import useSWR, { useSWRConfig } from 'swr';
 import type { Call } from '../aws/call';
+import { getSession } from '../session';
 import { Failure } from './failure';
 
 /** How long a page waits for the server, in milliseconds. */
@@ -37,7 +38,9 @@ export function useCall<T>(call: Call<T> | undefined, refresh: Refresh<T> = 0) {
 /** Returns a function that repeats the calls of all that is shown. */
 export function useReloadAll() {
   const { mutate } = useSWRConfig();
-  return () => void mutate(() => true);
+  const key = getSession()?.accessKeyId;
+  // The cache goes with its session, which an action may have ended.
+  return () => void (key === getSession()?.accessKeyId && mutate(() => true));
 }
 
 export const Loading = () => <StatusIndicator type="loading">Loading</StatusIndicator>;
