@@ -1,5 +1,16 @@
-/** Quotes a word for a POSIX shell, if it needs quotes. */
-export const quote = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`);
+const octal = (text: string) =>
+  [...new TextEncoder().encode(text)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
+
+/** Quotes a word for a shell, if it needs quotes. Names come from other people, and get pasted into terminals. */
+export function quote(word: string) {
+  if (/^(?!=)[\w@%+=:,./-]+$/.test(word)) return word; // zsh expands =name
+  const quoted = word
+    .replaceAll('\0', '\u2400') // a shell would drop NUL, and so name another resource
+    .replace(/'|\\(?![^'\\\p{Cc}\p{Bidi_Control}])/gu, (c) => `'\\${c}'`) // fish has escapes within quotes too
+    // A pasted Ctrl-C discards the opening quote, and the rest of the name would run as a command.
+    .replace(/(?:(?!\n)[\p{Cc}\p{Bidi_Control}])+/gu, (controls) => `'$'${octal(controls)}''`);
+  return `'${quoted}'`;
+}
 
 /** Spells a name of the API as the AWS CLI does: SSEKMSKeyId is ssekms-key-id, and ClientIDList is client-id-list. */
 const kebab = (name: string) =>
