@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { DescribeKeyPairsCommand, EC2Client } from '@aws-sdk/client-ec2';
+import { CreateKeyPairCommand, DescribeKeyPairsCommand, EC2Client } from '@aws-sdk/client-ec2';
+import { CreateAccessKeyCommand, IAMClient } from '@aws-sdk/client-iam';
 import { expect, markup, test } from './fixtures';
 
 test('a key pair is created, tagged, imported again and deleted', async ({ ui, page, server }) => {
@@ -42,4 +43,36 @@ test('a key pair is created, tagged, imported again and deleted', async ({ ui, p
   await ui.submit('Delete', 'Deleted: my key');
   await expect(ui.row('my key')).toHaveCount(0);
   expect((await stored())?.map((key) => key.KeyName)).toEqual(['copy']);
+});
+
+test('an action does not go on in the session that another tab begins', async ({ ui, page, server }) => {
+  const client = new EC2Client(server.config());
+  for (const KeyName of ['one', 'two']) await client.send(new CreateKeyPairCommand({ KeyName, KeyType: 'ed25519' }));
+  const { AccessKey: key } = await new IAMClient(server.config()).send(new CreateAccessKeyCommand());
+  const other = await server.signIn({
+    accessKeyId: key?.AccessKeyId ?? '',
+    secretAccessKey: key?.SecretAccessKey ?? '',
+  });
+  await ui.open('/ec2/key-pairs');
+  await ui.select('one');
+  await ui.select('two');
+  await ui.act('Delete');
+  await page.route(`${server.endpoint}/`, async (route) => {
+    if (route.request().postData()?.includes('DeleteKeyPair')) {
+      await page.evaluate((session) => {
+        localStorage.setItem('session', session);
+        dispatchEvent(new StorageEvent('storage', { key: 'session' }));
+      }, JSON.stringify(other));
+    }
+    await route.continue();
+  });
+  const deleted = page.waitForResponse((response) => !!response.request().postData()?.includes('DeleteKeyPair'));
+  await ui.submit('Delete');
+  await deleted;
+  await ui.act('Create key pair');
+  await ui.fill('Name', 'three');
+  await ui.submit('Create key pair');
+  await ui.act('Done', ui.dialog);
+  const { KeyPairs = [] } = await client.send(new DescribeKeyPairsCommand());
+  expect(KeyPairs.map((key) => key.KeyName).sort()).toEqual(['three', 'two']);
 });

@@ -7,6 +7,7 @@ import SpaceBetween from '@cloudscape-design/components/space-between';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { createContext, type ReactNode, useContext, useEffect, useId, useState } from 'react';
 import type { Call } from '../aws/call';
+import { getSession } from '../session';
 import { Failure } from './failure';
 import { type Form, useForm } from './fields';
 import { Code } from './format';
@@ -95,7 +96,10 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
     setProgress('');
     try {
       let last = undefined as R;
+      const key = getSession()?.accessKeyId;
       for (const call of calls) {
+        // Another tab may have switched to an account in which the same names mean other resources.
+        if (key !== getSession()?.accessKeyId) return;
         if (!succeeded.has(call.key)) succeeded.set(call.key, await call.run(props.long ? closed.signal : undefined));
         last = succeeded.get(call.key) as R;
       }
