@@ -7,7 +7,7 @@ import { ErrorBoundary } from './parts/lazy';
 import { navigate } from './parts/url';
 import { useSession } from './session';
 import { preloadSignIn, signInPage } from './signin';
-import { applyTheme } from './theme';
+import { followTheme } from './theme';
 
 function App() {
   const session = useSession();
@@ -31,9 +31,8 @@ document.addEventListener('click', (event) => {
   scrollTo(0, 0);
 });
 
-applyTheme();
+followTheme();
 void preloadSignIn();
-matchMedia('(prefers-color-scheme: dark)').addEventListener('change', applyTheme);
 createRoot(document.getElementById('root') as HTMLElement).render(
   <ErrorBoundary>
     <App />
