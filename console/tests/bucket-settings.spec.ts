@@ -27,7 +27,7 @@ async function createKey(server: Server) {
 async function change(ui: Console, title: string, name: string, shown: string | RegExp, fill?: () => Promise<unknown>) {
   await ui.act(name, ui.region(title));
   await fill?.();
-  await ui.submit(name, /^(Saved|Removed|Deleted): |are saved/);
+  await ui.submit(name.startsWith('Edit') ? 'Save' : name, /^(Saved|Removed|Deleted): |are saved/);
   await expect(ui.region(title)).toContainText(shown);
 }
 

@@ -56,14 +56,14 @@ async function addTag(ui: Console) {
   await ui.act('Add tag', ui.dialog);
   await ui.fill('Tag key', 'team');
   await ui.fill('Tag value', 'blue');
-  await ui.submit('Edit tags', 'The tags are saved');
+  await ui.submit('Save', 'The tags are saved');
   await expect(ui.row('team')).toContainText('blue');
 }
 
 async function removeTag(ui: Console) {
   await ui.act('Edit tags');
   await ui.act('Remove', ui.dialog);
-  await ui.submit('Edit tags', 'The tags are saved');
+  await ui.submit('Save', 'The tags are saved');
   await expect(ui.row('team')).toHaveCount(0);
 }
 
@@ -155,7 +155,7 @@ test('the credentials, policies, boundary and tags of a user are changed @long',
   await ui.act('Edit policy');
   await expect(ui.dialog).toContainText('s3:ListAllMyBuckets');
   await ui.fill('Policy', policy({ ...allow('s3:GetObject'), Resource: `arn:aws:s3:::b/${markup}%` }));
-  await ui.submit('Edit policy', 'is saved');
+  await ui.submit('Save', 'is saved');
   await expect(ui.region('Inline policy rights')).toContainText(`${markup}%`);
   expect(await list()).toBe('AccessDenied');
   await ui.act('Attach policies');
@@ -276,7 +276,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   await ui.act('Edit');
   await ui.fill('Audiences', `aureole\n${markup}`);
   await ui.fill('Thumbprints', 'a'.repeat(40));
-  await ui.submit('Edit', 'is saved');
+  await ui.submit('Save', 'is saved');
   await addTag(ui);
   const providers = async () => (await iam.send(new ListOpenIDConnectProvidersCommand())).OpenIDConnectProviderList;
   const OpenIDConnectProviderArn = (await providers())?.[0]?.Arn;
@@ -315,7 +315,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   await ui.act('Edit trust policy');
   const ec2 = { Effect: 'Allow', Principal: { Service: 'ec2.amazonaws.com' }, Action: 'sts:AssumeRole' };
   await ui.fill('Trust policy', policy(ec2));
-  await ui.submit('Edit trust policy', 'is saved');
+  await ui.submit('Save', 'is saved');
   expect(await assume('agreed')).toBe('AccessDenied');
   await ui.act('Create instance profile');
   await ui.submit('Create instance profile', 'is created');
@@ -350,7 +350,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   await ui.act('Edit');
   await ui.fill('Description', markup);
   await ui.fill('Maximum session duration', '7200');
-  await ui.submit('Edit', 'is saved');
+  await ui.submit('Save', 'is saved');
   await addTag(ui);
   expect(await role('web')).toMatchObject({ Description: markup, MaxSessionDuration: 7200, Tags: tags });
   await removeTag(ui);
@@ -410,7 +410,7 @@ test('a managed policy gets versions and holders @long', async ({ ui, page, serv
   await ui.act('Edit policy');
   await expect(ui.dialog).toContainText('It destroys:version v2');
   await ui.fill('Policy', policy(allow('s3:GetObject')));
-  await ui.submit('Edit policy', 'new default version');
+  await ui.submit('Save', 'new default version');
   await expect(ui.region('Document')).toContainText('s3:GetObject');
   expect(await list()).toBe('AccessDenied');
   await tab(ui, 'Versions');
@@ -463,11 +463,11 @@ test('the alias and the password policy of the account are set and deleted @long
   await ui.act('Edit password policy');
   await ui.fill('Minimum length', '14');
   await page.getByRole('checkbox', { name: 'Requires a digit' }).check();
-  await ui.submit('Edit password policy', 'is saved');
+  await ui.submit('Save', 'is saved');
   await expect(ui.region('Password policy')).toContainText('Minimum length14');
   await ui.act('Edit password policy');
   await ui.fill('Days until a password expires', '90');
-  await ui.submit('Edit password policy', 'is saved');
+  await ui.submit('Save', 'is saved');
   const wanted = { MinimumPasswordLength: 14, RequireNumbers: true, RequireSymbols: false, MaxPasswordAge: 90 };
   expect((await rules()).PasswordPolicy).toMatchObject(wanted);
   await ui.inspect('iam-account');

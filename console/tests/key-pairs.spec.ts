@@ -21,7 +21,7 @@ test('a key pair is created, tagged, imported again and deleted', async ({ ui, p
   await ui.act('Add tag', ui.dialog);
   await ui.fill('Tag key', 'note');
   await ui.fill('Tag value', markup);
-  await ui.submit('Edit tags', 'The tags are saved');
+  await ui.submit('Save', 'The tags are saved');
   await expect(ui.row('note')).toContainText(markup);
   expect((await stored())?.[0]?.Tags).toEqual([{ Key: 'note', Value: markup }]);
   await ui.inspect('key-pair');

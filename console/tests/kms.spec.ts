@@ -45,7 +45,7 @@ test('a key is created, given a policy, and scheduled for deletion', async ({ ui
   await expect(editor).toBeFocused();
   await editor.fill(policy.replace('Enable IAM User Permissions', 'Changed'));
   await expect(ui.dialog.getByRole('log')).toHaveText('No errors found');
-  await ui.submit('Edit policy', 'The key policy is saved');
+  await ui.submit('Save', 'The key policy is saved');
   expect((await kms.send(new GetKeyPolicyCommand({ KeyId }))).Policy).toContain('"Changed"');
 
   await ui.act('Schedule deletion');
@@ -99,7 +99,7 @@ test('the aliases, rotation, grants, tags and description of a key are changed @
   await ui.act('Edit rotation', ui.region('Rotation'));
   await page.getByLabel('Rotate automatically').check();
   await ui.fill('Period in days', '100');
-  await ui.submit('Edit rotation', 'rotation is enabled');
+  await ui.submit('Save', 'rotation is enabled');
   expect(await rotation()).toMatchObject({ KeyRotationEnabled: true, RotationPeriodInDays: 100 });
   await ui.act('Rotate now');
   await ui.submit('Rotate now', 'is rotated');
@@ -107,7 +107,7 @@ test('the aliases, rotation, grants, tags and description of a key are changed @
   await ui.inspect('kms-rotation');
   await ui.act('Edit rotation');
   await page.getByLabel('Rotate automatically').uncheck();
-  await ui.submit('Edit rotation', 'rotation is disabled');
+  await ui.submit('Save', 'rotation is disabled');
   expect((await rotation()).KeyRotationEnabled).toBe(false);
 
   await tab('Grants');
@@ -120,12 +120,12 @@ test('the aliases, rotation, grants, tags and description of a key are changed @
   await tab('Tags');
   await ui.act('Edit tags', ui.region('Tags'));
   await ui.fill('Tag key', 'renamed');
-  await ui.submit('Edit tags', 'The tags are saved');
+  await ui.submit('Save', 'The tags are saved');
   expect((await kms.send(new ListResourceTagsCommand({ KeyId }))).Tags).toEqual([{ TagKey: 'renamed', TagValue: 'b' }]);
 
   await ui.act('Edit description');
   await ui.fill('Description', 'For backups');
-  await ui.submit('Edit description', 'is saved');
+  await ui.submit('Save', 'is saved');
   await expect(ui.region('Details')).toContainText('For backups');
 });
 

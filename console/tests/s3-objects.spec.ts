@@ -120,17 +120,17 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   await ui.act('Add tag', ui.dialog);
   await ui.fill('Tag key', 'note');
   await ui.fill('Tag value', markup);
-  await ui.submit('Edit tags');
+  await ui.submit('Save');
   await expect(ui.dialog.getByRole('alert')).toContainText('InvalidTag'); // S3 allows no markup in tags
   await ui.fill('Tag value', 'javascript:alert');
-  await ui.submit('Edit tags', 'The tags are saved');
+  await ui.submit('Save', 'The tags are saved');
 
   await page.getByRole('tab', { name: 'Properties' }).click();
   await ui.act('Edit metadata');
   await ui.act('Add metadata', ui.dialog);
   await ui.fill('Name', 'x-amz-meta-author');
   await ui.fill('Value', markup);
-  await ui.submit('Edit metadata', 'The metadata is saved');
+  await ui.submit('Save', 'The metadata is saved');
   const edited = await bucket.head(Key);
   expect(edited).toMatchObject({ Metadata: { author: markup }, ServerSideEncryption: 'AES256', TagCount: 1 });
   const arn = (await new KMSClient(server.config()).send(new CreateKeyCommand())).KeyMetadata?.Arn ?? '';
@@ -143,7 +143,7 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   await page.getByRole('tab', { name: 'Object lock' }).click();
   await ui.act('Edit retention', ui.region('Retention'));
   await ui.fill('Retain until', '2099-01-31');
-  await ui.submit('Edit retention', 'The retention is saved');
+  await ui.submit('Save', 'The retention is saved');
   await ui.act('Place legal hold', ui.region('Legal hold'));
   await ui.submit('Place legal hold', 'hold is placed');
   expect(await bucket.head(Key)).toMatchObject({

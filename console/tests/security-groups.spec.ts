@@ -35,7 +35,7 @@ test('a security group is edited as rules, and only the difference is saved', as
   await page.keyboard.press('Enter');
   await ui.fill('Description', 'from the balancers');
   await ui.inspect('security-group-rules');
-  await ui.submit('Edit inbound rules', 'The inbound rules are saved');
+  await ui.submit('Save', 'The inbound rules are saved');
   const [ssh, https, range] = await stored(false);
   expect([ssh, https, range]).toMatchObject([
     { IpProtocol: 'tcp', FromPort: 22, ToPort: 22, CidrIpv4: '0.0.0.0/0' },
@@ -49,7 +49,7 @@ test('a security group is edited as rules, and only the difference is saved', as
   await source.first().fill('10.0.0.0/8');
   await ui.act('Remove rule 2', ui.dialog);
   await expect(ui.dialog.getByRole('figure')).not.toContainText(range?.SecurityGroupRuleId ?? '');
-  await ui.submit('Edit inbound rules', 'The inbound rules are saved');
+  await ui.submit('Save', 'The inbound rules are saved');
   expect(await stored(false)).toEqual([{ ...ssh, CidrIpv4: '10.0.0.0/8' }, range]);
 
   await page.getByRole('tab', { name: 'Outbound rules' }).click();
@@ -59,7 +59,7 @@ test('a security group is edited as rules, and only the difference is saved', as
   await ui.choose('Type', 'All ICMP');
   await ui.dialog.getByRole('combobox', { name: 'Destination' }).fill('this');
   await page.getByRole('option', { name: 'This VPC' }).click();
-  await ui.submit('Edit outbound rules', 'The outbound rules are saved');
+  await ui.submit('Save', 'The outbound rules are saved');
   expect(await stored(true)).toMatchObject([{ IpProtocol: 'icmp', FromPort: -1, CidrIpv4: '172.31.0.0/16' }]);
 
   await page.goBack();

@@ -32,7 +32,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await tab('Details');
   await ui.act('Edit DNS settings', ui.region('DNS'));
   await page.getByRole('checkbox', { name: 'DNS host names' }).check();
-  await ui.submit('Edit DNS settings', 'The DNS settings are saved');
+  await ui.submit('Save', 'The DNS settings are saved');
   const dns = await ec2.describeVpcAttribute({ VpcId: vpc, Attribute: 'enableDnsHostnames' });
   expect(dns.EnableDnsHostnames?.Value).toBe(true);
 
@@ -63,7 +63,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await ui.inspect('subnet');
   await ui.act('Edit settings');
   await page.getByRole('checkbox', { name: 'Assign public addresses' }).check();
-  await ui.submit('Edit settings', 'The settings are saved');
+  await ui.submit('Save', 'The settings are saved');
   expect((await ec2.describeSubnets({ SubnetIds: [front] })).Subnets?.[0]?.MapPublicIpOnLaunch).toBe(true);
   await ui.act('Change route table');
   await ui.choose('Route table', /main/);
@@ -144,7 +144,7 @@ test('a network ACL gets entries and a subnet @long', async ({ ui, page, server 
   await ui.act('Edit entry', inbound);
   await ui.fill('Source', '192.0.2.0/24');
   await ui.choose('Action', 'deny');
-  await ui.submit('Edit entry', 'The entry 100 is saved');
+  await ui.submit('Save', 'The entry 100 is saved');
   await ui.inspect('network-acl');
   await page.getByRole('checkbox', { name: 'Select inbound 100' }).uncheck();
   await ui.select('inbound 200');

@@ -124,7 +124,7 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
         Cancel
       </Button>
       <Button variant="primary" form={formId} loading={state.busy} disabled={calls.length === 0}>
-        {label}
+        {label.startsWith('Edit') ? 'Save' : label}
       </Button>
     </SpaceBetween>
   );
