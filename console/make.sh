@@ -10,7 +10,10 @@ cd "$(dirname "$0")"
 verb=$1
 shift
 
-has_node() { command -v npm >/dev/null && node -e 'process.exit(parseInt(process.versions.node) < 18)' 2>/dev/null; }
+# node_from VERSION reports whether Node.js is that new. Since Node.js 20, process.exit refuses a boolean.
+node_from() { node -e "process.exit(parseInt(process.versions.node) < $1 ? 1 : 0)" 2>/dev/null; }
+
+has_node() { command -v npm >/dev/null && node_from 18; }
 
 # changed STAMP FILE... sets $sum, and reports whether the files differ from those for which the stamp was written.
 changed() {
@@ -54,7 +57,7 @@ build | optional) build ;;
 lint) npm run --silent lint ;;
 test)
 	# Playwright needs Node.js 20, and Debian 12 has 18. Node.js itself is also an npm package.
-	node -e 'process.exit(parseInt(process.versions.node) < 20)' || exec npx --yes -p node@22 playwright test "$@"
+	node_from 20 || exec npx --yes -p node@22 playwright test "$@"
 	exec npx playwright test "$@"
 	;;
 esac
