@@ -21,6 +21,7 @@ import {
   ListAccountAliasesCommand,
   ListAttachedGroupPoliciesCommand,
   ListAttachedRolePoliciesCommand,
+  ListAttachedUserPoliciesCommand,
   ListGroupsCommand,
   ListInstanceProfilesCommand,
   ListOpenIDConnectProvidersCommand,
@@ -185,6 +186,8 @@ test('the credentials, policies, boundary and tags of a user are changed @long',
   await ui.dialog.getByRole('checkbox').check();
   await ui.submit('Set password', 'is set');
   expect((await login()).LoginProfile?.PasswordResetRequired).toBe(true);
+  const { AttachedPolicies } = await iam.send(new ListAttachedUserPoliciesCommand({ UserName }));
+  expect(AttachedPolicies?.map((attached) => attached.PolicyName)).toContain('IAMUserChangePassword');
   await ui.inspect('iam-credentials');
   await ui.act('Delete password');
   await ui.submit('Delete password', 'is deleted');

@@ -16,6 +16,7 @@ import {
 import Alert from '@cloudscape-design/components/alert';
 import Box from '@cloudscape-design/components/box';
 import Button from '@cloudscape-design/components/button';
+import type { Call } from '../aws/call';
 import { iam } from '../aws/iam';
 import { action } from '../parts/action';
 import { CheckField, type Form, TextField } from '../parts/fields';
@@ -25,6 +26,7 @@ import { Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { getSession } from '../session';
 import { settings } from '../settings';
+import { holderOf } from './holders';
 
 export const accessKeysOf = (UserName: string) =>
   iam(ListAccessKeysCommand, { UserName }).map((out) => out.AccessKeyMetadata ?? []);
@@ -107,11 +109,19 @@ export interface NewPassword {
   PasswordResetRequired: boolean;
 }
 
+/** Returns the policies that a password needs. Whoever must change the password and may not is locked out. */
+export const policiesFor = ({ Password, PasswordResetRequired }: NewPassword) =>
+  Password && PasswordResetRequired ? ['arn:aws:iam::aws:policy/IAMUserChangePassword'] : [];
+
 export function PasswordFields({ form, description }: { form: Pick<Form<NewPassword>, 'bind'>; description?: string }) {
   return (
     <>
       <TextField label="Console password" type="password" description={description} {...form.bind('Password')} />
-      <CheckField label="The user must choose a new password when signing in" {...form.bind('PasswordResetRequired')} />
+      <CheckField
+        label="The user must choose a new password when signing in"
+        description="Also attaches the policy IAMUserChangePassword, which allows the change."
+        {...form.bind('PasswordResetRequired')}
+      />
     </>
   );
 }
@@ -121,10 +131,13 @@ const setPassword = (UserName: string, login: LoginProfile | undefined) =>
     label: 'Set password',
     initial: { Password: '', PasswordResetRequired: false },
     fields: (form) => <PasswordFields form={form} />,
-    calls: (values) => {
+    calls: (values): Call<unknown>[] => {
       if (!values.Password) throw new Error('Enter a password.');
       const input = { UserName, ...values };
-      return login ? iam(UpdateLoginProfileCommand, input) : iam(CreateLoginProfileCommand, input);
+      return [
+        login ? iam(UpdateLoginProfileCommand, input) : iam(CreateLoginProfileCommand, input),
+        ...policiesFor(values).map(holderOf('user', UserName).attach),
+      ];
     },
     done: `The password of ${UserName} is set.`,
   });
@@ -151,7 +164,9 @@ export function Credentials({ user }: { user: string }) {
                 of={{
                   'Password created': time(profile.CreateDate),
                   'Must choose a new password': yesNo(profile.PasswordResetRequired),
-                  'Signs in at': `${location.origin}, with the account ${getSession()?.account}`,
+                  'Signs in at': (
+                    <Code name="sign-in link" text={`${location.origin}/?account=${getSession()?.account}`} />
+                  ),
                 }}
               />
             ) : (

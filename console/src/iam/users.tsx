@@ -20,7 +20,7 @@ import { MultiselectField, TextField } from '../parts/fields';
 import { time } from '../parts/format';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
-import { accessKeysOf, Credentials, loginOf, PasswordFields } from './credentials';
+import { accessKeysOf, Credentials, loginOf, PasswordFields, policiesFor } from './credentials';
 import { deletion, policySteps, type Step } from './deletion';
 import { holderOf } from './holders';
 import { policyChoices, users } from './lists';
@@ -46,12 +46,15 @@ const createUser = action({
       <PasswordFields form={form} description="Leave it empty for a user that only programs use." />
     </>
   ),
-  calls: ({ UserName, groups, arns, ...login }): Call<unknown>[] => [
-    iam(CreateUserCommand, { UserName }),
-    ...groups.map((group) => join(UserName, group)),
-    ...arns.map(holderOf('user', UserName).attach),
-    ...(login.Password ? [iam(CreateLoginProfileCommand, { UserName, ...login })] : []),
-  ],
+  calls: ({ UserName, groups, arns, ...login }): Call<unknown>[] => {
+    if (!UserName) throw new Error('Enter a name.');
+    return [
+      iam(CreateUserCommand, { UserName }),
+      ...groups.map((group) => join(UserName, group)),
+      ...[...new Set([...arns, ...policiesFor(login)])].map(holderOf('user', UserName).attach),
+      ...(login.Password ? [iam(CreateLoginProfileCommand, { UserName, ...login })] : []),
+    ];
+  },
   done: (_, { UserName }) => `The user ${UserName} is created.`,
   next: (_, { UserName }) => entityURL('user', UserName),
 });
