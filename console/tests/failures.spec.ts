@@ -6,7 +6,10 @@ const forms = /simulator|uploads/;
 
 test('every list tells a user without rights what is not allowed', async ({ ui, page, server }) => {
   await ui.open('/', await server.user('nobody'));
-  for (const url of (await navigationURLs(page)).filter((url) => !forms.test(url))) {
+  await expect(ui.region('Welcome')).toContainText('aureole:GetAccountUsage');
+  await expect(page.getByRole('heading', { name: /Running instances|Recent events/ })).toHaveCount(0);
+  await expect(page.getByText('You are not allowed')).toHaveCount(0);
+  for (const url of (await navigationURLs(page)).filter((url) => url !== '/' && !forms.test(url))) {
     await move(page, url);
     const refusal = page.getByRole('alert').filter({ hasText: 'You are not allowed to do this' }).first();
     await expect(refusal.getByRole('link', { name: 'why?' }), url).toBeVisible();

@@ -5,9 +5,10 @@ import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import type { ReactNode } from 'react';
 import { admin } from '../aws/admin';
+import { Failure, isDenied } from '../parts/failure';
 import { bytes } from '../parts/format';
 import { lazy } from '../parts/lazy';
-import { Load } from '../parts/load';
+import { Load, Loading, useCall } from '../parts/load';
 import { Page, Panel, Stack } from '../parts/page';
 import { type Quota, type Usage, usage } from './usage';
 
@@ -79,7 +80,12 @@ function Quotas({ quotas }: Usage) {
   return (
     <Columns width={180}>
       {fullest.slice(0, 4).map((quota) => (
-        <ProgressBar key={quota.name} label={quota.name} value={100 * share(quota)} additionalInfo={useOf(quota)} />
+        <ProgressBar
+          key={quota.name}
+          label={quota.name}
+          value={Math.floor(100 * share(quota))}
+          additionalInfo={useOf(quota)}
+        />
       ))}
     </Columns>
   );
@@ -115,26 +121,43 @@ function Attention({ of }: { of: Usage }) {
   );
 }
 
+/** Stands in for the figures, which most users with narrow policies may not read. */
+function Welcome() {
+  const actions = [
+    { label: 'Open buckets', href: '/s3/buckets' },
+    { label: 'Open instances', href: '/ec2/instances' },
+  ];
+  return (
+    <Panel title="Welcome" actions={actions}>
+      <Box variant="p">Choose a service in the navigation. Your policies decide what you can see and change there.</Box>
+      <Box variant="p" color="text-body-secondary">
+        The figures of this account are left out, because they need the right aureole:GetAccountUsage.
+      </Box>
+    </Panel>
+  );
+}
+
 export function Home() {
+  const { data: of, error, reload } = useCall(usage);
   return (
     <Page title="Home">
-      <Load call={usage}>
-        {(of) => (
-          <>
-            <Panel title="This account">
-              <Figures of={of} />
+      {error && (isDenied(error) ? <Welcome /> : <Failure error={error} retry={reload} />)}
+      {!error && !of && <Loading />}
+      {of && (
+        <>
+          <Panel title="This account">
+            <Figures of={of} />
+          </Panel>
+          <Columns width={480}>
+            <Panel title="Needs attention" fitHeight>
+              <Attention of={of} />
             </Panel>
-            <Columns width={480}>
-              <Panel title="Needs attention" fitHeight>
-                <Attention of={of} />
-              </Panel>
-              <Panel title="Quotas" fitHeight>
-                <Quotas {...of} />
-              </Panel>
-            </Columns>
-          </>
-        )}
-      </Load>
+            <Panel title="Quotas" fitHeight>
+              <Quotas {...of} />
+            </Panel>
+          </Columns>
+        </>
+      )}
       <Columns width={480}>
         <Instances />
         <Events />

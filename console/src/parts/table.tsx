@@ -8,7 +8,7 @@ import TextFilter from '@cloudscape-design/components/text-filter';
 import { isValidElement, type ReactNode, useState } from 'react';
 import { Call, type Page } from '../aws/call';
 import { type Action, Actions } from './action';
-import { Failure } from './failure';
+import { Failure, isDenied } from './failure';
 import { type Refresh, useCall } from './load';
 import { Reload, useTitle } from './page';
 import { useParameter } from './url';
@@ -105,6 +105,9 @@ export function ResourceTable<T>(props: Props<T>) {
   const selected = collection.items.filter((row) => selectedIds.includes(id(row)));
   const allActions = actions?.(selected) ?? (excerptOf ? [{ label: 'Show all', href: excerptOf }] : []);
   const selectable = actions?.([]).some((a) => a.disabled);
+
+  // The user has not asked for an excerpt, so its refusal is left to the whole list.
+  if (excerptOf && error && isDenied(error)) return null;
 
   const header = (
     <Header
