@@ -67,6 +67,12 @@ function preload(event: SyntheticEvent) {
 const leavesPage = ({ target, ctrlKey, metaKey, shiftKey, altKey }: MouseEvent) =>
   !(ctrlKey || metaKey || shiftKey || altKey) && (target as Element).closest('a[href^="/"]:not([target])');
 
+/** Moves the focus past the navigation, and leaves the URL as it is. */
+function skipToContent(event: MouseEvent) {
+  event.preventDefault();
+  document.getElementById('content')?.focus({ preventScroll: true });
+}
+
 function Breadcrumbs({ path }: { path: string }) {
   const list = listOf(path);
   if (!list?.label || list.path === path) return null;
@@ -109,6 +115,10 @@ export function Frame({ session }: { session: Session }) {
   return (
     <NotifyContext value={notify}>
       <OpenContext value={setOpen}>
+        {/* biome-ignore lint/a11y/useValidAnchor: it leads to a part of the page, as a skip link does */}
+        <a className="skip" href="#content" onClick={skipToContent}>
+          Skip the navigation
+        </a>
         <div id="top">
           <TopNavigation
             identity={{ href: '/', title: 'Aureole', logo: { src: icon, alt: '' } }}
@@ -145,7 +155,9 @@ export function Frame({ session }: { session: Session }) {
             content={
               <Stack>
                 <Warnings />
-                <div>{content}</div>
+                <div id="content" tabIndex={-1}>
+                  {content}
+                </div>
               </Stack>
             }
           />

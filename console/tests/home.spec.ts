@@ -87,3 +87,15 @@ test('the search finds resources by ID, name and tag, by keyboard alone', async 
   await expect(found).toHaveText([/shop-photos/]);
   await expect(page.getByText(/You are not allowed to list these.*Instances/)).toBeVisible();
 });
+
+test('the keyboard skips the navigation, and a dialog starts in its first field', async ({ ui, page }) => {
+  await ui.open('/s3/buckets');
+  const create = page.getByRole('button', { name: 'Create bucket' });
+  await create.waitFor();
+  await page.keyboard.press('Tab');
+  await expect(page.getByRole('link', { name: 'Skip the navigation' })).toBeInViewport();
+  for (const key of ['Enter', 'Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
+  await expect(ui.dialog.getByRole('textbox', { name: 'Name' })).toBeFocused();
+  await page.keyboard.press('Escape');
+  await expect(create).toBeFocused();
+});

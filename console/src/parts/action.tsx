@@ -79,6 +79,18 @@ function plan<R>(calls: () => Call<R> | Call<R>[]): { calls: Call<R>[]; problem?
 /** Scrolls to an element when it appears. The end of a long form is out of sight. */
 const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: 'center' });
 
+/** Lets the user type at once if a form starts with a text field. Modal itself focuses its button "Close". */
+function FocusFirstField({ formId }: { formId: string }) {
+  useEffect(() => {
+    // The effect of Modal runs after this effect, and must first note where the focus returns to.
+    queueMicrotask(() => {
+      const first = document.getElementById(formId)?.querySelector<HTMLElement>('input, textarea, button, a');
+      if (first?.matches('input:is([type=text], [type=password], [type=number]):not([role=combobox])')) first.focus();
+    });
+  }, [formId]);
+  return null;
+}
+
 function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definition<V, R> & { close: () => void }) {
   const form = useForm(props.initial as V);
   const [state, setState] = useState<{ busy?: boolean; error?: Error; result?: ReactNode }>({});
@@ -148,6 +160,7 @@ function Dialog<V, R>({ label, destroys, done, next, close, ...props }: Definiti
             if (!event.currentTarget.contains((event.nativeEvent as SubmitEvent).submitter)) void submit();
           }}
         >
+          <FocusFirstField formId={formId} />
           {destroys && (
             <Alert type="warning" header="This cannot be undone. It destroys:">
               <pre className="text">{destroys.join('\n')}</pre>
