@@ -6,7 +6,8 @@ import { clientConfig, service } from './call';
  * even if they are percent-encoded. With its slashes encoded, a key is a single segment, which the server decodes.
  */
 function protectPath(path: string, { Bucket, Key = '' }: { Bucket?: string; Key?: string }) {
-  if (Bucket !== undefined && !/^\w[\w.-]*$/.test(Bucket)) throw new Error(`"${Bucket}" is not the name of a bucket.`);
+  if (Bucket !== undefined && !/^\w[\w.-]*$/.test(Bucket))
+    throw new Error(`"${Bucket}" is not the name of a bucket. Use lowercase letters, digits, dots and hyphens.`);
   if (!/(^|\/)\.\.?(\/|$)/.test(Key)) return path;
   if (!Key.includes('/')) throw new Error(`No browser can address an object with the key "${Key}". Use the AWS CLI.`);
   const start = `/${Bucket}/`;

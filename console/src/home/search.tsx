@@ -57,7 +57,7 @@ export function SearchResults() {
               id={(hit) => hit.href + hit.id}
               href={(hit) => hit.href}
               columns={{ ID: (hit) => hit.id, Name: (hit) => hit.name, 'Found in': (hit) => hit.kind }}
-              empty="Nothing was found."
+              empty="Nothing was found. To find objects, search for BUCKET/PREFIX."
             />
             <Incomplete failures={failures} />
           </>

@@ -60,7 +60,7 @@ export const uploadFiles = (bucket: string, prefix: string, dropped: Files = new
         <FilesField {...form.bind('files')} />
         <CheckField
           label="Replace objects of the same name"
-          description="A bucket without versioning loses what they hold. If this is off, such files are skipped."
+          description="Without versioning, the old content is lost. If this is off, files whose names are taken are skipped."
           {...form.bind('replace')}
         />
       </>
