@@ -79,8 +79,10 @@ func TestOnlyBrowsersGetAPage(t *testing.T) {
 	s := harness.Start(t, harness.Options{
 		Alone: true, Args: []string{"--domain", "s3.test", "--website-domain", "web.test"},
 	})
+	withoutConsole := harness.Start(t, harness.Options{Alone: true, Args: []string{"--console-listen", "off"}})
 	for _, tc := range []struct{ url, header, value, want string }{
-		{s.Endpoint, "", "", "aureole env"},
+		{s.Endpoint, "", "", `<meta name="viewport"`}, // only the console's pages have it, with or without a build
+		{withoutConsole.Endpoint, "", "", "aureole env"},
 		{s.Admin, "", "", `href="readyz"`},
 		{s.Admin, "Accept", "*/*", "not found"},
 		{s.Endpoint, "Accept", "*/*", "<Code>AccessDenied"},
