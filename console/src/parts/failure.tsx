@@ -2,6 +2,7 @@ import Alert from '@cloudscape-design/components/alert';
 import Box from '@cloudscape-design/components/box';
 import Button from '@cloudscape-design/components/button';
 import Link from '@cloudscape-design/components/link';
+import { getSession } from '../session';
 import { settings } from '../settings';
 
 interface ServiceError extends Error {
@@ -42,7 +43,7 @@ export function Failure({ error, retry }: { error: ServiceError; retry?: () => v
         action={retry && !denied && !isGone(error) && <Button onClick={retry}>Try again</Button>}
       >
         {message}{' '}
-        {denied && requestId && (
+        {denied && requestId && getSession() && (
           <Link variant="primary" href={`/iam/why/${requestId}`}>
             why?
           </Link>
