@@ -34,7 +34,7 @@ async function change(ui: Console, title: string, name: string, shown: string | 
 const documentOf = async (ui: Console) =>
   JSON.parse(await ui.dialog.getByRole('figure', { name: 'document' }).locator('pre').innerText());
 
-test('a lifecycle rule is edited, and all that the form does not touch stays', async ({ ui, page, server }) => {
+test('a lifecycle rule is edited, and all that the form does not touch stays @long', async ({ ui, page, server }) => {
   const s3 = await withBuckets(server);
   const stored = () => s3.getBucketLifecycleConfiguration({ Bucket });
   const dated: LifecycleRule = {

@@ -5,7 +5,7 @@ import { Network } from './network';
 
 const idOf = (url: string) => new URL(url).pathname.split('/').at(-1) ?? '';
 
-test('a volume is created, attached, grown, snapshotted, detached and deleted', async ({ ui, page, server }) => {
+test('a volume is created, attached, grown, snapshotted, detached and deleted @long', async ({ ui, page, server }) => {
   const net = new Network(server);
   const instance = await net.instance('db', { Placement: { AvailabilityZone: 'us-east-1b' } });
   await ui.open('/ec2/volumes');

@@ -18,7 +18,7 @@ test('every list tells a user without rights what is not allowed', async ({ ui, 
   }
 });
 
-test('the page of every resource says when the resource has gone', async ({ ui, page }) => {
+test('the page of every resource says when the resource has gone @long', async ({ ui, page }) => {
   const prefixes = `instances:i key-pairs:key launch-templates:lt templates:lt images:ami volumes:vol snapshots:snap
     security-groups:sg addresses:eipalloc vpcs:vpc subnets:subnet route-tables:rtb internet-gateways:igw
     network-acls:acl network-interfaces:eni interfaces:eni`;
@@ -34,7 +34,7 @@ test('the page of every resource says when the resource has gone', async ({ ui, 
   await expect(page.getByRole('heading', { name: 'Page not found' })).toBeVisible();
 });
 
-test('every list says when the server is down, and works again when it is back', async ({ ui, page, server }) => {
+test('every list says when the server is down, and works again when it is back @long', async ({ ui, page, server }) => {
   await ui.open('/');
   const urls = (await navigationURLs(page)).filter((url) => !forms.test(url));
   // The first half of the views has its code in the browser, and shows the failure of a call.

@@ -59,7 +59,7 @@ test('home leads an empty account on, and then shows what it has', async ({ ui, 
   await expect(page.locator('html')).toHaveCSS('color-scheme', 'dark');
 });
 
-test('the search finds resources by ID, name and tag, by keyboard alone', async ({ ui, page, server }) => {
+test('the search finds resources by ID, name and tag, by keyboard alone @long', async ({ ui, page, server }) => {
   const id = await fill(server);
   const shopper = await server.user('shopper', { Effect: 'Allow', Action: 's3:*', Resource: '*' });
   const found = ui

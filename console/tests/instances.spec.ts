@@ -115,7 +115,7 @@ test('the wizard launches an instance, whose page shows it until it is terminate
   await expect.poll(volumes).toEqual([extra]);
 });
 
-test('the list pages and filters on the server, and changes states', async ({ ui, page, server }) => {
+test('the list pages and filters on the server, and changes states @long', async ({ ui, page, server }) => {
   const { instance, run } = sdk(server);
   await run('worker', 30);
   const id = await run(markup, 1, {
@@ -254,7 +254,7 @@ test('the serial console explains a refusal @long', async ({ ui, page, server })
   await expect(page.getByRole('alert')).toContainText(/not running.*EC2InstanceStateInvalidException, request ID/s);
 });
 
-test('a launch template gets versions, is launched and deleted', async ({ ui, page, server }) => {
+test('a launch template gets versions, is launched and deleted @long', async ({ ui, page, server }) => {
   const { ec2, instance, attribute } = sdk(server);
   await ui.open('/ec2/launch-templates');
   await ui.act('Create launch template');

@@ -15,7 +15,7 @@ import {
 } from '@aws-sdk/client-kms';
 import { expect, markup, test } from './fixtures';
 
-test('a key is created, given a policy, and scheduled for deletion', async ({ ui, page, server }) => {
+test('a key is created, given a policy, and scheduled for deletion @long', async ({ ui, page, server }) => {
   const kms = new KMSClient(server.config());
   const stored = async () => (await kms.send(new DescribeKeyCommand({ KeyId: 'alias/backups' }))).KeyMetadata;
   await ui.open('/kms/keys');

@@ -40,7 +40,7 @@ async function fill(server: Server, objects: number, Key = (i: number) => `${i}`
   };
 }
 
-test('the operator creates an account, limits it and closes it', async ({ ui, server }) => {
+test('the operator creates an account, limits it and closes it @long', async ({ ui, server }) => {
   await ui.open('/operator/accounts');
   await ui.act('Create account');
   await ui.fill('Name', 'red');
@@ -151,7 +151,7 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   expect(JSON.parse(aureole(server, 'ring', '--json')).devices[2].weight).toBe(12.5);
 });
 
-test('a scrub runs in the background and names the objects that are lost', async ({ ui, server }) => {
+test('a scrub runs in the background and names the objects that are lost @long', async ({ ui, server }) => {
   await fill(server, 1, () => markup);
   await ui.open('/operator/repair');
   await expect(ui.region('Replicas')).toContainText('Replicas of blobs to create or remove: none left');

@@ -1,7 +1,7 @@
 import { expect, markup, test } from './fixtures';
 import { Network } from './network';
 
-test('a security group is edited as rules, and only the difference is saved', async ({ ui, page, server }) => {
+test('a security group is edited as rules, and only the difference is saved @long', async ({ ui, page, server }) => {
   const { ec2 } = new Network(server);
   const other = (await ec2.createSecurityGroup({ GroupName: 'balancers', Description: 'balancers' })).GroupId;
   await ec2.createTags({ Resources: [other ?? ''], Tags: [{ Key: 'note', Value: markup }] });

@@ -178,7 +178,7 @@ test('a link signs the root in once', async ({ ui, page, server }) => {
   expect(server.log).not.toContain(new URL(link).hash.slice(1));
 });
 
-test('an identity provider signs people in as the roles that trust them', async ({ ui, page, server }) => {
+test('an identity provider signs people in as the roles that trust them @long', async ({ ui, page, server }) => {
   const [Url, { account }] = [await startProvider(), await server.signIn()];
   const Tags = [{ Key: 'console-client-id', Value: 'console' }];
   const { OpenIDConnectProviderArn: Federated } = await new IAMClient(server.config()).send(
