@@ -58,9 +58,10 @@ const listOf = (path: string) => views.findLast((view) => view.label && `${path}
 
 /** Loads the code of a view while the user is about to follow a link to it. */
 function preload(event: SyntheticEvent) {
-  const path = (event.target as Element).closest('a')?.getAttribute('href');
+  const path = (event.target as Element).closest('a')?.getAttribute('href')?.split('?')[0];
+  const view = path ? views.find((v) => new RegExp(`^${v.path.replace(/:\w+/g, '[^/]+')}$`).test(path)) : undefined;
   // A failure is reported when the view is opened.
-  if (path) listOf(path)?.page.preload().catch(Boolean);
+  view?.page.preload().catch(Boolean);
 }
 
 /** Reports whether a click opens another view in this tab. A dialog, as with the link "why?", would cover that view. */
