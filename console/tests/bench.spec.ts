@@ -139,7 +139,7 @@ test(`an account of ${instances} instances @bench`, async ({ browser }) => {
   test.setTimeout(0);
   const servers = [];
   for (const count of [30, instances]) {
-    const server = await Server.start('--host-memory=64TiB', '--vcpu-overcommit=10000');
+    const server = await Server.start();
     servers.push(server);
     const ec2 = new EC2Client({ ...server.config(), maxAttempts: 20 });
     const ImageId = (await ec2.send(new DescribeImagesCommand())).Images?.[0]?.ImageId;
