@@ -7,10 +7,12 @@ command that the CLI accepts ends with a connection error.
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 home = os.environ.get("XDG_CACHE_HOME", os.path.expanduser("~/.cache"))
 cache = os.environ.get("AUREOLE_TEST_CACHE", f"{home}/aureole-test")
@@ -22,12 +24,17 @@ environment = {
     "AWS_ACCESS_KEY_ID": "none",
     "AWS_SECRET_ACCESS_KEY": "none",
     **dict.fromkeys(["PASSWORD", "OLD_PASSWORD", "NEW_PASSWORD"], "a-password"),
+    "key": "alias/result",  # set by an earlier line of the same dialog
 }
 
 
 def refusal(command):
     """Returns what the CLI has against a command, or an empty string."""
     with tempfile.TemporaryDirectory() as directory:
+        if command.startswith("aws s3 cp ") and (source := shlex.split(command)[3]).startswith("./"):
+            upload = Path(directory, source + "file" if source.endswith("/") else source)
+            upload.parent.mkdir(parents=True, exist_ok=True)
+            upload.touch()
         script = f'aws() {{ "{cache}/bin/aws-current" "$@"; }}\n{command}'
         env = {**environment, "HOME": directory}
         run = subprocess.run(["bash", "-c", script], env=env, cwd=directory, capture_output=True, text=True, check=False)
