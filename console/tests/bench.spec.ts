@@ -95,10 +95,13 @@ test('the idle memory of the server @bench', async ({ browser }) => {
 /** Opens a small and a large list by turns, each time in a new browser, so that no result is cached. */
 async function compare(browser: Browser, what: string, lists: [Server, from: string, to: string, text: string][]) {
   const times: number[][] = [[], []];
+  const again: number[] = [];
   for (let round = 0; round < 7; round++) {
     for (const [i, [server, from, to, text]] of lists.entries()) {
       const { page } = await openCold(browser, server, from);
       times[i]?.push(await follow(page, to, text));
+      await follow(page, from);
+      again.push(await follow(page, to, text));
       await page.close();
     }
   }
@@ -106,6 +109,7 @@ async function compare(browser: Browser, what: string, lists: [Server, from: str
   report(`${what}: 30`, small, 'ms');
   report(`${what}: many`, large, 'ms');
   report('  ratio', large / small, '');
+  report('  the second visit of either', median(again), 'ms');
 }
 
 test(`a bucket of ${objects} objects @bench`, async ({ browser, server }) => {
