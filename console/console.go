@@ -57,12 +57,6 @@ func New(cfg Config) *Console {
 	return &Console{cfg, files}
 }
 
-// Built reports whether there are files to serve. Otherwise every page says how to get them.
-func (c *Console) Built() bool {
-	_, err := fs.Stat(c.files, "index.html")
-	return err == nil
-}
-
 // Handle is the handler of the console's listener. Every path outside /assets/ is a view, and gets the same page.
 func (c *Console) Handle(ctx *fiber.Ctx) error {
 	fctx := ctx.Context()

@@ -93,8 +93,8 @@ func TestAssets(t *testing.T) {
 
 func TestWithoutABuildThePageSaysHowToGetIt(t *testing.T) {
 	c := console.New(console.Config{Dir: t.TempDir()})
-	if _, body := send(t, c.Handle, "GET", "http://h/"); !strings.Contains(body, "install nodejs") || c.Built() {
-		t.Errorf("got %q and Built() = %t, want advice and false", body, c.Built())
+	if _, body := send(t, c.Handle, "GET", "http://h/"); !strings.Contains(body, "install nodejs") {
+		t.Errorf("got %q, want advice on how to get the console", body)
 	}
 }
 
