@@ -18,9 +18,12 @@ const (
 	FourthVersion Version = 4
 	// FifthVersion has the fields and rows that the changelog marks with "version 5".
 	FifthVersion Version = 5
+	// SixthVersion has fragments, repair by all nodes and the external index: what the changelog marks with
+	// "version 6".
+	SixthVersion Version = 6
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = FifthVersion
+	ProgramVersion = SixthVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
