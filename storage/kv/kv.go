@@ -192,12 +192,14 @@ type Iterator interface {
 	Close() error
 }
 
-// Event is a committed batch as watchers see it. It does not have additions to counters, so it may be empty. All
-// watchers share its slices, which must not be modified.
+// Event is a committed batch as watchers see it. It may be empty. All watchers share its slices, which must not be
+// modified.
 type Event struct {
 	Index   Index
 	Puts    []KV     // in the order of the batch
 	Deletes [][]byte // deleted keys, including those of ranges; a deleted key need not have existed
+	// Counters has the new encoded values of the counters that the batch has added to. Package remote leaves it empty.
+	Counters []KV
 }
 
 // KV is a key and its value.

@@ -78,6 +78,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		return 0, sh.st.guard.Fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))
 	}
 	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
+	sh.addCounters(&event, b)
 	sh.tail.append(index, event)
 	sh.renewFilter()
 	return index, nil

@@ -60,6 +60,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 		return 0, refusal
 	}
 	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
+	sh.addCounters(&event, b)
 	sh.publish(index, event)
 	sh.renewFilter()
 	st.commits.Add(1)

@@ -118,6 +118,17 @@ func (sh *shard) event(b *kv.Batch, clone func([]byte) []byte) (heldEvent, error
 	return e, nil
 }
 
+// addCounters completes the event for b. The caller must hold the shard's lock, and must just have applied b.
+func (sh *shard) addCounters(e *heldEvent, b *kv.Batch) {
+	values := sh.mu.machine.Counters()
+	for i := 0; sh.tail.on.Load() && len(values) > 0; i++ {
+		if o := &b.Ops[i]; o.Kind == kv.OpAdd {
+			e.Counters = append(e.Counters, kv.KV{Key: bytes.Clone(o.Key), Value: kv.EncodeCounter(values[0])})
+			e.bytes, values = e.bytes+48+kv.CounterLen, values[1:]
+		}
+	}
+}
+
 // expand adds the existing keys in [lower, upper) to the deletions of e. It stops if e gets too large to keep.
 func (sh *shard) expand(e *heldEvent, lower, upper []byte) error {
 	lo, hi := fsm.UserBounds(sh.id, lower, upper)
