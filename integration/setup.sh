@@ -1,21 +1,26 @@
 #!/bin/sh
 # Installs what a tier of tests needs: setup.sh system|long|automation. Each tier includes the tiers before it.
 #
-#   system      libvirt and qemu, network tools, restic, boto3 and the AWS CLI v1, OpenTofu, rclone, litestream
+#   system      libvirt and qemu, network tools, restic, boto3 and the AWS CLI v1, OpenTofu, rclone, litestream, MySQL
 #   long        all other clients; kopia and the previous version of the server are built from their sources
 #   automation  Ansible with its collections, salt-cloud, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
 # setup.sh console includes none either. It installs Node.js and Chromium.
+# setup.sh vitess installs only MySQL, etcd and Vitess. Vitess is built from its sources, which takes nine CPU minutes.
 #
 # The script needs root on Debian, and micromamba. Programs that do not come from Debian go into the test cache:
 # AUREOLE_TEST_CACHE, or aureole-test in the user's cache directory. A second run leaves alone what is installed.
+# The databases go into AUREOLE_TEST_DATABASES or /var/cache/aureole-databases, because Vitess refuses to run as root.
 set -eu
 
 tier=${1:-}
 here=$(cd "$(dirname "$0")" && pwd)
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/aureole-test}
 conda_packages="opentofu=1.11.5 rclone=1.73.3 litestream=0.5.10"
+databases=${AUREOLE_TEST_DATABASES:-/var/cache/aureole-databases}
+mysql_packages="mysql-server=8.4.2 mysql-client=8.4.2"
+etcd_package=etcd=3.4.16
 vault_package=vault=2.0.1
 awscli_package=awscli=2.36.47
 cosign_package=cosign=3.0.4
@@ -143,6 +148,46 @@ previous_server() {
 	rm -rf "$work"
 }
 
+# database_programs NAME PACKAGE...
+database_programs() {
+	prefix=$databases/$1
+	shift
+	command -v micromamba >/dev/null || fail "micromamba is not on PATH. It installs $* from conda-forge;" \
+		"see https://mamba.readthedocs.io for how to install micromamba."
+	rm -rf "$prefix"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$prefix" \
+		--override-channels --channel conda-forge "$@" >/dev/null
+}
+
+# Tests copy this data directory, which is much faster than to initialize their own.
+mysql_data() {
+	rm -rf "$databases/mysql-data"
+	"$databases/mysql/bin/mysqld" --no-defaults --user=root --initialize-insecure --log-error-verbosity=1 \
+		--innodb-redo-log-capacity=8M --datadir="$databases/mysql-data"
+}
+
+mysql_server() {
+	umask 022
+	mkdir -p "$databases"
+	ln -sfn "$databases" "$cache/databases"
+	# shellcheck disable=SC2086 # the list is meant to be split
+	once databases/mysql/bin/mysqld "$mysql_packages" database_programs mysql $mysql_packages
+	once databases/mysql-data "$mysql_packages" mysql_data
+}
+
+# "go install" refuses Vitess's module, so its programs are the tools of a separate module.
+vitess_programs() {
+	retry env CGO_ENABLED=0 PATH="$PATH:/usr/local/go/bin" go -C "$here/vitess/programs" build -buildvcs=false \
+		-ldflags '-s -w' -o "$databases/vitess/" tool
+}
+
+vitess_tier() {
+	debian iproute2 nftables openssl procps
+	mysql_server
+	once databases/etcd/bin/etcd $etcd_package database_programs etcd $etcd_package
+	once databases/vitess/vtgate "$(checksum "$here/vitess/programs/go.mod")" vitess_programs
+}
+
 system_tier() {
 	debian busybox curl iproute2 nftables nginx-light ntpsec-ntpdig openssh-client openssl \
 		python3 python3-venv restic sqlite3
@@ -150,6 +195,7 @@ system_tier() {
 	requirements=$here/clients/python/requirements.txt
 	once py/bin/aws "$(checksum "$requirements")" venv py -r "$requirements"
 	once conda/bin/tofu "$conda_packages" conda_programs
+	mysql_server
 }
 
 long_tier() {
@@ -221,13 +267,13 @@ console_tier() {
 }
 
 case $tier in
-system | long | automation | dist | console) ;;
-*) fail "usage: setup.sh system|long|automation|dist|console" ;;
+system | long | automation | dist | console | vitess) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console|vitess" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
-if [ "$tier" = dist ] || [ "$tier" = console ]; then
+if [ "$tier" = dist ] || [ "$tier" = console ] || [ "$tier" = vitess ]; then
 	"${tier}_tier"
 	exit
 fi

@@ -105,21 +105,21 @@ func New(opts Options) (*Server, error) {
 	}
 	scheme := "http://"
 	if opts.TLS {
-		certs, err := makeCerts(opts.Dir)
+		certs, err := testutil.MakeCerts(opts.Dir)
 		if err != nil {
 			return nil, err
 		}
 		scheme = "https://"
-		s.CAFile = certs.ca
-		args = append(args, "--tls-cert", certs.cert, "--tls-key", certs.key)
+		s.CAFile = certs.CA
+		args = append(args, "--tls-cert", certs.Cert, "--tls-key", certs.Key)
 	}
 	args = append(args, opts.Args...)
 	for try := 1; ; try++ {
-		port, err := freePort()
+		port, err := testutil.FreePort()
 		if err != nil {
 			return nil, err
 		}
-		adminPort, err := freePort()
+		adminPort, err := testutil.FreePort()
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +137,7 @@ func New(opts Options) (*Server, error) {
 		if err == nil {
 			return s, nil
 		}
-		// Another process may have taken a port after freePort returned it.
+		// Another process may have taken a port after FreePort returned it.
 		if try == 5 || s.Running() || !strings.Contains(s.LogTail(4<<10), "address already in use") {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package testutil
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,4 +18,10 @@ func Cache() (string, error) {
 		return "", fmt.Errorf("find the test cache (AUREOLE_TEST_CACHE is not set): %w", err)
 	}
 	return filepath.Join(dir, "aureole-test"), nil
+}
+
+// Databases returns the directory in which integration/setup.sh installs MySQL, etcd and Vitess. The directory is
+// outside root's cache, because Vitess refuses to run as root.
+func Databases() string {
+	return cmp.Or(os.Getenv("AUREOLE_TEST_DATABASES"), "/var/cache/aureole-databases")
 }

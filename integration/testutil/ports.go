@@ -1,4 +1,4 @@
-package harness
+package testutil
 
 import (
 	"errors"
@@ -7,10 +7,10 @@ import (
 	"net"
 )
 
-// freePort returns a free TCP port on the loopback address. It is below Linux's range of ephemeral ports. While a
+// FreePort returns a free TCP port on the loopback address. It is below Linux's range of ephemeral ports. While a
 // server is down between a kill and its restart, a client could get an ephemeral port as its local port. Then the
 // restart would fail.
-func freePort() (int, error) {
+func FreePort() (int, error) {
 	const low, high = 11000, 32000
 	for range 100 {
 		port := low + rand.IntN(high-low)
@@ -20,5 +20,5 @@ func freePort() (int, error) {
 		}
 		return port, l.Close()
 	}
-	return 0, errors.New("harness: no free port found")
+	return 0, errors.New("no free port found")
 }
