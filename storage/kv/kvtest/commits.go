@@ -220,7 +220,7 @@ func testDeleteRange(t *testing.T, f *fixture) {
 }
 
 func testLimits(t *testing.T, f *fixture) {
-	long := bytes.Repeat([]byte("k"), kv.MaxKeyLen)
+	long := bytes.Repeat([]byte("k"), f.maxKeyLen)
 	big := bytes.Repeat([]byte("v"), kv.MaxValueLen)
 	i := f.commit(1, func(b *kv.Batch) { b.Put(long, big) })
 	f.want(1, string(long), string(big), i)

@@ -61,7 +61,15 @@ func AddFlags(fs *flag.FlagSet) *Flags {
 func (f *Flags) seed(t testing.TB) uint64 { return testutil.Seed(t, uint64(f.Seed)) }
 
 // Run runs the tests of the interface.
-func Run(t *testing.T, open Engine) {
+func Run(t *testing.T, open Engine) { run(t, fixture{open: open, maxKeyLen: kv.MaxKeyLen}) }
+
+// RunExternal is Run for an engine whose rows are in a database server. Such an engine has no files of its own, and its
+// keys have at most maxKeyLen bytes. The file system that open gets only identifies a store.
+func RunExternal(t *testing.T, open Engine, maxKeyLen int) {
+	run(t, fixture{open: open, maxKeyLen: maxKeyLen, external: true})
+}
+
+func run(t *testing.T, template fixture) {
 	for _, tc := range []struct {
 		name string
 		run  func(*testing.T, *fixture)
@@ -99,7 +107,8 @@ func Run(t *testing.T, open Engine) {
 		{"Usage", testUsage},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := &fixture{T: t, open: open, fs: vfs.NewMem()}
+			f := new(template)
+			f.T, f.fs = t, vfs.NewMem()
 			f.reopen()
 			t.Cleanup(func() {
 				if err := f.st.Close(); err != nil {
@@ -117,6 +126,9 @@ type fixture struct {
 	open Engine
 	fs   vfs.FS
 	st   kv.Store
+
+	maxKeyLen int
+	external  bool
 }
 
 // ctx returns a context with a timeout, for calls that could block.

@@ -160,7 +160,8 @@ func testUsage(t *testing.T, f *fixture) {
 	f.refused(1, kv.ErrConditionFailed, func(b *kv.Batch) { b.IfAbsent([]byte("a")); b.Put([]byte("a"), nil) })
 	v, w := f.view(1), f.watch(1, 1)
 	u := f.st.Usage()
-	if u.Commits != 1 || u.Conflicts != 1 || u.Views != 1 || u.Watchers != 1 || u.DiskBytes == 0 || u.LogBytes == 0 {
+	if u.Commits != 1 || u.Conflicts != 1 || u.Views != 1 || u.Watchers != 1 ||
+		!f.external && (u.DiskBytes == 0 || u.LogBytes == 0) {
 		t.Errorf("usage %+v", u)
 	}
 	w.Close()

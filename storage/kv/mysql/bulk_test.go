@@ -1,0 +1,187 @@
+//go:build system
+
+package mysql_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/mysql"
+)
+
+// manyRows returns more rows than Vitess allows in a result.
+func manyRows() []mysql.Row {
+	rows := make([]mysql.Row, 12_000)
+	for i := range rows {
+		rows[i] = mysql.Row{Key: fmt.Appendf(nil, "k%06d", i), Value: []byte{byte(i)}, Revision: kv.Index(i + 1)}
+	}
+	return rows
+}
+
+func export(t *testing.T, s *mysql.Store, n kv.Shard, atFirstRow func()) (rows []mysql.Row, head kv.Index) {
+	t.Helper()
+	head = testutil.MustGet(s.Export(t.Context(), n, func(r mysql.Row) error {
+		if rows = append(rows, r); len(rows) == 1 && atFirstRow != nil {
+			atFirstRow()
+		}
+		return nil
+	}))(t)
+	return rows, head
+}
+
+func TestBulk(t *testing.T) {
+	t.Parallel()
+	testBulk(t, server.NewDatabase(t))
+}
+
+func testBulk(t *testing.T, url string) {
+	ctx, c := t.Context(), config(url)
+	c.Shards = mysql.DefaultShards
+	s, rows := open(t, c), manyRows()
+	testutil.Must(t, s.Create(ctx))
+	testutil.Must(t, s.Import(ctx, 256, rows, 5))
+	testutil.Must(t, s.Import(ctx, 3, rows, 50_000))
+	b := put("x", "")
+	b.IfAbsent([]byte("x"))
+	testutil.Must(t, s.Load(ctx, 4, b, []kv.Index{7}, 9))
+	wantError(t, "a second Load", s.Load(ctx, 4, b, []kv.Index{70}, 90), kv.ErrConditionFailed)
+	if v, err := s.Get(ctx, 4, []byte("x")); v.Revision != 7 {
+		t.Errorf("a loaded key has revision %d, %v, want 7", v.Revision, err)
+	}
+	if got, err := s.ShardsWith(ctx, []byte("k"), []byte("x")); !slices.Equal(got, []kv.Shard{3, 256}) {
+		t.Errorf("ShardsWith returned %v, %v, want 3 and 256", got, err)
+	}
+	errStop := errors.New("stop")
+	wantError(t, "Export", errorOf(s.Export(ctx, 3, func(mysql.Row) error { return errStop })), errStop)
+	got, head := export(t, s, 256, func() {
+		var b kv.Batch
+		b.DeleteRange([]byte("k"), []byte("l"))
+		testutil.MustGet(s.Commit(ctx, 256, &b))(t)
+	})
+	if head != 12_000 || !reflect.DeepEqual(got, rows) {
+		t.Errorf("Export during a delete returned %d rows at %d, want the 12,000 imported rows", len(got), head)
+	}
+	testutil.Must(t, s.Clear(ctx, 3))
+	if got, err := s.ShardsWith(ctx, nil, nil); !slices.Equal(got, []kv.Shard{4}) {
+		t.Errorf("after the deletes, ShardsWith returned %v, %v, want 4", got, err)
+	}
+	want := make([]kv.Index, c.Shards)
+	want[3], want[4], want[256] = 50_000, 9, 12_001
+	if got, err := s.Heads(ctx); !slices.Equal(got, want) {
+		t.Errorf("Heads returned %v, %v, want %v", got, err, want)
+	}
+}
+
+func TestReadsAcceptOverlongKeys(t *testing.T) {
+	t.Parallel()
+	s := create(t, server.NewDatabase(t))
+	overlong := bytes.Repeat([]byte("k"), kv.MaxKeyLen)
+	longest := overlong[:mysql.MaxKeyLen]
+	testutil.MustGet(s.Commit(t.Context(), 1, put(string(longest), "")))(t)
+	wantError(t, "Get", errorOf(s.Get(t.Context(), 1, overlong)), kv.ErrNotFound)
+	view := testutil.MustGet(s.View(t.Context(), 1))(t)
+	above, below := view.Scan(kv.ScanOptions{Lower: overlong}), view.Scan(kv.ScanOptions{Upper: overlong})
+	if above.First() || !below.Last() {
+		t.Errorf("a prefix of the bound is above it: %v, below it: %v, want only below", above.Valid(), below.Valid())
+	}
+	testutil.Must(t, view.Close())
+}
+
+// counted returns how much status variables of the server rise during f.
+func counted(t *testing.T, pattern string, f func()) int {
+	db := testutil.MustGet(server.Admin(""))(t)
+	defer db.Close()
+	read := func() (sum int) {
+		rows := testutil.MustGet(db.Query("SHOW GLOBAL STATUS LIKE '" + pattern + "'"))(t)
+		for n := 0; rows.Next(); sum += n {
+			testutil.Must(t, rows.Scan(new(string), &n))
+		}
+		testutil.Must(t, rows.Err())
+		return sum
+	}
+	before := read()
+	f()
+	return read() - before
+}
+
+func TestQueriesSeekInsteadOfScanning(t *testing.T) {
+	ctx, s := t.Context(), create(t, server.NewDatabase(t))
+	testutil.Must(t, s.Import(ctx, 1, manyRows(), 0))
+	read := counted(t, "Innodb_rows_read", func() {
+		view := testutil.MustGet(s.View(ctx, 1))(t)
+		it := view.Scan(kv.ScanOptions{})
+		if !it.SeekGE([]byte("k004000")) || !it.SeekLT([]byte("k008000")) {
+			t.Error("a seek has found nothing")
+		}
+		testutil.Must(t, view.Close())
+		var b kv.Batch
+		b.IfExists([]byte("k007000"))
+		b.Delete([]byte("k007000"))
+		b.DeleteRange([]byte("k006000"), []byte("k006005"))
+		testutil.MustGet(s.Commit(ctx, 1, &b))(t)
+		testutil.MustGet(s.ShardsWith(ctx, []byte("k011990"), nil))(t)
+		testutil.Must(t, s.Health(ctx))
+	})
+	if read == 0 || read > 500 {
+		t.Errorf("MySQL has read %d of 12,000 rows, want 1 to 500", read)
+	}
+}
+
+// Two stores commit batches that depend on each other. Replayed in the order of their indexes, the accepted batches
+// must give the stored rows.
+func TestGroupsKeepTheOrderOfTheirBatches(t *testing.T) {
+	url := server.NewDatabase(t)
+	stores := []*mysql.Store{create(t, url), open(t, config(url))}
+	const batches = 600
+	var accepted sync.Map
+	commits := counted(t, "Com_commit", func() {
+		var wg sync.WaitGroup
+		for i := range batches {
+			wg.Go(func() {
+				b, key := &kv.Batch{}, []byte{byte(i % 7)}
+				if i%3 == 0 {
+					b.IfExists(key)
+					b.DeleteRange(key, []byte{key[0] + 2})
+				} else {
+					b.IfAbsent(key)
+					b.Put(key, nil)
+				}
+				if result, err := stores[i%2].Commit(t.Context(), 1, b); err != nil {
+					wantError(t, "Commit", err, kv.ErrConditionFailed)
+				} else if _, twice := accepted.Swap(result.Index, b.Ops[0]); twice {
+					t.Errorf("two batches have index %d", result.Index)
+				}
+			})
+		}
+		wg.Wait()
+	})
+	if commits > batches/2 {
+		t.Errorf("%d concurrent batches took %d transactions, want groups", batches, commits)
+	}
+	rows, head := export(t, stores[0], 1, nil)
+	var got, want [8]kv.Index
+	for _, r := range rows {
+		got[r.Key[0]] = r.Revision
+	}
+	for index := kv.Index(1); index <= head; index++ {
+		value, _ := accepted.Load(index)
+		switch op, found := value.(kv.Op); {
+		case !found || (want[op.Key[0]] == 0) != (op.Kind == kv.OpPut):
+			t.Fatalf("commit %d is %+v, which the revisions %v do not allow", index, op, want)
+		case op.Kind == kv.OpPut:
+			want[op.Key[0]] = index
+		default:
+			clear(want[op.Key[0]:op.Value[0]])
+		}
+	}
+	if got != want {
+		t.Errorf("the keys have the revisions %v, want %v", got, want)
+	}
+}

@@ -1,0 +1,109 @@
+package mysql
+
+import (
+	"context"
+	"crypto/tls"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	client "github.com/go-sql-driver/mysql"
+)
+
+// dialer opens connections. It stays with an address until a connection to that address fails.
+type dialer struct {
+	location
+	defaultPassword string
+	security        *tls.Config
+	timeout         time.Duration
+
+	current atomic.Int64 // index in addresses
+	vitess  atomic.Bool  // valid once a connection exists
+}
+
+// pool returns a pool whose transactions the database ends after lifetime: Vitess counts from their start, MySQL from
+// their last statement. Without that limit a node that has lost power would keep its locks for hours.
+func (d *dialer) pool(lifetime time.Duration) *sql.DB {
+	db := sql.OpenDB(connector{d, lifetime})
+	db.SetMaxOpenConns(d.connections)
+	db.SetMaxIdleConns(d.connections)
+	db.SetConnMaxIdleTime(lifetime * 3 / 4)
+	return db
+}
+
+type connector struct {
+	*dialer
+	lifetime time.Duration
+}
+
+func (c connector) Driver() driver.Driver { return client.MySQLDriver{} }
+
+func (c connector) Connect(ctx context.Context) (conn driver.Conn, err error) {
+	for range c.addresses {
+		i := c.current.Load()
+		if conn, err = c.connectTo(ctx, c.addresses[i]); err == nil || ctx.Err() != nil {
+			break
+		}
+		c.current.CompareAndSwap(i, (i+1)%int64(len(c.addresses)))
+	}
+	return conn, err
+}
+
+func (c connector) connectTo(ctx context.Context, address string) (driver.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
+	defer cancel()
+	password, err := c.password(c.defaultPassword)
+	if err != nil {
+		return nil, err
+	}
+	config := client.NewConfig()
+	config.Net, config.Addr, config.DBName, config.TLS = "tcp", address, c.database, c.security
+	config.User, config.Passwd = c.user, password
+	config.InterpolateParams = true // a prepared statement costs two more round trips
+	config.Logger = &client.NopLogger{}
+	inner, err := client.NewConnector(config)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := inner.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.configure(ctx, conn); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// configure finds out whether the server is a vtgate, and sets the variables of the session.
+func (c connector) configure(ctx context.Context, conn driver.Conn) error {
+	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, "SELECT @@version, @@version_comment", nil)
+	if err != nil {
+		return err
+	}
+	version := make([]driver.Value, 2)
+	err = rows.Next(version)
+	// The operator of a vtgate can choose the version, but not the comment.
+	text := fmt.Sprintf("%s", version)
+	vitess := strings.Contains(text, "Vitess") || strings.Contains(text, "(Git revision ")
+	if _ = rows.Close(); err != nil {
+		return err
+	}
+	c.vitess.Store(vitess)
+	set := fmt.Sprintf("SET autocommit = 1, completion_type = 0, transaction_isolation = 'REPEATABLE-READ', "+
+		"wait_timeout = %d, innodb_lock_wait_timeout = %[1]d, lock_wait_timeout = %[1]d", c.lifetime/time.Second)
+	if vitess {
+		set = fmt.Sprintf("SET transaction_timeout = %d", c.lifetime.Milliseconds())
+	}
+	_, err = conn.(driver.ExecerContext).ExecContext(ctx, set, nil)
+	return err
+}
+
+// discard closes a connection instead of returning it to its pool. The database rolls back an open transaction.
+func discard(conn *sql.Conn) {
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+}

@@ -1,0 +1,133 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// settingsInterval is the time after which a transaction checks the settings of its server again.
+const settingsInterval = 10 * time.Second
+
+// requirement is a condition on the global variables of a MySQL server.
+type requirement struct {
+	condition string // SQL, with @ for @@global.
+	reason    reason
+	remedy    string
+}
+
+func requirements(vitess bool) []requirement {
+	all := []requirement{
+		{"@read_only = 0 AND @innodb_read_only = 0", ErrReadOnly, "read_only must be OFF"},
+		{"@innodb_flush_log_at_trx_commit = 1", ErrUnsafe, "innodb_flush_log_at_trx_commit must be 1"},
+		{"@log_bin = 0 OR @sync_binlog = 1", ErrUnsafe, "sync_binlog must be 1"},
+		{"@innodb_doublewrite NOT IN ('OFF', 'FALSE', 'DETECT_ONLY')", ErrUnsafe, "innodb_doublewrite must be ON"},
+		{"@innodb_flush_method NOT IN ('nosync', 'littlesync')", ErrUnsafe, "innodb_flush_method must sync"},
+	}
+	if !vitess {
+		return all
+	}
+	return append(all, []requirement{
+		{"@rpl_semi_sync_source_enabled = 1", ErrUnsafe, "the keyspace needs the durability policy semi_sync"},
+		{"@rpl_semi_sync_source_timeout >= 4294967295", ErrUnsafe,
+			"rpl_semi_sync_source_timeout must be at least 4294967295"},
+		{"@rpl_semi_sync_source_wait_no_replica = 1", ErrUnsafe, "rpl_semi_sync_source_wait_no_replica must be ON"},
+		{"@rpl_semi_sync_source_wait_point = 'AFTER_SYNC'", ErrUnsafe,
+			"rpl_semi_sync_source_wait_point must be AFTER_SYNC"},
+		{"@sync_relay_log = 1", ErrUnsafe, "sync_relay_log must be 1 on every tablet"},
+		{"@transaction_isolation = 'REPEATABLE-READ'", ErrUnsafe, "transaction_isolation must be REPEATABLE-READ"},
+	}...)
+}
+
+// checkServers checks the settings of the servers that have the rows of a FROM clause. vtgate routes the query by that
+// clause. With an empty clause, any one server is checked.
+func (s *Store) checkServers(ctx context.Context, conn *sql.Conn, from string, args ...any) error {
+	vitess := s.dialer.vitess.Load()
+	if vitess && !s.dialer.fence {
+		return fmt.Errorf("%w: fence=off allows stale reads on Vitess", ErrUnsafe)
+	}
+	all := requirements(vitess)
+	query := selectFresh + "CASE"
+	for i, r := range all {
+		query += fmt.Sprintf(" WHEN NOT (%s) THEN %d", strings.ReplaceAll(r.condition, "@", "@@global."), i)
+	}
+	rows, err := conn.QueryContext(ctx, query+" ELSE -1 END AS unmet "+from, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var unmet int
+		if err := rows.Scan(&unmet); err != nil {
+			return err
+		}
+		if unmet >= 0 && unmet < len(all) {
+			return fmt.Errorf("%w: %s", all[unmet].reason, all[unmet].remedy)
+		}
+	}
+	return rows.Err()
+}
+
+// checkSettings checks the server of the shard, unless that was done recently.
+func (sh *shard) checkSettings(ctx context.Context, conn *sql.Conn) error {
+	if at := sh.checkedAt.Load(); at != nil && time.Since(*at) < settingsInterval {
+		return nil
+	}
+	err := sh.store.checkServers(ctx, conn, "FROM kv WHERE shard = ? AND k = ?", int64(sh.number), []byte(headKey))
+	if err == nil {
+		sh.checkedAt.Store(new(time.Now()))
+	}
+	return err
+}
+
+// checkHead returns an error unless head belongs to this cluster and has reached floor. A missing head has nil Data.
+func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
+	switch owner := strings.TrimSuffix(string(head.Data), watchedMark); {
+	case head.Data == nil:
+		return fmt.Errorf("%w: shard %d has no head row", ErrEmpty, sh.number)
+	case owner != sh.store.identity:
+		return fmt.Errorf("%w: found %.200q, expected %q", ErrForeign, owner, sh.store.identity)
+	case head.Revision < floor:
+		return fmt.Errorf("%w: shard %d is at commit %d, but has been at %d", ErrRolledBack, sh.number, head.Revision,
+			floor)
+	}
+	return nil
+}
+
+// Health checks the heads of all shards and the settings of their primaries, and makes a linearizable read of a random
+// shard. The error is kv.ErrUnavailable with a reason such as ErrEmpty, kv.ErrClosed, or the error of ctx.
+func (s *Store) Health(ctx context.Context) error {
+	if _, err := s.Heads(ctx); err != nil {
+		return err
+	}
+	err := s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		return s.checkServers(ctx, conn, s.fromAllShards()+" AND k = ?", []byte(headKey))
+	})
+	if errors.Is(err, ErrUnsafe) || errors.Is(err, ErrReadOnly) {
+		for i := range s.shards {
+			s.shards[i].checkedAt.Store(nil)
+		}
+	}
+	if err == nil {
+		_, err = s.Head(ctx, kv.Shard(rand.N(len(s.shards))))
+	}
+	return err
+}
+
+// withConn calls f once, with the store's timeout and a connection that has no transaction.
+func (s *Store) withConn(ctx context.Context, f func(context.Context, *sql.Conn) error) error {
+	return s.limited(ctx, func(ctx context.Context) error {
+		conn, err := s.pool.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		return f(ctx, conn)
+	})
+}
