@@ -168,6 +168,9 @@ type View interface {
 type ScanOptions struct {
 	Lower []byte // inclusive; nil is the beginning of the shard
 	Upper []byte // exclusive; nil is the end of the shard
+	// Expect is the number of consecutive rows that the caller expects to read; 0 if unknown. It limits nothing. An
+	// engine that reads in pages uses it to save round trips.
+	Expect int
 }
 
 // Iterator iterates over keys in byte order. Key and Value are valid until the next move, so a caller that keeps them

@@ -38,3 +38,14 @@ func Coordinates(ctx context.Context, s Store) bool {
 	shared, ok := s.(Shared)
 	return !ok || shared.Coordinates(ctx)
 }
+
+// Assigned returns the index shards whose background work this process does now, in ascending order. A job asks again
+// before each step. Two processes may overlap for a step, so commits still need their conditions.
+func Assigned(ctx context.Context, s Store) ([]Shard, error) {
+	if spread, ok := s.(interface {
+		Assigned(context.Context, Store) ([]Shard, error)
+	}); ok {
+		return spread.Assigned(ctx, s)
+	}
+	return IndexShards(s), nil
+}
