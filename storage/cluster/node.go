@@ -84,6 +84,8 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
 	n.Handle(methodVersion, n.serveVersion)
+	n.Handle(methodWorks, n.serveWorks)
+	store.self.Store(&cfg.Self)
 	return n
 }
 
@@ -214,6 +216,7 @@ func (n *Node) start() error {
 		}
 	})
 	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followVersions) })
+	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followWorkers) })
 	return nil
 }
 

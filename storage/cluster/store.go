@@ -48,6 +48,9 @@ type Store struct {
 	program kv.Version   // kv.ProgramVersion, except in tests
 	version atomic.Int64 // of the cluster, as far as this node knows
 
+	self    atomic.Pointer[NodeInfo] // set before the server stops being alone
+	lastJob atomic.Pointer[jobCall]  // the last call of Assigned
+
 	mu                sync.Mutex
 	caches            atomic.Pointer[[]*kv.Subscription]
 	coordinating      context.Context // done while this server is not the coordinator
