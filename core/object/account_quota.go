@@ -2,10 +2,13 @@ package object
 
 import (
 	"context"
+	"sync"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // meterAccounts shows what the buckets of accounts hold as the usage of their quotas.
@@ -41,26 +44,35 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 
 // AccountUsage returns the sum of what the buckets of an account hold. It does not authorize.
 func (s *QuotaService) AccountUsage(ctx context.Context, account string) (Usage, error) {
-	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
+	byShard := make(map[kv.Shard][]rows.BucketID)
+	err := s.catalog.scanControl(ctx, rows.AccountPrefix(account), func(_ string, value []byte) error {
+		var rec rows.Bucket
+		err := rows.Decode(value, &rec)
+		home := s.catalog.shards.Bucket(rows.BucketID(rec.ID)).Home()
+		byShard[home] = append(byShard[home], rows.BucketID(rec.ID))
+		return err
+	})
 	if err != nil {
 		return Usage{}, err
 	}
+	var mu sync.Mutex
 	var sum Usage
-	for _, name := range names {
-		b, err := s.catalog.bucket(ctx, name)
-		if errs.KindOf(err) == errs.NotFound {
-			continue // the bucket is being created or deleted, and is empty
-		} else if err != nil {
-			return Usage{}, err
-		}
-		u, err := s.usage(ctx, b)
-		if err != nil {
-			return Usage{}, err
-		}
-		sum = Usage{
-			Objects: sum.Objects + u.Objects, Versions: sum.Versions + u.Versions, Bytes: sum.Bytes + u.Bytes,
-			Uploads: sum.Uploads + u.Uploads, UploadBytes: sum.UploadBytes + u.UploadBytes,
-		}
+	reading, ctx := errgroup.WithContext(ctx)
+	reading.SetLimit(4) // a database has few connections, and listings need them too
+	for home, buckets := range byShard {
+		reading.Go(func() error {
+			u, err := s.usage(ctx, home, buckets...)
+			mu.Lock()
+			defer mu.Unlock()
+			sum = Usage{
+				Objects: sum.Objects + u.Objects, Versions: sum.Versions + u.Versions, Bytes: sum.Bytes + u.Bytes,
+				Uploads: sum.Uploads + u.Uploads, UploadBytes: sum.UploadBytes + u.UploadBytes,
+			}
+			return err
+		})
+	}
+	if err := reading.Wait(); err != nil {
+		return Usage{}, failed("object.AccountUsage", "", err)
 	}
 	return sum, nil
 }

@@ -9,15 +9,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // maxCopiedInline is how many bytes of payloads the commit of a copy may contain. Further payloads are written to
 // blobs.
 const maxCopiedInline = 8 << 20
 
-// copiedAnnotation is an annotation that the commit of a copy is going to write.
-type copiedAnnotation struct {
+// namedAnnotation is an annotation with its name.
+type namedAnnotation struct {
 	name string
 	*annotation
 }
@@ -26,7 +25,7 @@ type copiedAnnotation struct {
 // committed.
 type annotationCopies struct {
 	bodies *bodyStore
-	list   []copiedAnnotation
+	list   []namedAnnotation
 }
 
 // copyAnnotations stores copies of the payloads of the source's annotations. The commit of rec refers to them.
@@ -54,7 +53,7 @@ func (s *Service) copyAnnotations(
 	}
 	write := accessRequest{action: actPutAnnotation, key: in.Key, owner: b.ownerOfNew(who)}
 	err = s.index.eachAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, "",
-		func(_ kv.View, name string, from *annotation) error {
+		func(name string, from *annotation) error {
 			read.context, write.context = annotationContext(name), annotationContext(name)
 			if err := s.access.allowed(ctx, who, src.bucket, read); err != nil {
 				return err
@@ -73,7 +72,7 @@ func (s *Service) copyAnnotations(
 			}
 			a := newAnnotation(s.writer.kv)
 			s.Leases.AcquireWrite(a.ID)
-			c.list = append(c.list, copiedAnnotation{name, a})
+			c.list = append(c.list, namedAnnotation{name, a})
 			if inlined > maxCopiedInline {
 				take.inline = -1
 			}

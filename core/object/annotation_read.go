@@ -138,7 +138,7 @@ func (s *AnnotationService) listAnnotations(
 		return page, nil
 	}
 	return page, s.index.eachAnnotation(ctx, b, in.Key, f.record, from,
-		func(_ kv.View, name string, a *annotation) error {
+		func(name string, a *annotation) error {
 			if !strings.HasPrefix(name, in.Prefix) {
 				return errEnough
 			}

@@ -148,18 +148,24 @@ func (tx *keyTx) discardAnnotations(r *record) error {
 	if r.Detail.Annotations.Count == 0 {
 		return nil
 	}
-	lower, upper := r.AnnotationSpan(tx.b.ID, tx.key)
-	err := tx.writer.index.eachAnnotation(tx.ctx, tx.b, tx.key, r, "",
-		func(view kv.View, _ string, a *annotation) error {
+	tx.batch.DeleteRange(r.AnnotationSpan(tx.b.ID, tx.key))
+	return kv.Read(tx.ctx, tx.writer.kv, tx.shard(), func(view kv.View) error {
+		all, err := annotationsIn(view, tx.b, tx.key, r, "")
+		if err != nil {
+			return err
+		}
+		for _, a := range all {
 			if a.Is(rows.FlagInRecord | rows.FlagInline) {
-				return nil
+				continue
 			}
 			v, err := view.Get(r.PayloadRow(tx.b.ID, tx.key, a.ID))
+			if err == nil {
+				err = tx.enqueuePayloadGC(a.ID, v.Data)
+			}
 			if err != nil {
 				return err
 			}
-			return tx.enqueuePayloadGC(a.ID, v.Data)
-		})
-	tx.batch.DeleteRange(lower, upper)
-	return err
+		}
+		return nil
+	})
 }

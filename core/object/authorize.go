@@ -179,7 +179,8 @@ func (az *authorizer) decide(
 		az.mayList(ctx, who, b, q.key) != nil {
 		return err
 	}
-	if _, ferr := az.index.findObject(ctx, b, q.key, q.version); errs.KindOf(ferr) == errs.NotFound {
+	_, ferr := az.index.findObject(ctx, b, q.key, q.version)
+	if errs.KindOf(ferr) == errs.NotFound || kindOf(ferr) == errs.Unavailable {
 		return ferr
 	}
 	return err

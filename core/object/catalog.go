@@ -29,6 +29,18 @@ func (ct *catalog) bucket(ctx context.Context, name string) (*bucket, error) {
 	return ct.loadBucket(ctx, name)
 }
 
+// named returns a bucket of which only the record and the settings are valid. It does not depend on an index shard.
+func (ct *catalog) named(ctx context.Context, name string) (*bucket, error) {
+	if b := ct.cache.get(name); b != nil {
+		return b, nil
+	}
+	if len(name) < 3 || len(name) > 63 {
+		return nil, noSuchBucket(name)
+	}
+	b, _, err := ct.readBucketByName(ctx, name)
+	return b, err
+}
+
 // loadBucket reads the state of a bucket from the store and caches it.
 func (ct *catalog) loadBucket(ctx context.Context, name string) (*bucket, error) {
 	if len(name) < 3 || len(name) > 63 {
@@ -185,14 +197,18 @@ func (ct *catalog) checkBucketExists(ctx context.Context, b *bucket) error {
 	return err
 }
 
-// checkInView is like checkBucketExists, for the time of a view.
-func (ct *catalog) checkInView(v kv.View, b *bucket) error {
-	_, err := v.Get(b.stateRow)
-	if errors.Is(err, kv.ErrNotFound) {
-		ct.cache.drop(b.Name)
-		return noSuchBucket(b.Name)
-	}
-	return err
+// read calls read with a snapshot of the rows of b, under the rules of kv.Read. It returns an error if b does not exist
+// in the snapshot.
+func (ct *catalog) read(ctx context.Context, b *bucket, read func(kv.View) error) error {
+	return b.shards.Read(ctx, ct.kv, func(view kv.View) error {
+		if _, err := view.Get(b.stateRow); errors.Is(err, kv.ErrNotFound) {
+			ct.cache.drop(b.Name)
+			return noSuchBucket(b.Name)
+		} else if err != nil {
+			return err
+		}
+		return read(view)
+	})
 }
 
 // isStale reports whether b is outdated. If the bucket does not exist any more, it returns an error.

@@ -52,11 +52,10 @@ func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, na
 
 // checkEmpty returns an error if the bucket has versions or delete markers.
 func (s *BucketService) checkEmpty(ctx context.Context, b *bucket) error {
-	view, err := b.shards.View(ctx, s.kv)
-	if err != nil {
-		return err
-	}
-	defer view.Close()
+	return b.shards.Read(ctx, s.kv, func(view kv.View) error { return checkEmptyIn(view, b) })
+}
+
+func checkEmptyIn(view kv.View, b *bucket) error {
 	for _, fam := range [...]byte{rows.FamObject, rows.FamVersion} {
 		it := view.Scan(rows.Span(fam, b.ID, nil))
 		some := it.First()

@@ -53,6 +53,8 @@ func (s *UploadService) getPart(ctx context.Context, who *iam.Principal, in *Get
 	action := actGetObject
 	if b, err := s.catalog.bucket(ctx, in.Bucket); err == nil && b.Versioning != VersioningOff {
 		action = actGetObjectVersion
+	} else if err != nil && errs.KindOf(err) != errs.NotFound {
+		return nil, err
 	}
 	b, err := s.access.authorizeBucket(ctx, who, action, in.Bucket, in.Key)
 	if err != nil {

@@ -181,28 +181,35 @@ func (ix *index) readAnnotation(
 	return a, a.Decode(v.Data)
 }
 
-// eachAnnotation calls fn for the annotations of r, sorted by name and beginning at from, until fn returns an error.
+// eachAnnotation calls fn for the annotations of r, sorted by name and beginning at from, until fn returns an error. No
+// View is open while fn runs.
 func (ix *index) eachAnnotation(
-	ctx context.Context, b *bucket, key string, r *record, from string,
-	fn func(view kv.View, name string, a *annotation) error,
+	ctx context.Context, b *bucket, key string, r *record, from string, fn func(name string, a *annotation) error,
 ) error {
-	view, err := ix.kv.View(ctx, b.shards.Of(key))
-	if err != nil {
+	var all []namedAnnotation
+	err := kv.Read(ctx, ix.kv, b.shards.Of(key), func(view kv.View) (err error) {
+		all, err = annotationsIn(view, b, key, r, from)
 		return err
+	})
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = fn(all[i].name, all[i].annotation)
 	}
-	defer view.Close()
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+// annotationsIn returns the annotations of r, sorted by name and beginning at from. There are at most MaxAnnotations.
+func annotationsIn(view kv.View, b *bucket, key string, r *record, from string) (all []namedAnnotation, err error) {
 	prefix := r.AnnotationRow(b.ID, key, "")
 	it := view.Scan(kv.ScanOptions{Lower: r.AnnotationRow(b.ID, key, from), Upper: keys.PrefixEnd(prefix)})
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		a := &annotation{}
-		if err = a.Decode(bytes.Clone(it.Value())); err == nil {
-			err = fn(view, string(it.Key()[len(prefix):]), a)
-		}
+		err = a.Decode(bytes.Clone(it.Value()))
+		all = append(all, namedAnnotation{string(it.Key()[len(prefix):]), a})
 	}
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
-	return errors.Join(err, it.Close())
+	return all, errors.Join(err, it.Close())
 }
 
 // findUpload returns an upload that is not completed.
@@ -228,29 +235,24 @@ func (ix *index) findUpload(ctx context.Context, b *bucket, key, uploadID string
 // revision of the upload's epoch, the row that every new part changes. The revision is zero if there never was a part.
 func (ix *index) uploadParts(
 	ctx context.Context, b *bucket, key string, id rows.VersionID, first, max int,
-) ([]rows.UploadedPart, kv.Index, error) {
-	view, err := ix.kv.View(ctx, b.shards.Of(key))
-	if err != nil {
-		return nil, 0, err
-	}
-	defer view.Close()
-	epoch, err := view.Get(rows.EpochKey(b.ID, key, id))
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return nil, 0, err
-	}
-	var parts []rows.UploadedPart
-	it := view.Scan(kv.ScanOptions{Lower: rows.PartKey(b.ID, key, id, first), Upper: partsEnd(b.ID, key, id)})
-	err = nil
-	for ok := it.First(); ok && len(parts) < max && err == nil; ok = it.Next() {
-		var p rows.UploadedPart
-		if err = p.Decode(it.Value()); err == nil {
+) (parts []rows.UploadedPart, epoch kv.Index, err error) {
+	err = kv.Read(ctx, ix.kv, b.shards.Of(key), func(view kv.View) error {
+		v, err := view.Get(rows.EpochKey(b.ID, key, id))
+		if err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return err
+		}
+		epoch, err = v.Revision, nil
+		it := view.Scan(kv.ScanOptions{
+			Lower: rows.PartKey(b.ID, key, id, first), Upper: partsEnd(b.ID, key, id), Expect: max + 1,
+		})
+		for ok := it.First(); ok && len(parts) < max && err == nil; ok = it.Next() {
+			var p rows.UploadedPart
+			err = p.Decode(it.Value())
 			parts = append(parts, p)
 		}
-	}
-	if cerr := it.Close(); err == nil {
-		err = cerr
-	}
-	return parts, epoch.Revision, err
+		return errors.Join(err, it.Close())
+	})
+	return parts, epoch, err
 }
 
 // pendingPart returns a part of an upload that is not completed.

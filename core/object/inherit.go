@@ -8,7 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // allowValues checks that a principal may write an object with some values, as if the headers of its request had named
@@ -58,7 +57,7 @@ func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 	if err != nil || r.AnnotationSet().Count == 0 {
 		return err
 	}
-	return tx.writer.index.eachAnnotation(ctx, b, source, r, "", func(_ kv.View, name string, _ *annotation) error {
+	return tx.writer.index.eachAnnotation(ctx, b, source, r, "", func(name string, _ *annotation) error {
 		q := accessRequest{action: actGetAnnotation, key: source, context: annotationContext(name)}
 		if err := az.allowed(ctx, who, b, q); err != nil {
 			return err

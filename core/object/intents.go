@@ -193,23 +193,18 @@ func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.
 // purgeParts enqueues the blobs of some parts for the collector.
 func (s *BucketService) purgeParts(ctx context.Context, shard kv.Shard, id rows.BucketID) (more bool, err error) {
 	const perCommit = 1000
-	view, err := s.kv.View(ctx, shard)
-	if err != nil {
-		return false, err
-	}
-	defer view.Close()
 	var b kv.Batch
 	var refs []blobref.Ref
-	it := view.Scan(rows.Span(rows.FamPart, id, nil))
-	for ok := it.First(); ok && len(b.Ops) < perCommit && err == nil; ok = it.Next() {
-		var p rows.UploadedPart
-		err = p.Decode(it.Value())
-		refs = append(refs, p.Pieces...)
-		b.Delete(bytes.Clone(it.Key()))
-	}
-	if cerr := it.Close(); err == nil {
-		err = cerr
-	}
+	err = kv.Read(ctx, s.kv, shard, func(view kv.View) (err error) {
+		it := view.Scan(rows.Span(rows.FamPart, id, nil))
+		for ok := it.First(); ok && len(b.Ops) < perCommit && err == nil; ok = it.Next() {
+			var p rows.UploadedPart
+			err = p.Decode(it.Value())
+			refs = append(refs, p.Pieces...)
+			b.Delete(bytes.Clone(it.Key()))
+		}
+		return errors.Join(err, it.Close())
+	})
 	if err != nil || len(b.Ops) == 0 {
 		return false, err
 	}

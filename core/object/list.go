@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -47,41 +48,54 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, invalidArgument("Argument maxKeys must be an integer between 0 and 2147483647")
 	}
 	max := min(in.MaxKeys, MaxListKeys)
-	view, err := b.shards.View(ctx, s.kv)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	if err := s.catalog.checkInView(view, b); err != nil {
-		return nil, err
-	}
-	page := &ListPage{Region: b.Region}
-	if max == 0 {
-		return page, nil
-	}
-	query := pageQuery{b.ID, b.shards.Home(), view.Index(), in.Prefix, in.Delimiter, in.StartAfter, max}
-	if page := s.prefixPages.get(query); page != nil {
-		return page, nil
-	}
 	l := lister{
 		prefix: []byte(in.Prefix), delimiter: []byte(in.Delimiter), after: []byte(in.StartAfter),
-		page: page, max: max, owners: owners{access: s.access, ctx: ctx, b: b},
+		page: &ListPage{Region: b.Region}, max: max, owners: owners{access: s.access, ctx: ctx, b: b},
 	}
-	l.acquireBuffer(&s.pages)
 	if in.Restores {
 		l.restores = time.Now()
 	}
-	it := view.Scan(rows.Span(rows.FamObject, b.ID, nil))
-	err = l.scan(ctx, it, b.ID)
-	if cerr := it.Close(); err == nil {
-		err = cerr
+	if first, ok := l.start(); ok && max > 0 {
+		l.next = rows.ObjectKey(b.ID, string(first))
 	}
-	if err != nil {
-		return nil, err
+	l.acquireBuffer(&s.pages)
+	query := pageQuery{b.ID, b.shards.Home(), 0, in.Prefix, in.Delimiter, in.StartAfter, max}
+	for views := 0; views == 0 || l.next != nil; views++ {
+		var cached *ListPage
+		err := s.catalog.read(ctx, b, func(view kv.View) error {
+			if views == 0 {
+				query.index = view.Index()
+				cached = s.prefixPages.get(query)
+			}
+			if cached != nil || l.next == nil {
+				return nil
+			}
+			if kv.DatabaseOf(s.kv) != nil {
+				l.deadline = time.Now().Add(kv.ReadBudget)
+			}
+			it := view.Scan(listSpan(b.ID, in.Prefix, in.Delimiter, max))
+			return errors.Join(l.scan(ctx, it, b.ID), it.Close())
+		})
+		if err != nil {
+			return nil, err
+		} else if cached != nil {
+			l.page.Release()
+			return cached, nil
+		}
 	}
 	l.finish()
-	s.prefixPages.add(query, page)
-	return page, nil
+	s.prefixPages.add(query, l.page)
+	return l.page, nil
+}
+
+// listSpan returns the options for a scan over the current versions of the keys with a prefix.
+func listSpan(b rows.BucketID, prefix, delimiter string, max int) kv.ScanOptions {
+	lower := rows.ObjectKey(b, prefix)
+	o := kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)}
+	if delimiter == "" {
+		o.Expect = max + 1 // one more tells whether the page is truncated
+	}
+	return o
 }
 
 // lister collects one page of a listing.
@@ -91,6 +105,11 @@ type lister struct {
 	owners                   owners
 	page                     *ListPage
 	restores                 time.Time // time for which the state of restores is shown; zero shows none
+
+	// A page can lie behind more delete markers than a database delivers in the life of a View. At the deadline, if
+	// there is one, a scan stops and leaves the row next to a new View. next is nil when the page is complete.
+	deadline time.Time
+	next     []byte
 
 	text     []byte // all strings of the page; finish splits it
 	entries  []entrySpan
@@ -159,22 +178,17 @@ func (l *lister) start() (key []byte, ok bool) {
 
 func (l *lister) scan(ctx context.Context, it kv.Iterator, id rows.BucketID) error {
 	head := rows.BucketPrefix(rows.FamObject, id)
-	first, ok := l.start()
-	if !ok {
-		return nil
-	}
-	row := append(slices.Clone(head), first...)
+	row := l.next
+	l.next = nil
 	var rec record
 	var err error
 	scanned := 0
 	for ok := it.SeekGE(row); ok; {
-		if scanned++; scanned%1024 == 0 && ctx.Err() != nil {
+		if scanned++; scanned%256 == 0 && (ctx.Err() != nil || !l.deadline.IsZero() && time.Now().After(l.deadline)) {
+			l.next = slices.Clone(it.Key())
 			return ctx.Err()
 		}
 		key := it.Key()[len(head):]
-		if !bytes.HasPrefix(key, l.prefix) {
-			return nil
-		}
 		cp := rollUp(key, l.prefix, l.delimiter)
 		if cp == nil {
 			err = rec.decodeListed(it.Value(), l.restores)

@@ -3,6 +3,7 @@ package object
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
@@ -32,29 +33,20 @@ func (s *UploadService) listUploads(
 	if in.Max < 0 {
 		return nil, invalidArgument("Argument max-uploads must be an integer between 0 and 2147483647")
 	}
-	view, err := b.shards.View(ctx, s.kv)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	if err := s.catalog.checkInView(view, b); err != nil {
-		return nil, err
-	}
 	page := &ListUploadsPage{}
 	max := min(in.Max, MaxListKeys)
-	lower := uploadsFrom(b.ID, in)
-	if max == 0 || lower == nil {
-		return page, nil
-	}
-	prefix := keys.AppendStringPrefix(rows.BucketPrefix(rows.FamUpload, b.ID), in.Prefix)
-	if bytes.Compare(lower, prefix) < 0 {
-		lower = prefix
-	}
-	it := view.Scan(kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(prefix)})
-	err = s.scanUploads(ctx, it, b, in, max, page)
-	if cerr := it.Close(); err == nil {
-		err = cerr
-	}
+	err = s.catalog.read(ctx, b, func(view kv.View) error {
+		lower := uploadsFrom(b.ID, in)
+		if max == 0 || lower == nil {
+			return nil
+		}
+		prefix := keys.AppendStringPrefix(rows.BucketPrefix(rows.FamUpload, b.ID), in.Prefix)
+		if bytes.Compare(lower, prefix) < 0 {
+			lower = prefix
+		}
+		it := view.Scan(kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(prefix)})
+		return errors.Join(s.scanUploads(ctx, it, b, in, max, page), it.Close())
+	})
 	if err != nil {
 		return nil, err
 	}

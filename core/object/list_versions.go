@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -84,25 +85,14 @@ func (s *Service) listVersions(
 	if err := l.readMarker(); err != nil {
 		return nil, err
 	}
-	view, err := b.shards.View(ctx, s.kv)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	if err := s.catalog.checkInView(view, b); err != nil {
-		return nil, err
-	}
-	if l.max == 0 {
-		return l.page, nil
-	}
-	l.current, l.older = view.Scan(rows.Span(rows.FamObject, b.ID, nil)),
-		view.Scan(rows.Span(rows.FamVersion, b.ID, nil))
-	err = l.scan(ctx)
-	for _, it := range [...]kv.Iterator{l.current, l.older} {
-		if cerr := it.Close(); err == nil {
-			err = cerr
+	err = s.catalog.read(ctx, b, func(view kv.View) error {
+		if l.max == 0 {
+			return nil
 		}
-	}
+		l.current = view.Scan(listSpan(b.ID, in.Prefix, in.Delimiter, l.max))
+		l.older = view.Scan(rows.Span(rows.FamVersion, b.ID, nil))
+		return errors.Join(l.scan(ctx), l.current.Close(), l.older.Close())
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -169,9 +159,6 @@ func (l *versionLister) scan(ctx context.Context) error {
 			return err
 		}
 		key := l.current.Key()[len(head):]
-		if !bytes.HasPrefix(key, prefix) {
-			return nil
-		}
 		if cp := rollUp(key, prefix, delimiter); cp != nil {
 			if l.full() {
 				return nil
@@ -234,6 +221,9 @@ func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record)
 		return false, nil
 	}
 	l.row = keys.AppendString(append(l.row[:0], rows.BucketPrefix(rows.FamVersion, l.b.ID)...), key)
+	if key == l.in.KeyMarker && !l.marker.IsZero() { // the earlier pages may have had millions of versions of the key
+		l.placed, l.done = true, !l.older.SeekGE(rows.VersionKey(l.b.ID, key, l.marker))
+	}
 	var rec record
 	for l.seekKey(); !l.done && bytes.HasPrefix(l.older.Key(), l.row); l.next() {
 		if err := l.step(ctx); err != nil {

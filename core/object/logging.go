@@ -115,7 +115,7 @@ func badLogTarget(target, message string) error {
 // nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must
 // not modify the result.
 func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
-	b, err := s.catalog.bucket(ctx, bucket)
+	b, err := s.catalog.named(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
 		return nil
 	}

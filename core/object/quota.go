@@ -147,7 +147,7 @@ func (s *QuotaService) BucketQuota(ctx context.Context, name string) (QuotaUsage
 	b, err := s.catalog.loadBucket(ctx, name)
 	var u Usage
 	if err == nil {
-		u, err = s.usage(ctx, b)
+		u, err = s.usage(ctx, b.shards.Home(), b.ID)
 	}
 	if err != nil {
 		return QuotaUsage{}, failed("object.BucketQuota", name, err)
@@ -170,7 +170,11 @@ func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUsage, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		u, err := s.BucketQuota(ctx, name)
+		var u QuotaUsage
+		b, err := s.catalog.loadBucket(ctx, name)
+		if err == nil && !b.Quota.IsZero() {
+			u, err = s.BucketQuota(ctx, name)
+		}
 		if errs.KindOf(err) == errs.NotFound {
 			continue // the bucket is being created or deleted
 		} else if err != nil {
@@ -189,34 +193,29 @@ func (s *QuotaService) UsageOf(ctx context.Context, who iam.Principal, bucket st
 	if err != nil {
 		return Usage{}, failed("object.UsageOf", bucket, err)
 	}
-	u, err := s.usage(ctx, b)
+	u, err := s.usage(ctx, b.shards.Home(), b.ID)
 	return u, failed("object.UsageOf", bucket, err)
 }
 
-func (s *QuotaService) usage(ctx context.Context, b *bucket) (Usage, error) {
-	view, err := s.kv.View(ctx, b.shards.Home())
-	if err != nil {
-		return Usage{}, err
-	}
-	defer view.Close()
-	read := func(counter byte) int64 {
-		v, gerr := view.Get(rows.CounterKey(b.ID, counter))
-		if errors.Is(gerr, kv.ErrNotFound) {
-			return 0
+// usage returns the sum of what some buckets hold. All of them must have their counters in the given shard.
+func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows.BucketID) (Usage, error) {
+	sums := make(map[byte]int64)
+	err := kv.Read(ctx, s.kv, home, func(view kv.View) (err error) {
+		for i := 0; i < len(buckets) && err == nil; i++ {
+			it := view.Scan(rows.Span(rows.FamCounter, buckets[i], nil))
+			for ok := it.First(); ok && err == nil; ok = it.Next() {
+				var n int64
+				n, err = kv.DecodeCounter(it.Value())
+				sums[it.Key()[len(it.Key())-1]] += n
+			}
+			err = errors.Join(err, it.Close())
 		}
-		n := int64(0)
-		if gerr == nil {
-			n, gerr = kv.DecodeCounter(v.Data)
-		}
-		err = errors.Join(err, gerr)
-		return n
-	}
-	u := Usage{
-		Versions: read(rows.CntVersions), Bytes: read(rows.CntBytes),
-		Uploads: read(rows.CntUploads), UploadBytes: read(rows.CntUploadBytes),
-	}
-	u.Objects = u.Versions - read(rows.CntMarkers)
-	return u, err
+		return err
+	})
+	return Usage{
+		Objects: sums[rows.CntVersions] - sums[rows.CntMarkers], Versions: sums[rows.CntVersions],
+		Bytes: sums[rows.CntBytes], Uploads: sums[rows.CntUploads], UploadBytes: sums[rows.CntUploadBytes],
+	}, err
 }
 
 // Usage is what a bucket holds.

@@ -18,8 +18,8 @@ type record struct {
 	cause        eventCause // event to report for the write
 	replicaOf    *record    // the original of a replica, whose version ID and time it gets
 
-	copied []copiedAnnotation // annotations that are copied with the object
-	salt   rows.VersionID     // salt of an encrypted annotation; zero for the body of a version
+	copied []namedAnnotation // annotations that are copied with the object
+	salt   rows.VersionID    // salt of an encrypted annotation; zero for the body of a version
 }
 
 // toVersion returns what the rules of bucket configurations look at. key is the key of the object.

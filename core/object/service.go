@@ -125,7 +125,8 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 	s.Collector = collector.New(s.kv, shards, s.Leases, cfg.Grace)
 	s.lifecycleStore = &lifecycleStore{kv: s.kv, catalog: s.catalog, writer: s.writer, outbox: s.outbox}
 	s.Lifecycle = lifecycle.New(lifecycle.Config{
-		Store: s.kv, Objects: s.lifecycleStore, Day: s.day, Logger: cfg.Logger, Controllers: cfg.Controllers,
+		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day,
+		Logger: cfg.Logger, Controllers: cfg.Controllers,
 	})
 	s.notifier = notify.New(&notifyStore{s.catalog}, cfg.Publisher, cfg.Logger)
 	replicas := &replicaStore{

@@ -85,6 +85,8 @@ func (s *UploadService) authorizeUpload(
 		if len(kept) > 0 {
 			who.Facts = uploadFacts{who.Facts, kept}
 		}
+	} else if err != nil && errs.KindOf(err) != errs.NotFound {
+		return nil, nil, err
 	}
 	b, err := s.access.authorizeBucket(ctx, who, actPutObject, name, key)
 	if err == nil {

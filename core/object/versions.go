@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
@@ -160,23 +161,18 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	if tx.b.Versioning == VersioningOff {
 		return nil, nil, 0, nil
 	}
-	view, err := tx.writer.kv.View(tx.ctx, tx.shard())
-	if err != nil {
-		return nil, nil, 0, err
-	}
-	defer view.Close()
-	lower := rows.KeyPrefix(rows.FamVersion, tx.b.ID, tx.key, 0)
-	it := view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, tx.b.ID, tx.key)})
 	var r *record
 	var row []byte
 	var rev kv.Index
-	if it.First() {
-		r, row, rev = &record{}, bytes.Clone(it.Key()), it.Revision()
-		err = r.Decode(bytes.Clone(it.Value()))
-	}
-	if cerr := it.Close(); cerr != nil {
-		err = cerr
-	}
+	err := kv.Read(tx.ctx, tx.writer.kv, tx.shard(), func(view kv.View) (err error) {
+		lower := rows.KeyPrefix(rows.FamVersion, tx.b.ID, tx.key, 0)
+		it := view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, tx.b.ID, tx.key), Expect: 1})
+		if it.First() {
+			r, row, rev = &record{}, bytes.Clone(it.Key()), it.Revision()
+			err = r.Decode(bytes.Clone(it.Value()))
+		}
+		return errors.Join(err, it.Close())
+	})
 	if err != nil {
 		return nil, nil, 0, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Entry is a collector entry: a committed deletion of blobs.
@@ -22,7 +21,8 @@ type Entry struct {
 // Source provides the collector entries. A domain writes an entry in the commit that makes blobs unnecessary. The entry
 // becomes due later, so that readers that have read the old record have enough time to take a lease.
 type Source interface {
-	// Due returns at most max entries that are due at now, oldest first.
+	// Due returns at most max entries that are due at now, oldest first. In a cluster every node collects, and Due
+	// returns only the entries that are assigned to this node.
 	Due(ctx context.Context, now time.Time, max int) ([]Entry, error)
 	// Done removes entries whose blobs were deleted. It must be idempotent, because it is called again after a crash.
 	Done(ctx context.Context, entries []Entry) error
@@ -88,9 +88,6 @@ func (r *Repairer) collectWithBackoff() func(context.Context) error {
 	const most = 16
 	rest, pause := 0, 1
 	return func(ctx context.Context) error {
-		if !kv.Coordinates(ctx, r.store) {
-			return nil
-		}
 		if rest > 0 {
 			rest--
 			return nil

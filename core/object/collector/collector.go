@@ -37,59 +37,63 @@ func New(store kv.Store, shards *rows.ShardMap, leases *bloblease.Table, grace t
 	return &Collector{store: store, shards: shards, leases: leases, grace: grace}
 }
 
-// Due returns at most max collector entries that are due at now and that no request is reading. The entries of
-// a shard are returned oldest first.
+// Due returns at most max collector entries that are due at now and that no request is reading, from the shards that
+// are assigned to this node. The entries of a shard are returned oldest first.
 func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.Entry, error) {
+	due := kv.ScanOptions{
+		Lower: []byte{rows.FamGarbage}, Upper: keys.AppendUint64([]byte{rows.FamGarbage}, uint64(now.UnixMilli())+1),
+	}
+	shards, err := kv.Assigned(ctx, c.store)
+	if err == nil {
+		shards, err = kv.Occupied(ctx, c.store, shards, due)
+	}
+	if err != nil || len(shards) == 0 {
+		return nil, err
+	}
 	leases, err := c.leases.Load(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var entries []repair.Entry
-	for shard := kv.Control + 1; int(shard) < c.store.Shards() && len(entries) < max; shard++ {
-		if entries, err = c.dueIn(ctx, shard, leases, now, max, entries); err != nil {
+	for _, shard := range shards {
+		err := kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
+			started := time.Now()
+			it := view.Scan(due)
+			for ok := it.First(); ok && err == nil && len(entries) < max; ok = it.Next() {
+				var id rows.VersionID
+				if copy(id[:], it.Key()[9:]); leases.ReadsVersion(id) {
+					continue
+				}
+				var e repair.Entry
+				e, err = readEntry(view, shard, it.Key(), it.Value())
+				if entries = append(entries, e); ctx.Err() != nil || time.Since(started) > kv.ReadBudget {
+					break
+				}
+			}
+			return errors.Join(err, it.Close(), ctx.Err())
+		})
+		if err != nil {
 			return nil, fmt.Errorf("collector: entries of shard %d: %w", shard, err)
+		} else if len(entries) == max {
+			break
 		}
 	}
 	return entries, nil
 }
 
-func (c *Collector) dueIn(
-	ctx context.Context, shard kv.Shard, leases bloblease.Snapshot, now time.Time, max int, entries []repair.Entry,
-) ([]repair.Entry, error) {
-	view, err := c.store.View(ctx, shard)
-	if err != nil {
-		return nil, err
+// readEntry returns the entry of a row. The key of an entry is its shard (2 bytes), its kind (1 byte) and its row.
+func readEntry(view kv.View, shard kv.Shard, row, value []byte) (repair.Entry, error) {
+	g, err := rows.DecodeGarbage(value)
+	key := append(binary.BigEndian.AppendUint16(nil, uint16(shard)), byte(g.Kind))
+	e := repair.Entry{Key: append(key, row...), Refs: g.Refs}
+	if err == nil && g.Kind != rows.GarbageRefs {
+		e.Refs, err = manifestBlobs(view, g)
 	}
-	defer view.Close()
-	upper := keys.AppendUint64([]byte{rows.FamGarbage}, uint64(now.UnixMilli())+1)
-	it := view.Scan(kv.ScanOptions{Lower: []byte{rows.FamGarbage}, Upper: upper})
-	for ok := it.First(); ok && len(entries) < max && ctx.Err() == nil; ok = it.Next() {
-		var id rows.VersionID
-		copy(id[:], it.Key()[9:])
-		if leases.ReadsVersion(id) {
-			continue
-		}
-		e := repair.Entry{Key: append(binary.BigEndian.AppendUint16(nil, uint16(shard)), it.Key()...)}
-		if e.Refs, err = garbageBlobs(view, it.Value()); err != nil {
-			break
-		}
-		entries = append(entries, e)
-	}
-	if cerr := it.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = ctx.Err()
-	}
-	return entries, err
+	return e, err
 }
 
-// garbageBlobs returns the blobs of a collector entry.
-func garbageBlobs(view kv.View, value []byte) ([]blobref.Ref, error) {
-	g, err := rows.DecodeGarbage(value)
-	if err != nil || g.Kind == rows.GarbageRefs {
-		return g.Refs, err
-	}
+// manifestBlobs returns the blobs of the manifest that a collector entry names.
+func manifestBlobs(view kv.View, g rows.Garbage) ([]blobref.Ref, error) {
 	var refs []blobref.Ref
 	m, err := rows.OpenManifest(func(chunk uint32) ([]byte, error) {
 		v, err := view.Get(rows.ChunkKey(g.Bucket, g.Key, g.ID, chunk))
@@ -112,29 +116,20 @@ func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 	const perCommit = 512
 	batches := make(map[kv.Shard]*kv.Batch)
 	for _, e := range entries {
-		if len(e.Key) < 2 {
+		if len(e.Key) < 3 {
 			return fmt.Errorf("collector: malformed key %x of an entry", e.Key)
 		}
-		shard, row := kv.Shard(binary.BigEndian.Uint16(e.Key)), e.Key[2:]
-		v, err := c.store.Get(ctx, shard, row)
-		if errors.Is(err, kv.ErrNotFound) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		g, err := rows.DecodeGarbage(v.Data)
-		if err != nil {
-			return err
-		}
+		shard, row := kv.Shard(binary.BigEndian.Uint16(e.Key)), e.Key[3:]
 		b := batches[shard]
 		if b == nil {
 			b = &kv.Batch{}
 			batches[shard] = b
 		}
 		b.Delete(row)
-		if g.Kind == rows.GarbageManifest {
-			first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
-			b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
+		if e.Key[2] == rows.GarbageManifest {
+			if err := c.deleteManifest(ctx, shard, row, b); err != nil {
+				return err
+			}
 		}
 		if len(b.Ops) >= perCommit {
 			if _, err := c.store.Commit(ctx, shard, b); err != nil {
@@ -149,6 +144,22 @@ func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 		}
 	}
 	return nil
+}
+
+// deleteManifest adds to a batch the deletion of the manifest that an entry names, if the entry still exists.
+func (c *Collector) deleteManifest(ctx context.Context, shard kv.Shard, row []byte, b *kv.Batch) error {
+	v, err := c.store.Get(ctx, shard, row)
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	g, err := rows.DecodeGarbage(v.Data)
+	if err == nil {
+		first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
+		b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
+	}
+	return err
 }
 
 // endOfChunks sorts after every chunk number.

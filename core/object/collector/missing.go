@@ -1,11 +1,14 @@
 package collector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -24,14 +27,12 @@ func (c *Collector) FindMissing(
 		last = r.body()
 		found(r, why)
 	}
-	for shard := kv.Control + 1; int(shard) < c.store.Shards(); shard++ {
-		view, err := c.store.View(ctx, shard)
-		if err != nil {
-			return blobs, fmt.Errorf("collector: check the bodies of shard %d: %w", shard, err)
-		}
-		w := references{ctx: ctx, view: view, lost: func(r Reference) error { report(r, ErrRowLost); return nil }}
-		w.fn = func(r Reference) error {
+	for _, shard := range kv.IndexShards(c.store) {
+		err := c.eachReference(ctx, shard, func(r Reference) error {
 			if r.body() == last {
+				return nil
+			} else if r == r.body() {
+				report(r, ErrRowLost)
 				return nil
 			}
 			blobs++
@@ -39,31 +40,61 @@ func (c *Collector) FindMissing(
 			if why == nil {
 				return nil
 			}
-			// The view is old: the object may have been deleted since, and its blobs collected.
+			// The object may have been deleted since its row was read, and its blobs collected.
 			still, err := c.stillRefers(ctx, shard, r)
 			if still && err == nil {
 				report(r, why)
 			}
 			return err
-		}
-		if err := errors.Join(w.all(), view.Close()); err != nil {
+		})
+		if err != nil {
 			return blobs, fmt.Errorf("collector: check the bodies of shard %d: %w", shard, err)
 		}
 	}
 	return blobs, nil
 }
 
+// eachReference calls fn for the references in a shard. A reference without a blob stands for a lost row. The shard is
+// read in chunks, each from a new View, and no View is open while fn runs.
+func (c *Collector) eachReference(ctx context.Context, shard kv.Shard, fn func(Reference) error) error {
+	const chunkReferences = 4096
+	var chunk []Reference
+	keep := func(r Reference) error { chunk = append(chunk, r); return nil }
+	w := references{ctx: ctx, fn: keep, lost: keep}
+	for _, f := range w.families() {
+		for next := []byte{f.family}; next != nil; chunk = chunk[:0] {
+			err := kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
+				started := time.Now()
+				it := view.Scan(kv.ScanOptions{Lower: next, Upper: []byte{f.family + 1}})
+				w.view, next = view, nil
+				for ok := it.First(); ok && err == nil && next == nil; ok = it.Next() {
+					err = cmp.Or(f.row(it.Key(), it.Value()), ctx.Err())
+					if len(chunk) >= chunkReferences || time.Since(started) > kv.ReadBudget {
+						next = keys.Next(it.Key())
+					}
+				}
+				return errors.Join(err, it.Close())
+			})
+			for i := 0; i < len(chunk) && err == nil; i++ {
+				err = fn(chunk[i])
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // stillRefers reports whether a record of the key of r refers to its blob now.
 func (c *Collector) stillRefers(ctx context.Context, shard kv.Shard, r Reference) (still bool, err error) {
-	view, err := c.store.View(ctx, shard)
-	if err != nil {
-		return false, err
-	}
-	w := references{
-		ctx: ctx, view: view, lost: func(Reference) error { return nil },
-		fn: func(now Reference) error { still = still || now.Ref.ID == r.Ref.ID; return nil },
-	}
-	err = errors.Join(w.ofKey(r.bucket, r.Key), view.Close())
+	err = kv.Read(ctx, c.store, shard, func(view kv.View) error {
+		w := references{
+			ctx: ctx, view: view, lost: func(Reference) error { return nil },
+			fn: func(now Reference) error { still = still || now.Ref.ID == r.Ref.ID; return nil },
+		}
+		return w.ofKey(r.bucket, r.Key)
+	})
 	return still, err
 }
 

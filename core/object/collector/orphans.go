@@ -45,18 +45,20 @@ func (c *Collector) referenced(
 	if leases.Writes(n.WriteID) || leases.ReadsKey(n.Bucket, n.Key) {
 		return true, nil
 	}
-	view, err := c.store.View(ctx, c.shards.Bucket(n.Bucket).Of(n.Key))
-	if err != nil {
-		return false, err
+	var used bool
+	err = kv.Read(ctx, c.store, c.shards.Bucket(n.Bucket).Of(n.Key), func(view kv.View) (err error) {
+		used, err = (&referenceSearch{view: view, BackRef: n, ref: ref}).anywhere()
+		return err
+	})
+	return used || err != nil, err
+}
+
+// anywhere checks all rows that can refer to the blob, the most likely ones first.
+func (c *referenceSearch) anywhere() (bool, error) {
+	if c.Annotation {
+		return c.inAnnotation()
 	}
-	defer view.Close()
-	search := referenceSearch{view: view, BackRef: n, ref: ref}
-	if n.Annotation {
-		return search.inAnnotation()
-	}
-	for _, look := range [...]func() (bool, error){
-		search.inCurrent, search.inParts, search.inItsVersion, search.inVersions, search.inRenamed,
-	} {
+	for _, look := range [...]func() (bool, error){c.inCurrent, c.inParts, c.inItsVersion, c.inVersions, c.inRenamed} {
 		if live, err := look(); live || err != nil {
 			return live, err
 		}

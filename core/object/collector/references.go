@@ -28,7 +28,13 @@ type Reference struct {
 // References calls fn for every blob that versions, their annotations and parts of uploads refer to in a snapshot of an
 // index shard. All of these blobs must exist. A backup compares them with the blobs that it contains.
 func References(ctx context.Context, view kv.View, fn func(Reference) error) error {
-	return (&references{ctx: ctx, view: view, fn: fn}).all()
+	w := references{ctx: ctx, view: view, fn: fn}
+	for _, f := range w.families() {
+		if err := w.each([]byte{f.family}, []byte{f.family + 1}, f.row); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type references struct {
@@ -42,23 +48,21 @@ type references struct {
 	lost func(Reference) error
 }
 
-// all walks all rows of the shard.
-func (w *references) all() error {
+// familyWalk is a family of rows, and the function that visits a row of the family.
+type familyWalk struct {
+	family byte
+	row    func(key, value []byte) error
+}
+
+// families begins a walk over a shard, and returns its steps.
+func (w *references) families() []familyWalk {
 	w.names = make(map[rows.BucketID]string)
-	for _, walk := range []struct {
-		family byte
-		row    func(key, value []byte) error
-	}{
+	return []familyWalk{
 		{rows.FamBucketState, w.bucketState}, // first, since it has the names of the buckets
 		{rows.FamObject, w.object},
 		{rows.FamVersion, w.version},
 		{rows.FamPart, w.part},
-	} {
-		if err := w.each([]byte{walk.family}, []byte{walk.family + 1}, walk.row); err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
 // ofKey walks the rows of one key.

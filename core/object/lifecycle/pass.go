@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -37,13 +38,16 @@ type pass struct {
 	saved time.Time
 	done  *Result
 
+	forced      bool // the pass runs even if the bucket is assigned to another node
+	chunkBegins bool // the row that is examined is the first of its chunk
+
 	// The noncurrent versions of the current key, which may continue in the next chunk.
 	key   string
 	rank  int       // number of its noncurrent versions seen so far
 	since time.Time // when the next one became noncurrent
 }
 
-// errSuperseded means that the bucket was deleted or its rules were replaced during the pass.
+// errSuperseded means that the bucket was deleted, got other rules or was assigned to another node during the pass.
 var errSuperseded = errors.New("lifecycle: the rules changed")
 
 // run continues the pass from state to its end.
@@ -105,8 +109,14 @@ func (p *pass) bucket(ctx context.Context) (*Bucket, error) {
 		return nil, err
 	case b.ID != rows.BucketID(p.state.Bucket) || b.Rules == nil:
 		return nil, errSuperseded
+	case p.forced:
+		return b, nil
 	}
-	return b, nil
+	assigned, err := kv.Assigned(ctx, p.w.cfg.Store)
+	if err == nil && !slices.Contains(assigned, b.Shards.Home()) {
+		err = errSuperseded
+	}
+	return b, err
 }
 
 // save stores the progress of the pass. It returns an error if the rules were replaced, or if another node is working
@@ -133,26 +143,26 @@ func (p *pass) scan(ctx context.Context, b *Bucket) (items []Item, next []byte, 
 	case phaseUploads:
 		fam, examine = rows.FamUpload, p.upload
 	}
-	view, err := b.Shards.View(ctx, p.w.cfg.Store)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer view.Close()
-	it := view.Scan(rows.Span(fam, b.ID, p.state.Row))
-	ok := it.First()
-	for read := 0; ok && err == nil && read < chunkRows && len(items) < chunkItems; read++ {
-		p.done.Versions++
-		var item Item
-		var due bool
-		if item, due, err = examine(view, b, it); due && err == nil {
-			items = append(items, item)
+	err = b.Shards.Read(ctx, p.w.cfg.Store, func(view kv.View) (err error) {
+		started := time.Now()
+		it := view.Scan(rows.Span(fam, b.ID, p.state.Row))
+		ok := it.First()
+		for read, late := 0, false; ok && err == nil && read < chunkRows && len(items) < chunkItems && !late; read++ {
+			p.done.Versions++
+			p.chunkBegins = read == 0
+			var item Item
+			var due bool
+			if item, due, err = examine(view, b, it); due && err == nil {
+				items = append(items, item)
+			}
+			ok, late = it.Next(), time.Since(started) > kv.ReadBudget
 		}
-		ok = it.Next()
-	}
-	if ok && err == nil {
-		next = bytes.Clone(it.Key())
-	}
-	return items, next, errors.Join(err, it.Close())
+		if ok && err == nil {
+			next = bytes.Clone(it.Key())
+		}
+		return errors.Join(err, it.Close())
+	})
+	return items, next, err
 }
 
 func (p *pass) current(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) {
@@ -206,6 +216,9 @@ func (p *pass) beginKey(view kv.View, b *Bucket, key string, first rows.VersionI
 		return err
 	}
 	p.key, p.rank, p.since = key, 0, r.ModifiedTime()
+	if !p.chunkBegins {
+		return nil // the row before belongs to another key
+	}
 	lower := rows.KeyPrefix(rows.FamVersion, b.ID, key, 0)
 	it := view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.VersionKey(b.ID, key, first)})
 	for ok := it.First(); ok && err == nil; ok = it.Next() {

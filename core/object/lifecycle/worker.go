@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,7 @@ const namesPerRead = 256
 // Config configures a Worker.
 type Config struct {
 	Store       kv.Store
+	Shards      *rows.ShardMap
 	Objects     Objects
 	Day         bucketconfig.Day
 	Logger      *slog.Logger
@@ -46,7 +48,8 @@ func (w *Worker) Totals() Result {
 	return w.totals
 }
 
-// Run applies the rules that are due until ctx is done. In a cluster only the coordinator does so.
+// Run applies the rules that are due until ctx is done. In a cluster each node does so for the buckets in the shards
+// that are assigned to the node.
 func (w *Worker) Run(ctx context.Context) {
 	interval := time.Minute // with calendar days, rules become due at midnight
 	if w.cfg.Day < bucketconfig.CalendarDay {
@@ -61,7 +64,7 @@ func (w *Worker) Run(ctx context.Context) {
 		Sources:    []controller.Source[controller.Singleton]{controller.Every(interval)},
 		MinBackoff: interval, MaxBackoff: interval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
-	kv.Coordinate(ctx, w.cfg.Store, c.Run)
+	c.Run(ctx)
 }
 
 // RunOnce makes a pass over every bucket with rules now, even if the bucket has had its pass today.
@@ -81,9 +84,16 @@ func (w *Worker) passOverBuckets(ctx context.Context, force bool) (res Result, _
 		defer w.mu.Unlock()
 		w.totals.Add(res)
 	}()
+	shards, err := kv.IndexShards(w.cfg.Store), error(nil)
+	if !force {
+		shards, err = kv.Assigned(ctx, w.cfg.Store)
+	}
+	if err != nil || len(shards) == 0 {
+		return res, err
+	}
 	var failures error
 	for from := ""; ; {
-		names, err := w.bucketNames(ctx, from, namesPerRead)
+		names, err := w.bucketNames(ctx, shards, from, namesPerRead)
 		if err != nil {
 			return res, errors.Join(failures, err)
 		}
@@ -110,7 +120,7 @@ func (w *Worker) passOverBucket(ctx context.Context, name string, force bool, re
 	} else if err != nil {
 		return err
 	}
-	p := &pass{w: w, name: name, rev: v.Revision, done: res}
+	p := &pass{w: w, name: name, rev: v.Revision, done: res, forced: force}
 	if err := rows.Decode(v.Data, &p.state); err != nil {
 		return err
 	}
@@ -132,8 +142,8 @@ func (w *Worker) due(lastPass time.Time) bool {
 	return w.cfg.Day < bucketconfig.CalendarDay || time.Now().UTC().Truncate(24*time.Hour).After(lastPass)
 }
 
-// bucketNames returns up to max names of buckets with rules, beginning at from.
-func (w *Worker) bucketNames(ctx context.Context, from string, max int) (names []string, err error) {
+// bucketNames returns up to max names of buckets with rules in some shards, beginning at from.
+func (w *Worker) bucketNames(ctx context.Context, shards []kv.Shard, from string, max int) (names []string, err error) {
 	view, err := w.cfg.Store.View(ctx, kv.Control)
 	if err != nil {
 		return nil, err
@@ -141,7 +151,11 @@ func (w *Worker) bucketNames(ctx context.Context, from string, max int) (names [
 	defer view.Close()
 	it := view.Scan(kv.ScanOptions{Lower: rows.LifecycleKey(from), Upper: keys.PrefixEnd([]byte(rows.CtlLifecycle))})
 	for ok := it.First(); ok && len(names) < max; ok = it.Next() {
-		names = append(names, string(it.Key()[len(rows.CtlLifecycle):]))
+		var state rows.Lifecycle
+		malformed := rows.Decode(it.Value(), &state) != nil // the pass reports the error
+		if malformed || slices.Contains(shards, w.cfg.Shards.Bucket(rows.BucketID(state.Bucket)).Home()) {
+			names = append(names, string(it.Key()[len(rows.CtlLifecycle):]))
+		}
 	}
 	return names, it.Close()
 }

@@ -67,7 +67,8 @@ func newBucket(t *testing.T, n int) (lifecycle.Config, *objects) {
 	testutil.MustGet(store.Commit(t.Context(), o.bucket.Shards.Home(), &index))(t)
 	testutil.MustGet(store.Commit(t.Context(), kv.Control, &control))(t)
 	return lifecycle.Config{
-		Store: store, Objects: o, Day: bucketconfig.CalendarDay, Logger: slog.New(slog.DiscardHandler),
+		Store: store, Shards: rows.NewShardMap(store.Shards()), Objects: o, Day: bucketconfig.CalendarDay,
+		Logger: slog.New(slog.DiscardHandler),
 	}, o
 }
 

@@ -10,7 +10,6 @@ package outbox
 import (
 	"bytes"
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,7 +93,7 @@ func (o *Outbox) Committed(n int) {
 }
 
 // Waiting returns the approximate number of entries.
-func (o *Outbox) Waiting() int64 { return o.waiting.Load() }
+func (o *Outbox) Waiting() int64 { return max(o.waiting.Load(), 0) }
 
 // Discarded returns how many notifications were discarded since the start because the outbox was full.
 func (o *Outbox) Discarded() int64 { return o.discarded.Load() }
@@ -104,22 +103,12 @@ func allEntries() kv.ScanOptions {
 	return kv.ScanOptions{Lower: []byte{rows.FamOutbox}, Upper: []byte{rows.FamOutbox + 1}}
 }
 
-// recount corrects the number of entries by reading them all.
+// recount corrects the number of entries by counting them all.
 func (o *Outbox) recount(ctx context.Context) error {
-	n := -o.waiting.Load()
-	for shard := kv.Control + 1; int(shard) < o.store.Shards(); shard++ {
-		view, err := o.store.View(ctx, shard)
-		if err != nil {
-			return err
-		}
-		it := view.Scan(allEntries())
-		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-			n++
-		}
-		if err := errors.Join(it.Close(), view.Close()); err != nil {
-			return err
-		}
+	before := o.waiting.Load()
+	n, err := kv.CountRows(ctx, o.store, allEntries())
+	if err == nil {
+		o.waiting.Add(n - before)
 	}
-	o.waiting.Add(n)
-	return ctx.Err()
+	return err
 }

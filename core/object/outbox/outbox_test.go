@@ -13,10 +13,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/object/outbox"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
@@ -32,7 +34,10 @@ type receiver struct {
 	givenUp   []string
 }
 
-func (r *receiver) Deliver(_ context.Context, e *outbox.Entry) error {
+func (r *receiver) Deliver(ctx context.Context, e *outbox.Entry) error {
+	if e.Key == "slow" && !controller.Sleep(ctx, time.Minute) {
+		return ctx.Err()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.refuse[e.Key]; err != nil {
@@ -52,7 +57,7 @@ func (r *receiver) GiveUp(_ context.Context, e *outbox.Entry, _ error) error {
 type fixture struct {
 	receiver
 	t      *testing.T
-	store  kv.Store
+	store  *kvtest.External
 	outbox *outbox.Outbox
 	worker *outbox.Worker
 }
@@ -60,7 +65,8 @@ type fixture struct {
 // run runs a test on a fake clock, with a worker whose receiver fails for the keys in refuse.
 func run(t *testing.T, refuse map[string]error, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{receiver: receiver{refuse: refuse}, t: t, store: localtest.OpenShards(t, vfs.NewMem(), 2)}
+		f := &fixture{receiver: receiver{refuse: refuse}, t: t}
+		f.store = &kvtest.External{Store: localtest.OpenShards(t, vfs.NewMem(), 2)}
 		f.outbox = outbox.New(f.store)
 		f.worker = outbox.NewWorker(f.outbox, outbox.WorkerConfig{
 			Handlers: map[outbox.Kind]outbox.Handler{outbox.Replicate: &f.receiver},
@@ -143,5 +149,16 @@ func TestObsoleteEntryIsDroppedWithoutRetry(t *testing.T) {
 		if got := f.worker.Failures(); got != 0 {
 			t.Errorf("%d failed attempts, want 0", got)
 		}
+	})
+}
+
+func TestDeliveryEndsWhenTheShardGoesToAnotherNode(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "slow", "next")
+		f.wantAfter(time.Second, 2)
+		f.store.Unassigned.Store(true)
+		f.wantAfter(5*time.Minute, 2)
+		f.store.Unassigned.Store(false)
+		f.wantAfter(2*time.Minute, 0, "slow", "next")
 	})
 }

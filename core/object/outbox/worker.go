@@ -2,10 +2,12 @@ package outbox
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,6 +63,13 @@ type Worker struct {
 
 	mu       sync.Mutex
 	attempts map[shardQueue]int // failed attempts for the first entry of each queue that is backing off
+	assigned map[kv.Shard]assignment
+}
+
+// assignment is the time during which this node processes the queues of a shard.
+type assignment struct {
+	ctx context.Context // done when the assignment has ended
+	end context.CancelFunc
 }
 
 // shardQueue is the part of a queue that is in one shard.
@@ -71,14 +80,14 @@ type shardQueue struct {
 
 // NewWorker returns a worker that does nothing until Run is called.
 func NewWorker(o *Outbox, cfg WorkerConfig) *Worker {
-	return &Worker{outbox: o, cfg: cfg, attempts: map[shardQueue]int{}}
+	return &Worker{outbox: o, cfg: cfg, attempts: map[shardQueue]int{}, assigned: map[kv.Shard]assignment{}}
 }
 
 // Failures returns the number of failed attempts since the start.
 func (w *Worker) Failures() int64 { return w.failures.Load() }
 
-// Run works until ctx is done. In a cluster only the coordinator processes the queues, and every node counts the
-// entries from time to time, because other nodes add and delete entries too.
+// Run works until ctx is done. In a cluster each node processes the queues in the shards that are assigned to the node,
+// and counts all entries from time to time, because other nodes add and delete entries too.
 func (w *Worker) Run(ctx context.Context) {
 	queues := controller.New(controller.Config[shardQueue]{
 		Name: "outbox", Reconcile: w.reconcile, Sources: []controller.Source[shardQueue]{w.findQueues},
@@ -86,41 +95,41 @@ func (w *Worker) Run(ctx context.Context) {
 		Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
 	counter := controller.New(controller.Config[controller.Singleton]{
-		Name: "outbox-count", Reconcile: controller.Job(w.recountIfShared),
-		Sources:    []controller.Source[controller.Singleton]{controller.Every(recountInterval)},
+		Name: "outbox-count", Reconcile: w.recountIfShared,
 		MinBackoff: recountInterval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
+	if err := w.outbox.recount(ctx); err != nil && ctx.Err() == nil {
+		w.cfg.Logger.Warn("counting the entries of the outbox failed", "err", err)
+	}
 	var counting sync.WaitGroup
 	defer counting.Wait()
+	counter.Add(controller.Singleton{})
 	counting.Go(func() { counter.Run(ctx) })
-	kv.Coordinate(ctx, w.outbox.store, func(ctx context.Context) {
-		w.mu.Lock()
-		clear(w.attempts) // another node may have worked on the queues in between
-		w.mu.Unlock()
-		if err := w.outbox.recount(ctx); err != nil && ctx.Err() == nil {
-			w.cfg.Logger.Warn("counting the entries of the outbox failed", "err", err)
-		}
-		queues.Run(ctx)
-	})
+	queues.Run(ctx)
 }
 
-func (w *Worker) recountIfShared(ctx context.Context) error {
-	if kv.Alone(w.outbox.store) {
-		return nil
+// recountIfShared takes at most a hundredth of the time, because all nodes count the same entries.
+func (w *Worker) recountIfShared(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
+	started := time.Now()
+	if !kv.Alone(w.outbox.store) {
+		err = w.outbox.recount(ctx)
 	}
-	return w.outbox.recount(ctx)
+	return controller.Result{AgainAfter: min(max(recountInterval, 100*time.Since(started)), maxBackoff)}, err
 }
 
 // findQueues adds the queues that have entries, after each local commit of entries and at intervals.
 func (w *Worker) findQueues(ctx context.Context, c *controller.Controller[shardQueue]) {
 	ticker := time.NewTicker(scanInterval)
 	defer ticker.Stop()
-	for {
-		for shard := kv.Control + 1; int(shard) < w.outbox.store.Shards() && ctx.Err() == nil; shard++ {
-			if err := w.eachQueue(ctx, shard, c.Add); err != nil && ctx.Err() == nil {
-				w.cfg.Logger.Warn("listing the queues of the outbox failed", "shard", shard, "err", err)
-			}
+	for failing := false; ; {
+		started := time.Now()
+		err := w.addQueues(ctx, c.Add)
+		if err != nil && ctx.Err() == nil && !failing {
+			w.cfg.Logger.Warn("listing the queues of the outbox failed", "err", err)
 		}
+		failing = err != nil
+		// Under load, commits would otherwise keep the search running all the time.
+		controller.Sleep(ctx, min(4*time.Since(started), scanInterval))
 		select {
 		case <-ctx.Done():
 			return
@@ -130,15 +139,43 @@ func (w *Worker) findQueues(ctx context.Context, c *controller.Controller[shardQ
 	}
 }
 
-// eachQueue calls fn for every queue that has entries in a shard.
-func (w *Worker) eachQueue(ctx context.Context, shard kv.Shard, fn func(shardQueue)) error {
-	view, err := w.outbox.store.View(ctx, shard)
-	if err != nil {
-		return err
+// addQueues calls add for every queue with entries in the shards of this node. A queue is only a hint: its entries are
+// read again.
+func (w *Worker) addQueues(ctx context.Context, add func(shardQueue)) error {
+	store := w.outbox.store
+	shards, err := kv.Assigned(ctx, store)
+	w.assign(ctx, shards) // none after an error: the shards of a node that is cut off go to other nodes
+	if err == nil {
+		shards, err = kv.Occupied(ctx, store, shards, allEntries())
 	}
-	defer view.Close()
+	for _, shard := range shards {
+		err = cmp.Or(err, kv.Read(ctx, store, shard, func(view kv.View) error { return eachQueue(view, shard, add) }))
+	}
+	return err
+}
+
+// assign sets the shards of this node, and cancels the deliveries of all other shards.
+func (w *Worker) assign(ctx context.Context, shards []kv.Shard) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for shard, a := range w.assigned {
+		if _, still := slices.BinarySearch(shards, shard); !still {
+			a.end()
+			delete(w.assigned, shard)
+		}
+	}
+	for _, shard := range shards {
+		if a, ok := w.assigned[shard]; !ok {
+			a.ctx, a.end = context.WithCancel(ctx)
+			w.assigned[shard] = a
+		}
+	}
+}
+
+// eachQueue calls fn for every queue that has entries in a shard.
+func eachQueue(view kv.View, shard kv.Shard, fn func(shardQueue)) error {
 	it := view.Scan(allEntries())
-	for ok := it.First(); ok && ctx.Err() == nil; {
+	for ok := it.First(); ok; {
 		d := keys.Decode(it.Key())
 		d.Byte()
 		bucket, name := rows.BucketID(d.Uint64()), d.String()
@@ -152,17 +189,21 @@ func (w *Worker) eachQueue(ctx context.Context, shard kv.Shard, fn func(shardQue
 	return it.Close()
 }
 
-// reconcile processes a queue until the queue is empty or an entry fails.
-func (w *Worker) reconcile(ctx context.Context, q shardQueue) (controller.Result, error) {
+// reconcile processes a queue until the queue is empty, an entry fails, or the shard goes to another node.
+func (w *Worker) reconcile(_ context.Context, q shardQueue) (controller.Result, error) {
 	w.mu.Lock()
 	attempts := w.attempts[q]
 	delete(w.attempts, q)
+	ctx := w.assigned[q.shard].ctx // ends with the controller's, too
 	w.mu.Unlock()
+	if ctx == nil {
+		return controller.Result{}, nil
+	}
 	for progress := false; ; progress, attempts = true, 0 {
 		n, err := w.deliverBatch(ctx, q, attempts >= maxAttempts)
 		switch {
 		case ctx.Err() != nil || err == nil && n == 0:
-			return controller.Result{}, ctx.Err()
+			return controller.Result{}, nil
 		case err == nil:
 			continue
 		}
@@ -217,19 +258,16 @@ func (w *Worker) deliver(ctx context.Context, e *Entry, lastAttempt bool) error 
 	return err
 }
 
-func (w *Worker) firstEntries(ctx context.Context, q shardQueue) ([]Entry, error) {
-	view, err := w.outbox.store.View(ctx, q.shard)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	prefix := q.prefix()
-	it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
-	var entries []Entry
-	for ok := it.First(); ok && len(entries) < batchSize && err == nil; ok = it.Next() {
-		e := Entry{Queue: q.Queue, Row: bytes.Clone(it.Key())}
-		err = rows.Decode(bytes.Clone(it.Value()), &e.Outbox)
-		entries = append(entries, e)
-	}
-	return entries, errors.Join(err, it.Close())
+func (w *Worker) firstEntries(ctx context.Context, q shardQueue) (entries []Entry, err error) {
+	err = kv.Read(ctx, w.outbox.store, q.shard, func(view kv.View) (err error) {
+		prefix := q.prefix()
+		it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix), Expect: batchSize + 1})
+		for ok := it.First(); ok && len(entries) < batchSize && err == nil; ok = it.Next() {
+			e := Entry{Queue: q.Queue, Row: bytes.Clone(it.Key())}
+			err = rows.Decode(bytes.Clone(it.Value()), &e.Outbox)
+			entries = append(entries, e)
+		}
+		return errors.Join(err, it.Close())
+	})
+	return entries, err
 }

@@ -47,9 +47,9 @@ func (s BucketShards) Home() kv.Shard { return s.shard }
 // All returns every shard that may have rows of the bucket.
 func (s BucketShards) All() []kv.Shard { return []kv.Shard{s.shard} }
 
-// View returns a snapshot with all rows of the bucket, for reads that span keys. The caller must close the snapshot.
-func (s BucketShards) View(ctx context.Context, store kv.Store) (kv.View, error) {
-	return store.View(ctx, s.shard)
+// Read calls read with a snapshot of all rows of the bucket, for reads that span keys. The rules of kv.Read apply.
+func (s BucketShards) Read(ctx context.Context, store kv.Store, read func(kv.View) error) error {
+	return kv.Read(ctx, store, s.shard, read)
 }
 
 // Validate checks the invariants that Bucket relies on.
