@@ -175,3 +175,34 @@ func TestJobsReadOnlyAssignedShardsWithWork(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestsNeedFewTransactionsOfADatabase(t *testing.T) { synctest.Test(t, countTransactions) }
+
+func countTransactions(t *testing.T) {
+	w, db := externalWorld(t, false)
+	w.bucket("bkt")
+	synctest.Wait() // for the cache of buckets to follow the creation
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 1}))
+	w.put("bkt", "first", nil)
+	w.put("bkt", "first", nil) // a new key would exceed the quota
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{}))
+	w.put("bkt", "second", nil)
+	data := body(1, 30<<10)
+	for _, c := range []struct {
+		request string
+		want    int64
+		do      func()
+	}{
+		{"PUT of a new key", 1, func() { w.put("bkt", "k", nil) }},
+		{"first overwrite", 3, func() { w.put("bkt", "k", nil) }},
+		{"next overwrite", 2, func() { w.put("bkt", "k", data) }},
+		{"GET", 1, func() { w.wantBody("bkt", "k", "", data) }},
+		{"LIST", 1, func() { w.list(object.ListInput{Bucket: "bkt", MaxKeys: 9}) }},
+	} {
+		before := db.Reads.Load() + db.Commits.Load()
+		c.do()
+		if got := db.Reads.Load() + db.Commits.Load() - before; got != c.want {
+			t.Errorf("%s: %d transactions, want %d", c.request, got, c.want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compat"
@@ -35,6 +36,8 @@ type writer struct {
 	grace       time.Duration
 	minPartSize int64
 	keyLocks    stripes // for writers of one key, used after conflicts
+	// by the low byte of a bucket's ID: the last object that this node has stored there replaced a version
+	replacing [256]atomic.Bool
 }
 
 // change calls fn and commits its batch. After a conflict it does so again, so fn may run several times, each time with
@@ -94,6 +97,29 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 	}
 }
 
+// changeNewKey is change for a key that is probably new. Reading from a database costs as much as a commit. So while
+// the writes to a bucket create keys, the first attempt assumes that the key is absent, and leaves the check to the
+// condition of its commit. A refusal that rests on the assumption is never returned.
+func (wr *writer) changeNewKey(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
+	if kv.DatabaseOf(wr.kv) == nil {
+		return wr.change(ctx, b, key, fn)
+	}
+	replacing := &wr.replacing[byte(b.ID)]
+	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: time.Now()}
+	if !replacing.Load() && fn(&tx) == nil {
+		switch err := tx.commit(); {
+		case err == nil, errors.Is(err, kv.ErrUnknownOutcome) && ctx.Err() == nil && tx.committed():
+			return nil
+		case !outcomeKnown(err), errors.Is(err, kv.ErrUnavailable):
+			return err
+		}
+	}
+	return wr.change(ctx, b, key, func(tx *keyTx) error {
+		replacing.Store(tx.cur != nil)
+		return fn(tx)
+	})
+}
+
 // store stores a body, encrypted as env says, and makes rec the current version of key. It sets the fields of rec that
 // depend on the body.
 func (wr *writer) store(
@@ -120,7 +146,7 @@ func (wr *writer) store(
 	chunks := rec.keepBody(in)
 
 	var state Versioning
-	err = wr.change(ctx, b, key, func(tx *keyTx) error {
+	err = wr.changeNewKey(ctx, b, key, func(tx *keyTx) error {
 		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 			return err
 		}
