@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -16,24 +15,30 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 
-// manyRows returns more rows than Vitess allows in a result.
-func manyRows() []mysql.Row {
-	rows := make([]mysql.Row, 12_000)
-	for i := range rows {
-		rows[i] = mysql.Row{Key: fmt.Appendf(nil, "k%06d", i), Value: []byte{byte(i)}, Revision: kv.Index(i + 1)}
+// manyRows is more than Vitess allows in a result.
+const manyRows = 12_000
+
+// loadMany loads manyRows keys, with revisions from 1 on.
+func loadMany(t *testing.T, s *mysql.Store, n kv.Shard, floor kv.Index) {
+	var b kv.Batch
+	var revisions []kv.Index
+	for i := range kv.Index(manyRows) {
+		b.Put(fmt.Appendf(nil, "k%06d", i), []byte{byte(i)})
+		revisions = append(revisions, i+1)
 	}
-	return rows
+	testutil.Must(t, s.Load(t.Context(), n, &b, revisions, floor))
 }
 
-func export(t *testing.T, s *mysql.Store, n kv.Shard, atFirstRow func()) (rows []mysql.Row, head kv.Index) {
+// revisionsOf returns the revisions of all keys of a shard, and its index.
+func revisionsOf(t *testing.T, s *mysql.Store, n kv.Shard) (map[string]kv.Index, kv.Index) {
 	t.Helper()
-	head = testutil.MustGet(s.Export(t.Context(), n, func(r mysql.Row) error {
-		if rows = append(rows, r); len(rows) == 1 && atFirstRow != nil {
-			atFirstRow()
-		}
-		return nil
-	}))(t)
-	return rows, head
+	view, revisions := testutil.MustGet(s.View(t.Context(), n))(t), map[string]kv.Index{}
+	it := view.Scan(kv.ScanOptions{})
+	for ok := it.First(); ok; ok = it.Next() {
+		revisions[string(it.Key())] = it.Revision()
+	}
+	testutil.Must(t, errors.Join(it.Close(), view.Close()))
+	return revisions, view.Index()
 }
 
 func TestBulk(t *testing.T) {
@@ -44,10 +49,10 @@ func TestBulk(t *testing.T) {
 func testBulk(t *testing.T, url string) {
 	ctx, c := t.Context(), config(url)
 	c.Shards = mysql.DefaultShards
-	s, rows := open(t, c), manyRows()
+	s := open(t, c)
 	testutil.Must(t, s.Create(ctx))
-	testutil.Must(t, s.Import(ctx, 256, rows, 5))
-	testutil.Must(t, s.Import(ctx, 3, rows, 50_000))
+	loadMany(t, s, 256, 5)
+	loadMany(t, s, 3, 50_000)
 	b := put("x", "")
 	b.IfAbsent([]byte("x"))
 	testutil.Must(t, s.Load(ctx, 4, b, []kv.Index{7}, 9))
@@ -58,25 +63,48 @@ func testBulk(t *testing.T, url string) {
 	if got, err := s.ShardsWith(ctx, []byte("k"), []byte("x")); !slices.Equal(got, []kv.Shard{3, 256}) {
 		t.Errorf("ShardsWith returned %v, %v, want 3 and 256", got, err)
 	}
-	errStop := errors.New("stop")
-	wantError(t, "Export", errorOf(s.Export(ctx, 3, func(mysql.Row) error { return errStop })), errStop)
-	got, head := export(t, s, 256, func() {
-		var b kv.Batch
-		b.DeleteRange([]byte("k"), []byte("l"))
-		testutil.MustGet(s.Commit(ctx, 256, &b))(t)
-	})
-	if head != 12_000 || !reflect.DeepEqual(got, rows) {
-		t.Errorf("Export during a delete returned %d rows at %d, want the 12,000 imported rows", len(got), head)
+	watcher := testutil.MustGet(open(t, c).Watch(ctx, 256, manyRows))(t)
+	defer watcher.Close()
+	large := put("large", string(make([]byte, kv.MaxValueLen)))
+	testutil.MustGet(s.Commit(ctx, 256, large))(t)
+	var all kv.Batch
+	all.DeleteRange([]byte("k"), []byte("m"))
+	testutil.MustGet(s.Commit(ctx, 256, &all))(t)
+	testutil.MustGet(s.Commit(ctx, 3, &all))(t)
+	if e, err := watcher.Next(ctx); len(e.Puts) != 1 || !bytes.Equal(e.Puts[0].Value, large.Ops[0].Value) {
+		t.Errorf("another store's watcher got %d puts, %v, want the large value", len(e.Puts), err)
 	}
-	testutil.Must(t, s.Clear(ctx, 3))
+	if e, err := watcher.Next(ctx); len(e.Deletes) != manyRows+1 {
+		t.Errorf("another store's watcher got %d deletes, %v, want %d", len(e.Deletes), err, manyRows+1)
+	}
 	if got, err := s.ShardsWith(ctx, nil, nil); !slices.Equal(got, []kv.Shard{4}) {
 		t.Errorf("after the deletes, ShardsWith returned %v, %v, want 4", got, err)
 	}
 	want := make([]kv.Index, c.Shards)
-	want[3], want[4], want[256] = 50_000, 9, 12_001
+	want[3], want[4], want[256] = 50_001, 9, manyRows+2
 	if got, err := s.Heads(ctx); !slices.Equal(got, want) {
 		t.Errorf("Heads returned %v, %v, want %v", got, err, want)
 	}
+}
+
+func TestEventsEndWithTheLease(t *testing.T) {
+	t.Parallel()
+	ctx, url := t.Context(), server.NewDatabase(t)
+	s := create(t, url)
+	var watchers []kv.Watcher
+	for n := range kv.Shard(2) {
+		w := testutil.MustGet(s.Watch(ctx, n, 0))(t)
+		defer w.Close()
+		watchers = append(watchers, w)
+		testutil.MustGet(s.Commit(ctx, n, put("a", "")))(t)
+	}
+	server.Exec(t, url, "UPDATE kv SET v = CONCAT(SUBSTRING_INDEX(v, 'until', 1), 'until 1') WHERE v LIKE '%until%'")
+	testutil.MustGet(s.Commit(ctx, 0, put("b", "")))(t)
+	testutil.Must(t, s.Health(ctx)) // for the idle shard
+	for _, w := range watchers {
+		wantError(t, "Next after the end of the lease", errorOf(w.Next(ctx)), kv.ErrCompacted)
+	}
+	wantError(t, "Watch for a commit without a lease", errorOf(s.Watch(ctx, 0, 1)), kv.ErrCompacted)
 }
 
 func TestReadsAcceptOverlongKeys(t *testing.T) {
@@ -113,7 +141,7 @@ func counted(t *testing.T, pattern string, f func()) int {
 
 func TestQueriesSeekInsteadOfScanning(t *testing.T) {
 	ctx, s := t.Context(), create(t, server.NewDatabase(t))
-	testutil.Must(t, s.Import(ctx, 1, manyRows(), 0))
+	loadMany(t, s, 1, 0)
 	read := counted(t, "Innodb_rows_read", func() {
 		view := testutil.MustGet(s.View(ctx, 1))(t)
 		it := view.Scan(kv.ScanOptions{})
@@ -165,10 +193,10 @@ func TestGroupsKeepTheOrderOfTheirBatches(t *testing.T) {
 	if commits > batches/2 {
 		t.Errorf("%d concurrent batches took %d transactions, want groups", batches, commits)
 	}
-	rows, head := export(t, stores[0], 1, nil)
+	rows, head := revisionsOf(t, stores[0], 1)
 	var got, want [8]kv.Index
-	for _, r := range rows {
-		got[r.Key[0]] = r.Revision
+	for key, revision := range rows {
+		got[key[0]] = revision
 	}
 	for index := kv.Index(1); index <= head; index++ {
 		value, _ := accepted.Load(index)

@@ -105,6 +105,9 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 			return err
 		}
 		c := changes{tx: tx, values: values, dirty: map[string]bool{}}
+		if c.logged, err = tx.trimLog(ctx); err != nil {
+			return err
+		}
 		for _, r := range group {
 			if r.out, r.err = 0, c.check(r.in.Batch); r.err != nil {
 				continue
@@ -133,6 +136,7 @@ type changes struct {
 	tx     *transaction
 	values map[string]kv.Value // the rows that were read or written, and that exist
 	dirty  map[string]bool     // keys that flush must write or delete
+	logged bool
 }
 
 // check returns the error with which b is refused, or nil.
@@ -195,7 +199,7 @@ func (c *changes) sum(key []byte, delta int64) (sum int64, fits bool, err error)
 func (c *changes) apply(ctx context.Context, b batch) error {
 	c.tx.head = max(c.tx.head+1, b.floor)
 	c.tx.changed = true
-	if c.tx.watched {
+	if c.logged {
 		if err := c.logEvent(ctx, b.Batch); err != nil {
 			return err
 		}
@@ -236,7 +240,7 @@ func (c *changes) deleteRange(ctx context.Context, lower, upper string) error {
 	}
 }
 
-// flush sends the changes so far to the database.
+// flush sends the changes to the database.
 func (c *changes) flush(ctx context.Context) error {
 	if !c.tx.changed {
 		return nil
@@ -245,6 +249,5 @@ func (c *changes) flush(ctx context.Context) error {
 	for _, key := range slices.Sorted(maps.Keys(c.dirty)) {
 		rows = append(rows, row{key: key, Value: c.values[key]})
 	}
-	clear(c.dirty)
 	return c.tx.write(ctx, rows)
 }

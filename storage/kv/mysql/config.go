@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 const (
@@ -24,6 +26,7 @@ const (
 
 	defaultTimeout     = 10 * time.Second
 	defaultConnections = 32
+	defaultKeptEvents  = 1 << 22
 	maxConnections     = 1024
 )
 
@@ -46,6 +49,8 @@ type Config struct {
 	Shards int
 	// Timeout limits a transaction with its retries, and also the wait before it. Zero means 10 seconds.
 	Timeout time.Duration
+	// KeptEvents is the number of commits that a watcher may fall behind. Zero means 4,194,304.
+	KeptEvents kv.Index
 }
 
 // Validate returns an error for invalid settings. Validate reads no file.

@@ -88,7 +88,7 @@ func (sh *shard) checkSettings(ctx context.Context, conn *sql.Conn) error {
 
 // checkHead returns an error unless head belongs to this cluster and has reached floor. A missing head has nil Data.
 func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
-	switch owner := strings.TrimSuffix(string(head.Data), watchedMark); {
+	switch owner, _ := parseHead(head.Data); {
 	case head.Data == nil:
 		return fmt.Errorf("%w: shard %d has no head row", ErrEmpty, sh.number)
 	case owner != sh.store.identity:
@@ -102,11 +102,14 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 
 // Health checks the heads of all shards and the settings of their primaries, and makes a linearizable read of a random
 // shard. The error is kv.ErrUnavailable with a reason such as ErrEmpty, kv.ErrClosed, or the error of ctx.
+//
+// Call Health periodically: it also deletes events that no watcher needs.
 func (s *Store) Health(ctx context.Context) error {
-	if _, err := s.Heads(ctx); err != nil {
+	heads, err := s.checkedHeads(ctx)
+	if err != nil {
 		return err
 	}
-	err := s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
+	err = s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		return s.checkServers(ctx, conn, s.fromAllShards()+" AND k = ?", []byte(headKey))
 	})
 	if errors.Is(err, ErrUnsafe) || errors.Is(err, ErrReadOnly) {
@@ -116,6 +119,9 @@ func (s *Store) Health(ctx context.Context) error {
 	}
 	if err == nil {
 		_, err = s.Head(ctx, kv.Shard(rand.N(len(s.shards))))
+	}
+	if err == nil {
+		err = s.trimIdleLog(ctx, heads)
 	}
 	return err
 }

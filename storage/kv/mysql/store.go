@@ -36,10 +36,11 @@ const viewLifetime = 30 * time.Second
 
 // Store is a kv.Store in a SQL database.
 type Store struct {
-	dialer   *dialer
-	identity string // the value of every head
-	timeout  time.Duration
-	shards   []shard
+	dialer     *dialer
+	identity   string // the value of every head
+	timeout    time.Duration
+	keptEvents kv.Index
+	shards     []shard
 	// Views have their own pool, because a caller may commit while it holds a view.
 	pool, viewPool *sql.DB
 
@@ -84,6 +85,7 @@ func Open(c Config) (*Store, error) {
 	s := &Store{
 		dialer: d, timeout: d.timeout, shards: make([]shard, cmp.Or(c.Shards, DefaultShards)),
 		pool: d.pool(d.timeout), viewPool: d.pool(max(viewLifetime, d.timeout)),
+		keptEvents: cmp.Or(c.KeptEvents, defaultKeptEvents),
 	}
 	s.identity = fmt.Sprintf("cluster %s, %d shards, format 1", c.Cluster, len(s.shards))
 	s.ctx, s.cancel = context.WithCancel(context.Background())

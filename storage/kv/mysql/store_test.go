@@ -36,7 +36,9 @@ func TestMain(m *testing.M) {
 }
 
 func config(url string) mysql.Config {
-	return mysql.Config{URL: url, Cluster: "test", Shards: kvtest.Shards, Timeout: time.Minute}
+	return mysql.Config{
+		URL: url, Cluster: "test", Shards: kvtest.Shards, Timeout: time.Minute, KeptEvents: kvtest.KeptEvents,
+	}
 }
 
 // engine gives each file system of kvtest an empty database. kvtest uses one file system at a time.

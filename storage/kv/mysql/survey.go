@@ -21,21 +21,29 @@ func (s *Store) fromAllShards() string {
 // Heads returns the index of the last commit of every shard, by one query. The query has no fence, so an index may be
 // stale during a failover; [Store.Head] is linearizable. If any shard is unavailable, the call fails.
 func (s *Store) Heads(ctx context.Context) ([]kv.Index, error) {
-	indexes := make([]kv.Index, len(s.shards))
-	for i := range indexes {
-		indexes[i] = kv.Index(s.shards[i].seen.Load())
+	heads, err := s.checkedHeads(ctx)
+	var indexes []kv.Index
+	for _, head := range heads {
+		indexes = append(indexes, head.Revision)
+	}
+	return indexes, err
+}
+
+func (s *Store) checkedHeads(ctx context.Context) ([]kv.Value, error) {
+	floors := make([]kv.Index, len(s.shards))
+	for i := range floors {
+		floors[i] = kv.Index(s.shards[i].seen.Load())
 	}
 	heads, err := s.readHeads(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for i, head := range heads {
-		if err := s.shards[i].checkHead(head, indexes[i]); err != nil {
+		if err := s.shards[i].checkHead(head, floors[i]); err != nil {
 			return nil, err
 		}
-		indexes[i] = head.Revision
 	}
-	return indexes, nil
+	return heads, nil
 }
 
 func (s *Store) readHeads(ctx context.Context) ([]kv.Value, error) {

@@ -13,9 +13,9 @@ import (
 
 // The first byte of the column k is the class of a row.
 const (
-	headKey    = "\x00" // rev is the index of the last commit; v is Store.identity, perhaps with watchedMark
+	headKey    = "\x00" // rev is the index of the last commit; v is Store.identity, perhaps with leaseMark
 	fenceClass = "\x01" // followed by a random byte, so that concurrent readers seldom wait for each other
-	eventClass = "\x02"
+	eventClass = "\x02" // see eventKey
 	dataClass  = "\x03" // followed by the caller's key
 	dataEnd    = "\x04"
 )
@@ -55,9 +55,9 @@ type transaction struct {
 	begun bool
 	floor kv.Index // the shard had reached this index before the transaction began
 
-	head    kv.Index // set by read
-	watched bool     // set by read
-	changed bool     // the transaction has changed the head, so it needs no fence and must not be repeated
+	head     kv.Index // set by read
+	leaseEnd int64    // set by read
+	changed  bool     // the transaction has changed the head, so it needs no fence and must not be repeated
 }
 
 func (sh *shard) begin(ctx context.Context, m mode) (*transaction, error) {
@@ -179,18 +179,19 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 		if err := tx.checkHead(head, tx.floor); err != nil {
 			return nil, err
 		}
-		tx.head, tx.watched = head.Revision, len(head.Data) > len(tx.store.identity)
+		tx.head = head.Revision
+		_, tx.leaseEnd = parseHead(head.Data)
 	}
 	return values, nil
 }
 
 var errOversized = fmt.Errorf("%w: a value is larger than any that Aureole writes", ErrForeign)
 
-// headRow returns the row that stores tx.head and tx.watched.
+// headRow returns the row that stores tx.head and tx.leaseEnd.
 func (tx *transaction) headRow() row {
 	data := []byte(tx.store.identity)
-	if tx.watched {
-		data = append(data, watchedMark...)
+	if tx.leaseEnd != 0 {
+		data = fmt.Append(data, leaseMark, tx.leaseEnd)
 	}
 	return row{key: headKey, Value: kv.Value{Data: data, Revision: tx.head}}
 }

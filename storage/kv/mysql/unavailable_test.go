@@ -57,9 +57,7 @@ func wantRefused(t *testing.T, s *mysql.Store, reason error) {
 		"View":      errorOf(s.View(ctx, 1)),
 		"Commit":    errorOf(s.Commit(ctx, 1, put("refused", ""))),
 		"condition": errorOf(s.Commit(ctx, 1, &conditional)),
-		"Import":    s.Import(ctx, 1, nil, 7),
-		"Clear":     s.Clear(ctx, 1),
-		"Export":    errorOf(s.Export(ctx, 1, func(mysql.Row) error { return nil })),
+		"Watch":     errorOf(s.Watch(ctx, 1, 0)),
 	} {
 		if !errors.Is(err, reason) || !errors.Is(err, kv.ErrUnavailable) ||
 			strings.Contains(err.Error(), server.Password) {

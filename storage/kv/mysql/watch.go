@@ -1,121 +1,131 @@
 package mysql
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 const (
-	// watchedMark ends the value of the head of a shard whose commits store events.
-	watchedMark = ", watched"
-	// keptEvents is the number of event rows of a shard. A new event overwrites the oldest.
-	keptEvents    = 64
-	maxEventBytes = 1 << 20
-	pollInterval  = 50 * time.Millisecond
+	pollInterval = 50 * time.Millisecond
+	readAhead    = 512 // rows
 )
 
-func eventKey(index kv.Index) string { return eventClass + string([]byte{byte(index % keptEvents)}) }
-
-// Watch implements kv.Store by polling. From the first call on, the shard keeps its last 64 events. A batch of more
-// than 1 MiB, or with a range of 1,024 keys or more, ends the watchers with kv.ErrCompacted.
+// Watch implements kv.Store. While a shard has a watcher in any process, and for up to five minutes more, its commits
+// store their events; see Config.KeptEvents. A watcher polls only during Next, which may be called again after
+// kv.ErrUnavailable.
 func (s *Store) Watch(ctx context.Context, n kv.Shard, from kv.Index) (kv.Watcher, error) {
 	sh, err := s.shard(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	var available bool
-	err = sh.transact(ctx, writing, func(ctx context.Context, tx *transaction) error {
-		values, err := tx.read(ctx, eventKey(from+1))
-		available = from == tx.head || values[eventKey(from+1)].Revision == from+1
-		if err != nil || tx.watched {
-			return err
-		}
-		tx.watched = true
-		return tx.write(ctx, nil)
-	})
-	if err != nil {
+	if available, err := sh.lease(ctx, from); err != nil {
 		return nil, err
-	}
-	if !available {
+	} else if !available {
 		return nil, kv.ErrCompacted
 	}
+	w := &watcher{shard: sh, next: from + 1, done: make(chan struct{})}
+	w.open, w.cancel = context.WithCancel(s.ctx)
 	s.watchers.Add(1)
-	return &watcher{shard: sh, next: from + 1, closed: make(chan struct{})}, nil
+	go w.renew()
+	return w, nil
 }
 
-// logEvent stores the event of a batch that is about to be applied, unless the event is too large.
-func (c *changes) logEvent(ctx context.Context, b *kv.Batch) error {
-	event, size := kv.Event{Index: c.tx.head}, 0
-	for _, o := range b.Ops {
-		size += len(o.Key) + len(o.Value)
-		switch o.Kind {
-		case kv.OpPut:
-			event.Puts = append(event.Puts, kv.KV{Key: o.Key, Value: o.Value})
-		case kv.OpAdd:
-			sum, _, _ := c.sum(o.Key, o.Delta)
-			event.Counters = append(event.Counters, kv.KV{Key: o.Key, Value: kv.EncodeCounter(sum)})
-		case kv.OpDelete:
-			event.Deletes = append(event.Deletes, o.Key)
-		case kv.OpDeleteRange:
-			if err := c.flush(ctx); err != nil {
-				return err
-			}
-			rows, err := c.tx.query(ctx, 0, "k >= ? AND k < ? ORDER BY k LIMIT ?",
-				[]byte(dataKey(o.Key)), []byte(dataKey(o.Value)), statementRows)
-			if err != nil || len(rows) == statementRows {
-				return err
-			}
-			for _, r := range rows {
-				event.Deletes, size = append(event.Deletes, []byte(r.key[len(dataClass):])), size+len(r.key)
-			}
+// lease starts or extends the log of the shard, and reports whether the log has the events after from.
+func (sh *shard) lease(ctx context.Context, from kv.Index) (available bool, err error) {
+	err = sh.transact(ctx, writing, func(ctx context.Context, tx *transaction) error {
+		values, err := tx.read(ctx, eventKey(from+1, 0))
+		if err != nil {
+			return err
 		}
-		if size > maxEventBytes {
-			return nil
+		now, err := tx.now(ctx)
+		if err != nil {
+			return err
 		}
-	}
-	data, err := json.Marshal(event)
-	c.put(eventKey(event.Index), data, event.Index)
-	return err
+		available, tx.leaseEnd = from == tx.head || len(values) > 0, now+int64(leaseDuration/time.Second)
+		return tx.write(ctx, nil)
+	})
+	return available, err
 }
 
 type watcher struct {
 	*shard
-	next   kv.Index
-	once   sync.Once
-	closed chan struct{}
+	open   context.Context
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	next  kv.Index
+	part  uint32 // of the event next
+	data  []byte // the parts before
+	ahead []row
 }
 
-func (w *watcher) Next(ctx context.Context) (event kv.Event, err error) {
+func (w *watcher) renew() {
+	defer close(w.done)
+	defer w.store.watchers.Add(-1)
 	for {
 		select {
-		case <-w.closed:
-			return event, kv.ErrClosed
-		default:
-		}
-		switch r, err := w.store.read(ctx, w.number, eventKey(w.next)); {
-		case err != nil:
-			return event, err
-		case r.Revision == w.next:
-			w.next++
-			err = json.Unmarshal(r.Data, &event)
-			return event, err
-		case r.head >= w.next:
-			return event, kv.ErrCompacted
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval):
+		case <-w.open.Done():
+			return
+		case <-time.After(leaseRenewal):
+			_, _ = w.lease(w.open, 0) // if the lease ends, Next finds the gap
 		}
 	}
 }
 
-func (w *watcher) Close() {
-	w.once.Do(func() {
-		close(w.closed)
-		w.store.watchers.Add(-1)
+func (w *watcher) Next(ctx context.Context) (event kv.Event, err error) {
+	for !bytes.HasSuffix(w.data, []byte("\n")) {
+		switch {
+		case w.open.Err() != nil:
+			return event, kv.ErrClosed
+		case len(w.ahead) == 0:
+			if err := w.poll(ctx); err != nil {
+				return event, err
+			}
+		case w.ahead[0].key != eventKey(w.next, w.part):
+			return event, kv.ErrCompacted
+		default:
+			w.data, w.part = append(w.data, w.ahead[0].Data...), w.part+1
+			w.ahead[0], w.ahead = row{}, w.ahead[1:]
+		}
+	}
+	if err = json.Unmarshal(w.data, &event); err == nil {
+		w.next, w.part, w.data = w.next+1, 0, nil
+	}
+	return event, err
+}
+
+// poll reads ahead, or waits a moment if there is no new commit.
+func (w *watcher) poll(ctx context.Context) error {
+	var rows []row
+	var head kv.Index
+	err := w.transact(ctx, reading, func(ctx context.Context, tx *transaction) (err error) {
+		if _, err = tx.read(ctx); err == nil {
+			head = tx.head
+			rows, _, err = tx.page(ctx, eventKey(w.next, w.part), dataClass, readAhead, false)
+		}
+		return err
 	})
+	switch {
+	case err != nil:
+		return err
+	case len(rows) > 0:
+		w.ahead = rows
+		return nil
+	case head >= w.next:
+		return kv.ErrCompacted
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(pollInterval):
+	}
+	return ctx.Err()
+}
+
+func (w *watcher) Close() {
+	w.cancel()
+	<-w.done
 }
