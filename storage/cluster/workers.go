@@ -82,7 +82,8 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, workersInterval)
 	defer cancel()
-	_, err := kv.Occupied(ctx, job.store, []kv.Shard{1}, kv.ScanOptions{}) // fails without a way to the database
+	// A query for no rows, which fails if this node has no way to the database.
+	_, err := kv.Occupied(ctx, job.store, []kv.Shard{1}, kv.ScanOptions{Upper: []byte{0}})
 	return nil, cmp.Or(err, n.store.Err(), n.store.CatchUp(ctx))
 }
 

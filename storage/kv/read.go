@@ -29,7 +29,7 @@ func Read(ctx context.Context, s Store, shard Shard, read func(View) error) (err
 
 // Database is an external database with index shards. There every read is a round trip, so a Database can look at
 // many shards at once. The results are hints for work that is repeated: they may be stale, and may leave out shards
-// that are unavailable.
+// that are unavailable. The list of shards must not be empty.
 type Database interface {
 	// Occupied returns those of the shards that have a key within the bounds, in ascending order.
 	Occupied(ctx context.Context, shards []Shard, o ScanOptions) ([]Shard, error)

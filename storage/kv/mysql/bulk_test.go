@@ -60,8 +60,12 @@ func testBulk(t *testing.T, url string) {
 	if v, err := s.Get(ctx, 4, []byte("x")); v.Revision != 7 {
 		t.Errorf("a loaded key has revision %d, %v, want 7", v.Revision, err)
 	}
-	if got, err := s.ShardsWith(ctx, []byte("k"), []byte("x")); !slices.Equal(got, []kv.Shard{3, 256}) {
-		t.Errorf("ShardsWith returned %v, %v, want 3 and 256", got, err)
+	bounds := kv.ScanOptions{Lower: []byte("k"), Upper: []byte("x")}
+	if got, err := s.CountRows(ctx, []kv.Shard{3, 4}, bounds); got != 12_000 {
+		t.Errorf("CountRows returned %d, %v, want 12,000", got, err)
+	}
+	if got, err := s.Occupied(ctx, kv.IndexShards(s), bounds); !slices.Equal(got, []kv.Shard{3, 256}) {
+		t.Errorf("Occupied returned %v, %v, want 3 and 256", got, err)
 	}
 	watcher := testutil.MustGet(open(t, c).Watch(ctx, 256, manyRows))(t)
 	defer watcher.Close()
@@ -77,8 +81,8 @@ func testBulk(t *testing.T, url string) {
 	if e, err := watcher.Next(ctx); len(e.Deletes) != manyRows+1 {
 		t.Errorf("another store's watcher got %d deletes, %v, want %d", len(e.Deletes), err, manyRows+1)
 	}
-	if got, err := s.ShardsWith(ctx, nil, nil); !slices.Equal(got, []kv.Shard{4}) {
-		t.Errorf("after the deletes, ShardsWith returned %v, %v, want 4", got, err)
+	if got, err := s.Occupied(ctx, kv.IndexShards(s), kv.ScanOptions{}); !slices.Equal(got, []kv.Shard{4}) {
+		t.Errorf("after the deletes, Occupied returned %v, %v, want 4", got, err)
 	}
 	want := make([]kv.Index, c.Shards)
 	want[3], want[4], want[256] = 50_001, 9, manyRows+2
@@ -154,7 +158,8 @@ func TestQueriesSeekInsteadOfScanning(t *testing.T) {
 		b.Delete([]byte("k007000"))
 		b.DeleteRange([]byte("k006000"), []byte("k006005"))
 		testutil.MustGet(s.Commit(ctx, 1, &b))(t)
-		testutil.MustGet(s.ShardsWith(ctx, []byte("k011990"), nil))(t)
+		testutil.MustGet(s.Occupied(ctx, kv.IndexShards(s), kv.ScanOptions{}))(t)
+		testutil.MustGet(s.Occupied(ctx, []kv.Shard{1}, kv.ScanOptions{}))(t)
 		testutil.Must(t, s.Health(ctx))
 	})
 	if read == 0 || read > 500 {

@@ -5,18 +5,26 @@ import (
 	"database/sql"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// fromAllShards names every shard, so that MySQL seeks in the primary key instead of scanning the table.
-func (s *Store) fromAllShards() string {
-	clause := []byte("FROM kv FORCE INDEX (PRIMARY) WHERE shard IN (0")
-	for i := 1; i < len(s.shards); i++ {
-		clause = strconv.AppendInt(append(clause, ','), int64(i), 10)
+var _ kv.Database = (*Store)(nil)
+
+// selectHint begins a query whose result may lack the shards of Vitess that are unavailable.
+const selectHint = "SELECT /*vt+ CONSOLIDATOR=disabled SCATTER_ERRORS_AS_WARNINGS */ "
+
+// fromShards names each shard, so that MySQL seeks in the primary key instead of scanning the table.
+func fromShards(shards []kv.Shard) string {
+	numbers := make([]string, len(shards))
+	for i, n := range shards {
+		numbers[i] = strconv.Itoa(int(n))
 	}
-	return string(clause) + ")"
+	return "FROM kv FORCE INDEX (PRIMARY) WHERE shard IN (" + strings.Join(numbers, ",") + ")"
 }
+
+func (s *Store) fromAllShards() string { return fromShards(append(kv.IndexShards(s), kv.Control)) }
 
 // Heads returns the index of the last commit of every shard, by one query. The query has no fence, so an index may be
 // stale during a failover; [Store.Head] is linearizable. If any shard is unavailable, the call fails.
@@ -50,39 +58,43 @@ func (s *Store) readHeads(ctx context.Context) ([]kv.Value, error) {
 	heads := make([]kv.Value, len(s.shards))
 	var n int
 	var head kv.Value
-	err := s.eachRow(ctx, "shard, rev, v "+s.fromAllShards()+" AND k = ?", []string{headKey},
+	err := s.eachRow(ctx, selectFresh+"shard, rev, v "+s.fromAllShards()+" AND k = ?", []string{headKey},
 		[]any{&n, (*uint64)(&head.Revision), &head.Data}, func() { heads[n] = head })
 	return heads, err
 }
 
-// ShardsWith returns the shards that have a key in [lower, upper), in ascending order. A nil bound is open. The result
-// tells a periodic job where to look: like that of Heads, it may be stale during a failover. If any shard is
-// unavailable, the call fails.
-func (s *Store) ShardsWith(ctx context.Context, lower, upper []byte) ([]kv.Shard, error) {
-	from, to := dataRange(lower, upper)
-	shards, err := s.shardsWith(ctx, from, to)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := s.Heads(ctx); err != nil {
-		return nil, err
-	}
-	return shards, nil
+// Occupied implements kv.Database.
+func (s *Store) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) ([]kv.Shard, error) {
+	from, to := dataRange(o.Lower, o.Upper)
+	return s.occupied(ctx, selectHint, fromShards(shards), from, to)
 }
 
-func (s *Store) shardsWith(ctx context.Context, from, to string) (shards []kv.Shard, err error) {
+// shardsWith returns all shards that have a row in [from, to), or fails.
+func (s *Store) shardsWith(ctx context.Context, from, to string) ([]kv.Shard, error) {
+	return s.occupied(ctx, selectFresh, s.fromAllShards(), from, to)
+}
+
+func (s *Store) occupied(ctx context.Context, verb, source, from, to string) (shards []kv.Shard, err error) {
 	var n kv.Shard
 	// MIN lets MySQL read a single row of each shard (a loose index scan).
-	err = s.eachRow(ctx, "shard, MIN(k) "+s.fromAllShards()+" AND k >= ? AND k < ? GROUP BY shard", []string{from, to},
+	err = s.eachRow(ctx, verb+"shard, MIN(k) "+source+" AND k >= ? AND k < ? GROUP BY shard", []string{from, to},
 		[]any{&n, new([]byte)}, func() { shards = append(shards, n) })
 	slices.Sort(shards)
 	return shards, err
 }
 
+// CountRows implements kv.Database.
+func (s *Store) CountRows(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) (n int64, err error) {
+	from, to := dataRange(o.Lower, o.Upper)
+	err = s.eachRow(ctx, selectHint+"COUNT(*) "+fromShards(shards)+" AND k >= ? AND k < ?", []string{from, to},
+		[]any{&n}, func() {})
+	return n, err
+}
+
 // eachRow runs a SELECT whose arguments are keys. It scans each row into columns and calls visit.
 func (s *Store) eachRow(ctx context.Context, query string, keys []string, columns []any, visit func()) error {
 	return s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
-		rows, err := conn.QueryContext(ctx, selectFresh+query, appendKeys(nil, keys)...)
+		rows, err := conn.QueryContext(ctx, query, appendKeys(nil, keys)...)
 		if err != nil {
 			return err
 		}

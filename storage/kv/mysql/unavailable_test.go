@@ -83,7 +83,6 @@ func TestWipedDatabaseIsNeverNotFound(t *testing.T) {
 			testutil.MustGet(s.Commit(t.Context(), 1, put("a", "1")))(t)
 			server.Exec(t, url, wipe)
 			wantRefused(t, s, mysql.ErrEmpty)
-			wantError(t, "ShardsWith", errorOf(s.ShardsWith(t.Context(), nil, nil)), mysql.ErrEmpty)
 		}
 		wantError(t, "Create after the loss of a head", open(t, config(url)).Create(t.Context()), mysql.ErrEmpty)
 	}

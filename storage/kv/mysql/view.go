@@ -78,7 +78,7 @@ func (v *view) Get(key []byte) (value kv.Value, err error) {
 }
 
 func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
-	it := &iterator{view: v}
+	it := &iterator{view: v, expect: o.Expect}
 	it.lower, it.upper = dataRange(o.Lower, o.Upper)
 	return it
 }
@@ -101,6 +101,7 @@ func (v *view) Close() error {
 type iterator struct {
 	view         *view
 	lower, upper string
+	expect       int // see kv.ScanOptions
 	err          error
 
 	page     []row // all rows in [from, to), ascending
@@ -136,7 +137,7 @@ func (it *iterator) Prev() bool {
 
 func (it *iterator) seekGE(key string) bool {
 	if key < it.from || key > it.to {
-		return it.load(key, it.upper, firstPage, false)
+		return it.load(key, it.upper, it.expect, false)
 	}
 	it.at = it.search(key)
 	return it.Valid() || it.load(it.to, it.upper, len(it.page)*pageGrowth, false)
