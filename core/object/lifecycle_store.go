@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/lifecycle"
@@ -95,13 +97,19 @@ func (s *lifecycleStore) applyTogether(
 	var acts []LifecycleAction
 	enqueued := 0
 	all.IfRevision(b.stateRow, b.revision)
-	for _, item := range items {
-		tx := keyTx{
+	txs := make([]keyTx, len(items))
+	var reading errgroup.Group
+	for i, item := range items {
+		txs[i] = keyTx{
 			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: time.Now(),
 		}
-		if err := tx.readCurrent(); err != nil {
-			return lifecycle.Result{}, err
-		}
+		reading.Go(txs[i].readCurrent) // a database serves concurrent reads in one transaction
+	}
+	if err := reading.Wait(); err != nil {
+		return lifecycle.Result{}, err
+	}
+	for i, item := range items {
+		tx := &txs[i]
 		result, err := tx.applyLifecycle(item)
 		switch {
 		case errors.Is(err, errNoChange):
