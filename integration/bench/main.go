@@ -20,6 +20,7 @@
 //	go run ./integration/bench -backup             requests beside a backup
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
+//	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
 package main
 
 import (
@@ -43,6 +44,7 @@ type config struct {
 	only     []string
 	quick    bool
 	scale    bool
+	growth   bool
 	life     bool
 	backup   bool
 	session  bool
@@ -69,6 +71,7 @@ func main() {
 	flag.StringVar(&only, "only", "", "scenarios to run, by prefix, separated by commas")
 	flag.BoolVar(&c.quick, "quick", false, "one round of one second and small data sets")
 	flag.BoolVar(&c.scale, "scale", false, "measure growth, start-up and memory up to -million objects instead")
+	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes or objects")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
@@ -128,6 +131,9 @@ func run(ctx context.Context, c config) error {
 			return err
 		}
 		opts.Args = append(opts.Args, "--pprof")
+	}
+	if c.growth {
+		return runGrowth(ctx, c, opts)
 	}
 	if c.tenants {
 		return runTenants(ctx, c, opts)

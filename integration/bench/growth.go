@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/mysqltest"
+)
+
+// installation is a cluster whose index is in a MySQL server of its own.
+type installation struct {
+	name     string
+	database *mysqltest.Server
+	url      string
+	nodes    []*target
+	idle     cpuTimes // in a second
+}
+
+// cpuTimes is the CPU time of all nodes together and of the database, in microseconds.
+type cpuTimes struct{ nodes, database float64 }
+
+// runGrowth measures what more nodes and more objects cost with an external index.
+func runGrowth(ctx context.Context, c config, opts harness.Options) (err error) {
+	if c.selected("nodes") {
+		err = growNodes(ctx, c, opts)
+	}
+	if c.selected("objects") && err == nil {
+		err = growObjects(ctx, c, opts)
+	}
+	return err
+}
+
+// start starts the database and the nodes, and creates a bucket. The caller must call stop, also after an error.
+func (in *installation) start(nodes int, opts harness.Options) (err error) {
+	in.database, err = mysqltest.Launch("--innodb-buffer-pool-size=4G", "--innodb-buffer-pool-instances=1",
+		"--innodb-redo-log-capacity=1G")
+	if err != nil {
+		return err
+	}
+	if in.url, err = in.database.CreateDatabase(); err != nil {
+		return err
+	}
+	for parent, token := opts.Dir, ""; len(in.nodes) < nodes; {
+		opts.Env = []string{
+			"AUREOLE_INDEX_STORE=" + in.url, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token,
+			fmt.Sprint("AUREOLE_ZONE=zone", len(in.nodes)),
+		}
+		if opts.Dir, err = os.MkdirTemp(parent, "node"); err != nil {
+			return err
+		}
+		server, err := harness.New(opts)
+		if err != nil {
+			return err
+		}
+		in.nodes = append(in.nodes, ourTarget(server))
+		if token, err = server.Token(); err != nil {
+			return err
+		}
+	}
+	_, err = in.nodes[0].server.ClusterWhen(3*time.Minute, harness.Cluster.Settled)
+	return errors.Join(err, in.nodes[0].prepare())
+}
+
+func (in *installation) stop() {
+	for _, n := range in.nodes {
+		n.server.Kill()
+	}
+	if in.database != nil {
+		in.database.Close()
+	}
+}
+
+func (in *installation) cpu() (t cpuTimes) {
+	for _, n := range in.nodes {
+		t.nodes += float64(n.usage().CPU.Microseconds())
+	}
+	t.database = float64((&target{peer: in.database.PID()}).usage().CPU.Microseconds())
+	return t
+}
+
+// pair is the smaller and the larger installation of a comparison.
+type pair [2]installation
+
+func (p *pair) measureIdle(d time.Duration) {
+	before := [2]cpuTimes{p[0].cpu(), p[1].cpu()}
+	time.Sleep(d)
+	for i := range p {
+		in, now := &p[i], p[i].cpu()
+		in.idle.nodes = (now.nodes - before[i].nodes) / d.Seconds()
+		in.idle.database = (now.database - before[i].database) / d.Seconds()
+		fmt.Printf("%s, idle: %.1f %% of a core for each node, %.1f %% for the database\n", in.name,
+			in.idle.nodes/1e4/float64(len(in.nodes)), in.idle.database/1e4)
+	}
+}
+
+// workload is what the clients of a comparison do. The clients are spread evenly over the nodes.
+type workload struct {
+	title   string
+	clients [2]int
+	limit   int // requests in a round; 0 means that a round lasts config.duration
+	request func(side int, c *client) error
+}
+
+// compare measures both installations in turns, after a round for warming up. It prints the medians, and the medians
+// of the ratios. The CPU time of the nodes is without their idle use.
+func (p *pair) compare(ctx context.Context, c config, w workload) error {
+	var rounds [3][4][]float64 // by side, then the ratio; by column
+	for round := range c.rounds + 1 {
+		var got [2][4]float64
+		for turn := range p {
+			side := (turn + round) % 2
+			in := &p[side]
+			before := in.cpu()
+			s, err := in.drive(ctx, c, w, side)
+			if err != nil {
+				return fmt.Errorf("%s, %s: %w", w.title, in.name, err)
+			}
+			after, ops := in.cpu(), float64(s.Ops)
+			got[side] = [...]float64{
+				s.rate(), float64(s.P50.Microseconds()),
+				(after.nodes - before.nodes - in.idle.nodes*s.Elapsed.Seconds()) / ops,
+				(after.database - before.database) / ops,
+			}
+		}
+		for column := 0; round > 0 && column < len(got[0]); column++ {
+			for i, v := range []float64{got[0][column], got[1][column], got[1][column] / got[0][column]} {
+				rounds[i][column] = append(rounds[i][column], v)
+			}
+		}
+	}
+	fmt.Printf("%s\n%20s%15s%15s%15s%15s\n", w.title, "", "a second", "p50, µs", "nodes, µs", "database, µs")
+	for i, name := range []string{p[0].name, p[1].name, "ratio"} {
+		fmt.Printf("%20s", name)
+		for _, values := range rounds[i] {
+			f := figureOf(values)
+			fmt.Printf("%10.*f ±%2.0f%%", i/2*2, f.median, 100*f.spread)
+		}
+		fmt.Println()
+	}
+	return nil
+}
+
+func (in *installation) drive(ctx context.Context, c config, w workload, side int) (sample, error) {
+	workers := make([]worker, w.clients[side])
+	for i := range workers {
+		client := newClient(in.nodes[i%len(in.nodes)].wire)
+		defer client.close()
+		workers[i] = func(int) (int64, error) { return 0, w.request(side, client) }
+	}
+	return drive(ctx, in.nodes[0], workers, c.duration, w.limit)
+}
