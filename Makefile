@@ -125,6 +125,13 @@ terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM
 	sh integration/provider.sh $(PROVIDER)
 	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
+# The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
+.PHONY: test-mysql
+test-mysql: build setup-system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
+	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
+		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestAllocations' \
+		./core/object ./s3api ./integration/clients $(TESTFLAGS)
+
 .PHONY: test-docs
 test-docs: setup ## the commands of the tutorial and the how-tos, as written; as root
 	sh integration/provider.sh $(PROVIDER)
@@ -180,6 +187,10 @@ bench: build ## measure the server; BENCH_PEER=URL measures another one beside i
 bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
+
+.PHONY: bench-growth
+bench-growth: build ## the index in MySQL: 3 and 9 nodes, 100,000 and 10 million objects; after "make setup-system"; needs 8 GB
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -growth -million 10000000 -duration 2s $(ARGS)
 
 .PHONY: bench-disks
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"

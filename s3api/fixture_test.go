@@ -39,11 +39,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/mysql/indextest"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
+var suite indextest.Suite
+
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m,
+	suite.M = m
+	goleak.VerifyTestMain(&suite,
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }
@@ -121,8 +125,7 @@ func start(t testing.TB, options ...option) *fixture {
 	mem := vfs.NewMem()
 	conf := local.Default("kv")
 	conf.FS, conf.Shards, conf.CacheBytes, conf.MemTableBytes, conf.ReserveBytes = mem, 4, 8<<20, 4<<20, 0
-	store, err := local.Open(conf)
-	testutil.Must(t, err)
+	store := suite.Store(t, testutil.MustGet(local.Open(conf))(t))
 
 	b, err := ring.New(ring.Config{Power: 4, Replicas: 1})
 	testutil.Must(t, err)

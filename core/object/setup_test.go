@@ -30,11 +30,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/mysql/indextest"
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+var suite indextest.Suite
+
+func TestMain(m *testing.M) {
+	suite.M = m
+	goleak.VerifyTestMain(&suite)
+}
 
 var (
 	alice = principal("111111111111")
@@ -134,8 +140,9 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 	if _, real := fs.(subFS); real { // for benchmarks: the same settings as in a server
 		kc.CacheBytes, kc.MemTableBytes = 48<<20, 16<<20
 	}
-	st, err := local.Open(kc)
+	embedded, err := local.Open(kc)
 	testutil.Must(t, err)
+	st := suite.Store(t, embedded)
 	w.store = st
 	w.dev, err = blob.Open(ctx, blob.Options{
 		FS: fs, Dir: "dev", Device: 1, Reserve: -1, SegmentSize: 96 << 20, Preallocate: 1 << 20,

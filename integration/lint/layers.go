@@ -149,6 +149,7 @@ var layers = map[string][]string{
 	"storage/kv/kvtest":          {"integration/testutil", "storage/keys", "storage/kv"},
 	"storage/kv/replicated":      {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
 	"storage/kv/mysql":           {"storage/kv"},
+	"storage/kv/mysql/indextest": {"integration/mysqltest", "integration/testutil", "storage/kv", "storage/kv/mysql"},
 	"storage/kv/remote":          {"storage/kv", "storage/kv/replicated", "storage/peer"},
 	"storage/peer":               {"storage/peer"},
 	"storage/cluster": {"storage/kv", "storage/kv/local", "storage/kv/remote", "storage/kv/replicated",

@@ -41,6 +41,9 @@ type Server struct {
 	databases atomic.Int64
 }
 
+// Wanted reports whether the environment asks for tests with the index in MySQL.
+func Wanted() bool { return os.Getenv("AUREOLE_TEST_INDEX") == "mysql" }
+
 // Start is Launch for a server that ends with the test.
 func Start(t testing.TB, options ...string) *Server {
 	t.Helper()

@@ -1,0 +1,90 @@
+// Package indextest lets the tests of a package run with their index shards in a real MySQL server, which
+// AUREOLE_TEST_INDEX=mysql asks for. It needs the programs of integration/setup.sh, and knows nothing of the rows.
+package indextest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/mysqltest"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/mysql"
+)
+
+// Suite is the tests of a package.
+type Suite struct {
+	M      *testing.M
+	server *mysqltest.Server
+}
+
+// Run runs the tests, beside a MySQL server if the environment asks for one, and returns the exit code.
+func (s *Suite) Run() int {
+	if mysqltest.Wanted() {
+		var err error
+		if s.server, err = mysqltest.Launch(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		defer s.server.Close()
+	}
+	return s.M.Run()
+}
+
+// Store returns embedded, or a store that uses only its control shard. An embedded store that is opened again gets
+// the same database. Closing the result closes embedded.
+func (s *Suite) Store(t testing.TB, embedded kv.Store) kv.Store {
+	t.Helper()
+	if s.server == nil {
+		return embedded
+	}
+	ctx, row := context.Background(), []byte("database")
+	stored, err := embedded.Get(ctx, 1, row)
+	if errors.Is(err, kv.ErrNotFound) {
+		// No certificate is valid on the clock of synctest.
+		s.server.Exec(t, "", "ALTER USER aureole REQUIRE NONE")
+		u := testutil.MustGet(url.Parse(s.server.NewDatabase(t)))(t)
+		u.RawQuery = "tls=off&connections=2"
+		stored.Data = []byte(u.String())
+		var b kv.Batch
+		b.Put(row, stored.Data)
+		_, err = embedded.Commit(ctx, 1, &b)
+	}
+	testutil.Must(t, err)
+	db := testutil.MustGet(mysql.Open(mysql.Config{
+		URL: string(stored.Data), Password: s.server.Password, Cluster: "test", Shards: embedded.Shards(),
+	}))(t)
+	testutil.Must(t, db.Create(ctx))
+	return store{embedded, db}
+}
+
+type store struct {
+	kv.Store
+	db *mysql.Store
+}
+
+func (s store) of(shard kv.Shard) kv.Store {
+	if shard == kv.Control {
+		return s.Store
+	}
+	return s.db
+}
+
+func (s store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	return s.of(shard).Commit(ctx, shard, b)
+}
+
+func (s store) Get(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, error) {
+	return s.of(shard).Get(ctx, shard, key)
+}
+
+func (s store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
+	return s.of(shard).View(ctx, shard)
+}
+
+func (s store) Database() kv.Database { return s.db }
+func (s store) Close() error          { return errors.Join(s.db.Close(), s.Store.Close()) }
