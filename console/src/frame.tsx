@@ -2,14 +2,14 @@ import AppLayout from '@cloudscape-design/components/app-layout-toolbar';
 import BreadcrumbGroup from '@cloudscape-design/components/breadcrumb-group';
 import SideNavigation, { type SideNavigationProps } from '@cloudscape-design/components/side-navigation';
 import TopNavigation from '@cloudscape-design/components/top-navigation';
-import { type MouseEvent, type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
+import { type MouseEvent, memo, type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
 import { Route, Switch } from 'wouter';
 import { usePathname } from 'wouter/use-browser-location';
 import { homeViews } from './home';
 import { SearchBox } from './home/search-box';
 import { usage } from './home/usage';
 import { operator } from './operator';
-import { type Action, OpenContext } from './parts/action';
+import { type Action, OpenContext, useOpen } from './parts/action';
 import { useBackgroundWork } from './parts/background';
 import { ErrorBoundary } from './parts/lazy';
 import { useCall } from './parts/load';
@@ -28,7 +28,32 @@ const views: View[] = [...homeViews, ...sections.flatMap((section) => section.vi
 const links = (some: View[]) =>
   some.flatMap(({ path, label }) => (label ? { type: 'link' as const, text: label, href: path } : []));
 
-function Navigation({ active }: { active: string | undefined }) {
+// The bar and the navigation have more components than most pages, so they are rendered only when they change.
+const TopBar = memo(function TopBar({ session }: { session: Session }) {
+  const [dark, toggleDark] = useDarkMode();
+  const open = useOpen();
+  const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')?.href ?? '';
+  return (
+    <div id="top">
+      <TopNavigation
+        identity={{ href: '/', title: 'Aureole', logo: { src: icon, alt: '' } }}
+        search={<SearchBox />}
+        i18nStrings={{
+          searchIconAriaLabel: 'Open the search',
+          searchDismissIconAriaLabel: 'Close the search',
+          overflowMenuTriggerText: 'More',
+          overflowMenuDismissIconAriaLabel: 'Close',
+        }}
+        utilities={[
+          { type: 'button', text: dark ? 'Light mode' : 'Dark mode', onClick: toggleDark },
+          accountMenu(session, open),
+        ]}
+      />
+    </div>
+  );
+});
+
+const Navigation = memo(function Navigation({ active }: { active: string | undefined }) {
   // Whoever may not read the usage sees the operator's pages, which then say what is not allowed.
   const tenant = useCall(usage).data?.operator === false;
   const groups = sections
@@ -41,7 +66,7 @@ function Navigation({ active }: { active: string | undefined }) {
       items={[...links(homeViews), ...groups]}
     />
   );
-}
+});
 
 /** Keeps the navigation open in a wide window, unless the user closes it. */
 function useNavigationOpen() {
@@ -88,7 +113,6 @@ function Breadcrumbs({ path }: { path: string }) {
 /** What surrounds every page: the bar at the top, the navigation, the last notice and the open dialog. */
 export function Frame({ session }: { session: Session }) {
   const path = usePathname();
-  const [dark, toggleDark] = useDarkMode();
   const navigationState = useNavigationOpen();
   const [open, setOpen] = useState<Action>();
   const [notice, setNotice] = useState<{ message: ReactNode; path: string }>();
@@ -100,7 +124,6 @@ export function Frame({ session }: { session: Session }) {
     </div>
   );
   const notify = (message: ReactNode) => setNotice({ message, path: location.pathname });
-  const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')?.href ?? '';
   const content = (
     <ErrorBoundary key={path}>
       <Switch>
@@ -120,22 +143,7 @@ export function Frame({ session }: { session: Session }) {
         <a className="skip" href="#content" onClick={skipToContent}>
           Skip the navigation
         </a>
-        <div id="top">
-          <TopNavigation
-            identity={{ href: '/', title: 'Aureole', logo: { src: icon, alt: '' } }}
-            search={<SearchBox />}
-            i18nStrings={{
-              searchIconAriaLabel: 'Open the search',
-              searchDismissIconAriaLabel: 'Close the search',
-              overflowMenuTriggerText: 'More',
-              overflowMenuDismissIconAriaLabel: 'Close',
-            }}
-            utilities={[
-              { type: 'button', text: dark ? 'Light mode' : 'Dark mode', onClick: toggleDark },
-              accountMenu(session, setOpen),
-            ]}
-          />
-        </div>
+        <TopBar session={session} />
         <div onPointerOverCapture={preload} onFocusCapture={preload}>
           <AppLayout
             headerSelector="#top"

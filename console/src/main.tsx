@@ -9,13 +9,16 @@ import { useSession } from './session';
 import { preloadSignIn, signInPage } from './signin';
 import { followTheme } from './theme';
 
+// A new value would render every component that makes a call again.
+const cacheConfig = { provider: () => new Map() };
+
 function App() {
   const session = useSession();
   const Page = signInPage(usePathname(), session);
   if (Page || !session) return Page && <Page />;
   // Each session has a cache of its own.
   return (
-    <SWRConfig key={session.accessKeyId} value={{ provider: () => new Map() }}>
+    <SWRConfig key={session.accessKeyId} value={cacheConfig}>
       <Frame session={session} />
     </SWRConfig>
   );

@@ -12,12 +12,13 @@ export function lazy<Name extends string>(load: () => Promise<Record<Name, Compo
     Loaded = (await load())[name];
   };
   function Placeholder() {
-    const [outcome, setOutcome] = useState<Error | 'loaded'>();
+    const [outcome, setOutcome] = useState<Error | 'loaded' | undefined>(Loaded && 'loaded');
     useEffect(() => {
+      if (outcome) return;
       preload().then(() => setOutcome('loaded'), setOutcome);
       const timer = setTimeout(() => Loaded || setOutcome(new DOMException('', 'TimeoutError')), readTimeout);
       return () => clearTimeout(timer);
-    }, []);
+    }, [outcome]);
     if (Loaded) return <Loaded />;
     // After an upgrade of the server, the files have other names.
     return outcome instanceof Error ? <Failure error={outcome} retry={() => location.reload()} /> : <Loading />;

@@ -16,6 +16,12 @@ import { useParameter } from './url';
 /** The number of rows on a page. Ask the server for this many. */
 export const pageSize = 25;
 
+/**
+ * In pixels. The filter reserves this height for the pagination beside it, which arrives with the rows: Table renders
+ * every cell again when the height of its header changes.
+ */
+const paginationHeight = 34;
+
 interface Props<T> {
   /** The plural name of the resource: "Key pairs". */
   title: string;
@@ -154,17 +160,19 @@ export function ResourceTable<T>(props: Props<T>) {
         filter={
           props.filter !== false &&
           (page || props.filter || filter || items.length > 10) && (
-            <TextFilter
-              filteringText={typed ?? filter}
-              filteringPlaceholder={props.filter ?? 'Filter'}
-              filteringAriaLabel={`Filter ${title}`}
-              filteringClearAriaLabel="Clear the filter"
-              onChange={({ detail }) => setTyped(detail.filteringText)}
-              onDelayedChange={({ detail }) => {
-                setFilter(detail.filteringText);
-                setTyped(undefined);
-              }}
-            />
+            <div style={{ minHeight: paginationHeight }}>
+              <TextFilter
+                filteringText={typed ?? filter}
+                filteringPlaceholder={props.filter ?? 'Filter'}
+                filteringAriaLabel={`Filter ${title}`}
+                filteringClearAriaLabel="Clear the filter"
+                onChange={({ detail }) => setTyped(detail.filteringText)}
+                onDelayedChange={({ detail }) => {
+                  setFilter(detail.filteringText);
+                  setTyped(undefined);
+                }}
+              />
+            </div>
           )
         }
         pagination={
