@@ -35,6 +35,10 @@ async function fill(server: Server) {
 test('home leads an empty account on, and then shows what it has', async ({ ui, page, server }) => {
   await ui.open('/');
   await ui.act('Create your first bucket');
+  await expect(ui.dialog.getByLabel('Name', { exact: true })).toBeFocused();
+  await ui.act('Cancel', ui.dialog);
+  await expect(ui.dialog).toHaveCount(0);
+  await expect(page).toHaveURL(/\/s3\/buckets$/);
   await expect(page.getByRole('heading', { name: 'Buckets', level: 1 })).toBeVisible();
   await page.goBack();
   await ui.act('Launch your first instance');

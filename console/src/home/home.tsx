@@ -57,7 +57,7 @@ function Figures({ of }: { of: Usage }) {
           {buckets === 0 && (
             <div>
               <Box variant="p">A bucket holds files, for you and for any tool that speaks S3.</Box>
-              <Button variant="primary" href="/s3/buckets">
+              <Button variant="primary" href="/s3/buckets?dialog=create">
                 Create your first bucket
               </Button>
             </div>

@@ -5,12 +5,14 @@ import {
   GetBucketLocationCommand,
   PutBucketVersioningCommand,
 } from '@aws-sdk/client-s3';
+import { useEffect } from 'react';
 import type { Call } from '../aws/call';
 import { s3 } from '../aws/s3';
-import { action } from '../parts/action';
+import { action, useOpen } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
 import { time } from '../parts/format';
 import { pageSize, ResourceTable } from '../parts/table';
+import { useParameter } from '../parts/url';
 import { settings } from '../settings';
 import { emptyBucket } from './delete';
 import { bucketURL } from './keys';
@@ -85,7 +87,15 @@ const openBucket = action({
   next: (_, { Bucket }) => bucketURL(Bucket),
 });
 
+/** The list of buckets. With `?dialog=create`, the dialog "Create bucket" opens once: not again after "Back". */
 export function Buckets() {
+  const [dialog, setDialog] = useParameter('dialog');
+  const open = useOpen();
+  useEffect(() => {
+    if (dialog !== 'create') return;
+    setDialog('');
+    open(createBucket);
+  }, [dialog, setDialog, open]);
   return (
     <ResourceTable
       page
