@@ -17,13 +17,16 @@ const median = (values: number[]) => values.toSorted((a, b) => a - b)[values.len
 const report = (name: string, value: number, unit: string) =>
   console.log(`${name.padEnd(64)} ${value.toFixed(value < 10 ? 2 : 0).padStart(7)} ${unit}`);
 
-/** Runs in the page. Returns the time of the first frame that shows the text and waits for nothing. */
+/** Runs in the page. Returns the time after painting the first frame that shows the text and waits for nothing. */
 async function usable(text: string) {
   for (;;) {
     await new Promise(requestAnimationFrame);
     const shown = document.querySelector('main')?.textContent ?? '';
-    if (document.querySelector('h1') && shown.includes(text) && !shown.includes('Loading')) return performance.now();
+    if (document.querySelector('h1') && shown.includes(text) && !shown.includes('Loading')) break;
   }
+  // A callback of requestAnimationFrame runs before the frame's layout and paint.
+  await new Promise((resolve) => setTimeout(resolve));
+  return performance.now();
 }
 
 /** Opens a view in a browser with an empty cache. */
