@@ -2,10 +2,12 @@ package local
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -163,6 +165,27 @@ func (st *Store) Import(
 	sh.mu.machine = m
 	sh.publish(m.Record().Index, heldEvent{lost: true})
 	return nil
+}
+
+// ImportFrom is an Import of the same shard of another store.
+func (st *Store) ImportFrom(ctx context.Context, from *Store, s kv.Shard, position uint64) error {
+	var failure error
+	next, stop := iter.Pull2(func(yield func(key, value []byte) bool) {
+		failure = from.Export(s, func(uint64) error { return nil }, func(key, value []byte) error {
+			if !yield(key, value) {
+				return context.Canceled
+			}
+			return ctx.Err()
+		})
+	})
+	defer stop()
+	return st.Import(ctx, s, position, func() ([]byte, []byte, error) {
+		key, value, ok := next()
+		if !ok {
+			return nil, nil, cmp.Or(failure, io.EOF)
+		}
+		return key, value, nil
+	})
 }
 
 // writeTable writes rows to a table until it has the size of a memtable, and returns the key at which the next one

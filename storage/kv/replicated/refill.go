@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -145,23 +143,7 @@ func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 	if from.Position(s) <= to.Position(s) {
 		return nil
 	}
-	var failure error
-	next, stop := iter.Pull2(func(yield func(key, value []byte) bool) {
-		failure = from.Export(s, func(uint64) error { return nil }, func(key, value []byte) error {
-			if !yield(key, value) {
-				return context.Canceled
-			}
-			return ctx.Err()
-		})
-	})
-	defer stop()
-	return to.Import(ctx, s, from.Position(s), func() ([]byte, []byte, error) {
-		key, value, ok := next()
-		if !ok {
-			return nil, nil, cmp.Or(failure, io.EOF)
-		}
-		return key, value, nil
-	})
+	return to.ImportFrom(ctx, from, s, from.Position(s))
 }
 
 // fetch gets a shard from another node, unless the state has reached a position.
