@@ -180,9 +180,8 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	if s.store.Alone() {
 		before.Nodes = []membership.NodeInfo{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
 	}
-	if len(before.Storing()) >= membership.MaxStoringNodes {
-		return p, errs.New(errs.Conflict, "", "a cluster has at most %d nodes that store data",
-			membership.MaxStoringNodes)
+	if err := before.CheckCapacity(false); err != nil {
+		return p, errs.New(errs.Conflict, "", "%v", err)
 	}
 	const id = "new"
 	after := membership.Roster{

@@ -22,8 +22,10 @@ const (
 	// versionRow has the version of the cluster, and is also written only together with rosterRow.
 	versionRow = "cluster.version"
 
-	// MaxStoringNodes is the maximum number of nodes with a replica of the store.
+	// MaxStoringNodes is the maximum number of nodes with a replica of the store, which each apply every write.
 	MaxStoringNodes = 32
+	// MaxStoringNodesExternal replaces MaxStoringNodes once the index is external.
+	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 200
 )
@@ -67,6 +69,21 @@ type Roster struct {
 
 	// Version is the version of the cluster. ChangeRoster ignores an attempt to lower it.
 	Version kv.Version `json:"-"`
+
+	index IndexLocation
+}
+
+// CheckCapacity returns ErrRefused if the cluster cannot take another node of a role.
+func (r *Roster) CheckCapacity(computeOnly bool) error {
+	storing := MaxStoringNodes
+	if r.index.State == IndexExternal {
+		storing = MaxStoringNodesExternal
+	}
+	if !computeOnly && len(r.Storing()) >= storing || computeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
+		return fmt.Errorf("%w: a cluster has at most %d nodes that store data (%d with an external index), "+
+			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, MaxComputeOnly)
+	}
+	return nil
 }
 
 // Current returns the nodes that were not removed.
@@ -133,10 +150,8 @@ func (r *Roster) put(m NodeInfo) error {
 	if slices.ContainsFunc(r.Nodes, func(o NodeInfo) bool { return o.ID == m.ID }) {
 		return fmt.Errorf("%w: this node was removed; join again with an empty directory", ErrRefused)
 	}
-	if !m.ComputeOnly && len(r.Storing()) >= MaxStoringNodes ||
-		m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
-		return fmt.Errorf("%w: a cluster has at most %d nodes that store data, and %d that are compute-only",
-			ErrRefused, MaxStoringNodes, MaxComputeOnly)
+	if err := r.CheckCapacity(m.ComputeOnly); err != nil {
+		return err
 	}
 	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
 		m.Name = fmt.Sprint(name, "-", n)
@@ -165,10 +180,13 @@ func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) 
 			} else if err != nil {
 				return err
 			}
-			revision = max(revision, value.Revision)
+			if row != IndexRow { // which is written without rosterRow
+				revision = max(revision, value.Revision)
+			}
 			return json.Unmarshal(value.Data, to)
 		}
-		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), read(versionRow, &r.Version), v.Close())
+		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), read(versionRow, &r.Version),
+			read(IndexRow, &r.index), v.Close())
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("cluster: read the roster: %w", err)
