@@ -1,0 +1,141 @@
+package index
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Fold returns the shard of an embedded store with n shards that gets the rows of an index shard of the database. A
+// shard that both have keeps its number.
+func Fold(shard kv.Shard, n int) kv.Shard { return 1 + (shard-1)%kv.Shard(n-1) }
+
+// Export copies the database, as it is at one moment, to an embedded store while the cluster serves. Rows get new
+// revisions. The methods must be called in the order Copy, Cut, Finish; and Close in any case.
+type Export struct {
+	store     *Store
+	to        kv.Store
+	db        Database
+	followers []*follower
+	cut       []kv.Index
+}
+
+// Export returns an export to a store whose index shards are empty. The index must be external.
+func (s *Store) Export(to kv.Store) *Export { return &Export{store: s, to: to} }
+
+// Copy copies all rows. It delays no commit.
+func (e *Export) Copy(ctx context.Context) (err error) {
+	if _, err := e.store.location(ctx); err != nil {
+		return err
+	} else if !e.store.External() {
+		return fmt.Errorf("%w: the index is not external", ErrRefused)
+	}
+	caughtUp := time.Now()
+	for shard := kv.Control + 1; shard < Shards; shard++ {
+		if e.db, err = e.store.route(ctx, shard); err != nil {
+			return err
+		}
+		f := &follower{source: e.db, shard: shard, commit: func(ctx context.Context, b *kv.Batch, _ []kv.Index) error {
+			_, err := e.to.Commit(ctx, Fold(shard, e.to.Shards()), b)
+			return err
+		}}
+		if err := f.start(ctx); err != nil {
+			return err
+		}
+		for e.followers = append(e.followers, f); f.cursor != endKey; {
+			p, err := f.nextPage(ctx)
+			if err == nil {
+				err = f.write(ctx, p.rows)
+			}
+			if err == nil && time.Since(caughtUp) > 5*time.Second { // the database keeps commits for minutes only
+				err, caughtUp = e.catchUp(ctx), time.Now()
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return e.catchUp(ctx)
+}
+
+func (e *Export) catchUp(ctx context.Context) error {
+	heads, err := e.db.Heads(ctx)
+	if err != nil {
+		return err
+	}
+	return e.replay(ctx, heads)
+}
+
+func (e *Export) replay(ctx context.Context, heads []kv.Index) error {
+	for _, f := range e.followers {
+		if err := f.replay(ctx, heads[f.shard]); err != nil {
+			return fmt.Errorf("shard %d: %w", f.shard, err)
+		}
+	}
+	return nil
+}
+
+// Cut chooses the moment of the export, and calls checkpoint at that moment to save the control shard. checkpoint may
+// be called several times; only the last call is valid.
+//
+// Commits of all nodes wait meanwhile. Correctness does not rely on that wait: Cut reads all heads before and after
+// checkpoint, and succeeds only if none has changed.
+func (e *Export) Cut(ctx context.Context, checkpoint func() error) error {
+	for range 4 {
+		if still, err := e.tryCut(ctx, checkpoint); still || err != nil {
+			return err
+		}
+		peer.Sleep(ctx, time.Second) // let the commits that had to wait proceed
+	}
+	return unavailableError("a node does not pause its commits to the index database")
+}
+
+func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still bool, err error) {
+	end := time.Now().Add(maxPause)
+	e.store.pauseNodes(ctx, maxPause)
+	defer e.store.pauseNodes(context.WithoutCancel(ctx), 0)
+	for called := false; ; {
+		heads, err := e.db.Heads(ctx)
+		if still = slices.Equal(heads, e.cut); err != nil || still && called {
+			return still, err
+		}
+		if time.Now().After(end) {
+			return false, nil
+		}
+		if e.cut, called = heads, still; !still {
+			peer.Sleep(ctx, 20*time.Millisecond) // let commits that had already begun finish
+		} else if err := checkpoint(); err != nil {
+			return false, err
+		}
+	}
+}
+
+// Finish applies the commits up to the cut. The target must have the saved control shard by now, in which Finish
+// records that the index is embedded. So a server that starts with the target never uses this database.
+func (e *Export) Finish(ctx context.Context) error {
+	if err := e.replay(ctx, e.cut); err != nil {
+		return err
+	}
+	return Forget(ctx, e.to)
+}
+
+// Forget removes what the copy of a store knows of a database. The copy must have all rows of the index.
+func Forget(ctx context.Context, store kv.Store) error {
+	b := new(kv.Batch)
+	b.Delete([]byte(cluster.IndexRow))
+	b.Delete([]byte(headsRow))
+	_, err := store.Commit(ctx, kv.Control, b)
+	return err
+}
+
+// Close stops following the database.
+func (e *Export) Close() {
+	for _, f := range e.followers {
+		f.watcher.Close()
+	}
+}

@@ -1,0 +1,205 @@
+package index
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A page ends with the row that reaches one of these limits.
+const pageRows, pageBytes = 1000, 1 << 20
+
+// row is a row to write or, if its revision is 0, to delete.
+type row struct {
+	key      string
+	value    []byte
+	revision kv.Index
+}
+
+// page has all rows of a shard in [from, end) after the commit index.
+type page struct {
+	rows      []row
+	from, end string
+	index     kv.Index
+}
+
+// readPage returns the first page of the rows in [from, end).
+func readPage(ctx context.Context, store kv.Store, shard kv.Shard, from, end string) (page, error) {
+	view, err := store.View(ctx, shard)
+	if err != nil {
+		return page{}, err
+	}
+	p, size := page{from: from, end: end, index: view.Index()}, 0
+	it := view.Scan(kv.ScanOptions{Lower: []byte(from), Upper: []byte(end), Expect: pageRows + 1})
+	for ok := it.First(); ok; ok = it.Next() {
+		if len(p.rows) == pageRows || size >= pageBytes {
+			p.end = string(it.Key())
+			break
+		}
+		p.rows = append(p.rows, row{string(it.Key()), bytes.Clone(it.Value()), it.Revision()})
+		size += len(it.Key()) + len(it.Value())
+	}
+	return p, errors.Join(it.Close(), view.Close())
+}
+
+// headOf returns the index of the last commit of a shard.
+func headOf(ctx context.Context, store kv.Store, shard kv.Shard) (kv.Index, error) {
+	view, err := store.View(ctx, shard)
+	if err != nil {
+		return 0, err
+	}
+	index := view.Index()
+	return index, view.Close()
+}
+
+// follower copies a shard that is being written. A view of a database lives only for seconds, so the follower reads
+// each page in a view of its own, and replays the commits in between. After each step, the copy has exactly the rows
+// before cursor as they were after the commit applied. After an error the follower must not be used again.
+type follower struct {
+	source  kv.Store
+	shard   kv.Shard
+	commit  func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
+	watcher kv.Watcher
+
+	cursor  string
+	applied kv.Index
+}
+
+// start begins to watch the shard. If start succeeds, the caller must close f.watcher.
+func (f *follower) start(ctx context.Context) (err error) {
+	f.cursor = firstKey
+	for range 10 { // the first watch of a shard may be refused: see kv.Store
+		if f.applied, err = headOf(ctx, f.source, f.shard); err != nil {
+			return err
+		}
+		if f.watcher, err = f.source.Watch(ctx, f.shard, f.applied); !errors.Is(err, kv.ErrCompacted) {
+			break
+		}
+	}
+	return err
+}
+
+// nextPage returns the page at the cursor, which the caller must write.
+func (f *follower) nextPage(ctx context.Context) (page, error) {
+	p, err := readPage(ctx, f.source, f.shard, f.cursor, endKey)
+	if err == nil {
+		err = f.replay(ctx, p.index)
+	}
+	f.cursor = p.end
+	return p, err
+}
+
+// replay applies the commits up to an index.
+func (f *follower) replay(ctx context.Context, to kv.Index) error {
+	if to < f.applied {
+		return ErrOlder
+	}
+	for f.applied < to {
+		changes, size := make(map[string]row), 0
+		change := func(key, value []byte, revision kv.Index) {
+			if k := string(key); firstKey <= k && k < f.cursor {
+				changes[k], size = row{k, value, revision}, size+len(key)+len(value)
+			}
+		}
+		for f.applied < to && len(changes) < pageRows && size < pageBytes {
+			e, err := f.watcher.Next(ctx)
+			if err != nil {
+				return err
+			}
+			for _, key := range e.Deletes {
+				change(key, nil, 0)
+			}
+			for _, put := range slices.Concat(e.Puts, e.Counters) {
+				change(put.Key, put.Value, e.Index)
+			}
+			f.applied = e.Index
+		}
+		if err := f.write(ctx, slices.Collect(maps.Values(changes))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write writes rows with different keys to the copy.
+func (f *follower) write(ctx context.Context, rows []row) error {
+	slices.SortFunc(rows, func(a, b row) int { return strings.Compare(a.key, b.key) })
+	for len(rows) > 0 {
+		b, revisions := new(kv.Batch), []kv.Index(nil)
+		for ; len(rows) > 0 && len(b.Ops) < pageRows && b.Len() < pageBytes; rows = rows[1:] {
+			if revisions = append(revisions, rows[0].revision); rows[0].revision == 0 {
+				b.Delete([]byte(rows[0].key))
+			} else {
+				b.Put([]byte(rows[0].key), rows[0].value)
+			}
+		}
+		if err := f.commit(ctx, b, revisions); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// The limits of a backlog.
+const backlogEvents, backlogBytes = 1 << 16, 128 << 20
+
+// backlog is a watcher that reads ahead. The embedded store keeps the commits of about a second under load, and a
+// database may stall for longer.
+type backlog struct {
+	events chan kv.Event
+	bytes  atomic.Int64
+	err    error // valid once events is closed
+	stop   context.CancelFunc
+	done   sync.WaitGroup
+}
+
+func newBacklog(ctx context.Context, w kv.Watcher) *backlog {
+	b := &backlog{events: make(chan kv.Event, backlogEvents), err: kv.ErrCompacted}
+	ctx, b.stop = context.WithCancel(ctx)
+	b.done.Go(func() {
+		defer w.Close()
+		defer close(b.events)
+		for len(b.events) < backlogEvents && b.bytes.Load() < backlogBytes {
+			e, err := w.Next(ctx)
+			if err != nil {
+				b.err = err
+				return
+			}
+			b.bytes.Add(sizeOf(e))
+			b.events <- e
+		}
+	})
+	return b
+}
+
+// Next waits under the context of newBacklog.
+func (b *backlog) Next(context.Context) (kv.Event, error) {
+	e, ok := <-b.events
+	if !ok {
+		return e, b.err
+	}
+	b.bytes.Add(-sizeOf(e))
+	return e, nil
+}
+
+func (b *backlog) Close() {
+	b.stop()
+	b.done.Wait()
+}
+
+func sizeOf(e kv.Event) (n int64) {
+	for _, put := range e.Puts {
+		n += int64(len(put.Key) + len(put.Value))
+	}
+	for _, key := range e.Deletes {
+		n += int64(len(key))
+	}
+	return n
+}

@@ -1,0 +1,202 @@
+package index
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// headsRow is the row of the control shard with an index that each shard of the database has reached. With an older
+// copy of the database, newer objects would not be found, and their bodies would be collected as orphans.
+const headsRow = cluster.IndexRow + ".heads"
+
+const (
+	checkInterval  = 2 * time.Second
+	checkTimeout   = 5 * time.Second
+	recordInterval = 30 * time.Second
+)
+
+// Status is what a node has seen of the index. The JSON names are on the wire between nodes.
+type Status struct {
+	State cluster.IndexState `json:"state"`
+	// Once a move has begun, Moved of the Total embedded index shards are in the database.
+	Moved int `json:"moved,omitempty"`
+	Total int `json:"total,omitempty"`
+
+	Configured bool   `json:"configured,omitempty"` // the node was given a database
+	Failure    string `json:"failure,omitempty"`    // why the node cannot use all of the database
+	Wrong      bool   `json:"wrong,omitempty"`      // the Failure is a missing, empty or foreign database
+	Older      bool   `json:"older,omitempty"`      // the Failure is ErrOlder
+}
+
+// Status returns the result of the last Check.
+func (s *Store) Status() Status { return *s.status.Load() }
+
+// Run checks the database periodically until ctx is done. On the coordinator it also records the heads.
+func (s *Store) Run(ctx context.Context) {
+	for recorded := time.Now(); s.movable && peer.Sleep(ctx, checkInterval); {
+		st := s.Check(ctx)
+		if st.State == cluster.IndexEmbedded || st.Failure != "" || time.Since(recorded) < recordInterval {
+			continue
+		}
+		recorded = time.Now()
+		if db := s.db.Load(); db != nil && s.Coordinates(ctx) {
+			if err := s.recordHeads(ctx, *db); err != nil && ctx.Err() == nil {
+				s.cfg.Logger.Warn("cannot record the heads of the index database", "err", err)
+			}
+		}
+	}
+}
+
+// Check examines the index now. Without a majority of the nodes, it returns the last status.
+func (s *Store) Check(ctx context.Context) Status {
+	limited, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	l, err := s.location(limited)
+	st := Status{State: l.State, Configured: s.cfg.Connect != nil}
+	if err == nil && l.State != cluster.IndexEmbedded {
+		st.Total = s.Store.Shards() - 1
+		st.Moved, err = s.countMoved(limited)
+	}
+	if err == nil && (l.State != cluster.IndexEmbedded || s.locationLost) {
+		if err := s.checkDatabase(limited); err != nil {
+			is := func(target error) bool { return errors.Is(err, target) }
+			st.Failure, st.Older = err.Error(), is(ErrOlder) || is(s.cfg.Older)
+			st.Wrong = is(ErrNoDatabase) || is(ErrLocationLost) || slices.ContainsFunc(s.cfg.Wrong, is)
+		}
+	}
+	if err != nil || ctx.Err() != nil {
+		return s.Status()
+	}
+	if last := s.status.Swap(&st); st.Failure != "" && last.Failure == "" {
+		s.cfg.Logger.Error("the index database cannot be used", "err", st.Failure)
+	} else if st.Failure == "" && last.Failure != "" {
+		s.cfg.Logger.Info("the index database can be used again")
+	}
+	return st
+}
+
+func (s *Store) checkDatabase(ctx context.Context) error {
+	db, err := s.database(ctx)
+	if err != nil {
+		return err
+	}
+	recorded, _, err := s.recordedHeads(ctx) // before the heads, which only grow
+	if err != nil {
+		return err
+	}
+	var heads []kv.Index
+	if err = db.Health(ctx); err == nil {
+		heads, err = db.Heads(ctx)
+	}
+	for shard := 1; shard < Shards; shard++ { // after an outage, the database may come back as an older copy
+		current := heads != nil && heads[shard] >= recorded[shard]
+		if s.verified[shard].Store(current); !current && err == nil {
+			err = ErrOlder
+		}
+	}
+	return err
+}
+
+// verify returns ErrOlder unless a shard has its recorded head. The other shards may be unreachable.
+func (s *Store) verify(ctx context.Context, db Database, shard kv.Shard) error {
+	recorded, _, err := s.recordedHeads(ctx)
+	if err != nil {
+		return err
+	}
+	head, err := db.Head(ctx, shard)
+	if err == nil && head < recorded[shard] {
+		err = ErrOlder
+	}
+	s.verified[shard].Store(err == nil)
+	return err
+}
+
+func (s *Store) recordedHeads(ctx context.Context) (_ []kv.Index, revision kv.Index, err error) {
+	var heads [Shards]kv.Index
+	v, err := s.Store.Get(ctx, kv.Control, []byte(headsRow))
+	if err == nil {
+		err = json.Unmarshal(v.Data, &heads)
+	} else if errors.Is(err, kv.ErrNotFound) {
+		err = nil
+	}
+	return heads[:], v.Revision, err
+}
+
+// recordHeads raises the recorded heads to those of db.
+func (s *Store) recordHeads(ctx context.Context, db Database) error {
+	for {
+		recorded, revision, err := s.recordedHeads(ctx)
+		if err != nil {
+			return err
+		}
+		heads, err := db.Heads(ctx)
+		if err != nil {
+			return err
+		}
+		for shard := range heads {
+			// The head of a deposed primary may be too high, and the shard would then be refused for ever.
+			if heads[shard] > recorded[shard] {
+				if heads[shard], err = db.Head(ctx, kv.Shard(shard)); err != nil {
+					return err
+				}
+			}
+			heads[shard] = max(recorded[shard], heads[shard])
+		}
+		if slices.Equal(heads, recorded) {
+			return nil
+		}
+		data, _ := json.Marshal(heads) // cannot fail
+		b := new(kv.Batch)
+		b.IfRevision([]byte(headsRow), revision)
+		b.Put([]byte(headsRow), data)
+		if _, err := s.Store.Commit(ctx, kv.Control, b); !errors.Is(err, kv.ErrConditionFailed) {
+			return err
+		}
+	}
+}
+
+// AcceptLoss makes the cluster use a database that is an older copy. The bodies of the objects that the copy lacks
+// become orphans. The error is ErrRefused unless the database is such a copy.
+func (s *Store) AcceptLoss(ctx context.Context) error {
+	if !s.Check(ctx).Older {
+		return fmt.Errorf("%w: the index is not known to have lost commits", ErrRefused)
+	}
+	recorded, _, err := s.recordedHeads(ctx)
+	if err != nil {
+		return err
+	}
+	l, err := s.location(ctx)
+	if err != nil {
+		return err
+	}
+	db, err := s.cfg.Connect(l.ID) // the usual client refuses heads below those that it has seen
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	// Caches know rows and listings by their indexes, so no index of a lost commit may be used again.
+	const unrecorded = 1 << 32
+	if err := raise(ctx, db, Shards, slices.Max(recorded)+unrecorded); err != nil {
+		return err
+	}
+	s.cfg.Logger.Warn("an older copy of the index database was accepted")
+	return s.recordHeads(ctx, db)
+}
+
+// raise gives the index shards before end a head of at least floor, and changes no row.
+func raise(ctx context.Context, db Database, end kv.Shard, floor kv.Index) (err error) {
+	for shard := kv.Control + 1; shard < end && err == nil; shard++ {
+		b := new(kv.Batch)
+		b.Delete([]byte(endKey)) // no such row exists
+		err = db.Load(ctx, shard, b, []kv.Index{0}, floor)
+	}
+	return err
+}
