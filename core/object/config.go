@@ -40,6 +40,10 @@ type Config struct {
 
 	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
 
+	// EmbeddedShards is the number of shards of Store that can be used before ExternalIndex reports true; 0 means all.
+	EmbeddedShards int
+	ExternalIndex  func() bool
+
 	// larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
 	InlineLimit int
 	BlobSize    int64 // maximum size of a blob of a larger body; 0 is DefaultBlobSize

@@ -2,8 +2,6 @@ package object
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"log/slog"
@@ -25,6 +23,7 @@ import (
 type BucketService struct {
 	kv          kv.Store
 	shards      *rows.ShardMap
+	newID       func() rows.BucketID
 	catalog     *catalog
 	access      *authorizer
 	iam         Authority
@@ -88,9 +87,7 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 			}
 			return s.recreate(ctx, &in, err)
 		}
-		var id [8]byte
-		rand.Read(id[:]) // never returns an error
-		rec.ID = binary.BigEndian.Uint64(id[:])
+		rec.ID = uint64(s.newID())
 		err := s.commitNewBucket(ctx, in.Name, rec, in.ObjectLock, docs)
 		if errors.Is(err, errTaken) {
 			continue

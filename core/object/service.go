@@ -65,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	shards, err := loadShardMap(ctx, cfg.Store)
+	shards, newBucketID, err := loadShards(ctx, &cfg)
 	if err != nil {
 		return nil, fmt.Errorf("object: open: %w", err)
 	}
@@ -75,7 +75,11 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	}
 	s.connectStorage(&cfg, shards)
 	s.connectRequests(&cfg, shards, s.connectWorkers(&cfg, shards))
-	if err := s.Buckets.resumeIntents(ctx); err != nil {
+	s.Buckets.newID = newBucketID
+	if err := s.Buckets.resumeIntents(ctx); errors.Is(err, kv.ErrUnavailable) {
+		// A node starts without its external index. The next change of such a bucket resumes the intent.
+		cfg.Logger.Warn("cannot finish the interrupted changes of buckets now", "err", err)
+	} else if err != nil {
 		return nil, fmt.Errorf("object: open: finish changes of buckets: %w", err)
 	}
 	if err := s.Leases.Renew(ctx); err != nil { // the other nodes must know this node before it writes a blob
@@ -185,27 +189,4 @@ func (s *Service) Background() Background {
 		Waiting: s.outbox.Waiting(), GivenUp: s.outbox.Discarded() + s.notifier.Expired(),
 		Failures: s.outboxWorker.Failures(), Lifecycle: s.Lifecycle.Totals(),
 	}
-}
-
-// loadShardMap reads the shard map. If the store is new, it creates the map.
-func loadShardMap(ctx context.Context, store kv.Store) (*rows.ShardMap, error) {
-	var m *rows.ShardMap
-	key := []byte(rows.CtlShards)
-	err := controlstore.Update(ctx, store, "shard map", func(b *kv.Batch) error {
-		v, err := store.Get(ctx, kv.Control, key)
-		if errors.Is(err, kv.ErrNotFound) {
-			m = rows.NewShardMap(store.Shards())
-			b.IfAbsent(key)
-			b.Put(key, rows.Encode(m))
-			return nil
-		} else if err != nil {
-			return err
-		}
-		m = &rows.ShardMap{}
-		return rows.Decode(v.Data, m)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return m, m.Validate(store.Shards())
 }

@@ -46,6 +46,7 @@ const (
 	CtlIntent     = "s3.i" // name -> intent of a creation or deletion that is not completed
 	CtlLeases     = "s3.r" // node -> leases of its readers and writers
 	CtlShards     = "s3.m" // -> ShardMap
+	CtlSpread     = "s3.w" // -> Spread, once a node was given an external index
 	CtlConfig     = "s3.s" // (name, BucketConfig) -> bucket ID, document
 	CtlConfigList = "s3.o" // (name, NamedKind, ID) -> bucket ID, document
 	CtlLifecycle  = "s3.l" // name -> Lifecycle, if the bucket has lifecycle rules
