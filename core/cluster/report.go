@@ -39,6 +39,9 @@ func (s *Service) report() report {
 	}
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
+	if s.cfg.Index != nil {
+		r.Index = s.cfg.Index.Status()
+	}
 	if err := s.auditDelivery.Load(); err != nil && *err != nil {
 		r.AuditFailure = (*err).Error()
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -39,7 +40,8 @@ type Config struct {
 	Ring     *repair.Manager
 	Repairer Repairer
 	Hosts    Hosts
-	Monitor  *Monitor // sees the service from Start on
+	Monitor  *Monitor     // sees the service from Start on
+	Index    *index.Store // may be nil
 	// RevokeBlobLeases ends the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
 	// SaveAudit is called before a node that has the store is removed. lost says that the node does not respond. An

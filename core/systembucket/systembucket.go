@@ -51,6 +51,7 @@ type Config struct {
 	Objects Objects
 	Uploads Uploads
 	Alone   bool // the server is not part of a cluster
+	NoIndex bool // the external index is unavailable, so interrupted uploads stay until the next start
 }
 
 // Bucket is the bucket of the system.
@@ -77,12 +78,15 @@ func system() iam.Principal {
 
 // Open opens the bucket, which it creates on the first start.
 func Open(ctx context.Context, c Config) (*Bucket, error) {
+	s := &Bucket{buckets: c.Buckets, objects: c.Objects, uploads: c.Uploads}
+	if c.NoIndex {
+		return s, nil
+	}
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
 	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone {
 		// in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
-	s := &Bucket{buckets: c.Buckets, objects: c.Objects, uploads: c.Uploads}
 	return s, s.dropUploads(ctx, c.Alone)
 }
 

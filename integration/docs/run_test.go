@@ -46,6 +46,7 @@ func run(t *testing.T, p page, cache string) {
 	for name, program := range map[string]string{
 		"aureole": testutil.MustGet(harness.Build())(t), "aws": harness.Tool(t, "aws2"),
 		"tofu": harness.Tool(t, "tofu"), "python3": harness.Tool(t, "python"),
+		"mysqld": testutil.Databases() + "/mysql/bin/mysqld", "mysql": testutil.Databases() + "/mysql/bin/mysql",
 	} {
 		// A wrapper instead of a link, because Python finds its virtual environment by the path that it was called by.
 		wrapper := "#!/bin/sh\nexec '" + program + "' \"$@\"\n"

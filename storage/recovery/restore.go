@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -103,7 +104,8 @@ func restoreDevices(
 		return fmt.Errorf("the restored store does not open: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if err := removeOthers(ctx, store, region); err != nil {
+	// The original may have begun to prepare a database, and may use that database by now.
+	if err := errors.Join(index.Forget(ctx, store), removeOthers(ctx, store, region)); err != nil {
 		return err
 	}
 	var ids []blobref.DeviceID // ids of the new devices; the old ones belong to another server

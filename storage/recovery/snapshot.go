@@ -20,6 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/index"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/repair"
@@ -58,11 +60,13 @@ var ErrTooManySnapshots = errors.New("too many snapshots are being read already"
 
 // Snapshotter takes snapshots of a running server. It must not be copied after its first use.
 type Snapshotter struct {
-	Store *cluster.Store
+	Store *index.Store
 	Pool  *blobpool.Pool
 	Dir   string // for the store's part of the snapshots, on the same file system as the store
 	// SyncKeys makes node.key have every version of the master key that the store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
+	// FoldShards adapts the control shard of a store that has got the rows of each external shard s in fold(s).
+	FoldShards func(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error
 
 	inUse atomic.Int32
 }
@@ -73,7 +77,7 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 		t.inUse.Add(-1)
 		return s, nil, fmt.Errorf("%w: the limit is %d", ErrTooManySnapshots, maxSnapshots)
 	}
-	s, remove, err := take(ctx, t.Store, t.Pool, t.Dir)
+	s, remove, err := t.takeAny(ctx)
 	if err == nil {
 		if _, err = t.SyncKeys(ctx); err != nil {
 			remove()
@@ -90,7 +94,7 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 // in the snapshot. The snapshot exists until release is called. The store's part is created in dataDir, which must be
 // on the same file system as the store.
 func take(
-	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string,
+	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string, saveStore func(dir string) error,
 ) (s Snapshot, release func(), err error) {
 	var random [4]byte
 	rand.Read(random[:]) // never fails
@@ -143,7 +147,7 @@ func take(
 		return s, nil, err
 	}
 	s.Taken = time.Now().UTC()
-	if err := checkpoint(ctx, store, s.Store); err != nil {
+	if err := saveStore(s.Store); err != nil {
 		return s, nil, fmt.Errorf("snapshot: %w", err)
 	}
 	roster, err := cluster.ReadRoster(ctx, store.Store)
@@ -176,6 +180,22 @@ func take(
 	}
 	s.Devices = append(s.Devices, others...) // last, because a backup reads the first replica
 	return s, remove, nil
+}
+
+// takeEmbedded is take for an embedded index. Otherwise the error is ErrIndexNotEmbedded.
+func takeEmbedded(
+	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string,
+) (Snapshot, func(), error) {
+	return take(ctx, store, pool, dataDir, func(dir string) error {
+		if err := checkpoint(ctx, store, dir); err != nil {
+			return err
+		}
+		// afterwards, because a move may begin at any time
+		if is, err := index.Embedded(ctx, store); is || err != nil {
+			return err
+		}
+		return ErrIndexNotEmbedded
+	})
 }
 
 func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
@@ -303,7 +323,7 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 		return s, nil, err
 	}
 	opened = append(opened, m.Close)
-	s, done, err := take(ctx, cluster.NewStore(store), m.Pool(), dir.Snapshots())
+	s, done, err := takeEmbedded(ctx, cluster.NewStore(store), m.Pool(), dir.Snapshots())
 	if err != nil {
 		return s, nil, err
 	}

@@ -39,6 +39,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/quota"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -67,6 +68,7 @@ type Services struct {
 	Node     *cluster.Node
 	Cluster  *cluster.Service
 	Store    *membership.Store
+	Index    *index.Store
 	Devices  *datadir.Devices
 	Repairer *repair.Repairer
 	Tasks    *Tasks

@@ -18,9 +18,9 @@ const indexPage = `<!doctype html>
 attention.
 `
 
-// index tells a browser what this listener is for. Other clients get 404, so that a health check of the wrong path
-// does not pass.
-func index(w http.ResponseWriter, r *http.Request) {
+// serveIndexPage tells a browser what this listener is for. Other clients get 404, so that a health check of the
+// wrong path does not pass.
+func serveIndexPage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if !strings.Contains(r.Header.Get("Accept"), "text/html") {
 		http.Error(w, "not found; this port has /healthz, /readyz and /metrics", http.StatusNotFound)

@@ -56,6 +56,7 @@ func Routes() []Route {
 		route("CreateJoinToken", "POST cluster/tokens", Operator, h.invite),
 		route("ListJoinTokens", "GET cluster/tokens", Operator, h.listTokens),
 		route("RevokeJoinToken", "DELETE cluster/tokens/{id}", Operator, h.revokeToken),
+		route("MoveIndex", "POST index/move", Operator, h.moveIndex),
 		route("GetRing", "GET ring", Operator, h.ring),
 		route("SimulateRingChange", "POST ring/plan", Operator, h.plan),
 		route("ChangeDevice", "POST ring/devices/{id}/{verb}", Operator, h.changeDevice),
@@ -82,6 +83,7 @@ func Routes() []Route {
 		route("GetMasterKey", "GET master-key", Operator, h.masterKey),
 
 		route("RotateMasterKey", "POST master-key/versions", SocketOnly, h.rotateMasterKey),
+		route("AcceptIndexLoss", "POST index/accept-loss", SocketOnly, h.acceptIndexLoss),
 		route("AddDevice", "POST ring/devices", SocketOnly, h.addDevice),
 		route("ListImages", "GET images", SocketOnly, h.listImages),
 		route("WarmImage", "PUT images/{id}/warm?type", SocketOnly, h.warmImage),

@@ -108,7 +108,7 @@ func (s *Server) Stop() error {
 func (s *Server) status() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	mux.HandleFunc("GET /{$}", index)
+	mux.HandleFunc("GET /{$}", serveIndexPage)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.Handle("GET /metrics", s.cfg.Metrics)
 	if s.cfg.Pprof {

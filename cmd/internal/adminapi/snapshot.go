@@ -20,6 +20,8 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 	s, release, err := h.TakeSnapshot(r.Context())
 	if errors.Is(err, recovery.ErrTooManySnapshots) {
 		err = errs.Wrap("admin.snapshot", errs.Limit, err)
+	} else if errors.Is(err, recovery.ErrIndexNotEmbedded) {
+		err = errs.Wrap("admin.snapshot", errs.Conflict, err)
 	}
 	if err != nil {
 		h.Logger.Error("snapshot failed", "err", err)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/storage/index"
 )
 
 // Identity says where a server is.
@@ -22,6 +23,7 @@ type Status struct {
 	Ready     bool             `json:"ready"`
 	Nodes     int              `json:"nodes"`
 	NodesUp   int              `json:"nodesUp"`
+	Index     index.Status     `json:"index"`   // as this node sees it
 	Devices   []Device         `json:"devices"` // null if they cannot be read
 	Compute   *Compute         `json:"compute"` // null if it cannot be read
 	Attention []health.Problem `json:"attention"`
@@ -35,7 +37,7 @@ func (h *handler) status(r *http.Request) (any, error) {
 	}
 	s := Status{
 		Identity: h.Identity, Ready: state.Problem == "", Nodes: len(state.Nodes),
-		Attention: append([]health.Problem{}, state.Problems...),
+		Attention: append([]health.Problem{}, state.Problems...), Index: h.Index.Status(),
 	}
 	for _, n := range state.Nodes {
 		if n.Up {

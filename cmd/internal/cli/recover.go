@@ -13,7 +13,7 @@ import (
 
 const lostNodesWarning = `Nothing stops the nodes that are given up: if a majority of them starts again, they serve as a second region with the
 same keys. Wipe them or keep them off, and take them out of the load balancer. Compute-only nodes must join again with
-empty directories.`
+empty directories. With an external index, change the password of the database, so that they cannot write there.`
 
 // errStillRunning is added to datadir.ErrInUse by a command that needs a stopped server.
 var errStillRunning = errors.New("stop the server first")

@@ -89,6 +89,9 @@ func printReport(w io.Writer, r adminapi.Status) error {
 	if r.Nodes > 1 {
 		fmt.Fprintf(t, "nodes\t%d of %d are up\n", r.NodesUp, r.Nodes)
 	}
+	if r.Index.Configured || r.Index.Failure != "" {
+		fmt.Fprintf(t, "index\t%s\n", r.Index.State)
+	}
 	for _, d := range r.Devices {
 		fmt.Fprintf(t, "device %d\t%s free, %s in large objects, %s   (%s)\n", d.ID, bytesText(d.FreeBytes),
 			bytesText(d.Bytes), d.Health, d.Path)

@@ -22,10 +22,14 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 
 // maxInlineLimit is the largest body size that the caches and logs of the store are designed for.
 const maxInlineLimit = 16 << 10
+
+// externalInlineLimit is the default with an external index, where a row takes about twice its size on each replica.
+const externalInlineLimit = 512
 
 // Config holds the settings of one server.
 type Config struct {
@@ -112,6 +116,9 @@ type Config struct {
 	LogLevel  string // debug, info, warn or error
 	AccessLog string // all, errors or off
 	Pprof     bool   // serve profiles on the admin listener
+
+	IndexStore    string // URL of the database for the index shards, without a password; "" for the embedded index
+	IndexPassword string
 
 	InlineLimit     int64         // larger bodies are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
@@ -268,6 +275,9 @@ func (c *Config) Validate() error {
 		}
 	}
 	if err := c.validateTLS(); err != nil {
+		return err
+	}
+	if err := mysql.CheckURL(c.IndexStore); c.IndexStore != "" && err != nil {
 		return err
 	}
 	if c.InlineLimit < 0 || c.InlineLimit > maxInlineLimit {

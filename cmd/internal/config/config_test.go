@@ -218,6 +218,8 @@ func TestSettingsAreDocumented(t *testing.T) {
 			want = strings.Trim(f.DefValue, "[]")
 		} else if s.Name == "lifecycle-day" {
 			want = "24h"
+		} else if s.Name == "index-password" {
+			want = ""
 		}
 		for _, name := range names {
 			got, ok := told[name]

@@ -108,6 +108,9 @@ func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, err
 		}
 	}
 	c.HypervisorGiven = origin["hypervisor"] != ""
+	if c.IndexStore != "" && origin["inline-limit"] == "" {
+		c.InlineLimit = externalInlineLimit
+	}
 	if m != nil && c.Remember && configFile(fs, env) == "" {
 		err := m.recall(&c, origin)
 		return c, err

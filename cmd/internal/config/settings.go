@@ -69,6 +69,11 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.TrustedProxies }},
 		{Name: "replicas", Usage: "replicas of each object on different devices; 0 means min(3, devices)",
 			field: func(c *Config) any { return &c.Replicas }},
+		{Name: "index-store", Usage: "`URL` of a MySQL or Vitess database for the records of objects: " +
+			"mysql://USER@HOST/DATABASE?password-file=FILE",
+			field: func(c *Config) any { return &c.IndexStore }},
+		{Name: "index-password", Usage: "password of that database, instead of a file", NoFlag: true, Secret: true,
+			field: func(c *Config) any { return &c.IndexPassword }},
 		{Name: "store-replicas", OldName: "store-copies",
 			Usage: "3 keeps the store on three data directories, 1 on the first; " +
 				"0 is 3 for a new server with three, and else changes nothing",
@@ -212,7 +217,8 @@ func Settings() []Setting {
 		{Name: "cache-size", Usage: "block cache of the store, as `size`",
 			field: func(c *Config) any { return (*size)(&c.CacheSize) }},
 		{Name: "inline-limit",
-			Usage: "`size` up to which bodies are kept in the store, and so on every node; 0 puts all on the devices",
+			Usage: "`size` up to which bodies are kept in the store, and so on every node; 0 puts all on the " +
+				"devices; 512 by default with --index-store",
 			field: func(c *Config) any { return (*size)(&c.InlineLimit) }},
 		{Name: "shutdown-timeout", Usage: "`time` that requests in flight get when the server stops",
 			field: func(c *Config) any { return &c.ShutdownTimeout }},

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
@@ -53,8 +54,8 @@ func (s *Server) openAdmin(ctx context.Context) error {
 
 // adminServices returns what the admin API calls. All of it must be open.
 func (s *Server) adminServices() adminapi.Services {
-	snapshots := &recovery.Snapshotter{Store: s.store, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
-	snapshots.SyncKeys = s.node.Keyring().Sync
+	snapshots := &recovery.Snapshotter{Store: s.index, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
+	snapshots.SyncKeys, snapshots.FoldShards = s.node.Keyring().Sync, object.FoldShards
 	return adminapi.Services{
 		Identity: adminapi.Identity{
 			Endpoint: s.info.Endpoint, Admin: s.info.Admin, Region: s.info.Region, Data: s.dir.Path(),
@@ -65,7 +66,7 @@ func (s *Server) adminServices() adminapi.Services {
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
-		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor,
+		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {
 			if err := s.node.RequireStore("make a backup"); err != nil {
 				return recovery.Snapshot{}, nil, err

@@ -37,7 +37,7 @@ func (s *Server) openCluster(ctx context.Context) error {
 	s.cluster = cluster.New(cluster.Config{
 		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting, Monitor: &s.health,
 		RevokeBlobLeases: s.objects.Leases.Revoke, SaveAudit: s.saveAudit, Version: buildinfo.Read().Version,
-		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers,
+		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers, Index: s.index,
 	})
 	return s.cluster.RemoveFormerHosts(ctx)
 }

@@ -52,6 +52,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/repair"
@@ -70,6 +71,7 @@ type Server struct {
 	masterKey  *masterkey.Rotator
 	storeFiles *datadir.Store
 	store      *membership.Store
+	index      *index.Store
 	node       *cluster.Node
 	cluster    *cluster.Service
 	health     cluster.Monitor
@@ -163,7 +165,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
-		s.openGuestEndpoint, s.openDNS, s.openStore, s.resumeNode,
+		s.openGuestEndpoint, s.openDNS, s.openStore, s.resumeNode, s.openIndex,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.activateNode, s.addSimulatedImage,

@@ -62,9 +62,10 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 func (s *Server) openObjects(ctx context.Context) (err error) {
 	ownership, _ := object.ParseOwnership(s.cfg.DefaultOwnership) // validated
 	s.objects, err = object.Open(ctx, object.Config{
-		Store: s.store, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
-		InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
-		Publisher:   s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
+		Store: s.index, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
+		InlineLimit:    cmp.Or(int(s.cfg.InlineLimit), -1),
+		EmbeddedShards: s.store.Shards(), ExternalIndex: s.index.External,
+		Publisher: s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
 		MaxUploads: s.limits.Uploads, Node: s.dir.ID(), Quotas: s.quotas,
 		MinimumTransition: s.cfg.DefaultTransition,
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -53,6 +54,8 @@ type Report struct {
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
 	AuditFailure string   `json:"auditFailure,omitempty"` // why its last delivery of the audit has failed
 
+	Index index.Status `json:"index,omitzero"`
+
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
 
@@ -91,6 +94,7 @@ const (
 	KindLoss        Kind = "loss"         // objects have no body
 	KindDraining    Kind = "draining"     // a node is giving up its share
 	KindAudit       Kind = "audit"        // the audit does not reach its bucket
+	KindIndex       Kind = "index"        // a node cannot use the external index
 	KindOther       Kind = "other"        // see Process.Warnings
 )
 
@@ -98,7 +102,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindLeader, KindDevice,
-		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindOther,
+		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindIndex, KindOther,
 	}
 }
 
@@ -162,6 +166,7 @@ func Assess(o Observation) Verdict {
 			a.Tolerates = max(0, spare)
 		}
 	}
+	a.indexes()
 	a.scrubs()
 	a.audits()
 	for _, text := range o.Warnings {
@@ -267,6 +272,8 @@ func (a *assessment) summary() string {
 		return "This node serves no requests."
 	case a.has(KindMajority):
 		return "Requests fail: a shard has no majority."
+	case a.has(KindIndex):
+		return "S3 requests fail: the index database cannot be used."
 	case a.has(KindWriteQuorum):
 		return "Uploads fail: too few devices take writes."
 	case a.has(KindLeader):
