@@ -15,5 +15,6 @@
 //	                         AUREOLE_TEST_SECRET_KEY; AUREOLE_TEST_TLS_ENDPOINT and AUREOLE_TEST_CA for TLS),
 //	                         to find out whether a failure is caused by Aureole or by the client
 //	AUREOLE_TEST_CLUSTER     if not empty, each server of Start is the third node of a cluster of its own
+//	AUREOLE_TEST_INDEX       if "mysql", each server of Start keeps its index in a MySQL database of its own
 //	AUREOLE_TEST_CACHE       directory of the programs that setup.sh installs (default: ~/.cache/aureole-test)
 package harness

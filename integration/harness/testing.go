@@ -16,7 +16,7 @@ func Start(t testing.TB, opts Options) *Server {
 	if opts.Dir == "" {
 		opts.Dir = t.TempDir()
 	}
-	opts, others := inCluster(t, opts)
+	opts, others := inCluster(t, onIndex(t, opts))
 	s, err := New(opts)
 	if err != nil {
 		t.Fatalf("start server: %v", err)
