@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -18,11 +19,22 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
+// plainBodies hides the method WriteTo of request bodies. That method makes the SDK close its connection if a response
+// begins within milliseconds (findings/go-sdk-closes-connection.sh), as only a test lets a slow response do.
+type plainBodies struct{ s3.HTTPClient }
+
+func (c plainBodies) Do(r *http.Request) (*http.Response, error) {
+	if r.ContentLength > 0 {
+		r.Body = struct{ io.ReadCloser }{r.Body}
+	}
+	return c.HTTPClient.Do(r)
+}
+
 // TestSlowResponsesAreKeptAlive sets a very short time after which the server sends white space to keep the connection
 // open. Clients must still find the result or the error of completions and copies in the body.
 func TestSlowResponsesAreKeptAlive(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.KeepAliveAfter, c.Limits.Heartbeat = 1, time.Millisecond })
-	c := f.client()
+	c := f.client(func(o *s3.Options) { o.HTTPClient = plainBodies{o.HTTPClient} })
 	ctx := context.Background()
 	bucket, key := f.bucket("slow"), aws.String("k")
 	for range 20 {
