@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
@@ -47,7 +48,6 @@ func (in *installation) start(nodes int, opts harness.Options) (err error) {
 	for parent, token := opts.Dir, ""; len(in.nodes) < nodes; {
 		opts.Env = []string{
 			"AUREOLE_INDEX_STORE=" + in.url, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token,
-			fmt.Sprint("AUREOLE_ZONE=zone", len(in.nodes)),
 		}
 		if opts.Dir, err = os.MkdirTemp(parent, "node"); err != nil {
 			return err
@@ -86,6 +86,7 @@ func (in *installation) cpu() (t cpuTimes) {
 type pair [2]installation
 
 func (p *pair) measureIdle(d time.Duration) {
+	fmt.Println("Measuring.")
 	before := [2]cpuTimes{p[0].cpu(), p[1].cpu()}
 	time.Sleep(d)
 	for i := range p {
@@ -115,7 +116,7 @@ func (p *pair) compare(ctx context.Context, c config, w workload) error {
 			side := (turn + round) % 2
 			in := &p[side]
 			before := in.cpu()
-			s, err := in.drive(ctx, c, w, side)
+			s, err := in.drive(ctx, c, w, side, round)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", w.title, in.name, err)
 			}
@@ -144,12 +145,18 @@ func (p *pair) compare(ctx context.Context, c config, w workload) error {
 	return nil
 }
 
-func (in *installation) drive(ctx context.Context, c config, w workload, side int) (sample, error) {
+func (in *installation) drive(ctx context.Context, c config, w workload, side, round int) (sample, error) {
+	finish := func() error { return nil }
+	if c.pprof != "" {
+		name := fmt.Sprintf("%s, %s, %d.cpu", w.title, in.name, round)
+		finish = profile(in.nodes[round%len(in.nodes)].server, filepath.Join(c.pprof, name), c.duration)
+	}
 	workers := make([]worker, w.clients[side])
 	for i := range workers {
 		client := newClient(in.nodes[i%len(in.nodes)].wire)
 		defer client.close()
 		workers[i] = func(int) (int64, error) { return 0, w.request(side, client) }
 	}
-	return drive(ctx, in.nodes[0], workers, c.duration, w.limit)
+	s, err := drive(ctx, in.nodes[0], workers, c.duration, w.limit)
+	return s, errors.Join(err, finish())
 }
