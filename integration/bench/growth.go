@@ -12,11 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/integration/mysqltest"
 )
 
-// installation is a cluster whose index is in a MySQL server of its own.
+// installation is a MySQL server and the clusters, usually one, that have their index there.
 type installation struct {
 	name     string
 	database *mysqltest.Server
-	url      string
+	url      string // of the last cluster's database
 	nodes    []*target
 	idle     cpuTimes // in a second
 }
@@ -27,7 +27,10 @@ type cpuTimes struct{ nodes, database float64 }
 // runGrowth measures what more nodes and more objects cost with an external index.
 func runGrowth(ctx context.Context, c config, opts harness.Options) (err error) {
 	if c.selected("nodes") {
-		err = growNodes(ctx, c, opts)
+		err = growNodes(ctx, c, opts, 1)
+	}
+	if c.selected("clusters") && err == nil {
+		err = growNodes(ctx, c, opts, 3)
 	}
 	if c.selected("objects") && err == nil {
 		err = growObjects(ctx, c, opts)
@@ -35,17 +38,21 @@ func runGrowth(ctx context.Context, c config, opts harness.Options) (err error) 
 	return err
 }
 
-// start starts the database and the nodes, and creates a bucket. The caller must call stop, also after an error.
-func (in *installation) start(nodes int, opts harness.Options) (err error) {
-	in.database, err = mysqltest.Launch("--innodb-buffer-pool-size=4G", "--innodb-buffer-pool-instances=1",
-		"--innodb-redo-log-capacity=1G")
-	if err != nil {
-		return err
+// addCluster starts a cluster with the buckets "bench0", "bench1" and so on. The caller must call stop, also after an
+// error.
+func (in *installation) addCluster(nodes, buckets int, opts harness.Options) (err error) {
+	if in.database == nil {
+		in.database, err = mysqltest.Launch("--innodb-buffer-pool-size=4G", "--innodb-buffer-pool-instances=1",
+			"--innodb-redo-log-capacity=1G")
+		if err != nil {
+			return err
+		}
 	}
 	if in.url, err = in.database.CreateDatabase(); err != nil {
 		return err
 	}
-	for parent, token := opts.Dir, ""; len(in.nodes) < nodes; {
+	parent, token := opts.Dir, ""
+	for range nodes {
 		opts.Env = []string{
 			"AUREOLE_INDEX_STORE=" + in.url, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token,
 		}
@@ -61,8 +68,13 @@ func (in *installation) start(nodes int, opts harness.Options) (err error) {
 			return err
 		}
 	}
-	_, err = in.nodes[0].server.ClusterWhen(3*time.Minute, harness.Cluster.Settled)
-	return errors.Join(err, in.nodes[0].prepare())
+	last := in.nodes[len(in.nodes)-1]
+	_, err = last.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled)
+	for n := 0; n < buckets && err == nil; n++ {
+		last.bucket = fmt.Sprint("bench", n)
+		err = last.prepare()
+	}
+	return err
 }
 
 func (in *installation) stop() {

@@ -13,29 +13,27 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// growNodes compares small uploads to three nodes and to nine.
-func growNodes(ctx context.Context, c config, opts harness.Options) error {
+// growNodes compares small uploads to some clusters of three nodes and to one cluster of nine. Three clusters have as
+// many processes on this machine's cores as the large cluster, so that only the size of a cluster differs.
+func growNodes(ctx context.Context, c config, opts harness.Options, clusters int) error {
 	const buckets = 64
-	var p pair
-	for i, nodes := range []int{3, 9} {
-		p[i].name = fmt.Sprint(nodes, " nodes")
-		defer p[i].stop()
-		if err := p[i].start(nodes, opts); err != nil {
-			return err
-		}
-		for n := range buckets {
-			if err := (&target{wire: p[i].nodes[0].wire, bucket: fmt.Sprint("bench", n)}).prepare(); err != nil {
-				return err
-			}
-		}
+	p := pair{{name: fmt.Sprint(clusters, " × 3 nodes")}, {name: "9 nodes"}}
+	defer p[0].stop()
+	defer p[1].stop()
+	err := p[1].addCluster(9, buckets, opts)
+	for i := 0; i < clusters && err == nil; i++ {
+		err = p[0].addCluster(3, buckets, opts)
+	}
+	if err != nil {
+		return err
 	}
 	p.measureIdle(2 * c.duration)
-	for _, load := range []struct {
+	for i, load := range []struct {
 		size, buckets int
 		clients       [2]int
 	}{
-		{4 * kib, 1, [2]int{36, 108}}, {4 * kib, 1, [2]int{36, 36}}, {4 * kib, buckets, [2]int{36, 36}},
-		{tinyBody, 1, [2]int{96, 288}},
+		{4 * kib, 1, [2]int{36 * clusters, 108}}, {4 * kib, 1, [2]int{36, 36}},
+		{4 * kib, buckets, [2]int{36 * clusters, 108}}, {tinyBody, 1, [2]int{96 * clusters, 288}},
 	} {
 		bodies := makePayloads(load.size, 64)
 		err := p.compare(ctx, c, workload{
@@ -49,7 +47,7 @@ func growNodes(ctx context.Context, c config, opts harness.Options) error {
 		if err != nil {
 			return err
 		}
-		if load.clients[1] == 108 { // the first load, so all objects have one size
+		if i == 0 { // all objects have one size
 			if err := p[0].withDatabase(p[0].printSize); err != nil {
 				return err
 			}
@@ -72,12 +70,12 @@ func growObjects(ctx context.Context, c config, opts harness.Options) error {
 	for i, n := range objects {
 		p[i].name = fmt.Sprint(n, " objects")
 		defer p[i].stop()
-		if err := p[i].start(3, opts); err != nil {
+		if err := p[i].addCluster(3, 1, opts); err != nil {
 			return err
 		}
 		client := newClient(p[i].nodes[0].wire)
 		defer client.close()
-		if err := client.put("bench", growthKey(0), body, false); err != nil {
+		if err := client.put("bench0", growthKey(0), body, false); err != nil {
 			return err
 		}
 		err := p[i].withDatabase(func(db *sql.DB) error {
@@ -89,11 +87,11 @@ func growObjects(ctx context.Context, c config, opts harness.Options) error {
 	}
 	workloads := []workload{
 		{title: "GET", clients: [2]int{36, 36}, request: func(side int, c *client) error {
-			return c.get("bench", growthKey(rand.IntN(objects[side])), body)
+			return c.get("bench0", growthKey(rand.IntN(objects[side])), body)
 		}},
 		{title: "LIST of 1,000 keys", clients: [2]int{3, 3}, request: func(side int, c *client) error {
 			after := wire.Escape(growthKey(rand.IntN(objects[side]-1000)), false)
-			n, _, _, err := c.page("bench", "list-type=2&start-after="+after)
+			n, _, _, err := c.page("bench0", "list-type=2&start-after="+after)
 			if err == nil && n != 1000 {
 				err = fmt.Errorf("a page holds %d keys, want 1,000", n)
 			}
@@ -101,7 +99,7 @@ func growObjects(ctx context.Context, c config, opts harness.Options) error {
 		}},
 		// The limit keeps the small bucket small.
 		{title: "PUT", clients: [2]int{36, 36}, limit: c.objects / 20, request: func(side int, c *client) error {
-			return c.put("bench", fmt.Sprint(growthKey(rand.IntN(objects[side])), "-", rand.Uint32()), body, false)
+			return c.put("bench0", fmt.Sprint(growthKey(rand.IntN(objects[side])), "-", rand.Uint32()), body, false)
 		}},
 	}
 	for _, memory := range []int{4096, 256} {

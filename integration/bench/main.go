@@ -71,7 +71,7 @@ func main() {
 	flag.StringVar(&only, "only", "", "scenarios to run, by prefix, separated by commas")
 	flag.BoolVar(&c.quick, "quick", false, "one round of one second and small data sets")
 	flag.BoolVar(&c.scale, "scale", false, "measure growth, start-up and memory up to -million objects instead")
-	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes or objects")
+	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes, clusters, objects")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
