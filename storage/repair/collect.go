@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Entry is a collector entry: a committed deletion of blobs.
@@ -93,6 +94,9 @@ func (r *Repairer) collectWithBackoff() func(context.Context) error {
 			return nil
 		}
 		res, err := r.CollectOnce(ctx, time.Now())
+		if errors.Is(err, kv.ErrUnavailable) {
+			return nil // no fault of the repair; the status reports the lost majority or database
+		}
 		if err != nil || res.Entries == 0 && res.Postponed > 0 {
 			rest, pause = pause, min(2*pause, most)
 		} else {
