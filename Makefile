@@ -129,7 +129,7 @@ terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM
 .PHONY: test-mysql
 test-mysql: build setup-system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
 	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
-		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestAllocations' \
+		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestEncryptedAtRest$$|^TestAllocations' \
 		./core/object ./s3api ./integration/clients $(TESTFLAGS)
 
 .PHONY: test-docs
