@@ -188,7 +188,7 @@ type mover struct {
 func (m *mover) region(ctx context.Context, off int64, h *header) error {
 	d := m.d
 	p := place{segment: m.s.number, off: off, size: h.size, ownerLen: len(h.owner), created: h.created}
-	now, err := d.index.get(h.partition, h.id)
+	now, err := d.index.get(h.name())
 	if errors.Is(err, ErrNotFound) || err == nil && !now.same(p) {
 		return nil // the region is dead
 	}
@@ -217,7 +217,7 @@ func (m *mover) region(ctx context.Context, off int64, h *header) error {
 		return err
 	}
 	w.move = &entry{move: true, from: p, source: m.s}
-	r := Reader{d: d, h: m.h, ref: h.ref(), place: p, seed: blockSeed(h.id)}
+	r := Reader{d: d, h: m.h, ref: h.ref(), place: p, seed: blockSeed(h.name())}
 	if _, err := r.WriteRange(ctx, w, 0, p.size); err != nil {
 		w.Abort()
 		var ce *CorruptError
@@ -306,8 +306,7 @@ func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *Comp
 		if len(page) < eachPage {
 			break
 		}
-		k := blobKey(page[len(page)-1].Ref.Partition, page[len(page)-1].Ref.ID)
-		next = append(k[:], 0)
+		next = append(nameOf(page[len(page)-1].Ref).key(), 0)
 	}
 	d.corrupt.Add(uint64(len(refs)))
 	st.Corrupt = append(st.Corrupt, refs...)

@@ -28,8 +28,8 @@ const (
 
 // Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
-// Lock order: compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of the
-// remaining locks is held.
+// Lock order: fence, compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of
+// the remaining locks is held.
 type Device struct {
 	opts Options
 	fs   vfs.FS
@@ -60,7 +60,11 @@ type Device struct {
 	}
 	writing struct {
 		sync.Mutex
-		ids map[blobref.ID]struct{}
+		names map[name]struct{}
+	}
+	fence struct { // see Fence
+		sync.RWMutex
+		ringVersion uint64
 	}
 	failure atomic.Pointer[error] // the error after which the device refuses writes
 
@@ -83,7 +87,7 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 	}
 	d.segs.m = make(map[uint32]*segment)
 	d.segs.next = 1
-	d.writing.ids = make(map[blobref.ID]struct{})
+	d.writing.names = make(map[name]struct{})
 	d.handles = newHandles(o.OpenFiles, d.openSegment)
 
 	start := time.Now()

@@ -32,6 +32,9 @@ const (
 	regionMagic   = 0x42525541 // "AURB"
 	trailerMagic  = 0x54525541 // "AURT"
 	formatVersion = 1
+	// cauchyVersion is the version in the header of a fragment. It stands for the matrix and the stripes of package
+	// erasure; another matrix needs another version.
+	cauchyVersion = 2
 
 	segmentHeaderSize = 36
 	headerSize        = 60
@@ -65,8 +68,11 @@ var errFormat = errors.New("blob: bad record")
 
 func checksum(p []byte) uint32 { return crc32.Checksum(p, castagnoli) }
 
-// blockSeed returns the seed for the checksums of a blob's blocks.
-func blockSeed(id blobref.ID) uint32 { return checksum(id[:]) }
+// blockSeed returns the seed for the checksums of the blocks. Each fragment of a blob has another seed.
+func blockSeed(n name) uint32 {
+	f := n.fragment
+	return checksum(n.id[:]) ^ binary.LittleEndian.Uint32([]byte{f.Code.Data, f.Code.Parity, f.Index, f.Padding})
+}
 
 // blockStart returns the initial value of the checksum of block i. It depends on the blob and on i, so the checksum
 // does not match the data of another blob or block.
@@ -136,16 +142,16 @@ type header struct {
 	nonce     uint64 // of the segment
 	id        blobref.ID
 	partition blobref.Partition
+	fragment  blobref.Fragment
 	size      int64
 	created   int64 // Unix time in nanoseconds
 	owner     blobref.BackRef
 }
 
-func (h *header) len() int64    { return headerSize + int64(len(h.owner)) }
-func (h *header) region() int64 { return pageUp(regionLen(len(h.owner), h.size)) }
-func (h *header) ref() blobref.Ref {
-	return blobref.Ref{ID: h.id, Partition: h.partition, Size: h.size}
-}
+func (h *header) len() int64       { return headerSize + int64(len(h.owner)) }
+func (h *header) region() int64    { return pageUp(regionLen(len(h.owner), h.size)) }
+func (h *header) name() name       { return name{h.partition, h.id, h.fragment} }
+func (h *header) ref() blobref.Ref { return h.name().ref(h.size) }
 
 // encode writes the header to p, which must have at least h.len() bytes.
 func (h *header) encode(p []byte) {
@@ -158,6 +164,10 @@ func (h *header) encode(p []byte) {
 	copy(p[16:32], h.id[:])
 	le.PutUint32(p[32:], uint32(h.partition))
 	le.PutUint32(p[36:], 0)
+	if !h.fragment.IsZero() {
+		p[4] = cauchyVersion
+		h.fragment.Append(p[:36])
+	}
 	le.PutUint64(p[40:], uint64(h.size))
 	le.PutUint64(p[48:], uint64(h.created))
 	copy(p[headerSize:], h.owner)
@@ -191,7 +201,11 @@ func decodeHeader(p []byte) (header, error) {
 	if n > 0 {
 		h.owner = blobref.BackRef(owner)
 	}
-	if p[4] != formatVersion || (h.kind != kindBlob && h.kind != kindCopy) || h.size < 0 || h.size > maxBody {
+	known := p[4] == formatVersion
+	if p[4] == cauchyVersion {
+		h.fragment, known = blobref.DecodeFragment(p[36:40])
+	}
+	if !known || (h.kind != kindBlob && h.kind != kindCopy) || h.size < 0 || h.size > maxBody {
 		return h, fmt.Errorf("%w: header version %d, kind %d, size %d", errFormat, p[4], p[5], h.size)
 	}
 	return h, nil

@@ -2,14 +2,11 @@ package blob
 
 import (
 	"sync"
-
-	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 // entry is a region that was written, but is not in the index yet.
 type entry struct {
-	part  blobref.Partition
-	id    blobref.ID
+	name
 	place place
 
 	// move is set for a copy. It is committed only if the blob is still at the place that it was copied from.

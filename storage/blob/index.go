@@ -9,7 +9,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
@@ -33,6 +32,9 @@ type index struct {
 
 	blobs atomic.Int64
 	live  atomic.Int64
+
+	loading sync.Mutex // held by loadDigests; locked before mu
+	digests Digests    // nil until loadDigests; the entries are guarded by mu
 }
 
 // syncEvery is the number of bytes of regions after which the index is synced. It limits how much must be scanned at
@@ -89,20 +91,17 @@ func (x *index) sync() error {
 }
 
 // get returns the place of a blob. If the index does not have it, the error is ErrNotFound.
-func (x *index) get(part blobref.Partition, id blobref.ID) (place, error) {
-	return x.read((*pebble.DB).Get, part, id)
+func (x *index) get(n name) (place, error) {
+	return x.read((*pebble.DB).Get, n)
 }
 
 // getNew is get for a blob that probably does not exist.
-func (x *index) getNew(part blobref.Partition, id blobref.ID) (place, error) {
-	return x.read(pebbledb.GetFiltered, part, id)
+func (x *index) getNew(n name) (place, error) {
+	return x.read(pebbledb.GetFiltered, n)
 }
 
-func (x *index) read(
-	get func(*pebble.DB, []byte) ([]byte, io.Closer, error), part blobref.Partition, id blobref.ID,
-) (place, error) {
-	k := blobKey(part, id)
-	v, closer, err := get(x.db, k[:])
+func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), n name) (place, error) {
+	v, closer, err := get(x.db, n.key())
 	if errors.Is(err, pebble.ErrNotFound) {
 		return place{}, ErrNotFound
 	}
@@ -230,11 +229,11 @@ func (x *index) commit(s *segment, entries []*entry) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	offs := make([]int64, 0, len(entries))
-	added := make(map[blobref.ID]struct{}, len(entries)) // get does not see what is in the batch
+	added := make(map[name]struct{}, len(entries)) // get does not see what is in the batch
 	for _, e := range entries {
 		offs = append(offs, e.place.off)
-		old, err := x.getNew(e.part, e.id)
-		_, twice := added[e.id]
+		old, err := x.getNew(e.name)
+		_, twice := added[e.name]
 		switch {
 		case err != nil && !errors.Is(err, ErrNotFound):
 			return err
@@ -244,7 +243,7 @@ func (x *index) commit(s *segment, entries []*entry) error {
 			e.err = ErrExists
 		default:
 			e.err = nil
-			added[e.id] = struct{}{}
+			added[e.name] = struct{}{}
 		}
 	}
 	b := x.db.NewBatch()
@@ -268,8 +267,7 @@ func (x *index) fillCommit(b *pebble.Batch, s *segment, entries []*entry, offs [
 		if e.err != nil {
 			continue
 		}
-		k := blobKey(e.part, e.id)
-		if err := b.Set(k[:], e.place.append(val[:0]), nil); err != nil {
+		if err := b.Set(e.key(), e.place.append(val[:0]), nil); err != nil {
 			return 0, err
 		}
 		n += e.place.region()
@@ -279,6 +277,8 @@ func (x *index) fillCommit(b *pebble.Batch, s *segment, entries []*entry, offs [
 			if e.source != nil {
 				touched[e.source] = struct{}{}
 			}
+		} else if x.digests != nil {
+			x.digests.Add(e.ref(e.place.size), 1)
 		}
 	}
 	s.rec.watermark, s.rec.end = s.grow.complete(offs...)
@@ -333,8 +333,7 @@ func (x *index) account(s *segment, bytes, blobs int64) {
 
 // removal is a blob to be removed from the index.
 type removal struct {
-	part       blobref.Partition
-	id         blobref.ID
+	name
 	quarantine bool
 }
 
@@ -374,34 +373,35 @@ func (x *index) remove(segs func(uint32) *segment, rs []removal) (int, error) {
 
 // fillRemoval adds the changes of remove to the batch. The caller must hold mu.
 func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []removal) (int, error) {
-	found := make(map[blobKeyed]place, len(rs))
+	found := make(map[name]place, len(rs))
 	order := make([]removal, 0, len(rs))
 	for _, r := range rs {
-		p, err := x.get(r.part, r.id)
+		p, err := x.get(r.name)
 		if errors.Is(err, ErrNotFound) {
 			continue
 		}
 		if err != nil {
 			return 0, err
 		}
-		k := blobKeyed{r.part, r.id}
-		if _, twice := found[k]; !twice {
-			found[k] = p
+		if _, twice := found[r.name]; !twice {
+			found[r.name] = p
 			order = append(order, r)
 		}
 	}
 	touched := make(map[*segment]struct{})
 	for _, r := range order {
-		p := found[blobKeyed{r.part, r.id}]
-		k := blobKey(r.part, r.id)
-		if err := b.Delete(k[:], nil); err != nil {
+		p := found[r.name]
+		if err := b.Delete(r.key(), nil); err != nil {
 			return 0, err
 		}
 		if r.quarantine {
-			q := quarantined{part: r.part, id: r.id, place: p}
+			q := quarantined{r.name, p}
 			if err := b.Set(pageKey(keyQuarantined, p.segment, p.off), q.append(nil), nil); err != nil {
 				return 0, err
 			}
+		}
+		if x.digests != nil {
+			x.digests.Add(r.ref(p.size), -1)
 		}
 		s := segs(p.segment)
 		x.account(s, -p.region(), -1)
@@ -422,10 +422,4 @@ func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []re
 		}
 	}
 	return len(order), nil
-}
-
-// blobKeyed identifies a blob like the keys of the index.
-type blobKeyed struct {
-	part blobref.Partition
-	id   blobref.ID
 }

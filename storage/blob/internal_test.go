@@ -84,12 +84,12 @@ func FuzzDecodeSegmentHeader(f *testing.F) {
 func FuzzDecodeIndex(f *testing.F) {
 	pl := place{segment: 1, off: pageSize, size: 100, ownerLen: 5, created: 77}
 	f.Add(pl.append(nil))
-	f.Add(quarantined{part: 1, id: blobref.ID{7}, place: pl}.append(nil))
+	f.Add(quarantined{name{part: 1, id: blobref.ID{7}}, pl}.append(nil))
 	f.Add(segmentRecord{
 		state: stateSealed, class: large, nonce: 9, watermark: 8192, end: 8192, live: 4096, blobs: 1,
 	}.append(nil))
 	f.Add(pageKey(keyTomb, 3, 8192))
-	k := blobKey(3, blobref.ID{4})
+	k := name{3, blobref.ID{4}, blobref.Fragment{Code: blobref.Code{Data: 2, Parity: 1}}}.key()
 	f.Add(k[:])
 	f.Fuzz(func(t *testing.T, p []byte) {
 		if v, err := decodePlace(p); err == nil &&
@@ -105,8 +105,8 @@ func FuzzDecodeIndex(f *testing.F) {
 		if n, off, err := decodePageKey(keyTomb, p); err == nil && !bytes.Equal(pageKey(keyTomb, n, off), p) {
 			t.Errorf("page key %x", p)
 		}
-		if part, id, err := decodeBlobKey(p); err == nil {
-			if k := blobKey(part, id); !bytes.Equal(k[:], p) {
+		if n, err := decodeBlobKey(p); err == nil {
+			if k := n.key(); !bytes.Equal(k[:], p) {
 				t.Errorf("blob key %x", p)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // The keys of the index, by their first byte:
 //
-//	b partition(4) id(16)  -> place of a committed blob
+//	b partition(4) id(16)  -> place of a committed blob; the key of a fragment has the encoded blobref.Fragment at its end
 //	q segment(4) page(4)   -> quarantined replica
 //	s segment(4)           -> segmentRecord
 //	t segment(4) page(4)   -> tomb, without a value: a region after the watermark that was deleted, so that a scan treats it as dead
@@ -25,20 +25,30 @@ const (
 	recordVersion = 1
 )
 
-func blobKey(p blobref.Partition, id blobref.ID) (k [blobKeyLen]byte) {
-	k[0] = keyBlob
-	binary.BigEndian.PutUint32(k[1:], uint32(p))
-	copy(k[5:], id[:])
-	return k
+// name identifies a replica or a fragment on a device.
+type name struct {
+	part     blobref.Partition
+	id       blobref.ID
+	fragment blobref.Fragment
 }
 
-func decodeBlobKey(k []byte) (blobref.Partition, blobref.ID, error) {
-	var id blobref.ID
-	if len(k) != blobKeyLen || k[0] != keyBlob {
-		return 0, id, fmt.Errorf("%w: index key of %d bytes", errFormat, len(k))
+func nameOf(r blobref.Ref) name { return name{r.Partition, r.ID, r.Fragment} }
+
+func (n name) ref(size int64) blobref.Ref {
+	return blobref.Ref{ID: n.id, Partition: n.part, Fragment: n.fragment, Size: size}
+}
+
+func (n name) key() []byte {
+	k := binary.BigEndian.AppendUint32(append(make([]byte, 0, blobKeyLen+4), keyBlob), uint32(n.part))
+	return n.fragment.Append(append(k, n.id[:]...))
+}
+
+func decodeBlobKey(k []byte) (name, error) {
+	fragment, ok := blobref.DecodeFragment(k[min(blobKeyLen, len(k)):])
+	if !ok || len(k) < blobKeyLen || k[0] != keyBlob {
+		return name{}, fmt.Errorf("%w: index key of %d bytes", errFormat, len(k))
 	}
-	copy(id[:], k[5:])
-	return blobref.Partition(binary.BigEndian.Uint32(k[1:])), id, nil
+	return name{blobref.Partition(binary.BigEndian.Uint32(k[1:])), blobref.ID(k[5:]), fragment}, nil
 }
 
 func segmentKey(n uint32) []byte {
@@ -75,9 +85,9 @@ func (p place) body() int64   { return p.off + headerSize + int64(p.ownerLen) }
 // same reports whether p and q are the same region.
 func (p place) same(q place) bool { return p.segment == q.segment && p.off == q.off }
 
-func (p place) info(part blobref.Partition, id blobref.ID) Info {
+func (p place) info(n name) Info {
 	return Info{
-		Ref:     blobref.Ref{ID: id, Partition: part, Size: p.size},
+		Ref:     n.ref(p.size),
 		Created: unixNano(p.created), Segment: p.segment, Offset: p.off, Length: p.region(),
 	}
 }
@@ -111,26 +121,27 @@ func decodePlace(b []byte) (place, error) {
 
 // quarantined is a replica that was quarantined: its place and its blob.
 type quarantined struct {
-	part  blobref.Partition
-	id    blobref.ID
+	name
 	place place
 }
 
 func (q quarantined) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(q.part))
 	b = append(b, q.id[:]...)
-	return q.place.append(b)
+	return q.fragment.Append(q.place.append(b))
 }
 
 func decodeQuarantined(b []byte) (quarantined, error) {
 	var q quarantined
-	if len(b) < 20 {
+	const fixed = 20 + placeLen
+	var ok bool
+	if q.fragment, ok = blobref.DecodeFragment(b[min(fixed, len(b)):]); !ok || len(b) < fixed {
 		return q, fmt.Errorf("%w: quarantine record of %d bytes", errFormat, len(b))
 	}
 	q.part = blobref.Partition(binary.BigEndian.Uint32(b))
 	copy(q.id[:], b[4:20])
 	var err error
-	q.place, err = decodePlace(b[20:])
+	q.place, err = decodePlace(b[20:fixed])
 	return q, err
 }
 

@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -51,14 +52,11 @@ const eachPage = 512
 // is no upper bound. It holds no locks or iterators while fn runs, so it may or may not see blobs that are written or
 // deleted at the same time. Owner is nil; use Stat to read it.
 func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(Info) error) error {
-	lower := blobKey(from, blobref.ID{})
-	upper := []byte{keyBlob + 1}
+	next, upper := name{part: from}.key(), []byte{keyBlob + 1}
 	if to != 0 {
-		k := blobKey(to, blobref.ID{})
-		upper = k[:]
+		upper = name{part: to}.key()
 	}
-	next := lower[:]
-	page := make([]Info, 0, eachPage)
+	var page []Info
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -75,13 +73,45 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(I
 		if len(page) < eachPage {
 			return nil
 		}
-		last := page[len(page)-1].Ref
-		k := blobKey(last.Partition, last.ID)
-		next = append(k[:], 0)
+		next = append(nameOf(page[len(page)-1].Ref).key(), 0)
 	}
 }
 
-// page appends the entries of [lower, upper) to page until it is full.
+// Find returns the replica and all fragments that the device has of a blob, and nothing if there are none. Find reads
+// only the index, and uses only the partition and the ID of ref. Owner is nil.
+func (d *Device) Find(ctx context.Context, ref blobref.Ref) ([]Info, error) {
+	return d.findAll(ctx, ref)
+}
+
+func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := d.enter(); err != nil {
+		return nil, err
+	}
+	defer d.leave()
+	it, err := d.index.db.NewIter(nil)
+	if err != nil {
+		return nil, d.index.readError(err)
+	}
+	for _, ref := range refs {
+		k := name{part: ref.Partition, id: ref.ID}.key()
+		it.SetBounds(k, append(k, 0xFF))
+		for ok := it.First(); ok && err == nil; ok = it.Next() {
+			var in Info
+			in, err = decodeEntry(it)
+			found = append(found, in)
+		}
+		err = cmp.Or(err, it.Error())
+	}
+	if err := errors.Join(err, it.Close()); err != nil {
+		return nil, d.index.readError(err)
+	}
+	return found, nil
+}
+
+// page appends the entries of [lower, upper) to page until it has eachPage.
 func (d *Device) page(page []Info, lower, upper []byte) ([]Info, error) {
 	if err := d.enter(); err != nil {
 		return nil, err
@@ -96,7 +126,7 @@ func (d *Device) pageLocked(page []Info, lower, upper []byte) ([]Info, error) {
 	if err != nil {
 		return nil, d.index.readError(err)
 	}
-	for ok := it.First(); ok && len(page) < cap(page); ok = it.Next() {
+	for ok := it.First(); ok && len(page) < eachPage; ok = it.Next() {
 		i, err := decodeEntry(it)
 		if err != nil {
 			_ = it.Close()
@@ -111,7 +141,7 @@ func (d *Device) pageLocked(page []Info, lower, upper []byte) ([]Info, error) {
 }
 
 func decodeEntry(it *pebble.Iterator) (Info, error) {
-	part, id, err := decodeBlobKey(it.Key())
+	n, err := decodeBlobKey(it.Key())
 	if err != nil {
 		return Info{}, err
 	}
@@ -120,7 +150,7 @@ func decodeEntry(it *pebble.Iterator) (Info, error) {
 		return Info{}, err
 	}
 	p, err := decodePlace(v)
-	return p.info(part, id), err
+	return p.info(n), err
 }
 
 // Verify reads all data of a blob and compares the checksums. Unless limit is nil, it is called before n bytes are
@@ -155,15 +185,19 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 	return nil
 }
 
-// Delete deletes blobs. The deletion is durable when it returns. It is no error if a blob does not exist, and ref.Size
-// is not compared. If the index is lost and rebuilt before a compaction has removed the segment, a deleted blob may
-// exist again; it is then an orphan.
+// Delete deletes the replicas and all fragments of blobs. The deletion is durable when it returns. It is no error if a
+// blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before a compaction has removed
+// the segment, a deleted blob may exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
-	rs := make([]removal, len(refs))
-	for i, ref := range refs {
-		rs[i] = removal{part: ref.Partition, id: ref.ID}
+	found, err := d.findAll(ctx, refs...)
+	if err != nil {
+		return err
 	}
-	_, err := d.remove(ctx, rs)
+	rs := make([]removal, len(found))
+	for i, in := range found {
+		rs[i].name = nameOf(in.Ref)
+	}
+	_, err = d.remove(ctx, rs)
 	return err
 }
 
@@ -178,7 +212,7 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 		return 0, err
 	}
 	defer d.leave()
-	for len(rs) > 0 {
+	for more := true; more; more = len(rs) > 0 { // an empty batch waits for the deletions of other callers
 		if err := d.failed(); err != nil {
 			return n, err
 		}
@@ -199,7 +233,7 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 // be read or listed, and the blob can be written again. The data is kept until a compaction removes the segment. If the
 // blob does not exist, the error is ErrNotFound.
 func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
-	n, err := d.remove(ctx, []removal{{part: ref.Partition, id: ref.ID, quarantine: true}})
+	n, err := d.remove(ctx, []removal{{name: nameOf(ref), quarantine: true}})
 	if err == nil && n == 0 {
 		err = fmt.Errorf("%w: %s", ErrNotFound, ref.ID)
 	}
@@ -252,7 +286,7 @@ func (d *Device) quarantined() (infos []Info, err error) {
 		if err != nil {
 			return nil, err
 		}
-		infos = append(infos, q.place.info(q.part, q.id))
+		infos = append(infos, q.place.info(q.name))
 	}
 	return infos, nil
 }

@@ -49,7 +49,7 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 	defer d.leave()
 	var last place
 	for {
-		p, err := d.index.get(ref.Partition, ref.ID)
+		p, err := d.index.get(nameOf(ref))
 		if err != nil {
 			if errors.Is(err, ErrNotFound) {
 				return nil, fmt.Errorf("%w: %s", err, ref.ID)
@@ -59,7 +59,7 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 		ref.Size = p.size
 		h, err := d.handles.acquire(p.segment)
 		if err == nil {
-			return &Reader{d: d, h: h, ref: ref, place: p, seed: blockSeed(ref.ID)}, nil
+			return &Reader{d: d, h: h, ref: ref, place: p, seed: blockSeed(nameOf(ref))}, nil
 		}
 		if !oserror.IsNotExist(err) {
 			return nil, fmt.Errorf("blob: open segment %d: %w", p.segment, err)
@@ -78,7 +78,7 @@ func (d *Device) damage(ref blobref.Ref, off int64, reason string, err error) *C
 }
 
 // Info describes the blob. Its Owner is nil.
-func (r *Reader) Info() Info { return r.place.info(r.ref.Partition, r.ref.ID) }
+func (r *Reader) Info() Info { return r.place.info(nameOf(r.ref)) }
 
 // Size returns the size of the body.
 func (r *Reader) Size() int64 { return r.place.size }

@@ -301,7 +301,7 @@ func (d *Device) recoverSegment(ctx context.Context, s *segment, rebuild bool) (
 	buf := d.bufs.get(fourBlocks)
 	defer d.bufs.put(buf)
 	t := &tail{
-		d: d, s: s, file: f, rebuild: rebuild, buf: buf.p, pending: make(map[blobKeyed]place),
+		d: d, s: s, file: f, rebuild: rebuild, buf: buf.p, pending: make(map[name]place),
 		touched: map[*segment]struct{}{s: {}},
 	}
 	sc := scanner{file: f, nonce: s.rec.nonce, buf: make([]byte, 64*pageSize)}
@@ -345,7 +345,7 @@ type tail struct {
 	rebuild bool // the index is being rebuilt, so it does not know which blobs were committed
 	buf     []byte
 
-	pending     map[blobKeyed]place
+	pending     map[name]place
 	touched     map[*segment]struct{} // segments whose records changed
 	found, dead int
 	zeroed      bool
@@ -354,7 +354,7 @@ type tail struct {
 // region determines whether a region is a blob or dead.
 func (t *tail) region(off int64, h *header) error {
 	p := place{segment: t.s.number, off: off, size: h.size, ownerLen: len(h.owner), created: h.created}
-	key := blobKeyed{h.partition, h.id}
+	key := h.name()
 	old, err := t.lookup(key)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
@@ -404,11 +404,11 @@ func (t *tail) region(off int64, h *header) error {
 	return nil
 }
 
-func (t *tail) lookup(k blobKeyed) (place, error) {
+func (t *tail) lookup(k name) (place, error) {
 	if p, ok := t.pending[k]; ok {
 		return p, nil
 	}
-	return t.d.index.get(k.part, k.id)
+	return t.d.index.get(k)
 }
 
 // eraseTrailer overwrites the trailer of a region whose blocks were lost in a power failure. Otherwise it would become
@@ -434,8 +434,7 @@ func (t *tail) flush() error {
 	defer b.Close()
 	var val [placeLen]byte
 	for k, p := range t.pending {
-		key := blobKey(k.part, k.id)
-		if err := b.Set(key[:], p.append(val[:0]), nil); err != nil {
+		if err := b.Set(k.key(), p.append(val[:0]), nil); err != nil {
 			return fmt.Errorf("blob: index: %w", err)
 		}
 	}

@@ -89,7 +89,7 @@ func shortReason(err error) string {
 func check(f vfs.File, off int64, h *header, buf []byte, deep bool, limit func(n int) error) (*regionDamage, error) {
 	const stride = blockSize + crcSize
 	body := off + h.len()
-	seed := blockSeed(h.id)
+	seed := blockSeed(h.name())
 	var sum uint32
 	blocks := blocksOf(h.size)
 	for block := int64(0); deep && block < blocks; {

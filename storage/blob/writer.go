@@ -71,42 +71,42 @@ func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.Back
 			return nil, err
 		}
 	}
-	if !d.claim(ref.ID) {
+	if !d.claim(nameOf(ref)) {
 		return nil, fmt.Errorf("%w: %s", ErrBusy, ref.ID)
 	}
-	_, err := d.index.getNew(ref.Partition, ref.ID)
+	_, err := d.index.getNew(nameOf(ref))
 	if err == nil {
 		err = fmt.Errorf("%w: %s", ErrExists, ref.ID)
 	}
 	if !errors.Is(err, ErrNotFound) {
-		d.unclaim(ref.ID)
+		d.unclaim(nameOf(ref))
 		return nil, err
 	}
 	w, err := d.newWriter(header{
-		kind: kindBlob, id: ref.ID, partition: ref.Partition, size: ref.Size,
+		kind: kindBlob, id: ref.ID, partition: ref.Partition, fragment: ref.Fragment, size: ref.Size,
 		created: time.Now().UnixNano(), owner: owner,
 	})
 	if err != nil {
-		d.unclaim(ref.ID)
+		d.unclaim(nameOf(ref))
 		return nil, err
 	}
 	return w, nil
 }
 
 // claim marks a blob as being written. It returns false if another writer is writing it.
-func (d *Device) claim(id blobref.ID) bool {
+func (d *Device) claim(n name) bool {
 	d.writing.Lock()
 	defer d.writing.Unlock()
-	if _, ok := d.writing.ids[id]; ok {
+	if _, ok := d.writing.names[n]; ok {
 		return false
 	}
-	d.writing.ids[id] = struct{}{}
+	d.writing.names[n] = struct{}{}
 	return true
 }
 
-func (d *Device) unclaim(id blobref.ID) {
+func (d *Device) unclaim(n name) {
 	d.writing.Lock()
-	delete(d.writing.ids, id)
+	delete(d.writing.names, n)
 	d.writing.Unlock()
 }
 
@@ -114,12 +114,12 @@ func (d *Device) unclaim(id blobref.ID) {
 func (d *Device) writers() int {
 	d.writing.Lock()
 	defer d.writing.Unlock()
-	return len(d.writing.ids)
+	return len(d.writing.names)
 }
 
 // newWriter begins a region in the buffer. It does not retain the back reference.
 func (d *Device) newWriter(h header) (*Writer, error) {
-	w := &Writer{d: d, head: h, region: h.region(), seed: blockSeed(h.id)}
+	w := &Writer{d: d, head: h, region: h.region(), seed: blockSeed(h.name())}
 	if w.region+pageSize > d.opts.SegmentSize {
 		return nil, fmt.Errorf("%w: %d bytes, a segment takes %d", ErrTooLarge, h.size, d.opts.SegmentSize)
 	}
@@ -287,7 +287,7 @@ func (w *Writer) finish(ctx context.Context) (*entry, error) {
 	if e == nil {
 		e = &entry{}
 	}
-	e.part, e.id, e.wake = w.head.partition, w.head.id, w.buf.wake
+	e.name, e.wake = w.head.name(), w.buf.wake
 	e.place = place{
 		segment: w.seg.number, off: w.off, size: w.head.size, ownerLen: len(w.head.owner), created: w.head.created,
 	}
@@ -317,6 +317,6 @@ func (w *Writer) Abort() {
 	w.d.bufs.put(w.buf)
 	w.buf = nil
 	if w.move == nil {
-		w.d.unclaim(w.head.id)
+		w.d.unclaim(w.head.name())
 	}
 }

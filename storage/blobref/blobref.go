@@ -48,6 +48,7 @@ type Ref struct {
 	ID        ID
 	Partition Partition
 	Layout    Layout
+	Fragment  Fragment
 	Size      int64 // bytes of the body
 }
 

@@ -1,0 +1,125 @@
+package blob
+
+import (
+	"context"
+	"crypto/subtle"
+	"errors"
+	"maps"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// Group is a set of replicas or fragments that the ring places together.
+type Group struct {
+	Partition blobref.Partition
+	Large     bool             // the blobs have blobref.MinCoded bytes or more
+	Fragment  blobref.Fragment // without Padding
+}
+
+// Digest sums up the blobs of a Group. IDs are random, so equal digests mean equal sets of blobs.
+type Digest struct {
+	IDs   blobref.ID // exclusive or
+	Blobs int64
+	Bytes int64 // of the whole blobs, also if the device has only fragments
+}
+
+// Digests has the digests of the groups that are not empty.
+type Digests map[Group]Digest
+
+// Add adds a replica or a fragment if sign is 1, and subtracts it if sign is -1.
+func (ds Digests) Add(ref blobref.Ref, sign int64) {
+	size := ref.Blob().Size
+	ref.Fragment.Padding = 0
+	ds.merge(Group{ref.Partition, size >= blobref.MinCoded, ref.Fragment}, Digest{ref.ID, sign, sign * size})
+}
+
+func (ds Digests) merge(g Group, d Digest) {
+	old := ds[g]
+	subtle.XORBytes(d.IDs[:], d.IDs[:], old.IDs[:])
+	d.Blobs, d.Bytes = d.Blobs+old.Blobs, d.Bytes+old.Bytes
+	if ds[g] = d; d == (Digest{}) {
+		delete(ds, g)
+	}
+}
+
+// Digests calls Fence, and then returns the digests of all committed replicas and fragments. The first call reads the
+// whole index. From then on the device keeps the digests up to date in memory.
+func (d *Device) Digests(ctx context.Context, ringVersion uint64) (Digests, error) {
+	d.Fence(ringVersion)
+	if err := d.enter(); err != nil {
+		return nil, err
+	}
+	defer d.leave()
+	x := d.index
+	if err := errors.Join(x.loadDigests(), ctx.Err()); err != nil {
+		return nil, err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return maps.Clone(x.digests), nil
+}
+
+// loadDigests computes x.digests, unless that was done before. Writers go on meanwhile, and record their changes. The
+// function has no context, because a caller that gives up comes back, and a large index would never be read to its end.
+func (x *index) loadDigests() error {
+	x.loading.Lock()
+	defer x.loading.Unlock()
+	if x.digests != nil {
+		return nil
+	}
+	x.mu.Lock()
+	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyBlob}, UpperBound: []byte{keyBlob + 1}})
+	x.digests = make(Digests)
+	x.mu.Unlock()
+	stored := make(Digests)
+	if err == nil {
+		for ok := it.First(); ok && err == nil; ok = it.Next() {
+			var in Info
+			in, err = decodeEntry(it)
+			stored.Add(in.Ref, 1)
+		}
+		err = errors.Join(err, it.Close())
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err != nil {
+		x.digests = nil
+		return x.readError(err)
+	}
+	for g, d := range stored {
+		x.digests.merge(g, d)
+	}
+	return nil
+}
+
+// Fence makes DeleteSurplus refuse older versions of the ring from now on, and waits for the calls that are running.
+// Afterwards the caller can rely on what its own version of the ring places on the device. The fence is not stored:
+// whoever opens a device must set the current version.
+func (d *Device) Fence(ringVersion uint64) {
+	d.fence.RLock()
+	current := d.fence.ringVersion >= ringVersion
+	d.fence.RUnlock()
+	if !current {
+		d.fence.Lock()
+		defer d.fence.Unlock()
+		d.fence.ringVersion = max(d.fence.ringVersion, ringVersion)
+	}
+}
+
+// DeleteSurplus deletes exactly the named replicas and fragments, which a version of the ring places elsewhere. If the
+// device knows a later version, nothing is deleted, and the error is ErrFenced. Otherwise it behaves like Delete.
+func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
+	d.fence.RLock()
+	defer d.fence.RUnlock()
+	if ringVersion < d.fence.ringVersion {
+		return ErrFenced
+	}
+	rs := make([]removal, len(refs))
+	for i, ref := range refs {
+		rs[i].name = nameOf(ref)
+	}
+	_, err := d.remove(ctx, rs)
+	return err
+}
