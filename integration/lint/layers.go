@@ -160,9 +160,10 @@ var layers = map[string][]string{
 	"storage/pebbledb/mirrorfs":   {},
 	"storage/ring":                {"storage/blobref"},
 	"storage/blob":                {"storage/blobref", "storage/pebbledb"},
-	"storage/blobpool":            {"storage/blob", "storage/blobref", "storage/ring"},
+	"storage/erasure":             {"storage/blobref"},
+	"storage/blobpool":            {"storage/blob", "storage/blobref", "storage/erasure", "storage/ring"},
 	"storage/blobpool/devicetest": {"storage/blob", "storage/blobpool", "storage/blobref"},
-	"storage/backup":              {"storage/blob", "storage/blobpool", "storage/blobref"},
+	"storage/backup":              {"storage/blob", "storage/blobpool", "storage/blobref", "storage/erasure"},
 	"storage/repair": {"storage/blob", "storage/blobref", "storage/blobpool", "storage/kv",
 		"storage/ring"},
 	"storage/datadir": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster",
@@ -202,6 +203,7 @@ var layers = map[string][]string{
 // libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must
 // not. This keeps the use of a technology in one place, so that it can be replaced there.
 var libraries = map[string][]string{
+	"github.com/klauspost/reedsolomon": {"storage/erasure"},
 	"github.com/hashicorp/raft":        {"storage/kv/replicated"},
 	"github.com/cockroachdb/pebble/v2": {"storage/..."},
 	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server"},
