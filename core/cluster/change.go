@@ -218,15 +218,28 @@ func (s *Service) planChange(
 		return p, RingError(err)
 	}
 	now := s.ring.Ring()
-	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending
+	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+len(plan.FragmentMoves)+plan.Pending
 	if len(next.All()) < len(now.All()) && next.Width() < next.Quorum() {
 		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; "+
 			"promote a draining node, or add a node or a device first", next.Quorum(), next.Width())
 	}
+	share := float64(p.Moves) / float64(now.Partitions()*(now.Width()+now.Code().Width()))
+	if p.Converts = Conversion(now, next); p.Converts != "" {
+		share = max(share, 1)
+	}
 	for _, u := range s.ring.Pool().Usage() {
-		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))
+		p.Bytes += int64(float64(u.Blob.Live) * share)
 	}
 	return p, nil
+}
+
+// Conversion returns the form that all large bodies get by a change of the ring: an erasure code such as "4+2", or
+// "replicas". The result is empty if they keep their form.
+func Conversion(now, next *ring.Ring) string {
+	if now.Code() == next.Code() {
+		return ""
+	}
+	return cmp.Or(next.Code().String(), "replicas")
 }
 
 // ringChange returns the change of the ring that a node's new state requires.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 func TestOnlyOneOfTwoSimultaneousDrainsPasses(t *testing.T) {
@@ -74,7 +76,13 @@ func TestStatusPromisesOnlyWhatWasObserved(t *testing.T) {
 		})
 	}
 	says(0, "the replicas of blobs are being checked") // the fake repairer has made no pass
-	a.repairer.counters.PassVersion.Store(a.ring.Ring().Version())
+	pass := func(partitions byte) *repair.PassResult {
+		rg := a.ring.Ring()
+		return &repair.PassResult{Version: rg.Version(),
+			Partitions: bytes.Repeat([]byte{partitions}, rg.Partitions()/8)}
+	}
+	a.repairer.last.Store(pass(0x0F))
+	c.repairer.last.Store(pass(0xF0))
 	says(1, "Any one node may fail.")
 	c.Stop()
 	testutil.Must(t, c.node.Disconnect())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,10 +56,14 @@ func (h *hosts) DrainHost(_ context.Context, id string, _ bool) error { return h
 func (h *hosts) RemoveHost(_ context.Context, id string) error        { return h.record("remove " + id) }
 func (h *hosts) revoke(_ context.Context, id string) error            { return h.record("revoke " + id) }
 
-type idleRepairer struct{ counters repair.Counters }
+type idleRepairer struct {
+	counters repair.Counters
+	last     atomic.Pointer[repair.PassResult]
+}
 
 func (r *idleRepairer) Counters() *repair.Counters { return &r.counters }
-func (*idleRepairer) PassDue() bool                { return false }
+func (r *idleRepairer) Status() repair.Status      { return repair.Status{Last: r.last.Load()} }
+func (*idleRepairer) NoteBusyNode()                {}
 func (*idleRepairer) Wake()                        {}
 
 // namedAgent responds to a request for a screenshot with the name of its node and of the instance.

@@ -51,22 +51,7 @@ func (s *Service) coordinate(ctx context.Context) {
 			return err
 		})
 	})
-	monitor := replicaMonitor{self: s.node.ID(), reports: s.reports, wake: s.repairer.Wake, woken: time.Now()}
-	monitor.hasDevices = func(node string) bool {
-		return slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool {
-			return d.Node == node && d.State != ring.Failed
-		})
-	}
-	jobs.Go(func() {
-		run("cluster-reports", pollInterval, func(ctx context.Context) error {
-			var counted *[]string
-			if monitor.poll(ctx, s.node.Peer().Roster()) {
-				counted = new(monitor.storing())
-			}
-			s.counted.Store(counted)
-			return nil
-		})
-	})
+	jobs.Go(func() { run("cluster-reports", pollInterval, s.followRepair()) })
 	if peer.Sleep(ctx, firstComparison) {
 		run("cluster-compare", comparisonInterval, func(ctx context.Context) error {
 			_, err := s.CompareReplicas(ctx)
@@ -121,6 +106,7 @@ type replicaMonitor struct {
 
 	round       int
 	computeOnly map[string]report // the last reports of the compute-only nodes, which write blobs too
+	latest      map[string]report // the reports of the last poll
 	observed    map[string]report // the reports at the start of the last pass
 	woken       time.Time         // when that pass was started
 }
@@ -140,6 +126,7 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 	}
 	m.round++
 	maps.Copy(now, m.computeOnly)
+	m.latest = now
 	sameNodes := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.Started == b.Started })
 	noErrors := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.RepairErrors == b.RepairErrors })
 	if !sameNodes || !noErrors && allReported && time.Since(m.woken) > repairPause {

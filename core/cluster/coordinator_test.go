@@ -7,7 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
 func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
@@ -68,12 +71,33 @@ func TestCountsOfReplicasEndWithTheFailureOfANodeThatTheyInclude(t *testing.T) {
 		return all
 	}
 	m.poll(t.Context(), roster)
-	reports := map[string]report{"a": {Ring: 7, Counted: m.storing()}, "b": {}}
+	reports := map[string]report{"a": {counts: counts{Ring: 7, Counted: m.storing()}}, "b": {}}
 	if n := pendingIn(reports, 7); n != 0 {
 		t.Errorf("while all nodes with the store respond, %d replicas are pending, want 0", n)
 	}
 	delete(reports, "b")
 	if n := pendingIn(reports, 7); n != -1 {
 		t.Errorf("after the failure of a node, %d replicas are pending, want -1 for unknown", n)
+	}
+}
+
+func TestCountsNeedAPassOverEveryPartition(t *testing.T) {
+	b := testutil.MustGet(ring.New(ring.Config{Power: 3, Replicas: 1}))(t)
+	testutil.MustGet(b.Add(ring.Device{Weight: 1}))(t)
+	rg, _, err := b.Build(time.Now(), 1)
+	testutil.Must(t, err)
+	passed := func(version uint64, partitions byte, tolerates int) (r report) {
+		r.Repair.Last = &repair.PassResult{Version: version, Left: 2, Tolerates: tolerates}
+		r.Repair.Last.Partitions = repair.PartitionSet{partitions}
+		return r
+	}
+	for name, other := range map[string]report{
+		"the rest": passed(1, 0xF0, 1), "the same": passed(1, 0x0F, 1), "another ring": passed(2, 0xF0, 1), "none": {},
+	} {
+		reports := map[string]report{"a": passed(1, 0x0F, 2), "b": other}
+		sum, complete := sumPasses(reports, rg, func(report) bool { return true })
+		if complete != (name == "the rest") || complete && (sum.Left != 4 || sum.Tolerates != 1) {
+			t.Errorf("one node has checked half, and the other %s: %+v, complete: %t", name, sum, complete)
+		}
 	}
 }

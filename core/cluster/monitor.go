@@ -51,7 +51,7 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (o health.Observatio
 		if e := n.store.KV.Engine(); survey && e != nil {
 			asking.Go(func() { o.Shards = e.Survey(ctx) })
 			if s != nil {
-				asking.Go(func() { reports = s.reports(ctx, o.Roster.Current()) })
+				asking.Go(func() { reports = s.reports(ctx, o.Roster.Current(), repairOrder{}) })
 			}
 		}
 	}

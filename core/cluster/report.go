@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // report is the state that a node reports about itself.
@@ -23,19 +24,15 @@ type report struct {
 	// the node is compute-only, and a node that has the store does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
-	// Only the coordinator knows how many replicas are missing or misplaced in a version of the ring.
-	Ring    uint64 `json:"ring,omitempty"`
-	Pending int64  `json:"pending,omitempty"`
-	Short   int64  `json:"short,omitempty"` // see health.Blobs
-	Fewest  int    `json:"fewest,omitempty"`
-	// the nodes with the store that responded when the replicas were counted
-	Counted []string `json:"counted,omitempty"`
+	Round  int64         `json:"round,omitempty"` // of the last repairOrder
+	Repair repair.Status `json:"repair,omitzero"`
+	counts
 }
 
 func (s *Service) report() report {
 	c := s.repairer.Counters()
 	r := report{
-		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load(),
+		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.Deferred.Load() + c.Errors.Load(),
 	}
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
@@ -59,10 +56,13 @@ func (s *Service) report() report {
 	if n := s.node.Peer(); s.node.ComputeOnly() {
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
-	counted := s.counted.Load()
-	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && counted != nil {
-		r.Ring, r.Pending, r.Counted = c.PassVersion.Load(), c.Misplaced.Load(), *counted
-		r.Short, r.Fewest = c.Short.Load(), int(c.Fewest.Load())
+	r.Round, r.Repair = s.round.Load(), s.repairer.Status()
+	switch e, counted := s.store.Engine(), s.counted.Load(); {
+	case r.Repair.Due:
+	case s.store.Alone() && r.Repair.Last != nil:
+		r.counts = countsOf(*r.Repair.Last, nil)
+	case e != nil && e.Leads(kv.Control) && counted != nil:
+		r.counts = *counted
 	}
 	return r
 }
@@ -78,12 +78,20 @@ func (s *Service) Shards() []replicated.ShardStatus {
 	return s.store.Engine().Status()
 }
 
-func (s *Service) serveReport(context.Context, *peer.Conn, []byte) ([]byte, error) {
+func (s *Service) serveReport(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+	var order repairOrder
+	m := s.node.Peer().Roster().Find(c.NodeID())
+	if m != nil && !m.ComputeOnly && json.Unmarshal(request, &order) == nil {
+		s.follow(order)
+	}
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of this node and of the other nodes that respond, by node id.
-func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[string]report {
+// reports returns the reports of this node and of the other nodes that respond, by node id. Only the coordinator
+// gives an order.
+func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, order repairOrder) map[string]report {
+	s.follow(order)
+	request, _ := json.Marshal(order) // cannot fail
 	ctx, cancel := context.WithTimeout(ctx, 4*s.node.cfg.ElectionTimeout)
 	defer cancel()
 	n := s.node.Peer()
@@ -93,7 +101,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[
 	for _, m := range nodes {
 		asking.Go(func() {
 			var r report
-			if text, err := n.Call(ctx, m.ID, methodReport, nil); err == nil && json.Unmarshal(text, &r) == nil {
+			if text, err := n.Call(ctx, m.ID, methodReport, request); err == nil && json.Unmarshal(text, &r) == nil {
 				mu.Lock()
 				all[m.ID] = r
 				mu.Unlock()
@@ -126,17 +134,4 @@ func pendingIn(reports map[string]report, version uint64) int64 {
 		return b.Pending
 	}
 	return -1
-}
-
-// PendingReplicas returns the number of replicas that the replicator's last pass has left missing or misplaced, or -1
-// if no pass has checked this version of the ring.
-func (s *Service) PendingReplicas(ctx context.Context, version uint64) int64 {
-	if !s.store.Alone() {
-		return pendingIn(s.reports(ctx, s.node.Peer().Roster().Storing()), version)
-	}
-	c := s.repairer.Counters()
-	if c.PassVersion.Load() != version { // PassVersion is stored after Misplaced
-		return -1
-	}
-	return c.Misplaced.Load()
 }

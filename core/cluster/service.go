@@ -30,7 +30,8 @@ type Hosts interface {
 // Repairer is what the package needs of the repair of blobs.
 type Repairer interface {
 	Counters() *repair.Counters
-	PassDue() bool
+	Status() repair.Status
+	NoteBusyNode()
 	Wake()
 }
 
@@ -64,8 +65,9 @@ type Service struct {
 	hosts    Hosts
 	started  time.Time
 
-	// counted is set on the coordinator while no node needs another pass of the replicator. See report.Counted.
-	counted         atomic.Pointer[[]string]
+	// counted is set on the coordinator while no node needs another pass of the replicator.
+	counted         atomic.Pointer[counts]
+	round           atomic.Int64          // of the last repairOrder
 	differingShards atomic.Int64          // at the last comparison of their replicas
 	lostBodies      atomic.Int64          // at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one

@@ -19,7 +19,7 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 	v := health.Assess(o)
 	c = Status{
 		Version: s.store.Version(), Summary: v.Summary, Problems: v.Problems, Tolerates: v.Tolerates,
-		Exposed: v.Exposed,
+		Exposed: v.Exposed, Redundancy: s.redundancyIn(reports, o.Ring),
 	}
 	if reasons, _ := v.Messages(); len(reasons) > 0 {
 		c.Problem = reasons[0]

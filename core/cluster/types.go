@@ -24,7 +24,8 @@ type Status struct {
 	PendingVotes int          `json:"pendingVotes"`      // votes that are still to be added or removed
 	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	// replicas of blobs that are missing or misplaced; -1 if not known
-	PendingReplicas int64 `json:"pendingCopies"`
+	PendingReplicas int64      `json:"pendingCopies"`
+	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older program responds
 
 	// Problems and Summary are those of health.Verdict. They are missing if an older program responds.
 	Problems []health.Problem `json:"problems,omitempty"`
@@ -109,6 +110,8 @@ type Plan struct {
 	Bytes    int64 `json:"bytes"`  // an estimate
 	Voters   int   `json:"voters"` // of the control shard
 	Replicas int   `json:"copies"` // of each blob
+	// Converts is set if all large bodies are converted: to this erasure code, or to "replicas".
+	Converts string `json:"converts,omitempty"`
 
 	Instances int `json:"instances"` // that the node has
 	Volumes   int `json:"volumes"`

@@ -194,13 +194,12 @@ func (b *blobBody) advance() error {
 			b.skip -= ref.Size
 			continue
 		}
-		r, err := b.bodies.blobs.Open(b.ctx, ref)
+		n := min(ref.Size-b.skip, b.left)
+		r, err := b.bodies.blobs.OpenRange(b.ctx, ref, b.skip, n)
 		if err != nil {
 			return err
 		}
-		b.cur, b.curOff = r, b.skip
-		b.curLeft = min(ref.Size-b.skip, b.left)
-		b.skip = 0
+		b.cur, b.curOff, b.curLeft, b.skip = r, b.skip, n, 0
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
 // alone is the minimum size of a blob that gets pieces of its own. These pieces do not depend on the neighboring blobs,
@@ -19,7 +20,8 @@ const alone = 4 << 20
 const mostWaiting = 1 << 16
 
 // AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
-// replica on another device is used. A blob without a good replica is left out; see [Writer.Lost].
+// replica on another device is used. Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is
+// left out; see [Writer.Lost].
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	b := bodies{w: w, devices: devices}
 	if w.prev != nil {
@@ -52,6 +54,7 @@ func (w *Writer) Lost(id blobref.ID) error { return w.lost[id] }
 type bodies struct {
 	w       *Writer
 	devices []blobpool.Device
+	codec   erasure.Codec
 
 	old  cursor // the index of the previous backup
 	last *Entry // the current entry of old
@@ -63,12 +66,6 @@ type bodies struct {
 	open    []Entry   // entries of the chunk that is being filled
 	full    [][]Entry // chunks that wait for the hash of the piece
 	waiting int       // entries in full
-}
-
-// found is a blob and a device that has it.
-type found struct {
-	ref blobref.Ref
-	dev blobpool.Device
 }
 
 func (b *bodies) partitions(from, to blobref.Partition) error {
@@ -96,9 +93,9 @@ func (b *bodies) partitions(from, to blobref.Partition) error {
 	return nil
 }
 
-// add adds one blob, given all of its replicas.
+// add adds one blob, given all of its replicas and fragments.
 func (b *bodies) add(copies []found) error {
-	ref := copies[0].ref
+	ref := copies[0].ref.Blob()
 	old, err := b.before(ref)
 	if err != nil {
 		return err
@@ -159,7 +156,7 @@ func (b *bodies) before(ref blobref.Ref) (*Entry, error) {
 
 // read copies a blob into pieces. If there is no good replica, it returns nil and records the reason.
 func (b *bodies) read(copies []found) (at []location, owner int, err error) {
-	w, ref := b.w, copies[0].ref
+	w, ref := b.w, copies[0].ref.Blob()
 	if err := w.pace(int(ref.Size) + 1); err != nil {
 		return nil, 0, err
 	}
@@ -168,47 +165,24 @@ func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 			return nil, 0, err
 		}
 	}
-	var why []error
-	var body *packed
-	for _, c := range copies {
-		in, err := c.dev.Stat(w.ctx, ref)
-		if err == nil && body == nil {
-			body = &packed{b: b}
-			owner = len(in.Owner)
-			if _, err := body.Write(in.Owner); err != nil {
-				return nil, 0, err
-			}
-		}
-		if err == nil {
-			err = b.copy(c.dev, ref, body, int64(owner))
-		}
-		switch {
-		case err == nil:
-			if ref.Size >= alone {
-				err = b.seal()
-			}
-			return body.at, owner, err
-		case w.ctx.Err() != nil:
-			return nil, 0, context.Cause(w.ctx)
-		case body != nil && body.err != nil:
-			return nil, 0, body.err
-		}
-		why = append(why, err)
+	body := &packed{b: b}
+	back, err := ownerOf(w.ctx, copies)
+	if err == nil {
+		_, err = body.Write(back)
 	}
-	w.lost[ref.ID] = errors.Join(why...)
-	return nil, 0, nil
-}
-
-// copy reads the body from a device, beginning where the read of the previous replica ended.
-func (b *bodies) copy(d blobpool.Device, ref blobref.Ref, to *packed, owner int64) error {
-	r, err := d.Open(b.w.ctx, ref)
-	if err != nil {
-		return err
+	if err == nil {
+		err = b.copy(copies, body)
 	}
-	defer r.Close()
-	from := to.n - owner
-	_, err = r.WriteRange(b.w.ctx, to, from, ref.Size-from)
-	return err
+	switch {
+	case err == nil && ref.Size >= alone:
+		return body.at, len(back), b.seal()
+	case err == nil:
+		return body.at, len(back), nil
+	case w.ctx.Err() != nil:
+		return nil, 0, context.Cause(w.ctx)
+	}
+	w.lost[ref.ID] = err
+	return nil, 0, body.err
 }
 
 // packed is a writer that appends to the current piece and the following pieces, and records the locations.

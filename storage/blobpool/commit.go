@@ -13,6 +13,7 @@ import (
 type commitment struct {
 	w       *Writer
 	decided chan struct{}
+	settled chan struct{} // closed when more than the quorum is durable, or nothing is pending
 
 	mu      sync.Mutex
 	state   outcome
@@ -31,11 +32,11 @@ const (
 
 // commitAll commits the replicas concurrently. It returns when the result is decided.
 func (w *Writer) commitAll(ctx context.Context) error {
-	c := &commitment{w: w, decided: make(chan struct{}), pending: len(w.replicas)}
+	c := &commitment{w: w, decided: make(chan struct{}), settled: make(chan struct{}), pending: len(w.replicas)}
 	// The remaining replicas are committed even if the request ends.
 	rest := context.WithoutCancel(ctx)
 	if w.fan != nil {
-		w.fan.commit(rest, c)
+		w.fan.commit(rest, c.finish)
 	} else {
 		for _, r := range w.replicas {
 			w.p.background.Go(func() {
@@ -49,8 +50,16 @@ func (w *Writer) commitAll(ctx context.Context) error {
 	select {
 	case <-c.decided:
 	case <-ctx.Done():
-		c.giveUp()
+		c.giveUp(undecided)
 	}
+	if err := c.result(ctx); err != nil || !w.encodes() {
+		return err
+	}
+	return w.ensureRedundancy(ctx, c)
+}
+
+// result returns the error of a write that is decided.
+func (c *commitment) result(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.state == won {
@@ -60,7 +69,7 @@ func (w *Writer) commitAll(ctx context.Context) error {
 	for _, r := range c.failed {
 		errs = append(errs, fmt.Errorf("device %d: %w", r.d.id, r.err))
 	}
-	return w.failure(ctx, len(c.durable), errs)
+	return c.w.failure(ctx, len(c.durable), errs)
 }
 
 // finish records the result of a replica, which is r.err, and releases its device.
@@ -87,6 +96,9 @@ func (c *commitment) finish(r *replica) {
 			c.state = lost
 		}
 	}
+	if extra := len(c.durable) - c.w.quorum; extra == 1 && r.err == nil || extra < 1 && c.pending == 0 {
+		close(c.settled)
+	}
 	state := c.state
 	var report, remove []*replica
 	switch {
@@ -102,7 +114,7 @@ func (c *commitment) finish(r *replica) {
 	c.mu.Unlock()
 
 	for _, r := range report {
-		p.report(Damage{c.w.ref, r.d.id, r.err})
+		p.report(Damage{r.ref, r.d.id, r.err})
 	}
 	c.remove(remove)
 	if before == undecided && state != undecided {
@@ -110,11 +122,11 @@ func (c *commitment) finish(r *replica) {
 	}
 }
 
-// giveUp is called when the caller's context ends. Unless the outcome is decided already, the write fails.
-func (c *commitment) giveUp() {
+// giveUp makes the write fail if it is in a state.
+func (c *commitment) giveUp(state outcome) {
 	c.mu.Lock()
 	var remove []*replica
-	if c.state == undecided {
+	if c.state == state {
 		c.state = lost
 		remove = append(remove, c.durable...)
 	}

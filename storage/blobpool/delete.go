@@ -2,17 +2,15 @@ package blobpool
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
-	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Delete deletes all replicas of blobs on all devices. A *DeleteError has the blobs that may have a replica on a device
+// Delete deletes blobs from all devices. A *DeleteError has the blobs that may have a replica on a device
 // that is down. The caller must store them and try again later. Devices that have failed according to the ring are
 // ignored: if they return, their replicas are orphans, which package repair deletes.
 func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
@@ -68,32 +66,29 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	return &DeleteError{Refs: left, Err: why}
 }
 
-// RemoveReplicas deletes replicas on one device that are not needed because other devices have them. Unlike a direct
-// deletion, it is safe for concurrent readers: a reader may have checked the other devices before they got their
-// replicas. It then searches again.
-func (p *Pool) RemoveReplicas(ctx context.Context, id blobref.DeviceID, refs ...blobref.Ref) error {
+// DeleteSurplus calls Device.DeleteSurplus for replicas and fragments that other devices make unnecessary. Unlike a
+// direct call, it is safe for concurrent readers: a reader may have checked the other devices too early, and then
+// searches again.
+func (p *Pool) DeleteSurplus(ctx context.Context, id blobref.DeviceID, ringVersion uint64, refs ...blobref.Ref) error {
 	dev, release, ok := p.Acquire(id)
 	if !ok {
 		return fmt.Errorf("%w: device %d is not attached", ErrUnavailable, id)
 	}
 	defer release()
 	p.moves.Add(1)
-	return dev.Delete(ctx, refs...)
+	return dev.DeleteSurplus(ctx, ringVersion, refs...)
 }
 
 // mayHold reports whether a device on which a deletion has failed may have the blob.
 func mayHold(ctx context.Context, d *device, ref blobref.Ref) bool {
-	r, err := d.dev.Open(ctx, ref)
-	if err == nil {
-		_ = r.Close()
-	}
-	return !errors.Is(err, blob.ErrNotFound)
+	found, err := d.dev.Find(ctx, ref)
+	return err != nil || len(found) > 0
 }
 
-// missing returns a primary of the partition that is not attached but may return; 0 if there is none.
+// missing returns a device of the partition that is not attached but may return; 0 if there is none.
 func missing(v *view, p blobref.Partition) blobref.DeviceID {
-	for _, id := range v.ring.Devices(p) {
-		if v.device(id) == nil {
+	for _, id := range slices.Concat(v.ring.Devices(p), v.ring.FragmentDevices(p)) {
+		if d, _ := v.ring.Device(id); v.device(id) == nil && d.State != ring.Failed {
 			return id
 		}
 	}

@@ -10,12 +10,15 @@ import (
 
 // Device stores replicas of blobs, on this node or on another node. Its methods and errors have the same meaning as
 // those of [blob.Device], and the methods are safe for concurrent use. Every implementation must pass the tests of
-// package devicetest.
+// package devicetest. Open of a fragment may leave its errors to the first read.
 type Device interface {
 	ID() blobref.DeviceID
 	Create(ctx context.Context, ref blobref.Ref, back blobref.BackRef) (DeviceWriter, error)
 	Open(ctx context.Context, ref blobref.Ref) (DeviceReader, error)
 	Delete(ctx context.Context, refs ...blobref.Ref) error
+	DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error
+	Digests(ctx context.Context, ringVersion uint64) (blob.Digests, error)
+	Find(ctx context.Context, ref blobref.Ref) ([]blob.Info, error)
 	Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error)
 	Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error
 	Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error

@@ -9,15 +9,13 @@ import (
 
 // The errors of this package. Use errors.Is to test for them.
 var (
-	// ErrNotFound means that no device has the blob. All devices that may have it were asked.
+	// ErrNotFound means that there is neither a replica nor enough fragments. All devices were asked.
 	ErrNotFound = errors.New("blobpool: not found")
-	// ErrCorrupt means that all replicas of the blob are damaged.
-	ErrCorrupt = errors.New("blobpool: no good replica left")
+	// ErrCorrupt means that all replicas of the blob are damaged, or too many of its fragments.
+	ErrCorrupt = errors.New("blobpool: too few undamaged replicas or fragments")
 	// ErrUnavailable means that too few devices are available to write a majority of the replicas, or to know that a
 	// blob does not exist.
 	ErrUnavailable = errors.New("blobpool: too few devices available")
-	// ErrNotServed means that a Remote cannot be listed because its node does not respond, or has not opened it.
-	ErrNotServed = errors.New("blobpool: the node of the device is unreachable, or has not opened the device")
 	// ErrNoSpace means that the devices are full. Reads and deletes still work.
 	ErrNoSpace = errors.New("blobpool: no space left")
 	// ErrTooLarge means that the blob is larger than MaxBlob.

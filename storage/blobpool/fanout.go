@@ -9,12 +9,15 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/erasure"
 )
 
-// Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time.
+// Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time, or three
+// for each fragment. Both sizes are multiples of erasure.CellSize.
 const (
 	chunkSize  = 256 << 10
-	shortChunk = 64 << 10 // for writes beyond the first maxWhole: there may be thousands of slow clients
+	shortChunk = 64 << 10 // while more than maxWhole chunks are being filled: there may be thousands of slow clients
 	maxWhole   = 64
 	queueLen   = 4
 	// devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas
@@ -33,9 +36,9 @@ type chunk struct {
 }
 
 // chunk returns an unused chunk.
-func (p *Pool) chunk() *chunk {
+func (p *Pool) chunk(short bool) *chunk {
 	store, size := &p.chunks, chunkSize
-	if p.fanouts.Load() > maxWhole {
+	if short {
 		store, size = &p.shortChunks, shortChunk
 	}
 	c, ok := store.Get().(*chunk)
@@ -43,6 +46,7 @@ func (p *Pool) chunk() *chunk {
 		c = &chunk{store: store, data: make([]byte, size)}
 	}
 	c.n = 0
+	c.users.Store(1)
 	return c
 }
 
@@ -52,16 +56,20 @@ func (c *chunk) release() {
 	}
 }
 
-// fanout writes the replicas of a large blob. Each replica has a goroutine with a short queue.
+// fanout writes the replicas or the fragments of a large blob. Each has a goroutine with a short queue.
 type fanout struct {
-	w      *Writer
-	cur    *chunk
-	lanes  []*lane
-	failed atomic.Int32
+	w       *Writer
+	code    blobref.Code // the zero value if all lanes get the same bytes
+	cur     []*chunk     // one for all replicas, or one for each fragment; empty after a flush
+	short   bool         // the current chunks are short
+	taken   int64        // bytes of the body that were put into chunks
+	sent    int64        // bytes that each lane has got
+	lanes   []*lane
+	running sync.WaitGroup
 
 	// These are set before the queues are closed.
-	commitment *commitment // nil to abort
-	ctx        context.Context
+	finish func(*replica) // takes the result of each commit; nil to abort
+	ctx    context.Context
 }
 
 // lane is the queue of one replica.
@@ -74,14 +82,22 @@ type lane struct {
 
 func startFanout(w *Writer) *fanout {
 	f := &fanout{w: w}
-	w.p.fanouts.Add(1)
+	queue := queueLen
+	if w.encodes() {
+		f.code, queue = w.replicas[0].ref.Fragment.Code, 1 // the lanes share no chunks
+	}
+	w.p.fanouts.Add(int32(f.width()))
+	f.running.Add(len(w.replicas))
 	for _, r := range w.replicas {
-		l := &lane{r: r, queue: make(chan *chunk, queueLen)}
+		l := &lane{r: r, queue: make(chan *chunk, queue)}
 		f.lanes = append(f.lanes, l)
-		w.p.background.Go(func() { f.run(l) })
+		w.p.background.Go(func() { defer f.running.Done(); f.run(l) })
 	}
 	return f
 }
+
+// width returns the number of different chunks that a flush sends.
+func (f *fanout) width() int { return max(f.code.Width(), 1) }
 
 // run writes the chunks of a queue to its replica. After the queue was closed, it commits or aborts the replica.
 func (f *fanout) run(l *lane) {
@@ -91,7 +107,6 @@ func (f *fanout) run(l *lane) {
 			if _, err = l.r.w.Write(c.data[:c.n]); err != nil {
 				l.r.w.Abort()
 				l.failed.Store(true)
-				f.failed.Add(1)
 			}
 		}
 		c.release()
@@ -99,7 +114,7 @@ func (f *fanout) run(l *lane) {
 	if l.stalled {
 		l.r.d.stalls.Add(-1)
 	}
-	if f.commitment == nil {
+	if f.finish == nil {
 		f.w.p.note(l.r.d, err)
 		l.r.w.Abort()
 		l.r.done()
@@ -113,19 +128,25 @@ func (f *fanout) run(l *lane) {
 		err = l.r.w.Commit(f.ctx)
 	}
 	l.r.err = err
-	f.commitment.finish(l.r)
+	f.finish(l.r)
 }
 
 // write copies b to chunks and sends the full ones.
 func (f *fanout) write(b []byte) error {
+	stored, data := f.lanes[0].r.ref, max(int(f.code.Data), 1)
 	for len(b) > 0 {
-		if f.cur == nil {
-			f.cur = f.w.p.chunk()
+		if len(f.cur) == 0 {
+			f.short = f.w.p.fanouts.Load() > maxWhole
+			f.grow(data)
 		}
-		n := copy(f.cur.data[f.cur.n:], b)
-		f.cur.n += n
-		b = b[n:]
-		if f.cur.n == len(f.cur.data) {
+		index, at, n := 0, f.taken, int64(len(b))
+		if !f.code.IsZero() {
+			index, at, n = erasure.Locate(stored, f.taken)
+		}
+		c := f.cur[index]
+		k := copy(c.data[at-f.sent:], b[:min(n, int64(len(b)))])
+		c.n, f.taken, b = c.n+k, f.taken+int64(k), b[k:]
+		if index == data-1 && c.n == len(c.data) {
 			if err := f.flush(); err != nil {
 				return err
 			}
@@ -134,17 +155,50 @@ func (f *fanout) write(b []byte) error {
 	return nil
 }
 
-// flush sends the current chunk to all replicas that have not failed. It returns an error if too few are left for a
-// majority.
+// grow adds empty chunks until there are n.
+func (f *fanout) grow(n int) {
+	for len(f.cur) < n {
+		f.cur = append(f.cur, f.w.p.chunk(f.short))
+	}
+}
+
+// drop releases the current chunks.
+func (f *fanout) drop() {
+	for _, c := range f.cur {
+		c.release()
+	}
+	f.cur = f.cur[:0]
+}
+
+// encode pads the chunks of the data fragments, and adds those of the parity fragments.
+func (f *fanout) encode() error {
+	f.grow(f.width())
+	fragments, n := make([][]byte, f.width()), f.cur[0].n
+	for i, c := range f.cur {
+		if i < int(f.code.Data) {
+			clear(c.data[c.n:n])
+		}
+		fragments[i], c.n = c.data[:n], n
+	}
+	return f.w.p.codec.Encode(f.code, fragments)
+}
+
+// flush sends the current chunks to all lanes that have not failed. It returns an error if fewer than the quorum are
+// left.
 func (f *fanout) flush() error {
-	c := f.cur
-	f.cur = nil
-	if c == nil {
+	if len(f.cur) == 0 {
 		return nil
 	}
-	c.users.Store(int32(len(f.lanes)) + 1)
-	defer c.release()
+	defer f.drop()
+	f.sent += int64(f.cur[0].n)
+	if !f.code.IsZero() {
+		if err := f.encode(); err != nil {
+			return err
+		}
+	}
 	for _, l := range f.lanes {
+		c := f.cur[int(l.r.ref.Fragment.Index)%len(f.cur)]
+		c.users.Add(1)
 		if l.stalled || l.failed.Load() || !f.send(l, c) {
 			c.release()
 		}
@@ -184,23 +238,20 @@ func (f *fanout) send(l *lane, c *chunk) bool {
 }
 
 // commit sends the last chunk and makes the goroutines commit their replicas.
-func (f *fanout) commit(ctx context.Context, c *commitment) {
+func (f *fanout) commit(ctx context.Context, finish func(*replica)) {
 	f.flush() // if too few replicas are left, the commitment detects that, too
-	f.ctx, f.commitment = ctx, c
+	f.ctx, f.finish = ctx, finish
 	f.close()
 }
 
 // abort makes the goroutines abort their replicas.
 func (f *fanout) abort() {
-	if f.cur != nil {
-		f.cur.store.Put(f.cur)
-		f.cur = nil
-	}
+	f.drop()
 	f.close()
 }
 
 func (f *fanout) close() {
-	f.w.p.fanouts.Add(-1)
+	f.w.p.fanouts.Add(-int32(f.width()))
 	for _, l := range f.lanes {
 		close(l.queue)
 	}

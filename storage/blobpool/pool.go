@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/erasure"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -38,7 +39,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Damage describes a damaged replica: it is missing, corrupt, or was never written.
+// Damage describes a damaged replica or fragment: it is missing, corrupt, or was never written.
 type Damage struct {
 	Ref    blobref.Ref
 	Device blobref.DeviceID
@@ -51,10 +52,12 @@ type Pool struct {
 	log                 *slog.Logger
 	view                atomic.Pointer[view]
 	damage              atomic.Pointer[func(Damage)]
-	moves               atomic.Uint64 // number of calls of RemoveReplicas
+	moves               atomic.Uint64 // number of calls of DeleteSurplus
 	chunks, shortChunks sync.Pool
-	fanouts             atomic.Int32 // number of blobs that are being written through a fanout
+	fanouts             atomic.Int32 // number of chunks that the fanouts fill at a time
 	closed              atomic.Bool
+	clientBytes         atomic.Int64
+	codec               erasure.Codec
 
 	mu         sync.Mutex     // serializes changes of view
 	background sync.WaitGroup // replicas of large blobs, commits after the quorum, and deletions of failed writes
@@ -126,6 +129,9 @@ func (v *view) attach(d *device) {
 		v.devices = append(v.devices, make([]*device, n)...)
 	}
 	v.devices[d.id] = d
+	if own, ok := d.dev.(Local); ok {
+		own.Fence(v.ring.Version())
+	}
 }
 
 // change replaces the view with a modified copy.
@@ -224,6 +230,9 @@ func (p *Pool) Writing(id blobref.DeviceID) int {
 	}
 	return 0
 }
+
+// ClientBytes returns the sum of the sizes that callers of Create and OpenRange have announced. Repair does not count.
+func (p *Pool) ClientBytes() int64 { return p.clientBytes.Load() }
 
 // PartitionOf returns the partition for the hash of a name, which may consist of several parts.
 func (p *Pool) PartitionOf(parts ...[]byte) blobref.Partition {

@@ -437,16 +437,3 @@ func TestBrokenDevicePostponesOnlyItsOwnDeletions(t *testing.T) {
 		}
 	}
 }
-
-func TestUnknownLayoutIsRefused(t *testing.T) {
-	s := newSetup(t, 1, 1)
-	ref := s.mustPut(0, body(1, 100))
-	ref.Layout = blobref.Copies + 1
-	if _, err := s.pool.Open(t.Context(), ref); !errors.Is(err, blobref.ErrUnknownLayout) {
-		t.Errorf("Open of a blob with layout %d returned %v, want ErrUnknownLayout", ref.Layout, err)
-	}
-	ref.ID = blobref.NewID()
-	if _, err := s.pool.CreateAs(t.Context(), ref, nil); !errors.Is(err, blobref.ErrUnknownLayout) {
-		t.Errorf("CreateAs with layout %d returned %v, want ErrUnknownLayout", ref.Layout, err)
-	}
-}

@@ -15,6 +15,7 @@ import (
 type Writer struct {
 	p        *Pool
 	ref      blobref.Ref
+	owner    blobref.BackRef
 	view     *view // from which the devices were chosen
 	quorum   int
 	written  int64
@@ -27,15 +28,16 @@ type Writer struct {
 	one   replica
 }
 
-// replica is a replica that is being written. err is the reason if it has failed.
+// replica is a replica or a fragment that is being written. err is the reason if it has failed.
 type replica struct {
 	d   *device
+	ref blobref.Ref
 	w   DeviceWriter
 	err error
 }
 
 // Create returns a writer for a blob of size bytes. It chooses a random ID, and the devices that the ring assigns to
-// the partition. The back reference is stored with each replica.
+// the partition. The back reference is stored with each replica or fragment, and must not change during the write.
 func (p *Pool) Create(
 	ctx context.Context, partition blobref.Partition, size int64, owner blobref.BackRef,
 ) (*Writer, error) {
@@ -44,20 +46,26 @@ func (p *Pool) Create(
 
 // CreateAs is like Create, but for a blob that already has an ID, such as one from a backup.
 func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
-	if err := ref.Layout.Validate(); err != nil {
-		return nil, fmt.Errorf("blobpool: create %s: %w", ref.ID, err)
-	}
+	p.clientBytes.Add(ref.Size)
+	return p.create(ctx, ref, owner, true)
+}
+
+// create implements CreateAs. Unless mayEncode is set, it writes replicas whatever the ring wants.
+func (p *Pool) create(ctx context.Context, ref blobref.Ref, owner blobref.BackRef, mayEncode bool) (*Writer, error) {
 	if ref.Size < 0 || ref.Size > MaxBlob {
 		return nil, fmt.Errorf("%w: %d bytes: at most %d", ErrTooLarge, ref.Size, MaxBlob)
 	}
 	if p.closed.Load() {
 		return nil, ErrClosed
 	}
-	w := &Writer{p: p, ref: ref}
+	w := &Writer{p: p, ref: ref, owner: owner}
 	w.replicas = w.first[:0]
 	for {
 		v := p.view.Load()
-		err := w.start(ctx, v, owner)
+		var err error
+		if !mayEncode || CodeOf(v.ring, ref).IsZero() || !w.startFragments(ctx, v) {
+			err = w.start(ctx, v)
+		}
 		if err == nil && p.view.Load() == v {
 			break
 		}
@@ -77,7 +85,7 @@ func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.Back
 
 // start opens a writer on as many devices as the partition has replicas. It prefers healthy primaries, then healthy
 // handoffs, then devices with recent errors.
-func (w *Writer) start(ctx context.Context, v *view, owner blobref.BackRef) error {
+func (w *Writer) start(ctx context.Context, v *view) error {
 	primaries := v.ring.Devices(w.ref.Partition)
 	if len(primaries) == 0 {
 		return fmt.Errorf("%w: the ring has no partition %d", ErrUnavailable, w.ref.Partition)
@@ -92,24 +100,12 @@ func (w *Writer) start(ctx context.Context, v *view, owner blobref.BackRef) erro
 				errs = append(errs, fmt.Errorf("%w: device %d is not attached", ErrUnavailable, id))
 			}
 			return
-		case last && w.has(d) || !last && d.health() != Healthy || d.health() == Broken || !d.acquire():
+		case last && w.has(d) || !last && d.health() != Healthy || d.health() == Broken:
 			return
 		}
-		d.writing.Add(1)
-		bw, err := d.dev.Create(ctx, w.ref, owner)
-		if err != nil {
-			d.writing.Add(-1)
-			d.release()
-			w.p.note(d, err)
+		if err := w.open(ctx, d, w.ref); err != nil {
 			errs = append(errs, fmt.Errorf("device %d: %w", id, err))
-			return
 		}
-		r := &w.one
-		if w.one.d != nil {
-			r = new(replica)
-		}
-		*r = replica{d: d, w: bw}
-		w.replicas = append(w.replicas, r)
 	}
 	for _, id := range primaries {
 		try(id, false)
@@ -142,6 +138,31 @@ func (w *Writer) start(ctx context.Context, v *view, owner blobref.BackRef) erro
 	w.abandon()
 	return w.failure(ctx, n, errs)
 }
+
+// open begins a replica or a fragment on a device, which is nil if it is not attached.
+func (w *Writer) open(ctx context.Context, d *device, ref blobref.Ref) error {
+	if d == nil || !d.acquire() {
+		return fmt.Errorf("%w: the device is not attached", ErrUnavailable)
+	}
+	d.writing.Add(1)
+	bw, err := d.dev.Create(ctx, ref, w.owner)
+	if err != nil {
+		d.writing.Add(-1)
+		d.release()
+		w.p.note(d, err)
+		return err
+	}
+	r := &w.one
+	if w.one.d != nil {
+		r = new(replica)
+	}
+	*r = replica{d: d, ref: ref, w: bw}
+	w.replicas = append(w.replicas, r)
+	return nil
+}
+
+// encodes reports whether the writer turns its input into fragments.
+func (w *Writer) encodes() bool { return w.replicas[0].ref != w.ref }
 
 func (w *Writer) has(d *device) bool {
 	return slices.ContainsFunc(w.replicas, func(r *replica) bool { return r.d == d })
@@ -229,8 +250,8 @@ func (w *Writer) errs() []error {
 	return errs
 }
 
-// Commit returns nil when a majority of the replicas is durable. The others are completed in the background. After an
-// error the blob does not exist, or is an orphan, which the collector deletes later.
+// Commit returns nil when a majority of the replicas is durable, or one fragment more than a read needs. The others are
+// completed in the background. After an error the blob does not exist, or is an orphan for the collector.
 func (w *Writer) Commit(ctx context.Context) error {
 	if w.ended {
 		return ErrClosed
@@ -263,7 +284,7 @@ func (w *Writer) Commit(ctx context.Context) error {
 
 // reportSkipped reports the primaries that were replaced by handoffs, so that they get their replicas.
 func (w *Writer) reportSkipped() {
-	if v := w.p.view.Load(); v.shared && v.ring != w.view.ring { // the replicator may have passed the partition already
+	if v := w.p.view.Load(); v.ring != w.view.ring { // the replicator may have passed the partition already
 		w.skipped = v.ring.Devices(w.ref.Partition)[:1]
 	}
 	for _, id := range w.skipped {

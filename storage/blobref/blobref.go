@@ -6,9 +6,7 @@ package blobref
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"math"
 )
 
 // ID identifies a blob. It consists of 16 random bytes and is never reused.
@@ -44,41 +42,14 @@ type DeviceID uint16
 
 // Ref is what a record stores to find a blob: the ring maps Partition to devices, and the index of each device maps ID
 // to a place.
+//
+// A record always refers to the whole blob, and does not say whether the devices hold replicas or fragments. So a blob
+// can be converted without a change of its record. Only calls of a device name a fragment.
 type Ref struct {
 	ID        ID
 	Partition Partition
-	Layout    Layout
 	Fragment  Fragment
-	Size      int64 // bytes of the body
-}
-
-// Layout says how the bytes of a blob are spread over the devices of its partition.
-type Layout uint8
-
-// Copies is the only layout: each device holds a complete replica. It is the zero value, so references that were
-// stored without a layout have it.
-const Copies Layout = 0
-
-// ErrUnknownLayout means that a newer program has written a reference. Reading the blob as if its layout were Copies
-// would return wrong bytes.
-var ErrUnknownLayout = errors.New("the blob has a layout that needs a newer version of this program")
-
-// Validate returns ErrUnknownLayout unless this program can read and write the layout.
-func (l Layout) Validate() error {
-	if l != Copies {
-		return fmt.Errorf("%w: layout %d", ErrUnknownLayout, l)
-	}
-	return nil
-}
-
-// Placement returns the partition and the layout as the one number that records store. The layout is above the 32 bits
-// of the partition, where programs that know no layouts accept only zeros.
-func (r Ref) Placement() uint64 { return uint64(r.Layout)<<32 | uint64(r.Partition) }
-
-// ParsePlacement reverses Ref.Placement. It returns ErrUnknownLayout for every layout but Copies.
-func ParsePlacement(n uint64) (Partition, Layout, error) {
-	layout := Layout(min(n>>32, math.MaxUint8))
-	return Partition(n), layout, layout.Validate()
+	Size      int64 // bytes of the body, or of the fragment
 }
 
 // MaxOwnerLen is the maximum length of a BackRef.

@@ -37,6 +37,7 @@ type DevicesConfig struct {
 	Store     *cluster.Store
 	DataDirs  []string // directories that must be devices; none on a compute-only node
 	Replicas  int      // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
+	Coding    string   // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
 	Zone      string   // failure domain of new devices
 	Joined    bool     // the server has joined a cluster that another server founded
 	OpenFiles int      // per device
@@ -64,6 +65,11 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 		Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
+	if c.Ring.Coding.On = cfg.Replicas == 0; cfg.Coding != "" {
+		if c.Ring.Coding, err = ring.ParseCoding(cfg.Coding); err != nil {
+			return nil, err
+		}
+	}
 	for _, path := range cfg.DataDirs {
 		// Check the directory first: an unusable one would stay in the ring.
 		if err := PrepareDevice(path); err != nil {
@@ -90,6 +96,11 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		if _, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.SetReplicas(n) }); err != nil {
 			return fmt.Errorf("replicas: %w", err)
 		}
+	}
+	if have := ds.Manager.Ring().Coding().String(); ds.cfg.Coding != "" && ds.cfg.Coding != have {
+		// A restart with an old setting must not convert all data.
+		ds.cfg.Logger.Warn("--erasure-code applies only to a new region; to convert this one, run: aureole ring code "+
+			ds.cfg.Coding, "code", have)
 	}
 	for _, full := range ds.full() {
 		ds.cfg.Logger.Warn(full)

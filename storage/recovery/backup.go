@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
-	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -127,14 +126,7 @@ func missing(
 	more := 0
 	look := func(ref blobref.Ref, name string) error {
 		for _, d := range devices {
-			b, err := d.Open(ctx, ref)
-			if errors.Is(err, blob.ErrNotFound) {
-				continue
-			}
-			if err == nil {
-				err = b.Close()
-			}
-			if err == nil && w.Lost(ref.ID) == nil {
+			if found, err := d.Find(ctx, ref); err == nil && len(found) > 0 && w.Lost(ref.ID) == nil {
 				return nil
 			}
 		}

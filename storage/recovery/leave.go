@@ -24,6 +24,8 @@ import (
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
+	// percentage of the partitions of which the server has too few fragments, so that their large bodies are lost
+	TooFewFragments float64
 	// stores and logs that may have rows which the server lacks; it then keeps bodies without a record
 	Kept    []string
 	Damaged bool // no node had an intact store, so the store must be repaired before the server starts
@@ -292,6 +294,7 @@ func (l *leaving) takeDevices(ctx context.Context, state *local.Store) error {
 			}
 		}
 	}
+	l.report.TooFewFragments = tooFewFragments(m.Ring(), l.report.Lost)
 	_, err = m.Change(ctx, func(b *ring.Builder) (err error) {
 		for _, d := range devices {
 			switch path := paths[d.ID]; {
@@ -306,6 +309,22 @@ func (l *leaving) takeDevices(ctx context.Context, state *local.Store) error {
 		return err
 	})
 	return err
+}
+
+// tooFewFragments returns the percentage of partitions that have more fragments on the lost devices than parity.
+func tooFewFragments(rg *ring.Ring, lost []ring.Device) (percent float64) {
+	for p := range blobref.Partition(rg.Partitions()) {
+		spare := int(rg.Code().Parity)
+		for _, d := range lost {
+			if slices.Contains(rg.FragmentDevices(p), d.ID) {
+				spare--
+			}
+		}
+		if spare < 0 {
+			percent += 100 / float64(rg.Partitions())
+		}
+	}
+	return percent
 }
 
 // removeOthers marks all nodes in the roster except self as removed. So they are refused if this server founds a

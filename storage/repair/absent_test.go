@@ -96,7 +96,7 @@ func TestLastReplicaOfALiveBlobIsCopied(t *testing.T) {
 		want := mc.fill(5)
 		time.Sleep(2 * time.Minute)
 		for id := range blobref.DeviceID(2) {
-			testutil.Must(t, mc.m.Pool().RemoveReplicas(mc.ctx, id+1, refsOf(want)...))
+			testutil.Must(t, mc.m.Pool().DeleteSurplus(mc.ctx, id+1, mc.m.Ring().Version(), refsOf(want)...))
 		}
 		mc.settle()
 		mc.checkPlaced(want)

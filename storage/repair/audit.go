@@ -47,7 +47,7 @@ func (r *Repairer) auditPartition(ctx context.Context, p blobref.Partition, res 
 		if !ok {
 			continue
 		}
-		// Verify without the lock of the partition. repairDamage takes the lock and verifies damaged replicas again.
+		// Verify without the lock of the blob. repairDamage takes the lock and verifies damaged replicas again.
 		err := dev.Each(ctx, p, p+1, func(in blob.Info) error { return r.auditBlob(ctx, id, in.Ref, res) })
 		release()
 		if ctx.Err() != nil {

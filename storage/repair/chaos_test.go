@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	chaosRuns  = flag.Int("chaos.runs", 3, "how many random histories of device changes")
+	chaosRuns  = flag.Int("chaos.runs", 4, "how many random histories of device changes")
 	chaosSteps = flag.Int("chaos.steps", 8, "changes in each")
 )
 
@@ -52,7 +52,12 @@ func (tr *traffic) end() {
 
 func (tr *traffic) write(rng *rand.Rand) {
 	for !tr.stop.Load() {
-		data := body(rng.Uint64(), 20+rng.IntN(100_000))
+		size := 20 + rng.IntN(100_000)
+		if tr.mc.m.Ring().Coding().On {
+			size += rng.IntN(2) * blobref.MinCoded
+			time.Sleep(50 * time.Millisecond) // the disks are in memory
+		}
+		data := body(rng.Uint64(), size)
 		ref, err := tr.mc.put(data)
 		if err != nil {
 			// Two changes at once can leave too few devices for a moment. A write may fail then, but must not be
@@ -153,7 +158,9 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 	case 0:
 		d := mc.newDisk(fmt.Sprint("new", n))
 		d.Weight = 0.5 + rng.Float64()
-		d.Node = fmt.Sprint("n", rng.IntN(2))
+		if !mc.m.Ring().Coding().On {
+			d.Node = fmt.Sprint("n", rng.IntN(2))
+		}
 		id, _, err := mc.m.AddDevice(mc.ctx, d)
 		testutil.Must(mc.t, err)
 		return fmt.Sprint("add ", id)
@@ -212,7 +219,10 @@ func TestRingChangesUnderTrafficLoseNoBlob(t *testing.T) {
 	for seed := range uint64(*chaosRuns) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 7))
-			mc := newMachine(t, 4+rng.IntN(2), []int{3, 1, 2}[seed%3])
+			mc := newMachine(t, 4+rng.IntN(2), []int{3, 1, 2, 3}[seed%4])
+			if seed%4 == 3 {
+				mc.setCoding("auto")
+			}
 			mc.rep.Start()
 			tr := &traffic{mc: mc, want: make(map[blobref.Ref][]byte)}
 			tr.start(seed)
@@ -243,7 +253,11 @@ func TestRingChangesUnderTrafficLoseNoBlob(t *testing.T) {
 			for _, u := range mc.m.Pool().Usage() {
 				replicas += u.Blob.Blobs
 			}
-			if want := int64(len(tr.want) * mc.m.Ring().Width()); replicas != want && tr.failed.Load() == 0 {
+			var want int64
+			for ref := range tr.want {
+				want += int64(len(blobpool.Placement(mc.m.Ring(), ref)))
+			}
+			if replicas != want && tr.failed.Load() == 0 {
 				t.Errorf("%d copies of %d blobs: want %d", replicas, len(tr.want), want)
 			}
 			t.Logf("%d writes, %d refused, %d reads, %d blobs left", tr.writes.Load(), tr.failed.Load(),

@@ -158,7 +158,7 @@ func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (Orpha
 			continue
 		}
 		err := dev.Each(ctx, 0, 0, func(in blob.Info) error {
-			if now.Sub(in.Created) < r.cfg.OrphanGrace || !r.asks(in.Ref, id) {
+			if now.Sub(in.Created) < r.cfg.OrphanGrace || !r.asks(ctx, in.Ref, id) {
 				return nil
 			}
 			return r.orphan(ctx, dev, in.Ref, &res)
@@ -171,23 +171,20 @@ func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (Orpha
 	return res, nil
 }
 
-// asks reports whether a blob is to be checked on this device. If it has several replicas, only the first device that
-// has one checks it.
-func (r *Repairer) asks(ref blobref.Ref, id blobref.DeviceID) bool {
-	for _, first := range r.pool.Ring().Devices(ref.Partition) {
-		if first == id {
+// asks reports whether a blob is to be checked on this device. Of the devices where the blob belongs, only the first
+// that has it checks it.
+func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceID) bool {
+	for _, first := range blobpool.Placement(r.pool.Ring(), ref.Blob()) {
+		if first.Device == id {
 			return true
 		}
-		dev, release, ok := r.pool.Acquire(first)
+		dev, release, ok := r.pool.Acquire(first.Device)
 		if !ok {
 			continue
 		}
-		rd, err := dev.Open(context.Background(), ref)
-		if err == nil {
-			rd.Close()
-		}
+		found, _ := dev.Find(ctx, ref) // in doubt this device checks
 		release()
-		if err == nil {
+		if len(found) > 0 {
 			return false
 		}
 	}
@@ -207,6 +204,7 @@ func (r *Repairer) orphan(ctx context.Context, dev blobpool.Device, ref blobref.
 		res.Unknown++
 		return ctx.Err()
 	}
+	ref = ref.Blob()
 	res.Checked++
 	r.counters.OrphansChecked.Add(1)
 	live, err := r.liveness.Live(ctx, in.Owner, ref)

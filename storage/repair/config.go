@@ -10,10 +10,9 @@ import (
 // Config configures the background work. Rates are in bytes per second, and 0 is no limit. Intervals are the time from
 // the end of a run to the start of the next, and 0 disables the worker.
 type Config struct {
-	ReplicateInterval time.Duration // between full passes; changes of the ring and damage start one at once
-	ReplicateRate     int64
-	MoveRate          int // replicas moved between nodes per second, for blobs that lack no replica; 0 is no limit
-	ReplicateParallel int // blobs copied concurrently, so that they share syncs
+	ReplicateInterval time.Duration // between passes; changes of the ring and damage start one at once
+	BusyShare         int           // percent of the time in which a node repairs while clients use the cluster
+	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration
 	AuditRate     int64
@@ -40,7 +39,7 @@ type Config struct {
 // DefaultConfig returns a configuration that leaves most of a disk's bandwidth to requests.
 func DefaultConfig() Config {
 	return Config{
-		ReplicateInterval: time.Hour, ReplicateRate: 200 << 20, MoveRate: 1000, ReplicateParallel: 8,
+		ReplicateInterval: time.Hour, BusyShare: 10, ReplicateParallel: 8,
 		AuditInterval: 24 * time.Hour, AuditRate: 20 << 20,
 		CollectInterval: 5 * time.Second, CollectBatch: 512,
 		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour, OrphanRate: 1000,
@@ -61,12 +60,14 @@ func (c Config) Validate() error {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.ReplicateRate < 0 || c.MoveRate < 0 || c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 ||
-		c.CompactMinDead < 0 {
+	if c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 || c.CompactMinDead < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {
 		return errors.New("repair: config: parallel pushes and collector batch must be at least 1")
+	}
+	if c.BusyShare < 1 || c.BusyShare > 100 {
+		return fmt.Errorf("repair: config: busy share %d: want 1 to 100", c.BusyShare)
 	}
 	if !(c.CompactDead > 0 && c.CompactDead <= 1) {
 		return fmt.Errorf("repair: config: dead share %v: want more than 0, at most 1", c.CompactDead)

@@ -2,17 +2,17 @@ package repair
 
 import "sync/atomic"
 
-// Counters has totals since the start. Only Misplaced, Short, Fewest, PassVersion and Lost can decrease.
+// Counters has totals since the start. Only Misplaced, AuditPosition and Lost can decrease. Fragments count as
+// replicas.
 type Counters struct {
-	ReplicatePasses atomic.Int64
-	ReplicatedBlobs atomic.Int64 // replicas created
-	ReplicatedBytes atomic.Int64
-	RemovedReplicas atomic.Int64 // replicas deleted because all primaries have theirs
-	ReplicateFailed atomic.Int64 // replicas that could not be created
-	Misplaced       atomic.Int64 // replicas that were missing or on a wrong device at the end of the last pass
-	Short, Fewest   atomic.Int64 // of the last pass; see PassResult
-	// version of the ring at the start of the last pass; Misplaced does not apply to a newer one
-	PassVersion      atomic.Uint64
+	ReplicatePasses  atomic.Int64
+	ReplicatedBlobs  atomic.Int64 // replicas created
+	ReplicatedBytes  atomic.Int64
+	RemovedReplicas  atomic.Int64 // replicas deleted because all primaries have theirs
+	ReplicateFailed  atomic.Int64 // replicas that could not be created
+	Misplaced        atomic.Int64 // replicas that were missing or on a wrong device at the end of the last pass
+	ListedBlobs      atomic.Int64 // blobs that the replicator has listed, because digests showed work or differed
+	Deferred         atomic.Int64 // damage reports that have left work for a pass
 	AuditPasses      atomic.Int64
 	AuditPosition    atomic.Int64 // partitions that the running or the last pass has verified
 	AuditedBlobs     atomic.Int64
@@ -32,4 +32,9 @@ type Counters struct {
 	CompactRuns      atomic.Int64
 	CompactReclaimed atomic.Int64
 	Errors           atomic.Int64 // runs that ended with an error
+
+	progress progressMeter
 }
+
+// Progress describes the running pass of the replicator.
+func (c *Counters) Progress() Progress { return c.progress.get() }

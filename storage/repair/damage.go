@@ -1,17 +1,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// ErrUnrepairable means that a replica is damaged and no other device has a good one. The replica is kept.
+// ErrUnrepairable means that a replica or a fragment is damaged, and is kept because the others cannot replace it.
 var ErrUnrepairable = errors.New("repair: no good replica to repair from")
 
 func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
@@ -22,10 +23,10 @@ func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
 // lacks. It reports whether it has changed anything.
 func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, error) {
 	key := unrepairableKey{d.Ref.ID, d.Device}
+	defer r.lock(d.Ref.ID)()
 	if r.givenUp(key) {
 		return false, nil
 	}
-	defer r.lock(d.Ref.Partition)()
 	var bad error
 	if !errors.Is(d.Err, blob.ErrNotFound) && !errors.Is(d.Err, blobpool.ErrHandoff) {
 		var err error
@@ -52,14 +53,14 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		changed = true
 		r.log.Warn("damaged replica quarantined", "blob", d.Ref.ID, "device", d.Device, "err", bad)
 	}
-	copied, err := r.refill(ctx, d.Ref)
+	copied, err := r.refill(ctx, d.Ref.Blob())
 	if err != nil {
 		return changed, err
 	}
 	if bad != nil {
 		// If the files of a device were deleted while it is open, it accepts the new replica, but loses it at once. Do
 		// not count that as repaired, and do not try again immediately.
-		again, err := r.verify(ctx, d.Device, d.Ref, r.replicateLimit)
+		again, err := r.verify(ctx, d.Device, d.Ref, nil)
 		if err != nil {
 			return changed, err
 		}
@@ -86,32 +87,31 @@ func (r *Repairer) verify(ctx context.Context, id blobref.DeviceID, ref blobref.
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case damaged(err) != 0:
+	case errors.As(err, new(*blob.CorruptError)):
 		return err, nil
 	}
 	return nil, err
 }
 
-// replaceable returns nil if another device has an undamaged replica, which it reads completely.
-func (r *Repairer) replaceable(ctx context.Context, ref blobref.Ref, except blobref.DeviceID) error {
-	for _, id := range r.pool.Attached() {
-		if id == except {
-			continue
-		}
-		dev, release, ok := r.pool.Acquire(id)
+// replaceable returns nil if the blob can be read without a damaged replica or fragment. It reads enough others
+// completely.
+func (r *Repairer) replaceable(ctx context.Context, ref blobref.Ref, id blobref.DeviceID) error {
+	have, _ := r.pool.Locate(ctx, ref.Blob()) // only the devices that respond can help
+	var good blobpool.Locations
+	for _, l := range have.Without(blobpool.Location{Device: id, Ref: ref}) {
+		dev, release, ok := r.pool.Acquire(l.Device)
 		if !ok {
 			continue
 		}
-		err := dev.Verify(ctx, ref, r.replicateLimit.wait)
+		if dev.Verify(ctx, l.Ref, nil) == nil {
+			good = append(good, l)
+		}
 		release()
-		if err == nil {
+		if good.Readable() {
 			return nil
 		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
 	}
-	return ErrUnrepairable
+	return cmp.Or(ctx.Err(), ErrUnrepairable)
 }
 
 func (r *Repairer) quarantine(ctx context.Context, id blobref.DeviceID, ref blobref.Ref) error {
@@ -127,36 +127,49 @@ func (r *Repairer) quarantine(ctx context.Context, id blobref.DeviceID, ref blob
 	return nil
 }
 
-// refill copies a blob to the primaries that do not have it.
+// refill writes the replicas or fragments that a blob lacks. It leaves the surplus to the replicator.
 func (r *Repairer) refill(ctx context.Context, ref blobref.Ref) (copied int, err error) {
-	var have []blobref.DeviceID
-	for _, id := range r.pool.Attached() {
-		dev, release, ok := r.pool.Acquire(id)
-		if !ok {
-			continue
-		}
-		if _, err := dev.Stat(ctx, ref); err == nil {
-			have = append(have, id)
-		}
-		release()
-	}
+	have, _ := r.pool.Locate(ctx, ref) // devices that do not respond are not writable either
 	if len(have) == 0 {
 		return 0, nil // deleted in the meantime
 	}
-	var errs []error
-	for _, id := range r.pool.Ring().Devices(ref.Partition) {
-		if slices.Contains(have, id) {
-			continue
-		}
-		switch err := r.push(ctx, ref, have, id); {
-		case err == nil:
-			copied++
-		case errors.Is(err, errGone):
-			return copied, nil
-		case errors.Is(err, blob.ErrBusy): // a writer is still writing it, so the report came too early
-		default:
-			errs = append(errs, fmt.Errorf("to device %d: %w", id, err))
+	pl := newPlanner(r.pool)
+	var done blobpool.Locations
+	if next := pl.plan(have); len(next.write) > 0 {
+		if done, err = r.rebuild(ctx, have, next.write); errors.Is(err, blobpool.ErrNotFound) {
+			return 0, nil
 		}
 	}
-	return copied, errors.Join(errs...)
+	if next := pl.plan(append(have, done...)); !next.idle() || next.blocked > 0 {
+		r.deferToPass()
+	}
+	if errors.Is(err, blob.ErrBusy) { // a writer is still writing it, so the report came too early
+		err = nil
+	}
+	return len(done), err
+}
+
+// deferToPass notes that a blob needs the replicator. In a cluster, the coordinator sees the counter and wakes all
+// nodes. A single server wakes itself in watch.
+func (r *Repairer) deferToPass() { r.counters.Deferred.Add(1) }
+
+// repairReported processes damage reports.
+func (r *Repairer) repairReported(ctx context.Context) {
+	pace := r.newPacer()
+	defer pace.wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case d := <-r.damage:
+			pace.start(ctx, d.Ref.Blob().Size, func() {
+				_, err := r.repairDamage(ctx, d)
+				if err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
+					r.counters.Errors.Add(1)
+					r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID,
+						"err", err)
+				}
+			})
+		}
+	}
 }

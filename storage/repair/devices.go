@@ -1,10 +1,10 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -90,8 +90,8 @@ func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force b
 // Removable returns ErrNotEmpty unless a device has no blobs and gets none.
 func (m *Manager) Removable(ctx context.Context, d ring.Device) error {
 	rg := m.Ring()
-	for p := range rg.Partitions() {
-		if rg.IsPrimary(blobref.Partition(p), d.ID) {
+	for p := range blobref.Partition(rg.Partitions()) {
+		if rg.IsPrimary(p, d.ID) || slices.Contains(rg.FragmentDevices(p), d.ID) {
 			return fmt.Errorf("%w: device %d: the ring still places partitions on it", ErrNotEmpty, d.ID)
 		}
 	}
@@ -180,22 +180,27 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 	return nil
 }
 
-// converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs
+// Converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs
 // further steps, it makes the next one at once. It does not have to wait for the window in which a partition is not
 // moved again.
-func (m *Manager) converged(version uint64) {
+func (m *Manager) Converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring
 	idle := rg.Version() != version || m.mu.rested == version || m.mu.closed
 	m.mu.Unlock()
-	if idle || rg.Report().Misplaced == 0 {
+	if idle {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	errRest := errors.New("nothing to move")
-	_, err := m.changeIf(ctx, func(b *ring.Builder) error { b.Settle(); return nil }, func(p *ring.Plan) error {
-		if len(p.Moves) == 0 {
+	_, err := m.changeIf(ctx, func(b *ring.Builder) error {
+		if b.Settle(); m.Ring() != rg || rg.Report().Misplaced == 0 {
+			return errRest
+		}
+		return nil
+	}, func(p *ring.Plan) error {
+		if len(p.Moves)+len(p.FragmentMoves) == 0 {
 			return errRest
 		}
 		return nil
@@ -273,7 +278,7 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	if len(back) == 0 || !kv.Coordinates(ctx, m.cfg.Store) {
 		return
 	}
-	held := make(map[blobref.DeviceID][]blobref.Partition)
+	held := make(map[blobref.DeviceID][]ring.Held)
 	for _, u := range back {
 		if partitions, err := m.partitionsOn(ctx, u.Device.ID); err != nil {
 			m.log.Warn("device is back, but cannot be listed", "device", u.Device.ID, "err", err)
@@ -302,13 +307,16 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 }
 
 // partitionsOn returns the partitions of which a device has blobs.
-func (m *Manager) partitionsOn(ctx context.Context, id blobref.DeviceID) ([]blobref.Partition, error) {
+func (m *Manager) partitionsOn(ctx context.Context, id blobref.DeviceID) (held []ring.Held, err error) {
 	dev, release, ok := m.pool.Acquire(id)
 	if !ok {
 		return nil, blobpool.ErrUnavailable
 	}
 	defer release()
-	found := make(map[blobref.Partition]bool)
-	err := dev.Each(ctx, 0, 0, func(in blob.Info) error { found[in.Ref.Partition] = true; return nil })
-	return slices.Sorted(maps.Keys(found)), err
+	digests, err := digestsOf(ctx, m.cfg.Store, dev, m.Ring())
+	for g := range digests {
+		held = append(held, ring.Held{Partition: g.Partition, Fragment: g.Fragment})
+	}
+	slices.SortFunc(held, func(a, b ring.Held) int { return cmp.Compare(a.Partition, b.Partition) })
+	return held, err
 }

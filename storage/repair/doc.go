@@ -4,8 +4,10 @@
 //
 // # Guarantees
 //
-//   - Moving blobs loses nothing. The replicator copies a blob to the primaries that do not have it. It deletes a
-//     replica from another device only after all primaries have theirs, and never below the write quorum.
+//   - Moving blobs loses nothing. The replicator writes the replicas or fragments that the ring wants. It deletes
+//     others only after all of these are durable, and never below the write quorum. A conversion is such a move.
+//   - Every node repairs its own partitions, the least redundant blobs first, and yields to clients. A partition is
+//     listed only if the digests of its devices differ or show work.
 //   - A device that was marked as failed because it did not respond becomes active again when it works. It keeps its
 //     replicas. Those of blobs that were deleted meanwhile are not copied, but deleted; see obsolete.go.
 //   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of
@@ -27,7 +29,7 @@
 //
 // # Locks
 //
-// Work on a blob locks its partition (Repairer.lock), so that different kinds of work never change its replicas at the
+// Work on a blob locks that blob (Repairer.lock), so that different kinds of work never change its replicas at the
 // same time. No other lock is acquired after that. Repairer.passes allows one run of each kind of work at a time, and
 // is locked first.
 package repair

@@ -16,14 +16,6 @@ func newLimiter(perSecond int64) *limiter {
 	return &limiter{rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<30)))}
 }
 
-// newPacer is like newLimiter, but allows no burst.
-func newPacer(perSecond int) *limiter {
-	if perSecond <= 0 {
-		return nil
-	}
-	return &limiter{rate.NewLimiter(rate.Limit(perSecond), 1)}
-}
-
 // wait blocks until n more are allowed.
 func (l *limiter) wait(ctx context.Context, n int) error {
 	if l == nil {

@@ -153,7 +153,7 @@ func (m *Manager) Attach(r *Repairer) {
 	m.mu.repairer = r
 	m.mu.Unlock()
 	r.store = m.cfg.Store
-	r.onConverged(m.converged)
+	r.converged = m.Converged
 	if r.cfg.FailAfter > 0 {
 		r.onTick(m.failBroken(r.cfg.FailAfter))
 		r.onTick(m.returnAbsent)
@@ -269,6 +269,10 @@ func (m *Manager) Stage(
 			"add a node or a device first, or keep fewer replicas by --replicas", ErrBelowQuorum, next.Quorum(),
 			next.Width())
 	}
+	if next.Coding().On && !rg.Coding().On && !kv.Reached(m.cfg.Store, kv.SixthVersion) {
+		return nil, nil, fmt.Errorf("%w: erasure coding needs cluster version %d; upgrade all nodes first",
+			ring.ErrInvalid, kv.SixthVersion)
+	}
 	batch.Put([]byte(ringKey), next.Append(nil))
 	return next, plan, nil
 }
@@ -309,7 +313,8 @@ func (m *Manager) changeIf(
 			return nil, fmt.Errorf("repair: write the ring: %w", err)
 		}
 		m.adopt(next)
-		m.log.Info("ring changed", "version", next.Version(), "moves", len(plan.Moves), "pending", plan.Pending)
+		m.log.Info("ring changed", "version", next.Version(), "moves", len(plan.Moves), "pending", plan.Pending,
+			"code", next.Code().String())
 		return plan, nil
 	}
 }

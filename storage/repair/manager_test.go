@@ -198,7 +198,7 @@ func TestRemovedDeviceIsClosedAfterItsLastReader(t *testing.T) {
 	mc.settle()
 	r, err := mc.m.Pool().Open(mc.ctx, ref)
 	testutil.Must(t, err)
-	id := r.Device()
+	id := mc.m.Ring().Devices(ref.Partition)[0] // which readers try first
 	mc.change(func(b *ring.Builder) error { return b.Drain(id) })
 	mc.settle()
 	ctx, cancel := context.WithTimeout(mc.ctx, 20*time.Millisecond)

@@ -3,64 +3,52 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
 // The collector does not wait for a failed device, so a device that returns has blobs of deleted objects. To the
 // replicator they look like blobs that have lost their other replicas. Only their owner can tell the two apart.
 
-// dropObsolete reports whether a blob that lacks replicas is obsolete, and must not be copied. It deletes the blob as
-// soon as the owner permits that; until then waiting is 1. In doubt a blob is not obsolete.
-func (r *Repairer) dropObsolete(
-	ctx context.Context, rg *ring.Ring, h holders, unreadable []blobref.DeviceID,
-) (obsolete bool, waiting int64) {
+// dropObsolete examines a blob that lacks replicas or fragments. unused says that nothing refers to the blob now; in
+// doubt it is false. keep is false if the blob is obsolete, and must not be copied. Such a blob is deleted as soon as
+// its owner permits that, and counted as obsolete until then.
+func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult) (unused, keep bool) {
+	r, ref := ps.r, h.have[0].Ref.Blob()
 	// A blob that a device has kept through its absence is at least as old as that absence.
-	if r.liveness == nil || time.Since(h.created) < cmp.Or(r.cfg.FailAfter, r.cfg.OrphanGrace) {
-		return false, 0
+	young := time.Since(h.created) < cmp.Or(r.cfg.FailAfter, r.cfg.OrphanGrace)
+	// A write that may still commit has a quorum. A blob with a quorum is left to the search for orphans, which waits
+	// much longer, and so it must not hold up a drain.
+	replicas := h.have.WithCode(blobref.Code{})
+	hasQuorum := len(replicas) >= ps.ring.Quorum() || h.have.Without(replicas...).Readable()
+	if r.liveness == nil || young && h.have.Readable() || hasQuorum && slices.ContainsFunc(h.have, ps.planner.leaving) {
+		return false, true
 	}
-	// A write that may still commit has a quorum of replicas. A blob with a quorum is left to the search for orphans,
-	// which waits much longer, and so it must not hold up a drain.
-	hasQuorum := len(h.ids) >= rg.Quorum()
-	leaving := func(id blobref.DeviceID) bool { d, _ := rg.Device(id); return !d.Takes() && d.State != ring.Failed }
-	if hasQuorum && (len(h.ids) >= rg.Width() || slices.ContainsFunc(h.ids, leaving)) {
-		return false, 0
+	owner, err := r.pool.Owner(ctx, h.have)
+	if err != nil {
+		return false, !errors.Is(err, blobpool.ErrNotFound)
 	}
-	owner, ok := r.ownerOf(ctx, h)
-	if !ok {
-		return false, 0
-	}
-	if used, err := r.liveness.Referenced(ctx, owner, h.ref); used || err != nil {
-		return false, 0
-	}
-	if hasQuorum || len(unreadable) > 0 {
-		return true, 0
-	}
-	if live, err := r.liveness.Live(ctx, owner, h.ref); live || err != nil {
-		return true, 1
-	}
-	for _, id := range h.ids {
-		if r.pool.RemoveReplicas(ctx, id, h.ref) != nil {
-			return true, 1
+	if used, err := r.liveness.Referenced(ctx, owner, ref); used || err != nil {
+		if young { // the listing may have met the commits of the fragments
+			now, _ := r.pool.Locate(ctx, ref) // what was found is enough
+			return false, !now.Readable()
 		}
+		return false, true
 	}
-	r.counters.OrphansRemoved.Add(1)
-	return true, 0
-}
-
-// ownerOf returns the back reference of a blob, from the first replica that can be read.
-func (r *Repairer) ownerOf(ctx context.Context, h holders) (blobref.BackRef, bool) {
-	for _, id := range h.ids {
-		if dev, release, ok := r.pool.Acquire(id); ok {
-			in, err := dev.Stat(ctx, h.ref)
-			release()
-			if err == nil {
-				return in.Owner, true
-			}
-		}
+	ps.mu.Lock()
+	unknown := len(ps.unreadable) > 0
+	ps.mu.Unlock()
+	if young || hasQuorum || unknown {
+		return true, !h.have.Readable()
 	}
-	return nil, false
+	if live, err := r.liveness.Live(ctx, owner, ref); live || err != nil || r.pool.Delete(ctx, ref) != nil {
+		counts.Obsolete++
+	} else {
+		r.counters.OrphansRemoved.Add(1)
+	}
+	return true, false
 }

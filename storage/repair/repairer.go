@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -16,20 +15,24 @@ import (
 
 // Repairer does the background work for the blobs of a pool. All methods are safe for concurrent use.
 type Repairer struct {
-	cfg      Config
-	log      *slog.Logger
-	repeats  repeats // limits log messages about single blobs
-	pool     *blobpool.Pool
-	source   Source
-	liveness Liveness
-	counters Counters
-	store    kv.Store // says which node runs the replicator and the collector; nil until Manager.Attach
+	cfg       Config
+	log       *slog.Logger
+	repeats   repeats // limits log messages about single blobs
+	pool      *blobpool.Pool
+	source    Source
+	liveness  Liveness
+	counters  Counters
+	store     kv.Store                 // knows of other nodes and their version; nil until Manager.Attach
+	converged func(ringVersion uint64) // Manager.Converged; nil until Manager.Attach
 
 	wakes, served atomic.Int64 // number of calls of Wake, and of calls before the last complete pass
+	changes       atomic.Int64 // number of events that end a running pass; see watch
+	lastPass      atomic.Pointer[PassResult]
+	load          load
 
-	replicateLimit, moveLimit, auditLimit, orphanLimit, compactLimit *limiter
+	auditLimit, orphanLimit, compactLimit *limiter
 
-	locks  [256]sync.Mutex // of partitions
+	locks  [256]sync.Mutex // of blobs
 	passes struct{ replicate, audit, collect, orphan, compact sync.Mutex }
 
 	damage    chan blobpool.Damage
@@ -43,10 +46,9 @@ type Repairer struct {
 
 	mu struct {
 		sync.Mutex
-		cancel    context.CancelFunc
-		done      sync.WaitGroup
-		converged []func(version uint64) // called after a pass that has found all blobs on the right devices
-		ticks     []func(ctx context.Context, now time.Time)
+		cancel context.CancelFunc
+		done   sync.WaitGroup
+		ticks  []func(ctx context.Context, now time.Time)
 	}
 }
 
@@ -66,7 +68,6 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	}
 	r := &Repairer{
 		cfg: cfg, log: cfg.Logger, repeats: repeats{log: cfg.Logger}, pool: pool, source: source, liveness: liveness,
-		replicateLimit: newLimiter(cfg.ReplicateRate), moveLimit: newPacer(cfg.MoveRate),
 		auditLimit: newLimiter(cfg.AuditRate), orphanLimit: newLimiter(int64(cfg.OrphanRate)),
 		compactLimit: newLimiter(cfg.CompactRate), damage: make(chan blobpool.Damage, 1024),
 		wake: make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
@@ -86,7 +87,7 @@ func (r *Repairer) report(d blobpool.Damage) {
 	case r.damage <- d:
 	default:
 		r.counters.DamageDropped.Add(1)
-		r.Wake()
+		r.deferToPass()
 	}
 }
 
@@ -99,23 +100,12 @@ func (r *Repairer) Wake() {
 	}
 }
 
-// PassDue reports whether a replicator pass was requested and has not ended yet.
-func (r *Repairer) PassDue() bool { return r.served.Load() != r.wakes.Load() }
-
 // WakeAudit requests a full audit.
 func (r *Repairer) WakeAudit() {
 	select {
 	case r.auditWake <- struct{}{}:
 	default:
 	}
-}
-
-// onConverged adds a function that is called after a pass that has found all blobs on the right devices. Its argument
-// is the version of the ring.
-func (r *Repairer) onConverged(f func(version uint64)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.mu.converged = append(r.mu.converged, f)
 }
 
 // onTick adds a function that is called regularly while the workers run, often enough for FailAfter. It must be called
@@ -142,7 +132,8 @@ func (r *Repairer) Start() {
 	}
 	r.mu.done.Go(func() { r.repairReported(ctx) })
 	if r.cfg.ReplicateInterval > 0 {
-		r.mu.done.Go(func() { kv.Coordinate(ctx, r.store, r.replicate) })
+		r.mu.done.Go(func() { r.replicate(ctx) })
+		r.mu.done.Go(func() { r.watch(ctx) })
 	}
 	worker("audit", r.cfg.AuditInterval, r.auditWake, func(ctx context.Context) error {
 		_, err := r.AuditOnce(ctx)
@@ -165,7 +156,6 @@ func (r *Repairer) Start() {
 				return nil
 			})
 	}
-	r.Wake()
 	r.auditIfDamaged()
 }
 
@@ -247,25 +237,9 @@ func (r *Repairer) replicate(ctx context.Context) {
 	}
 }
 
-// repairReported processes damage reports.
-func (r *Repairer) repairReported(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case d := <-r.damage:
-			if _, err := r.repairDamage(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
-				r.counters.Errors.Add(1)
-				r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID,
-					"err", err)
-			}
-		}
-	}
-}
-
-// lock locks a partition and returns the function that unlocks it.
-func (r *Repairer) lock(p blobref.Partition) func() {
-	m := &r.locks[int(p)%len(r.locks)]
+// lock locks a blob and returns the function that unlocks it.
+func (r *Repairer) lock(id blobref.ID) func() {
+	m := &r.locks[id[0]]
 	m.Lock()
 	return m.Unlock
 }

@@ -74,7 +74,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 		mc.cfg.Devices = append(mc.cfg.Devices, mc.newDisk(fmt.Sprint("disk", i)))
 	}
 	mc.rcfg = repair.DefaultConfig()
-	mc.rcfg.ReplicateRate, mc.rcfg.AuditRate, mc.rcfg.CompactRate, mc.rcfg.CompactMinDead = 0, 0, 0, 1
+	mc.rcfg.AuditRate, mc.rcfg.CompactRate, mc.rcfg.CompactMinDead = 0, 0, 1
 	mc.rcfg.CollectInterval = 10 * time.Millisecond
 	mc.start()
 	t.Cleanup(func() {
@@ -169,7 +169,7 @@ func (mc *machine) mustPut(data []byte) blobref.Ref {
 }
 
 func (mc *machine) get(ref blobref.Ref) ([]byte, error) {
-	r, err := mc.m.Pool().Open(mc.ctx, ref)
+	r, err := mc.m.Pool().OpenRange(mc.ctx, ref, 0, ref.Size)
 	if err != nil {
 		return nil, err
 	}
@@ -179,23 +179,27 @@ func (mc *machine) get(ref blobref.Ref) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// replicas verifies every replica of a blob and returns the devices with a good replica.
+// replicas returns the devices with a good replica or fragment of a blob, once for each.
 func (mc *machine) replicas(ref blobref.Ref) (ids []blobref.DeviceID) {
-	for _, id := range mc.m.Pool().Attached() {
-		dev, release, ok := mc.m.Pool().Acquire(id)
-		if !ok {
-			continue
-		}
-		if dev.Verify(mc.ctx, ref, nil) == nil {
-			in, err := dev.Stat(mc.ctx, ref)
-			if err != nil || string(in.Owner) != "owner of it" {
-				mc.t.Errorf("copy on device %d: owner %q, %v", id, in.Owner, err)
-			}
-			ids = append(ids, id)
-		}
-		release()
+	for _, l := range mc.verified(ref) {
+		ids = append(ids, l.Device)
 	}
-	return ids
+	return sorted(ids)
+}
+
+// verified returns the good replicas and fragments of a blob.
+func (mc *machine) verified(ref blobref.Ref) blobpool.Locations {
+	return testutil.MustGet(mc.m.Pool().Locate(mc.ctx, ref))(mc.t).Filter(func(l blobpool.Location) bool {
+		dev, release, _ := mc.m.Pool().Acquire(l.Device)
+		defer release()
+		if dev.Verify(mc.ctx, l.Ref, nil) != nil {
+			return false
+		}
+		if in, err := dev.Stat(mc.ctx, l.Ref); err != nil || string(in.Owner) != "owner of it" {
+			mc.t.Errorf("copy on device %d: owner %q, %v", l.Device, in.Owner, err)
+		}
+		return true
+	})
 }
 
 func sorted(ids []blobref.DeviceID) []blobref.DeviceID {
@@ -213,7 +217,8 @@ func (mc *machine) checkPlaced(want map[blobref.Ref][]byte) {
 			mc.t.Errorf("blob %s: %d bytes of %d, %v", ref.ID, len(got), len(data), err)
 			continue
 		}
-		if have, want := mc.replicas(ref), sorted(rg.Devices(ref.Partition)); !slices.Equal(have, want) {
+		have, want := mc.verified(ref), blobpool.Placement(rg, ref)
+		if len(have) != len(want) || want.Without(have...) != nil {
 			mc.t.Errorf("blob %s in partition %d: good copies on %v, want %v", ref.ID, ref.Partition, have, want)
 		}
 	}

@@ -27,6 +27,11 @@ func (d countedListings) Each(ctx context.Context, from, to blobref.Partition, f
 	return d.Remote.Each(ctx, from, to, fn)
 }
 
+func (d countedListings) Digests(ctx context.Context, ringVersion uint64) (blob.Digests, error) {
+	d.calls.Add(1)
+	return d.Remote.Digests(ctx, ringVersion)
+}
+
 func TestPassDoesNotAskAnUnavailableNodeForEachPartition(t *testing.T) {
 	for _, blobs := range []int{0, 20} {
 		for _, state := range []string{"starting", "stopped"} {

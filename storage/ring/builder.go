@@ -28,6 +28,7 @@ type Config struct {
 	Overload float64       // see Ring.Overload; 0.1 is ten percent
 	Window   time.Duration // see Ring.Window
 	Salt     uint64        // seed of the hash, so that users cannot choose names that fall into one partition
+	Coding   Coding        // how large blobs are stored
 }
 
 // DefaultConfig returns the configuration for a single node with one device.
@@ -44,6 +45,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("%w: %d replicas: want 1 to %d", ErrInvalid, c.Replicas, MaxReplicas)
 	case !(c.Overload >= 0) || math.IsInf(c.Overload, 0):
 		return fmt.Errorf("%w: overload %v: want a finite number from 0", ErrInvalid, c.Overload)
+	case !c.Coding.Code.IsZero() && (!c.Coding.On || !c.Coding.Code.Valid()):
+		return fmt.Errorf("%w: erasure code %v", ErrInvalid, c.Coding.Code)
 	case c.Window < 0:
 		return fmt.Errorf("%w: window %v is negative", ErrInvalid, c.Window)
 	}
@@ -60,7 +63,7 @@ type Builder struct {
 	nextID  uint32
 	devices []Device
 	settled bool
-	held    map[blobref.DeviceID][]blobref.Partition // see Return
+	held    map[blobref.DeviceID][]Held // see Return
 }
 
 // New returns a builder for a ring that has no devices yet.
@@ -76,7 +79,14 @@ func New(c Config) (*Builder, error) {
 func (r *Ring) Edit() *Builder {
 	return &Builder{
 		prev: r, power: r.power, salt: r.salt, version: r.version, nextID: r.nextID, devices: slices.Clone(r.devices),
-		cfg: Config{Power: int(r.power), Replicas: r.replicas, Overload: r.overload, Window: r.window, Salt: r.salt},
+		cfg: r.config(),
+	}
+}
+
+func (r *Ring) config() Config {
+	return Config{
+		Power: int(r.power), Replicas: r.replicas, Overload: r.overload, Window: r.window, Salt: r.salt,
+		Coding: r.coding,
 	}
 }
 
@@ -167,11 +177,17 @@ func (b *Builder) MarkAbsent(id blobref.DeviceID) error {
 	return b.change(id, func(d *Device) { d.State, d.Absent = Failed, true })
 }
 
+// Held is a partition of which a device has replicas, or fragments of one code and index.
+type Held struct {
+	Partition blobref.Partition
+	Fragment  blobref.Fragment
+}
+
 // Return activates a failed device that still has the blobs of some partitions. The device gets those partitions back
 // at once, as far as its share and the dispersion allow, so that their blobs need not be copied.
-func (b *Builder) Return(id blobref.DeviceID, held []blobref.Partition) error {
+func (b *Builder) Return(id blobref.DeviceID, held []Held) error {
 	if b.held == nil {
-		b.held = make(map[blobref.DeviceID][]blobref.Partition)
+		b.held = make(map[blobref.DeviceID][]Held)
 	}
 	b.held[id] = held
 	return b.Activate(id)
@@ -257,13 +273,14 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	next := &Ring{
 		version: b.version + 1, power: b.power, replicas: b.cfg.Replicas, width: l.width, salt: b.salt,
 		overload: b.cfg.Overload, window: b.cfg.Window, nextID: b.nextID, devices: slices.Clone(b.devices),
-		table: l.ids(), moved: moved,
+		table: l.ids(), moved: moved, coding: b.cfg.Coding, domains: newDomains(b.devices),
 	}
 	plan := newPlan(b.prev, next)
 	for _, m := range plan.Moves {
 		moved[m.Partition] = nowMin
 	}
-	plan.Pending = l.pending()
+	b.placeFragments(next, plan, l.rng)
+	plan.Pending = l.pending() + next.pendingFragments()
 	return next, plan, nil
 }
 

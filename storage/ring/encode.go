@@ -20,13 +20,18 @@ import (
 //	number of move times | move times, ascending, each as difference to the one before |
 //	table: place of each replica's device in the list, in ceil(log2(devices)) bits, little endian bit order |
 //	times: place of each partition's time in the list of times, 0 is "not moved", in as many bits as needed |
+//	format 2 only: place of each fragment's device in the list, like the table |
 //	CRC32C of all before (4 bytes, little endian)
+//
+// A ring whose Coding is on has format 2, which programs before kv.SixthVersion refuse. It has four more bytes after
+// the format: data and parity of the code that was asked for, and of the code in use.
 //
 // 2^16 partitions with 3 replicas take 98 KiB on 16 devices and 295 KiB on 4,096 devices, plus the names of the devices
 // and the times of moves.
 const (
-	magic  = "ARNG"
-	format = 1
+	magic       = "ARNG"
+	format      = 1
+	codedFormat = 2
 )
 
 // ErrCorrupt means that the bytes are not a ring in a format that this program knows.
@@ -38,7 +43,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (r *Ring) Append(b []byte) []byte {
 	start := len(b)
 	b = append(b, magic...)
-	b = append(b, format)
+	if r.coding.On {
+		b = append(b, codedFormat, r.coding.Code.Data, r.coding.Code.Parity, r.code.Data, r.code.Parity)
+	} else {
+		b = append(b, format)
+	}
 	b = binary.AppendUvarint(b, r.version)
 	b = binary.AppendUvarint(b, uint64(r.power))
 	b = binary.AppendUvarint(b, uint64(r.replicas))
@@ -84,6 +93,9 @@ func (r *Ring) Append(b []byte) []byte {
 	for _, t := range r.moved {
 		w.put(timeAt[t], n)
 	}
+	for _, id := range r.fragments {
+		w.put(place[id], indexBits(len(r.devices)))
+	}
 	b = w.flush()
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
@@ -116,19 +128,24 @@ func Decode(b []byte) (*Ring, error) {
 	if len(b) < len(magic)+1+4 || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
 	}
-	if f := b[len(magic)]; f != format {
-		return nil, fmt.Errorf("%w: format %d: this program knows %d", ErrCorrupt, f, format)
+	if f := b[len(magic)]; f != format && f != codedFormat {
+		return nil, fmt.Errorf("%w: format %d: this program knows %d", ErrCorrupt, f, codedFormat)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	if crc32.Checksum(body, castagnoli) != sum {
 		return nil, fmt.Errorf("%w: checksum", ErrCorrupt)
 	}
-	return decodeBody(body[len(magic)+1:])
+	return decodeBody(body[len(magic):])
 }
 
 func decodeBody(b []byte) (*Ring, error) {
 	d := decoder{b: b}
-	r := &Ring{version: d.uvarint(math.MaxUint64)}
+	r := new(Ring)
+	if d.byte() == codedFormat {
+		r.coding = Coding{On: true, Code: blobref.Code{Data: d.byte(), Parity: d.byte()}}
+		r.code = blobref.Code{Data: d.byte(), Parity: d.byte()}
+	}
+	r.version = d.uvarint(math.MaxUint64)
 	r.power = uint8(d.uvarint(MaxPower))
 	r.replicas = int(d.uvarint(MaxReplicas))
 	r.width = int(d.uvarint(MaxReplicas))
@@ -163,21 +180,13 @@ func decodeBody(b []byte) (*Ring, error) {
 		return nil, d.err
 	}
 	tableBits, timeBits := indexBits(n), indexBits(len(times))
-	if want := (parts*r.width*tableBits + parts*timeBits + 7) / 8; len(d.b) != want {
+	if want := (parts*(r.width+r.code.Width())*tableBits + parts*timeBits + 7) / 8; len(d.b) != want {
 		return nil, fmt.Errorf("%w: table of %d bytes: want %d", ErrCorrupt, len(d.b), want)
 	}
 	br := bitReader{b: d.b}
-	r.table = make([]blobref.DeviceID, parts*r.width)
-	for i := range r.table {
-		k := br.get(tableBits)
-		if int(k) >= n {
-			return nil, fmt.Errorf("%w: partition %d: no device %d", ErrCorrupt, i/r.width, k)
-		}
-		r.table[i] = r.devices[k].ID
-		row := r.table[i-i%r.width : i]
-		if slices.Contains(row, r.table[i]) {
-			return nil, fmt.Errorf("%w: partition %d: two replicas on device %d", ErrCorrupt, i/r.width, r.table[i])
-		}
+	var err error
+	if r.table, err = r.decodeTable(&br, r.width); err != nil {
+		return nil, err
 	}
 	r.moved = make([]uint32, parts)
 	for i := range r.moved {
@@ -187,13 +196,35 @@ func decodeBody(b []byte) (*Ring, error) {
 		}
 		r.moved[i] = times[k]
 	}
+	if r.fragments, err = r.decodeTable(&br, r.code.Width()); err != nil {
+		return nil, err
+	}
+	r.domains = newDomains(r.devices)
 	return r, nil
+}
+
+// decodeTable reads width different devices for each partition.
+func (r *Ring) decodeTable(br *bitReader, width int) ([]blobref.DeviceID, error) {
+	table := make([]blobref.DeviceID, r.Partitions()*width)
+	for i := range table {
+		k := br.get(indexBits(len(r.devices)))
+		if int(k) >= len(r.devices) {
+			return nil, fmt.Errorf("%w: partition %d: no device %d", ErrCorrupt, i/width, k)
+		}
+		table[i] = r.devices[k].ID
+		if slices.Contains(table[i-i%width:i], table[i]) {
+			return nil, fmt.Errorf("%w: partition %d: two replicas on device %d", ErrCorrupt, i/width, table[i])
+		}
+	}
+	return table, nil
 }
 
 // check validates the settings and devices of a decoded ring before its table is read.
 func (r *Ring) check() error {
-	c := Config{Power: int(r.power), Replicas: r.replicas, Overload: r.overload, Window: r.window}
-	if err := c.Validate(); err != nil {
+	if !r.code.IsZero() && !r.code.Valid() {
+		return fmt.Errorf("%w: erasure code %v", ErrCorrupt, r.code)
+	}
+	if err := r.config().Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	takes, last := 0, blobref.DeviceID(0)

@@ -264,9 +264,10 @@ func slotOf(row []int32, d int32) int {
 
 // giveBack puts device d into partitions whose blobs it has, while it is below its target. It takes an empty slot, or
 // else that of the device which is furthest above its target. The window does not apply, because few blobs move.
-func (l *layout) giveBack(d int32, held []blobref.Partition) {
-	for _, p := range held {
-		if l.over(d) >= 0 || int(p) >= l.parts || has(l.row(int(p)), d) {
+func (l *layout) giveBack(d int32, held []Held) {
+	for _, h := range held {
+		p := h.Partition
+		if !h.Fragment.IsZero() || l.over(d) >= 0 || int(p) >= l.parts || has(l.row(int(p)), d) {
 			continue
 		}
 		row := l.row(int(p))

@@ -15,8 +15,9 @@ type Move struct {
 
 // Plan describes the changes of a step.
 type Plan struct {
-	Moves   []Move
-	Pending int // replicas that are not yet where they belong after this step; further steps are needed
+	Moves         []Move
+	FragmentMoves []Move // empty if the code changes, because all fragments are then written again
+	Pending       int    // replicas that are not yet where they belong after this step; further steps are needed
 }
 
 // newPlan compares two rings; prev may be nil.
@@ -94,7 +95,7 @@ type Report struct {
 	Dispersion float64
 	// Zones and Nodes are the minimum numbers of different zones and nodes that hold the replicas of a partition.
 	Zones, Nodes int
-	// Misplaced is the number of replicas that must move to reach the targets.
+	// Misplaced is the number of replicas and fragments that must move to reach the targets.
 	Misplaced int
 }
 
@@ -125,7 +126,7 @@ func (r *Ring) Report() Report {
 		l.unlook(row)
 	}
 	rep.Dispersion = 100 * float64(crowded) / float64(l.parts)
-	rep.Misplaced = l.pending()
+	rep.Misplaced = l.pending() + r.pendingFragments()
 	return rep
 }
 

@@ -80,6 +80,11 @@ type Ring struct {
 	devices  []Device           // sorted by ID
 	table    []blobref.DeviceID // partition p: table[p*width : (p+1)*width]
 	moved    []uint32           // minute (Unix time / 60) of the partition's last move, 0 = free to move
+
+	coding    Coding
+	code      blobref.Code
+	fragments []blobref.DeviceID // like table, with code.Width() devices for each partition
+	domains   domains            // derived from devices
 }
 
 // Version returns the version of the ring. The versions of a cluster's rings start at 1 and have no gaps.

@@ -64,6 +64,11 @@ func (c *Client) Plan(ctx context.Context, ch Change) (p Plan, err error) {
 	return p, c.call(ctx, http.MethodPost, "ring/plan", ch, &p)
 }
 
+// SetCode chooses how large bodies are stored: "auto", "off", or an erasure code such as "8+3".
+func (c *Client) SetCode(ctx context.Context, code string) (r Ring, err error) {
+	return r, c.call(ctx, http.MethodPut, "ring/code", Change{Code: code}, &r)
+}
+
 // AddDevice adds a device.
 func (c *Client) AddDevice(ctx context.Context, n NewDevice) (d Device, err error) {
 	return d, c.call(ctx, http.MethodPost, "ring/devices", n, &d)

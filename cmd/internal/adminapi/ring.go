@@ -26,6 +26,8 @@ type Ring struct {
 	PendingMoves    int      `json:"pendingMoves"`  // replicas that later steps still have to move
 	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
 	Devices         []Device `json:"devices"`
+
+	Redundancy cluster.Redundancy `json:"redundancy"`
 }
 
 // Device is the state of one device.
@@ -55,9 +57,10 @@ type NewDevice struct {
 
 // Change is a change of the ring.
 type Change struct {
-	Verb   string     `json:"verb"` // add, drain, fail, activate, weight or remove; "" only plans the pending steps
+	Verb   string     `json:"verb"` // add, drain, fail, activate, weight, remove or code; "" plans the pending steps
 	ID     uint16     `json:"id,omitempty"`
 	Weight float64    `json:"weight,omitempty"` // for the verb weight
+	Code   string     `json:"code,omitempty"`   // for the verb code: auto, off, or DATA+PARITY
 	Device *NewDevice `json:"device,omitempty"`
 }
 
@@ -68,6 +71,8 @@ type Plan struct {
 	Flows      []Flow  `json:"flows"`
 	Balance    float64 `json:"balance"` // after the first step
 	Dispersion float64 `json:"dispersion"`
+	Fragments  int     `json:"fragments"`          // fragments of partitions that the first step moves
+	Converts   string  `json:"converts,omitempty"` // see cluster.Conversion
 }
 
 // Flow is the number of replicas that move from one device to another. Device 0 means none.
@@ -85,8 +90,9 @@ func (h *handler) describeRing(ctx context.Context) Ring {
 	r := Ring{
 		Version: rg.Version(), Partitions: rg.Partitions(), Replicas: rg.Replicas(), Width: rg.Width(),
 		Quorum: rg.Quorum(), Balance: rep.Balance, Dispersion: rep.Dispersion, Overload: rg.Overload(),
-		PendingMoves: rep.Misplaced, PendingReplicas: h.Cluster.PendingReplicas(ctx, rg.Version()),
+		PendingMoves: rep.Misplaced,
 	}
+	r.Redundancy, r.PendingReplicas = h.Cluster.Redundancy(ctx, rg)
 	reports := make(map[blobref.DeviceID]ring.DeviceReport, len(rep.Devices))
 	for _, d := range rep.Devices {
 		reports[d.Device.ID] = d
@@ -205,6 +211,18 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 	return h.deviceByID(ctx, id)
 }
 
+func (h *handler) setCode(r *http.Request) (any, error) {
+	var c Change
+	if err := readJSON(r, &c); err != nil {
+		return nil, err
+	}
+	c.Verb = "code"
+	if _, err := h.Devices.Manager.Change(r.Context(), change(c, ring.Device{})); err != nil {
+		return nil, cluster.RingError(err)
+	}
+	return h.describeRing(r.Context()), nil
+}
+
 func (h *handler) plan(r *http.Request) (any, error) {
 	ctx := r.Context()
 	var c Change
@@ -230,6 +248,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 	}
 	rep := next.Report()
 	p := Plan{Moves: len(plan.Moves), Pending: plan.Pending, Balance: rep.Balance, Dispersion: rep.Dispersion}
+	p.Fragments, p.Converts = len(plan.FragmentMoves), cluster.Conversion(h.Devices.Manager.Ring(), next)
 	for _, f := range plan.Flows() {
 		p.Flows = append(p.Flows, Flow{From: uint16(f.From), To: uint16(f.To), Replicas: f.Replicas})
 	}
@@ -256,6 +275,12 @@ func change(c Change, d ring.Device) func(*ring.Builder) error {
 			return b.SetWeight(id, c.Weight)
 		case "remove":
 			return b.Remove(id)
+		case "code":
+			coding, err := ring.ParseCoding(c.Code)
+			if err != nil {
+				return err
+			}
+			return b.SetCoding(coding)
 		}
 		return errs.New(errs.Invalid, "", "%q is no change of the ring", c.Verb)
 	}

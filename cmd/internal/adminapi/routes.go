@@ -59,6 +59,7 @@ func Routes() []Route {
 		route("MoveIndex", "POST index/move", Operator, h.moveIndex),
 		route("GetRing", "GET ring", Operator, h.ring),
 		route("SimulateRingChange", "POST ring/plan", Operator, h.plan),
+		route("SetErasureCode", "PUT ring/code", Operator, h.setCode),
 		route("ChangeDevice", "POST ring/devices/{id}/{verb}", Operator, h.changeDevice),
 		route("RemoveDevice", "DELETE ring/devices/{id}", Operator, h.removeDevice),
 		route("ListTasks", "GET tasks", Operator, h.listTasks),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/index"
 )
@@ -27,6 +28,8 @@ type Status struct {
 	Devices   []Device         `json:"devices"` // null if they cannot be read
 	Compute   *Compute         `json:"compute"` // null if it cannot be read
 	Attention []health.Problem `json:"attention"`
+
+	Redundancy cluster.Redundancy `json:"redundancy,omitzero"`
 }
 
 func (h *handler) status(r *http.Request) (any, error) {
@@ -38,6 +41,7 @@ func (h *handler) status(r *http.Request) (any, error) {
 	s := Status{
 		Identity: h.Identity, Ready: state.Problem == "", Nodes: len(state.Nodes),
 		Attention: append([]health.Problem{}, state.Problems...), Index: h.Index.Status(),
+		Redundancy: state.Redundancy,
 	}
 	for _, n := range state.Nodes {
 		if n.Up {

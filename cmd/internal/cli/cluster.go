@@ -153,6 +153,7 @@ func printCluster(w io.Writer, c cluster.Status) {
 	_ = t.Flush()
 	printHosts(w, c.Hosts)
 	fmt.Fprintln(w)
+	printRedundancy(w, c.Redundancy, ": ")
 	printClusterVersion(w, c.Version)
 	printVerdict(w, c)
 }
@@ -196,6 +197,7 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, "+
 			"about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
 			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
+		printConversion(p.out, plan.Converts)
 	}
 	if change.Plan {
 		fmt.Fprintln(p.out, "Nothing was changed.")

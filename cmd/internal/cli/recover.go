@@ -28,6 +28,9 @@ Stop all survivors, mount or copy their data directories on this machine, and na
 the newest replica of each shard, and those directories become its devices. The last writes, and the bodies that no
 survivor has, are lost. Of a cluster of two nothing is lost. New nodes can join afterwards.
 
+With an erasure code, a body of 512 KiB or more needs the disks of several nodes: two for 2+1, three for 3+2, four for
+4+2. So name every data directory that can still be read, also those of dead machines. They cannot be added later.
+
 ` + lostNodesWarning + `
 
 If the command is interrupted, repeat it with the same directories.`,
@@ -55,6 +58,10 @@ If the command is interrupted, repeat it with the same directories.`,
 		}
 		for _, d := range r.Lost {
 			fmt.Fprintf(p.out, "Device %d (%s on node %s) was given up.\n", d.ID, d.Hint, d.Node)
+		}
+		if r.TooFewFragments > 0 {
+			fmt.Fprintf(p.out, "%.3g %% of the partitions have too few fragments left. Their bodies of 512 KiB or more "+
+				"are lost; restore those from a backup.\n", r.TooFewFragments)
 		}
 		if len(r.Kept) > 0 {
 			fmt.Fprintf(p.out, "The store of this node was damaged. %s may have records that the server lacks, and "+

@@ -48,7 +48,7 @@ replicas are made again elsewhere. "ring plan" shows what a change would move be
 			"is marked failed"),
 		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed", "is removed"),
-		p.ringWeight(f), p.ringPlan(f))
+		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
 	return c
 }
 
@@ -121,7 +121,7 @@ func (p *program) changeDevice(c *cobra.Command, f *ringFlags, ch adminapi.Chang
 
 func (p *program) ringPlan(f *ringFlags) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "plan [add DIR | weight ID WEIGHT | drain ID | fail ID | activate ID | remove ID]",
+		Use:   "plan [add DIR | weight ID WEIGHT | drain ID | fail ID | activate ID | remove ID | code CODE]",
 		Short: "Show what a change would move, or what is under way",
 	}
 	f.defineDevice(c)
@@ -154,13 +154,15 @@ func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err err
 	}
 	if len(a) != 2 {
 		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | drain ID | fail ID | "+
-			"activate ID | remove ID]", errUsage)
+			"activate ID | remove ID | code CODE]", errUsage)
 	}
 	ch.Verb = a[0]
 	switch a[0] {
 	case "add":
 		device.Path, err = absolute(a[1])
 		ch.Device = device
+	case "code":
+		ch.Code = a[1]
 	case "drain", "fail", "activate", "remove":
 		ch.ID, err = deviceID(a[1])
 	default:
@@ -220,6 +222,7 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 		overload = "unlimited"
 	}
 	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %s\n", r.Balance, r.Dispersion, overload)
+	printRedundancy(w, r.Redundancy, ": ")
 	replicas := "counting the replicas"
 	if r.PendingReplicas >= 0 {
 		replicas = fmt.Sprintf("%d replicas", r.PendingReplicas)
@@ -242,6 +245,10 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 func printPlan(w io.Writer, pl adminapi.Plan) error {
 	fmt.Fprintf(w, "%d replicas move in the first step, %d in later ones; then balance %.2f %%, dispersion %.2f %%\n",
 		pl.Moves, pl.Pending, pl.Balance, pl.Dispersion)
+	if pl.Fragments > 0 {
+		fmt.Fprintf(w, "%d fragments move in the first step\n", pl.Fragments)
+	}
+	printConversion(w, pl.Converts)
 	if len(pl.Flows) == 0 {
 		return nil
 	}

@@ -96,6 +96,9 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		fmt.Fprintf(t, "device %d\t%s free, %s in large objects, %s   (%s)\n", d.ID, bytesText(d.FreeBytes),
 			bytesText(d.Bytes), d.Health, d.Path)
 	}
+	if len(r.Devices) > 1 {
+		printRedundancy(t, r.Redundancy, "\t")
+	}
 	if r.Compute != nil {
 		printCompute(t, r.Compute)
 	}

@@ -29,7 +29,7 @@ func flagGroups() []flagGroup {
 		{"Connect instances", "public-addresses public-routed host-service host-prefix host-connections " +
 			"encrypt-overlay guest-endpoint public-domain dns-listen"},
 		{"Use several disks and machines", "replicas store-replicas join compute-only node-name node-zone host-zone " +
-			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store"},
+			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
 		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only oidc-addresses oidc-plain-http " +

@@ -10,6 +10,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +20,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
@@ -49,6 +53,7 @@ type Config struct {
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
+	ErasureCode    string   // of a new region; see datadir.DevicesConfig.Coding
 	Region         string   // the region that the server reports
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
@@ -129,6 +134,7 @@ type Config struct {
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
+	RepairShare   int           // percent of the time in which this node repairs while there are clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
@@ -175,6 +181,7 @@ func Default() Config {
 		DeleteGrace:       10 * time.Minute,
 		OrphanGrace:       24 * time.Hour,
 		DeviceTimeout:     10 * time.Minute,
+		RepairShare:       repair.DefaultConfig().BusyShare,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
 		GuestEndpoint:   "on",
@@ -235,6 +242,11 @@ func (c *Config) Validate() error {
 	}
 	if slices.ContainsFunc(c.TrustedProxies, func(r string) bool { return strings.HasSuffix(r, "/0") }) {
 		return errors.New("trusted-proxy: with a range of all addresses, every client could choose its own address")
+	}
+	if coding, err := ring.ParseCoding(cmp.Or(c.ErasureCode, "off")); err != nil {
+		return fmt.Errorf("erasure-code: %w", err)
+	} else if coding.On && c.Replicas == 1 {
+		return errors.New("erasure-code: small bodies and writes during a failure need --replicas 2 or more")
 	}
 	if c.Replicas < 0 || c.Replicas > 16 {
 		return fmt.Errorf("replicas: %d is outside 0 (automatic) to 16", c.Replicas)
@@ -297,6 +309,9 @@ func (c *Config) Validate() error {
 	}
 	if c.ShutdownTimeout <= 0 {
 		return fmt.Errorf("shutdown-timeout: %v is not positive", c.ShutdownTimeout)
+	}
+	if c.RepairShare < 1 || c.RepairShare > 100 {
+		return fmt.Errorf("repair-share: %d is outside 1 to 100", c.RepairShare)
 	}
 	if c.DeviceTimeout < time.Second {
 		return fmt.Errorf("device-timeout %v: want at least 1s", c.DeviceTimeout)

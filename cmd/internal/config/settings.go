@@ -67,13 +67,17 @@ func Settings() []Setting {
 		{Name: "trusted-proxy",
 			Usage: "`range` of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed; repeatable",
 			field: func(c *Config) any { return &c.TrustedProxies }},
-		{Name: "replicas", Usage: "replicas of each object on different devices; 0 means min(3, devices)",
+		{Name: "replicas", Usage: "replicas of each body that has no erasure code; 0 means min(3, devices)",
 			field: func(c *Config) any { return &c.Replicas }},
 		{Name: "index-store", Usage: "`URL` of a MySQL or Vitess database for the records of objects: " +
 			"mysql://USER@HOST/DATABASE?password-file=FILE",
 			field: func(c *Config) any { return &c.IndexStore }},
 		{Name: "index-password", Usage: "password of that database, instead of a file", NoFlag: true, Secret: true,
 			field: func(c *Config) any { return &c.IndexPassword }},
+		{Name: "erasure-code",
+			Usage: "`code` for the large bodies of a new region: auto, off, or DATA+PARITY; " +
+				"by default auto, or off with --replicas",
+			field: func(c *Config) any { return &c.ErasureCode }},
 		{Name: "store-replicas", OldName: "store-copies",
 			Usage: "3 keeps the store on three data directories, 1 on the first; " +
 				"0 is 3 for a new server with three, and else changes nothing",
@@ -229,6 +233,8 @@ func Settings() []Setting {
 		{Name: "device-timeout",
 			Usage: "`time` after which the replicas of an unreachable device are created again on other devices",
 			field: func(c *Config) any { return &c.DeviceTimeout }},
+		{Name: "repair-share", Usage: "`percent` of the time in which this node repairs while clients use the region",
+			field: func(c *Config) any { return &c.RepairShare }},
 		{Name: "default-object-ownership",
 			Usage: "`ownership` of new buckets: BucketOwnerEnforced (no access control lists), " +
 				"BucketOwnerPreferred or ObjectWriter",

@@ -46,7 +46,7 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 func (s *Server) openDevices(ctx context.Context) (err error) {
 	c := datadir.DevicesConfig{
 		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
-		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log,
+		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
 	}
 	if !s.node.ComputeOnly() {
 		c.DataDirs = s.cfg.Data
@@ -95,7 +95,7 @@ func (s *Server) defaultEncryption() object.EncryptionMethod {
 
 func (s *Server) openRepair(context.Context) (err error) {
 	c := repair.DefaultConfig()
-	c.OrphanGrace, c.FailAfter = s.cfg.OrphanGrace, s.cfg.DeviceTimeout
+	c.OrphanGrace, c.FailAfter, c.BusyShare = s.cfg.OrphanGrace, s.cfg.DeviceTimeout, s.cfg.RepairShare
 	c.Logger = s.log.With("part", "repair")
 	var owners repair.Liveness = s.objects.Collector
 	if s.dir.KeepOrphans() {

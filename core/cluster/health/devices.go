@@ -123,18 +123,26 @@ func (a *assessment) reads() (spare int) {
 			"%d partitions have all replicas on one node", a.Exposed)
 	}
 	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool { return !u.Works && u.Device.Takes() })
+	wanted, code := fmt.Sprintf("%d replicas", a.Ring.Width()), a.Ring.Code()
+	if !code.IsZero() {
+		wanted += fmt.Sprintf(" or %d fragments", code.Width())
+	}
+	noSpare := slices.ContainsFunc(a.Ring.FragmentDevices(0), func(id blobref.DeviceID) bool {
+		d, _ := a.Ring.Device(id)
+		return d.State == ring.Failed
+	})
 	switch b := a.Blobs; {
 	case b == nil:
 		return 0
+	case b.Short > 0 && noSpare:
+		a.add(KindReplicas, "bring back what has failed, add a node, or remove the lost node, which converts the blobs "+
+			"to a form that fits", "%d blobs lack fragments, and too few nodes work for the code %v", b.Short, code)
 	case b.Short > 0 && awaited: // the number is out of date with the next upload, and nothing is copied yet
 		a.add(KindReplicas, "the cluster copies them when the missing devices work again or are marked failed, "+
-			"which takes --device-timeout", "some blobs have fewer than %d replicas", a.Ring.Width())
+			"which takes --device-timeout", "some blobs have fewer than %s", wanted)
 	case b.Short > 0:
 		a.add(KindReplicas, "the cluster copies them by itself, to the devices that work and have space",
-			"%d blobs have fewer than %d replicas", b.Short, a.Ring.Width())
+			"%d blobs have fewer than %s", b.Short, wanted)
 	}
-	if a.Blobs.Pending > 0 {
-		fewest = min(fewest, a.Blobs.Fewest)
-	}
-	return fewest - 1
+	return a.Blobs.Tolerates(min(fewest-1, a.Ring.Tolerates(usable)))
 }

@@ -72,8 +72,17 @@ const Outdated = "started from an older copy of its directory; it does not vote 
 // Blobs is the result of the replicator's last pass.
 type Blobs struct {
 	Pending int64 // replicas that are missing or misplaced
-	Short   int64 // blobs that lack a replica
-	Fewest  int   // nodes that have the blob with the fewest replicas; 0 if an older program has counted
+	Short   int64 // blobs that lack a replica or a fragment
+	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older program has counted
+}
+
+// Tolerates returns the number of failure domains whose loss every blob survives, given that number for blobs that are
+// where the ring wants them.
+func (b *Blobs) Tolerates(placed int) int {
+	if b.Pending > 0 || b.Short > 0 {
+		return min(placed, b.Fewest-1)
+	}
+	return placed
 }
 
 // Kind classifies problems. The values are labels of a metric.

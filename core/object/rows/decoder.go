@@ -3,10 +3,12 @@ package rows
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/tinylib/msgp/msgp"
 )
 
 var (
@@ -119,10 +121,10 @@ func (r *Decoder) id() (id VersionID) {
 	return id
 }
 
-// appendRef appends an encoded reference to a blob: ID, partition with layout, and size.
+// appendRef appends an encoded reference to a blob: ID, partition, and size.
 func appendRef(b []byte, ref blobref.Ref) []byte {
 	b = append(b, ref.ID[:]...)
-	b = binary.AppendUvarint(b, ref.Placement())
+	b = binary.AppendUvarint(b, uint64(ref.Partition))
 	return binary.AppendUvarint(b, uint64(ref.Size))
 }
 
@@ -131,11 +133,11 @@ const minRef = 16 + 1 + 1
 
 func (r *Decoder) ref() (ref blobref.Ref) {
 	copy(ref.ID[:], r.Bytes(len(ref.ID)))
-	var err error
-	if ref.Partition, ref.Layout, err = blobref.ParsePlacement(r.uvarint()); err != nil {
-		r.Fail(err.Error())
+	partition := r.uvarint()
+	if partition > math.MaxUint32 { // the higher bits are reserved
+		r.Fail("the reference to a blob needs a newer version of this program")
 	}
-	ref.Size = r.size()
+	ref.Partition, ref.Size = blobref.Partition(partition), r.size()
 	return ref
 }
 

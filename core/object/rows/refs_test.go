@@ -1,6 +1,7 @@
 package rows_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
 	"strings"
@@ -21,8 +22,8 @@ func TestReferencesKeepTheirBytes(t *testing.T) {
 	}
 }
 
-func TestReferenceWithUnknownLayoutIsRefused(t *testing.T) {
-	_, err := rows.DecodeRefs(rows.EncodeRefs([]blobref.Ref{{Layout: blobref.Copies + 1, Size: 5}}))
+func TestReferenceWithReservedBitsIsRefused(t *testing.T) {
+	_, err := rows.DecodeRefs(append(binary.AppendUvarint(make([]byte, 16), 1<<32), 5))
 	if !errors.Is(err, rows.ErrMalformed) || !strings.Contains(err.Error(), "newer version") {
 		t.Errorf("decoding a reference with layout 1 returned %v, want ErrMalformed that asks for a newer version", err)
 	}

@@ -22,6 +22,7 @@ import (
 func Run(t *testing.T, connect func(*testing.T, blobpool.Device) blobpool.Device) {
 	for name, test := range map[string]func(*fixture){
 		"read": testRead, "write": testWrite, "list and delete": testList, "damage": testDamage,
+		"fragments": testFragments,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &fixture{T: t, ctx: t.Context(), dir: t.TempDir()}
@@ -174,4 +175,41 @@ func testDamage(f *fixture) {
 	f.wantAbsent(ref)
 	f.want("write after Quarantine", f.write(ref, body), nil)
 	f.want("Verify of the new replica", f.dev.Verify(f.ctx, ref, nil), nil)
+}
+
+// testFragments stores a replica and two fragments of a blob side by side, as a conversion does.
+func testFragments(f *fixture) {
+	whole := blobref.Ref{ID: blobref.NewID(), Partition: 3, Size: blobref.MinCoded + 1}
+	code := blobref.Code{Data: 4, Parity: 2}
+	refs := []blobref.Ref{whole, whole.FragmentRef(code, 0), whole.FragmentRef(code, 5)}
+	has := func(want ...blobref.Ref) {
+		f.Helper()
+		found, err := f.dev.Find(f.ctx, whole)
+		f.want("Find", err, nil)
+		digests, err := f.dev.Digests(f.ctx, 5)
+		f.want("Digests", err, nil)
+		if len(found) != len(want) || len(digests) != len(want) {
+			f.Fatalf("found %v with the digests %v, want %v", found, digests, want)
+		}
+		for i, ref := range want {
+			g := blob.Group{Partition: 3, Large: true, Fragment: ref.Fragment}
+			g.Fragment.Padding = 0
+			var last bytes.Buffer
+			f.want("ReadRange", blobpool.ReadRange(f.ctx, f.dev, ref, &last, ref.Size-1, 1), nil)
+			if found[i].Ref != ref || digests[g] != (blob.Digest{IDs: whole.ID, Blobs: 1, Bytes: whole.Size}) ||
+				int(last.Bytes()[0]) != slices.Index(refs, ref) {
+				f.Fatalf("found %v with the digest %v and the byte %v, want %v", found[i].Ref, digests[g], &last, ref)
+			}
+		}
+	}
+	for i, ref := range refs {
+		f.want("write", f.write(ref, bytes.Repeat([]byte{byte(i)}, int(ref.Size))), nil)
+		has(refs[:i+1]...)
+	}
+	f.want("DeleteSurplus with an older ring", f.dev.DeleteSurplus(f.ctx, 4, whole), blob.ErrFenced)
+	has(refs...)
+	f.want("DeleteSurplus", f.dev.DeleteSurplus(f.ctx, 5, whole), nil)
+	has(refs[1:]...)
+	f.want("Delete", f.dev.Delete(f.ctx, whole), nil)
+	has()
 }

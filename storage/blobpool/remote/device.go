@@ -137,8 +137,17 @@ func (d *Device) stream(ctx context.Context, request []byte, fn func([]byte) err
 
 // Delete implements blobpool.Device.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
+	return d.delete(ctx, 0, refs)
+}
+
+// DeleteSurplus implements blobpool.Device.
+func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
+	return d.delete(ctx, max(ringVersion, 1), refs)
+}
+
+func (d *Device) delete(ctx context.Context, ringVersion uint64, refs []blobref.Ref) error {
 	for some := range slices.Chunk(refs, 4096) {
-		m := d.request(opDelete, blobref.Ref{})
+		m := d.request(opDelete, blobref.Ref{Size: int64(ringVersion)})
 		for _, ref := range some {
 			m = appendRef(m, ref)
 		}
@@ -161,23 +170,42 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error) {
 
 // Each implements blobpool.Device.
 func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error {
-	var stopped error // by fn, which may call other nodes
-	err := d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
+	return d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
 		infos := peer.Decoder{Rest: p}
 		for len(infos.Rest) > 0 && infos.Err == nil {
 			if in := decodeInfo(&infos); infos.Err == nil {
 				infos.Err = fn(in)
 			}
 		}
-		stopped = infos.Err
-		return stopped
+		return infos.Err
 	})
-	// Errors of the device itself come as a status, not as a RemoteError.
-	if _, refused := errors.AsType[peer.RemoteError](err); stopped == nil &&
-		(refused || errors.Is(err, peer.ErrUnreachable)) {
-		return fmt.Errorf("%w: %w", blobpool.ErrNotServed, err)
+}
+
+// Find implements blobpool.Device.
+func (d *Device) Find(ctx context.Context, ref blobref.Ref) (found []blob.Info, err error) {
+	response, err := d.call(ctx, d.request(opStat, ref).Bool(true))
+	if errors.Is(err, blob.ErrNotFound) { // from a program before kv.SixthVersion
+		return nil, nil
 	}
-	return err
+	for err == nil && len(response.Rest) > 0 {
+		found = append(found, decodeInfo(response))
+		err = response.Err
+	}
+	return found, err
+}
+
+// Digests implements blobpool.Device. Programs before kv.SixthVersion refuse the call.
+func (d *Device) Digests(ctx context.Context, ringVersion uint64) (blob.Digests, error) {
+	all := make(blob.Digests)
+	err := d.stream(ctx, d.request(opDigests, blobref.Ref{}).Uint(ringVersion), func(p []byte) error {
+		digests := peer.Decoder{Rest: p}
+		for len(digests.Rest) > 0 && digests.Err == nil {
+			g, digest := decodeDigest(&digests)
+			all[g] = digest
+		}
+		return digests.Err
+	})
+	return all, err
 }
 
 // Verify implements blobpool.Device. The device's own node reads the body, which is not transferred.
@@ -199,6 +227,9 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 // by the time of a read.
 func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceReader, error) {
 	r := reader{d: d, ref: ref}
+	if !ref.Fragment.IsZero() { // a fragment is read at once, so a check would only cost a call
+		return r, nil
+	}
 	if ref.Size <= fetchLen {
 		body := bytes.NewBuffer(make([]byte, 0, ref.Size))
 		_, err := r.WriteRange(ctx, body, 0, ref.Size)

@@ -14,7 +14,11 @@ import (
 const method peer.Method = 5
 
 // A request consists of one of these numbers, the device, a reference, and the fields of the operation. The last frame
-// of a response begins with a status. Before that frame, opRead and opList send frames of data and an empty frame.
+// of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
+// frame.
+//
+// Programs before kv.SixthVersion have no fragments, and rightly ignore two additions: a flag that turns opStat into
+// Device.Find, and a version of the ring as the size in the first reference of opDelete, for Device.DeleteSurplus.
 const (
 	opWrite      = 1
 	opRead       = 2
@@ -26,6 +30,7 @@ const (
 	opUsage      = 8
 	opHold       = 9  // see snapshot.go
 	opInSnapshot = 10 // is followed by the number of a snapshot, and a request for it
+	opDigests    = 11
 )
 
 const chunkLen = 256 << 10
@@ -57,6 +62,7 @@ const (
 func sentinels() []error {
 	return []error{
 		blob.ErrNotFound, blob.ErrExists, blob.ErrBusy, blob.ErrNoSpace, blob.ErrTooLarge, blob.ErrSize, blob.ErrFailed,
+		blob.ErrFenced,
 	}
 }
 
@@ -93,11 +99,15 @@ func decodeStatus(d *peer.Decoder) error {
 }
 
 func appendRef(m peer.Message, r blobref.Ref) peer.Message {
-	return m.Bytes(r.ID[:]).Uint(uint64(r.Partition), uint64(r.Size))
+	return m.Bytes(r.Fragment.Append(r.ID[:])).Uint(uint64(r.Partition), uint64(r.Size))
 }
 
 func decodeRef(d *peer.Decoder) (r blobref.Ref) {
-	copy(r.ID[:], d.Bytes())
+	name := d.Bytes()
+	var ok bool
+	if r.Fragment, ok = blobref.DecodeFragment(name[copy(r.ID[:], name):]); !ok {
+		d.Rest, d.Err = nil, errors.New("a reference names an invalid fragment")
+	}
 	r.Partition, r.Size = blobref.Partition(d.Uint()), int64(d.Uint())
 	return r
 }
@@ -111,6 +121,17 @@ func decodeInfo(d *peer.Decoder) blob.Info {
 	return blob.Info{
 		Ref: decodeRef(d), Owner: append([]byte(nil), d.Bytes()...), Created: time.Unix(0, int64(d.Uint())),
 	}
+}
+
+func appendDigest(m peer.Message, g blob.Group, d blob.Digest) peer.Message {
+	sum := blobref.Ref{ID: d.IDs, Partition: g.Partition, Fragment: g.Fragment, Size: d.Bytes}
+	return appendRef(m, sum).Bool(g.Large).Uint(uint64(d.Blobs))
+}
+
+func decodeDigest(d *peer.Decoder) (blob.Group, blob.Digest) {
+	sum := decodeRef(d)
+	return blob.Group{Partition: sum.Partition, Fragment: sum.Fragment, Large: d.Bool()},
+		blob.Digest{IDs: sum.ID, Bytes: sum.Size, Blobs: int64(d.Uint())}
 }
 
 func appendUsage(m peer.Message, u blob.Usage) peer.Message {

@@ -72,7 +72,17 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return status(read(ctx, c, dev, ref, d)), c.Send(nil)
 	case opList:
 		return status(list(ctx, c, dev, d)), c.Send(nil)
+	case opDigests:
+		return status(digests(ctx, c, dev, d.Uint())), c.Send(nil)
 	case opStat:
+		if len(d.Rest) > 0 && d.Bool() {
+			found, err := dev.Find(ctx, ref)
+			m := status(err)
+			for _, in := range found {
+				m = appendInfo(m, in)
+			}
+			return m, nil
+		}
 		in, err := dev.Stat(ctx, ref)
 		return appendInfo(status(err), in), nil
 	case opDelete:
@@ -82,6 +92,9 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		}
 		if d.Err != nil {
 			return nil, d.Err
+		}
+		if ref.Size != 0 {
+			return status(dev.DeleteSurplus(ctx, uint64(ref.Size), refs...)), nil
 		}
 		return status(dev.Delete(ctx, refs...)), nil
 	case opVerify:
@@ -156,6 +169,21 @@ func list(ctx context.Context, c *peer.Conn, dev blobpool.Device, d *peer.Decode
 	})
 	if err == nil && len(m) > 0 {
 		err = c.Send(m)
+	}
+	return err
+}
+
+func digests(ctx context.Context, c *peer.Conn, dev blobpool.Device, ringVersion uint64) error {
+	all, err := dev.Digests(ctx, ringVersion)
+	var m peer.Message
+	left := len(all)
+	for g, d := range all {
+		m = appendDigest(m, g, d)
+		if left--; left == 0 || len(m) > chunkLen/4 {
+			if m, err = m[:0], c.Send(m); err != nil {
+				break
+			}
+		}
 	}
 	return err
 }

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Every node repairs its own partitions. The coordinator tells the nodes when to look and when to yield, adds up their
+// results, and lets the ring take its next step.
+
+// repairOrder is the body of the coordinator's request for a report.
+type repairOrder struct {
+	Round int64 `json:"round,omitempty"` // a new value starts a pass of the replicator
+	Busy  bool  `json:"busy,omitempty"`  // some node serves clients
+}
+
+func (s *Service) follow(o repairOrder) {
+	if o.Busy {
+		s.repairer.NoteBusyNode()
+	}
+	if o.Round != 0 && o.Round != s.round.Load() {
+		s.repairer.Wake() // first, so that no report has the new round and the result of an older pass
+		s.round.Store(o.Round)
+	}
+}
+
+// counts is the sum of the passes of all nodes. Only the coordinator reports it.
+type counts struct {
+	Ring    uint64 `json:"ring,omitempty"`    // the version to which the counts apply
+	Pending int64  `json:"pending,omitempty"` // see health.Blobs
+	Short   int64  `json:"short,omitempty"`
+	Fewest  int    `json:"fewest,omitempty"`
+	// the nodes with the store that responded when the replicas were counted
+	Counted []string `json:"counted,omitempty"`
+}
+
+func countsOf(r repair.PassResult, nodes []string) counts {
+	return counts{Ring: r.Version, Pending: r.Left, Short: r.Short, Fewest: r.Tolerates + 1, Counted: nodes}
+}
+
+// sumPasses adds up the last passes of those nodes for which use is true. It reports whether the passes have checked
+// every partition with this version of the ring.
+func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) (sum repair.PassResult, complete bool) {
+	sum = repair.PassResult{Version: rg.Version(), Tolerates: ring.MaxReplicas}
+	for _, r := range reports {
+		if last := r.Repair.Last; last != nil && last.Version == rg.Version() && use(r) {
+			sum.Add(*last)
+		}
+	}
+	return sum, sum.Partitions.Len() == rg.Partitions()
+}
+
+// followRepair returns the coordinator's job that polls the nodes.
+func (s *Service) followRepair() func(context.Context) error {
+	var order repairOrder
+	m := replicaMonitor{
+		self: s.node.ID(), woken: time.Now(), wake: func() { order.Round = rand.Int64() | 1 },
+		reports: func(ctx context.Context, nodes []membership.NodeInfo) map[string]report {
+			return s.reports(ctx, nodes, order)
+		},
+		hasDevices: func(node string) bool {
+			return slices.ContainsFunc(s.ring.Ring().All(), func(d ring.Device) bool {
+				return d.Node == node && d.State != ring.Failed
+			})
+		},
+	}
+	return func(ctx context.Context) error {
+		// Most passes end at once, so their results are asked for again before the next regular poll.
+		for pause := pollInterval / 16; ; pause *= 2 {
+			current, rg := m.poll(ctx, s.node.Peer().Roster()), s.ring.Ring()
+			order.Busy = slices.ContainsFunc(slices.Collect(maps.Values(m.latest)), func(r report) bool {
+				return r.Repair.Busy
+			})
+			sum, complete := sumPasses(m.latest, rg, func(r report) bool {
+				return r.Round == order.Round && !r.Repair.Due
+			})
+			var counted *counts
+			if current && complete {
+				counted = new(countsOf(sum, m.storing()))
+			}
+			s.counted.Store(counted)
+			if sum, ok := sumPasses(m.latest, rg, func(report) bool { return true }); ok && sum.Clean() {
+				s.ring.Converged(rg.Version())
+			}
+			done := complete && s.ring.Ring() == rg || progressIn(m.latest).BlobsLeft > 0
+			if done || pause >= pollInterval || !peer.Sleep(ctx, pause) {
+				return nil
+			}
+		}
+	}
+}
+
+func progressIn(reports map[string]report) (sum repair.Progress) {
+	for _, r := range reports {
+		sum.Add(r.Repair.Progress)
+	}
+	return sum
+}
+
+// Redundancy says how well the bodies of objects are protected now, and what the nodes do about that.
+type Redundancy struct {
+	Code   string `json:"code,omitempty"` // erasure code of large bodies, such as "4+2"; missing if they have replicas
+	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
+	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss every body
+	// survives, and -1 if some bodies cannot be read. It is missing until the bodies are counted after a change.
+	Tolerates *int  `json:"tolerates,omitempty"`
+	Short     int64 `json:"short"` // blobs that lacked a replica or a fragment at that count
+	// Repair is missing unless blobs are being rebuilt, moved or converted.
+	Repair repair.Progress `json:"repair,omitzero"`
+}
+
+// Redundancy asks all nodes for the state of their repair. pending is the number of replicas and fragments that are
+// missing or misplaced, or -1 if they are not counted yet for this version of the ring.
+func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, pending int64) {
+	reports := map[string]report{s.node.ID(): s.report()}
+	if !s.store.Alone() {
+		reports = s.reports(ctx, s.node.Peer().Roster().Storing(), repairOrder{})
+	}
+	return s.redundancyIn(reports, rg), pendingIn(reports, rg.Version())
+}
+
+func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redundancy {
+	r := Redundancy{Code: rg.Code().String(), Coding: rg.Coding().String(), Repair: progressIn(reports)}
+	if b := blobsIn(reports, rg.Version()); b != nil {
+		works := make(map[blobref.DeviceID]bool)
+		for _, u := range s.ring.Pool().Usage() {
+			works[u.Device.ID] = u.Works
+		}
+		r.Tolerates, r.Short = new(b.Tolerates(max(0, rg.Tolerates(works)))), b.Short
+	}
+	return r
+}

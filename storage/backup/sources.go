@@ -1,0 +1,66 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/erasure"
+)
+
+// found is a replica or a fragment, and the device that has it.
+type found struct {
+	ref blobref.Ref
+	dev blobpool.Device
+}
+
+func (f found) read(ctx context.Context, w io.Writer, off, n int64) error {
+	return blobpool.ReadRange(ctx, f.dev, f.ref, w, off, n)
+}
+
+// ownerOf returns the back reference of a blob from the first header that can be read.
+func ownerOf(ctx context.Context, sources []found) (_ blobref.BackRef, why error) {
+	for _, s := range sources {
+		in, err := s.dev.Stat(ctx, s.ref)
+		if err == nil {
+			return in.Owner, nil
+		}
+		why = errors.Join(why, err)
+	}
+	return nil, why
+}
+
+// copy appends the body of a blob. It tries each replica and the fragments of each code, and goes on where the last
+// attempt has ended.
+func (b *bodies) copy(sources []found, to *packed) (why error) {
+	ctx, start, size := b.w.ctx, to.n, sources[0].ref.Blob().Size
+	var decoded []blobref.Code
+	for _, s := range sources {
+		var err error
+		switch code, off := s.ref.Fragment.Code, to.n-start; {
+		case code.IsZero():
+			err = s.read(ctx, to, off, size-off)
+		case slices.Contains(decoded, code):
+			continue
+		default:
+			decoded = append(decoded, code)
+			var fragments []erasure.Source
+			for _, f := range sources {
+				if f.ref.Fragment.Code == code {
+					fragments = append(fragments, erasure.Source{Ref: f.ref, Read: f.read})
+				}
+			}
+			decoder := b.codec.NewDecoder(fragments)
+			_, err = decoder.WriteRange(ctx, to, off, size-off)
+			err = errors.Join(err, decoder.Close())
+		}
+		if err == nil || to.err != nil {
+			return err
+		}
+		why = errors.Join(why, err)
+	}
+	return why
+}

@@ -1,0 +1,103 @@
+package blobpool
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// startFragments opens a writer for every fragment, each in another failure domain. A device that is not healthy is
+// replaced by a handoff. If that is not possible, startFragments opens nothing and returns false: the blob then gets
+// replicas, which the replicator converts later.
+func (w *Writer) startFragments(ctx context.Context, v *view) bool {
+	healthy := func(id blobref.DeviceID) bool { d := v.device(id); return d != nil && d.health() == Healthy }
+	p := w.ref.Partition
+	ids := slices.Clone(v.ring.FragmentDevices(p))
+	var skipped []blobref.DeviceID
+	for i, id := range ids {
+		if !healthy(id) {
+			ids[i], skipped = 0, append(skipped, id)
+		}
+	}
+	for range skipped {
+		all := append(slices.Collect(v.ring.Handoffs(p)), v.ring.Devices(p)...)
+		i := slices.IndexFunc(all, func(id blobref.DeviceID) bool {
+			d, _ := v.ring.Device(id)
+			return d.Takes() && healthy(id) && v.ring.Fits(id, ids)
+		})
+		if i < 0 {
+			w.skipped = skipped[:1]
+			return false
+		}
+		ids[slices.Index(ids, 0)] = all[i]
+	}
+	for i, id := range ids {
+		if w.open(ctx, v.device(id), w.ref.FragmentRef(v.ring.Code(), i)) != nil {
+			w.abandon()
+			w.skipped = ids[i : i+1]
+			return false
+		}
+	}
+	// With that many fragments the write can go on, but it is not acknowledged: see ensureRedundancy.
+	w.view, w.skipped, w.quorum = v, skipped, int(v.ring.Code().Data)
+	return len(ids) > 0
+}
+
+// ensureRedundancy returns nil once a blob whose durable fragments suffice to read it also survives a loss. That takes
+// one more fragment. If the other devices have failed during the write, or are late, it writes replicas instead.
+func (w *Writer) ensureRedundancy(ctx context.Context, c *commitment) error {
+	late := time.NewTimer(w.p.cfg.StallTimeout / 5)
+	defer late.Stop()
+	select {
+	case <-c.settled:
+	case <-late.C:
+	case <-ctx.Done():
+	}
+	var durable Locations
+	c.mu.Lock()
+	for _, r := range c.durable {
+		durable = append(durable, Location{r.d.id, r.ref})
+	}
+	c.mu.Unlock()
+	if len(durable) > w.quorum {
+		return nil
+	}
+	replicas, err := w.p.create(ctx, w.ref, w.owner, false)
+	if err == nil {
+		defer replicas.Abort()
+		err = w.p.copyBlob(ctx, replicas, durable)
+	}
+	if err == nil {
+		err = replicas.Commit(ctx)
+	}
+	if err != nil {
+		c.giveUp(won)
+		return fmt.Errorf("replicas instead of a missing fragment: %w", err)
+	}
+	w.skipped = append(w.skipped, durable[0].Device) // so that the replicator learns of the replicas
+	return nil
+}
+
+// copyBlob writes a blob to w. It reads from the given locations, and looks for others if they fail.
+func (p *Pool) copyBlob(ctx context.Context, w io.Writer, from Locations) error {
+	r := &Reader{p: p, ref: from[0].Ref.Blob()}
+	defer r.Close()
+	r.use(ctx, p.view.Load(), from)
+	_, err := r.WriteRange(ctx, w, 0, r.ref.Size)
+	return err
+}
+
+// ReadRange opens a replica or a fragment, and writes n of its bytes to w, beginning at off.
+func ReadRange(ctx context.Context, dev Device, ref blobref.Ref, w io.Writer, off, n int64) error {
+	r, err := dev.Open(ctx, ref)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	_, err = r.WriteRange(ctx, w, off, n)
+	return err
+}

@@ -1,0 +1,107 @@
+package blobpool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// Owner returns the back reference of a blob, from the first location whose header can be read. The error is
+// ErrNotFound if none of the locations exists any more.
+func (p *Pool) Owner(ctx context.Context, from Locations) (blobref.BackRef, error) {
+	why := ErrNotFound
+	for _, l := range from {
+		dev, release, ok := p.Acquire(l.Device)
+		if !ok {
+			why = fmt.Errorf("%w: device %d is not attached", ErrUnavailable, l.Device)
+			continue
+		}
+		in, err := dev.Stat(ctx, l.Ref)
+		release()
+		if err == nil {
+			return in.Owner, nil
+		}
+		if !errors.Is(err, blob.ErrNotFound) {
+			why = fmt.Errorf("device %d: %w", l.Device, err)
+		}
+	}
+	return nil, why
+}
+
+// Rebuild writes replicas or fragments from verified data of other locations. It returns the locations
+// of to that are durable now, and the errors of the rest. The error is ErrNotFound if the blob was deleted, and
+// blob.ErrBusy if another writer is at work. Rebuild deletes nothing, so it may be interrupted at any time.
+func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations, err error) {
+	v := p.view.Load()
+	from = v.byCost(from)
+	owner, err := p.Owner(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range to { // a fragment that only moves needs no decoding
+		i := slices.IndexFunc(from, func(o Location) bool { return o.Ref == l.Ref })
+		if i < 0 || l.Ref.Fragment.IsZero() {
+			continue
+		}
+		moved, _ := p.writeTo(ctx, l.Ref, owner, Locations{l}, func(w io.Writer) error {
+			dev, release, ok := p.Acquire(from[i].Device)
+			if !ok {
+				return ErrUnavailable
+			}
+			defer release()
+			return ReadRange(ctx, dev, l.Ref, w, 0, l.Ref.Size)
+		}) // after an error, the fragment is rebuilt below
+		done = append(done, moved...)
+	}
+	rest := to.Without(done...)
+	for _, code := range rest.Codes() {
+		rebuilt, failed := p.writeTo(ctx, from[0].Ref.Blob(), owner, rest.WithCode(code), func(w io.Writer) error {
+			return p.copyBlob(ctx, w, from)
+		})
+		done, err = append(done, rebuilt...), errors.Join(err, failed)
+	}
+	return done, err
+}
+
+// writeTo stores what body writes, which is the content of ref, at each of the locations. It waits for all of them.
+func (p *Pool) writeTo(
+	ctx context.Context, ref blobref.Ref, owner blobref.BackRef, to Locations, body func(io.Writer) error,
+) (done Locations, failed error) {
+	record := func(l Location, err error) {
+		if err == nil || errors.Is(err, blob.ErrExists) {
+			done = append(done, l)
+		} else {
+			failed = errors.Join(failed, fmt.Errorf("to device %d: %w", l.Device, err))
+		}
+	}
+	w := &Writer{p: p, ref: ref, owner: owner, quorum: 1}
+	for _, l := range to {
+		if err := w.open(ctx, p.view.Load().device(l.Device), l.Ref); err != nil {
+			record(l, err)
+		}
+	}
+	if len(w.replicas) == 0 {
+		return done, failed
+	}
+	w.fan = startFanout(w)
+	if err := body(w); err != nil {
+		w.Abort()
+		w.fan.running.Wait() // a retry would find the devices busy
+		return done, errors.Join(failed, err)
+	}
+	w.fan.commit(ctx, func(r *replica) {
+		p.note(r.d, r.err)
+		r.w.Abort()
+		r.done()
+	})
+	w.fan.running.Wait()
+	for _, r := range w.replicas {
+		record(Location{r.d.id, r.ref}, r.err)
+	}
+	return done, failed
+}

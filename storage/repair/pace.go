@@ -1,0 +1,122 @@
+package repair
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// watchInterval is how often the load and the devices are looked at.
+	watchInterval = 500 * time.Millisecond
+	// A node is busy for busyFor after an interval with that many requests or bytes of clients. Less, such as a probe
+	// or an open console, does not slow down repair.
+	busyRequests, busyBytes, busyFor = 5, 1 << 20, 3 * time.Second
+	// burst is the cost of the blobs that are repaired between two pauses.
+	burst = 2 << 20
+)
+
+// cost estimates the work for blobs, in bytes. The calls and syncs for a blob take about as long as 64 KiB.
+func cost(blobs, bytes int64) int64 { return blobs*(64<<10) + bytes }
+
+// load knows whether clients use the cluster.
+type load struct {
+	requests        atomic.Int64
+	here, elsewhere atomic.Int64 // Unix time in nanoseconds when this node, and another, was last seen busy
+}
+
+func recent(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())).Abs() < busyFor }
+
+func (l *load) busyHere() bool { return recent(&l.here) }
+func (l *load) busy() bool     { return recent(&l.here) || recent(&l.elsewhere) }
+
+// CountRequest tells the repairer that this node has received a request of a client.
+func (r *Repairer) CountRequest() { r.load.requests.Add(1) }
+
+// NoteBusyNode tells the repairer that another node reports Status.Busy. All nodes share the devices, so all yield.
+func (r *Repairer) NoteBusyNode() { r.load.elsewhere.Store(time.Now().UnixNano()) }
+
+// watch measures the load, and starts the replicator again when the partitions of this node or their priorities may
+// have changed.
+func (r *Repairer) watch(ctx context.Context) {
+	working, spread, bytes := r.workingDevices(), kv.Reached(r.store, kv.SixthVersion), r.pool.ClientBytes()
+	deferred, woken := r.counters.Deferred.Load(), time.Now()
+	for r.Wake(); sleep(ctx, watchInterval); {
+		before := bytes
+		if bytes = r.pool.ClientBytes(); r.load.requests.Swap(0) >= busyRequests || bytes-before >= busyBytes {
+			r.load.here.Store(time.Now().UnixNano())
+		}
+		now, reached := r.workingDevices(), kv.Reached(r.store, kv.SixthVersion)
+		if !slices.Equal(now, working) || reached != spread {
+			working, spread = now, reached
+			r.changes.Add(1)
+			r.Wake()
+		}
+		// While a device does not work, every write defers something, and passes repeat by themselves.
+		if n := r.counters.Deferred.Load(); n != deferred && kv.Alone(r.store) && r.counters.Misplaced.Load() == 0 &&
+			time.Since(woken) > busyFor {
+			deferred, woken = n, time.Now()
+			r.Wake()
+		}
+	}
+}
+
+// pacer runs the repairs of one worker. Without clients it runs them as fast as it can. With clients it pauses after
+// each burst, in proportion to the time that the burst took: the more the clients slow down disks and network, the
+// longer it leaves them alone.
+type pacer struct {
+	r       *Repairer
+	running errgroup.Group
+	cost    int64        // of the current burst
+	worked  atomic.Int64 // nanoseconds during which repairs of that burst were running
+	active  atomic.Int64 // repairs that are running
+}
+
+func (r *Repairer) newPacer() *pacer {
+	p := &pacer{r: r}
+	p.running.SetLimit(r.cfg.ReplicateParallel)
+	return p
+}
+
+// start runs the repair of a blob of size bytes in the background, when it is its turn.
+func (p *pacer) start(ctx context.Context, size int64, repair func()) {
+	share := time.Duration(p.r.cfg.BusyShare)
+	if yields := share < 100 && p.r.load.busy(); !yields {
+		p.cost = 0
+		p.worked.Store(0)
+	} else if p.cost >= burst {
+		p.wait()
+		pause := min(time.Duration(p.worked.Swap(0))*(100-share)/share, 10*time.Second)
+		for p.cost = 0; pause > 0 && p.r.load.busy() && sleep(ctx, min(pause, watchInterval)); {
+			pause -= watchInterval
+		}
+	}
+	p.cost += cost(1, size)
+	p.running.Go(func() error {
+		began, others := time.Now(), p.active.Add(1)
+		repair()
+		// Concurrent repairs share their time.
+		p.worked.Add(int64(time.Since(began)) / max(others, p.active.Add(-1)+1))
+		return nil
+	})
+}
+
+// wait returns when no repair is running.
+func (p *pacer) wait() { _ = p.running.Wait() } // repairs return no errors
+
+// sleep returns false if ctx ends before d has passed.
+func sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
+}

@@ -1,0 +1,142 @@
+package repair
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// planner decides what to write and what to delete for a blob. It does no I/O.
+//
+// What it keeps of a blob depends only on the ring, and it deletes only what that kept set makes unnecessary. So nodes
+// with the same ring never delete what another node relies on, even if they disagree about which devices work. Nodes
+// with different rings are kept apart by blob.Device.Fence.
+type planner struct {
+	ring     *ring.Ring
+	writable map[blobref.DeviceID]bool
+}
+
+func newPlanner(pool *blobpool.Pool) planner {
+	p := planner{pool.Ring(), make(map[blobref.DeviceID]bool)}
+	for _, u := range pool.Usage() {
+		p.writable[u.Device.ID] = u.Works && (u.Blob.Total == 0 || u.Blob.Free > 0)
+	}
+	return p
+}
+
+// plan is the next step for a blob. There is a surplus only when there is nothing to write.
+type plan struct {
+	write, surplus blobpool.Locations
+	blocked        int // replicas and fragments that are missing or misplaced, and have to wait for a device
+
+	tolerates int  // without the surplus; see blobpool.Locations.Tolerates
+	short     bool // the blob has neither all replicas nor all fragments of a code
+}
+
+func (p plan) idle() bool { return len(p.write)+len(p.surplus) == 0 }
+
+// lastPriority is that of moves and conversions.
+const lastPriority = math.MaxInt
+
+// priority orders the work: the fewer losses a blob tolerates, the sooner it is repaired.
+func (p plan) priority() int {
+	if !p.short || p.tolerates < 0 {
+		return lastPriority
+	}
+	return p.tolerates
+}
+
+func (pl planner) device(l blobpool.Location) *ring.Device {
+	d, _ := pl.ring.Device(l.Device)
+	return &d
+}
+
+func (pl planner) notFailed(l blobpool.Location) bool { return pl.device(l).State != ring.Failed }
+
+// leaving reports whether a location is on a working device that is to become empty.
+func (pl planner) leaving(l blobpool.Location) bool { return pl.notFailed(l) && !pl.device(l).Takes() }
+
+// plan returns the next step for a blob, of which have is not empty.
+func (pl planner) plan(have blobpool.Locations) plan {
+	rg, ref := pl.ring, have[0].Ref.Blob()
+	p := plan{tolerates: have.Tolerates(rg), short: !slices.ContainsFunc(have.Codes(), func(c blobref.Code) bool {
+		return have.Count(c) >= cmp.Or(c.Width(), rg.Width())
+	})}
+	if p.tolerates < 0 {
+		return p
+	}
+	all, code := blobpool.Placement(rg, ref), blobpool.CodeOf(rg, ref)
+	keep := all.Filter(pl.notFailed)
+	degraded := len(keep) < len(all) // until the failed devices return, or are replaced or removed
+	p.write, p.blocked = pl.missing(keep, have)
+	if !code.IsZero() && (degraded || p.blocked > 0) { // a conversion could not be finished
+		possible := slices.Concat(have.WithCode(code), p.write)
+		switch replicas := blobpool.ReplicaPlacement(rg, ref); {
+		case have.Count(blobref.Code{}) > 0:
+			write, blocked := pl.missing(replicas, have)
+			if p.write = write; degraded {
+				keep, p.blocked = append(keep, replicas...), blocked
+			}
+		case !have.WithCode(code).Readable() && possible.Tolerates(rg) < p.tolerates:
+			p.write, p.blocked = nil, p.blocked+len(p.write)
+		}
+	}
+	if len(p.write)+p.blocked > 0 {
+		return p
+	}
+	// A failed device keeps what it has, so that nothing need be copied if the device is activated again.
+	have = have.Filter(pl.notFailed)
+	p.surplus = have.Without(keep...).Filter(func(l blobpool.Location) bool {
+		return !code.IsZero() || !isNeededHandoff(rg, ref.Partition, l.Device)
+	})
+	kept := have.Without(p.surplus...)
+	weakens := degraded && kept.Tolerates(rg) < min(have.Tolerates(rg), int(code.Parity))
+	// The primaries alone are not enough while there are fewer of them than a write needs.
+	if weakens || !kept.Readable() || rg.Width() < rg.Quorum() {
+		p.surplus, p.blocked = nil, len(p.surplus)
+	} else if len(p.surplus) > 0 {
+		p.tolerates = kept.Tolerates(rg)
+	}
+	return p
+}
+
+// missing returns the locations of want that can be written now, and the number of those that cannot.
+func (pl planner) missing(want, have blobpool.Locations) (write blobpool.Locations, blocked int) {
+	missing := want.Without(have...)
+	write = missing.Filter(func(l blobpool.Location) bool { return pl.writable[l.Device] })
+	return write, len(missing) - len(write)
+}
+
+// evacuation returns the next step for fragments that are too few to be read, such as those of an interrupted write.
+// They must not hold up a drain, and a failed device may return with the others. So they move as they are.
+func (pl planner) evacuation(have blobpool.Locations) plan {
+	p := plan{tolerates: -1, short: true}
+	places := blobpool.Placement(pl.ring, have[0].Ref.Blob()).Filter(func(l blobpool.Location) bool {
+		return pl.device(l).Takes()
+	})
+	for _, l := range have.Filter(pl.leaving) {
+		if len(places) == 0 {
+			p.blocked++
+			continue
+		}
+		to := blobpool.Location{Device: places[int(l.Ref.Fragment.Index)%len(places)].Device, Ref: l.Ref}
+		if slices.Contains(have, to) {
+			p.surplus = append(p.surplus, l)
+		} else {
+			p.write = append(p.write, to)
+		}
+	}
+	return p
+}
+
+// isNeededHandoff reports whether a device must keep its replicas of a partition because all primaries are on one other
+// node. Writes put a replica on the device, so that the blobs survive the loss of that node.
+func isNeededHandoff(rg *ring.Ring, p blobref.Partition, id blobref.DeviceID) bool {
+	d, _ := rg.Device(id)
+	first, _ := rg.Device(rg.Devices(p)[0])
+	return d.Node != first.Node && d.State != ring.Draining && d.Weight > 0 && rg.Quorum() > 1 && rg.OnOneNode(p)
+}

@@ -1,0 +1,186 @@
+package ring
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// fragmentLayout is a table of fragments under construction. Unlike in a layout, each slot has a meaning (the index of
+// the fragment), and the dispersion is a condition that no move may break. Devices are numbered by their index.
+type fragmentLayout struct {
+	ring  *Ring
+	width int
+	table []int
+	over  []float64 // by device: the slots that it has, less its share
+	// by slot: the fragments have to be written anyway, so that another choice of the device costs nothing
+	empty []bool
+}
+
+// newFragmentLayout returns a layout for the code and the devices of next, with what can stay of the table of prev.
+// prev may be nil.
+func newFragmentLayout(prev, next *Ring) *fragmentLayout {
+	l := &fragmentLayout{ring: next, width: next.code.Width(), over: make([]float64, len(next.devices))}
+	l.table = slices.Repeat([]int{none}, next.Partitions()*l.width)
+	l.empty = make([]bool, len(l.table))
+	l.subtractShares()
+	for p := 0; prev != nil && p < next.Partitions(); p++ {
+		for slot, d := range next.indexes(prev.FragmentDevices(blobref.Partition(p))) {
+			if slot < l.width && d != none && next.devices[d].Takes() && l.fits(p, slot, d) {
+				l.set(p, slot, d)
+			}
+		}
+	}
+	return l
+}
+
+// subtractShares divides the slots by weight, as far as the limits of zones and failure domains allow.
+func (l *fragmentLayout) subtractShares() {
+	r, root := l.ring, new(tier)
+	zones, domains := make(map[int]*tier), make(map[int]*tier)
+	child := func(parent *tier, all map[int]*tier, n int) *tier {
+		if all[n] == nil {
+			all[n] = new(tier)
+			parent.children = append(parent.children, all[n])
+		}
+		return all[n]
+	}
+	for i, d := range r.devices {
+		if d.Takes() {
+			zone := child(root, zones, r.domains.zone[i])
+			zone.weight += d.Weight
+			child(zone, domains, r.domains.of[i]).weight += d.Weight
+		}
+	}
+	perZone := l.width
+	if r.domains.zoned {
+		perZone = int(r.code.Parity)
+	}
+	spread(float64(l.width), root.children,
+		func(t *tier) (float64, float64, float64) { return t.weight, 0, float64(min(len(t.children), perZone)) },
+		func(zone *tier, share float64) {
+			spread(share, zone.children, func(t *tier) (float64, float64, float64) { return t.weight, 0, 1 },
+				func(t *tier, share float64) { t.share = share })
+		})
+	for i, d := range r.devices {
+		if t := domains[r.domains.of[i]]; d.Takes() {
+			l.over[i] -= float64(r.Partitions()) * t.share * d.Weight / t.weight
+		}
+	}
+}
+
+func (l *fragmentLayout) row(p int) []int { return l.table[p*l.width : (p+1)*l.width] }
+
+func (l *fragmentLayout) fits(p, slot, d int) bool {
+	return l.ring.domains.fits(d, l.row(p), slot, l.ring.code)
+}
+
+func (l *fragmentLayout) set(p, slot, d int) {
+	if old := l.row(p)[slot]; old != none {
+		l.over[old]--
+	}
+	l.row(p)[slot] = d
+	l.over[d]++
+}
+
+// fill gives each empty slot of a partition to a device for which ok is true. The choice is random, with a chance in
+// proportion to what a device lacks, so that every device shares partitions with all others, and all help to repair it.
+func (l *fragmentLayout) fill(p int, rng *rand.Rand, ok func(slot int, d *Device) bool) {
+	for slot, old := range l.row(p) {
+		chosen, total := none, 0.0
+		for d := 0; old == none && d < len(l.over); d++ {
+			if ok(slot, &l.ring.devices[d]) && l.fits(p, slot, d) {
+				chance := max(-l.over[d], 1e-3)
+				if total += chance; rng.Float64()*total <= chance {
+					chosen = d
+				}
+			}
+		}
+		if chosen != none {
+			l.set(p, slot, chosen)
+			l.empty[p*l.width+slot] = true
+		}
+	}
+}
+
+// balance moves at most one slot of each partition from a device above its share to a device below, and returns the
+// number of moves. If onlyEmpty is set, it moves only empty slots, and otherwise only in partitions that have none.
+func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
+	for p := range l.ring.Partitions() {
+		empty := l.empty[p*l.width : (p+1)*l.width]
+		if slices.Contains(empty, true) != onlyEmpty {
+			continue
+		}
+		slot, to, gain := none, none, 1.01 // a smaller difference would only change sides
+		for i, a := range l.row(p) {
+			if a == none || l.over[a] <= 0 || empty[i] != onlyEmpty {
+				continue
+			}
+			for b, over := range l.over {
+				if over < 0 && l.over[a]-over > gain && l.fits(p, i, b) {
+					slot, to, gain = i, b, l.over[a]-over
+				}
+			}
+		}
+		if to != none {
+			l.set(p, slot, to)
+			moves++
+		}
+	}
+	return moves
+}
+
+// placeFragments sets the code and the table of fragments of the next ring, and adds the moves to the plan.
+func (b *Builder) placeFragments(next *Ring, plan *Plan, rng *rand.Rand) {
+	var before blobref.Code
+	if b.prev != nil {
+		before = b.prev.code
+	}
+	if next.code = next.chooseCode(before); next.code.IsZero() {
+		return
+	}
+	l, same := newFragmentLayout(b.prev, next), next.code == before
+	for d := range next.devices {
+		for _, h := range b.held[next.devices[d].ID] {
+			p, slot := int(h.Partition), int(h.Fragment.Index)
+			if h.Fragment.Code == next.code && p < next.Partitions() && l.over[d] < 0 && l.fits(p, slot, d) {
+				l.set(p, slot, d)
+			}
+		}
+	}
+	for p := range next.Partitions() {
+		if row := l.row(p); !same { // the same devices as far as possible, because readers look there first
+			rng.Shuffle(len(row), func(i, j int) { row[i], row[j] = row[j], row[i] })
+		}
+		l.fill(p, rng, func(_ int, d *Device) bool { return d.Takes() })
+	}
+	if !same {
+		l.empty = slices.Repeat([]bool{true}, len(l.empty))
+	}
+	for l.balance(true) > 0 {
+	}
+	l.balance(false)
+	for p := range blobref.Partition(next.Partitions()) {
+		var was []blobref.DeviceID
+		if same { // only then can slots be left for failed devices
+			was = b.prev.FragmentDevices(p)
+			l.fill(int(p), rng, func(slot int, d *Device) bool { return d.counts() && d.ID == was[slot] })
+			l.fill(int(p), rng, func(_ int, d *Device) bool { return d.counts() })
+		}
+		for slot, d := range l.row(int(p)) {
+			id := next.devices[d].ID
+			if next.fragments = append(next.fragments, id); same && was[slot] != id {
+				plan.FragmentMoves = append(plan.FragmentMoves, Move{p, was[slot], id})
+			}
+		}
+	}
+}
+
+// pendingFragments returns the number of slots that the next step would move.
+func (r *Ring) pendingFragments() int {
+	if r.code.IsZero() {
+		return 0
+	}
+	return newFragmentLayout(r, r).balance(false)
+}
