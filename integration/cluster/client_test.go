@@ -201,6 +201,8 @@ func (c *client) put(path string, conditional, multipart bool) {
 	size := 40 + rand.N(1000) // in the store
 	if n := rand.N(100); n == 0 {
 		size += 300_000 // streamed to the devices
+	} else if n < 4 {
+		size += 530_000 // erasure coded
 	} else if n < 15 {
 		size += 17_000
 	}

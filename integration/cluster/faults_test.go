@@ -280,6 +280,7 @@ func TestUpgrade(t *testing.T) {
 			if got := all[1].settle().ClusterVersion; got != 1 {
 				t.Errorf("before the last node is upgraded the cluster version is %d, want 1", got)
 			}
+			all[1].refuses("upgrade all nodes", "ring", "code", "auto")
 		}
 		testutil.Must(t, all[0].Stop(t.Context()))
 		all[1].fill(7*round, 7*round+7)
@@ -295,6 +296,11 @@ func TestUpgrade(t *testing.T) {
 	if _, err := a.ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 }); err != nil {
 		t.Fatalf("after all nodes were upgraded the cluster version has not risen: %v", err)
 	}
+	if code := a.settle().Redundancy.Code; *previous == "" && code != "" {
+		t.Errorf("the upgrade has switched on the erasure code %s", code)
+	}
+	a.cli("ring", "code", "auto")
+	a.settleWith("2+1", 1)
 	b.rotateMasterKey()
 	c.add().check(35)
 	h.verify(a)

@@ -39,7 +39,11 @@ mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.
 mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
-mutant 'the replica on a second node is spare' storage/repair/replicate.go 's/ && !isNeededHandoff(rg, p, id)//' storage/repair TestReplicatorKeeps
+mutant 'the replica on a second node is spare' storage/repair/plan.go 's/!isNeededHandoff(.*/true/' storage/repair TestReplicatorKeeps
+mutant 'fragments without parity are acknowledged' storage/blobpool/fragments.go 's/len(durable) > w.quorum/true/' storage/repair TestWriteSurvivesOneMore
+mutant 'fragments are deleted by an older ring' storage/blob/digest.go 's/ringVersion < d.fence.ringVersion/false/' storage/repair TestOutdatedReplicator
+mutant 'a drain gives up fragments during a failure' storage/repair/plan.go 's/if weakens ||/if weakens \&\& false ||/' storage/repair TestDrainDuringAFailure
+mutant 'fragments are rebuilt in any order' storage/repair/plan.go 's/return p.tolerates/return 0/' storage/repair TestLeastRedundant
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
 mutant 'a listing is not current' storage/cluster/store.go 's/return s.current().View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'

@@ -129,7 +129,7 @@ func TestFiveNodesSurviveTwoAndRecoverFromThree(t *testing.T) {
 	objects := func(m *node, method string, key int) {
 		for n := range buckets {
 			r, want := wire.Request{Method: method, Path: fmt.Sprint("/bucket", n, "/", key)},
-				harness.Bytes(uint64(n), 30_000)
+				harness.Bytes(uint64(n), 30_000+n%2*600_000) // replicas and fragments
 			if method == "PUT" {
 				r.Body = want
 			}

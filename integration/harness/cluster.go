@@ -23,6 +23,11 @@ type Cluster struct {
 	Problems                                             []struct{ Kind, What, Fix string }
 	Tolerates, PendingVotes, PendingMoves, PendingCopies int
 	ClusterVersion                                       int
+	Redundancy                                           struct {
+		Code      string
+		Tolerates int
+		Repair    struct{ BlobsLeft, BytesDone, SecondsLeft int64 }
+	}
 }
 
 // Settled reports whether all nodes respond and nothing is left to move.
