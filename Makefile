@@ -183,6 +183,14 @@ fuzz: ## each fuzz target for FUZZTIME seconds
 bench: build ## measure the server; BENCH_PEER=URL measures another one beside it, ARGS=-quick takes a minute
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench $(ARGS)
 
+.PHONY: bench-minio
+bench-minio: build ## "make bench" with three nodes beside three of MinIO, in a network namespace; needs micromamba
+	@command -v micromamba >/dev/null || { echo 'micromamba is not on PATH; MinIO comes from conda-forge' >&2; exit 1; }
+	test -x bin/minio/bin/minio || micromamba create -qy -p $(CURDIR)/bin/minio --override-channels -c conda-forge minio-server=2025.01.20.14.49.07
+	$(GO) build -o bin/bench ./integration/bench
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.1 dev lo; \
+		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m $(ARGS)'
+
 .PHONY: bench-moto
 bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt

@@ -21,6 +21,8 @@
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
+//	go run ./integration/bench -nodes 3            a cluster; -minio and -before start other clusters beside it
+//	go run ./integration/bench -repair             erasure codes: space, degraded reads, the loss of one node of seven
 package main
 
 import (
@@ -45,6 +47,11 @@ type config struct {
 	quick    bool
 	scale    bool
 	growth   bool
+	repair   bool
+	nodes    int
+	minio    string
+	minioIP  string
+	before   string
 	life     bool
 	backup   bool
 	session  bool
@@ -72,6 +79,11 @@ func main() {
 	flag.BoolVar(&c.quick, "quick", false, "one round of one second and small data sets")
 	flag.BoolVar(&c.scale, "scale", false, "measure growth, start-up and memory up to -million objects instead")
 	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes, clusters, objects")
+	flag.BoolVar(&c.repair, "repair", false, "measure erasure codes and repair instead; -only takes degraded, idle or busy")
+	flag.IntVar(&c.nodes, "nodes", 1, "nodes of each cluster")
+	flag.StringVar(&c.minio, "minio", "", "with -nodes: the program of MinIO, such as that of conda-forge's minio-server")
+	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
+	flag.StringVar(&c.before, "before", "", "with -nodes: the program of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
@@ -131,6 +143,12 @@ func run(ctx context.Context, c config) error {
 			return err
 		}
 		opts.Args = append(opts.Args, "--pprof")
+	}
+	if c.repair {
+		return runRepair(ctx, c, opts)
+	}
+	if c.nodes > 1 {
+		return runCluster(ctx, c, opts)
 	}
 	if c.growth {
 		return runGrowth(ctx, c, opts)

@@ -31,8 +31,8 @@ type env struct {
 
 func newEnv(c config, t *target) *env {
 	e := &env{config: c, target: t, keys: map[string][]string{}, bodies: map[int]payloads{}}
-	for range 32 {
-		e.clients = append(e.clients, newClient(t.wire))
+	for i, nodes := 0, t.nodes(); i < 32; i++ {
+		e.clients = append(e.clients, newClient(nodes[i%len(nodes)].wire))
 	}
 	return e
 }
@@ -165,6 +165,7 @@ func scenarios() []scenario {
 		deleteScenario(),
 		putScenario("put-100k-c32", "PUT 100 KiB, 32 clients", 100*kib, 32, 1),
 		mixedScenario(),
+		putScenario("put-1m-c8", "PUT 1 MiB, 8 clients", mib, 8, 1),
 		largeScenario("put-64m-signed", "PUT 64 MiB, 4 clients, signed body", false),
 		largeScenario("put-64m-unsigned", "PUT 64 MiB, 4 clients, unsigned body", true),
 		largeReadScenario("get-64m", "GET 64 MiB, 4 clients that discard it",

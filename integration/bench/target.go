@@ -22,6 +22,7 @@ type target struct {
 	peer   int             // process ID of the peer; 0 if unknown
 	data   []string        // data directories, to measure disk usage; nil if unknown
 	bucket string
+	others []*target // the other nodes of a cluster
 }
 
 func ourTarget(s *harness.Server) *target {
@@ -90,18 +91,20 @@ func (t *target) prepare() error {
 	return nil
 }
 
-// usage returns the CPU time and the memory of the server process, or zero values if the process is unknown.
-func (t *target) usage() harness.Usage {
-	u, err := harness.ProcUsage(t.pid())
-	if err != nil {
-		return harness.Usage{}
+// usage returns the CPU time and the memory of all nodes together.
+func (t *target) usage() (sum harness.Usage) {
+	for _, n := range t.nodes() {
+		u, _ := harness.ProcUsage(n.pid()) // zero if the process is unknown
+		sum.CPU, sum.RSS, sum.PeakRSS = sum.CPU+u.CPU, sum.RSS+u.RSS, sum.PeakRSS+u.PeakRSS
 	}
-	return u
+	return sum
 }
 
 // resetPeak resets the maximum of the resident memory.
 func (t *target) resetPeak() {
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", t.pid()), []byte("5"), 0)
+	for _, n := range t.nodes() {
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.pid()), []byte("5"), 0)
+	}
 }
 
 // listener returns the ID of the process that listens on the port of host, or 0 if it cannot be found.

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/integration/wire"
+)
+
+// nodes returns all nodes of a target, which is the first of them.
+func (t *target) nodes() []*target { return append([]*target{t}, t.others...) }
+
+// join starts one more node in a directory below opts.Dir. The first call founds the cluster.
+func (t *target) join(opts harness.Options) (err error) {
+	var token string
+	if t.server != nil {
+		if token, err = t.server.Token(); err != nil {
+			return err
+		}
+	}
+	opts.Env = slices.Concat(opts.Env, []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token})
+	if opts.Dir, err = os.MkdirTemp(opts.Dir, "node"); err != nil {
+		return err
+	}
+	server, err := harness.New(opts)
+	switch {
+	case err != nil:
+	case t.server == nil:
+		*t = *ourTarget(server)
+	default:
+		t.others = append(t.others, ourTarget(server))
+	}
+	return err
+}
+
+// startCluster starts the nodes of an empty target, and creates the bucket. The caller must call kill, also after an
+// error.
+func (t *target) startCluster(nodes int, opts harness.Options) error {
+	for range nodes {
+		if err := t.join(opts); err != nil {
+			return err
+		}
+	}
+	return errors.Join(t.settle(), t.prepare())
+}
+
+func (t *target) settle() error {
+	_, err := t.server.ClusterWhen(10*time.Minute, harness.Cluster.Settled)
+	return err
+}
+
+func (t *target) kill() {
+	for _, n := range t.nodes() {
+		if n.server != nil {
+			n.server.Kill()
+		}
+	}
+}
+
+// startMinIO starts a cluster of MinIO with its default settings and one drive for each node, and creates the bucket.
+// The caller must call stop, also after an error.
+func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *target, stop func(), err error) {
+	var running []*exec.Cmd
+	stop = func() {
+		for _, cmd := range running {
+			_, _ = cmd.Process.Kill(), cmd.Wait() // reports the kill
+		}
+	}
+	var nodes []*target
+	var drives []string
+	for i := range count {
+		port, err := testutil.FreePort()
+		if err != nil {
+			return nil, stop, err
+		}
+		to := wire.Target{
+			Endpoint: fmt.Sprint("http://", ip, ":", port),
+			Access:   "benchmark", Secret: "benchmark", Region: "us-east-1",
+		}
+		nodes = append(nodes, &target{name: "minio", bucket: "bench", wire: to})
+		drives = append(drives, fmt.Sprint(to.Endpoint, dir, "/minio", i))
+	}
+	for _, n := range nodes {
+		cmd := exec.CommandContext(ctx, program, append([]string{"server", "--address", n.wire.Host()}, drives...)...)
+		cmd.Env = []string{ // MINIO_CI_CD allows drives on the root file system
+			"HOME=" + dir, "MINIO_ROOT_USER=" + n.wire.Access, "MINIO_ROOT_PASSWORD=" + n.wire.Secret, "MINIO_CI_CD=1",
+			"MINIO_BROWSER=off", "MINIO_UPDATE=off",
+		}
+		if err := cmd.Start(); err != nil {
+			return nil, stop, err
+		}
+		running, n.peer = append(running, cmd), cmd.Process.Pid
+	}
+	nodes[0].others = nodes[1:]
+	for _, n := range nodes {
+		for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+			// Unless all drives are online, MinIO refuses maintenance, and would write fewer fragments.
+			r, err := n.wire.Do(&wire.Request{Method: "GET", Path: "/minio/health/cluster", Query: "maintenance=true"})
+			if err == nil && r.Status == 200 {
+				break
+			}
+			if time.Now().After(end) {
+				return nil, stop, errors.Join(errors.New("MinIO has not become ready"), err)
+			}
+		}
+	}
+	return nodes[0], stop, nodes[0].prepare()
+}
+
+// runCluster measures the scenarios on clusters, with the clients spread over the nodes.
+func runCluster(ctx context.Context, c config, opts harness.Options) error {
+	var ours, before target
+	defer ours.kill()
+	defer before.kill()
+	if err := ours.startCluster(c.nodes, opts); err != nil {
+		return err
+	}
+	targets := []*target{&ours}
+	if c.minio != "" {
+		minio, stop, err := startMinIO(ctx, c.minio, c.minioIP, opts.Dir, c.nodes)
+		defer stop()
+		if err != nil {
+			return err
+		}
+		targets = append(targets, minio)
+	}
+	if c.before != "" {
+		err := errors.Join(os.Setenv("AUREOLE_TEST_BINARY", c.before), before.startCluster(c.nodes, opts))
+		if err != nil {
+			return err
+		}
+		before.name, targets = "before", append(targets, &before)
+	}
+	table, err := measureAll(ctx, c, targets)
+	if err != nil {
+		return err
+	}
+	return table.write(c)
+}
