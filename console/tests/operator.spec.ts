@@ -29,7 +29,7 @@ async function runShownCommand({ page, server }: Console) {
 
 /** Stores objects that are large enough for the devices, and returns a function that checks them. */
 async function fill(server: Server, objects: number, Key = (i: number) => `${i}`) {
-  const [s3, Bucket, Body] = [new S3Client(server.config()), 'photos', randomBytes(300_000)];
+  const [s3, Bucket, Body] = [new S3Client(server.config()), 'photos', randomBytes(600_000)];
   await s3.send(new CreateBucketCommand({ Bucket }));
   for (let i = 0; i < objects; i++) await s3.send(new PutObjectCommand({ Bucket, Key: Key(i), Body }));
   return async () => {
@@ -149,6 +149,29 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await ui.fill('Weight', '12.5');
   await ui.submit('Set weight', 'The weight of device 3 is changed');
   expect(JSON.parse(aureole(server, 'ring', '--json')).devices[2].weight).toBe(12.5);
+});
+
+test('a conversion shows its progress, and then the new redundancy @long', async ({ ui, server }) => {
+  for (let i = 0; i < 2; i++) aureole(server, 'ring', 'add', mkdtempSync(join(server.dir, 'disk')));
+  const check = await fill(server, 400);
+  await ui.open('/operator/repair');
+  const panel = ui.region('Redundancy');
+  await expect(panel).toContainText(/Erasure code 2\+1.*1 failure domain/);
+  await ui.act('Change code', panel);
+  await ui.fill('Erasure code', '4+2');
+  await expect(ui.dialog).toContainText('needs 6 failure domains');
+  await ui.fill('Erasure code', 'off');
+  await expect(ui.dialog).toContainText('converted to replicas');
+  let busy = true;
+  const client = (async () => {
+    while (busy) await check(); // the conversion yields, and so lasts long enough to be seen
+  })();
+  await ui.submit('Change code', 'The erasure code is changed');
+  await expect(panel).toContainText(/Moving or converting.*blobs to go.*About \d+ \w+ left/);
+  await ui.inspect('operator-conversion');
+  busy = false;
+  await client;
+  await expect(panel).toContainText(/Replicas.*2 failure domains/);
 });
 
 test('a scrub runs in the background and names the objects that are lost @long', async ({ ui, server }) => {

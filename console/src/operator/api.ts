@@ -49,7 +49,24 @@ export interface Compute {
   states: Record<string, number>;
 }
 
+export interface Redundancy {
+  code?: string;
+  coding: string;
+  /** The failure domains whose loss every body survives; -1 if some cannot be read, missing until they are counted. */
+  tolerates?: number;
+  short: number;
+  repair?: {
+    blobsLeft: number;
+    bytesLeft: number;
+    bytesDone: number;
+    secondsLeft: number;
+    restoring: boolean;
+    tolerates: number;
+  };
+}
+
 export interface Status {
+  redundancy?: Redundancy;
   region: string;
   data: string;
   version: string;
@@ -110,6 +127,7 @@ export interface Cluster {
 }
 
 export interface Ring {
+  redundancy?: Redundancy;
   version: number;
   partitions: number;
   replicas: number;

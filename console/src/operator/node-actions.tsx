@@ -3,6 +3,7 @@ import { bytes } from '../parts/format';
 import { Load } from '../parts/load';
 import { type ClusterNode, command, type Host, nodeURL } from './api';
 import { some } from './gauges';
+import { conversion } from './redundancy';
 
 interface Change {
   verb: string;
@@ -15,6 +16,7 @@ interface Effect {
   bytes: number;
   voters: number;
   copies: number;
+  converts?: string;
   instances: number;
   volumes: number;
 }
@@ -32,7 +34,7 @@ function Plan({ change }: { change: Change }) {
           {verb !== 'cordon' &&
             !instancesOnly &&
             `About ${bytes(plan.bytes)} of blobs move. Afterwards the cluster has ${some(plan.voters, 'voter')}, and ` +
-              `${some(plan.copies, 'replica')} of each blob.`}
+              `${some(plan.copies, 'replica')} of each blob. ${conversion(plan.converts)}`}
         </div>
       )}
     </Load>

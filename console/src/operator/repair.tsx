@@ -7,6 +7,7 @@ import { Page, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { command, live, ring } from './api';
 import { capitalize, count, Remaining } from './gauges';
+import { RedundancyPanel } from './redundancy';
 
 interface Task {
   task: string;
@@ -99,15 +100,23 @@ function TaskPanel({ task }: { task: Task }) {
 function Replicas() {
   return (
     <Load call={ring} refresh={live}>
-      {({ pendingMoves, pendingCopies }) => (
-        <Stack>
-          <Remaining label="Replicas of partitions to assign" left={pendingMoves} />
-          {pendingCopies < 0 ? (
-            <StatusIndicator type="in-progress">Copying and counting blobs for the new ring</StatusIndicator>
-          ) : (
-            <Remaining label="Replicas of blobs to create or remove" left={pendingCopies} />
-          )}
-        </Stack>
+      {({ pendingMoves, pendingCopies, redundancy }) => (
+        <>
+          <RedundancyPanel of={redundancy} />
+          <Panel
+            title="Replicas"
+            description="After a failure or a change of the ring, blobs go to their devices. Fragments count too."
+          >
+            <Stack>
+              <Remaining label="Replicas of partitions to assign" left={pendingMoves} />
+              {pendingCopies < 0 ? (
+                <StatusIndicator type="in-progress">Copying and counting blobs for the new ring</StatusIndicator>
+              ) : (
+                <Remaining label="Replicas of blobs to create or remove" left={pendingCopies} />
+              )}
+            </Stack>
+          </Panel>
+        </>
       )}
     </Load>
   );
@@ -120,9 +129,7 @@ export function Repair() {
       title="Repair"
       description="The server does all of this by itself. In a cluster, a task runs on the node that gets the request."
     >
-      <Panel title="Replicas" description="After a failure or a change of the ring, blobs are copied to their devices.">
-        <Replicas />
-      </Panel>
+      <Replicas />
       <Load call={tasks} refresh={(all) => (all?.some((task) => task.running) ? 1000 : live)}>
         {(all) => all.map((task) => <TaskPanel key={task.task} task={task} />)}
       </Load>

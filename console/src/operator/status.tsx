@@ -7,6 +7,7 @@ import { cluster, live, status } from './api';
 import { DeviceTable } from './devices';
 import { Problems } from './gauges';
 import { ComputeCapacity } from './hosts';
+import { RedundancyPanel } from './redundancy';
 
 export function StatusPage() {
   return (
@@ -30,10 +31,11 @@ export function StatusPage() {
                   Region: server.region,
                   Version: server.version,
                   'Data directory': server.data,
-                  'Replicas of large objects': bytes(devices?.reduce((sum, device) => sum + device.bytes, 0)),
+                  'Space of large objects': bytes(devices?.reduce((sum, device) => sum + device.bytes, 0)),
                 }}
               />
             </Panel>
+            <RedundancyPanel of={server.redundancy} />
             {compute && <ComputeCapacity compute={compute} />}
             {devices && <DeviceTable devices={devices} nodes={server.nodes > 1 ? cluster : undefined} />}
           </>

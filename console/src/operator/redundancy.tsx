@@ -1,0 +1,84 @@
+import ProgressBar from '@cloudscape-design/components/progress-bar';
+import StatusIndicator from '@cloudscape-design/components/status-indicator';
+import { action } from '../parts/action';
+import { TextField } from '../parts/fields';
+import { bytes } from '../parts/format';
+import { Load } from '../parts/load';
+import { Panel, Properties, Stack } from '../parts/page';
+import { command, type Redundancy } from './api';
+import { some } from './gauges';
+
+/** Says that a change converts all large bodies, if it does. */
+export const conversion = (to: string | undefined) =>
+  to ? `All bodies of 512 KiB or more are converted to ${to}, which changes the space that they take.` : '';
+
+function duration(seconds: number) {
+  if (seconds < 120) return some(seconds, 'second');
+  return seconds < 7200 ? some(Math.round(seconds / 60), 'minute') : some(Math.round(seconds / 3600), 'hour');
+}
+
+function Survival({ of: { tolerates, short, repair } }: { of: Redundancy }) {
+  const losses = tolerates ?? (repair?.restoring ? repair.tolerates : undefined);
+  if (losses === undefined) return <StatusIndicator type="in-progress">Being counted</StatusIndicator>;
+  if (losses < 0) return <StatusIndicator type="error">Some bodies cannot be read</StatusIndicator>;
+  return (
+    <StatusIndicator type={losses === 0 || short > 0 || repair?.restoring ? 'warning' : 'success'}>
+      {losses === 0 ? 'None' : some(losses, 'failure domain')}
+    </StatusIndicator>
+  );
+}
+
+export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
+  if (!of) return null; // an older node has responded
+  const { code, coding, repair } = of;
+  const change = action({
+    label: 'Change code',
+    initial: { code: coding },
+    fields: ({ bind, values }) => (
+      <>
+        <TextField
+          label="Erasure code"
+          description={'"auto" follows the number of failure domains, "off" keeps replicas; or a code such as 8+3.'}
+          {...bind('code')}
+        />
+        {/^(auto|off|\d+\+\d)$/.test(values.code) && (
+          <Load
+            call={command<{ converts?: string }>(['ring', 'plan', 'code', values.code], 'POST', '/ring/plan', {
+              verb: 'code',
+              ...values,
+            })}
+          >
+            {({ converts }) => <div>{conversion(converts) || 'Nothing is converted now.'}</div>}
+          </Load>
+        )}
+      </>
+    ),
+    calls: (values) => command(['ring', 'code', values.code], 'PUT', '/ring/code', values),
+    done: 'The erasure code is changed.',
+  });
+  return (
+    <Panel
+      title="Redundancy"
+      description="Failure domains are the nodes of a cluster, or the disks of a single server."
+      actions={[change]}
+    >
+      <Stack>
+        <Properties
+          of={{
+            'Large bodies': code ? `Erasure code ${code}` : 'Replicas',
+            'Chosen code': coding,
+            'Loss that every body survives': <Survival of={of} />,
+          }}
+        />
+        {repair && repair.blobsLeft > 0 && (
+          <ProgressBar
+            label={repair.restoring ? 'Rebuilding' : 'Moving or converting'}
+            value={(100 * repair.bytesDone) / (repair.bytesDone + repair.bytesLeft)}
+            description={`${bytes(repair.bytesLeft)} in ${some(repair.blobsLeft, 'blob')} to go`}
+            additionalInfo={repair.secondsLeft > 0 && `About ${duration(repair.secondsLeft)} left`}
+          />
+        )}
+      </Stack>
+    </Panel>
+  );
+}
