@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"syscall"
 	"bufio"
 	"bytes"
 	"context"
@@ -86,6 +87,7 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 	m := onLoopback(t, nil, own, "--orphan-grace", "1s", "--delete-grace", "1s")
 	m.fill(0, 7)
 	run := func(statements string) func() { return func() { db.Exec(t, own, statements) } }
+	signal := func(s syscall.Signal) func() { return func() { testutil.Must(t, syscall.Kill(db.PID(), s)) } }
 	use := func(database string) func() { return func() { m.relaunchWith(database) } }
 	for _, c := range []struct {
 		reason     string
@@ -93,7 +95,8 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 		begin, end func()
 	}{
 		{"is unreachable", true, db.Kill, func() {}},
-		{"is unreachable", true, use(own), func() { db.Restart(t) }},
+		{"is unreachable", true, use(own), func() { db.Restart(t); m.awaitStatus("Nothing needs attention") }},
+		{"no response in time", true, signal(syscall.SIGSTOP), signal(syscall.SIGCONT)},
 		{"is read-only", true, run("SET GLOBAL read_only = ON"), run("SET GLOBAL read_only = OFF")},
 		{"is empty", false, run("CREATE TABLE new LIKE kv; RENAME TABLE kv TO saved, new TO kv"),
 			run("DROP TABLE kv; RENAME TABLE saved TO kv")},
@@ -361,7 +364,7 @@ func TestRecoverKeepsTheExternalIndex(t *testing.T) {
 
 func TestExternalIndexTakesMoreThan32Nodes(t *testing.T) {
 	database := mysqltest.Start(t).NewDatabase(t)
-	slow := []string{"--election-timeout", "5s", "--cache-size", "8MiB"} // all nodes share a few cores
+	slow := []string{"--election-timeout", "3s", "--cache-size", "8MiB"} // all nodes share a few cores
 	a := onLoopback(t, nil, database, slow...)
 	all := []*node{a}
 	for len(all) < *indexNodes {

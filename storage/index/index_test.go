@@ -246,6 +246,9 @@ func testWrongDatabase(f *fixture) {
 	testutil.Must(f, other.node(other.url, nil).Move(f.Context()))
 
 	f.wantRefused(f.node("", nil), 1, index.ErrNoDatabase)
+	if _, err := kv.Occupied(f.Context(), f.node("", nil), []kv.Shard{1}, kv.ScanOptions{}); err == nil {
+		f.Error("a node without a database finds work in the index")
+	}
 	f.wantRefused(f.node(f.server.NewDatabase(f), nil), 1, mysql.ErrEmpty)
 	f.wantRefused(f.node(other.url, nil), 1, mysql.ErrForeign)
 	f.wantRefused(f.node(twin, nil), 200, index.ErrOlder)

@@ -41,7 +41,7 @@ func (s *Store) Status() Status { return *s.status.Load() }
 
 // Run checks the database periodically until ctx is done. On the coordinator it also records the heads.
 func (s *Store) Run(ctx context.Context) {
-	for recorded := time.Now(); s.movable && peer.Sleep(ctx, checkInterval); {
+	for recorded := time.Now(); s.movable && peer.Sleep(ctx, s.untilCheck()); {
 		st := s.Check(ctx)
 		if st.State == cluster.IndexEmbedded || st.Failure != "" || time.Since(recorded) < recordInterval {
 			continue
@@ -53,6 +53,14 @@ func (s *Store) Run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// untilCheck limits the checks of a working database to four a second for the whole cluster.
+func (s *Store) untilCheck() time.Duration {
+	if n := s.node.Load(); n != nil && s.External() && s.Status().Failure == "" {
+		return max(checkInterval, time.Duration(len(n.Roster().Current()))*time.Second/4)
+	}
+	return checkInterval
 }
 
 // Check examines the index now. Without a majority of the nodes, it returns the last status.
@@ -95,6 +103,9 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	var heads []kv.Index
 	if err = db.Health(ctx); err == nil {
 		heads, err = db.Heads(ctx)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = unavailableError("the index database is unreachable: no response in time")
 	}
 	for shard := 1; shard < Shards; shard++ { // after an outage, the database may come back as an older copy
 		current := heads != nil && heads[shard] >= recorded[shard]

@@ -33,6 +33,7 @@ const Shards = 1 + 256
 // fail with kv.ErrUnavailable unless Create has prepared the database for the same cluster.
 type Database interface {
 	kv.Store
+	kv.Database
 	// Create prepares an empty database. It can be repeated, and refuses the database of another cluster.
 	Create(ctx context.Context) error
 	// Health returns why the database cannot be read and written now.
@@ -138,11 +139,29 @@ func (s *Store) External() bool { return s.external.Load() }
 
 // Database returns the database once all index shards are there, and nil before. See kv.DatabaseOf.
 func (s *Store) Database() kv.Database {
-	if db := s.db.Load(); db != nil && s.External() {
-		surveys, _ := (*db).(kv.Database)
-		return surveys
+	if s.External() {
+		return surveys{s}
 	}
 	return nil
+}
+
+// surveys fails on a node without a database, so that such a node is assigned no background work.
+type surveys struct{ store *Store }
+
+func (v surveys) Occupied(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) ([]kv.Shard, error) {
+	db, err := v.store.database(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return db.Occupied(ctx, shards, o)
+}
+
+func (v surveys) CountRows(ctx context.Context, shards []kv.Shard, o kv.ScanOptions) (int64, error) {
+	db, err := v.store.database(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return db.CountRows(ctx, shards, o)
 }
 
 func (s *Store) location(ctx context.Context) (cluster.IndexLocation, error) {
