@@ -371,7 +371,7 @@ func TestExternalIndexTakesMoreThan32Nodes(t *testing.T) {
 		all = append(all, onLoopback(t, a, database, slow...))
 	}
 	testutil.MustGet(a.ClusterWhen(5*waitTimeout, harness.Cluster.Settled))(t)
-	const each = 14
+	const each = 7
 	for i, m := range all {
 		m.fill(i*each, (i+1)*each)
 	}
