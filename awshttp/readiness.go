@@ -16,7 +16,7 @@ const readinessAge = 250 * time.Millisecond
 
 // WithReadiness returns a handler that responds to GET and HEAD of ReadinessPath with 200 or 503, and passes all other
 // requests to next. The response needs no signature, and so gives no reasons. namesBucket reports whether a host name
-// is that of a bucket, where the path is the key of an object.
+// is that of a bucket, where the path is the key of an object. The handler also serves MinIO's health paths.
 func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready func() bool) fiber.Handler {
 	var mu sync.Mutex
 	var isReady bool
@@ -32,14 +32,16 @@ func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready
 	}
 	return func(c *fiber.Ctx) error {
 		fctx := c.Context()
-		if string(fctx.Request.Header.RequestURI()) != ReadinessPath || !fctx.IsGet() && !fctx.IsHead() ||
-			fctx.Request.Header.ContentLength() > 0 || fctx.Request.Header.ContentLength() == chunked ||
-			namesBucket(string(fctx.Host())) {
+		h := &fctx.Request.Header
+		if string(h.RequestURI()) != ReadinessPath && !isMinIOHealthCheck(h) || !fctx.IsGet() && !fctx.IsHead() ||
+			h.ContentLength() > 0 || h.ContentLength() == chunked || namesBucket(string(fctx.Host())) {
 			return next(c)
 		}
 		fctx.Response.Header.Set("Cache-Control", "no-store")
 		fctx.SetContentType("text/plain")
-		if current() {
+		if string(h.RequestURI()) == MinIOLivenessPath {
+			fctx.SetBodyString("live\n")
+		} else if current() {
 			fctx.SetBodyString("ready\n")
 		} else {
 			fctx.SetStatusCode(fasthttp.StatusServiceUnavailable)

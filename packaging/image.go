@@ -73,8 +73,10 @@ func (r release) layer() (v1.Layer, error) {
 	t.add(tar.Header{Name: "etc/group", Mode: 0o644}, fmt.Appendf(nil, "aureole:x:%d:\n", imageUser))
 	t.add(tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, authorities())
 	t.add(tar.Header{Typeflag: tar.TypeDir, Name: "tmp", Mode: 0o1777}, nil)
-	// A new volume gets the owner and the mode of this directory.
-	t.add(tar.Header{Typeflag: tar.TypeDir, Name: "var/lib/aureole", Mode: 0o700, Uid: imageUser, Gid: imageUser}, nil)
+	// A new volume gets the owner and the mode of its directory. Compose files for MinIO use all but the first.
+	for _, dir := range []string{"var/lib/aureole", "data", "data1", "data2", "data3", "data4", "export"} {
+		t.add(tar.Header{Typeflag: tar.TypeDir, Name: dir, Mode: 0o700, Uid: imageUser, Gid: imageUser}, nil)
+	}
 	if err := t.close(); err != nil {
 		return nil, err
 	}

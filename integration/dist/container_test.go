@@ -220,3 +220,20 @@ func TestImageRunsUnprivilegedOnAReadOnlyRoot(t *testing.T) {
 		t.Errorf("the image trusts %d certificate authorities, want the usual ones", n)
 	}
 }
+
+func TestImageTakesMinIOsCommandLine(t *testing.T) {
+	e := newEngine(t)
+	c := e.run(t, spec{
+		host: "minio", image: "localhost/aureole:latest", volume: "data", mount: "/data",
+		args: []string{"server", "/data", "--console-address", ":9001"},
+		env:  []string{"MINIO_ROOT_USER=admin", "MINIO_ROOT_PASSWORD=old-password"},
+	})
+	curl := func(url string, args ...string) []string {
+		return append(e.hub.command("curl", "-fsS", "--noproxy", "*", "http://"+c.address+url), args...)
+	}
+	await(t, "the server is ready", curl(":9000/minio/health/ready")...)
+	testutil.MustGet(try(t, curl(":9001/")...))(t)
+	testutil.MustGet(try(t, curl(":9000/bucket", "-X", "PUT", "--aws-sigv4", "aws:amz:us-east-1:s3",
+		"--user", "admin:old-password", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD")...))(t)
+	c.exec(t, "aureole", "cluster", "status", "--data", "/data")
+}

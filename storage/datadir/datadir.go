@@ -132,6 +132,9 @@ func CheckOwner(path string) error {
 
 // open is like Open with the given layout. Tests use it for older and newer schemas.
 func open(path string, l layout) (_ *Dir, err error) {
+	if err := RefuseMinIO(path); err != nil {
+		return nil, err
+	}
 	if err := makeDataDir(path); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}

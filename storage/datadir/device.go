@@ -80,6 +80,9 @@ func PrepareDevice(path string) error {
 	if _, err := os.Stat(DeviceDir(path)); err == nil {
 		return fmt.Errorf("%s: %w: it has a blobs directory but no %s", path, ErrForeign, deviceFile)
 	}
+	if err := RefuseMinIO(path); err != nil {
+		return err
+	}
 	if err := makeDataDir(path); err != nil {
 		return fmt.Errorf("device: %w", err)
 	}

@@ -53,22 +53,26 @@ remembers the addresses, the hypervisor and the region of its last start.
 		if *inspect {
 			return printInspection(p.out, cfg, *ephemeral)
 		}
-		defer limitMemory(cfg, p.environ)()
-		log, endQuiet := p.startLogger(cfg)
-		defer endQuiet()
-		// Handle signals from here on, so that a slow start can be interrupted.
-		ctx, force, stop := signals(c.Context())
-		defer stop()
-		for {
-			err := p.runServer(ctx, force, cfg, memory, log, endQuiet)
-			if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
-				return err
-			}
-			log.Error("starting again to fetch the store from the other nodes; check the disk", "err", err)
-			time.Sleep(time.Second) // the disk may damage every store
-		}
+		return p.serveUntilSignal(c.Context(), cfg, memory)
 	}
 	return c
+}
+
+func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memory config.Memory) error {
+	defer limitMemory(cfg, p.environ)()
+	log, endQuiet := p.startLogger(cfg)
+	defer endQuiet()
+	// Handle signals from here on, so that a slow start can be interrupted.
+	ctx, force, stop := signals(ctx)
+	defer stop()
+	for {
+		err := p.runServer(ctx, force, cfg, memory, log, endQuiet)
+		if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
+			return err
+		}
+		log.Error("starting again to fetch the store from the other nodes; check the disk", "err", err)
+		time.Sleep(time.Second) // the disk may damage every store
+	}
 }
 
 func (p *program) runServer(

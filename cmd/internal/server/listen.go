@@ -92,7 +92,7 @@ func (s *Server) openFront(context.Context) (err error) {
 		return err
 	}
 	ready := func() bool { return s.health.Readiness(context.Background()).Ready() }
-	handler := awshttp.WithReadiness(s.withWelcome(router.Handle), s.s3.NamesBucket, ready)
+	handler := awshttp.WithReadiness(awshttp.RefuseMinIOAdmin(s.withWelcome(router.Handle)), s.s3.NamesBucket, ready)
 	if s.console != nil {
 		handler = s.console.Allow(handler)
 	}

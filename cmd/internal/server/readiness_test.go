@@ -39,6 +39,11 @@ func TestEndpointStatusAndMetricsAgreeOnReadiness(t *testing.T) {
 			status, _ := ask(endpoint, "")
 			return status == step.status
 		})
+		for path, want := range map[string]int{"live": http.StatusOK, "ready": step.status, "cluster": step.status} {
+			if got, _ := ask(r.Info().Endpoint+"/minio/health/"+path, ""); got != want {
+				t.Errorf("after %s /minio/health/%s says %d, want %d", step.verb, path, got, want)
+			}
+		}
 		readyz, _ := ask(r.Info().Admin+"/readyz", "")
 		_, metrics := ask(r.Info().Admin+"/metrics", "")
 		shown, problem := strings.Contains(metrics, "aureole_health_ready "+step.metric),

@@ -17,6 +17,9 @@ import (
 )
 
 func (s *Server) openDir(context.Context) (err error) {
+	if err := datadir.RefuseMinIO(s.cfg.Data...); err != nil { // before any of them is written to
+		return err
+	}
 	if s.dir, err = datadir.Open(datadir.Home(s.cfg.Data)); err != nil {
 		return err
 	}
