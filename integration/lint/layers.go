@@ -204,7 +204,7 @@ var layers = map[string][]string{
 // libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must
 // not. This keeps the use of a technology in one place, so that it can be replaced there.
 var libraries = map[string][]string{
-	"github.com/klauspost/reedsolomon": {"storage/erasure"},
+	"github.com/klauspost/reedsolomon": {"storage/erasure", "cmd/internal/migrate/xl"},
 	"github.com/hashicorp/raft":        {"storage/kv/replicated"},
 	"github.com/cockroachdb/pebble/v2": {"storage/..."},
 	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server"},
