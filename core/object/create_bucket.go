@@ -53,7 +53,7 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 	if err := s.mayCreate(ctx, who, &in); err != nil {
 		return Bucket{}, err
 	}
-	if err := checkBucketName(in.Name); err != nil {
+	if err := CheckBucketName(in.Name); err != nil {
 		return Bucket{}, err
 	}
 	for _, t := range in.Tags {

@@ -42,12 +42,9 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	if err := s.access.mayCompare(ctx, who, b, in.Key, in.VersionID, in.Conditions); err != nil {
 		return nil, err
 	}
-	var want rows.VersionID
-	if in.VersionID != "" && in.VersionID != rows.NullVersion {
-		var ok bool
-		if want, ok = rows.ParseVersionID(in.VersionID); !ok {
-			return nil, badVersionID(in.VersionID)
-		}
+	want, err := s.index.resolve(ctx, b, in.Key, in.VersionID)
+	if err != nil {
+		return nil, err
 	}
 	var res DeleteResult
 	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error {

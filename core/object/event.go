@@ -51,7 +51,7 @@ func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
 	}
 	// Events have a version ID, except for null versions.
 	if tx.b.Versioning != VersioningOff && !r.Is(rows.FlagNull) {
-		row.VersionID = r.ID.String()
+		row.VersionID = r.PublicID()
 	}
 	if c.who == nil {
 		return row

@@ -30,11 +30,44 @@ type found struct {
 func (ix *index) find(ctx context.Context, b *bucket, key, version string) (found, error) {
 	var want rows.VersionID
 	if version != "" && version != rows.NullVersion {
-		var ok bool
-		if want, ok = rows.ParseVersionID(version); !ok {
-			return found{}, badVersionID(version)
+		own, ok := rows.ParseVersionID(version)
+		if ok { // most versions need no lookup of an alias
+			if f, err := ix.findID(ctx, b, key, version, own); errs.KindOf(err) != errs.NotFound {
+				return f, err
+			}
+		}
+		var err error
+		if want, err = ix.resolve(ctx, b, key, version); err != nil {
+			return found{}, err
+		} else if want == own {
+			return found{}, ix.absent(ctx, b, key, version)
 		}
 	}
+	return ix.findID(ctx, b, key, version, want)
+}
+
+// resolve returns the ID in the rows for a version ID of a client; zero for "" and for the null version. An imported
+// version has the ID of its source, which may look like an ID of this server.
+func (ix *index) resolve(ctx context.Context, b *bucket, key, version string) (id rows.VersionID, err error) {
+	if version == "" || version == rows.NullVersion {
+		return id, nil
+	}
+	if len(version) <= maxImportedID && len(key) <= MaxKeyLen {
+		v, err := ix.kv.Get(ctx, b.shards.Of(key), rows.AliasKey(b.ID, key, version))
+		if !errors.Is(err, kv.ErrNotFound) {
+			copy(id[:], v.Data)
+			return id, err
+		}
+	}
+	id, ok := rows.ParseVersionID(version)
+	if !ok {
+		return id, badVersionID(version)
+	}
+	return id, nil
+}
+
+// findID is find for a version ID that resolves to want.
+func (ix *index) findID(ctx context.Context, b *bucket, key, version string, want rows.VersionID) (found, error) {
 	row := rows.ObjectKey(b.ID, key)
 	for last := kv.Index(0); ; {
 		v, err := ix.kv.Get(ctx, b.shards.Of(key), row)

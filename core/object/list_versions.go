@@ -82,7 +82,7 @@ func (s *Service) listVersions(
 	if in.Restores {
 		l.restores = time.Now()
 	}
-	if err := l.readMarker(); err != nil {
+	if err := l.readMarker(ctx, s.index); err != nil {
 		return nil, err
 	}
 	err = s.catalog.read(ctx, b, func(view kv.View) error {
@@ -119,20 +119,17 @@ type versionLister struct {
 	owners         owners
 }
 
-func (l *versionLister) readMarker() error {
+func (l *versionLister) readMarker(ctx context.Context, ix *index) (err error) {
 	switch v := l.in.VersionIDMarker; {
 	case l.in.MaxKeys < 0:
 		return invalidArgument("Argument maxKeys must be an integer between 0 and 2147483647")
 	case v == "":
 	case l.in.KeyMarker == "":
 		return invalidArgument("A version-id marker cannot be specified without a key marker.")
-	case v != rows.NullVersion:
-		var ok bool
-		if l.marker, ok = rows.ParseVersionID(v); !ok {
-			return badVersionID(v)
-		}
+	default:
+		l.marker, err = ix.resolve(ctx, l.b, l.in.KeyMarker, v)
 	}
-	return nil
+	return err
 }
 
 // start returns the first key that the page may contain. That is the key of the markers if it may have more versions to

@@ -9,9 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// checkBucketName checks the name of a general purpose bucket. See
+// CheckBucketName checks the name of a general purpose bucket. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html
-func checkBucketName(name string) error {
+func CheckBucketName(name string) error {
 	bad := func(why string) error {
 		e := errs.New(errs.Invalid, InvalidBucketName, "The specified bucket is not valid.").On(name)
 		e.Err = errors.New(why) // only for logs; Amazon's message does not give the reason

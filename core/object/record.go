@@ -33,7 +33,7 @@ func (r *record) toVersion(key string) bucketconfig.Version {
 func (r *record) versionID(v Versioning) string {
 	switch {
 	case !r.Is(rows.FlagNull):
-		return r.ID.String()
+		return r.PublicID()
 	case v == VersioningOff:
 		return ""
 	}

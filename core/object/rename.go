@@ -114,6 +114,9 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	}
 	rec := *src.cur
 	rec.Detail.Renamed = token
+	if rec.Import != nil { // the next run of the migration must not delete the new key
+		rec.Import = &rows.Import{ETag: rec.Import.ETag}
+	}
 	rec.Detail.Annotations = rec.Detail.Annotations.Renamed(in.Source, in.Key)
 	if err := tx.moveBody(&src, &rec); err != nil {
 		return err

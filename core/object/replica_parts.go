@@ -71,9 +71,11 @@ type partsWriter struct {
 	parts   []rows.Part
 	started []rows.VersionID
 	pieces  []blobref.Ref
+	lastMD5 [16]byte // of the latest part, not masked
 }
 
-// writePart stores the next part, which has the size and checksums of p.
+// writePart stores the next part, which has the size and checksums of p. A checksum without a value is only
+// computed.
 func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Part) error {
 	id := rows.NewVersionID(time.Now(), w.upload)
 	backRef := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
@@ -87,9 +89,9 @@ func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Par
 	if err != nil {
 		return err
 	}
-	w.pieces = append(w.pieces, in.pieces...)
+	w.pieces, w.lastMD5 = append(w.pieces, in.pieces...), in.md5
 	for _, want := range p.Sums {
-		if !slices.ContainsFunc(in.sums, func(have checksum.Value) bool {
+		if want.Sum != nil && !slices.ContainsFunc(in.sums, func(have checksum.Value) bool {
 			return have.Algorithm == want.Algorithm && bytes.Equal(have.Sum, want.Sum)
 		}) {
 			return errs.New(errs.Corrupt, "", "part %d of the original is not what its checksum says",

@@ -30,6 +30,7 @@ type Service struct {
 	Uploads     *UploadService
 	Annotations *AnnotationService
 	Quotas      *QuotaService
+	Imports     *ImportService
 
 	Leases    *bloblease.Table
 	Collector *collector.Collector
@@ -122,6 +123,7 @@ func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
 		quotas: s.Quotas, leases: s.Leases, outbox: s.outbox,
 		dialect: s.dialect, grace: cfg.Grace, minPartSize: cfg.MinPartSize,
 	}
+	s.Imports = &ImportService{s.writer}
 }
 
 // connectWorkers creates the background workers. It returns the replication worker, which also checks configurations.

@@ -136,7 +136,7 @@ func (w *references) record(bucket rows.BucketID, key string, value []byte) erro
 	}
 	at := Reference{Bucket: w.names[bucket], Key: key, Version: rows.NullVersion, bucket: bucket}
 	if !r.Is(rows.FlagNull) {
-		at.Version = r.ID.String()
+		at.Version = r.PublicID()
 	}
 	if err := w.orLost(at, w.body(at, &r)); err != nil || r.Detail.Annotations == nil {
 		return err

@@ -18,6 +18,7 @@ const (
 	FamDone        = 'D' // (bucket, key, upload) -> version ID of the completed object
 	FamEpoch       = 'E' // (bucket, key, upload) -> changes with every new part
 	FamGarbage     = 'G' // (due, ID) -> blobs to delete
+	FamAlias       = 'I' // (bucket, key, version ID in the source of a migration) -> version ID
 	FamOutbox      = 'N' // (bucket, queue, ID) -> Outbox
 	FamObject      = 'O' // (bucket, key) -> record of the current version
 	FamPart        = 'P' // (bucket, key, upload, number) -> part

@@ -22,6 +22,7 @@ const (
 	FlagEncrypted             // the body is encrypted; the detail says how
 	FlagInRecord              // the body is in the record, because it is tiny
 	FlagOverhead              // an annotation that counts for more than its payload; from cluster version 3
+	flagImported              // the record has an Import; from cluster version 6
 
 	flagsKnown = 1<<iota - 1
 )
@@ -29,10 +30,10 @@ const (
 // Version describes one version of an object. Its encoding begins with what listings show, so that listings need not
 // decode the rest:
 //
-//	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | null below | upload | detail
+//	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | import | null below | upload | detail
 //
 // Numbers are varints. Parts and upload exist only with FlagMultipart, owner with flagOwner,
-// null below with flagNullBelow, and MD5 only without FlagMarker.
+// import with flagImported, null below with flagNullBelow, and MD5 only without FlagMarker.
 type Version struct {
 	Flags     uint64
 	ID        VersionID
@@ -43,6 +44,7 @@ type Version struct {
 	Parts     int              // number of parts it was uploaded in
 	Owner     string           // account; "" is the owner of the bucket
 	Sums      []checksum.Value // stored without their number of parts
+	Import    *Import          // nil unless a migration has written the version
 	NullBelow VersionID
 	Upload    VersionID
 	Detail    Detail
@@ -53,7 +55,10 @@ func (r *Version) Is(flag uint64) bool { return r.Flags&flag != 0 }
 // Encode returns the stored form of the record.
 func (r *Version) Encode() []byte {
 	b := make([]byte, 0, 128+r.Detail.Msgsize())
-	flags := r.Flags &^ (flagOwner | flagNullBelow)
+	flags := r.Flags &^ (flagOwner | flagNullBelow | flagImported)
+	if r.Import != nil {
+		flags |= flagImported
+	}
 	if r.Owner != "" {
 		flags |= flagOwner
 	}
@@ -77,6 +82,9 @@ func (r *Version) Encode() []byte {
 		b = append(b, r.Owner...)
 	}
 	b = appendSums(b, r.Sums)
+	if r.Import != nil {
+		b = r.Import.append(b)
+	}
 	if flags&flagNullBelow != 0 {
 		b = append(b, r.NullBelow[:]...)
 	}
@@ -142,6 +150,10 @@ func (r *Version) DecodeSummary(data []byte) (Decoder, error) {
 		}
 	}
 	r.Sums = w.sums(r.Sums[:0])
+	r.Import = nil
+	if r.Is(flagImported) {
+		r.Import = w.imported()
+	}
 	return w, w.Err
 }
 
@@ -201,6 +213,9 @@ func (r *Decoder) sums(dst []checksum.Value) []checksum.Value {
 func (r *Version) AppendETag(b []byte) []byte {
 	if r.Is(FlagMarker) {
 		return b
+	}
+	if r.Import != nil && r.Import.ETag != "" {
+		return append(b, r.Import.ETag...)
 	}
 	b = hex.AppendEncode(b, r.MD5[:])
 	if r.Is(FlagMultipart) {
