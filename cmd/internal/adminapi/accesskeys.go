@@ -73,24 +73,33 @@ type iamResult struct {
 	AccessKeys []AccessKey `xml:"AccessKeyMetadata>member"`
 }
 
-// iam calls an action of IAM as the root of an account, so that the audit records the call.
-func (c *Client) iam(ctx context.Context, account, action string, form url.Values) (iamResult, error) {
+// CallIAM calls an action of IAM as the root of an account, so that the audit records the call. It decodes the
+// XML of the response into out, unless out is nil.
+func (c *Client) CallIAM(ctx context.Context, account, action string, form url.Values, out any) error {
 	form.Set("Action", action)
 	form.Set("Version", "2010-05-08")
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"iam/"+url.PathEscape(account),
 		strings.NewReader(form.Encode()))
 	if err != nil {
-		return iamResult{}, err
+		return err
 	}
 	resp, err := c.send(req)
 	if err != nil {
-		return iamResult{}, err
+		return err
 	}
 	defer resp.Body.Close()
+	data, err := io.ReadAll(resp.Body)
+	if err != nil || out == nil {
+		return err
+	}
+	return xml.Unmarshal(data, out)
+}
+
+func (c *Client) iam(ctx context.Context, account, action string, form url.Values) (iamResult, error) {
 	var out struct {
 		Result iamResult `xml:",any"`
 	}
-	err = xml.NewDecoder(resp.Body).Decode(&out)
+	err := c.CallIAM(ctx, account, action, form, &out)
 	return out.Result, err
 }
 

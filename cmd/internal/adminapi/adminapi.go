@@ -35,6 +35,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/core/migration"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/quota"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -59,7 +60,8 @@ type Services struct {
 	Images  *image.Service
 	Quotas  *quota.Service
 
-	MasterKey *masterkey.Rotator
+	MasterKey  *masterkey.Rotator
+	Migrations *migration.Store
 
 	Records    *records.Store
 	Hosting    *hosting.Service

@@ -15,10 +15,11 @@ import (
 
 // call is a request for a route. It is the awshttp.Input of the request's record.
 type call struct {
-	route   *Route
-	request *http.Request
-	account string // of the caller on the endpoint; empty on the socket
-	input   any    // the decoded body
+	route     *Route
+	request   *http.Request
+	account   string // of the caller on the endpoint; empty on the socket
+	input     any    // the decoded body
+	unaudited bool   // the call only reads, or reports progress
 }
 
 type callKey struct{}
@@ -111,7 +112,7 @@ func (a *auditedWriter) Write(p []byte) (int, error) {
 }
 
 func (a *auditedWriter) record(status int) {
-	if a.recorded {
+	if a.recorded || a.call.unaudited {
 		return
 	}
 	a.recorded = true

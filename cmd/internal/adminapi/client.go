@@ -32,6 +32,8 @@ func NewClient(dial func(context.Context) (net.Conn, error)) *Client {
 	// Use no proxy from the environment, and do not resolve the host name.
 	return NewEndpointClient("http://localhost", &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+		// A migration sends many bodies at once.
+		MaxIdleConnsPerHost: 32, WriteBufferSize: 64 << 10,
 	}})
 }
 

@@ -82,6 +82,8 @@ func Routes() []Route {
 		route("DeleteTarget", "DELETE targets/{name}", Operator, h.deleteTarget),
 		route("DecodeAuthorizationMessage", "POST authorization-messages", Operator, h.decodeMessage),
 		route("GetMasterKey", "GET master-key", Operator, h.masterKey),
+		route("ListMigrations", "GET migrations", Operator, h.listMigrations),
+		route("GetMigration", "GET migrations/{id}", Operator, h.getMigration),
 
 		route("RotateMasterKey", "POST master-key/versions", SocketOnly, h.rotateMasterKey),
 		route("AcceptIndexLoss", "POST index/accept-loss", SocketOnly, h.acceptIndexLoss),
@@ -91,6 +93,12 @@ func Routes() []Route {
 		stream("AddImage", "images", h.addImage),
 		stream("CreateBackupSnapshot", "snapshots", h.snapshot),
 		stream(callIAM, "iam/{account}", h.iam),
+		stream("PutMigrationReport", "migrations", large(h.putMigration)),
+		stream("CheckAccessKey", "import/access-key", large(h.checkAccessKey)),
+		route("ClaimBucket", "POST import/claims", SocketOnly, h.claimBucket),
+		stream("FindImportedVersions", "import/find", large(h.findImported)),
+		stream("ListImportedVersions", "import/list", large(h.listImported)),
+		stream("ImportVersions", "import/versions", h.importVersions),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/core/migration"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
@@ -67,6 +68,7 @@ func (s *Server) adminServices() adminapi.Services {
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
 		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
+		Migrations: migration.NewStore(s.store, s.objects.Imports),
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {
 			if err := s.node.RequireStore("make a backup"); err != nil {
 				return recovery.Snapshot{}, nil, err
