@@ -41,6 +41,7 @@ const (
 	ExitInUse   = 3 // another process uses the data directory
 	ExitSchema  = 4 // the data directory is from a newer version, or is no data directory
 	ExitForced  = 5 // a second signal ended the shutdown early
+	ExitSkipped = 6 // a migration has reached its end, but something could not come along
 )
 
 // program holds what every command needs.
@@ -111,6 +112,7 @@ func (p *program) root() *cobra.Command {
 	group("Find and solve problems:", p.status(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.ring(), p.cluster(), p.index())
 	group("Protect and recover data:", p.backup(), p.restore(), p.repair())
+	group("Move in from another system:", p.migrate())
 	root.AddCommand(p.version(), p.fence(), p.acl(), p.serveLikeMinIO(), p.minioProgram())
 	return root
 }

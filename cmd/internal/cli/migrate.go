@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/migration"
+)
+
+const maxMigrationWorkers = 128
+
+// migrateFlags are the flags that the sources share.
+type migrateFlags struct {
+	profile, sourceProfile, sourceRegion string
+	rate, report                         string
+	dryRun, json                         bool
+	selection                            migrate.Selection
+}
+
+func (p *program) migrate() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "migrate",
+		Short: "Copy another store or cloud into the server of this machine",
+		Long: "Copy another store or cloud into the server of this machine.\n\n" +
+			"The same command resumes after an interruption, and copies only what has changed since the last run.\n" +
+			"It ends with a report, and with the exit status 6 if something could not come along.",
+		Args: args(0, ""),
+		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
+	f := new(migrateFlags)
+	c.AddCommand(p.migrateS3(f), p.migrateMinIO(f))
+	for _, source := range c.Commands() {
+		f.addCommonFlags(source)
+	}
+	c.AddCommand(p.migrateReport())
+	return c
+}
+
+func (f *migrateFlags) addCommonFlags(c *cobra.Command) {
+	addDataFlag(c)
+	s := c.Flags()
+	s.StringVar(&f.sourceProfile, "source-profile", "", "`name` of a profile with the keys of the source")
+	s.StringVar(&f.sourceRegion, "source-region", "", "`region` of the source")
+	s.StringVar(&f.profile, "profile", "", "`name` of a profile with keys of the account that gets everything; "+
+		"the operator's account when not given")
+	s.BoolVar(&f.dryRun, "dry-run", false, "only report what a run would do")
+	s.StringVar(&f.rate, "rate", "0", "`size` that is read a second at most; 0 for no limit")
+	s.BoolVar(&f.json, "json", false, "print the report as JSON")
+	s.StringVar(&f.report, "report", "", "also write the report as JSON to this `file`")
+}
+
+// addBucketFlags adds the flags of a source of objects.
+func (f *migrateFlags) addBucketFlags(c *cobra.Command) {
+	s, to := c.Flags(), &f.selection
+	s.StringArrayVar(&to.Buckets, "bucket", nil, "copy only the bucket with this `name`; may be repeated")
+	s.BoolVar(&to.Overwrite, "overwrite", false, "write into buckets and over objects that are not from this source")
+	s.BoolVar(&to.KeepDeleted, "keep-deleted", false, "keep what the source has deleted since an earlier run")
+	s.IntVar(&to.Workers, "workers", 16, "`number` of objects that are read at once")
+}
+
+// migrateObjects runs the migration of a source of objects.
+func (p *program) migrateObjects(c *cobra.Command, f *migrateFlags, o migrate.Options, from migrate.Source) error {
+	if n := f.selection.Workers; n < 1 || n > maxMigrationWorkers {
+		return fmt.Errorf("%w: --workers takes 1 to %d", errUsage, maxMigrationWorkers)
+	}
+	return p.runMigration(c, f, o, func(ctx context.Context, run *migrate.Run, to *migrate.Target) error {
+		return migrate.Copy(ctx, run, from, to, f.selection)
+	})
+}
+
+// runMigration calls work, shows its progress here and in the console, and prints the report. The command and its flags
+// supply the kind, the dry run and the rate of o.
+func (p *program) runMigration(
+	c *cobra.Command, f *migrateFlags, o migrate.Options,
+	work func(context.Context, *migrate.Run, *migrate.Target) error,
+) (err error) {
+	o.Kind, o.DryRun = c.Name(), f.dryRun
+	if o.Rate, err = config.ParseSize(f.rate); err != nil {
+		return fmt.Errorf("%w: --rate: %w", errUsage, err)
+	}
+	ctx, stop := interrupted(c.Context())
+	defer stop()
+	admin, err := p.socketClient(c)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	local, err := p.localServer(c)
+	if err != nil {
+		return err
+	}
+	to, err := migrate.NewTarget(ctx, admin, local, f.profile)
+	if err != nil {
+		return err
+	}
+	if f.report != "" { // a wrong path must not show only after hours
+		if err := os.WriteFile(f.report, nil, 0o600); err != nil {
+			return fmt.Errorf("%w: --report: %v", errUsage, err)
+		}
+	}
+	run := migrate.NewRun(o)
+	if err := to.Publish(ctx, run.Progress()); err != nil {
+		return err
+	}
+	hide := p.showMigration(ctx, run, to)
+	err = work(ctx, run, to)
+	hide()
+	report := run.End(err)
+	stop()
+	last, cancel := context.WithTimeout(c.Context(), 30*time.Second)
+	defer cancel()
+	switch err := errors.Join(p.printReport(f, report), to.Publish(last, report)); {
+	case report.State == migration.Interrupted:
+		return errors.Join(fmt.Errorf("%s; the same command resumes the migration", report.Error), err)
+	case report.State == migration.Incomplete && err == nil:
+		return exitStatus(ExitSkipped)
+	default:
+		return err
+	}
+}
+
+func (p *program) printReport(f *migrateFlags, r migration.Report) error {
+	data, err := json.MarshalIndent(r, "", "  ")
+	if data = append(data, '\n'); err == nil && f.report != "" {
+		err = os.WriteFile(f.report, data, 0o600)
+	}
+	if !f.json {
+		data = []byte(migrate.FormatReport(r))
+	}
+	_, printing := p.out.Write(data)
+	return cmp.Or(err, printing)
+}
+
+// showMigration sends the progress to the server, and shows a bar on a terminal, or else a line every ten seconds.
+func (p *program) showMigration(ctx context.Context, run *migrate.Run, to *migrate.Target) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		for controller.Sleep(ctx, migration.ReportInterval) {
+			// A call that stop had canceled could overtake the final report.
+			call, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+			_ = to.Publish(call, run.Progress()) // the migration notices a failed server itself
+			cancel()
+		}
+	})
+	showing.Go(func() {
+		const clearLine = "\r\x1b[K"
+		if !isTerminal(p.err) {
+			for controller.Sleep(ctx, 10*time.Second) {
+				fmt.Fprintln(p.err, migrate.FormatProgress(run.Progress().Progress))
+			}
+			return
+		}
+		defer fmt.Fprint(p.err, clearLine)
+		for controller.Sleep(ctx, time.Second/4) {
+			width, _, _ := term.GetSize(int(p.err.Fd()))
+			fmt.Fprintf(p.err, "%s%.*s", clearLine, cmp.Or(width, 80)-1,
+				migrate.FormatProgress(run.Progress().Progress))
+		}
+	})
+	return func() { cancel(); showing.Wait() }
+}
+
+func (p *program) migrateReport() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "report [ID]",
+		Short: "List the migrations of a server, or show the latest report of one migration",
+		Args:  func(c *cobra.Command, a []string) error { return args(min(len(a), 1), "[ID]")(c, a) },
+		RunE: func(c *cobra.Command, a []string) error {
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				if len(a) == 0 {
+					return cl.ListMigrations(ctx)
+				}
+				return cl.Migration(ctx, a[0])
+			})
+		},
+	}
+	addRemoteFlags(c)
+	return c
+}

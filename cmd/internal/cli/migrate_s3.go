@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate/minio"
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3source"
+)
+
+func (p *program) migrateS3(f *migrateFlags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "s3 URL",
+		Short: "Copy the buckets of any S3 endpoint, with all versions and settings",
+		Long: "Copy the buckets of any S3 endpoint, with all versions and settings.\n\n" +
+			"The keys of the source are those of --source-profile, or else those that AWS's tools would use.",
+		Args: args(1, "URL"),
+		RunE: func(c *cobra.Command, a []string) error {
+			cfg, err := s3client.LoadConfig(c.Context(), a[0], f.sourceProfile, f.sourceRegion, "", "")
+			if err != nil {
+				return fmt.Errorf("%w: %w", errUsage, err)
+			}
+			client := s3client.New(cfg)
+			defer client.Close()
+			o := migrate.Options{Source: strings.TrimSuffix(a[0], "/")}
+			return p.migrateObjects(c, f, o, &s3source.Source{Client: client})
+		},
+	}
+	f.addBucketFlags(c)
+	f.addETagFlag(c)
+	return c
+}
+
+func (f *migrateFlags) addETagFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&f.selection.OpaqueETags, "opaque-etags", false,
+		"accept bodies that do not match their ETags, for a source whose ETags are no MD5 sums")
+}
+
+func (p *program) migrateMinIO(f *migrateFlags) *cobra.Command {
+	var listedOnly bool
+	c := &cobra.Command{
+		Use:   "minio URL",
+		Short: "Copy the buckets, users and policies of a MinIO",
+		Long: "Copy the buckets, users and policies of a MinIO.\n\n" +
+			"The keys of MinIO's root are those of --source-profile, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.",
+		Args: args(1, "URL"),
+		RunE: func(c *cobra.Command, a []string) error { return p.migrateLiveMinIO(c, f, a[0], listedOnly) },
+	}
+	f.addBucketFlags(c)
+	f.addETagFlag(c)
+	c.Flags().BoolVar(&f.selection.NoUsers, "no-users", false, "leave out users, groups and policies")
+	c.Flags().BoolVar(&listedOnly, "listed-only", false,
+		"do not search a running MinIO for keys that it does not list, such as a/b beside a")
+	return c
+}
+
+func (p *program) migrateLiveMinIO(c *cobra.Command, f *migrateFlags, url string, listedOnly bool) error {
+	cfg, err := s3client.LoadConfig(c.Context(), url, f.sourceProfile, f.sourceRegion,
+		cmp.Or(p.getenv("MINIO_ROOT_USER"), p.getenv("MINIO_ACCESS_KEY")),
+		cmp.Or(p.getenv("MINIO_ROOT_PASSWORD"), p.getenv("MINIO_SECRET_KEY")))
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	keys, err := cfg.Credentials.Retrieve(c.Context())
+	if err != nil {
+		return err
+	}
+	if keys.SessionToken != "" { // temporary keys must not become a user
+		keys.AccessKeyID = ""
+	}
+	client := s3client.New(cfg)
+	defer client.Close()
+	source, err := minio.Connect(c.Context(), client, keys.AccessKeyID, keys.SecretAccessKey)
+	if err != nil {
+		return err
+	}
+	source.ListedOnly = listedOnly
+	return p.migrateObjects(c, f, migrate.Options{Source: url, Identity: source.Deployment}, source)
+}

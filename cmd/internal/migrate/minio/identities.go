@@ -1,0 +1,214 @@
+package minio
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+const (
+	maxIdentities = 50_000 // in one file
+	userName      = "${aws:username}"
+	allOfS3       = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`
+)
+
+// record has the members of the entries in all files of export-iam but that of the policies.
+type record struct {
+	SecretKey, Status string
+	Members           []string // of a group
+	Policy            string   // of a mapping: names with commas between them
+
+	Parent        string // of a service account
+	SessionPolicy json.RawMessage
+	Expiration    time.Time
+}
+
+func (r record) disabled() bool { return r.Status == "disabled" || r.Status == "off" }
+
+// translation is one call of Identities.
+type translation struct {
+	migrate.Identities
+	run       *migrate.Run
+	originals map[string]json.RawMessage // policies
+	used      map[string]bool            // policies that were translated or reported
+	users     map[string]migrate.User
+}
+
+// Identities translates the files of export-iam, by their names without the directory. MinIO's root, which is in no
+// file, becomes a user with all rights in S3, unless rootUser is empty. Each service account becomes a user too.
+func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPassword string) *migrate.Identities {
+	t := &translation{run: run, originals: builtInPolicies(), used: map[string]bool{}, users: map[string]migrate.User{}}
+	t.Policies, t.Groups = map[string]string{}, map[string][]string{}
+	var users, accounts, groups, ofUsers, ofGroups, external map[string]record
+	var policies map[string]json.RawMessage
+	unknownRights := false
+	for name, into := range map[string]any{
+		"users.json": &users, "svcaccts.json": &accounts, "groups.json": &groups, "policies.json": &policies,
+		"user_mappings.json": &ofUsers, "group_mappings.json": &ofGroups, "stsuser_mappings.json": &external,
+	} {
+		if err := decodeFile(files[name], into); err != nil {
+			run.Skip("file", name, err.Error())
+			if t.Partial = true; into == &users || into == &accounts || into == &external {
+				clear(*into.(*map[string]record))
+			} else {
+				unknownRights = true
+			}
+		}
+	}
+	if unknownRights {
+		run.Skip("users", "all", "their rights are unknown, because a file could not be read")
+		return &t.Identities
+	}
+	for name, document := range policies {
+		_, builtIn := t.originals[name]
+		if t.originals[name] = document; !builtIn {
+			t.usePolicy(name)
+		}
+	}
+	for name, u := range users {
+		t.users[name] = migrate.User{
+			Name: name, AccessKey: name, SecretKey: u.SecretKey, Disabled: u.disabled(),
+			Policies: t.mapped(ofUsers[name]),
+		}
+	}
+	t.addGroups(groups, ofGroups)
+	for name := range external {
+		run.Skip("user", name, "belongs to LDAP or OpenID; give the user a role")
+	}
+	// The keys may be those of an administrator, who has an entry.
+	if rootUser != "" && users[rootUser].SecretKey+accounts[rootUser].SecretKey == "" && !t.Partial {
+		t.users[rootUser] = migrate.User{
+			Name: rootUser, AccessKey: rootUser, SecretKey: rootPassword, Inline: map[string]string{"root": allOfS3},
+		}
+		run.Note("user", rootUser, "was MinIO's root, and may do everything in the account's S3; "+
+			"delete the key when no client needs it, and at once if its password is weak")
+	}
+	t.Users = slices.Collect(maps.Values(t.users))
+	for key, a := range accounts {
+		if err := t.addServiceAccount(key, a); err != nil {
+			run.Skip("service account", key, err.Error())
+		}
+	}
+	slices.SortFunc(t.Users, func(a, b migrate.User) int { return cmp.Compare(a.Name, b.Name) })
+	return &t.Identities
+}
+
+// decodeFile returns errors that quote nothing, because the files have secrets.
+func decodeFile(data []byte, into any) error {
+	if bytes.Count(data, []byte(",")) > 10*maxIdentities {
+		return errors.New("the file has too many entries")
+	}
+	if len(data) > 0 && json.Unmarshal(data, into) != nil {
+		return errors.New("the file is not the expected JSON")
+	}
+	return nil
+}
+
+func (t *translation) usePolicy(name string) {
+	if t.used[name] {
+		return
+	}
+	t.used[name] = true
+	document, notes, err := translatePolicy(t.originals[name])
+	if t.originals[name] == nil {
+		err = errors.New("is attached, but the source does not have it")
+	}
+	if err != nil {
+		t.run.Skip("policy", name, err.Error())
+		return
+	}
+	for _, note := range notes {
+		t.run.Note("policy", name, note)
+	}
+	t.Policies[name] = cmp.Or(document, noRights)
+}
+
+// mapped returns the policies of a mapping.
+func (t *translation) mapped(mapping record) (names []string) {
+	for name := range strings.SplitSeq(mapping.Policy, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			t.usePolicy(name)
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (t *translation) addGroups(groups, mappings map[string]record) {
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		if t.Groups[name] = t.mapped(mappings[name]); groups[name].disabled() {
+			t.Groups[name] = nil
+			t.run.Note("group", name, "has no policies, because it is disabled")
+		}
+		for _, member := range groups[name].Members {
+			if u, ok := t.users[member]; ok {
+				u.Groups = append(u.Groups, name)
+				t.users[member] = u
+			}
+		}
+	}
+	for name := range mappings {
+		if _, ok := groups[name]; !ok {
+			t.run.Skip("group", name, "belongs to LDAP or OpenID; give its members a role")
+		}
+	}
+}
+
+// addServiceAccount adds a user with the rights of the parent. A policy of the service account can only restrict these
+// rights, which is what a permissions boundary does.
+func (t *translation) addServiceAccount(key string, a record) error {
+	parent, ok := t.users[a.Parent]
+	if !ok {
+		return fmt.Errorf("its parent %s is neither a user of MinIO nor the root whose keys were given", a.Parent)
+	}
+	if err := iam.CheckUserName(a.Parent); err != nil {
+		return errors.New("IAM does not allow the name of its parent")
+	}
+	if len(parent.Groups) > iam.MaxGroupsOfUser || len(parent.Policies) > iam.MaxAttachedPolicies {
+		return errors.New("its parent has more groups or policies than IAM allows")
+	}
+	u := parent
+	u.Name, u.AccessKey, u.SecretKey, u.Disabled = key, key, a.SecretKey, a.disabled() || parent.Disabled
+	u.Inline = map[string]string{}
+	maps.Copy(u.Inline, parent.Inline)
+	all := slices.Clone(parent.Policies)
+	for _, group := range parent.Groups {
+		all = append(all, t.Groups[group]...)
+	}
+	// In MinIO, the variable is the name of the parent.
+	asParent := strings.NewReplacer(userName, a.Parent)
+	if slices.ContainsFunc(all, func(name string) bool { return strings.Contains(t.Policies[name], userName) }) {
+		u.Groups, u.Policies = nil, nil
+		size := 0
+		for _, name := range all {
+			u.Inline["policy-"+name] = asParent.Replace(t.Policies[name])
+			if size += len(u.Inline["policy-"+name]); t.Policies[name] == "" || size > iam.MaxPolicyBytes {
+				return fmt.Errorf("needs the policy %s, which was skipped or is too large", name)
+			}
+		}
+	}
+	var own struct{ Statement []struct{} }
+	if len(a.SessionPolicy) > 0 && (json.Unmarshal(a.SessionPolicy, &own) != nil || len(own.Statement) > 0) {
+		if u.Boundary = "service-account-" + key; t.used[u.Boundary] {
+			return fmt.Errorf("the name of its policy, %s, is taken", u.Boundary)
+		}
+		t.originals[u.Boundary] = []byte(asParent.Replace(string(a.SessionPolicy)))
+		t.usePolicy(u.Boundary)
+	}
+	if a.Expiration.Unix() > 0 {
+		u.Inline["expiration"] = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*",` +
+			`"Condition":{"DateGreaterThan":{"aws:CurrentTime":"` + a.Expiration.UTC().Format(time.RFC3339) + `"}}}]}`
+	}
+	t.Users = append(t.Users, u)
+	return nil
+}
