@@ -59,7 +59,7 @@ func parse(text string) (p page, err error) {
 			if marked && line != "" {
 				return p, fmt.Errorf("line %d: a block must follow the comment needs", n+1)
 			}
-		case m[1] == "test" && slices.Contains([]string{"guests", "no server", "dist"}, m[2]):
+		case m[1] == "test" && slices.Contains([]string{"guests", "no server", "dist", "migration"}, m[2]):
 			p.kind = m[2]
 		case m[1] == "needs" && slices.Contains([]string{"docker", "kubernetes", "systemd", "internet"}, m[2]):
 			marked = true

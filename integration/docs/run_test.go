@@ -32,7 +32,7 @@ func TestCommandsRunAsWritten(t *testing.T) {
 		Env: append(os.Environ(), cache), Timeout: 10 * time.Minute,
 	})
 	for _, p := range pages(t) {
-		if p.kind != "dist" && p.script != "" {
+		if p.kind != "dist" && p.kind != "migration" && p.script != "" {
 			t.Run(p.name, func(t *testing.T) { run(t, p, cache) })
 		}
 	}
