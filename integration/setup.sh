@@ -261,19 +261,32 @@ dist_tier() {
 	once dist-root/usr/bin/dpkg "$*" dist_root "$@"
 }
 
+migration_programs() {
+	command -v micromamba >/dev/null || fail "micromamba is not on PATH. It installs $* from conda-forge."
+	rm -rf "$cache/migration"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/migration" \
+		--override-channels --channel conda-forge "$@" >/dev/null
+}
+
+migration_tier() {
+	debian iproute2 restic
+	set -- minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 garage=2.2.0 seaweedfs=4.18 rclone=1.73.3
+	once migration/bin/minio "$*" migration_programs "$@"
+}
+
 console_tier() {
 	debian chromium-headless-shell curl fonts-dejavu-core
 	command -v npm >/dev/null || debian nodejs npm
 }
 
 case $tier in
-system | long | automation | dist | console | vitess) ;;
-*) fail "usage: setup.sh system|long|automation|dist|console|vitess" ;;
+system | long | automation | dist | console | vitess | migration) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
-if [ "$tier" = dist ] || [ "$tier" = console ] || [ "$tier" = vitess ]; then
+if [ "$tier" = dist ] || [ "$tier" = console ] || [ "$tier" = vitess ] || [ "$tier" = migration ]; then
 	"${tier}_tier"
 	exit
 fi

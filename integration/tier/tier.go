@@ -73,6 +73,7 @@ func All() []Tier {
 		{Target: "roles", Tag: "roles"},
 		{Target: "warm", Tag: "warm"},
 		{Target: "mirrors", Tag: "mirrors"},
+		{Target: "test-migration", Tag: "migration"},
 		{Target: "test-dist", Tag: "dist"},
 		{Target: "bench-disks", Tag: "diskspeed"},
 	}
