@@ -77,7 +77,8 @@ func (m *minioServer) addUsers(t *testing.T) {
 		return fmt.Sprintf("admin user svcacct add old %s --access-key %s --secret-key %[2]s-secret", parent, key)
 	}
 	m.mc(t, "admin policy create old home "+policy(`{"Effect":"Allow","Action":["admin:ServerInfo"]},`+
-		`{"Effect":"Allow","Action":["s3:GetObject","s3:DeleteObject"],"Resource":["arn:aws:s3:::homes/${aws:username}/*"]},`+
+		`{"Effect":"Allow","Action":["s3:GetObject","s3:DeleteObject"],`+
+		`"Resource":["arn:aws:s3:::homes/${aws:username}/*"]},`+
 		`{"Effect":"Allow","Action":["s3:ListBucket"],"Resource":["arn:aws:s3:::homes"]}`),
 		"admin policy attach old home --user ann", "admin group add old readers bob off",
 		"admin policy attach old readonly --group readers", "admin user disable old off",
