@@ -17,6 +17,10 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	healthy := func(id blobref.DeviceID) bool { d := v.device(id); return d != nil && d.health() == Healthy }
 	p := w.ref.Partition
 	ids := slices.Clone(v.ring.FragmentDevices(p))
+	if most := w.p.cfg.MaxFragments; most > 0 && int(w.p.fanouts.Load()) >= most {
+		w.skipped = ids[:min(len(ids), 1)]
+		return false
+	}
 	var skipped []blobref.DeviceID
 	for i, id := range ids {
 		if !healthy(id) {

@@ -34,14 +34,15 @@ var (
 
 // DevicesConfig says how to open the devices of a server.
 type DevicesConfig struct {
-	Store     *cluster.Store
-	DataDirs  []string // directories that must be devices; none on a compute-only node
-	Replicas  int      // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
-	Coding    string   // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
-	Zone      string   // failure domain of new devices
-	Joined    bool     // the server has joined a cluster that another server founded
-	OpenFiles int      // per device
-	Logger    *slog.Logger
+	Store      *cluster.Store
+	DataDirs   []string // directories that must be devices; none on a compute-only node
+	Replicas   int      // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
+	Coding     string   // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
+	Zone       string   // failure domain of new devices
+	Joined     bool     // the server has joined a cluster that another server founded
+	OpenFiles  int      // per device
+	MaxUploads int      // at a time; the fragments that are being written have the same limit
+	Logger     *slog.Logger
 
 	// Remote returns the device of another node, or nil for a device of this node.
 	Remote func(ring.Device) blobpool.Remote
@@ -65,6 +66,7 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 		Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
+	c.Pool.MaxFragments = cfg.MaxUploads
 	if c.Ring.Coding.On = cfg.Replicas == 0; cfg.Coding != "" {
 		if c.Ring.Coding, err = ring.ParseCoding(cfg.Coding); err != nil {
 			return nil, err

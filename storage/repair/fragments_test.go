@@ -259,3 +259,19 @@ func TestFragmentOfAnInterruptedWriteHoldsUpNoDrain(t *testing.T) {
 		t.Errorf("the fragment of device %d is on %v after the pass %+v", all[0].Device, on, last)
 	}
 }
+
+func TestUploadsBeyondTheLimitOfFragmentsAreEncodedLater(t *testing.T) {
+	mc := newCodedMachine(t, 6, "auto")
+	mc.stop()
+	mc.cfg.Pool.MaxFragments = 6
+	mc.start()
+	stalled := testutil.MustGet(mc.m.Pool().Create(mc.ctx, 0, blobref.MinCoded, nil))(t)
+	data := body(1, blobref.MinCoded)
+	ref := mc.mustPut(data)
+	stalled.Abort()
+	if mc.quiet(); mc.verified(ref).Count(blobref.Code{}) != 3 || mc.rep.Counters().DamageReports.Load() == 0 {
+		t.Errorf("the second upload is on %v, want three replicas and a report", mc.verified(ref))
+	}
+	mc.settle()
+	mc.checkPlaced(map[blobref.Ref][]byte{ref: data})
+}
