@@ -44,12 +44,21 @@ func (f *migrateFlags) addETagFlag(c *cobra.Command) {
 func (p *program) migrateMinIO(f *migrateFlags) *cobra.Command {
 	var listedOnly bool
 	c := &cobra.Command{
-		Use:   "minio URL",
+		Use:   "minio URL|DIRECTORY...",
 		Short: "Copy the buckets, users and policies of a MinIO",
 		Long: "Copy the buckets, users and policies of a MinIO.\n\n" +
-			"The keys of MinIO's root are those of --source-profile, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.",
-		Args: args(1, "URL"),
-		RunE: func(c *cobra.Command, a []string) error { return p.migrateLiveMinIO(c, f, a[0], listedOnly) },
+			"The keys of MinIO's root are those of --source-profile, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD." +
+			"\n\nDirectories are the drives of a stopped MinIO, also as /disk{1...4}. Drives may be missing up to\n" +
+			"the parity. If they are encrypted, set MINIO_KMS_SECRET_KEY.",
+		RunE: func(c *cobra.Command, a []string) error {
+			if len(a) > 0 && !strings.Contains(a[0], "://") {
+				return p.migrateDrives(c, f, a)
+			}
+			if err := args(1, "URL|DIRECTORY...")(c, a); err != nil {
+				return err
+			}
+			return p.migrateLiveMinIO(c, f, a[0], listedOnly)
+		},
 	}
 	f.addBucketFlags(c)
 	f.addETagFlag(c)

@@ -82,7 +82,8 @@ func describe(v *Version) (string, error) {
 	body, sum := c.Body(), md5.New()
 	defer body.Close()
 	_, err = io.Copy(sum, body)
-	return fmt.Sprintf("%s %d %s %x %s", v.ID, v.Size(), c.ETag, sum.Sum(nil), c.Header.Get("X-Amz-Checksum-Crc32")), err
+	return fmt.Sprintf("%s %d %s %x %s", v.ID, v.Size(), c.ETag, sum.Sum(nil),
+		c.Header.Get("X-Amz-Checksum-Crc32")), err
 }
 
 // check reads all keys. The keys in failing must have an error, and the others must be as recorded.
@@ -137,9 +138,12 @@ func TestEncryptedObjectsFailWithoutTheirKey(t *testing.T) {
 
 func TestDamageIsRepairedUpToTheParityAndNamedBeyond(t *testing.T) {
 	for name, damage := range map[string]func(file string, data []byte) error{
-		"flipped": func(file string, data []byte) error { data[len(data)/2] ^= 1; return os.WriteFile(file, data, 0o600) },
-		"cut":     func(file string, data []byte) error { return os.WriteFile(file, data[:len(data)/2], 0o600) },
-		"pipe":    func(file string, _ []byte) error { return unix.Mkfifo(file, 0o600) },
+		"flipped": func(file string, data []byte) error {
+			data[len(data)/2] ^= 1
+			return os.WriteFile(file, data, 0o600)
+		},
+		"cut":  func(file string, data []byte) error { return os.WriteFile(file, data[:len(data)/2], 0o600) },
+		"pipe": func(file string, _ []byte) error { return unix.Mkfifo(file, 0o600) },
 		"huge": func(file string, _ []byte) error {
 			return errors.Join(os.WriteFile(file, []byte("XL2 \x01\x00\x03\x00\xc6\xff\xff\xff\xff"), 0o600),
 				os.Truncate(file, 1<<33))
