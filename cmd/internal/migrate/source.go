@@ -60,7 +60,8 @@ type Bucket struct {
 type Settings struct {
 	// Documents has the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
 	// ownershipControls, publicAccessBlock, policy, cors, lifecycle, tagging and website. Any other name is reported as
-	// skipped. A nil document is a setting that could not be read, which stays as it is in the target.
+	// skipped. A nil document is a setting that could not be read, which stays as it is in the target. Before
+	// List returns, List may still change the document lifecycle.
 	Documents    map[string][]byte
 	QuotaBytes   int64 // 0 is no limit
 	QuotaObjects int64

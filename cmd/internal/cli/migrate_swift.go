@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/knadh/koanf/parsers/yaml"
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate/swift"
+)
+
+func (p *program) migrateSwift(f *migrateFlags) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "swift URL",
+		Short: "Copy the containers of an account of OpenStack Swift",
+		Long: `Copy the containers of an account of OpenStack Swift, with their versions, expiry and public access.
+
+URL is where the user signs in. The keys come from ST_USER and ST_KEY, from the OS_* variables of an openrc file, or
+from the cloud in clouds.yaml that --source-profile names. With only OS_AUTH_TOKEN, URL is that of the account.
+
+  aureole migrate swift "$OS_AUTH_URL"`,
+		Args: args(1, "URL"),
+	}
+	f.addBucketFlags(c)
+	c.RunE = func(c *cobra.Command, given []string) error {
+		u, err := url.Parse(given[0])
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
+			return fmt.Errorf("%w: the source is a URL without keys, such as https://keystone.example.com/v3", errUsage)
+		}
+		getenv, err := p.openStackCloud(cmp.Or(f.sourceProfile, p.getenv("OS_CLOUD")))
+		if err != nil {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		}
+		source, err := swift.Open(c.Context(), given[0], func(name string) string {
+			if name == "OS_REGION_NAME" && f.sourceRegion != "" {
+				return f.sourceRegion
+			}
+			return getenv(name)
+		})
+		if errors.Is(err, swift.ErrNoCredentials) {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		} else if err != nil {
+			return err
+		}
+		return p.migrateObjects(c, f, migrate.Options{Source: source.Account()}, source)
+	}
+	return c
+}
+
+// openStackCloud returns the settings of a cloud in clouds.yaml by the names of their variables, or the environment if
+// name is "".
+func (p *program) openStackCloud(name string) (getenv func(string) string, err error) {
+	if name == "" {
+		return p.getenv, nil
+	}
+	for _, file := range []string{
+		p.getenv("OS_CLIENT_CONFIG_FILE"), "clouds.yaml",
+		filepath.Join(p.getenv("HOME"), ".config/openstack/clouds.yaml"), "/etc/openstack/clouds.yaml",
+	} {
+		data, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		all, err := yaml.Parser().Unmarshal(data)
+		if err != nil { // the parser's message may quote a secret
+			return nil, fmt.Errorf("%s is not valid YAML", file)
+		}
+		clouds, _ := all["clouds"].(map[string]any)
+		cloud, _ := clouds[name].(map[string]any)
+		auth, ok := cloud["auth"].(map[string]any)
+		if !ok {
+			return nil, fmt.Errorf("%s has no cloud %q with a section auth", file, name)
+		}
+		env := map[string]string{"OS_PASSWORD": p.getenv("OS_PASSWORD")} // downloaded files lack the password
+		for _, section := range []map[string]any{cloud, auth} {
+			for key, value := range section {
+				env["OS_"+strings.ToUpper(key)] = fmt.Sprint(value)
+			}
+		}
+		return func(name string) string { return env[name] }, nil
+	}
+	return nil, fmt.Errorf("no clouds.yaml has the cloud %q", name)
+}
