@@ -269,7 +269,9 @@ migration_programs() {
 }
 
 migration_tier() {
-	debian iproute2 restic
+	debian iproute2 memcached python3-swift python3-swiftclient python3-venv restic
+	requirements=$here/clients/python/requirements.txt
+	once py/bin/aws "$(checksum "$requirements")" venv py -r "$requirements"
 	set -- minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 garage=2.2.0 seaweedfs=4.18 rclone=1.73.3
 	once migration/bin/minio "$*" migration_programs "$@"
 }
