@@ -138,17 +138,16 @@ test-docs: setup ## the commands of the tutorial and the how-tos, as written; as
 	$(GO) test -tags system,long,docs -count=1 -timeout 1h -v ./integration/docs
 
 # The network namespace keeps the other stores from calling their makers.
-MIGRATION := AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -tags system,long,migration -count=1 -timeout 2h -v \
-	-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh" ./integration/migration
+MIGRATION := -count=1 -timeout 2h -v -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh"
 
 .PHONY: test-migration bench-migration
-test-migration: build ## migrations from the real programs, with kills, and their how-tos; as root
+test-migration: ## migrations from the real programs, with kills, and their how-tos; as root
 	sh integration/setup.sh migration
-	$(MIGRATION) -skip TestMeasure $(ARGS)
+	$(GO) test -tags system,long,migration $(MIGRATION) ./integration/migration -skip TestMeasure $(ARGS)
 
-bench-migration: build ## a migration beside mc and rclone, and its memory with a million objects; as root
+bench-migration: ## a migration beside mc and rclone, and its memory with a million objects; as root
 	sh integration/setup.sh migration
-	$(MIGRATION) -run TestMeasure $(ARGS)
+	$(GO) test -tags system,long,migration $(MIGRATION) ./integration/migration -run TestMeasure $(ARGS)
 
 automation: setup ## Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
