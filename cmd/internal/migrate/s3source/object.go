@@ -145,7 +145,10 @@ func (s *Source) shared(ctx context.Context, r s3client.Request) (bool, error) {
 		s.noACLs.Store(true)
 		return false, nil
 	}
-	return slices.ContainsFunc(acl.Grantees, func(g grantee) bool { return g != acl.Owner && g != grantee{} }), err
+	return slices.ContainsFunc(acl.Grantees, func(g grantee) bool {
+		// Garage names no owner, and shows the rights of the caller's key.
+		return g.URI+g.EmailAddress != "" || g.ID != "" && acl.Owner.ID != "" && g.ID != acl.Owner.ID
+	}), err
 }
 
 // partsIn returns the number of parts that an ETag names.

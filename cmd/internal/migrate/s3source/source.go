@@ -122,6 +122,10 @@ func (s *Source) Exists(ctx context.Context, b migrate.Bucket, key, id string) (
 // head returns a response without reading its body.
 func (s *Source) head(ctx context.Context, r s3client.Request) (*http.Response, error) {
 	resp, err := s.Client.Do(ctx, r)
+	if r.Method == http.MethodHead && s3client.Status(err) == http.StatusNotFound && !s.MinIO {
+		r.Method = http.MethodGet // SeaweedFS finds the object m beside m/n only by GET
+		resp, err = s.Client.Do(ctx, r)
+	}
 	if err == nil {
 		resp.Body.Close()
 	}
