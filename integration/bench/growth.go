@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -51,28 +50,18 @@ func (in *installation) addCluster(nodes, buckets int, opts harness.Options) (er
 	if in.url, err = in.database.CreateDatabase(); err != nil {
 		return err
 	}
-	parent, token := opts.Dir, ""
-	for range nodes {
-		opts.Env = []string{
-			"AUREOLE_INDEX_STORE=" + in.url, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_JOIN=" + token,
-		}
-		if opts.Dir, err = os.MkdirTemp(parent, "node"); err != nil {
-			return err
-		}
-		server, err := harness.New(opts)
-		if err != nil {
-			return err
-		}
-		in.nodes = append(in.nodes, ourTarget(server))
-		if token, err = server.Token(); err != nil {
-			return err
-		}
+	var cluster target
+	opts.Env = []string{"AUREOLE_INDEX_STORE=" + in.url}
+	if err = cluster.startCluster(nodes, opts); err != nil {
+		cluster.kill()
+		return err
 	}
-	last := in.nodes[len(in.nodes)-1]
-	_, err = last.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled)
+	for _, n := range cluster.nodes() {
+		in.nodes = append(in.nodes, ourTarget(n.server))
+	}
 	for n := 0; n < buckets && err == nil; n++ {
-		last.bucket = fmt.Sprint("bench", n)
-		err = last.prepare()
+		cluster.bucket = fmt.Sprint("bench", n)
+		err = cluster.prepare()
 	}
 	return err
 }
