@@ -189,7 +189,8 @@ func (r *Ring) chooseCode(inUse blobref.Code) blobref.Code {
 		return blobref.Code{}
 	}
 	codes := []blobref.Code{r.coding.Code, {Data: 4, Parity: 2}, {Data: 3, Parity: 2}}
-	if r.domains.capacity(r.devices, MaxDevices, false) < 5 { // five failure domains must survive the loss of two
+	// Five failure domains must survive the loss of two.
+	if r.domains.capacity(r.devices, MaxDevices, inUse.IsZero()) < 5 {
 		codes = append(codes, blobref.Code{Data: 2, Parity: 1})
 	}
 	if i := slices.IndexFunc(codes, func(c blobref.Code) bool {

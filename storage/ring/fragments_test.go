@@ -73,6 +73,13 @@ func TestOnlyARemovalNarrowsTheCode(t *testing.T) {
 	}
 }
 
+func TestFailureConvertsNoReplicas(t *testing.T) {
+	r, _ := changeCoded(t, codedRing(t, 4, "a1 a2 a3 b4 c5"), func(b *ring.Builder) error { return b.Fail(2) })
+	if !r.Code().IsZero() {
+		t.Errorf("after a failure: code %v, want replicas as before", r.Code())
+	}
+}
+
 func TestBadCodingIsRefused(t *testing.T) {
 	for _, text := range []string{"", "on", "0+0", "1+1", "4+0", "17+2", "4+5", "4+2x", "04+2", "260+2", "4+2"} {
 		c, err := ring.ParseCoding(text)
