@@ -46,13 +46,15 @@ func (mc *machine) lose(ls ...blobpool.Location) {
 }
 
 // damage changes bytes in the second block of a fragment.
-func (mc *machine) damage(l blobpool.Location) {
+func (mc *machine) damage(l blobpool.Location) { mc.damageAt(l, 70_000) }
+
+func (mc *machine) damageAt(l blobpool.Location, offset int64) {
 	dev, release, _ := mc.m.Pool().Acquire(l.Device)
 	defer release()
 	in := testutil.MustGet(dev.Stat(mc.ctx, l.Ref))(mc.t)
 	mc.segments(l.Device, func(path string, file vfs.File) {
 		if strings.HasSuffix(path, fmt.Sprintf("%08d.seg", in.Segment)) {
-			testutil.MustGet(file.WriteAt([]byte("bit rot"), in.Offset+70_000))(mc.t)
+			testutil.MustGet(file.WriteAt([]byte("bit rot"), in.Offset+offset))(mc.t)
 		}
 	})
 }

@@ -39,6 +39,16 @@ type plan struct {
 
 func (p plan) idle() bool { return len(p.write)+len(p.surplus) == 0 }
 
+// replacements returns the locations of have that must be verified before the surplus is deleted: those that take the
+// place of a fragment, or of another form of the blob. They may have been on a failed device for a long time.
+func (p plan) replacements(have blobpool.Locations) blobpool.Locations {
+	return have.Filter(func(l blobpool.Location) bool {
+		return !slices.Contains(p.surplus, l) && slices.ContainsFunc(p.surplus, func(s blobpool.Location) bool {
+			return s.Ref.Fragment.Code != l.Ref.Fragment.Code || s.Ref == l.Ref && !l.Ref.Fragment.IsZero()
+		})
+	})
+}
+
 // lastPriority is that of moves and conversions.
 const lastPriority = math.MaxInt
 

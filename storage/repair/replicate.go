@@ -100,8 +100,10 @@ func (ps *pass) run(ctx context.Context) {
 				next, last := ps.plan(h.have), priority == p.last
 				switch {
 				case ps.outdated(ctx), !last && next.priority() > priority:
-				case len(next.write) == 0:
+				case len(next.write)+len(next.replacements(h.have)) == 0:
 					ps.place(ctx, h, next, last)
+				case len(next.write) == 0:
+					pace.start(ctx, ref.Size, func() { ps.place(ctx, h, next, last) })
 				default:
 					ps.r.counters.progress.begin(next)
 					pace.start(ctx, ref.Size, func() {
@@ -136,6 +138,11 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 			next = ps.plan(slices.Concat(h.have, done))
 		}
 	}
+	// What was written just now is not in h.have, and needs no check.
+	old := next.replacements(h.have).Filter(ps.planner.notFailed)
+	if keep && len(ps.r.intact(ctx, old)) < len(old) {
+		next.surplus, next.blocked = nil, next.blocked+len(next.surplus)
+	}
 	switch {
 	case !keep:
 		next = plan{}
@@ -152,6 +159,22 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	for _, l := range next.surplus {
 		ps.surplus[l.Device] = append(ps.surplus[l.Device], l.Ref)
 	}
+}
+
+// intact reads the locations completely, returns those that are good, and reports those that are damaged.
+func (r *Repairer) intact(ctx context.Context, ls blobpool.Locations) blobpool.Locations {
+	return ls.Filter(func(l blobpool.Location) bool {
+		dev, release, ok := r.pool.Acquire(l.Device)
+		if !ok {
+			return false
+		}
+		defer release()
+		err := dev.Verify(ctx, l.Ref, nil)
+		if errors.As(err, new(*blob.CorruptError)) {
+			r.report(damageOf(l.Ref, l.Device, err))
+		}
+		return err == nil
+	})
 }
 
 func (ps *pass) deleteSurplus(ctx context.Context) {
