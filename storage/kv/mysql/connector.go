@@ -5,29 +5,47 @@ import (
 	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	client "github.com/go-sql-driver/mysql"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// dialer opens connections. It stays with an address until a connection to that address fails.
+// endpoint has the connections to one address. Views have their own pool, because a caller may commit while it holds a
+// view.
+type endpoint struct{ pool, viewPool *sql.DB }
+
+// attempt calls f with the current endpoint and classifies the error. After ErrUnreachable the store moves on to the
+// next endpoint even if this one accepts connections, because a vtgate may be cut off from its tablets.
+func (s *Store) attempt(ctx context.Context, f func(context.Context, endpoint) error) error {
+	i := s.current.Load()
+	err := classify(f(ctx, s.endpoints[i]))
+	if (errors.Is(err, ErrUnreachable) || errors.Is(err, kv.ErrUnknownOutcome)) &&
+		!errors.Is(ctx.Err(), context.Canceled) {
+		s.current.CompareAndSwap(i, (i+1)%int64(len(s.endpoints)))
+	}
+	return err
+}
+
+// dialer opens connections.
 type dialer struct {
 	location
 	defaultPassword string
 	security        *tls.Config
 	timeout         time.Duration
 
-	current atomic.Int64 // index in addresses
-	vitess  atomic.Bool  // valid once a connection exists
+	vitess atomic.Bool // valid once a connection exists
 }
 
 // pool returns a pool whose transactions the database ends after lifetime: Vitess counts from their start, MySQL from
 // their last statement. Without that limit a node that has lost power would keep its locks for hours.
-func (d *dialer) pool(lifetime time.Duration) *sql.DB {
-	db := sql.OpenDB(connector{d, lifetime})
+func (d *dialer) pool(address string, lifetime time.Duration) *sql.DB {
+	db := sql.OpenDB(connector{d, address, lifetime})
 	db.SetMaxOpenConns(d.connections)
 	db.SetMaxIdleConns(d.connections)
 	db.SetConnMaxIdleTime(lifetime * 3 / 4)
@@ -36,23 +54,13 @@ func (d *dialer) pool(lifetime time.Duration) *sql.DB {
 
 type connector struct {
 	*dialer
+	address  string
 	lifetime time.Duration
 }
 
 func (c connector) Driver() driver.Driver { return client.MySQLDriver{} }
 
-func (c connector) Connect(ctx context.Context) (conn driver.Conn, err error) {
-	for range c.addresses {
-		i := c.current.Load()
-		if conn, err = c.connectTo(ctx, c.addresses[i]); err == nil || ctx.Err() != nil {
-			break
-		}
-		c.current.CompareAndSwap(i, (i+1)%int64(len(c.addresses)))
-	}
-	return conn, err
-}
-
-func (c connector) connectTo(ctx context.Context, address string) (driver.Conn, error) {
+func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout/2)
 	defer cancel()
 	password, err := c.password(c.defaultPassword)
@@ -60,7 +68,7 @@ func (c connector) connectTo(ctx context.Context, address string) (driver.Conn, 
 		return nil, err
 	}
 	config := client.NewConfig()
-	config.Net, config.Addr, config.DBName, config.TLS = "tcp", address, c.database, c.security
+	config.Net, config.Addr, config.DBName, config.TLS = "tcp", c.address, c.database, c.security
 	config.User, config.Passwd = c.user, password
 	config.InterpolateParams = true // a prepared statement costs two more round trips
 	config.Logger = &client.NopLogger{}

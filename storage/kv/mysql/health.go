@@ -41,6 +41,8 @@ func requirements(vitess bool) []requirement {
 		{"@rpl_semi_sync_source_wait_point = 'AFTER_SYNC'", ErrUnsafe,
 			"rpl_semi_sync_source_wait_point must be AFTER_SYNC"},
 		{"@sync_relay_log = 1", ErrUnsafe, "sync_relay_log must be 1 on every tablet"},
+		// With Vitess's default, a replica that restarts forgets acknowledged commits, and may then be promoted.
+		{"@relay_log_recovery = 0", ErrUnsafe, "relay_log_recovery must be OFF on every tablet"},
 		{"@transaction_isolation = 'REPEATABLE-READ'", ErrUnsafe, "transaction_isolation must be REPEATABLE-READ"},
 	}...)
 }
@@ -128,12 +130,21 @@ func (s *Store) Health(ctx context.Context) error {
 
 // withConn calls f once, with the store's timeout and a connection that has no transaction.
 func (s *Store) withConn(ctx context.Context, f func(context.Context, *sql.Conn) error) error {
-	return s.limited(ctx, func(ctx context.Context) error {
-		conn, err := s.pool.Conn(ctx)
-		if err != nil {
-			return err
+	return s.limited(ctx, func(ctx context.Context) (err error) {
+		connected := false
+		for range s.endpoints {
+			err = s.attempt(ctx, func(ctx context.Context, e endpoint) error {
+				conn, err := e.pool.Conn(ctx)
+				if connected = err == nil; !connected {
+					return err
+				}
+				defer conn.Close()
+				return f(ctx, conn)
+			})
+			if connected || ctx.Err() != nil {
+				break
+			}
 		}
-		defer conn.Close()
-		return f(ctx, conn)
+		return err
 	})
 }

@@ -20,7 +20,6 @@ package mysql
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -41,8 +40,8 @@ type Store struct {
 	timeout    time.Duration
 	keptEvents kv.Index
 	shards     []shard
-	// Views have their own pool, because a caller may commit while it holds a view.
-	pool, viewPool *sql.DB
+	endpoints  []endpoint
+	current    atomic.Int64 // index in endpoints
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -84,8 +83,10 @@ func Open(c Config) (*Store, error) {
 	}
 	s := &Store{
 		dialer: d, timeout: d.timeout, shards: make([]shard, cmp.Or(c.Shards, DefaultShards)),
-		pool: d.pool(d.timeout), viewPool: d.pool(max(viewLifetime, d.timeout)),
 		keptEvents: cmp.Or(c.KeptEvents, defaultKeptEvents),
+	}
+	for _, a := range d.addresses {
+		s.endpoints = append(s.endpoints, endpoint{d.pool(a, d.timeout), d.pool(a, max(viewLifetime, d.timeout))})
 	}
 	s.identity = fmt.Sprintf("cluster %s, %d shards, format 1", c.Cluster, len(s.shards))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -119,7 +120,9 @@ func (s *Store) Close() error {
 	s.closing.Unlock()
 	s.workers.Wait()
 	// An error would only say that the database has closed a connection first.
-	_, _ = s.pool.Close(), s.viewPool.Close()
+	for _, e := range s.endpoints {
+		_, _ = e.pool.Close(), e.viewPool.Close()
+	}
 	return nil
 }
 
@@ -151,12 +154,12 @@ func (s *Store) limited(ctx context.Context, f func(context.Context) error) erro
 
 // retry repeats try after transient errors, so that callers do not notice a short failover. Once the shard has been
 // failing for longer than the timeout, each call makes a single attempt, so that requests do not pile up.
-func (sh *shard) retry(ctx context.Context, try func(context.Context) error) error {
+func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) error) error {
 	return sh.store.limited(ctx, func(limit context.Context) error {
 		var previous error
 		for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 			start := time.Now()
-			err := classify(try(limit))
+			err := sh.store.attempt(limit, try)
 			if err == nil {
 				sh.failingSince.Store(nil)
 				return nil

@@ -60,11 +60,7 @@ type transaction struct {
 	changed  bool     // the transaction has changed the head, so it needs no fence and must not be repeated
 }
 
-func (sh *shard) begin(ctx context.Context, m mode) (*transaction, error) {
-	pool := sh.store.pool
-	if m == viewing {
-		pool = sh.store.viewPool
-	}
+func (sh *shard) begin(ctx context.Context, pool *sql.DB, m mode) (*transaction, error) {
 	conn, err := pool.Conn(ctx)
 	if err != nil {
 		return nil, err
@@ -85,8 +81,8 @@ func (sh *shard) begin(ctx context.Context, m mode) (*transaction, error) {
 
 // transact runs body in a transaction and commits, with retries. body must begin with a call of read.
 func (sh *shard) transact(ctx context.Context, m mode, body func(context.Context, *transaction) error) error {
-	return sh.retry(ctx, func(ctx context.Context) error {
-		tx, err := sh.begin(ctx, m)
+	return sh.retry(ctx, func(ctx context.Context, e endpoint) error {
+		tx, err := sh.begin(ctx, e.pool, m)
 		if err != nil {
 			return err
 		}

@@ -23,8 +23,8 @@ func (s *Store) View(ctx context.Context, n kv.Shard) (kv.View, error) {
 		return nil, err
 	}
 	var tx *transaction
-	err = sh.retry(ctx, func(ctx context.Context) (err error) {
-		if tx, err = sh.begin(ctx, viewing); err != nil {
+	err = sh.retry(ctx, func(ctx context.Context, e endpoint) (err error) {
+		if tx, err = sh.begin(ctx, e.viewPool, viewing); err != nil {
 			return err
 		}
 		if _, err = tx.read(ctx); err != nil {
