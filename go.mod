@@ -7,6 +7,7 @@ ignore (
 	./console/node_modules
 	./data
 	./data-cluster
+	./data-vitess
 )
 
 require (

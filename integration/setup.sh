@@ -182,7 +182,7 @@ vitess_programs() {
 }
 
 vitess_tier() {
-	debian iproute2 nftables openssl procps
+	debian iproute2 openssl procps
 	mysql_server
 	once databases/etcd/bin/etcd $etcd_package database_programs etcd $etcd_package
 	once databases/vitess/vtgate "$(checksum "$here/vitess/programs/go.mod")" vitess_programs

@@ -2,6 +2,7 @@
 # What "make cluster" runs: three nodes on this machine, each a simulated host (host.sh) with a directory of its own.
 # Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C stops the nodes and removes the network. The next run reuses their data.
 # With AUREOLE_HYPERVISOR=off they run no instances, and nothing is installed.
+# With VITESS=DIRECTORY ("make cluster-vitess") their index is in a Vitess on further simulated machines (vitess.sh).
 set -eu
 bin=$1 dir=${2:-data-cluster} net=198.19.254 public=198.19.253.0/24 bridge=aureole-demo
 here=$(dirname "$0")
@@ -18,6 +19,7 @@ ip link add $bridge address 02:00:c6:13:fe:fe type bridge ||
 stop() {
 	trap '' INT TERM HUP
 	for n in 1 2 3; do sh "$here/host.sh" off "$dir/$n"; done
+	[ -z "${VITESS:-}" ] || sh "$here/vitess.sh" "$VITESS" down
 	ip link delete $bridge
 }
 trap stop EXIT
@@ -25,6 +27,12 @@ trap exit INT TERM HUP
 ip address add $net.254/24 dev $bridge
 ip link set $bridge up
 ip route add $public dev $bridge
+index=
+if [ -n "${VITESS:-}" ]; then
+	echo "Starting Vitess with two shards of three MySQL servers each. That takes about a minute."
+	sh "$here/vitess.sh" "$VITESS" up $bridge $net
+	index="--index-store '$(cat "$VITESS/url")'"
+fi
 
 start() { # number, token
 	if [ -d "$dir/$1/store" ]; then # from a version in which the nodes were not simulated hosts
@@ -36,7 +44,7 @@ sh "$here/host.sh" off "$dir/$1"
 export AUREOLE_HYPERVISOR=$AUREOLE_HYPERVISOR
 sh "$here/host.sh" on "$dir/$1" $bridge $bridge$1 $net.$1/24 $net.254
 setsid sh "$here/host.sh" run "$dir/$1" "$bin" serve --data "$dir/$1/data" --listen $net.$1:9000 --node-name member$1 \\
-	--public-addresses $public >>"$dir/$1.log" 2>&1 &
+	--public-addresses $public $index >>"$dir/$1.log" 2>&1 &
 echo \$! >"$dir/$1/server"
 END
 	AUREOLE_JOIN=${2:-} sh -e "$dir/$1/on"
@@ -78,7 +86,16 @@ cat <<END
     $bin cluster status --data $dir/1/data
     sh $here/host.sh off $dir/2    # cuts the power of member2
     sh $dir/2/on
+END
+[ -z "$index" ] || cat <<END
+    vitess() { sh $here/vitess.sh $VITESS "\$@"; }
+    vitess ctl GetTablets    # the machines 11 to 13 and 21 to 23, and which of them are primaries
+    vitess sql 11 'SELECT COUNT(*) FROM vt_aureole.kv'
+    vitess off 11    # kills a machine; if it was a primary, a replica takes over
+    vitess on 11    # or "vitess replace 11"; see docs/reference/vitess.md
+END
+cat <<END
 
-  The logs are in $dir. Ctrl-C turns all nodes off.
+  The logs are in $dir${VITESS:+ and $VITESS}. Ctrl-C turns all nodes off.
 END
 while sleep 1; do :; done
