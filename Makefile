@@ -56,6 +56,13 @@ uninstall: $(BUILD) ## undo what "make run" has installed and changed on this ma
 cluster: $(BUILD) ## three simulated hosts on this machine, from ./data-cluster; as root
 	@exec sh cmd/aureole/cluster.sh ./$(BIN) $(ARGS)
 
+.PHONY: cluster-vitess setup-vitess test-vitess
+cluster-vitess: $(BUILD) setup-vitess ## like cluster, with the index in Vitess, from ./data-vitess; as root, 4 GB of memory
+	@VITESS=data-vitess/vitess exec sh cmd/aureole/cluster.sh ./$(BIN) data-vitess/nodes
+
+setup-vitess: ## install MySQL and etcd with micromamba, and build Vitess; as root
+	sh integration/setup.sh vitess
+
 # One static binary: no C compiler is needed, and it runs on any Linux of the architecture.
 build: ## build bin/aureole; with the web console if Node.js is installed
 	@sh console/make.sh optional
@@ -126,6 +133,10 @@ terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM
 	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
+test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, 30 minutes, 8 GB of memory
+	$(GO) test -tags system,vitess -count=1 -p 1 -timeout 2h -v -run TestVitess ./storage/kv/mysql ./integration/linear
+	sh integration/vitess/mutants.sh
+
 .PHONY: test-mysql
 test-mysql: build setup-system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
 	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \

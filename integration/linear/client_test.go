@@ -47,6 +47,9 @@ type client struct {
 	http *wire.Client
 	keys []string
 	seen map[string]int
+
+	readOnly bool
+	allow503 bool // which then counts as no response
 }
 
 func newClient(r *recorder, t wire.Target, keys []string, seed uint64) *client {
@@ -83,7 +86,7 @@ func (c *client) step() error {
 	var r *wire.Request
 	path := "/" + bucket + "/" + in.key
 	switch p := c.rng.IntN(100); {
-	case p < 35:
+	case p < 35 || c.readOnly:
 		in.how = []string{"GET", "GET", "HEAD", "LIST"}[c.rng.IntN(4)]
 		r = &wire.Request{Method: in.how, Path: path}
 		if in.how == "LIST" {
@@ -110,7 +113,7 @@ func (c *client) step() error {
 		}
 	}
 	op := porcupine.Operation{ClientId: c.id, Input: in, Call: c.now()}
-	reply, err := c.http.Do(r)
+	reply, err := c.do(r)
 	op.Return = c.now()
 	if err != nil {
 		if !errors.Is(err, wire.ErrNotSent) && in.kind != read {
@@ -134,6 +137,15 @@ func (c *client) step() error {
 
 var errLost = errors.New("no response")
 
+func (c *client) do(r *wire.Request) (*wire.Reply, error) {
+	reply, err := c.http.Do(r)
+	// A slow CompleteMultipartUpload reports its error after the status 200.
+	if err == nil && c.allow503 && (reply.Status == 503 || reply.Code() == "ServiceUnavailable") {
+		return nil, errLost
+	}
+	return reply, err
+}
+
 func (c *client) condition(in *request, r *wire.Request) {
 	switch p := c.rng.IntN(100); {
 	case p < 40:
@@ -148,7 +160,7 @@ func (c *client) condition(in *request, r *wire.Request) {
 
 // upload prepares a multipart upload up to its last request, which is what the history records.
 func (c *client) upload(path string, body []byte) (*wire.Request, error) {
-	reply, err := c.http.Do(&wire.Request{Method: "POST", Path: path, Query: "uploads="})
+	reply, err := c.do(&wire.Request{Method: "POST", Path: path, Query: "uploads="})
 	if err != nil {
 		return nil, errLost
 	}
@@ -158,7 +170,7 @@ func (c *client) upload(path string, body []byte) (*wire.Request, error) {
 		return nil, fmt.Errorf("create upload: %d %s", reply.Status, reply.Body)
 	}
 	id = wire.Escape(id, false)
-	if reply, err = c.http.Do(&wire.Request{
+	if reply, err = c.do(&wire.Request{
 		Method: "PUT", Path: path, Query: "partNumber=1&uploadId=" + id, Body: body,
 	}); err != nil {
 		return nil, errLost

@@ -1,6 +1,6 @@
-// Package mysqltest runs a real MySQL server for tests and benchmarks.
+// Package mysqltest runs a real MySQL server or Vitess cluster for tests and benchmarks.
 //
-// The server listens on the loopback address, requires TLS and a password, and syncs every commit. It ends with the
+// A Server listens on the loopback address, requires TLS and a password, and syncs every commit. It ends with the
 // process that has started it. The package needs the programs of integration/setup.sh, and knows nothing of Aureole's
 // tables.
 package mysqltest

@@ -74,6 +74,7 @@ func All() []Tier {
 		{Target: "warm", Tag: "warm"},
 		{Target: "mirrors", Tag: "mirrors"},
 		{Target: "test-migration", Tag: "migration"},
+		{Target: "test-vitess", Tag: "vitess"},
 		{Target: "test-dist", Tag: "dist"},
 		{Target: "bench-disks", Tag: "diskspeed"},
 	}
