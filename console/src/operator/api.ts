@@ -73,6 +73,8 @@ export interface Status {
   ready: boolean;
   nodes: number;
   nodesUp: number;
+  /** Missing if an older node responds. */
+  index?: { state: 'embedded' | 'moving' | 'external'; moved?: number; total?: number; failure?: string };
   devices: Device[] | null;
   compute: Compute | null;
   attention: Problem[];

@@ -3,11 +3,17 @@ import { bytes, State } from '../parts/format';
 import { Load } from '../parts/load';
 import { Page, Panel, Properties } from '../parts/page';
 import { settings } from '../settings';
-import { cluster, live, status } from './api';
+import { cluster, live, type Status, status } from './api';
 import { DeviceTable } from './devices';
 import { Problems } from './gauges';
 import { ComputeCapacity } from './hosts';
 import { RedundancyPanel } from './redundancy';
+
+function describeIndex(index: Status['index']) {
+  if (index?.failure) return 'External database, unavailable';
+  if (index?.state === 'moving') return `Moving to a database: ${index.moved ?? 0} of ${index.total} shards`;
+  return index?.state === 'external' ? 'External database' : 'Embedded';
+}
 
 export function StatusPage() {
   return (
@@ -30,6 +36,7 @@ export function StatusPage() {
                   Endpoint: settings.endpoint,
                   Region: server.region,
                   Version: server.version,
+                  Index: describeIndex(server.index),
                   'Data directory': server.data,
                   'Space of large objects': bytes(devices?.reduce((sum, device) => sum + device.bytes, 0)),
                 }}
