@@ -3,10 +3,10 @@
 package cluster
 
 import (
-	"syscall"
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/xml"
 	"flag"
 	"fmt"
 	"io"
@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -29,7 +30,8 @@ import (
 
 var (
 	indexNodes   = flag.Int("index.nodes", 34, "nodes of TestExternalIndexTakesMoreThan32Nodes")
-	indexObjects = flag.Int("index.objects", 3000, "objects of 16,000 bytes that TestIndexMoveFreesTheStores moves")
+	indexObjects = flag.Int("index.objects", 3000, "objects of 16,000 bytes in TestLargeShardIsMovedAndBackedUp")
+	indexVitess  = flag.Bool("index.vitess", false, "run that test on Vitess, which \"make cluster-vitess\" installs")
 )
 
 // onLoopback starts a node beside the database, without a namespace. The node joins the cluster of first, if not nil.
@@ -238,8 +240,13 @@ func TestIndexMovesUnderLoadAndKills(t *testing.T) {
 	}
 }
 
-func TestIndexMoveFreesTheStores(t *testing.T) {
-	database := mysqltest.Start(t).NewDatabase(t)
+func TestLargeShardIsMovedAndBackedUp(t *testing.T) {
+	var database string
+	if *indexVitess {
+		database = mysqltest.StartVitess(t).URLs[0]
+	} else {
+		database = mysqltest.Start(t).NewDatabase(t)
+	}
 	a := onLoopback(t, nil, "")
 	all := []*node{a, onLoopback(t, a, ""), onLoopback(t, a, "")}
 	a.fill(0, 7)
@@ -251,15 +258,21 @@ func TestIndexMoveFreesTheStores(t *testing.T) {
 	a.settle()
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
-	load.Go(func() { p.run(100, every(ctx, 1<<30, 5*time.Millisecond)) }) // no PUT may fail
+	load.Go(func() { p.run(100, every(ctx, 1<<30, 10*time.Millisecond)) }) // no PUT may fail
 	begun := time.Now()
 	_, err := all[1].CLI("index", "move")
 	t.Logf("%d objects were moved in %v", p.count.Load(), time.Since(begun))
+	backups, begun := t.TempDir(), time.Now()
+	before := a.countObjects()
+	if err == nil {
+		_, err = a.CLI("backup", backups, "--keys", "clear", "--rate", "0")
+		t.Logf("the backup took %v", time.Since(begun))
+	}
 	stop()
 	load.Wait()
 	testutil.Must(t, err)
-	for n := range p.count.Load() {
-		all[2].want(200, wire.Request{Method: "HEAD", Path: fmt.Sprint("/data/load", n+1)})
+	if got, want := all[2].countObjects(), 7+int(p.count.Load()); got != want {
+		t.Errorf("the bucket has %d objects, want %d", got, want)
 	}
 	for _, m := range all {
 		testutil.EventuallySucceeds(t, "the tables of "+m.name+" are small", func() error {
@@ -275,6 +288,24 @@ func TestIndexMoveFreesTheStores(t *testing.T) {
 			}
 			return nil
 		})
+	}
+	a.Kill()
+	a.SetData(filepath.Join(t.TempDir(), "restored"))
+	a.cli("restore", backups)
+	testutil.Must(t, a.relaunchWith("").WaitReady())
+	if a.check(7); a.countObjects() < before {
+		t.Errorf("the restored bucket has %d objects, want at least %d", a.countObjects(), before)
+	}
+}
+
+func (m *node) countObjects() (n int) {
+	for marker := ""; ; {
+		var page struct{ Contents []struct{ Key string } }
+		reply := m.want(200, wire.Request{Method: "GET", Path: "/data", Query: "marker=" + marker})
+		if testutil.Must(m.t, xml.Unmarshal(reply.Body, &page)); len(page.Contents) == 0 {
+			return n
+		}
+		n, marker = n+len(page.Contents), page.Contents[len(page.Contents)-1].Key
 	}
 }
 
