@@ -172,13 +172,17 @@ func (s *BucketService) purge(ctx context.Context, id rows.BucketID) error {
 }
 
 func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
-	for {
-		more, err := s.purgeParts(ctx, shard, id)
+	paged := []byte{rows.FamPart}
+	if kv.DatabaseOf(s.kv) != nil { // a database deletes a range row by row, while all commits of the shard wait
+		paged = append(paged, rows.FamUpload, rows.FamEpoch, rows.FamDone, rows.FamAlias)
+	}
+	for len(paged) > 0 {
+		more, err := s.purgePage(ctx, shard, id, paged[0])
 		if err != nil {
 			return err
 		}
 		if !more {
-			break
+			paged = paged[1:]
 		}
 	}
 	var b kv.Batch
@@ -192,17 +196,21 @@ func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.
 	return err
 }
 
-// purgeParts enqueues the blobs of some parts for the collector.
-func (s *BucketService) purgeParts(ctx context.Context, shard kv.Shard, id rows.BucketID) (more bool, err error) {
+// purgePage deletes some rows of a family, and enqueues the blobs of parts for the collector.
+func (s *BucketService) purgePage(
+	ctx context.Context, shard kv.Shard, id rows.BucketID, family byte,
+) (more bool, err error) {
 	const perCommit = 1000
 	var b kv.Batch
 	var refs []blobref.Ref
 	err = kv.Read(ctx, s.kv, shard, func(view kv.View) (err error) {
-		it := view.Scan(rows.Span(rows.FamPart, id, nil))
+		it := view.Scan(rows.Span(family, id, nil))
 		for ok := it.First(); ok && len(b.Ops) < perCommit && err == nil; ok = it.Next() {
-			var p rows.UploadedPart
-			err = p.Decode(it.Value())
-			refs = append(refs, p.Pieces...)
+			if family == rows.FamPart {
+				var p rows.UploadedPart
+				err = p.Decode(it.Value())
+				refs = append(refs, p.Pieces...)
+			}
 			b.Delete(bytes.Clone(it.Key()))
 		}
 		return errors.Join(err, it.Close())
