@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
@@ -19,7 +21,12 @@ type catalog struct {
 	shards *rows.ShardMap
 	region string // of buckets that were created without one
 	cache  bucketCache
+	views  sync.Map // by account: a channel with an element for each open View of its buckets in a database
 }
+
+// maxAccountViews limits the listings of one account's buckets that use a database at a time. A listing can keep a
+// connection for a thousand queries, and a node has 32 connections for Views by default.
+const maxAccountViews = 8
 
 // bucket returns the state of a bucket, from the cache or the store.
 func (ct *catalog) bucket(ctx context.Context, name string) (*bucket, error) {
@@ -200,6 +207,18 @@ func (ct *catalog) checkBucketExists(ctx context.Context, b *bucket) error {
 // read calls read with a snapshot of the rows of b, under the rules of kv.Read. It returns an error if b does not exist
 // in the snapshot.
 func (ct *catalog) read(ctx context.Context, b *bucket, read func(kv.View) error) error {
+	if kv.DatabaseOf(ct.kv) != nil {
+		entry, _ := ct.views.LoadOrStore(b.Owner.AccountID, make(chan struct{}, maxAccountViews))
+		open := entry.(chan struct{})
+		select {
+		case open <- struct{}{}:
+			defer func() { <-open }()
+		case <-time.After(2 * kv.ReadBudget):
+			return errBusy
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	return b.shards.Read(ctx, ct.kv, func(view kv.View) error {
 		if _, err := view.Get(b.stateRow); errors.Is(err, kv.ErrNotFound) {
 			ct.cache.drop(b.Name)
