@@ -17,7 +17,8 @@ const (
 	// A node is busy for busyFor after an interval with that many requests or bytes of clients. Less, such as a probe
 	// or an open console, does not slow down repair.
 	busyRequests, busyBytes, busyFor = 5, 1 << 20, 3 * time.Second
-	// burst is the cost of the blobs that are repaired between two pauses.
+	// burst is the cost of the blobs that are repaired between two pauses, for each device of the node. A larger
+	// blob counts as that much.
 	burst = 2 << 20
 )
 
@@ -89,14 +90,14 @@ func (p *pacer) start(ctx context.Context, size int64, repair func()) {
 	if yields := share < 100 && p.r.load.busy(); !yields {
 		p.cost = 0
 		p.worked.Store(0)
-	} else if p.cost >= burst {
+	} else if p.cost >= burst*int64(max(len(p.r.pool.Local()), 1)) {
 		p.wait()
 		pause := min(time.Duration(p.worked.Swap(0))*(100-share)/share, 10*time.Second)
 		for p.cost = 0; pause > 0 && p.r.load.busy() && sleep(ctx, min(pause, watchInterval)); {
 			pause -= watchInterval
 		}
 	}
-	p.cost += cost(1, size)
+	p.cost += min(cost(1, size), burst)
 	p.running.Go(func() error {
 		began, others := time.Now(), p.active.Add(1)
 		repair()

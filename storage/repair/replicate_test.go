@@ -126,7 +126,7 @@ func TestReturningDeviceKeepsItsFragments(t *testing.T) {
 func TestRepairYieldsToClientsAndKnowsTheTimeLeft(t *testing.T) {
 	for _, clients := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			const blobs, each = 36, 100 * time.Millisecond
+			const blobs, each = 72, 100 * time.Millisecond
 			mc := newCodedMachine(t, 3, "auto")
 			for ref := range mc.fillLarge(blobs) {
 				mc.lose(blobpool.Placement(mc.m.Ring(), ref)[0])
