@@ -20,6 +20,7 @@ var layers = map[string][]string{
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
 	"awshttp": {"awshttp/...", "core/budget", "core/errs", "core/iam", "core/sigv4"},
 
+	"core/bundle":       {},
 	"core/errs":         {},
 	"core/ids":          {"core/errs"},
 	"core/instancetype": {},
@@ -99,11 +100,11 @@ var layers = map[string][]string{
 		"core/iam", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
 	"core/compute/image": {"core/chunk", "core/compute", "core/compute/diskfile", "core/compute/records",
 		"core/compute/snapshot", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs",
-		"core/iam", "core/idempotency", "core/ids", "core/tags", "storage/kv"},
+		"core/bundle", "core/compat", "core/iam", "core/idempotency", "core/ids", "core/tags", "storage/kv"},
 	"core/compute/recyclebin": {"core/compute/image", "core/compute/records", "core/compute/snapshot",
 		"core/controller", "core/controlstore", "core/errs", "core/ids", "storage/kv"},
 	"core/compute/hosting": {"core/compute/placement", "core/compute/records", "core/compute/snapshot",
-		"core/controller", "core/controlstore", "core/errs", "storage/kv"},
+		"core/controller", "core/controlstore", "core/errs", "core/schedule", "storage/kv"},
 	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms",
 		"core/diskspace", "core/network", "core/quota", "storage/kv"},
 
@@ -224,7 +225,7 @@ var libraries = map[string][]string{
 	"golang.zx2c4.com/wireguard":   {"netfw/tunnel"},
 	"github.com/miekg/dns":         {"netfw/dns"},
 	"encoding/xml": {"s3api/...", "cmd/internal/adminapi", "cmd/internal/migrate/...", "awsapi/cloudtrail",
-		"hypervisor/libvirt", "integration/..."},
+		"core/bundle", "hypervisor/libvirt", "integration/..."},
 	"log": {},
 	"net/http": {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds",
 		"integration/...", "storage/recovery", "awshttp/websocket"},
