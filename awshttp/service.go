@@ -14,6 +14,7 @@ type Config struct {
 	Region       string       // of this server
 	StrictRegion bool         // refuse signatures for other regions
 	DisableV2    bool         // refuse Version 2 signatures
+	RemoteAdmin  bool         // the root of the server may act as the operator
 	Observer     Observer     // nil means none
 	Logger       *slog.Logger // nil discards the log
 }

@@ -13,7 +13,7 @@ func (s *Server) basicActions() []action {
 		handle("DeleteTags", s.deleteTags),
 		handle("DescribeAccountAttributes", s.describeAccountAttributes),
 		handle("DescribeInstanceTypeOfferings", s.describeInstanceTypeOfferings),
-		handle("DescribeInstanceTypes", s.describeInstanceTypes),
+		handle("DescribeInstanceTypes", s.describeTypesInDialect),
 		handle("DescribeKeyPairs", s.describeKeyPairs),
 		handle("DescribeTags", s.describeTags),
 		handle("ImportKeyPair", s.importKeyPair),
@@ -157,6 +157,12 @@ func (s *Server) diskActions() []action {
 		handle("RestoreSnapshotFromRecycleBin", s.restoreSnapshotFromRecycleBin),
 		handle("ListVolumesInRecycleBin", s.listVolumesInRecycleBin),
 		handle("RestoreVolumeFromRecycleBin", s.restoreVolumeFromRecycleBin),
+		handle("BundleInstance", s.bundleInstance).partly("writes with the caller's rights, not by the upload policy"),
+		handle("DescribeBundleTasks", s.describeBundleTasks),
+		handle("CancelBundleTask", s.cancelBundleTask),
+		handle("ImportVolume", s.importVolume).partly("from this server's S3"),
+		handle("DescribeConversionTasks", s.describeConversionTasks),
+		handle("CancelConversionTask", s.cancelConversionTask),
 		handle("ExportImage", s.exportImage),
 		handle("DescribeExportImageTasks", s.describeExportImageTasks),
 		handle("CancelExportTask", s.cancelExportTask),
@@ -276,13 +282,13 @@ func (s *Server) emptyActions() []action {
 // emptyActionNames lists the actions whose result is empty until their resources are implemented.
 const emptyActionNames = `
 	DescribeAddressTransfers DescribeApplicationStatus DescribeApplicationStatusCheckAssociations DescribeApplicationStatusChecks
-	DescribeAwsNetworkPerformanceMetricSubscriptions DescribeBundleTasks DescribeByoipCidrs DescribeCapacityBlockExtensionHistory
+	DescribeAwsNetworkPerformanceMetricSubscriptions DescribeByoipCidrs DescribeCapacityBlockExtensionHistory
 	DescribeCapacityBlockExtensionOfferings DescribeCapacityBlockOfferings DescribeCapacityBlockStatus DescribeCapacityBlocks
 	DescribeCapacityManagerDataExports DescribeCapacityReservationBillingRequests DescribeCapacityReservationCancellationQuotes
 	DescribeCapacityReservationDateChangeQuotes DescribeCapacityReservationFleets DescribeCapacityReservationTopology
 	DescribeCapacityReservations DescribeCarrierGateways DescribeClassicLinkInstances DescribeClientVpnAuthorizationRules
 	DescribeClientVpnConnections DescribeClientVpnEndpoints DescribeClientVpnRoutes DescribeClientVpnTargetNetworks
-	DescribeCoipPools DescribeConversionTasks DescribeCustomerGateways DescribeDeclarativePoliciesReports
+	DescribeCoipPools DescribeCustomerGateways DescribeDeclarativePoliciesReports
 	DescribeEgressOnlyInternetGateways DescribeElasticGpus DescribeExportTasks
 	DescribeFleetHistory DescribeFleetInstances DescribeFlowLogs
 	DescribeFpgaImageAttribute DescribeFpgaImages DescribeHostReservationOfferings DescribeHostReservations DescribeHosts

@@ -169,8 +169,14 @@ func (s *Server) disassociateAddress(
 	ctx context.Context, c *Call, in *model.DisassociateAddressRequest,
 ) (*model.Done, error) {
 	if in.AssociationId == nil {
-		if _, err := s.allocation(ctx, c, nil, in.PublicIp); err != nil {
+		id, err := s.allocation(ctx, c, nil, in.PublicIp)
+		if err != nil {
 			return nil, err
+		}
+		for _, e := range s.network.ElasticIPs(c.Account()) {
+			if e.Allocation == id && e.Association != "" && c.expectsClassic() {
+				return done(s.network.DisassociateAddress(ctx, c.Account(), e.Association))
+			}
 		}
 		return nil, queryerr.New(queryerr.InvalidParameterValue,
 			"You must specify an association id when unmapping an address from a VPC instance")
@@ -187,7 +193,7 @@ func (s *Server) releaseAddress(ctx context.Context, c *Call, in *model.ReleaseA
 	switch {
 	case err != nil:
 		return nil, err
-	case in.AllocationId == nil: // like AWS for an account without EC2-Classic
+	case in.AllocationId == nil && !c.expectsClassic(): // like AWS for an account without EC2-Classic
 		return nil, queryerr.New(queryerr.InvalidParameterValue,
 			"You must specify an allocation id when releasing a VPC elastic IP address")
 	}

@@ -101,10 +101,8 @@ var namedKinds = map[string]ids.Kind{
 // internal/service/ec2/errors.go and find.go.
 var absentCodes = map[string]string{
 	"AllocationId":                           "InvalidAllocationID.NotFound",
-	"BundleId":                               "InvalidBundleID.NotFound",
 	"CarrierGatewayId":                       "InvalidCarrierGatewayID.NotFound",
 	"ConnectionNotificationId":               "InvalidConnectionNotification",
-	"ConversionTaskId":                       "InvalidConversionTaskId.Malformed",
 	"CustomerGatewayId":                      "InvalidCustomerGatewayID.NotFound",
 	"ExportTaskId":                           "InvalidExportTaskID.NotFound",
 	"FpgaImageId":                            "InvalidFpgaImageID.NotFound",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/bundle"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -33,7 +34,7 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 	}
 	out.Image = model.Image{
 		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))),
-		ImageId: new(img.ID), ImageLocation: new(location), ImageType: new("machine"), Public: new(img.Public),
+		ImageId: new(img.ID), ImageLocation: new(location), ImageType: new(img.Type()), Public: new(img.Public),
 		OwnerId: new(img.OwnerID()), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
 		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description),
 		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name),
@@ -41,7 +42,11 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 		VirtualizationType: new("hvm"), BootMode: orNil(img.BootMode), ImdsSupport: orNil(img.IMDS),
 		DeregistrationProtection: new(img.ProtectionState(time.Now())),
 	}
-	out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
+	if img.IsMachine() {
+		out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
+	} else {
+		out.RootDeviceName, out.RootDeviceType = nil, new("instance-store")
+	}
 	out.SourceImageId, out.SourceInstanceId = orNil(img.FromImage), orNil(img.FromInstance)
 	if img.Deprecated != 0 {
 		out.DeprecationTime = new(formatTime(records.Time(img.Deprecated)))
@@ -88,8 +93,8 @@ var imageFilters = filter.Set[imageView]{
 		"free-tier-eligible":                         constant[imageView]("false"),
 		"hypervisor":                                 constant[imageView]("xen"),
 		"image-allowed":                              constant[imageView]("true"),
-		"image-type":                                 constant[imageView]("machine"),
-		"root-device-type":                           constant[imageView]("ebs"),
+		"image-type":                                 imageField("ImageType"),
+		"root-device-type":                           imageField("RootDeviceType"),
 		"virtualization-type":                        constant[imageView]("hvm"),
 		"kernel-id":                                  imageField("KernelId"), "platform": nil, "product-code": nil,
 		"product-code.type": nil, "ramdisk-id": imageField("RamdiskId"), "source-image-id": imageField("SourceImageId"),
@@ -145,17 +150,24 @@ func (s *Server) executableBy(img *records.Image, users []string, account string
 	})
 }
 
-// registerImage registers an image from snapshots, or from a disk image in S3. ImageLocation has the form BUCKET/KEY.
+// bundleWait is how long RegisterImage waits for a bundle to be unpacked. Scripts for Eucalyptus use an image at once,
+// and euca2ools waits 30 seconds for a response.
+const bundleWait = 20 * time.Second
+
+// registerImage registers an image from snapshots, or from a disk image or a bundle in S3. ImageLocation has the form
+// BUCKET/KEY.
 func (s *Server) registerImage(
 	ctx context.Context, c *Call, in *model.RegisterImageRequest,
 ) (*model.RegisterImageResult, error) {
+	isBundle := strings.HasSuffix(model.Val(in.ImageLocation), bundle.Suffix)
+	paravirtual := model.Val(in.VirtualizationType) == "paravirtual" && (isBundle || in.KernelId != nil)
 	switch {
 	case in.Name == nil:
 		return nil, queryerr.Missing("Name")
-	case in.ImageLocation != nil && (in.KernelId != nil || in.RamdiskId != nil):
+	case in.ImageLocation != nil && !isBundle && (in.KernelId != nil || in.RamdiskId != nil):
 		return nil, queryerr.Unsupported(
-			"Only an image of snapshots can name a kernel. Import the disk as a snapshot first.")
-	case in.VirtualizationType != nil && *in.VirtualizationType != "hvm":
+			"Only an image of snapshots or of a bundle can name a kernel. Import the disk as a snapshot first.")
+	case in.VirtualizationType != nil && *in.VirtualizationType != "hvm" && !paravirtual:
 		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.",
 			errs.Clip(*in.VirtualizationType))
 	case in.TpmSupport != nil || in.UefiData != nil:
@@ -169,7 +181,7 @@ func (s *Server) registerImage(
 		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
 		RootName: model.Val(in.RootDeviceName), BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport),
 		ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil, Kernel: model.Val(in.KernelId),
-		RAMDisk: model.Val(in.RamdiskId),
+		RAMDisk: model.Val(in.RamdiskId), Paravirtual: paravirtual,
 	}
 	err := cmp.Or(ids.Require(ids.Kernel, nonEmpty(sp.Kernel)...), ids.Require(ids.RAMDisk, nonEmpty(sp.RAMDisk)...))
 	if err != nil {
@@ -183,6 +195,10 @@ func (s *Server) registerImage(
 	switch {
 	case err != nil:
 	case in.ImageLocation != nil:
+		if isBundle { // no instance type has an instance store, so a launch would ignore such mappings
+			in.BlockDeviceMappings = slices.DeleteFunc(in.BlockDeviceMappings,
+				func(m model.BlockDeviceMapping) bool { return m.VirtualName != nil })
+		}
 		if err = imageDisks(&sp, in.BlockDeviceMappings); err == nil {
 			img, err = s.cfg.Images.Register(ctx, c.Who, sp, *in.ImageLocation)
 		}
@@ -194,6 +210,11 @@ func (s *Server) registerImage(
 	}
 	if err != nil {
 		return nil, err
+	}
+	if isBundle {
+		ctx, cancel := context.WithTimeout(ctx, bundleWait)
+		defer cancel()
+		s.cfg.Images.Await(ctx, c.Account(), img.ID)
 	}
 	return &model.RegisterImageResult{ImageId: new(img.ID)}, nil
 }

@@ -101,6 +101,7 @@ func (s *Server) makeForm(shown *instanceView) {
 		encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
 	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))},
 		&model.HibernationOptions{Configured: &i.CanHibernate}
+	f.KernelId, f.RamdiskId = orNil(i.Source.KernelID()), orNil(i.Source.RAMDiskID())
 	f.CurrentInstanceBootMode = new(bootMode(i))
 	if i.NoRecovery {
 		f.MaintenanceOptions = &model.InstanceMaintenanceOptions{

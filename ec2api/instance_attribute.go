@@ -35,9 +35,9 @@ func (s *Server) describeInstanceAttribute(
 	case "instanceType":
 		out.InstanceType = text(i.Type)
 	case "kernel":
-		out.KernelId = text("")
+		out.KernelId = text(i.Source.KernelID())
 	case "ramdisk":
-		out.RamdiskId = text("")
+		out.RamdiskId = text(i.Source.RAMDiskID())
 	case "userData":
 		data, err := s.cfg.Compute.UserData(i)
 		if err != nil {

@@ -21,9 +21,9 @@ var instanceFilters = filter.Set[instanceView]{
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-id":                 nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
 		"host-id": nil, "instance-lifecycle": nil, "ipv6-address": nil,
-		"kernel-id": nil, "metadata-options.http-protocol-ipv4": nil,
+		"metadata-options.http-protocol-ipv4":             nil,
 		"network-performance-options.bandwidth-weighting": nil, "operator.principal": nil, "outpost-arn": nil,
-		"platform": nil, "product-code": nil, "product-code.type": nil, "ramdisk-id": nil, "requester-id": nil,
+		"platform": nil, "product-code": nil, "product-code.type": nil, "requester-id": nil,
 		"spot-instance-request-id": nil, "tpm-support": nil,
 
 		"capacity-reservation-specification.capacity-reservation-preference": constant[instanceView]("open"),
@@ -44,6 +44,9 @@ var instanceFilters = filter.Set[instanceView]{
 		"tenancy":             constant[instanceView]("default"),
 		"usage-operation":     constant[instanceView]("RunInstances"),
 		"virtualization-type": constant[instanceView]("hvm"),
+
+		"kernel-id":  func(i *instanceView) []string { return nonEmpty(i.core.Source.KernelID()) },
+		"ramdisk-id": func(i *instanceView) []string { return nonEmpty(i.core.Source.RAMDiskID()) },
 
 		"placement-group-name": func(i *instanceView) []string { return nonEmpty(i.core.Placement.Name) },
 		"placement-partition-number": func(i *instanceView) []string {

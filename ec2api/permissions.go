@@ -66,6 +66,7 @@ var aboutResources = map[string]string{
 	"RestoreVolumeFromRecycleBin":   "volume=VolumeId",
 	"ExportImage":                   "+export-image-task image=ImageId",
 	"CancelExportTask":              "export-image-task=ExportTaskId",
+	"BundleInstance":                "instance=InstanceId",
 	"CreateStoreImageTask":          "image=ImageId",
 	"CreateRestoreImageTask":        "+image",
 

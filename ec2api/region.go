@@ -42,7 +42,7 @@ var zoneFilters = filter.Set[model.AvailabilityZone]{
 
 // describeAvailabilityZones lists the Availability Zones of the region.
 func (s *Server) describeAvailabilityZones(
-	_ context.Context, c *Call, in *model.DescribeAvailabilityZonesRequest,
+	ctx context.Context, c *Call, in *model.DescribeAvailabilityZonesRequest,
 ) (*model.DescribeAvailabilityZonesResult, error) {
 	have := s.cfg.Network.Zones()
 	zones := make([]model.AvailabilityZone, len(have))
@@ -71,7 +71,10 @@ func (s *Server) describeAvailabilityZones(
 	if zones, _, err = l.page(c); err != nil {
 		return nil, err
 	}
-	return &model.DescribeAvailabilityZonesResult{AvailabilityZones: zones}, nil
+	if c.verbose {
+		zones, err = s.withCapacity(ctx, c, zones)
+	}
+	return &model.DescribeAvailabilityZonesResult{AvailabilityZones: zones}, err
 }
 
 // describeAccountAttributes returns the quotas and the default VPC of the account.

@@ -16,7 +16,8 @@ type Call struct {
 	queryserver.Request
 	common model.Common
 
-	unread error // why a resource could not be read for its condition keys
+	verbose bool  // the request had Eucalyptus's word "verbose" among its ids
+	unread  error // why a resource could not be read for its condition keys
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.
@@ -40,5 +41,9 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 		return nil, queryerr.Unsupported("%s",
 			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
-	return row.run(ctx, s, &Call{Request: *r})
+	c := &Call{Request: *r}
+	if err := s.translate(ctx, c); err != nil {
+		return nil, err
+	}
+	return row.run(ctx, s, c)
 }

@@ -40,7 +40,10 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
 ) action {
 	return action{name: name, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
 		in := new(In)
-		if err := c.Decode(PIn(in).DecodeQuery); err != nil {
+		if err := c.Decode(func(d *query.Decoder, n *query.Node) {
+			PIn(in).DecodeQuery(d, n)
+			c.decodeExtensions(d, n)
+		}); err != nil {
 			return nil, err
 		}
 		c.common = PIn(in).Common()

@@ -12,10 +12,15 @@ import (
 func cannedBucketACL(v string) bool {
 	switch v {
 	case "private", "public-read", "public-read-write", "authenticated-read", "log-delivery-write", "aws-exec-read",
-		"bucket-owner-read", "bucket-owner-full-control":
+		"ec2-bundle-read", "bucket-owner-read", "bucket-owner-full-control":
 		return true
 	}
 	return false
+}
+
+// currentACLName replaces the former name of aws-exec-read.
+func currentACLName(v string) string {
+	return strings.Replace(v, "ec2-bundle-read", "aws-exec-read", 1)
 }
 
 func cannedObjectACL(v string) bool { return cannedBucketACL(v) && v != "log-delivery-write" }
@@ -38,7 +43,7 @@ func (r *request) aclHeaders(valid func(canned string) bool) (object.ACLInput, e
 		if !valid(v) {
 			return in, s3err.Argument("x-amz-acl", v, "")
 		}
-		in.Canned = v
+		in.Canned = currentACLName(v)
 	}
 	for _, h := range grantHeaders {
 		if !r.hasHeader(h.name) {

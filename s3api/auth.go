@@ -35,7 +35,12 @@ func (s *Server) authenticate(r *request) error {
 	if err != nil {
 		return err
 	}
-	if r.verified, err = s.verifier.Verify(&signed, &auth, cred.Secret.Reveal()); err != nil {
+	r.verified, err = s.verifier.Verify(&signed, &auth, cred.Secret.Reveal())
+	if err != nil && r.maySignServicePath() {
+		signed.RawPath = r.servicePath + r.rawPath
+		r.verified, err = s.verifier.Verify(&signed, &auth, cred.Secret.Reveal())
+	}
+	if err != nil {
 		return err
 	}
 	r.identify(cred.Principal)

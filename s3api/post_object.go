@@ -257,7 +257,7 @@ func (r *request) formInput(form *postForm) (*object.PutInput, error) {
 		if !cannedObjectACL(acl) {
 			return nil, s3err.Argument("acl", acl, "Unknown canned ACL")
 		}
-		in.ACL.Canned = acl
+		in.ACL.Canned = currentACLName(acl)
 	}
 	for name, value := range f {
 		switch {

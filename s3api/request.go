@@ -96,7 +96,9 @@ func (s *Server) receive(fctx *fasthttp.RequestCtx) (*request, error) {
 		return r, nil
 	}
 	var err error
+	service, path := r.cutServicePath(path)
 	r.target, err = parseTarget(r.host, path, s.domains)
+	r.servicePath = service
 	if s.cfg.Dialect.NoTenantNamed {
 		r.bucket = withoutTenant(r.bucket)
 	}

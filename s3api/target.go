@@ -5,18 +5,21 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
 // target is the resource of a request, according to its Host header and path.
 type target struct {
-	bucket     string // "" for the service itself
-	key        string // percent-decoded once, but not cleaned
-	rawPath    string // as sent, without the query
-	hostBucket string // the bucket, if it is in the Host header
-	control    bool   // S3 Control; the path names no bucket
-	account    bool   // S3 Control: public access block of the account
+	bucket      string // "" for the service itself
+	key         string // percent-decoded once, but not cleaned
+	rawPath     string // as sent, without the query
+	hostBucket  string // the bucket, if it is in the Host header
+	servicePath string // Eucalyptus's path of S3, which came before rawPath
+	control     bool   // S3 Control; the path names no bucket
+	account     bool   // S3 Control: public access block of the account
 }
 
 // level is the kind of resource that a target names.
@@ -84,6 +87,30 @@ func parseTarget(host, path string, domains []string) (target, error) {
 		return t, s3err.New(s3err.InvalidURI).With("URI", strings.ToValidUTF8(path, "\uFFFD"))
 	}
 	return t, nil
+}
+
+// cutServicePath removes Eucalyptus's path of S3 from the path of a request that is signed with Version 2, as those of
+// Eucalyptus's tools are. In other requests, such a path names an object in the bucket "services".
+func (r *request) cutServicePath(path string) (service, rest string) {
+	if service, rest = compat.CutServicePath(path); service == "" {
+		return "", path
+	}
+	_, presigned := r.query.lookup("AWSAccessKeyId")
+	if !presigned && !strings.HasPrefix(r.header("Authorization"), "AWS ") ||
+		bucketOfHost(r.host, r.srv.domains) != "" {
+		return "", path
+	}
+	return service, rest
+}
+
+// maySignServicePath reports whether the signature may cover the service path, as boto's does. If the bucket "services"
+// exists, such a signature may have been made for one of its objects, and must not hold for another bucket.
+func (r *request) maySignServicePath() bool {
+	if r.servicePath == "" {
+		return false
+	}
+	_, err := r.srv.objects.Buckets.Owner(r.ctx, "services")
+	return errs.KindOf(err) == errs.NotFound
 }
 
 // couldBeBucket reports whether the bucket name of r is valid now or was in the past. Before 2018, us-east-1 allowed

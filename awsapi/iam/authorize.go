@@ -41,7 +41,7 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 	if c.after, err = base64.RawURLEncoding.DecodeString(c.Input().Get("Marker")); err != nil {
 		return invalid("Invalid Marker.")
 	}
-	if err := c.checkARNs(); err != nil {
+	if err := cmp.Or(c.checkARNs(), c.delegate(ctx)); err != nil {
 		return err
 	}
 	c.ask = iam.Request{Principal: c.Who, Resource: "*"}

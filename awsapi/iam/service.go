@@ -6,6 +6,8 @@ package iam
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -25,7 +27,10 @@ type server struct {
 // New returns the server of IAM.
 func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	s := &server{iam: cfg.IAM, region: cfg.Region}
-	actions := s.actions()
+	actions, extensions := s.actions(), s.eucalyptusActions()
+	maps.Copy(actions, extensions)
+	names := slices.AppendSeq(slices.Clone(model.Actions()), maps.Keys(extensions))
+	slices.Sort(names)
 	run := func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 		a, ok := actions[r.Action]
 		if !ok {
@@ -36,10 +41,11 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}
-		return a(ctx, &call{Request: r, iam: s.iam})
+		return a(ctx, &call{Request: r, iam: s.iam, remoteAdmin: cfg.RemoteAdmin})
 	}
 	return queryserver.New(cfg, queryserver.Service{
-		Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), HideValues: true, Run: run,
+		Name: "IAM", Version: "2010-05-08", Actions: names, HideValues: true, Run: run,
+		Paths: []string{"/services/Euare"}, // of Eucalyptus
 	})
 }
 
@@ -51,6 +57,8 @@ type call struct {
 	entity iam.Entity  // the same, as it was when the request was authorized
 	ask    iam.Request // what was authorized
 	after  []byte      // the decoded marker
+
+	remoteAdmin bool // see awshttp.Config
 }
 
 type action = func(context.Context, *call) (queryserver.Result, error)

@@ -47,6 +47,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Run: run,
+		Paths:    []string{"/services/Tokens"},                                // of Eucalyptus
 		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run refuses the second by name
 	})
 }

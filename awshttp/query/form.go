@@ -67,18 +67,41 @@ func (d Dialect) Parse(rawQuery, body string) (*Form, error) {
 			return nil, err
 		}
 	}
+	if err := f.index(); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// Translate replaces each parameter by what translate returns. An empty name removes the parameter. Translate must be
+// called before any parameter is decoded.
+func (f *Form) Translate(translate func(name, value string) (string, string)) error {
+	changed := false
+	for i, p := range f.params {
+		f.params[i].name, f.params[i].value = translate(p.name, p.value)
+		changed = changed || f.params[i] != p
+	}
+	if !changed {
+		return nil
+	}
+	f.params, f.root = slices.DeleteFunc(f.params, func(p param) bool { return p.name == "" }), Node{}
+	return f.index()
+}
+
+// index builds the tree of the parameters.
+func (f *Form) index() error {
 	for i := range f.params {
 		if f.Action == "GetConsoleOutput" && f.params[i].name == "InstanceId.1" {
 			f.params[i].name = "InstanceId" // boto 2 sends the single id as a list, and EC2 accepts that
 		}
-		if d == EC2 && f.params[i].value == "" && !keepsEmpty(f.Action, f.params[i].name) {
+		if f.dialect == EC2 && f.params[i].value == "" && !keepsEmpty(f.Action, f.params[i].name) {
 			continue
 		}
 		if err := f.root.add(f.params[i].name, f.params[i].value); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return f, nil
+	return nil
 }
 
 // Form returns the form of a request with the given parameters.

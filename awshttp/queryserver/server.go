@@ -57,6 +57,7 @@ type Request struct {
 	Time      time.Time
 	Origin    httpd.Origin
 	UserAgent string
+	SignedV2  bool // with Signature Version 2
 	Operator  bool // made by [Server.Perform]
 
 	form    *query.Form
@@ -68,6 +69,11 @@ type Request struct {
 func (r *Request) Decode(read func(*query.Decoder, *query.Node)) error {
 	read(r.decoder, r.decoder.Root())
 	return r.decoder.Err()
+}
+
+// Translate changes the parameters before Decode, as [query.Form.Translate] describes.
+func (r *Request) Translate(f func(name, value string) (string, string)) error {
+	return r.form.Translate(f)
 }
 
 // Input returns the values that Decode has put into the structure. The audit records the same values.
@@ -104,7 +110,7 @@ type Server struct {
 // New returns a Server.
 func New(c awshttp.Config, s Service) (*Server, error) {
 	route := awshttp.Route{SigningName: strings.ToLower(s.Name), Paths: s.Paths, Version: s.Version}
-	if s.Dialect == query.EC2 { // EC2 has had many versions
+	if s.Name == "EC2" { // EC2 has had many versions
 		route.Version = awshttp.Any
 	}
 	auth, err := queryauth.New(c.IAM, sigv4.Config{
@@ -218,7 +224,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	if !slices.Contains(r.service.Unsigned, r.Action) && !r.Operator {
 		var caller queryauth.Caller
 		caller, err = r.auth.Who(ctx, r.fctx, queryauth.Body{Text: body, Kind: queryauth.Form}, r.Time)
-		r.Who, r.scheme = caller.Principal, caller.Scheme
+		r.Who, r.scheme, r.SignedV2 = caller.Principal, caller.Scheme, caller.Scheme == sigv4.V2Query.String()
 		r.Who.Owners = &iam.Owners{Service: r.route.SigningName}
 		r.Who.MarkUsed(r.route.SigningName, r.Time)
 	}

@@ -182,7 +182,7 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 	case ids.Instance:
 		row = records.InstanceRow(account, id)
 		_, _, err = records.GetInstance(v, account, id)
-	case ids.Image:
+	case ids.Image, ids.Kernel, ids.RAMDisk:
 		var img *records.Image
 		row = records.ImageRow(id)
 		if img, _, err = records.GetImage(v, id); err == nil && !s.store.ImageVisible(img, account) {

@@ -70,9 +70,9 @@ const (
 // Limits of VolumeInitializationRate in MiB/s.
 const minRate, maxRate = 100, 300
 
-// deviceName matches the device names that EC2 allows for volumes of hardware virtual machines. The image's root device
-// may have another name.
-var deviceName = regexp.MustCompile(`^(/dev/)?(sda1|sd[b-z]|xvd[a-z]|xvd[a-d][a-z])$`)
+// deviceName matches the device names that EC2 allows for volumes of hardware virtual machines, and Eucalyptus's vdb to
+// vdz. The image's root device may have another name.
+var deviceName = regexp.MustCompile(`^(/dev/)?(sda1|sd[b-z]|vd[b-z]|xvd[a-z]|xvd[a-d][a-z])$`)
 
 var ephemeral = regexp.MustCompile(`^ephemeral([0-9]|1[0-9]|2[0-3])$`)
 

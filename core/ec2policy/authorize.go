@@ -180,6 +180,15 @@ func (a *Authorizer) AuthorizeBlocks(ctx context.Context, c Caller, imageID stri
 	if err := a.Describe(ctx, c.AccountID, snapshots); err != nil {
 		return err
 	}
+	return a.authorizeBlocks(ctx, c, snapshots, onlyExplicit)
+}
+
+// CheckNewBlocks returns a [Denial] if a policy denies the caller to read the blocks of a new snapshot without tags.
+func (a *Authorizer) CheckNewBlocks(ctx context.Context, c Caller) error {
+	return a.authorizeBlocks(ctx, c, []Resource{{Type: "snapshot", ID: Any}}, true)
+}
+
+func (a *Authorizer) authorizeBlocks(ctx context.Context, c Caller, snapshots []Resource, onlyExplicit bool) error {
 	for _, r := range snapshots {
 		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, nil)
 		for _, action := range []string{"ebs:ListSnapshotBlocks", "ebs:GetSnapshotBlock"} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +45,42 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 			d.root.Account + `:root"},"Action":"sts:AssumeRole"}]}`
 		err = cmp.Or(err, s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession}))
 		putPolicy(b, h, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
+		return err
+	})
+	return made, err
+}
+
+var tenantAlias = regexp.MustCompile(`^([a-z0-9][a-z0-9-]{1,61}[a-z0-9])?$`)
+
+// CreateTenant creates an account outside of the organization in one commit, as Eucalyptus does: with an alias, which
+// may be empty, and with the administrator "admin". Nobody has an access key yet. The error is of kind Exists if the
+// alias is in use.
+func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account, err error) {
+	if !tenantAlias.MatchString(alias) || CheckAccountID(alias) == nil {
+		return made, invalid("An account name has 3 to 63 lower-case letters, digits and hyphens, and is no account id.")
+	}
+	err = s.update(ctx, "iam.CreateTenant", func(b *kv.Batch) error {
+		d := s.mu.dir
+		if len(d.accounts) >= MaxAccounts {
+			return overQuota("Accounts", MaxAccounts)
+		}
+		for _, a := range d.accounts {
+			if alias != "" && a.Alias == alias {
+				return exists("The account alias", alias)
+			}
+		}
+		a, err := s.newAccount(d, "", alias, "", time.Now().Unix())
+		if err != nil {
+			return err
+		}
+		root, admin := Holder{KindUser, a.ID, "root-" + a.ID}, Holder{KindUser, a.ID, "admin"}
+		a.Alias = alias
+		made = a.public()
+		putAccount(b, a)
+		b.Put(ownerRow(root.Name), []byte(a.ID))
+		err = cmp.Or(s.planEntity(b, root, Options{}, &userRecord{Owner: true}),
+			s.planEntity(b, admin, Options{}, &userRecord{}))
+		putPolicy(b, admin, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
 	})
 	return made, err

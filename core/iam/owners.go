@@ -76,9 +76,17 @@ func (e *evaluation) noteOwner(decision policy.Decision) {
 	if service, _, _ := strings.Cut(e.Action, ":"); !exists || service != o.Service {
 		return
 	}
+	o.Add(e.ResourceAccount)
+}
+
+// Add adds an account. o may be nil.
+func (o *Owners) Add(account string) {
+	if o == nil {
+		return
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if i := slices.Index(o.accounts[:], ""); i >= 0 && !slices.Contains(o.accounts[:], e.ResourceAccount) {
-		o.accounts[i] = e.ResourceAccount
+	if i := slices.Index(o.accounts[:], ""); i >= 0 && !slices.Contains(o.accounts[:], account) {
+		o.accounts[i] = account
 	}
 }

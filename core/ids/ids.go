@@ -35,6 +35,8 @@ const (
 	ExportImageTask       Kind = "export-ami"
 	ImportImageTask       Kind = "import-ami"
 	ImportSnapshotTask    Kind = "import-snap"
+	ImportVolumeTask      Kind = "import-vol"
+	BundleTask            Kind = "bun"
 	KeyPair               Kind = "key"
 	Fleet                 Kind = "fleet"
 	LaunchTemplate        Kind = "lt"
@@ -88,8 +90,11 @@ func New(k Kind) string {
 	return string(id)
 }
 
-// Check returns ErrMalformed if id is not an ID of kind k.
+// Check returns ErrMalformed if id is not an ID of kind k. Kernels and RAM disks are images too.
 func Check(k Kind, id string) error {
+	if k == Image && (strings.HasPrefix(id, string(Kernel)) || strings.HasPrefix(id, string(RAMDisk))) {
+		k = Kind(id[:len(Kernel)])
+	}
 	rest, ok := strings.CutPrefix(id, string(k)+"-")
 	valid := (len(rest) == digits || len(rest) == oldDigits) && strings.Trim(rest, hexDigits) == ""
 	if k == Fleet {

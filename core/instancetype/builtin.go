@@ -38,7 +38,7 @@ func parseTable(table string) (types []Type, err error) {
 		}
 		for n, memory := range strings.Split(f[6], ",") {
 			family := families[n]
-			class, generation := family[0], family[1]
+			class, generation := family[0], family[strings.IndexAny(family, "123456789")]
 			t.Name, t.MemoryMiB = family+"."+f[0], number(memory)
 			t.Burstable = class == 't' && generation >= '2'
 			t.Unlimited = class == 't' && generation >= '3'

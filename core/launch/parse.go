@@ -46,6 +46,14 @@ func (s *Service) parse(l *Launch) error {
 	r.fail(err)
 	in.Disks, l.describesEBS = readDisks(r)
 	in.Interfaces, l.listsInterfaces = readInterfaces(r)
+	if addressing := r.text("AddressingType"); addressing != "" { // of Eucalyptus
+		first := &in.Interfaces[0]
+		if len(in.Interfaces) > 1 || first.Existing != "" || first.AutoPublic != nil {
+			r.fail(invalidCombination(
+				"The parameter addressingType needs a single new network interface without associatePublicIPAddress"))
+		}
+		first.AutoPublic = new(addressing == "public")
+	}
 
 	l.tags = readTags(r)
 	for _, t := range []struct {

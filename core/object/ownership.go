@@ -200,9 +200,10 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 	switch {
 	case in.Given:
 		return sameAsOwner(in, b.Owner)
-	case in.Canned == "private":
+	case in.Canned == "private", in.Canned == "aws-exec-read":
 		// Amazon refuses "private" here. But clients from before 2023 send it with every request, and create buckets
-		// without an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly.
+		// without an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly. So
+		// is the list with which such clients upload bundles: EC2 reads a bundle with the rights of its caller.
 		return b.settings.docs[ConfigOwnership] == nil
 	}
 	return in.Canned == "" || in.Canned == cannedBucketOwnerFull

@@ -152,3 +152,19 @@ func share(left, all int64) float64 {
 	}
 	return float64(left) / float64(all)
 }
+
+// Count returns how many more instances like r fit on the hosts, and how many would fit if the hosts ran none.
+func Count(hosts []Host, r Request) (free, most int64) {
+	count := func(h *Host) int64 {
+		if h.unfit(&r) != "" {
+			return 0
+		}
+		return min((h.VCPUs-h.UsedVCPUs)/r.VCPUs, (h.MemoryMiB-h.UsedMiB)/r.MemoryMiB)
+	}
+	for _, h := range hosts {
+		free += count(&h)
+		h.UsedVCPUs, h.UsedMiB = 0, 0
+		most += count(&h)
+	}
+	return free, most
+}

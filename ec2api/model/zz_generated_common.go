@@ -956,3 +956,33 @@ func (v *UpdateSecurityGroupRuleDescriptionsEgressRequest) Common() Common {
 func (v *UpdateSecurityGroupRuleDescriptionsIngressRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
+
+// Common returns the parameters that mean the same in every action.
+func (v *BundleInstanceRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CancelBundleTaskRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeBundleTasksRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ImportVolumeRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CancelConversionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeConversionTasksRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}

@@ -152,6 +152,30 @@ func (v *BlockDeviceMapping) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *BundleInstanceRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.Storage = query.Object[Storage](d, n, "Storage")
+	d.Required(n, "Storage", v.Storage != nil)
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CancelBundleTaskRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.BundleId = d.String(n, "BundleId")
+	d.Required(n, "BundleId", v.BundleId != nil && *v.BundleId != "")
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CancelConversionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ConversionTaskId = d.String(n, "ConversionTaskId")
+	d.Required(n, "ConversionTaskId", v.ConversionTaskId != nil && *v.ConversionTaskId != "")
+	v.ReasonMessage = d.String(n, "ReasonMessage")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CancelExportTaskRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ExportTaskId = d.String(n, "ExportTaskId")
 	d.Required(n, "ExportTaskId", v.ExportTaskId != nil && *v.ExportTaskId != "")
@@ -754,6 +778,19 @@ func (v *DescribeAvailabilityZonesRequest) DecodeQuery(d *query.Decoder, n *quer
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeBundleTasksRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.BundleIds = d.Strings(n, "BundleId")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeConversionTasksRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ConversionTaskIds = d.Strings(n, "ConversionTaskId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DhcpOptionsIds = d.Strings(n, "DhcpOptionsId")
 	v.NextToken = d.String(n, "NextToken")
@@ -1238,6 +1275,16 @@ func (v *DisassociateVpcCidrBlockRequest) DecodeQuery(d *query.Decoder, n *query
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DiskImageDetail) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Format = d.Enum(n, "Format", isDiskImageFormat)
+	d.Required(n, "Format", v.Format != nil && *v.Format != "")
+	v.Bytes = d.Long(n, "Bytes")
+	d.Required(n, "Bytes", v.Bytes != nil)
+	v.ImportManifestUrl = d.String(n, "ImportManifestUrl")
+	d.Required(n, "ImportManifestUrl", v.ImportManifestUrl != nil && *v.ImportManifestUrl != "")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *EbsBlockDevice) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DeleteOnTermination = d.Bool(n, "DeleteOnTermination")
 	v.Iops = d.Int(n, "Iops")
@@ -1618,6 +1665,18 @@ func (v *ImportSnapshotRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.KmsKeyId = d.String(n, "KmsKeyId")
 	v.RoleName = d.String(n, "RoleName")
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ImportVolumeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.AvailabilityZone = d.String(n, "AvailabilityZone")
+	v.Image = query.Object[DiskImageDetail](d, n, "Image")
+	d.Required(n, "Image", v.Image != nil)
+	v.Description = d.String(n, "Description")
+	v.Volume = query.Object[VolumeDetail](d, n, "Volume")
+	d.Required(n, "Volume", v.Volume != nil)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2563,6 +2622,15 @@ func (v *S3ObjectTag) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *S3Storage) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AWSAccessKeyId = d.String(n, "AWSAccessKeyId")
+	v.Bucket = d.String(n, "Bucket")
+	v.Prefix = d.String(n, "Prefix")
+	v.UploadPolicy = d.Blob(n, "UploadPolicy")
+	v.UploadPolicySignature = d.String(n, "UploadPolicySignature")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *SecureBlobAttributeValue) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Value = d.Blob(n, "Value")
 }
@@ -2641,6 +2709,11 @@ func (v *StopInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.SkipOsShutdown = d.Bool(n, "SkipOsShutdown")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.Force = d.Bool(n, "Force")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *Storage) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.S3 = query.Object[S3Storage](d, n, "S3")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2728,4 +2801,10 @@ func (v *UserIdGroupPair) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.VpcId = d.String(n, "VpcId")
 	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
 	v.PeeringStatus = d.String(n, "PeeringStatus")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *VolumeDetail) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Size = d.Long(n, "Size")
+	d.Required(n, "Size", v.Size != nil)
 }

@@ -250,6 +250,50 @@ func (v *BlockPublicAccessStates) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *BundleInstanceResult) EncodeXML(w *queryxml.Writer) {
+	if v.BundleTask != nil {
+		w.Open("bundleInstanceTask")
+		v.BundleTask.EncodeXML(w)
+		w.Close("bundleInstanceTask")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *BundleTask) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceId", v.InstanceId)
+	w.Str("bundleId", v.BundleId)
+	w.Str("state", v.State)
+	w.Time("startTime", v.StartTime)
+	w.Time("updateTime", v.UpdateTime)
+	if v.Storage != nil {
+		w.Open("storage")
+		v.Storage.EncodeXML(w)
+		w.Close("storage")
+	}
+	w.Str("progress", v.Progress)
+	if v.BundleTaskError != nil {
+		w.Open("error")
+		v.BundleTaskError.EncodeXML(w)
+		w.Close("error")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *BundleTaskError) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelBundleTaskResult) EncodeXML(w *queryxml.Writer) {
+	if v.BundleTask != nil {
+		w.Open("bundleInstanceTask")
+		v.BundleTask.EncodeXML(w)
+		w.Close("bundleInstanceTask")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CancelImportTaskResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("importTaskId", v.ImportTaskId)
 	w.Str("previousState", v.PreviousState)
@@ -296,6 +340,25 @@ func (v *ConnectionTrackingSpecificationResponse) EncodeXML(w *queryxml.Writer) 
 	w.Int("tcpEstablishedTimeout", v.TcpEstablishedTimeout)
 	w.Int("udpStreamTimeout", v.UdpStreamTimeout)
 	w.Int("udpTimeout", v.UdpTimeout)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ConversionTask) EncodeXML(w *queryxml.Writer) {
+	w.Str("conversionTaskId", v.ConversionTaskId)
+	w.Str("expirationTime", v.ExpirationTime)
+	if v.ImportInstance != nil {
+		w.Open("importInstance")
+		v.ImportInstance.EncodeXML(w)
+		w.Close("importInstance")
+	}
+	if v.ImportVolume != nil {
+		w.Open("importVolume")
+		v.ImportVolume.EncodeXML(w)
+		w.Close("importVolume")
+	}
+	w.Str("state", v.State)
+	w.Str("statusMessage", v.StatusMessage)
+	queryxml.List(w, "tagSet", "item", v.Tags)
 }
 
 // EncodeXML writes the members of the structure.
@@ -646,6 +709,24 @@ func (v *DescribeAvailabilityZonesResult) EncodeXML(w *queryxml.Writer) {
 		w.Empty("availabilityZoneInfo")
 	} else {
 		queryxml.List(w, "availabilityZoneInfo", "item", v.AvailabilityZones)
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeBundleTasksResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.BundleTasks) == 0 {
+		w.Empty("bundleInstanceTasksSet")
+	} else {
+		queryxml.List(w, "bundleInstanceTasksSet", "item", v.BundleTasks)
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeConversionTasksResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.ConversionTasks) == 0 {
+		w.Empty("conversionTasks")
+	} else {
+		queryxml.List(w, "conversionTasks", "item", v.ConversionTasks)
 	}
 }
 
@@ -1250,6 +1331,20 @@ func (v *DisassociateVpcCidrBlockResult) EncodeXML(w *queryxml.Writer) {
 		w.Close("cidrBlockAssociation")
 	}
 	w.Str("vpcId", v.VpcId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DiskImageDescription) EncodeXML(w *queryxml.Writer) {
+	w.Str("checksum", v.Checksum)
+	w.Str("format", v.Format)
+	w.Str("importManifestUrl", v.ImportManifestUrl)
+	w.Long("size", v.Size)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DiskImageVolumeDescription) EncodeXML(w *queryxml.Writer) {
+	w.Str("id", v.Id)
+	w.Long("size", v.Size)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1984,6 +2079,34 @@ func (v *ImportImageTask) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ImportInstanceTaskDetails) EncodeXML(w *queryxml.Writer) {
+	w.Str("description", v.Description)
+	w.Str("instanceId", v.InstanceId)
+	w.Str("platform", v.Platform)
+	queryxml.List(w, "volumes", "item", v.Volumes)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ImportInstanceVolumeDetailItem) EncodeXML(w *queryxml.Writer) {
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+	w.Long("bytesConverted", v.BytesConverted)
+	w.Str("description", v.Description)
+	if v.Image != nil {
+		w.Open("image")
+		v.Image.EncodeXML(w)
+		w.Close("image")
+	}
+	w.Str("status", v.Status)
+	w.Str("statusMessage", v.StatusMessage)
+	if v.Volume != nil {
+		w.Open("volume")
+		v.Volume.EncodeXML(w)
+		w.Close("volume")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ImportKeyPairResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("keyFingerprint", v.KeyFingerprint)
 	w.Str("keyName", v.KeyName)
@@ -2013,6 +2136,33 @@ func (v *ImportSnapshotTask) EncodeXML(w *queryxml.Writer) {
 		w.Close("snapshotTaskDetail")
 	}
 	queryxml.List(w, "tagSet", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ImportVolumeResult) EncodeXML(w *queryxml.Writer) {
+	if v.ConversionTask != nil {
+		w.Open("conversionTask")
+		v.ConversionTask.EncodeXML(w)
+		w.Close("conversionTask")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ImportVolumeTaskDetails) EncodeXML(w *queryxml.Writer) {
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+	w.Long("bytesConverted", v.BytesConverted)
+	w.Str("description", v.Description)
+	if v.Image != nil {
+		w.Open("image")
+		v.Image.EncodeXML(w)
+		w.Close("image")
+	}
+	if v.Volume != nil {
+		w.Open("volume")
+		v.Volume.EncodeXML(w)
+		w.Close("volume")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -3970,6 +4120,15 @@ func (v *RouteTableAssociationState) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *S3Storage) EncodeXML(w *queryxml.Writer) {
+	w.Str("AWSAccessKeyId", v.AWSAccessKeyId)
+	w.Str("bucket", v.Bucket)
+	w.Str("prefix", v.Prefix)
+	w.Blob("uploadPolicy", v.UploadPolicy)
+	w.Str("uploadPolicySignature", v.UploadPolicySignature)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ScanResults) EncodeXML(w *queryxml.Writer) {
 	w.Str("highestFindingSeverityLabel", v.HighestFindingSeverityLabel)
 	w.Time("findingScanDate", v.FindingScanDate)
@@ -4169,6 +4328,15 @@ func (v *StateReason) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *StopInstancesResult) EncodeXML(w *queryxml.Writer) {
 	queryxml.List(w, "instancesSet", "item", v.StoppingInstances)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *Storage) EncodeXML(w *queryxml.Writer) {
+	if v.S3 != nil {
+		w.Open("S3")
+		v.S3.EncodeXML(w)
+		w.Close("S3")
+	}
 }
 
 // EncodeXML writes the members of the structure.

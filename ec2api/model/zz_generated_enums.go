@@ -147,6 +147,17 @@ const (
 	BootModeValuesUefiPreferred = "uefi-preferred"
 )
 
+// Values of BundleTaskState.
+const (
+	BundleTaskStatePending            = "pending"
+	BundleTaskStateWaitingForShutdown = "waiting-for-shutdown"
+	BundleTaskStateBundling           = "bundling"
+	BundleTaskStateStoring            = "storing"
+	BundleTaskStateCancelling         = "cancelling"
+	BundleTaskStateComplete           = "complete"
+	BundleTaskStateFailed             = "failed"
+)
+
 // Values of BurstablePerformance.
 const (
 	BurstablePerformanceIncluded = "included"
@@ -159,6 +170,14 @@ const (
 	CapacityReservationPreferenceCapacityReservationsOnly = "capacity-reservations-only"
 	CapacityReservationPreferenceOpen                     = "open"
 	CapacityReservationPreferenceNone                     = "none"
+)
+
+// Values of ConversionTaskState.
+const (
+	ConversionTaskStateActive     = "active"
+	ConversionTaskStateCancelling = "cancelling"
+	ConversionTaskStateCancelled  = "cancelled"
+	ConversionTaskStateCompleted  = "completed"
 )
 
 // Values of CopyTagsFromSource.

@@ -19,8 +19,6 @@ func queryText(action string) string {
 		return "ApplicationStatusCheckId:[string] Filter:filters MaxResults:integer(5,100) NextToken:string IncludeAll:boolean DryRun:boolean>applicationStatusCheckSet"
 	case "DescribeAwsNetworkPerformanceMetricSubscriptions":
 		return "MaxResults:integer(0,100) NextToken:string Filter:filters DryRun:boolean>subscriptionSet"
-	case "DescribeBundleTasks":
-		return "BundleId:[string] DryRun:boolean Filter:filters>bundleInstanceTasksSet"
 	case "DescribeByoipCidrs":
 		return "DryRun:boolean !MaxResults:integer(1,100) NextToken:string>byoipCidrSet"
 	case "DescribeCapacityBlockExtensionHistory":
@@ -63,8 +61,6 @@ func queryText(action string) string {
 		return "!ClientVpnEndpointId:string AssociationIds:[string] MaxResults:integer(5,1000) NextToken:string Filter:filters DryRun:boolean>clientVpnTargetNetworks"
 	case "DescribeCoipPools":
 		return "PoolId:[string] Filter:filters MaxResults:integer(5,1000) NextToken:string DryRun:boolean>coipPoolSet"
-	case "DescribeConversionTasks":
-		return "DryRun:boolean ConversionTaskId:[string]>conversionTasks"
 	case "DescribeCustomerGateways":
 		return "CustomerGatewayId:[string] Filter:filters DryRun:boolean>customerGatewaySet"
 	case "DescribeDeclarativePoliciesReports":

@@ -135,6 +135,26 @@ type BlockDeviceMapping struct {
 	VirtualName *string
 }
 
+// BundleInstanceRequest is the structure of that name in the API model.
+type BundleInstanceRequest struct {
+	InstanceId *string
+	Storage    *Storage
+	DryRun     *bool
+}
+
+// CancelBundleTaskRequest is the structure of that name in the API model.
+type CancelBundleTaskRequest struct {
+	BundleId *string
+	DryRun   *bool
+}
+
+// CancelConversionRequest is the structure of that name in the API model.
+type CancelConversionRequest struct {
+	DryRun           *bool
+	ConversionTaskId *string
+	ReasonMessage    *string
+}
+
 // CancelExportTaskRequest is the structure of that name in the API model.
 type CancelExportTaskRequest struct {
 	ExportTaskId *string
@@ -650,6 +670,19 @@ type DescribeAvailabilityZonesRequest struct {
 	Filters              []Filter
 }
 
+// DescribeBundleTasksRequest is the structure of that name in the API model.
+type DescribeBundleTasksRequest struct {
+	BundleIds []string
+	DryRun    *bool
+	Filters   []Filter
+}
+
+// DescribeConversionTasksRequest is the structure of that name in the API model.
+type DescribeConversionTasksRequest struct {
+	DryRun            *bool
+	ConversionTaskIds []string
+}
+
 // DescribeDhcpOptionsRequest is the structure of that name in the API model.
 type DescribeDhcpOptionsRequest struct {
 	DhcpOptionsIds []string
@@ -1102,6 +1135,13 @@ type DisassociateVpcCidrBlockRequest struct {
 	AssociationId *string
 }
 
+// DiskImageDetail is the structure of that name in the API model.
+type DiskImageDetail struct {
+	Format            *string
+	Bytes             *int64
+	ImportManifestUrl *string
+}
+
 // EbsBlockDevice is the structure of that name in the API model.
 type EbsBlockDevice struct {
 	DeleteOnTermination                *bool
@@ -1457,6 +1497,16 @@ type ImportSnapshotRequest struct {
 	KmsKeyId          *string
 	RoleName          *string
 	TagSpecifications []TagSpecification
+}
+
+// ImportVolumeRequest is the structure of that name in the API model.
+type ImportVolumeRequest struct {
+	AvailabilityZoneId *string
+	DryRun             *bool
+	AvailabilityZone   *string
+	Image              *DiskImageDetail
+	Description        *string
+	Volume             *VolumeDetail
 }
 
 // InstanceBlockDeviceMappingSpecification is the structure of that name in the API model.
@@ -2330,6 +2380,15 @@ type S3ObjectTag struct {
 	Value *string
 }
 
+// S3Storage is the structure of that name in the API model.
+type S3Storage struct {
+	AWSAccessKeyId        *string
+	Bucket                *string
+	Prefix                *string
+	UploadPolicy          []byte
+	UploadPolicySignature *string
+}
+
 // SecureBlobAttributeValue is the structure of that name in the API model.
 type SecureBlobAttributeValue struct {
 	Value []byte
@@ -2410,6 +2469,11 @@ type StopInstancesRequest struct {
 	Force          *bool
 }
 
+// Storage is the structure of that name in the API model.
+type Storage struct {
+	S3 *S3Storage
+}
+
 // Tag is the structure of that name in the API model.
 type Tag struct {
 	Key   *string
@@ -2487,4 +2551,9 @@ type UserIdGroupPair struct {
 	VpcId                  *string
 	VpcPeeringConnectionId *string
 	PeeringStatus          *string
+}
+
+// VolumeDetail is the structure of that name in the API model.
+type VolumeDetail struct {
+	Size *int64
 }

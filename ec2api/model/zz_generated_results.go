@@ -195,6 +195,34 @@ type BlockPublicAccessStates struct {
 	InternetGatewayBlockMode *string
 }
 
+// BundleInstanceResult is the structure of that name in the API model.
+type BundleInstanceResult struct {
+	BundleTask *BundleTask
+}
+
+// BundleTask is the structure of that name in the API model.
+type BundleTask struct {
+	InstanceId      *string
+	BundleId        *string
+	State           *string
+	StartTime       *time.Time
+	UpdateTime      *time.Time
+	Storage         *Storage
+	Progress        *string
+	BundleTaskError *BundleTaskError
+}
+
+// BundleTaskError is the structure of that name in the API model.
+type BundleTaskError struct {
+	Code    *string
+	Message *string
+}
+
+// CancelBundleTaskResult is the structure of that name in the API model.
+type CancelBundleTaskResult struct {
+	BundleTask *BundleTask
+}
+
 // CancelImportTaskResult is the structure of that name in the API model.
 type CancelImportTaskResult struct {
 	ImportTaskId  *string
@@ -238,6 +266,17 @@ type ConnectionTrackingSpecificationResponse struct {
 	TcpEstablishedTimeout *int
 	UdpStreamTimeout      *int
 	UdpTimeout            *int
+}
+
+// ConversionTask is the structure of that name in the API model.
+type ConversionTask struct {
+	ConversionTaskId *string
+	ExpirationTime   *string
+	ImportInstance   *ImportInstanceTaskDetails
+	ImportVolume     *ImportVolumeTaskDetails
+	State            *string
+	StatusMessage    *string
+	Tags             []Tag
 }
 
 // CopyImageResult is the structure of that name in the API model.
@@ -495,6 +534,16 @@ type DescribeAddressesResult struct {
 // DescribeAvailabilityZonesResult is the structure of that name in the API model.
 type DescribeAvailabilityZonesResult struct {
 	AvailabilityZones []AvailabilityZone
+}
+
+// DescribeBundleTasksResult is the structure of that name in the API model.
+type DescribeBundleTasksResult struct {
+	BundleTasks []BundleTask
+}
+
+// DescribeConversionTasksResult is the structure of that name in the API model.
+type DescribeConversionTasksResult struct {
+	ConversionTasks []ConversionTask
 }
 
 // DescribeDhcpOptionsResult is the structure of that name in the API model.
@@ -890,6 +939,20 @@ type DisassociateVpcCidrBlockResult struct {
 	Ipv6CidrBlockAssociation *VpcIpv6CidrBlockAssociation
 	CidrBlockAssociation     *VpcCidrBlockAssociation
 	VpcId                    *string
+}
+
+// DiskImageDescription is the structure of that name in the API model.
+type DiskImageDescription struct {
+	Checksum          *string
+	Format            *string
+	ImportManifestUrl *string
+	Size              *int64
+}
+
+// DiskImageVolumeDescription is the structure of that name in the API model.
+type DiskImageVolumeDescription struct {
+	Id   *string
+	Size *int64
 }
 
 // DiskInfo is the structure of that name in the API model.
@@ -1450,6 +1513,26 @@ type ImportImageTask struct {
 	BootMode              *string
 }
 
+// ImportInstanceTaskDetails is the structure of that name in the API model.
+type ImportInstanceTaskDetails struct {
+	Description *string
+	InstanceId  *string
+	Platform    *string
+	Volumes     []ImportInstanceVolumeDetailItem
+}
+
+// ImportInstanceVolumeDetailItem is the structure of that name in the API model.
+type ImportInstanceVolumeDetailItem struct {
+	AvailabilityZone   *string
+	AvailabilityZoneId *string
+	BytesConverted     *int64
+	Description        *string
+	Image              *DiskImageDescription
+	Status             *string
+	StatusMessage      *string
+	Volume             *DiskImageVolumeDescription
+}
+
 // ImportKeyPairResult is the structure of that name in the API model.
 type ImportKeyPairResult struct {
 	KeyFingerprint *string
@@ -1472,6 +1555,21 @@ type ImportSnapshotTask struct {
 	ImportTaskId       *string
 	SnapshotTaskDetail *SnapshotTaskDetail
 	Tags               []Tag
+}
+
+// ImportVolumeResult is the structure of that name in the API model.
+type ImportVolumeResult struct {
+	ConversionTask *ConversionTask
+}
+
+// ImportVolumeTaskDetails is the structure of that name in the API model.
+type ImportVolumeTaskDetails struct {
+	AvailabilityZone   *string
+	AvailabilityZoneId *string
+	BytesConverted     *int64
+	Description        *string
+	Image              *DiskImageDescription
+	Volume             *DiskImageVolumeDescription
 }
 
 // InferenceAcceleratorInfo is the structure of that name in the API model.

@@ -169,6 +169,9 @@ func (c *cloud) input(action, when string) object {
 	case "ec2:ExportImage":
 		return with(role, "RoleName", "passed",
 			object{"ImageId": c.image(), "DiskImageFormat": "RAW", "S3ExportLocation": object{"S3Bucket": "disks"}})
+	case "ec2:BundleInstance":
+		return object{"InstanceId": c.instance(false),
+			"Storage": object{"S3": object{"Bucket": "disks", "Prefix": "a"}}}
 	case "ec2:CreateStoreImageTask":
 		return object{"ImageId": c.image(), "Bucket": "disks"}
 	case "ec2:CreateRestoreImageTask":

@@ -44,6 +44,7 @@ func readParameters(t *testing.T) map[string]*parameters {
 			p.kinds[m[2]] = m[1]
 		}
 	}
+	out["CancelConversionTask"] = out["CancelConversion"] // the model names this request irregularly
 	if len(out) < 90 || out["StopInstances"].kinds["Force"] != "Bool" ||
 		!slices.Contains(out["DeleteVpc"].required, "VpcId") {
 		t.Fatalf("%d requests are read wrong", len(out))

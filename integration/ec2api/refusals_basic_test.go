@@ -11,7 +11,7 @@ var noDryRun = names(`AssignPrivateIpAddresses AssociateVpcCidrBlock Disassociat
 	CancelExportTask UnassignPrivateIpAddresses`)
 
 // noFilters are Describe actions without filters. (Those of DescribeImportImageTasks are called Filters.)
-var noFilters = names(`DescribeAccountAttributes DescribeAddressesAttribute DescribeImageAttribute DescribeImportImageTasks DescribeInstanceAttribute
+var noFilters = names(`DescribeConversionTasks DescribeAccountAttributes DescribeAddressesAttribute DescribeImageAttribute DescribeImportImageTasks DescribeInstanceAttribute
 	DescribeNetworkInterfaceAttribute DescribeImportSnapshotTasks DescribeSnapshotAttribute DescribeVolumeAttribute DescribeVpcAttribute`)
 
 func names(list string) map[string]bool {

@@ -219,6 +219,20 @@ var diskRefusals = map[string]refusals{
 			{"ImageId={registered}" + exportTo + "no-such-bucket", "InvalidParameter", ""},
 			{"ImageId={secret}" + exportTo + "{bucket}", "NotExportable", ""},
 		})},
+	"BundleInstance": {good: "InstanceId={running}&?Storage.S3.Bucket={bucket}&?Storage.S3.Prefix=a", rows: []bad{
+		{"InstanceId={running}", "MissingParameter", ""},
+		{"InstanceId={running}&Storage.S3.Bucket=no-such-bucket&Storage.S3.Prefix=a", "InvalidParameter", ""},
+		{"InstanceId={running}&Storage.S3.Bucket={bucket}&Storage.S3.Prefix=a/", "InvalidParameterValue", ""},
+	}},
+	"DescribeBundleTasks": {rows: []bad{{"BundleId.1=bun-12345678", "InvalidBundleID.NotFound", ""}}},
+	"CancelBundleTask":    {good: "BundleId=bun-12345678", dry: "InvalidBundleID.NotFound"},
+	"ImportVolume": {good: "AvailabilityZone=us-east-1a&Volume.Size=1" + importFrom, rows: []bad{
+		{"AvailabilityZone=us-east-1a&Volume.Size=0" + importFrom, "InvalidParameterValue", ""},
+		{"AvailabilityZone=nowhere&Volume.Size=1" + importFrom, "InvalidZone.NotFound", ""},
+	}},
+	"DescribeConversionTasks": {rows: []bad{{"ConversionTaskId.1=a", "InvalidConversionTaskId.Malformed", ""}}},
+	"CancelConversionTask": {good: "ConversionTaskId=import-vol-12345678",
+		dry: "InvalidConversionTaskId.Malformed"},
 	"DescribeExportImageTasks": {rows: badPages("0", "501")},
 	"CancelExportTask": {good: "ExportTaskId=export-ami-0123456789abcdef0", rows: []bad{
 		{"ExportTaskId=export-ami-0123456789abcdef0", "InvalidExportTaskID.NotFound", ""},
@@ -280,3 +294,5 @@ func (f *fixture) steps(all []diskStep) {
 		}
 	}
 }
+
+const importFrom = "&Image.Format=RAW&Image.Bytes=512&Image.ImportManifestUrl=http://localhost/disks/manifest"

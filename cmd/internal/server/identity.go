@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
@@ -42,7 +43,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.masterKey = &masterkey.Rotator{
 		Keyring: s.node.Keyring(),
 		Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(),
-			launchtemplate.Sealed()),
+			launchtemplate.Sealed(), image.Sealed()),
 	}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil

@@ -35,7 +35,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	requests, log := new(observe.Services), s.log.With("part", "api")
 	c := awshttp.Config{
 		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
-		Observer: s.observers(requests, log), Logger: log,
+		Observer: s.observers(requests, log), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
 	}
 	r, err := awshttp.NewRouter(c, s.s3, func(ctx context.Context) error {
 		s.repairer.CountRequest()
@@ -52,6 +52,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
+		r.Add(ec2api.NewBootstrap(c, s.compute.Images)),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/schedule"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -127,4 +128,15 @@ func (s *Service) Hosts(ctx context.Context) (all []records.HostUsage, err error
 		})
 	})
 	return all, controlstore.Failed("compute.Hosts", err)
+}
+
+// Capacity returns all hosts as the scheduler sees them.
+func (s *Service) Capacity(ctx context.Context) (hosts []schedule.Host, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		tx := s.store.Begin(v, new(kv.Batch), "")
+		err := tx.LoadHosts()
+		hosts = tx.Hosts
+		return err
+	})
+	return hosts, controlstore.Failed("compute.Capacity", err)
 }

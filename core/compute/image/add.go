@@ -38,7 +38,8 @@ type Spec struct {
 	Cmdline      string // kernel command line, if there is a kernel
 	Tags         tags.Set
 
-	Kernel, RAMDisk string // ids, for RegisterSnapshots
+	Kernel, RAMDisk string // ids, for snapshots and bundles
+	Paravirtual     bool   // the disk of a bundle has no boot loader
 }
 
 const (

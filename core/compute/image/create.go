@@ -126,6 +126,8 @@ type CreateImageInput struct {
 	NoReboot           bool
 	Disks              []compute.DiskRequest
 	Tags, SnapshotTags tags.Set
+
+	task *records.Export // of BundleInstance, which needs only the root volume
 }
 
 // CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down
@@ -165,7 +167,10 @@ func (s *Service) CreateImage(
 			if whenOff {
 				await, i.Imaging = nil, img.ID
 			}
-			return addSnapshotImage(tx, img, in.Tags)
+			if in.task != nil {
+				err = addBundleTask(tx, in.task, img)
+			}
+			return cmp.Or(err, addSnapshotImage(tx, img, in.Tags))
 		})
 		return await, err
 	})
@@ -184,7 +189,7 @@ func (s *Service) snapshotDisks(
 		if err != nil {
 			return nil, err
 		}
-		if m := compute.MappingOf(d); !disk.Leaving() {
+		if m := compute.MappingOf(d); !disk.Leaving() && (in.task == nil || disk.Device == i.RootName) {
 			m.Device, m.Delete, m.Snapshot = disk.Device, disk.Delete, ids.New(ids.Snapshot)
 			have, volumes[m.Snapshot] = append(have, m), d
 		}

@@ -145,7 +145,9 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 		if t.Status != records.ImportActive {
 			return errs.New(errs.Conflict, records.WrongState, "The task '%s' has ended.", id).On(id)
 		}
-		f(t)
+		if f(t); t.Instance != "" {
+			t.Updated = records.Millis(time.Now())
+		}
 		b.IfRevision(records.ExportRow(account, id), val.Revision)
 		b.Put(records.ExportRow(account, id), records.Schema.Encode(t))
 		return nil
@@ -180,7 +182,13 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 	}
 	t := new(records.Export)
 	if active, err := read(ctx, t); !active {
+		if err == nil && t.Instance != "" {
+			err = s.dropBundleImage(ctx, t)
+		}
 		return controller.Result{}, err
+	}
+	if img, err := s.Image(ctx, t.Account, t.Image); err == nil && img.State == records.ImagePending {
+		return controller.Result{AgainAfter: time.Second}, nil // the snapshot of a bundle task is being taken
 	}
 	return controller.Result{}, controller.While(ctx,
 		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Export)) },
@@ -224,8 +232,8 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 	var img *records.Image
 	var disks []*records.Snapshot
 	err = s.store.View(ctx, func(v kv.View) (err error) {
-		if img, disks, err = s.exportable(ctx, v, who, t); err != nil {
-			return err
+		if img, disks, err = s.exportable(ctx, v, who, t); err != nil || t.Instance != "" {
+			return err // a bundle only names its boot files
 		}
 		return dropForeignBootFiles(v, img)
 	})
@@ -244,6 +252,9 @@ func (s *Service) writeExport(ctx context.Context, t *records.Export, path strin
 		return err
 	}
 	return withFile(path, func(body io.Reader, size int64) error {
+		if t.Instance != "" {
+			return s.uploadBundle(ctx, who, t, img, body, size)
+		}
 		to := records.Location{Bucket: t.Bucket, Key: t.Key(), Size: size}
 		return s.uploader.Upload(ctx, who, to, diskfile.ContextReader(ctx, body), t.ObjectTags)
 	})

@@ -377,11 +377,16 @@ func (s *Service) AllImages(ctx context.Context) ([]*records.Image, error) {
 func (s *Service) readableSize(ctx context.Context, who iam.Principal, bucket, key string) (int64, error) {
 	body, size, err := s.objects.Open(ctx, who, bucket, key)
 	if err != nil {
-		if k := errs.KindOf(err); k == errs.NotFound || k == errs.Denied {
-			return 0, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter", Resource: key, Err: err,
-				Msg: "The object s3://" + bucket + "/" + key + " does not exist or may not be read."}
-		}
-		return 0, err
+		return 0, unreadable(err, bucket, key)
 	}
 	return size, body.Close()
+}
+
+// unreadable returns EC2's error if an object is missing or may not be read, and other errors, and nil, unchanged.
+func unreadable(err error, bucket, key string) error {
+	if k := errs.KindOf(err); k == errs.NotFound || k == errs.Denied {
+		return &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter", Resource: key, Err: err,
+			Msg: "The object s3://" + bucket + "/" + key + " does not exist or may not be read."}
+	}
+	return err
 }

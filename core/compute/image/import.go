@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/bundle"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
@@ -24,10 +25,14 @@ const (
 	ImportConverted = 70
 )
 
-// Register makes an image of an object in S3. The image is pending until the object has been copied.
+// Register makes an image of an object in S3, which is a disk image or the manifest of a bundle. The image is pending
+// until its content has been copied.
 func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, location string) (*records.Image, error) {
-	if err := cmp.Or(sp.check(), s.checkOwner(ctx, who.AccountID, &sp)); err != nil {
-		return nil, err
+	isBundle := strings.HasSuffix(location, bundle.Suffix)
+	if !isBundle { // the manifest of a bundle has defaults for sp
+		if err := cmp.Or(sp.check(), s.checkOwner(ctx, who.AccountID, &sp)); err != nil {
+			return nil, err
+		}
 	}
 	bucket, key, err := splitLocation(location)
 	if err != nil {
@@ -37,9 +42,13 @@ func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, loca
 	if err != nil {
 		return nil, err
 	}
+	from := records.Location{Bucket: bucket, Key: key, Size: size}
+	if isBundle {
+		return s.registerBundle(ctx, who, sp, from)
+	}
 	img := sp.image(who.AccountID, time.Now())
 	img.Location = bucket + "/" + key
-	return img, s.register(ctx, who, img, records.Location{Bucket: bucket, Key: key, Size: size}, nil, sp.Tags)
+	return img, s.register(ctx, who, img, from, nil, sp.Tags)
 }
 
 // register adds a pending image, and a task that is not listed to read it.
@@ -47,16 +56,21 @@ func (s *Service) register(
 	ctx context.Context, who iam.Principal, img *records.Image, from records.Location, stored []records.Mapping,
 	tagged tags.Set,
 ) error {
-	task := &records.Import{
-		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key,
-		Size: from.Size, Stored: stored,
-		Register: true, Status: records.ImportActive, Created: img.Created, Principal: s.iam.Lasting(&who),
-	}
+	task := s.registerTask(who, img, from)
+	task.Stored = stored
 	return s.store.Update(ctx, "compute.Register", func(v kv.View, b *kv.Batch) error {
 		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))
 		tags.Put(b, who.AccountID, img.ID, tagged)
 		return addImage(v, b, img)
 	})
+}
+
+func (s *Service) registerTask(who iam.Principal, img *records.Image, from records.Location) *records.Import {
+	return &records.Import{
+		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key,
+		Size:     from.Size,
+		Register: true, Status: records.ImportActive, Created: img.Created, Principal: s.iam.Lasting(&who),
+	}
 }
 
 // ImportInput holds the parameters of ImportImage.
@@ -183,7 +197,7 @@ func (s *Service) CancelImport(ctx context.Context, account, id, why string) (be
 
 // dropPending removes the image of a task that failed or was cancelled.
 func (s *Service) dropPending(v kv.View, b *kv.Batch, t *records.Import) error {
-	if err := s.dropImported(v, b, t); err != nil || t.Snapshot != "" {
+	if err := s.dropImported(v, b, t); err != nil || t.Image == "" {
 		return err
 	}
 	img, rev, err := records.GetImage(v, t.Image)

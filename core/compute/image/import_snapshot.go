@@ -131,7 +131,7 @@ func (s *Service) snapshotFor(
 			id = t.Snapshots[n]
 			return nil
 		}
-		p := &records.Snapshot{ID: ids.New(ids.Snapshot), Description: "Created for " + t.Image}
+		p := &records.Snapshot{ID: ids.New(ids.Snapshot), Description: "Created for " + cmp.Or(t.Image, t.ID)}
 		e := volumekey.Encryption{On: encrypted || t.KeyARN != "", Key: t.KeyARN}
 		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, e, &records.Content{}); err != nil {
 			return err

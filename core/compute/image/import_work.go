@@ -25,6 +25,11 @@ func (s *Service) reconcileImport(ctx context.Context, key string) (controller.R
 	if active, err := read(ctx, t); !active {
 		return controller.Result{}, err
 	}
+	if t.Volume != nil {
+		if delay := s.uploadDelay(ctx, t); delay > 0 {
+			return controller.Result{AgainAfter: delay}, nil
+		}
+	}
 	return controller.Result{}, controller.While(ctx,
 		func(ctx context.Context) (bool, error) { return read(ctx, new(records.Import)) },
 		func(ctx context.Context) error { return s.runImport(ctx, t) })
@@ -72,8 +77,11 @@ func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 			return s.failImport(v, b, now, failure)
 		}
 		now.End(records.ImportCompleted, "", time.Now())
-		now.Format = format
+		now.Format, now.Volume = format, t.Volume
 		b.Put(row, records.Schema.Encode(now))
+		if t.Volume != nil {
+			return s.dropImported(v, b, now)
+		}
 		if img == nil {
 			return nil
 		}
@@ -126,6 +134,10 @@ func (s *Service) fetchImport(
 		return nil, "", err
 	}
 	u := &unpacked{files: files, pending: true, most: 1}
+	if t.Volume != nil {
+		format, err = s.fetchVolume(ctx, who, t, u)
+		return nil, format, err
+	}
 	if t.Snapshot == "" {
 		if img, err = s.Image(ctx, t.Account, t.Image); err != nil {
 			return nil, "", err
@@ -135,6 +147,10 @@ func (s *Service) fetchImport(
 		if !t.Register || len(t.Stored) > 0 {
 			u.most = compute.MaxDisks
 		}
+	}
+	if t.Bundle {
+		format, err = s.fetchBundle(ctx, who, t, u, img)
+		return img, format, err
 	}
 	read := &meter{every: meterStep, report: func(percent int) { s.setProgress(ctx, t, percent) }}
 	for _, l := range t.Locations() {

@@ -75,6 +75,20 @@ func NoImage(id string) error {
 	return ids.NotFound(ids.Image, id)
 }
 
+// Type returns machine, kernel or ramdisk. Images of the last two types exist from version 6 on, and have no disk.
+func (img *Image) Type() string {
+	switch kind, _, _ := strings.Cut(img.ID, "-"); ids.Kind(kind) {
+	case ids.Kernel:
+		return "kernel"
+	case ids.RAMDisk:
+		return "ramdisk"
+	}
+	return "machine"
+}
+
+// IsMachine reports whether the image is neither a kernel nor a RAM disk.
+func (img *Image) IsMachine() bool { return img.Type() == "machine" }
+
 // OwnerID returns the account id under which the image is shown and found.
 func (img *Image) OwnerID() string { return cmp.Or(img.Owner, img.Account) }
 
@@ -86,6 +100,9 @@ func (s *Store) LaunchableImage(r Reader, account, id string) (*Image, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if !img.IsMachine() {
+		return nil, InvalidValuef("The image '%s' is a %s, not a machine image.", id, img.Type())
 	}
 	if img.State != ImageAvailable {
 		return nil, errs.New(errs.Conflict, ImageUnavailable,
@@ -116,7 +133,7 @@ func (s *Store) namesOf(account string) []string {
 
 // Mappings returns the block device mappings of an image, that of the root device first.
 func (img *Image) Mappings() []Mapping {
-	if len(img.Disks) > 0 {
+	if len(img.Disks) > 0 || !img.IsMachine() {
 		return img.Disks
 	}
 	return []Mapping{{Device: img.RootName, Snapshot: img.Snapshot, SizeGiB: img.SizeGiB, Type: DefaultVolumeType,
@@ -171,7 +188,8 @@ func (t *Import) End(status, message string, now time.Time) {
 // ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has
 // no row and no chunks, and goes with its image. Like every snapshot, it is shared separately from the image.
 func (img *Image) ImportedSnapshot() *Snapshot {
-	if len(img.Disks) > 0 || img.Recycled || img.State != ImageAvailable && img.State != ImageDisabled {
+	if len(img.Disks) > 0 || !img.IsMachine() || img.Recycled ||
+		img.State != ImageAvailable && img.State != ImageDisabled {
 		return nil
 	}
 	return &Snapshot{

@@ -287,6 +287,26 @@ type Import struct {
 	Stored         []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
 	// The snapshots of its disks so far, if the image is made of snapshots.
 	Snapshots []string `msg:"md,omitempty"`
+
+	// From version 6 on.
+	Bundle bool          `msg:"bn,omitempty"` // Key is the manifest of a bundle
+	Volume *VolumeImport `msg:"vo,omitempty"` // instead of Image; Key is an import manifest
+}
+
+// VolumeImport holds the parameters and the result of ImportVolume.
+type VolumeImport struct {
+	Zone    string `msg:"z"`
+	SizeGiB int    `msg:"s"`
+	URL     string `msg:"u"`           // of the manifest, without a query
+	Format  string `msg:"f"`           // of the disk image, as the client has declared
+	Bytes   int64  `msg:"b"`           // likewise
+	ID      string `msg:"i,omitempty"` // of the volume, once the task is completed
+}
+
+// BundleKey is the key pair for which an account encrypts its bundles. From version 6 on.
+type BundleKey struct {
+	Certificate string `msg:"c"` // PEM
+	Sealed      []byte `msg:"s"` // the private key in PEM, sealed for the row
 }
 
 // Location is an object in a user's bucket.

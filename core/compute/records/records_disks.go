@@ -256,4 +256,8 @@ type Export struct {
 	Message     string `msg:"ms,omitempty"`
 	Progress    int    `msg:"pr,omitempty"`
 	Created     int64  `msg:"cr"`
+
+	// Of a task of BundleInstance, whose Image is temporary. From version 6 on.
+	Instance string `msg:"in,omitempty"`
+	Updated  int64  `msg:"up,omitempty"` // unix milliseconds
 }

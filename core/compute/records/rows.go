@@ -36,6 +36,7 @@ const (
 	CopyPrefix       = "compute.q" // <snapshot>: assignment of a copy that is to be made
 	FreeChunksRow    = "compute.r" // written to wake the work that frees chunks
 	SnapshotPrefix   = "compute.s" // <snapshot>
+	BundleKeyPrefix  = "compute.t" // <account>: BundleKey
 	UsedPrefix       = "compute.u" // <host>/<counter>: how much of the host's capacity is reserved
 	VolumePrefix     = "compute.v" // <account><volume>: Volume
 	VolumeWorkPrefix = "compute.w" // <host>/<volume>: assignment of a volume that the host has work on

@@ -194,6 +194,87 @@ func (z Blob) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *BundleKey) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "c"
+	o = append(o, 0x82, 0xa1, 0x63)
+	o = msgp.AppendString(o, z.Certificate)
+	// string "s"
+	o = append(o, 0xa1, 0x73)
+	o = msgp.AppendBytes(o, z.Sealed)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *BundleKey) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "c":
+			z.Certificate, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Certificate")
+				return
+			}
+		case "s":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadBytesHeader(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Sealed")
+				return
+			}
+			if zb0002 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if z.Sealed == nil || uint32(cap(z.Sealed)) < zb0002 {
+				z.Sealed = make([]byte, zb0002)
+			} else {
+				z.Sealed = z.Sealed[:zb0002]
+			}
+			if uint32(len(bts)) < zb0002 {
+				err = msgp.ErrShortBytes
+				return
+			}
+			copy(z.Sealed, bts[:zb0002])
+			bts = bts[zb0002:]
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *BundleKey) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Certificate) + 2 + msgp.BytesPrefixSize + len(z.Sealed)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z CPUOptions) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
@@ -1944,8 +2025,8 @@ func (z *Image) Msgsize() (s int) {
 func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(24)
+	var zb0001Mask uint32 /* 24 bits */
 	_ = zb0001Mask
 	if z.Image == "" {
 		zb0001Len--
@@ -2006,6 +2087,14 @@ func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Snapshots == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
+	}
+	if z.Bundle == false {
+		zb0001Len--
+		zb0001Mask |= 0x400000
+	}
+	if z.Volume == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2143,6 +2232,24 @@ func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Snapshots)))
 			for za0003 := range z.Snapshots {
 				o = msgp.AppendString(o, z.Snapshots[za0003])
+			}
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "bn"
+			o = append(o, 0xa2, 0x62, 0x6e)
+			o = msgp.AppendBool(o, z.Bundle)
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "vo"
+			o = append(o, 0xa2, 0x76, 0x6f)
+			if z.Volume == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Volume.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Volume")
+					return
+				}
 			}
 		}
 	}
@@ -2393,6 +2500,29 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "bn":
+			z.Bundle, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Bundle")
+				return
+			}
+		case "vo":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Volume = nil
+			} else {
+				if z.Volume == nil {
+					z.Volume = new(VolumeImport)
+				}
+				bts, err = z.Volume.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Volume")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2418,6 +2548,12 @@ func (z *Import) Msgsize() (s int) {
 	s += 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.Snapshots {
 		s += msgp.StringPrefixSize + len(z.Snapshots[za0003])
+	}
+	s += 3 + msgp.BoolSize + 3
+	if z.Volume == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Volume.Msgsize()
 	}
 	return
 }
@@ -4817,5 +4953,121 @@ func (z *StatusChecks) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StatusChecks) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.Uint32Size + 2 + msgp.Uint32Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(string(z.Guest.Status)) + 2 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(string(z.Volumes.Status)) + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *VolumeImport) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
+	_ = zb0001Mask
+	if z.ID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "z"
+		o = append(o, 0xa1, 0x7a)
+		o = msgp.AppendString(o, z.Zone)
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendInt(o, z.SizeGiB)
+		// string "u"
+		o = append(o, 0xa1, 0x75)
+		o = msgp.AppendString(o, z.URL)
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendString(o, z.Format)
+		// string "b"
+		o = append(o, 0xa1, 0x62)
+		o = msgp.AppendInt64(o, z.Bytes)
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendString(o, z.ID)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *VolumeImport) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "z":
+			z.Zone, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Zone")
+				return
+			}
+		case "s":
+			z.SizeGiB, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SizeGiB")
+				return
+			}
+		case "u":
+			z.URL, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "URL")
+				return
+			}
+		case "f":
+			z.Format, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Format")
+				return
+			}
+		case "b":
+			z.Bytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Bytes")
+				return
+			}
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *VolumeImport) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Zone) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.URL) + 2 + msgp.StringPrefixSize + len(z.Format) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.ID)
 	return
 }

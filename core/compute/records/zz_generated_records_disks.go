@@ -130,8 +130,8 @@ func (z *Content) Msgsize() (s int) {
 func (z *Export) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -156,6 +156,14 @@ func (z *Export) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Progress == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.Instance == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Updated == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -237,6 +245,16 @@ func (z *Export) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "cr"
 		o = append(o, 0xa2, 0x63, 0x72)
 		o = msgp.AppendInt64(o, z.Created)
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendString(o, z.Instance)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "up"
+			o = append(o, 0xa2, 0x75, 0x70)
+			o = msgp.AppendInt64(o, z.Updated)
+		}
 	}
 	return
 }
@@ -391,6 +409,18 @@ func (z *Export) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "in":
+			z.Instance, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Instance")
+				return
+			}
+		case "up":
+			z.Updated, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Updated")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -409,7 +439,7 @@ func (z *Export) Msgsize() (s int) {
 	for za0001 := range z.ObjectTags {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.ObjectTags[za0001].Key) + 2 + msgp.StringPrefixSize + len(z.ObjectTags[za0001].Value)
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Principal) + 3 + msgp.StringPrefixSize + len(z.Status) + 3 + msgp.StringPrefixSize + len(z.Message) + 3 + msgp.IntSize + 3 + msgp.Int64Size
+	s += 3 + msgp.StringPrefixSize + len(z.Principal) + 3 + msgp.StringPrefixSize + len(z.Status) + 3 + msgp.StringPrefixSize + len(z.Message) + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Instance) + 3 + msgp.Int64Size
 	return
 }
 

@@ -1,0 +1,162 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awshttp/query"
+	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/bundle"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
+
+// eucalyptusActions returns the actions that AWS's model does not have.
+func (s *server) eucalyptusActions() map[string]action {
+	return map[string]action{
+		"CreateAccount":            handle(s.createAccount, "*"),
+		"ListAccounts":             handle(s.listAccounts, "*"),
+		"CreateSigningCertificate": handle(s.createSigningCertificate, "user"),
+	}
+}
+
+// eucalyptusVersion matches the version of the policy language that Eucalyptus's manuals use.
+var eucalyptusVersion = regexp.MustCompile(`("Version"\s*:\s*")2011-04-01`)
+
+// translate replaces the spellings of euca2ools by IAM's, and drops the options that ask the server for nothing.
+func (c *call) translate(name, value string) (string, string) {
+	switch {
+	case value == "false" && (name == "IsRecursive" || name == "ShowExtra"),
+		name == "verbose" && c.Action == "UpdateAssumeRolePolicy":
+		name = ""
+	case strings.HasSuffix(name, "PolicyDocument") && strings.HasPrefix(c.UserAgent, "euca2ools/"):
+		value = eucalyptusVersion.ReplaceAllString(value, "${1}2008-10-17")
+	case strings.HasPrefix(name, "ClientIdList."):
+		name = strings.Replace(name, "Id", "ID", 1)
+	}
+	return name, value
+}
+
+// Decode also reads DelegateAccount, which every action takes.
+func (c *call) Decode(read func(*query.Decoder, *query.Node)) error {
+	if err := c.Translate(c.translate); err != nil {
+		return err
+	}
+	return c.Request.Decode(func(d *query.Decoder, n *query.Node) {
+		read(d, n)
+		d.Sized(n, "DelegateAccount", 1, 64)
+	})
+}
+
+func (c *call) requireServerRoot(what string) error {
+	if _, root := c.iam.Root(); !c.Who.Root || c.Who.Temporary() || c.Account() != root.Principal.AccountID {
+		return errs.New(errs.Denied, iam.AccessDenied, "Only the root of the server may use %s.", what)
+	}
+	if !c.remoteAdmin {
+		return errs.New(errs.Denied, iam.AccessDenied, "%s is turned off by --remote-admin=false.", what)
+	}
+	return nil
+}
+
+// delegate makes the call one of the root of the account that DelegateAccount names by its id or its alias. The audits
+// of both accounts name the real caller.
+func (c *call) delegate(ctx context.Context) error {
+	name := c.Input().Get("DelegateAccount")
+	if name == "" {
+		return nil
+	}
+	if err := c.requireServerRoot("DelegateAccount"); err != nil {
+		return err
+	}
+	for _, a := range c.iam.Accounts(ctx) {
+		if a.ID != name && a.Alias != name {
+			continue
+		}
+		for _, p := range c.iam.Principals(ctx, a.ID) {
+			if p.Root {
+				c.Who.Owners.Add(a.ID)
+				delegated := *c.Request
+				delegated.Who, c.Request = p, &delegated
+				return nil
+			}
+		}
+	}
+	return errs.New(errs.NotFound, "NoSuchEntity", "The account %s cannot be found.", name)
+}
+
+// encoder is a result that has no type in the API model.
+type encoder func(*queryxml.Writer)
+
+// EncodeXML writes the result.
+func (e encoder) EncodeXML(w *queryxml.Writer) { e(w) }
+
+type createAccountRequest struct{ name string }
+
+// DecodeQuery reads the parameters.
+func (r *createAccountRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	r.name = val(d.String(n, "AccountName"))
+}
+
+func (s *server) createAccount(ctx context.Context, c *call, in *createAccountRequest) (*encoder, error) {
+	if err := c.requireServerRoot(c.Action); err != nil {
+		return nil, err
+	}
+	a, err := s.iam.CreateTenant(ctx, in.name)
+	return new(encoder(func(w *queryxml.Writer) { encodeAccount(w, "Account", a) })), err
+}
+
+func encodeAccount(w *queryxml.Writer, element string, a iam.Account) {
+	w.Open(element)
+	w.Text("AccountName", cmp.Or(a.Alias, a.ID))
+	w.Text("AccountId", a.ID)
+	w.Close(element)
+}
+
+type listAccountsRequest struct{}
+
+// DecodeQuery reads the parameters, of which there are none.
+func (*listAccountsRequest) DecodeQuery(*query.Decoder, *query.Node) {}
+
+func (s *server) listAccounts(ctx context.Context, c *call, _ *listAccountsRequest) (*encoder, error) {
+	if err := c.requireServerRoot(c.Action); err != nil {
+		return nil, err
+	}
+	all := s.iam.Accounts(ctx)
+	return new(encoder(func(w *queryxml.Writer) {
+		w.Open("Accounts")
+		for _, a := range all {
+			encodeAccount(w, "member", a)
+		}
+		w.Close("Accounts")
+	})), nil
+}
+
+type createCertificateRequest struct{}
+
+// DecodeQuery reads the name of the user, which authorization resolves.
+func (*createCertificateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Sized(n, "UserName", 1, 128)
+}
+
+// createSigningCertificate gives a user a new certificate, and returns the private key, which is not stored.
+func (s *server) createSigningCertificate(ctx context.Context, c *call, _ *createCertificateRequest) (*encoder, error) {
+	// Policies that were written for AWS deny only this action.
+	if err := c.may(ctx, "UploadSigningCertificate", c.ask.Resource); err != nil {
+		return nil, err
+	}
+	certificate, key, err := bundle.NewCertificate(c.on.Name)
+	if err != nil {
+		return nil, err
+	}
+	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.on, certificate)
+	return new(encoder(func(w *queryxml.Writer) {
+		w.Open("Certificate")
+		new(c.encodeSigningCertificate(k)).EncodeXML(w)
+		w.Text("PrivateKey", key)
+		w.Close("Certificate")
+	})), err
+}
