@@ -28,6 +28,7 @@ func (p *program) env() *cobra.Command {
   aureole env --shell fish | source      fish
   aureole env --shell dotenv > .env      NAME=value lines
   aureole env --terraform > provider.tf  a provider block for Terraform and OpenTofu
+  eval "$(aureole env --eucalyptus)"     writes eucarc, aureole.ini and cloud-cert.pem for euca2ools
 
 Tools of 2023 and later take the endpoint from AWS_ENDPOINT_URL. The AWS CLI before 1.29 and 2.13 does not know that
 variable (Debian 12 has 2.9), so for shells the lines also define a function "aws" that passes --endpoint-url.`,
@@ -36,6 +37,10 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 	config.AddFlags(c.Flags(), "data", "listen", "region", "tls-self-signed", "tls-cert", "tls-key")
 	shell := c.Flags().String("shell", "sh", "`kind` of lines: sh, fish or dotenv")
 	terraform := c.Flags().Bool("terraform", false, "print a block that configures Terraform's AWS provider instead")
+	eucalyptus := c.Flags().Bool("eucalyptus", false, "write the files for euca2ools, and print the line that loads them")
+	out := c.Flags().String("dir", ".", "`directory` for the files of --eucalyptus")
+	c.MarkFlagsMutuallyExclusive("eucalyptus", "terraform")
+	c.MarkFlagsMutuallyExclusive("eucalyptus", "shell")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dir, cfg, err := p.dataDir(c)
 		if err != nil {
@@ -53,6 +58,9 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 		s, err := locate(dir, cfg)
 		if err != nil {
 			return err
+		}
+		if *eucalyptus {
+			return p.writeEucalyptus(c.Context(), *out, keys, s)
 		}
 		if *terraform {
 			return writeProvider(p.out, keys, s)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
+	"github.com/aureole-cloud/aureole/core/bundle"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
 )
@@ -35,18 +37,20 @@ func (p *program) image() *cobra.Command {
 func (p *program) imageImport() *cobra.Command {
 	var n adminapi.NewImage
 	var kernel, initrd string
+	var keyFiles []string
 	c := &cobra.Command{
 		Use:   "import FILE|URL|s3://BUCKET/KEY",
 		Short: "Create a machine image from a disk image (qcow2, raw, vmdk, vhd) and print its id",
 		Long: `Create a machine image from a disk image and print its id. The image belongs to the root account; --public lets others launch it.
-Cloud images of the distributions work as they are: take the generic or ec2 flavour, in qcow2 or raw.`,
+Cloud images of the distributions work as they are: take the generic or ec2 flavour, in qcow2 or raw.
+FILE, --kernel and --initrd may be manifests of bundles (NAME.manifest.xml) that were made for another cloud.`,
 		Args: args(1, "FILE|URL|s3://BUCKET/KEY"),
 		RunE: func(c *cobra.Command, a []string) error {
 			if n.Name == "" {
 				n.Name = imageName(a[0])
 			}
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
-				return p.importImage(ctx, cl, n, a[0], kernel, initrd)
+				return p.importImage(ctx, cl, n, a[0], kernel, initrd, keyFiles)
 			})
 		},
 	}
@@ -60,6 +64,7 @@ Cloud images of the distributions work as they are: take the generic or ec2 flav
 	f.StringVar(&n.Alias, "owner-alias", "", "`alias` of the owner; with amazon, queries for Amazon's images find it")
 	f.StringVar(&kernel, "kernel", "", "`file` of a kernel that is booted instead of what the disk holds")
 	f.StringVar(&initrd, "initrd", "", "`file` of its initrd")
+	f.StringArrayVar(&keyFiles, "bundle-key", nil, bundleKeyUsage)
 	f.StringVar(&n.Cmdline, "cmdline", "", "`arguments` of the kernel")
 	return c
 }
@@ -69,35 +74,52 @@ func imageName(source string) string {
 	if u, err := url.Parse(source); err == nil && u.Path != "" {
 		source = u.Path
 	}
+	source = strings.TrimSuffix(source, bundle.Suffix)
 	return strings.TrimSuffix(path.Base(source), path.Ext(source))
 }
 
 func (p *program) importImage(
-	ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, source, kernel, initrd string,
+	ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, source, kernel, initrd string, keyFiles []string,
 ) error {
 	if location, ok := strings.CutPrefix(source, "s3://"); ok {
-		if kernel != "" || initrd != "" {
-			return errors.New("a kernel goes with a file or a URL, not with an object")
+		if kernel != "" || initrd != "" || keyFiles != nil {
+			return errors.New("a bundle key or a kernel goes with a file or a URL, not with an object")
 		}
 		n.Location = location
 		return p.addImage(ctx, cl, n)
 	}
-	disk, err := openImage(ctx, source)
+	keys, err := readBundleKeys(keyFiles)
 	if err != nil {
 		return err
 	}
-	defer disk.Close()
-	parts := []adminapi.ImagePart{{Name: "disk", Body: disk}}
-	for _, extra := range []struct{ name, file string }{{"kernel", kernel}, {"initrd", initrd}} {
-		if extra.file == "" {
+	var parts []adminapi.ImagePart
+	for _, part := range []struct{ name, file, kind string }{
+		{"disk", source, bundle.Machine}, {"kernel", kernel, bundle.Kernel}, {"initrd", initrd, bundle.RAMDisk},
+	} {
+		var body io.ReadCloser
+		var m *bundle.Manifest
+		switch {
+		case part.file == "":
 			continue
+		case strings.HasSuffix(part.file, bundle.Suffix):
+			body, m, err = openBundle(part.file, keys)
+		default:
+			body, err = openImage(ctx, part.file)
 		}
-		f, err := os.Open(extra.file)
 		if err != nil {
 			return err
 		}
-		defer f.Close()
-		parts = append(parts, adminapi.ImagePart{Name: extra.name, Body: f})
+		defer body.Close()
+		switch {
+		case m == nil:
+		case m.Type != part.kind:
+			return fmt.Errorf("%s is of the type %s, not %s", part.file, m.Type, part.kind)
+		case kernel != "":
+			n.Cmdline = cmp.Or(n.Cmdline, bundle.Cmdline)
+		case m.KernelID != "":
+			return fmt.Errorf("%s boots with the kernel %s; name its file by --kernel", part.file, m.KernelID)
+		}
+		parts = append(parts, adminapi.ImagePart{Name: part.name, Body: body})
 	}
 	return p.addImage(ctx, cl, n, parts...)
 }
