@@ -41,7 +41,7 @@ func (p *program) migrate() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	f := new(migrateFlags)
-	c.AddCommand(p.migrateS3(f), p.migrateMinIO(f), p.migrateSwift(f))
+	c.AddCommand(p.migrateS3(f), p.migrateMinIO(f), p.migrateSwift(f), p.migrateEC2(f))
 	for _, source := range c.Commands() {
 		f.addCommonFlags(source)
 	}
