@@ -50,8 +50,13 @@ func start(t *testing.T, hypervisor string, args ...string) *cloud {
 // startBy starts a server through a launcher command.
 func startBy(t *testing.T, launcher []string, hypervisor string, args ...string) *cloud {
 	t.Helper()
+	return startNumber(t, os.Getpid(), launcher, hypervisor, args...)
+}
+
+// startNumber starts a server whose prefix and addresses follow from a number, which is usually the process id.
+func startNumber(t *testing.T, pid int, launcher []string, hypervisor string, args ...string) *cloud {
+	t.Helper()
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
-	pid := os.Getpid()
 	c := &cloud{virsh: "qemu:///system", prefix: "t" + string(letters[pid%36]) + string(letters[pid/36%36])}
 	c.pool = fmt.Sprintf("100.%d.%d.0/20", 80+pid/16%40, pid%16*16)
 	c.Server = harness.Start(t, harness.Options{

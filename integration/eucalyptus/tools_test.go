@@ -1,0 +1,127 @@
+package eucalyptus
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/integration/wire"
+)
+
+func TestBundlesOpenOnlyForTheirAccount(t *testing.T) {
+	c := start(t)
+	eve := c.tenant("eve")
+	files := makeBundle(t, "disk", "machine", c.certificate(), eve.certificate())
+	id := c.register("own", files, "")
+	c.await("available", "DescribeImages ImageId.1=%s", id)
+	eve.has(eve.await("failed", "DescribeImages ImageId.1=%s", eve.register("stolen", files, "")),
+		"another certificate")
+
+	c.ec2("CreateTags ResourceId.1=%s Tag.1.Key=aureole:source-id Tag.1.Value=emi-1234ABCD", id)
+	c.ec2("ModifyImageAttribute ImageId=emi-1234abcd LaunchPermission.Add.1.Group=all")
+	eve.has(eve.call("ec2", "DescribeImages", "ImageId.1=emi-1234abcd"), "InvalidAMIID.NotFound")
+	c.must("iam", "CreateUser", "UserName=ann")
+	c.must("iam", "PutUserPolicy", "UserName=ann", "PolicyName=p", `PolicyDocument={"Statement":[
+		{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"*","Resource":
+		["arn:aws:ec2:*:*:image/`+id+`","arn:aws:s3:::own/*.part.00"]}]}`)
+	ann := c.withKey(c.must("iam", "CreateAccessKey", "UserName=ann"))
+	ann.has(ann.call("ec2", "DeregisterImage", "ImageId=emi-1234abcd"), "UnauthorizedOperation")
+	denied := ann.ec2("RegisterImage Name=denied ImageLocation=own/disk.manifest.xml").first("imageId")
+	ann.has(ann.await("failed", "DescribeImages ImageId.1=%s", denied),
+		"disk.part.00 does not exist or may not be read")
+
+	files["disk.part.00"][20]++
+	c.has(c.await("failed", "DescribeImages ImageId.1=%s", c.register("damaged", files, "")), "disk.part.00")
+	c.put("/own/cut.manifest.xml", files["disk.manifest.xml"][:100])
+	c.has(c.call("ec2", "RegisterImage", "Name=cut", "ImageLocation=own/cut.manifest.xml"), "InvalidManifest")
+
+	kernel := c.register("kernel", makeBundle(t, "vmlinuz", "kernel", c.certificate(), c.certificate()), "")
+	c.has(c.call("ec2", "RunInstances", "MinCount=1", "MaxCount=1", "ImageId="+kernel), "not a machine image")
+	eve.has(eve.call("ec2", "RegisterImage", "Name=foreign", "ImageLocation=stolen/disk.manifest.xml",
+		"KernelId="+kernel), "InvalidAMIID.NotFound")
+	c.ec2("DeregisterImage ImageId=%s", kernel)
+
+	for addressing, public := range map[string]bool{"private": false, "public": true} {
+		i := c.ec2("RunInstances MinCount=1 MaxCount=1 ImageId=%s AddressingType=%s", id, addressing).
+			first("instanceId")
+		if got := c.await("running", "DescribeInstances InstanceId.1=%s", i).first("ipAddress"); (got != "") != public {
+			t.Errorf("an instance with %s addressing has the public address %q", addressing, got)
+		}
+	}
+}
+
+func TestOnlyTheServersRootManagesAccounts(t *testing.T) {
+	c := start(t)
+	eve := c.tenant("eve")
+	eveRoot := c.withKey(c.must("iam", "CreateAccessKey", "DelegateAccount=eve"))
+	c.must("iam", "CreateUser", "UserName=ann")
+	c.must("iam", "AttachUserPolicy", "UserName=ann", "PolicyArn=arn:aws:iam::aws:policy/IAMFullAccess")
+	for _, other := range []client{
+		eve, eveRoot, c.withKey(c.must("iam", "CreateAccessKey", "UserName=ann")), start(t, "--remote-admin=false"),
+	} {
+		other.has(other.call("iam", "CreateAccount", "AccountName=more"), "AccessDenied")
+		other.has(other.call("iam", "ListAccounts"), "AccessDenied")
+		other.has(other.call("iam", "ListUsers", "DelegateAccount=eve"), "AccessDenied")
+	}
+	c.has(c.call("iam", "CreateAccount", "AccountName=eve"), "EntityAlreadyExists")
+	if r := eve.ec2("DescribeInstanceTypes Availability=true"); r.first("max") != "" || r.first("cpu") == "" {
+		t.Errorf("a tenant got %.500s, want types without the capacity of the hosts", r.body)
+	}
+}
+
+func TestSignatureForTheBucketServicesHoldsForNoOtherBucket(t *testing.T) {
+	c := start(t)
+	c.put("/private", nil)
+	c.put("/private/key", []byte("secret"))
+	get := func(signedPath string) response {
+		r := &wire.Request{Method: "GET", Path: signedPath + "/private/key"}
+		c.signer.PresignV2(r, time.Now().Add(time.Hour))
+		r.Path = servicePath + "/private/key"
+		return c.send(r)
+	}
+	c.has(get(servicePath), "secret") // as boto signs
+	c.put("/services", nil)
+	c.has(get(servicePath), "SignatureDoesNotMatch")
+	c.has(get(""), "secret") // as euca2ools signs
+	c.has(c.sendV4("s3", &wire.Request{Method: "GET", Path: servicePath + "/private/key"}), "NoSuchKey")
+}
+
+func TestCommandsWriteEucarcAndOpenOldBundles(t *testing.T) {
+	c, dir := start(t), t.TempDir()
+	write := func(name string, data []byte) string {
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, name), data, 0o600))
+		return filepath.Join(dir, name)
+	}
+	for range 2 {
+		testutil.MustGet(c.CLI("env", "--eucalyptus", "--dir", dir))(t)
+	}
+	for name, want := range map[string]string{
+		"eucarc": c.Endpoint + servicePath, "aureole.ini": c.SecretKey, "cloud-cert.pem": c.certificate(),
+	} {
+		c.has(response{body: string(testutil.MustGet(os.ReadFile(filepath.Join(dir, name)))(t))}, want)
+	}
+	write("eucarc", []byte("export EC2_SECRET_KEY=old"))
+	if _, err := c.CLI("env", "--eucalyptus", "--dir", dir); err == nil {
+		t.Error("env --eucalyptus has replaced the eucarc of another cloud")
+	}
+
+	cloud, maker := c.must("iam", "CreateSigningCertificate"), c.must("iam", "CreateSigningCertificate")
+	files := makeBundle(t, "old", "machine", cloud.first("CertificateBody"), maker.first("CertificateBody"))
+	manifest := write("old.manifest.xml", files["old.manifest.xml"])
+	write("old.part.00", files["old.part.00"])
+	var key string
+	for name, r := range map[string]response{"cloud": cloud, "maker": maker} {
+		key = write(name, []byte(r.first("PrivateKey")))
+		testutil.MustGet(c.CLI("image", "import", manifest, "--name", name, "--bundle-key", key))(t)
+	}
+	before := len(c.ec2("DescribeImages").all("imageId"))
+	write("old.part.00", files["old.part.00"][16:])
+	_, err := c.CLI("image", "import", manifest, "--bundle-key", key)
+	if images := c.ec2("DescribeImages").all("imageId"); err == nil ||
+		!strings.Contains(err.Error(), "old.part.00") || len(images) != before {
+		t.Errorf("a cut part gave %v and the images %v, want the part's name and no new image", err, images)
+	}
+}
