@@ -49,7 +49,7 @@ func (h *handler) getMigration(r *http.Request) (any, error) {
 			return report, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "", "there is no migration %q", errs.Clip(r.PathValue("id")))
+	return nil, errs.New(errs.NotFound, "", "the migration %q does not exist", errs.Clip(r.PathValue("id")))
 }
 
 func (h *handler) putMigration(r *http.Request) (any, error) {
