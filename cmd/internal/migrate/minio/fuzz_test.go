@@ -14,7 +14,9 @@ import (
 
 // The users arrive in the operator's account, so no policy of a source may allow anything but S3.
 func FuzzPolicyAllowsOnlyS3(f *testing.F) {
-	for _, members := range []string{`"Action":["*","*","iam:*","aureole:*"]`, `"NotAction":"s3:Get*"`, `"action":"*"`} {
+	for _, members := range []string{
+		`"Action":["*","*","iam:*","aureole:*"]`, `"NotAction":"s3:Get*"`, `"action":"*"`,
+	} {
 		f.Add([]byte(`{"Statement":[{"Effect":"Allow","Resource":"*",` + members + `}]}`))
 	}
 	f.Fuzz(func(t *testing.T, original []byte) {
