@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -246,39 +247,37 @@ func migrateWithKills(
 		}
 		return versions
 	}
-	cmd := startMigration(t, server, env, args...)
+	begun := func(after time.Time) bool {
+		var runs []struct{ Started time.Time }
+		testutil.Must(t, json.Unmarshal([]byte(testutil.MustGet(server.CLI("migrate", "report"))(t)), &runs))
+		return len(runs) > 0 && runs[0].Started.After(after)
+	}
+	started, cmd := time.Now(), startMigration(t, server, env, args...)
 	var at []int64
 	for kill := range int64(20) {
 		var n int64
-		for deadline := time.Now().Add(5 * time.Minute); n <= counts["versions"]*kill/25; n = stored() {
-			if time.Sleep(100 * time.Millisecond); time.Now().After(deadline) {
+		for due, deadline := false, time.Now().Add(5*time.Minute); !due; time.Sleep(300 * time.Millisecond) {
+			if time.Now().After(deadline) {
 				t.Fatalf("the migration stays at %d versions", n)
 			}
+			testutil.Must(t, cmd.Process.Signal(syscall.SIGSTOP)) // a slow count must not let the run reach its end
+			n = stored()
+			due = n > counts["versions"]*kill/25 && begun(started)
+			testutil.Must(t, cmd.Process.Signal(syscall.SIGCONT))
 		}
-		if at = append(at, n); kill%2 == 1 {
+		if at = append(at, n); kill%2 == 0 {
 			server.Kill()
 			testutil.Must(t, server.Start())
 			continue
 		}
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if cmd.ProcessState.Exited() {
-			t.Fatalf("the migration has ended before kill %d", kill)
+			t.Fatalf("the migration has ended before kill %d: %s", kill, cmd.Stderr)
 		}
-		killed := time.Now()
-		cmd = startMigration(t, server, env, args...)
-		awaitStart(t, server, killed)
+		started, cmd = time.Now(), startMigration(t, server, env, args...)
 	}
 	t.Logf("killed at %v versions", at)
 	return awaitReport(t, cmd)
-}
-
-// awaitStart waits until the server knows a run that has begun after a time.
-func awaitStart(t *testing.T, server *harness.Server, after time.Time) {
-	testutil.Eventually(t, "the start of the run", func() bool {
-		var runs []struct{ Started time.Time }
-		testutil.Must(t, json.Unmarshal([]byte(testutil.MustGet(server.CLI("migrate", "report"))(t)), &runs))
-		return runs[0].Started.After(after)
-	})
 }
 
 func TestChangedUsersOfMinIO(t *testing.T) {
