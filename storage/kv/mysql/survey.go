@@ -29,7 +29,12 @@ func (s *Store) fromAllShards() string { return fromShards(append(kv.IndexShards
 // Heads returns the index of the last commit of every shard, by one query. The query has no fence, so an index may be
 // stale during a failover; [Store.Head] is linearizable. If any shard is unavailable, the call fails.
 func (s *Store) Heads(ctx context.Context) ([]kv.Index, error) {
-	heads, err := s.checkedHeads(ctx)
+	var heads []kv.Value
+	// A backup calls Heads often, and should outlast a short failover. The failures count for the control shard.
+	err := s.shards[kv.Control].retry(ctx, func(ctx context.Context, _ endpoint) (err error) {
+		heads, err = s.checkedHeads(ctx)
+		return err
+	})
 	var indexes []kv.Index
 	for _, head := range heads {
 		indexes = append(indexes, head.Revision)

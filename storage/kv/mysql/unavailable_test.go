@@ -189,6 +189,7 @@ func TestKilledServerLosesNoAcknowledgedCommit(t *testing.T) {
 	server.Kill()
 	stop.Store(true)
 	wantError(t, "Health", s.Health(t.Context()), mysql.ErrUnreachable)
+	writers.Go(func() { wantError(t, "Heads during the restart", errorOf(s.Heads(t.Context())), nil) })
 	server.Restart(t)
 	writers.Wait()
 	wantError(t, "Close of a view from before the kill", view.Close(), mysql.ErrUnreachable)
