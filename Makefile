@@ -133,7 +133,7 @@ terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM
 	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
-test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, 30 minutes, 8 GB of memory
+test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory
 	$(GO) test -tags system,vitess -count=1 -p 1 -timeout 2h -v -run TestVitess ./storage/kv/mysql ./integration/linear
 	sh integration/vitess/mutants.sh
 
