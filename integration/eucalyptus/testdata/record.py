@@ -13,12 +13,13 @@ import requests
 import euca2ools.bundle.manifest as manifests
 import euca2ools.commands.ec2, euca2ools.commands.iam  # once, instead of in every child
 
-send, encrypt, secrets = requests.Session.send, manifests._public_encrypt, {}
+send, encrypt = requests.Session.send, manifests._public_encrypt
 
 
 def recording_encrypt(plain, certificate):
     encrypted = encrypt(plain, certificate)
-    secrets[encrypted] = "{rsa:%s}" % plain
+    with open("secrets", "a") as secrets:  # a later command may upload the manifest
+        print >>secrets, encrypted, "{rsa:%s}" % plain
     return encrypted
 
 
@@ -32,7 +33,7 @@ def recording_send(session, request, **options):
     if signature.startswith("AWS "):
         r.update(signature="s3", query=url.query, acl=request.headers.get("x-amz-acl"))
         if url.path.endswith(".xml"):
-            r["text"] = reduce(lambda text, pair: text.replace(*pair), secrets.items(), body)
+            r["text"] = reduce(lambda text, pair: text.replace(*pair), map(str.split, open("secrets")), body)
         else:
             r["data"] = base64.b64encode(body)
     else:
