@@ -66,9 +66,9 @@ func TestSwift(t *testing.T) {
 	account("change")
 	r = migrate(t, server, env, "swift", url)
 	r.wantSkipped(t)
-	// Six objects were written and two were posted to. A symlink and a dynamic large object show new content. Two
-	// older versions have moved: a null version got an ID, and the archive of history got an object.
-	if n := r.Work["versions copied"]; n < 12 || n > 13 { // the stack may give a restored version a new time
+	// Six objects were written and two were posted to. A symlink and a dynamic large object show new content. Three
+	// older versions have moved: a null version got an ID, history archived a version, and stack restored a version.
+	if r.Work["versions copied"] != 13 {
 		t.Errorf("the second run has done %v, want only the changes", r.Work)
 	}
 	account("compare")
