@@ -293,7 +293,7 @@ func TestMigrationFromEC2Classic(t *testing.T) {
 	})
 	s.migrate(to, "complete", allowSnapshots, "--files", ".")
 	to.has(to.ec2("DescribeInstances"), ">web<", ">key<", ">172.31.")
-	same(t, "the rules", to.ec2("DescribeSecurityGroups GroupName.1=web").all("cidrIp"), "[192.0.2.0/24 0.0.0.0/0]")
+	same(t, "the rules", to.ec2("DescribeSecurityGroups GroupName.1=web").all("cidrIp"), "[0.0.0.0/0 192.0.2.0/24]")
 }
 
 func TestMigrationSurvivesKills(t *testing.T) {
