@@ -48,7 +48,7 @@ func createBucket(r *request) (*response, error) {
 	if err := r.srv.checkLocation(in.Region); err != nil {
 		return nil, err
 	}
-	if err := r.checkNamespace(in.Region); err != nil {
+	if err := cmp.Or(r.checkNamespace(in.Region), r.checkReservedName()); err != nil {
 		return nil, err
 	}
 	if _, err := r.srv.objects.Buckets.CreateBucket(r.ctx, r.who, in); err != nil {
@@ -58,6 +58,15 @@ func createBucket(r *request) (*response, error) {
 	resp.set("Location", r.bucketLocation(in.Region))
 	resp.set("x-amz-bucket-arn", bucketARN(r.bucket))
 	return resp, nil
+}
+
+// checkReservedName keeps the bucket "services" for the operator's account. Its owner gets the requests that any
+// account sends to Eucalyptus's path of S3 without a signature of Version 2.
+func (r *request) checkReservedName() error {
+	if _, root := r.srv.iam.Root(); r.bucket != "services" || r.who.AccountID == root.Principal.AccountID {
+		return nil
+	}
+	return s3err.Newf(s3err.AccessDenied, "The bucket name services is reserved for the operator's account.")
 }
 
 // bucketLocation returns the Location header for a new bucket. It is a path in us-east-1, and for other regions a URL

@@ -89,6 +89,11 @@ func TestSignatureForTheBucketServicesHoldsForNoOtherBucket(t *testing.T) {
 	c.has(c.sendV4("s3", &wire.Request{Method: "GET", Path: servicePath + "/private/key"}), "NoSuchKey")
 }
 
+func TestTenantCannotCreateTheBucketServices(t *testing.T) {
+	eve := start(t).tenant("eve")
+	eve.has(eve.sendV4("s3", &wire.Request{Method: "PUT", Path: "/services"}), "AccessDenied", "reserved")
+}
+
 func TestCommandsWriteEucarcAndOpenOldBundles(t *testing.T) {
 	c, dir := start(t), t.TempDir()
 	write := func(name string, data []byte) string {
