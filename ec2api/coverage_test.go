@@ -125,6 +125,7 @@ func TestFiltersAreComplete(t *testing.T) {
 		"DescribeImages":                       keys(imageFilters.Fields),
 		"DescribeInstances":                    keys(instanceFilters.Fields),
 		"DescribeInstanceStatus":               keys(statusFilters.Fields),
+		"DescribeBundleTasks":                  keys(bundleFilters.Fields),
 		"DescribeImportImageTasks":             keys(importFilters.Fields),
 		"DescribeInstanceCreditSpecifications": keys(creditFilters.Fields),
 	} {

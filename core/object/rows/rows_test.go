@@ -98,6 +98,10 @@ func FuzzRecord(f *testing.F) {
 
 // normal returns a string that is equal for records that only differ in empty and nil fields.
 func normal(r Version) string {
+	if imported := r.Import; imported != nil { // would be printed as an address
+		r.Import = nil
+		return normal(r) + fmt.Sprintf("%+v", *imported)
+	}
 	r.Flags &^= flagOwner | flagNullBelow // derived from other fields
 	annotations := r.Detail.Annotations
 	r.Detail.Annotations = nil // it would be printed as an address
