@@ -42,9 +42,9 @@ func (b *Builder) SetCoding(c Coding) error {
 			"a failure", ErrInvalid)
 	}
 	if n := newDomains(b.devices).capacity(b.devices, int(c.Code.Parity), false); n < c.Code.Width() {
-		return fmt.Errorf("%w: the code %v needs %d failure domains (nodes, or the disks of a single node), of which "+
-			"at most %d count in each of several zones; the ring has %d", ErrInvalid, c.Code, c.Code.Width(),
-			c.Code.Parity, n)
+		return fmt.Errorf("%w: the code %v needs %d failure domains (nodes, or the disks of a single node), and the "+
+			"ring has %d; if there are several zones, only %d count in each", ErrInvalid, c.Code, c.Code.Width(), n,
+			c.Code.Parity)
 	}
 	return b.configure(func(cfg *Config) { cfg.Coding = c })
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
 func (p *program) ringCode(f *ringFlags) *cobra.Command {
@@ -103,7 +104,11 @@ func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
 }
 
 func printConversion(w io.Writer, to string) {
-	if to != "" {
-		fmt.Fprintf(w, "All bodies of 512 KiB or more are converted to %s, which changes the space that they take.\n", to)
+	const converted = "All bodies of 512 KiB or more are converted to "
+	if c, err := ring.ParseCoding(to); err == nil {
+		fmt.Fprintf(w, converted+"%s. They then take %.3g times their size, and %s.\n", to,
+			float64(c.Code.Width())/float64(c.Code.Data), survivalText(int(c.Code.Parity)))
+	} else if to != "" {
+		fmt.Fprintln(w, converted+"replicas, each of which takes their full size. Check the free space.")
 	}
 }

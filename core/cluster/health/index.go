@@ -50,5 +50,5 @@ func indexFix(st index.Status) string {
 	case st.Wrong:
 		return "restart with --index-store and the database of this cluster; if that is lost, restore a backup"
 	}
-	return "look at the database and the network; S3 responds with 503 meanwhile"
+	return "check --index-store and its password, the database and the network; S3 responds with 503 meanwhile"
 }
