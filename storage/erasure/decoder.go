@@ -1,7 +1,6 @@
 package erasure
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -58,25 +57,6 @@ func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (do
 	if n = min(n, d.fragment.Blob().Size-off); off < d.from || off+n > d.to {
 		d.Expect(off, n)
 	}
-	if n <= gatherSize || d.codec.streams.Load() >= maxStreams {
-		return d.writeCells(w, off, n)
-	}
-	gather, ok := d.codec.gathers.Get().(*bufio.Writer)
-	if !ok {
-		gather = bufio.NewWriterSize(nil, gatherSize)
-	}
-	defer d.codec.gathers.Put(gather)
-	defer gather.Reset(nil)
-	gather.Reset(w)
-	done, err = d.writeCells(gather, off, n)
-	err = cmp.Or(gather.Flush(), err)
-	return done - int64(gather.Buffered()), err
-}
-
-// gatherSize is the size of the writes for a long range. A socket takes single cells at twice the cost.
-const gatherSize = 512 << 10
-
-func (d *Decoder) writeCells(w io.Writer, off, n int64) (done int64, err error) {
 	for done < n {
 		index, at, left := Locate(d.fragment, off+done)
 		within := at % CellSize

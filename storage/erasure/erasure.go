@@ -45,9 +45,9 @@ func Locate(fragment blobref.Ref, off int64) (index int, at, n int64) {
 // Codec holds the matrices and buffers that encoders and decoders share. The zero value is ready, and is safe for
 // concurrent use.
 type Codec struct {
-	matrices       sync.Map // reedsolomon.Encoder by blobref.Code
-	cells, gathers sync.Pool
-	streams        atomic.Int32 // that are open
+	matrices sync.Map // reedsolomon.Encoder by blobref.Code
+	cells    sync.Pool
+	streams  atomic.Int32 // that are open
 }
 
 func (c *Codec) matrix(code blobref.Code) (reedsolomon.Encoder, error) {
