@@ -63,6 +63,9 @@ const (
 	Allocation            Kind = "eipalloc"
 	AddressAssociation    Kind = "eipassoc"
 	PrefixList            Kind = "pl"
+	EgressOnlyGateway     Kind = "eigw"
+	Peering               Kind = "pcx"
+	VPCEndpoint           Kind = "vpce"
 )
 
 // The number of digits after the dash.

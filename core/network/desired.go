@@ -45,6 +45,7 @@ type DesiredRoute struct {
 	Destination netip.Prefix
 	Kind        TargetKind
 	Target      string // the id of the target; for a blackhole, of the target that is gone
+	Interface   string // for TargetInterface
 }
 
 // TargetKind is the kind of a route's target.
@@ -54,6 +55,10 @@ type TargetKind uint8
 const (
 	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
 	TargetInternetGateway                   // an internet gateway that is attached to the VPC
+	TargetEgressOnlyGateway
+	TargetInterface // of a NAT gateway or of an instance
+	TargetPeering
+	TargetEndpoint
 )
 
 // DesiredGroup is a security group of an interface on this host, or one that a rule of such a group refers to.
@@ -129,11 +134,48 @@ func (st *state) desiredSubnet(vpc *VPC, sub *Subnet) DesiredSubnet {
 
 // resolveRoute looks up the target of a route of a VPC.
 func (st *state) resolveRoute(vpc string, r *Route) DesiredRoute {
-	out := DesiredRoute{Destination: r.Destination, Target: cmp.Or(r.Gateway, r.NATGateway, r.Interface)}
-	if gw := st.gateways.get(r.Gateway); gw != nil && gw.VPC == vpc {
+	out := DesiredRoute{Destination: r.Destination, Target: r.Target(), Interface: r.Interface}
+	if g := st.nats.get(r.NATGateway); g != nil {
+		out.Interface = g.Interface
+	}
+	if g := st.gateways.get(r.Gateway); g != nil && g.VPC == vpc {
 		out.Kind = TargetInternetGateway
+	} else if g := st.egressOnly.get(r.EgressOnlyGateway); g != nil && g.VPC == vpc {
+		out.Kind = TargetEgressOnlyGateway
+	} else if e := st.endpoints.get(r.Endpoint); e != nil && e.VPC == vpc {
+		out.Kind = TargetEndpoint
+	} else if p := st.peerings.get(r.Peering); p != nil && p.connects(vpc) {
+		out.Kind = TargetPeering
+	} else if e := st.interfaces.get(out.Interface); e != nil && e.VPC == vpc && e.inUse() {
+		out.Kind = TargetInterface
 	}
 	return out
+}
+
+// Target returns the id of the route's target.
+func (r *Route) Target() string {
+	return cmp.Or(r.Gateway, r.NATGateway, r.Interface, r.EgressOnlyGateway, r.Peering, r.Endpoint)
+}
+
+// connects reports whether the peering is active and has the VPC on one side.
+func (p *Peering) connects(vpc string) bool {
+	return p.State == PeeringActive && (p.VPC == vpc || p.PeerVPC == vpc)
+}
+
+func (n *Interface) inUse() bool { return n.Attachment != nil || n.NATGateway != "" }
+
+// S3PrefixList is the id of the prefix list of S3, which every account may use.
+const S3PrefixList = "pl-63a5400a"
+
+// prefixListEntries returns the entries of a prefix list, or nil if there is no such list.
+func (st *state) prefixListEntries(id string) []PrefixListEntry {
+	if id == S3PrefixList {
+		return []PrefixListEntry{{CIDR: netip.PrefixFrom(constraint.EndpointAddr(), 32)}}
+	}
+	if l := st.prefixLists.get(id); l != nil {
+		return l.Entries
+	}
+	return nil
 }
 
 // interfacesFor returns the ids of the interfaces that are on a host because an endpoint is. An endpoint is an

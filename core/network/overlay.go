@@ -22,7 +22,26 @@ func vniDigits(vpc string) string { return vpc[max(0, len(vpc)-6):] }
 func (st *state) newVPCID() string {
 	for {
 		id := ids.New(ids.VPC)
-		if digits := vniDigits(id); digits != "000000" && st.withVNI.count(digits) == 0 {
+		if st.freeVNI(vniDigits(id)) {
+			return id
+		}
+	}
+}
+
+func (st *state) freeVNI(digits string) bool {
+	return digits != "000000" && st.withVNI.count(digits)+st.peeringVNIs.count(digits) == 0
+}
+
+// peeringDigits returns the digits of a peering's id that are the VNIs at which the requester and the accepter receive.
+func peeringDigits(id string) [2]string {
+	return [2]string{vniDigits(id), vniDigits(id[:max(0, len(id)-6)])}
+}
+
+// newPeeringID returns an id whose VNIs are free.
+func (st *state) newPeeringID() string {
+	for {
+		id := ids.New(ids.Peering)
+		if d := peeringDigits(id); d[0] != d[1] && st.freeVNI(d[0]) && st.freeVNI(d[1]) {
 			return id
 		}
 	}

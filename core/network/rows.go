@@ -14,21 +14,26 @@ const rowPrefix = "net."
 
 // The tags of rows.
 const (
-	tagVPC       = 'v'
-	tagSubnet    = 's'
-	tagGroup     = 'g'
-	tagInterface = 'e'
-	tagTable     = 'r'
-	tagGateway   = 'w'
-	tagACL       = 'l'
-	tagDHCP      = 'o'
-	tagElasticIP = 'a'
-	tagDefaults  = 'd' // account -> its default VPC
-	tagPrivate   = 'i' // subnet, address -> interface
-	tagPublic    = 'p' // address -> interface or allocation
-	tagName      = 'n' // VPC, group name -> group
-	tagRule      = 'u' // rule -> the group that contains it
-	tagCounter   = 'c' // name of a counter -> a number, not a record
+	tagVPC        = 'v'
+	tagSubnet     = 's'
+	tagGroup      = 'g'
+	tagInterface  = 'e'
+	tagTable      = 'r'
+	tagGateway    = 'w'
+	tagACL        = 'l'
+	tagDHCP       = 'o'
+	tagElasticIP  = 'a'
+	tagNAT        = 'N'
+	tagEgressOnly = 'W'
+	tagPeering    = 'P'
+	tagEndpoint   = 'E'
+	tagPrefixList = 'L'
+	tagDefaults   = 'd' // account -> its default VPC
+	tagPrivate    = 'i' // subnet, address -> interface
+	tagPublic     = 'p' // address -> interface or allocation
+	tagName       = 'n' // VPC, group name -> group
+	tagRule       = 'u' // rule -> the group that contains it
+	tagCounter    = 'c' // name of a counter -> a number, not a record
 )
 
 func rowKey(tag byte, id string) []byte {

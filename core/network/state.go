@@ -13,23 +13,29 @@ type state struct {
 	byTag  map[byte]anyTable     // all of the following
 	byKind map[ids.Kind]anyTable // only tables of resources
 
-	vpcs       *table[VPC]
-	subnets    *table[Subnet]
-	groups     *table[Group]
-	interfaces *table[Interface]
-	tables     *table[RouteTable]
-	gateways   *table[Gateway]
-	acls       *table[ACL]
-	dhcps      *table[DHCPOptions]
-	elasticIPs *table[ElasticIP]
-	defaults   *table[defaultsRecord]
-	private    *table[holderRecord]
-	public     *table[holderRecord]
-	names      *table[holderRecord]
-	rules      *table[holderRecord]
+	vpcs        *table[VPC]
+	subnets     *table[Subnet]
+	groups      *table[Group]
+	interfaces  *table[Interface]
+	tables      *table[RouteTable]
+	gateways    *table[Gateway]
+	acls        *table[ACL]
+	dhcps       *table[DHCPOptions]
+	elasticIPs  *table[ElasticIP]
+	nats        *table[NATGateway]
+	egressOnly  *table[Gateway]
+	peerings    *table[Peering]
+	endpoints   *table[Endpoint]
+	prefixLists *table[PrefixList]
+	defaults    *table[defaultsRecord]
+	private     *table[holderRecord]
+	public      *table[holderRecord]
+	names       *table[holderRecord]
+	rules       *table[holderRecord]
 
 	inVPC struct { // VPC -> ids of what it contains
 		subnets, groups, interfaces, tables, gateways, acls index
+		peerings                                            index // of either side, in any state
 	}
 	inSubnet     index                            // subnet -> interfaces
 	ofInstance   shortIndex                       // instance -> interfaces
@@ -37,6 +43,7 @@ type state struct {
 	referrers    index                            // group -> other groups with rules that refer to it
 	withDHCP     index                            // DHCP options -> VPCs
 	withVNI      index                            // last digits of the id -> VPCs
+	peeringVNIs  index                            // digits of the id -> peerings
 	withTable    index                            // route table -> subnets that are explicitly associated with it
 	withACL      index                            // ACL -> subnets
 	routedTo     index                            // interface -> route tables with a route to it
@@ -52,7 +59,7 @@ func newState() *state {
 		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
 		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{},
 		withTable: index{}, withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
-		claims: index{}, released: map[string]bool{},
+		claims: index{}, released: map[string]bool{}, peeringVNIs: index{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}
 	in := &st.inVPC
@@ -84,6 +91,17 @@ func newState() *state {
 	},
 		func(e *ElasticIP, id string) { enter(st.associations, e.Association, id) },
 		func(e *ElasticIP, _ string) { delete(st.associations, e.Association) })
+	st.nats = newTable[NATGateway](st, ids.NATGateway, tagNAT, func(g *NATGateway) string { return g.Account },
+		nil, nil)
+	st.egressOnly = newTable[Gateway](st, ids.EgressOnlyGateway, tagEgressOnly, st.gateways.owner, nil, nil)
+	in.peerings = index{}
+	st.peerings = newTable[Peering](st, ids.Peering, tagPeering, func(p *Peering) string { return p.Account },
+		func(p *Peering, _ string) { st.indexPeering(p, index.add) },
+		func(p *Peering, _ string) { st.indexPeering(p, index.del) })
+	st.endpoints = newTable[Endpoint](st, ids.VPCEndpoint, tagEndpoint, func(e *Endpoint) string { return e.Account },
+		nil, nil)
+	st.prefixLists = newTable[PrefixList](st, ids.PrefixList, tagPrefixList,
+		func(l *PrefixList) string { return l.Account }, nil, nil)
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)
 	st.private = newTable[holderRecord](st, "", tagPrivate, nil, st.linkPrivate, st.unlinkPrivate)
 	st.public = newTable[holderRecord](st, "", tagPublic, nil, st.linkPublic, st.unlinkPublic)
@@ -227,5 +245,13 @@ func (st *state) unlinkPrivate(_ *holderRecord, name string) {
 	delete(st.used[subnet], a)
 	if len(st.used[subnet]) == 0 {
 		delete(st.used, subnet)
+	}
+}
+
+func (st *state) indexPeering(p *Peering, edit func(x index, key, id string)) {
+	edit(st.inVPC.peerings, p.VPC, p.ID)
+	edit(st.inVPC.peerings, p.PeerVPC, p.ID)
+	for _, digits := range peeringDigits(p.ID) {
+		edit(st.peeringVNIs, digits, p.ID)
 	}
 }

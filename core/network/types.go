@@ -29,10 +29,11 @@ type VPC struct {
 	DefaultACL    string            `msg:"l"`
 	DefaultGroup  string            `msg:"g"`
 	Created       time.Time         `msg:"t"`
-	MainAssociate string            `msg:"ma"` // id of the association with the main route table
+	MainAssociate string            `msg:"ma"`           // id of the association with the main route table
+	IPv6          []CIDRAssociation `msg:"c6,omitempty"` // from the pool, and so unique in the region
 }
 
-// CIDRAssociation is an IPv4 range of a VPC.
+// CIDRAssociation is a range of a VPC or a subnet.
 type CIDRAssociation struct {
 	ID   string       `msg:"i"`
 	CIDR netip.Prefix `msg:"c"`
@@ -40,39 +41,43 @@ type CIDRAssociation struct {
 
 // Subnet is a subnet of a VPC, in one availability zone.
 type Subnet struct {
-	ID             string       `msg:"i"`
-	Account        string       `msg:"a"`
-	VPC            string       `msg:"v"`
-	Zone           string       `msg:"z"`
-	CIDR           netip.Prefix `msg:"c"`
-	DefaultForZone bool         `msg:"d,omitempty"`
-	MapPublicIP    bool         `msg:"p,omitempty"`
-	HostnameType   string       `msg:"h,omitempty"`  // resource-name, or ip-name, which is also what empty means
-	ResourceNameA  bool         `msg:"ha,omitempty"` // the resolver resolves names that contain instance ids
-	ACL            string       `msg:"l"`            // id of the network ACL
-	ACLAssociation string       `msg:"la"`
-	RouteTable     string       `msg:"r,omitempty"` // empty means the VPC's main route table
-	RouteAssociate string       `msg:"ra,omitempty"`
-	Created        time.Time    `msg:"t"`
+	ID             string           `msg:"i"`
+	Account        string           `msg:"a"`
+	VPC            string           `msg:"v"`
+	Zone           string           `msg:"z"`
+	CIDR           netip.Prefix     `msg:"c"`
+	DefaultForZone bool             `msg:"d,omitempty"`
+	MapPublicIP    bool             `msg:"p,omitempty"`
+	HostnameType   string           `msg:"h,omitempty"`  // resource-name, or ip-name, which is also what empty means
+	ResourceNameA  bool             `msg:"ha,omitempty"` // the resolver resolves names that contain instance ids
+	ACL            string           `msg:"l"`            // id of the network ACL
+	ACLAssociation string           `msg:"la"`
+	RouteTable     string           `msg:"r,omitempty"` // empty means the VPC's main route table
+	RouteAssociate string           `msg:"ra,omitempty"`
+	IPv6           *CIDRAssociation `msg:"c6,omitempty"`
+	Created        time.Time        `msg:"t"`
 }
 
 // Interface is a network interface. All its addresses are in its subnet.
 type Interface struct {
-	ID               string      `msg:"i"`
-	Account          string      `msg:"a"`
-	VPC              string      `msg:"v"`
-	Subnet           string      `msg:"s"`
-	Zone             string      `msg:"z"`
-	MAC              string      `msg:"m"` // 0a:1b:2c:3d:4e:5f
-	Description      string      `msg:"d,omitempty"`
-	Addresses        []Address   `msg:"p"` // the first is the primary address
-	Groups           []string    `msg:"g"` // security group ids
-	SourceDestCheck  bool        `msg:"c,omitempty"`
-	AutoPublic       bool        `msg:"u,omitempty"` // gets a public address whenever its instance starts
-	RequesterManaged bool        `msg:"rm,omitempty"`
-	Requester        string      `msg:"rq,omitempty"`
-	Attachment       *Attachment `msg:"at"` // nil if it is not attached
-	Created          time.Time   `msg:"t"`
+	ID               string         `msg:"i"`
+	Account          string         `msg:"a"`
+	VPC              string         `msg:"v"`
+	Subnet           string         `msg:"s"`
+	Zone             string         `msg:"z"`
+	MAC              string         `msg:"m"` // 0a:1b:2c:3d:4e:5f
+	Description      string         `msg:"d,omitempty"`
+	Addresses        []Address      `msg:"p"`            // the first is the primary address
+	IPv6             []netip.Addr   `msg:"p6,omitempty"` // DHCPv6 gives out the first
+	Prefixes         []netip.Prefix `msg:"px,omitempty"` // delegated: /28 of IPv4, /80 of IPv6
+	NATGateway       string         `msg:"ng,omitempty"` // the gateway that the interface belongs to
+	Groups           []string       `msg:"g"`            // security group ids
+	SourceDestCheck  bool           `msg:"c,omitempty"`
+	AutoPublic       bool           `msg:"u,omitempty"` // gets a public address whenever its instance starts
+	RequesterManaged bool           `msg:"rm,omitempty"`
+	Requester        string         `msg:"rq,omitempty"`
+	Attachment       *Attachment    `msg:"at"` // nil if it is not attached
+	Created          time.Time      `msg:"t"`
 }
 
 // Address is a private address of an interface and the public address that it is translated to.
@@ -92,8 +97,9 @@ type Attachment struct {
 	NetworkCard         int       `msg:"k,omitempty"`
 	DeleteOnTermination bool      `msg:"d,omitempty"`
 	Time                time.Time `msg:"t"`
-	ResourceName        bool      `msg:"h,omitempty"` // the host name contains the instance id instead of the address
-	ResourceNameA       bool      `msg:"r,omitempty"` // the resolver resolves the name with the instance id
+	ResourceName        bool      `msg:"h,omitempty"`  // the host name contains the instance id instead of the address
+	ResourceNameA       bool      `msg:"r,omitempty"`  // the resolver resolves the name with the instance id
+	ResourceNameAAAA    bool      `msg:"r6,omitempty"` // the same for the first IPv6 address
 }
 
 // Group is a security group and its rules.
@@ -110,14 +116,16 @@ type Group struct {
 // Any means all protocols, all ports, or all ICMP types and codes.
 const Any = -1
 
-// Rule allows packets from (ingress) or to (egress) one peer, which is a range of addresses or the members of a group.
+// Rule allows packets from (ingress) or to (egress) one peer, which is a range of addresses, the members of a group
+// or the entries of a prefix list.
 type Rule struct {
 	ID          string       `msg:"i"`
 	Egress      bool         `msg:"e,omitempty"`
 	Protocol    int          `msg:"p"` // IANA's number or Any
 	From        int          `msg:"f"` // port or ICMP type, or Any
 	To          int          `msg:"o"` // port or ICMP code, or Any
-	CIDR        netip.Prefix `msg:"c"` // without host bits; invalid if Group is set
+	CIDR        netip.Prefix `msg:"c"` // without host bits; invalid if Group or PrefixList is set
+	PrefixList  string       `msg:"l,omitempty"`
 	Group       string       `msg:"g,omitempty"`
 	Description string       `msg:"d,omitempty"`
 }
@@ -131,15 +139,73 @@ type RouteTable struct {
 	Created time.Time `msg:"t"`
 }
 
-// Route sends packets for a range of addresses to a target. Exactly one of the last three fields is set.
+// Route sends packets to a target. Either Destination or PrefixList is set, and exactly one of the other fields.
 type Route struct {
-	Destination netip.Prefix `msg:"d"`
-	Gateway     string       `msg:"g,omitempty"` // id of an internet gateway
-	NATGateway  string       `msg:"n,omitempty"`
-	Interface   string       `msg:"e,omitempty"`
+	Destination       netip.Prefix `msg:"d"`
+	PrefixList        string       `msg:"l,omitempty"`
+	Gateway           string       `msg:"g,omitempty"` // id of an internet gateway
+	NATGateway        string       `msg:"n,omitempty"`
+	Interface         string       `msg:"e,omitempty"`
+	EgressOnlyGateway string       `msg:"x,omitempty"`
+	Peering           string       `msg:"p,omitempty"`
+	Endpoint          string       `msg:"v,omitempty"`
 }
 
-// Gateway is an internet gateway.
+// NATGateway is a NAT gateway. Its addresses are those of its interface, which has neither an attachment nor groups.
+type NATGateway struct {
+	ID        string    `msg:"i"`
+	Account   string    `msg:"a"`
+	VPC       string    `msg:"v"`
+	Subnet    string    `msg:"s"`
+	Interface string    `msg:"e"` // no longer exists once the gateway is deleted
+	Private   bool      `msg:"p,omitempty"`
+	Host      string    `msg:"h,omitempty"` // that is to serve the gateway; empty if there is none
+	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in force
+	Created   time.Time `msg:"t"`
+}
+
+// Peering is a VPC peering connection.
+type Peering struct {
+	ID          string `msg:"i"`
+	Account     string `msg:"a"` // of the requester
+	VPC         string `msg:"v"`
+	PeerAccount string `msg:"pa"` // of the accepter
+	PeerVPC     string `msg:"pv"`
+	State       string `msg:"s"` // EC2's status code; packets pass only while it is PeeringActive
+	// ResolveDNS lets the accepter's VPC resolve the public names of the requester's to private addresses, and
+	// PeerResolveDNS the reverse.
+	ResolveDNS     bool      `msg:"d,omitempty"`
+	PeerResolveDNS bool      `msg:"pd,omitempty"`
+	Created        time.Time `msg:"t"`
+}
+
+// PeeringActive is the state of an accepted peering.
+const PeeringActive = "active"
+
+// Endpoint is a gateway endpoint for S3. Its route tables have a route to it.
+type Endpoint struct {
+	ID      string    `msg:"i"`
+	Account string    `msg:"a"`
+	VPC     string    `msg:"v"`
+	Policy  string    `msg:"p"` // JSON
+	Created time.Time `msg:"t"`
+}
+
+// PrefixList is the current version of a managed prefix list.
+type PrefixList struct {
+	ID      string            `msg:"i"`
+	Account string            `msg:"a"`
+	Entries []PrefixListEntry `msg:"e"`
+	Created time.Time         `msg:"t"`
+}
+
+// PrefixListEntry is a range of a prefix list.
+type PrefixListEntry struct {
+	CIDR        netip.Prefix `msg:"c"`
+	Description string       `msg:"d,omitempty"`
+}
+
+// Gateway is an internet gateway or an egress-only internet gateway.
 type Gateway struct {
 	ID      string    `msg:"i"`
 	Account string    `msg:"a"`

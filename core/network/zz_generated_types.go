@@ -3,6 +3,8 @@
 package network
 
 import (
+	"net/netip"
+
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -467,8 +469,8 @@ func (z *Address) Msgsize() (s int) {
 func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.NetworkCard == 0 {
 		zb0001Len--
@@ -485,6 +487,10 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ResourceNameA == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.ResourceNameAAAA == false {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -525,6 +531,11 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendBool(o, z.ResourceNameA)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "r6"
+			o = append(o, 0xa2, 0x72, 0x36)
+			o = msgp.AppendBool(o, z.ResourceNameAAAA)
 		}
 	}
 	return
@@ -606,6 +617,12 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResourceNameA")
 				return
 			}
+		case "r6":
+			z.ResourceNameAAAA, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResourceNameAAAA")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -620,7 +637,7 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Attachment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize
 	return
 }
 
@@ -1156,6 +1173,98 @@ func (z *ElasticIP) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *Endpoint) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 5
+	// string "i"
+	o = append(o, 0x85, 0xa1, 0x69)
+	o = msgp.AppendString(o, z.ID)
+	// string "a"
+	o = append(o, 0xa1, 0x61)
+	o = msgp.AppendString(o, z.Account)
+	// string "v"
+	o = append(o, 0xa1, 0x76)
+	o = msgp.AppendString(o, z.VPC)
+	// string "p"
+	o = append(o, 0xa1, 0x70)
+	o = msgp.AppendString(o, z.Policy)
+	// string "t"
+	o = append(o, 0xa1, 0x74)
+	o = msgp.AppendTime(o, z.Created)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Endpoint) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "v":
+			z.VPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "VPC")
+				return
+			}
+		case "p":
+			z.Policy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Policy")
+				return
+			}
+		case "t":
+			z.Created, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Created")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Endpoint) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Policy) + 2 + msgp.TimeSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Gateway) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1395,31 +1504,43 @@ func (z *Group) Msgsize() (s int) {
 func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.SourceDestCheck == false {
+	if z.IPv6 == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Prefixes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.AutoPublic == false {
+	if z.NATGateway == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.RequesterManaged == false {
-		zb0001Len--
-		zb0001Mask |= 0x800
-	}
-	if z.Requester == "" {
+	if z.SourceDestCheck == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
+	if z.AutoPublic == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.RequesterManaged == false {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if z.Requester == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -1456,28 +1577,61 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "p6"
+			o = append(o, 0xa2, 0x70, 0x36)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.IPv6)))
+			for za0002 := range z.IPv6 {
+				var zb0002 string
+				zb0002, err = addrText(z.IPv6[za0002])
+				if err != nil {
+					err = msgp.WrapError(err, "IPv6", za0002)
+					return
+				}
+				o = msgp.AppendString(o, zb0002)
+			}
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "px"
+			o = append(o, 0xa2, 0x70, 0x78)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Prefixes)))
+			for za0003 := range z.Prefixes {
+				var zb0003 string
+				zb0003, err = prefixText(z.Prefixes[za0003])
+				if err != nil {
+					err = msgp.WrapError(err, "Prefixes", za0003)
+					return
+				}
+				o = msgp.AppendString(o, zb0003)
+			}
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "ng"
+			o = append(o, 0xa2, 0x6e, 0x67)
+			o = msgp.AppendString(o, z.NATGateway)
+		}
 		// string "g"
 		o = append(o, 0xa1, 0x67)
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Groups)))
-		for za0002 := range z.Groups {
-			o = msgp.AppendString(o, z.Groups[za0002])
+		for za0004 := range z.Groups {
+			o = msgp.AppendString(o, z.Groups[za0004])
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			o = msgp.AppendBool(o, z.SourceDestCheck)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendBool(o, z.AutoPublic)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.RequesterManaged)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rq"
 			o = append(o, 0xa2, 0x72, 0x71)
 			o = msgp.AppendString(o, z.Requester)
@@ -1587,26 +1741,96 @@ func (z *Interface) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "g":
+		case "p6":
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Groups")
+				err = msgp.WrapError(err, "IPv6")
 				return
 			}
 			if zb0003 > zd897306dlimitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Groups) >= int(zb0003) {
-				z.Groups = (z.Groups)[:zb0003]
+			if cap(z.IPv6) >= int(zb0003) {
+				z.IPv6 = (z.IPv6)[:zb0003]
 			} else {
-				z.Groups = make([]string, zb0003)
+				z.IPv6 = make([]netip.Addr, zb0003)
 			}
-			for za0002 := range z.Groups {
-				z.Groups[za0002], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.IPv6 {
+				{
+					var zb0004 string
+					zb0004, bts, err = msgp.ReadStringBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "IPv6", za0002)
+						return
+					}
+					z.IPv6[za0002], err = textAddr(zb0004)
+
+					if err != nil {
+						err = msgp.WrapError(err, "IPv6", za0002)
+						return
+					}
+				}
+			}
+		case "px":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Prefixes")
+				return
+			}
+			if zb0005 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Prefixes) >= int(zb0005) {
+				z.Prefixes = (z.Prefixes)[:zb0005]
+			} else {
+				z.Prefixes = make([]netip.Prefix, zb0005)
+			}
+			for za0003 := range z.Prefixes {
+				{
+					var zb0006 string
+					zb0006, bts, err = msgp.ReadStringBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Prefixes", za0003)
+						return
+					}
+					z.Prefixes[za0003], err = textPrefix(zb0006)
+
+					if err != nil {
+						err = msgp.WrapError(err, "Prefixes", za0003)
+						return
+					}
+				}
+			}
+		case "ng":
+			z.NATGateway, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NATGateway")
+				return
+			}
+		case "g":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Groups")
+				return
+			}
+			if zb0007 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Groups) >= int(zb0007) {
+				z.Groups = (z.Groups)[:zb0007]
+			} else {
+				z.Groups = make([]string, zb0007)
+			}
+			for za0004 := range z.Groups {
+				z.Groups[za0004], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Groups", za0002)
+					err = msgp.WrapError(err, "Groups", za0004)
 					return
 				}
 			}
@@ -1671,13 +1895,25 @@ func (z *Interface) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Interface) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2 + msgp.StringPrefixSize + len(z.Zone) + 2 + msgp.StringPrefixSize + len(z.MAC) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.ArrayHeaderSize
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2 + msgp.StringPrefixSize + len(z.Zone) + 2 + msgp.StringPrefixSize + len(z.MAC) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Addresses {
 		s += z.Addresses[za0001].Msgsize()
 	}
-	s += 2 + msgp.ArrayHeaderSize
-	for za0002 := range z.Groups {
-		s += msgp.StringPrefixSize + len(z.Groups[za0002])
+	s += 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.IPv6 {
+		var zb0001 string
+		_ = z.IPv6[za0002]
+		s += msgp.StringPrefixSize + len(zb0001)
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.Prefixes {
+		var zb0002 string
+		_ = z.Prefixes[za0003]
+		s += msgp.StringPrefixSize + len(zb0002)
+	}
+	s += 3 + msgp.StringPrefixSize + len(z.NATGateway) + 2 + msgp.ArrayHeaderSize
+	for za0004 := range z.Groups {
+		s += msgp.StringPrefixSize + len(z.Groups[za0004])
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Requester) + 3
 	if z.Attachment == nil {
@@ -1690,23 +1926,620 @@ func (z *Interface) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Route) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *NATGateway) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
-	if z.Gateway == "" {
+	if z.Private == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Host == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.ServedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Account)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendString(o, z.VPC)
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.Subnet)
+		// string "e"
+		o = append(o, 0xa1, 0x65)
+		o = msgp.AppendString(o, z.Interface)
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Private)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendString(o, z.Host)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendString(o, z.ServedBy)
+		}
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendTime(o, z.Created)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *NATGateway) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "v":
+			z.VPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "VPC")
+				return
+			}
+		case "s":
+			z.Subnet, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Subnet")
+				return
+			}
+		case "e":
+			z.Interface, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Interface")
+				return
+			}
+		case "p":
+			z.Private, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Private")
+				return
+			}
+		case "h":
+			z.Host, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Host")
+				return
+			}
+		case "b":
+			z.ServedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ServedBy")
+				return
+			}
+		case "t":
+			z.Created, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Created")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *NATGateway) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.StringPrefixSize + len(z.ServedBy) + 2 + msgp.TimeSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Peering) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
+	_ = zb0001Mask
+	if z.ResolveDNS == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.PeerResolveDNS == false {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Account)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendString(o, z.VPC)
+		// string "pa"
+		o = append(o, 0xa2, 0x70, 0x61)
+		o = msgp.AppendString(o, z.PeerAccount)
+		// string "pv"
+		o = append(o, 0xa2, 0x70, 0x76)
+		o = msgp.AppendString(o, z.PeerVPC)
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.State)
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendBool(o, z.ResolveDNS)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "pd"
+			o = append(o, 0xa2, 0x70, 0x64)
+			o = msgp.AppendBool(o, z.PeerResolveDNS)
+		}
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendTime(o, z.Created)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Peering) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "v":
+			z.VPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "VPC")
+				return
+			}
+		case "pa":
+			z.PeerAccount, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PeerAccount")
+				return
+			}
+		case "pv":
+			z.PeerVPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PeerVPC")
+				return
+			}
+		case "s":
+			z.State, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "State")
+				return
+			}
+		case "d":
+			z.ResolveDNS, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResolveDNS")
+				return
+			}
+		case "pd":
+			z.PeerResolveDNS, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PeerResolveDNS")
+				return
+			}
+		case "t":
+			z.Created, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Created")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Peering) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 3 + msgp.StringPrefixSize + len(z.PeerAccount) + 3 + msgp.StringPrefixSize + len(z.PeerVPC) + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.TimeSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *PrefixList) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 4
+	// string "i"
+	o = append(o, 0x84, 0xa1, 0x69)
+	o = msgp.AppendString(o, z.ID)
+	// string "a"
+	o = append(o, 0xa1, 0x61)
+	o = msgp.AppendString(o, z.Account)
+	// string "e"
+	o = append(o, 0xa1, 0x65)
+	o = msgp.AppendArrayHeader(o, uint32(len(z.Entries)))
+	for za0001 := range z.Entries {
+		// check for omitted fields
+		zb0002Len := uint32(2)
+		var zb0002Mask uint8 /* 2 bits */
+		_ = zb0002Mask
+		if z.Entries[za0001].Description == "" {
+			zb0002Len--
+			zb0002Mask |= 0x2
+		}
+		// variable map header, size zb0002Len
+		o = append(o, 0x80|uint8(zb0002Len))
+
+		// skip if no fields are to be emitted
+		if zb0002Len != 0 {
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			var zb0003 string
+			zb0003, err = prefixText(z.Entries[za0001].CIDR)
+			if err != nil {
+				err = msgp.WrapError(err, "Entries", za0001, "CIDR")
+				return
+			}
+			o = msgp.AppendString(o, zb0003)
+			if (zb0002Mask & 0x2) == 0 { // if not omitted
+				// string "d"
+				o = append(o, 0xa1, 0x64)
+				o = msgp.AppendString(o, z.Entries[za0001].Description)
+			}
+		}
+	}
+	// string "t"
+	o = append(o, 0xa1, 0x74)
+	o = msgp.AppendTime(o, z.Created)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *PrefixList) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "e":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Entries")
+				return
+			}
+			if zb0002 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Entries) >= int(zb0002) {
+				z.Entries = (z.Entries)[:zb0002]
+			} else {
+				z.Entries = make([]PrefixListEntry, zb0002)
+			}
+			for za0001 := range z.Entries {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Entries", za0001)
+					return
+				}
+				if zb0003 > zd897306dlimitMaps {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Entries", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "c":
+						{
+							var zb0004 string
+							zb0004, bts, err = msgp.ReadStringBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Entries", za0001, "CIDR")
+								return
+							}
+							z.Entries[za0001].CIDR, err = textPrefix(zb0004)
+
+							if err != nil {
+								err = msgp.WrapError(err, "Entries", za0001, "CIDR")
+								return
+							}
+						}
+					case "d":
+						z.Entries[za0001].Description, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Entries", za0001, "Description")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Entries", za0001)
+							return
+						}
+					}
+				}
+			}
+		case "t":
+			z.Created, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Created")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *PrefixList) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Entries {
+		s += 1 + 2
+		var zb0001 string
+		_ = z.Entries[za0001].CIDR
+		s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Entries[za0001].Description)
+	}
+	s += 2 + msgp.TimeSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z PrefixListEntry) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Description == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.NATGateway == "" {
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "c"
+		o = append(o, 0xa1, 0x63)
+		var zb0002 string
+		zb0002, err = prefixText(z.CIDR)
+		if err != nil {
+			err = msgp.WrapError(err, "CIDR")
+			return
+		}
+		o = msgp.AppendString(o, zb0002)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendString(o, z.Description)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *PrefixListEntry) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "c":
+			{
+				var zb0002 string
+				zb0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CIDR")
+					return
+				}
+				z.CIDR, err = textPrefix(zb0002)
+
+				if err != nil {
+					err = msgp.WrapError(err, "CIDR")
+					return
+				}
+			}
+		case "d":
+			z.Description, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Description")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z PrefixListEntry) Msgsize() (s int) {
+	s = 1 + 2
+	var zb0001 string
+	_ = z.CIDR
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Description)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Route) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
+	_ = zb0001Mask
+	if z.PrefixList == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Gateway == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Interface == "" {
+	if z.NATGateway == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.Interface == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.EgressOnlyGateway == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Peering == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Endpoint == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1723,19 +2556,39 @@ func (z *Route) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		o = msgp.AppendString(o, zb0002)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendString(o, z.PrefixList)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendString(o, z.Gateway)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendString(o, z.NATGateway)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendString(o, z.Interface)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendString(o, z.EgressOnlyGateway)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendString(o, z.Peering)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendString(o, z.Endpoint)
 		}
 	}
 	return
@@ -1778,6 +2631,12 @@ func (z *Route) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "l":
+			z.PrefixList, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PrefixList")
+				return
+			}
 		case "g":
 			z.Gateway, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1794,6 +2653,24 @@ func (z *Route) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Interface, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Interface")
+				return
+			}
+		case "x":
+			z.EgressOnlyGateway, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "EgressOnlyGateway")
+				return
+			}
+		case "p":
+			z.Peering, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Peering")
+				return
+			}
+		case "v":
+			z.Endpoint, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Endpoint")
 				return
 			}
 		default:
@@ -1813,7 +2690,7 @@ func (z *Route) Msgsize() (s int) {
 	s = 1 + 2
 	var zb0001 string
 	_ = z.Destination
-	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Gateway) + 2 + msgp.StringPrefixSize + len(z.NATGateway) + 2 + msgp.StringPrefixSize + len(z.Interface)
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.PrefixList) + 2 + msgp.StringPrefixSize + len(z.Gateway) + 2 + msgp.StringPrefixSize + len(z.NATGateway) + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.StringPrefixSize + len(z.EgressOnlyGateway) + 2 + msgp.StringPrefixSize + len(z.Peering) + 2 + msgp.StringPrefixSize + len(z.Endpoint)
 	return
 }
 
@@ -1941,20 +2818,24 @@ func (z *RouteTable) Msgsize() (s int) {
 func (z *Rule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.Egress == false {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Group == "" {
+	if z.PrefixList == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Description == "" {
+	if z.Group == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Description == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1988,11 +2869,16 @@ func (z *Rule) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		o = msgp.AppendString(o, zb0002)
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendString(o, z.PrefixList)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendString(o, z.Group)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendString(o, z.Description)
@@ -2068,6 +2954,12 @@ func (z *Rule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "l":
+			z.PrefixList, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PrefixList")
+				return
+			}
 		case "g":
 			z.Group, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2097,7 +2989,7 @@ func (z *Rule) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2
 	var zb0001 string
 	_ = z.CIDR
-	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Description)
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.PrefixList) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Description)
 	return
 }
 
@@ -2105,8 +2997,8 @@ func (z *Rule) Msgsize() (s int) {
 func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.DefaultForZone == false {
 		zb0001Len--
@@ -2131,6 +3023,10 @@ func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.RouteAssociate == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.IPv6 == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2193,6 +3089,27 @@ func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendString(o, z.RouteAssociate)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "c6"
+			o = append(o, 0xa2, 0x63, 0x36)
+			if z.IPv6 == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// map header, size 2
+				// string "i"
+				o = append(o, 0x82, 0xa1, 0x69)
+				o = msgp.AppendString(o, z.IPv6.ID)
+				// string "c"
+				o = append(o, 0xa1, 0x63)
+				var zb0004 string
+				zb0004, err = prefixText(z.IPv6.CIDR)
+				if err != nil {
+					err = msgp.WrapError(err, "IPv6", "CIDR")
+					return
+				}
+				o = msgp.AppendString(o, zb0004)
+			}
 		}
 		// string "t"
 		o = append(o, 0xa1, 0x74)
@@ -2310,6 +3227,65 @@ func (z *Subnet) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RouteAssociate")
 				return
 			}
+		case "c6":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.IPv6 = nil
+			} else {
+				if z.IPv6 == nil {
+					z.IPv6 = new(CIDRAssociation)
+				}
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "IPv6")
+					return
+				}
+				if zb0003 > zd897306dlimitMaps {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "IPv6")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "i":
+						z.IPv6.ID, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "IPv6", "ID")
+							return
+						}
+					case "c":
+						{
+							var zb0004 string
+							zb0004, bts, err = msgp.ReadStringBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "IPv6", "CIDR")
+								return
+							}
+							z.IPv6.CIDR, err = textPrefix(zb0004)
+
+							if err != nil {
+								err = msgp.WrapError(err, "IPv6", "CIDR")
+								return
+							}
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "IPv6")
+							return
+						}
+					}
+				}
+			}
 		case "t":
 			z.Created, bts, err = msgp.ReadTimeBytes(bts)
 			if err != nil {
@@ -2333,7 +3309,16 @@ func (z *Subnet) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Zone) + 2
 	var zb0001 string
 	_ = z.CIDR
-	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.HostnameType) + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.ACL) + 3 + msgp.StringPrefixSize + len(z.ACLAssociation) + 2 + msgp.StringPrefixSize + len(z.RouteTable) + 3 + msgp.StringPrefixSize + len(z.RouteAssociate) + 2 + msgp.TimeSize
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.HostnameType) + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.ACL) + 3 + msgp.StringPrefixSize + len(z.ACLAssociation) + 2 + msgp.StringPrefixSize + len(z.RouteTable) + 3 + msgp.StringPrefixSize + len(z.RouteAssociate) + 3
+	if z.IPv6 == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.IPv6.ID) + 2
+		var zb0002 string
+		_ = z.IPv6.CIDR
+		s += msgp.StringPrefixSize + len(zb0002)
+	}
+	s += 2 + msgp.TimeSize
 	return
 }
 
@@ -2341,8 +3326,8 @@ func (z *Subnet) Msgsize() (s int) {
 func (z *VPC) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Default == false {
 		zb0001Len--
@@ -2363,6 +3348,10 @@ func (z *VPC) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.AddressUsage == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.IPv6 == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2433,6 +3422,26 @@ func (z *VPC) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ma"
 		o = append(o, 0xa2, 0x6d, 0x61)
 		o = msgp.AppendString(o, z.MainAssociate)
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "c6"
+			o = append(o, 0xa2, 0x63, 0x36)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.IPv6)))
+			for za0002 := range z.IPv6 {
+				// map header, size 2
+				// string "i"
+				o = append(o, 0x82, 0xa1, 0x69)
+				o = msgp.AppendString(o, z.IPv6[za0002].ID)
+				// string "c"
+				o = append(o, 0xa1, 0x63)
+				var zb0005 string
+				zb0005, err = prefixText(z.IPv6[za0002].CIDR)
+				if err != nil {
+					err = msgp.WrapError(err, "IPv6", za0002, "CIDR")
+					return
+				}
+				o = msgp.AppendString(o, zb0005)
+			}
+		}
 	}
 	return
 }
@@ -2596,6 +3605,71 @@ func (z *VPC) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "MainAssociate")
 				return
 			}
+		case "c6":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IPv6")
+				return
+			}
+			if zb0005 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.IPv6) >= int(zb0005) {
+				z.IPv6 = (z.IPv6)[:zb0005]
+			} else {
+				z.IPv6 = make([]CIDRAssociation, zb0005)
+			}
+			for za0002 := range z.IPv6 {
+				var zb0006 uint32
+				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "IPv6", za0002)
+					return
+				}
+				if zb0006 > zd897306dlimitMaps {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				for zb0006 > 0 {
+					zb0006--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "IPv6", za0002)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "i":
+						z.IPv6[za0002].ID, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "IPv6", za0002, "ID")
+							return
+						}
+					case "c":
+						{
+							var zb0007 string
+							zb0007, bts, err = msgp.ReadStringBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "IPv6", za0002, "CIDR")
+								return
+							}
+							z.IPv6[za0002].CIDR, err = textPrefix(zb0007)
+
+							if err != nil {
+								err = msgp.WrapError(err, "IPv6", za0002, "CIDR")
+								return
+							}
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "IPv6", za0002)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2617,7 +3691,13 @@ func (z *VPC) Msgsize() (s int) {
 		_ = z.CIDRs[za0001].CIDR
 		s += msgp.StringPrefixSize + len(zb0001)
 	}
-	s += 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.DHCPOptions) + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.MainTable) + 2 + msgp.StringPrefixSize + len(z.DefaultACL) + 2 + msgp.StringPrefixSize + len(z.DefaultGroup) + 2 + msgp.TimeSize + 3 + msgp.StringPrefixSize + len(z.MainAssociate)
+	s += 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.DHCPOptions) + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.MainTable) + 2 + msgp.StringPrefixSize + len(z.DefaultACL) + 2 + msgp.StringPrefixSize + len(z.DefaultGroup) + 2 + msgp.TimeSize + 3 + msgp.StringPrefixSize + len(z.MainAssociate) + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.IPv6 {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.IPv6[za0002].ID) + 2
+		var zb0002 string
+		_ = z.IPv6[za0002].CIDR
+		s += msgp.StringPrefixSize + len(zb0002)
+	}
 	return
 }
 

@@ -41,3 +41,30 @@ func ICMP(icmpType, code int) error {
 	}
 	return nil
 }
+
+// EndpointAddr returns the address of the API in every network.
+func EndpointAddr() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 169, 200}) }
+
+// DelegatedBits is the length of an IPv6 prefix that is delegated to an interface.
+const DelegatedBits = 80
+
+// PrefixKey returns the address that stands for a delegated IPv6 prefix in lists of addresses: its last address. a is
+// any address of the prefix. No interface may have such an address by itself. An IPv4 address is returned as it is.
+func PrefixKey(a netip.Addr) netip.Addr {
+	if !a.Is6() {
+		return a
+	}
+	b := a.As16()
+	for k := DelegatedBits / 8; k < len(b); k++ {
+		b[k] = 0xff
+	}
+	return netip.AddrFrom16(b)
+}
+
+// Block returns the addresses that an entry of a list of addresses stands for: itself, or the prefix of a PrefixKey.
+func Block(a netip.Addr) netip.Prefix {
+	if a.Is6() && a == PrefixKey(a) {
+		return netip.PrefixFrom(a, DelegatedBits).Masked()
+	}
+	return netip.PrefixFrom(a, a.BitLen())
+}

@@ -21,9 +21,11 @@ const (
 	// SixthVersion has fragments, repair by all nodes and the external index: what the changelog marks with
 	// "version 6".
 	SixthVersion Version = 6
+	// SeventhVersion has NAT gateways, peerings, IPv6 and the rest of what the changelog marks with "version 7".
+	SeventhVersion Version = 7
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = SixthVersion
+	ProgramVersion = SeventhVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
