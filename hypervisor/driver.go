@@ -88,6 +88,9 @@ type Driver interface {
 	// EjectDisk completes a DetachDisk to which the guest has not responded. The guest loses the disk and any data that
 	// it has not written yet. If the call is interrupted, the VM may stay paused.
 	EjectDisk(ctx context.Context, name, serial string) error
+	// EjectNIC is like DetachNIC, but does not ask the guest. It returns ErrUnsupported if the VM's board cannot do
+	// that.
+	EjectNIC(ctx context.Context, name, mac string) error
 	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
 	// VM is off; the caller can then grow the file itself.
 	ResizeDisk(ctx context.Context, name, serial string, size int64) error

@@ -134,6 +134,9 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 			return fmt.Errorf("%w: the MAC %s is another interface's", hypervisor.ErrInvalid, nic.MAC)
 		}
 		if v.now != nil && findNIC(v.now, nic.MAC) == nil {
+			if !hasFreePort(v.now.Devices) {
+				return fmt.Errorf("%w: the VM has no free port", hypervisor.ErrNoCapacity)
+			}
 			flags |= lv.DomainDeviceModifyLive
 		}
 		if flags == 0 {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	lv "github.com/digitalocean/go-libvirt"
+	lx "libvirt.org/go/libvirtxml"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -29,27 +30,41 @@ var (
 
 // EjectDisk takes a disk from a guest that does not release it; see hypervisor.Driver.
 func (d *Driver) EjectDisk(ctx context.Context, name, serial string) error {
+	present := func(x *lx.Domain) bool { return findDisk(x, serial) != nil }
+	if err := d.eject(ctx, name, diskAlias+serial, present); err != nil {
+		return err
+	}
+	return d.DetachDisk(ctx, name, serial)
+}
+
+// EjectNIC takes a network card from a guest; see hypervisor.Driver.
+func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
+	present := func(x *lx.Domain) bool { return findNIC(x, mac) != nil }
+	if err := d.eject(ctx, name, aliasOfNIC(mac), present); err != nil {
+		return err
+	}
+	return d.DetachNIC(ctx, name, mac)
+}
+
+func (d *Driver) eject(ctx context.Context, name, alias string, present func(*lx.Domain) bool) error {
 	if err := d.Pause(ctx, name); err != nil { // or the guest could select another bus in between
 		return err
 	}
-	err := d.on(ctx, "eject disk of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+	err := d.on(ctx, "eject device of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := live(l, dom)
-		if err != nil || findDisk(x, serial) == nil {
+		if err != nil || !present(x) {
 			return err
 		}
 		m := monitor{l: l, dom: dom}
 		ports := m.number(hotplugPorts, 16, "info mtree -f")
-		bus := m.number(decimal, 10, "qom-get /machine/peripheral/%s/parent_bus acpi-pcihp-bsel", diskAlias+serial)
+		bus := m.number(decimal, 10, "qom-get /machine/peripheral/%s/parent_bus acpi-pcihp-bsel", alias)
 		selected := m.number(portValue, 16, "i /w %d", ports+selectRegister)
 		m.run("o /w %d %d", ports+selectRegister, bus)
 		m.run("o /w %d 1", ports+ejectRegister)
 		m.run("o /w %d %d", ports+selectRegister, selected)
 		return m.err
 	})
-	if err := errors.Join(err, d.Resume(ctx, name)); err != nil {
-		return err
-	}
-	return d.DetachDisk(ctx, name, serial)
+	return errors.Join(err, d.Resume(ctx, name))
 }
 
 // monitor sends commands to an emulator until one has failed.

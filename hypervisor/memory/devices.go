@@ -186,3 +186,8 @@ func (d *Driver) DetachNIC(ctx context.Context, name, mac string) error {
 		return nil
 	}))
 }
+
+// EjectNIC implements hypervisor.Driver.
+func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
+	return d.DetachNIC(ctx, name, mac)
+}
