@@ -3,7 +3,6 @@ package compute
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -19,9 +18,9 @@ func (s *Service) Hibernate(ctx context.Context, account string, ids []string) (
 		if changed, err := i.Stop(tx.Now, false); !changed {
 			return false, err
 		}
-		if i.Imaging != "" || slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" }) {
+		if i.Imaging != "" || i.DevicesChanging() {
 			return false, errs.New(errs.Conflict, records.IncorrectState,
-				"The instance '%s' is not ready to hibernate yet: its volumes are changing.", i.ID).On(i.ID)
+				"The instance '%s' is not ready to hibernate yet: its devices are changing.", i.ID).On(i.ID)
 		}
 		root, _, err := records.GetVolume(tx.View, account, i.Disks[0].Volume)
 		if err != nil || !root.Key.Encrypted() { // it may have been replaced since the launch

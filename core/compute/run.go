@@ -52,6 +52,25 @@ type RunInput struct {
 	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups have a
 	// say in the zone, so the caller cannot know it before. Nil allows all.
 	AllowZone func(zone string) error
+
+	Spot  *Spot  // nil launches On-Demand Instances
+	Fleet string // see records.Instance
+	// Record, if set, adds the caller's rows and conditions to the commit that makes the instances. It may be called
+	// several times, and is not called for a repeated client token.
+	Record func(tx *records.Tx, made []*records.Instance) error
+}
+
+// Spot marks instances as Spot Instances. They use the same capacity as others, and are never interrupted.
+type Spot struct {
+	Request    string // the id of the request; empty gives each instance a new id, which RunInput.Record must store
+	Persistent bool
+}
+
+func (s *Spot) mark(i *records.Instance) {
+	i.SpotRequest, i.OneTime = cmp.Or(s.Request, ids.New(ids.SpotRequest)), !s.Persistent
+	if i.OneTime {
+		i.ShutdownBehavior = "terminate"
+	}
 }
 
 // DefaultType is the instance type that EC2 uses if the request names none.
@@ -163,6 +182,9 @@ func (s *Service) run(
 		i.Profile = in.Profile.Associate()
 		i.ID, i.LaunchIndex = ids.New(ids.Instance), n
 		s.setUserData(&i, in.UserData)
+		if in.Spot != nil {
+			in.Spot.mark(&i)
+		}
 		// The host is chosen before anything else is reserved, so that instances for which there is no capacity can be
 		// left out. The subnet determines the availability zone.
 		if i.Zone, err = s.zoneOf(account, in); err != nil {
@@ -192,6 +214,11 @@ func (s *Service) run(
 	}
 	if err := in.allowZones(res.Instances); err != nil {
 		return nil, err
+	}
+	if in.Record != nil {
+		if err := in.Record(tx, res.Instances); err != nil {
+			return nil, err
+		}
 	}
 	in.Token.Record(b, created...)
 	return res, tx.Finish()
@@ -298,7 +325,7 @@ func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.I
 		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop,
 		NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
 		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: records.Pending,
-		Desired: records.Running, Boot: 1,
+		Desired: records.Running, Boot: 1, Fleet: in.Fleet,
 	}
 	if err := s.setCPU(i, t, in.CPU); err != nil {
 		return nil, nil, err

@@ -39,6 +39,8 @@ const (
 	BundleTask            Kind = "bun"
 	KeyPair               Kind = "key"
 	Fleet                 Kind = "fleet"
+	SpotFleet             Kind = "sfr"
+	SpotRequest           Kind = "sir"
 	LaunchTemplate        Kind = "lt"
 	PlacementGroup        Kind = "pg"
 	Volume                Kind = "vol"
@@ -100,7 +102,7 @@ func Check(k Kind, id string) error {
 	}
 	rest, ok := strings.CutPrefix(id, string(k)+"-")
 	valid := (len(rest) == digits || len(rest) == oldDigits) && strings.Trim(rest, hexDigits) == ""
-	if k == Fleet {
+	if k == Fleet || k == SpotFleet {
 		valid = uuid.MatchString(rest)
 	}
 	if !ok || !valid {
@@ -136,8 +138,8 @@ func KindOf(id string) (Kind, bool) {
 		return "", false
 	}
 	k := Kind(id[:i])
-	if strings.HasPrefix(id, string(Fleet)+"-") {
-		k = Fleet
+	if first, _, _ := strings.Cut(id, "-"); Kind(first) == Fleet || Kind(first) == SpotFleet {
+		k = Kind(first)
 	}
 	if _, known := kinds[k]; !known || Check(k, id) != nil {
 		return "", false

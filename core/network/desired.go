@@ -184,7 +184,13 @@ func (st *state) interfacesFor(endpoint string) iter.Seq[string] {
 	if nic := st.interfaces.get(endpoint); nic != nil && nic.Attachment == nil {
 		return slices.Values([]string{endpoint})
 	}
-	return st.ofInstance.ids(endpoint)
+	return func(yield func(string) bool) {
+		for id := range st.ofInstance.ids(endpoint) {
+			if !st.interfaces.get(id).IsDetaching() && !yield(id) {
+				return
+			}
+		}
+	}
 }
 
 func (st *state) desiredGroups(local []*Interface) []DesiredGroup {

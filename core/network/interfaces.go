@@ -156,6 +156,13 @@ func (tx *Tx) Attach(eni string, a Attach) (*Interface, error) {
 		if err != nil {
 			return err
 		}
+		if found.NATGateway != "" || found.RequesterManaged {
+			return fail(InterfaceInUse, "The network interface '%s' is currently in use by a service.", eni)
+		}
+		if a.DeviceIndex != 0 { // it may have been the primary interface of another instance
+			found = found.edit()
+			found.AutoPublic = false
+		}
 		nic, err = tx.attach(found, a)
 		return err
 	})
@@ -170,7 +177,7 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 	nic.Attachment = &Attachment{
 		ID: ids.New(ids.InterfaceAttachment), Instance: a.Instance, InstanceAccount: tx.account,
 		DeviceIndex: a.DeviceIndex, NetworkCard: a.NetworkCard, DeleteOnTermination: a.DeleteOnTermination,
-		Time: tx.now,
+		Time: tx.now, State: a.State,
 	}
 	if sub := peek(tx, tx.state().subnets, nic.Subnet); sub != nil && a.DeviceIndex == 0 {
 		nic.Attachment.ResourceName = cmp.Or(a.HostnameType, sub.HostnameType) == ResourceName

@@ -100,6 +100,7 @@ type Attachment struct {
 	ResourceName        bool      `msg:"h,omitempty"`  // the host name contains the instance id instead of the address
 	ResourceNameA       bool      `msg:"r,omitempty"`  // the resolver resolves the name with the instance id
 	ResourceNameAAAA    bool      `msg:"r6,omitempty"` // the same for the first IPv6 address
+	State               string    `msg:"e,omitempty"`  // Attaching or Detaching; empty if it is attached
 }
 
 // Group is a security group and its rules.

@@ -469,8 +469,8 @@ func (z *Address) Msgsize() (s int) {
 func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.NetworkCard == 0 {
 		zb0001Len--
@@ -491,6 +491,10 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ResourceNameAAAA == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.State == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -536,6 +540,11 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r6"
 			o = append(o, 0xa2, 0x72, 0x36)
 			o = msgp.AppendBool(o, z.ResourceNameAAAA)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendString(o, z.State)
 		}
 	}
 	return
@@ -623,6 +632,12 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResourceNameAAAA")
 				return
 			}
+		case "e":
+			z.State, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "State")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -637,7 +652,7 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Attachment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.State)
 	return
 }
 

@@ -5,17 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-const (
-	// repairInterval is the time between two comparisons of the kernel with what was applied.
-	repairInterval = 10 * time.Second
-	// releaseTimeout is how long a guest may take to release a network card.
-	releaseTimeout = 20 * time.Second
-)
+// repairInterval is the time between two comparisons of the kernel with what was applied.
+const repairInterval = 10 * time.Second
 
 // repair restores and logs what another program has removed from the kernel, and reports the instances without a tap.
 func (h *Network) repair(ctx context.Context) error {
@@ -42,12 +35,6 @@ func (h *Network) repair(ctx context.Context) error {
 	return err
 }
 
-// Cards changes the network cards of VMs. Every hypervisor.Driver implements it.
-type Cards interface {
-	AttachNIC(ctx context.Context, name string, n *hypervisor.NIC) error
-	DetachNIC(ctx context.Context, name, mac string) error
-}
-
 // NeedsReplug reports whether an instance lacked a tap when the network was last checked.
 func (h *Network) NeedsReplug(id string) bool {
 	unplugged := h.unplugged.Load()
@@ -57,31 +44,15 @@ func (h *Network) NeedsReplug(id string) bool {
 // Replug replaces the cards of a running VM whose taps are lost. An emulator cannot open another tap for a card, so the
 // guest has to release the card, and then finds a new one with the same MAC.
 func (h *Network) Replug(ctx context.Context, id string, vms Cards) (failed error) {
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		connected, err := h.driver.Connected(ctx, e.VPC, e.ID)
 		if err == nil && !connected {
 			h.log.Warn("a running instance has lost its tap and gets a new card", "instance", id, "interface", e.ID)
-			err = h.replug(ctx, id, e, vms)
+			err = h.replaceCard(ctx, id, e, vms)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%w: replace the card of %s: %w", ErrFailed, e.ID, err))
 		}
 	}
 	return failed
-}
-
-func (h *Network) replug(ctx context.Context, id string, e *network.Interface, vms Cards) error {
-	releasing, cancel := context.WithTimeout(ctx, releaseTimeout)
-	defer cancel()
-	if err := vms.DetachNIC(releasing, id, e.MAC); err != nil {
-		return err
-	}
-	tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID)
-	if err != nil {
-		return err
-	}
-	if err := vms.AttachNIC(ctx, id, &hypervisor.NIC{Tap: tap, MAC: e.MAC}); err != nil {
-		return err
-	}
-	return h.driver.Plug(ctx, e.VPC, e.ID)
 }

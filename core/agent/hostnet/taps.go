@@ -17,9 +17,12 @@ func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.S
 	if h.driver == nil {
 		return nil
 	}
+	if err := h.cfg.Network.CatchUp(ctx); err != nil { // another node may just have attached an interface
+		return err
+	}
 	// Errors of other VPCs do not matter here. If the network of this instance failed, PrepareTap fails.
 	applied := h.apply(ctx, map[string]bool{id: true})
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, applied))
@@ -39,7 +42,7 @@ func (h *Network) Plug(ctx context.Context, id string) error {
 	}
 	h.awaitLocations(ctx)
 	applied := h.apply(ctx, map[string]bool{id: true})
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		if err := h.driver.Plug(ctx, e.VPC, e.ID); err != nil {
 			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, applied))
 		}
@@ -57,7 +60,7 @@ func (h *Network) Unplug(ctx context.Context, id string) error {
 		return err
 	}
 	err = nil
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		err = errors.Join(err, failed[e.VPC])
 	}
 	return err
@@ -76,7 +79,7 @@ func (h *Network) ExportFlows(ctx context.Context, id string) ([]byte, error) {
 		return nil, nil
 	}
 	var all []netfw.Connection
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		found, err := h.driver.Connections(ctx, e.VPC, e.ID)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrFailed, err)
@@ -97,7 +100,7 @@ func (h *Network) ImportFlows(ctx context.Context, id string, data []byte) (err 
 	if err := json.Unmarshal(data, &all); err != nil {
 		return fmt.Errorf("connections of %s: %w", id, err)
 	}
-	for _, e := range h.cfg.Network.InterfacesOf(id) {
+	for _, e := range h.attachedTo(id) {
 		err = errors.Join(err, h.driver.Track(ctx, e.VPC, e.ID, all))
 	}
 	return err

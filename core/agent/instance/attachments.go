@@ -17,12 +17,36 @@ func volumesOf(i *records.Instance) (all []string) {
 	return all
 }
 
-func hasDiskWork(i *records.Instance) bool {
-	return slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" })
+// changeCard makes the first change of an instance's network cards. Its report causes a call for the next one.
+func (c *Controller) changeCard(ctx context.Context, i *records.Instance, running bool) error {
+	change := i.CardChanges[0]
+	if !running { // the next start defines the VM again
+		return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove)
+	}
+	other := func(now *records.Instance) bool {
+		return now.Desired != i.Desired || !slices.Contains(now.CardChanges, change)
+	}
+	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
+		return c.cfg.Network.ChangeCard(ctx, i.ID, change, c.cfg.Hypervisor)
+	})
+	switch {
+	case interrupted:
+		return nil
+	case errors.Is(err, hypervisor.ErrNoCapacity) && !change.Remove:
+		c.log.Error("a network interface cannot be attached",
+			"interface", change.Interface, "instance", i.ID, "err", err)
+	case err != nil:
+		return err
+	}
+	return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove && err == nil)
 }
 
-// changeDisks attaches and detaches the volumes of an instance. running says whether its VM is on.
-func (c *Controller) changeDisks(ctx context.Context, i *records.Instance, running bool) (err error) {
+// changeDevices attaches and detaches the volumes and the network interfaces of an instance. running says whether its
+// VM is on.
+func (c *Controller) changeDevices(ctx context.Context, i *records.Instance, running bool) (err error) {
+	if len(i.CardChanges) > 0 {
+		err = c.changeCard(ctx, i, running)
+	}
 	for _, d := range i.Disks {
 		if d.State == records.Attaching {
 			err = errors.Join(err, c.attach(ctx, i, d, running))

@@ -32,6 +32,7 @@ type Network interface {
 	Unplug(ctx context.Context, instance string) error
 	NeedsReplug(instance string) bool
 	Replug(ctx context.Context, instance string, vms hostnet.Cards) error
+	ChangeCard(ctx context.Context, instance string, change records.CardChange, vms hostnet.Cards) error
 	InterfaceCount(instance string) int
 	ExportFlows(ctx context.Context, instance string) ([]byte, error)
 	ImportFlows(ctx context.Context, instance string, flows []byte) error
@@ -179,7 +180,7 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 func isAsDesired(i *records.Instance, m hypervisor.State) bool {
 	return i.State == records.Running && i.Desired == records.Running && i.Reboots == i.Rebooted &&
 		m == hypervisor.StateRunning &&
-		i.Imaging == "" && i.MoveTo == "" && !hasDiskWork(i)
+		i.Imaging == "" && i.MoveTo == "" && !i.DevicesChanging()
 }
 
 // Adopt puts the network in force for the instances that run or are to run. The VMs themselves are checked later, one

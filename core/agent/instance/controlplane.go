@@ -20,6 +20,7 @@ type Hosting interface {
 	OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error)
 	Report(ctx context.Context, account, id string, observation records.Observation) error
 	ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error
+	ReportCard(ctx context.Context, seen *records.Instance, change records.CardChange, has bool) error
 	RetryMove(ctx context.Context, seen *records.Instance) error
 	VisibleTerminated(ctx context.Context) (map[string]bool, error)
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)

@@ -70,8 +70,8 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 		return errors.Join(err, pause(ctx, pollEvery))
 	case i.State == records.Running && (!on(m) || m.State != hypervisor.StateRunning):
 		return c.checkRunning(ctx, i, m)
-	case hasDiskWork(i):
-		return c.changeDisks(ctx, i, on(m))
+	case i.DevicesChanging():
+		return c.changeDevices(ctx, i, on(m))
 	}
 	for try := 1; ; try++ {
 		seen := i
@@ -101,7 +101,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 
 func sameMigration(a, b *records.Instance) bool {
 	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated &&
-		slices.Equal(a.Disks, b.Disks)
+		slices.Equal(a.Disks, b.Disks) && slices.Equal(a.CardChanges, b.CardChanges)
 }
 
 // pause waits without holding a worker slot.

@@ -92,8 +92,8 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 		return c.migrate(ctx, i, m)
 	case i.Imaging != "":
 		return c.restartForImage(ctx, i, m)
-	case hasDiskWork(i) && !on(m):
-		return c.changeDisks(ctx, i, false)
+	case i.DevicesChanging() && !on(m):
+		return c.changeDevices(ctx, i, false)
 	case i.Desired == records.Stopped:
 		return c.stop(ctx, i, m)
 	case i.State == records.Pending:
@@ -131,13 +131,13 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 				controller.Sleep(ctx, pollEvery) // the error may stay
 				return c.resume(ctx, i)
 			})
-			return errors.Join(err, c.changeDisks(ctx, i, true))
+			return errors.Join(err, c.changeDevices(ctx, i, true))
 		}
 	}
 	if i.Reboots > i.Rebooted {
 		return c.reboot(ctx, i)
 	}
-	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDisks(ctx, i, true), c.replug(ctx, i))
+	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDevices(ctx, i, true), c.replug(ctx, i))
 }
 
 // replug gives a running guest new cards for those whose taps are lost.

@@ -8,6 +8,7 @@ package metadata
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,10 +83,13 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 			m.BlockDevices["ebs"+strconv.Itoa(n)] = strings.TrimPrefix(i.Disks[n].Device, "/dev/")
 		}
 	}
+	if i.SpotRequest != "" {
+		m.LifeCycle = "spot"
+	}
 	if i.PublicKey != "" {
 		m.Keys = []imds.Key{{Name: i.KeyName, OpenSSH: i.PublicKey}}
 	}
-	for n, e := range src.cfg.Network.InterfacesOf(i.ID) {
+	for n, e := range slices.DeleteFunc(src.cfg.Network.InterfacesOf(i.ID), (*network.Interface).IsDetaching) {
 		m.Interfaces = append(m.Interfaces, src.describeInterface(e))
 		if n > 0 {
 			continue

@@ -61,10 +61,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			continue
 		}
 		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
-			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" ||
-				slices.ContainsFunc(i.Disks, func(d records.Disk) bool {
-					return d.State != ""
-				}) {
+			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" || i.DevicesChanging() {
 				return false, nil
 			}
 			why, err := placement.BeginMove(tx, i)

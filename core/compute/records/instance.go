@@ -221,3 +221,8 @@ func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 	}
 	return []byte(data.Reveal()), nil
 }
+
+// DevicesChanging reports whether the host has yet to attach or detach a volume or a network interface.
+func (i *Instance) DevicesChanging() bool {
+	return len(i.CardChanges) > 0 || slices.ContainsFunc(i.Disks, func(d Disk) bool { return d.State != "" })
+}

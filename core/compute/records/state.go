@@ -96,6 +96,11 @@ func (i *Instance) Stop(now time.Time, force bool) (changed bool, err error) {
 	}
 	switch {
 	case i.State == Running, i.State == Stopping && i.Restart:
+		if i.OneTime {
+			return false, Unsupportedf("You can't stop the Spot Instance '%s' because it is associated with a one-time "+
+				"Spot Instance request. You can only stop Spot Instances associated with persistent Spot Instance "+
+				"requests.", i.ID)
+		}
 		if i.NoStop {
 			return false, errs.New(errs.Invalid, OperationNotPermitted,
 				"The instance '%s' may not be stopped. Modify its 'disableApiStop' instance attribute and try again.",

@@ -204,3 +204,18 @@ func (s *Store) UpdateVolumeOnHost(
 	})
 	return d, err
 }
+
+// UpdateInterfaces changes an instance and its network interfaces in one commit. When change is called, the network in
+// memory includes all earlier such commits.
+func (s *Store) UpdateInterfaces(ctx context.Context, account, id string, change func(*Tx, *Instance) error) error {
+	return s.Update(ctx, "compute.UpdateInterfaces", func(v kv.View, b *kv.Batch) error {
+		if err := s.cfg.Network.CatchUp(ctx); err != nil {
+			return err
+		}
+		tx := s.Begin(v, b, account)
+		if err := tx.UpdateInstance(id, func(i *Instance) error { return change(tx, i) }); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}

@@ -340,6 +340,119 @@ func (z CPUOptions) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *CardChange) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.Remove == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Force == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.Interface)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Attachment)
+		// string "m"
+		o = append(o, 0xa1, 0x6d)
+		o = msgp.AppendString(o, z.MAC)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendBool(o, z.Remove)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendBool(o, z.Force)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *CardChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.Interface, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Interface")
+				return
+			}
+		case "a":
+			z.Attachment, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attachment")
+				return
+			}
+		case "m":
+			z.MAC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MAC")
+				return
+			}
+		case "r":
+			z.Remove, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Remove")
+				return
+			}
+		case "f":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *CardChange) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.StringPrefixSize + len(z.Attachment) + 2 + msgp.StringPrefixSize + len(z.MAC) + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z Check) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -2562,8 +2675,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(56)
-	var zb0001Mask uint64 /* 56 bits */
+	zb0001Len := uint32(60)
+	var zb0001Mask uint64 /* 60 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -2716,6 +2829,22 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Checks.IsZero() {
 		zb0001Len--
 		zb0001Mask |= 0x80000000000000
+	}
+	if z.CardChanges == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100000000000000
+	}
+	if z.Fleet == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200000000000000
+	}
+	if z.SpotRequest == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400000000000000
+	}
+	if z.OneTime == false {
+		zb0001Len--
+		zb0001Mask |= 0x800000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3054,6 +3183,33 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Checks")
 				return
 			}
+		}
+		if (zb0001Mask & 0x100000000000000) == 0 { // if not omitted
+			// string "nc"
+			o = append(o, 0xa2, 0x6e, 0x63)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.CardChanges)))
+			for za0002 := range z.CardChanges {
+				o, err = z.CardChanges[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "CardChanges", za0002)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x200000000000000) == 0 { // if not omitted
+			// string "fl"
+			o = append(o, 0xa2, 0x66, 0x6c)
+			o = msgp.AppendString(o, z.Fleet)
+		}
+		if (zb0001Mask & 0x400000000000000) == 0 { // if not omitted
+			// string "sr"
+			o = append(o, 0xa2, 0x73, 0x72)
+			o = msgp.AppendString(o, z.SpotRequest)
+		}
+		if (zb0001Mask & 0x800000000000000) == 0 { // if not omitted
+			// string "ot"
+			o = append(o, 0xa2, 0x6f, 0x74)
+			o = msgp.AppendBool(o, z.OneTime)
 		}
 	}
 	return
@@ -3629,6 +3785,47 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Checks")
 				return
 			}
+		case "nc":
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CardChanges")
+				return
+			}
+			if zb0011 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.CardChanges) >= int(zb0011) {
+				z.CardChanges = (z.CardChanges)[:zb0011]
+			} else {
+				z.CardChanges = make([]CardChange, zb0011)
+			}
+			for za0002 := range z.CardChanges {
+				bts, err = z.CardChanges[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CardChanges", za0002)
+					return
+				}
+			}
+		case "fl":
+			z.Fleet, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Fleet")
+				return
+			}
+		case "sr":
+			z.SpotRequest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SpotRequest")
+				return
+			}
+		case "ot":
+			z.OneTime, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OneTime")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -3653,7 +3850,11 @@ func (z *Instance) Msgsize() (s int) {
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
+	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize() + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.CardChanges {
+		s += z.CardChanges[za0002].Msgsize()
+	}
+	s += 3 + msgp.StringPrefixSize + len(z.Fleet) + 3 + msgp.StringPrefixSize + len(z.SpotRequest) + 3 + msgp.BoolSize
 	return
 }
 
