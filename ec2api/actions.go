@@ -33,8 +33,10 @@ func retired(name string) action {
 // computeActions returns the actions for instances and images.
 func (s *Server) computeActions() []action {
 	return []action{
-		handle("RunInstances", s.runInstances).authorizedByCore().partly("no IPv6 or spot"),
+		handle("RunInstances", s.runInstances).authorizedByCore().partly("no IPv6"),
 		handle("DescribeInstances", s.describeInstances),
+		handle("AttachNetworkInterface", s.attachNetworkInterface),
+		handle("DetachNetworkInterface", s.detachNetworkInterface),
 		handle("CreatePlacementGroup",
 			s.createPlacementGroup).partly("cluster, spread and partition; a host counts as a rack"),
 		handle("DeletePlacementGroup", s.deletePlacementGroup),
@@ -89,9 +91,22 @@ func (s *Server) launchActions() []action {
 		handle("DescribeLaunchTemplates", s.describeLaunchTemplates),
 		handle("GetLaunchTemplateData", s.getLaunchTemplateData),
 		handle("ModifyLaunchTemplate", s.modifyLaunchTemplate),
-		handle("CreateFleet", s.createFleet).partly("type instant, on demand"),
+		handle("CreateFleet", s.createFleet).partly("no instance requirements"),
 		handle("DeleteFleets", s.deleteFleets),
 		handle("DescribeFleets", s.describeFleets),
+		handle("RequestSpotInstances", s.requestSpotInstances).partly("no launch groups or zone groups"),
+		handle("DescribeSpotInstanceRequests", s.describeSpotInstanceRequests),
+		handle("CancelSpotInstanceRequests", s.cancelSpotInstanceRequests),
+		handle("DescribeSpotPriceHistory", s.describeSpotPriceHistory),
+		handle("ModifyFleet", s.modifyFleet),
+		handle("DescribeFleetHistory", s.describeFleetHistory),
+		handle("DescribeFleetInstances", s.describeFleetInstances),
+		handle("RequestSpotFleet", s.requestSpotFleet).partly("no instance requirements or load balancers"),
+		handle("ModifySpotFleetRequest", s.modifySpotFleetRequest),
+		handle("CancelSpotFleetRequests", s.cancelSpotFleetRequests),
+		handle("DescribeSpotFleetRequests", s.describeSpotFleetRequests),
+		handle("DescribeSpotFleetInstances", s.describeSpotFleetInstances),
+		handle("DescribeSpotFleetRequestHistory", s.describeSpotFleetRequestHistory),
 		handle("EnableFastLaunch",
 			s.enableFastLaunch).partly("for guests that take part; one saved machine serves any number of launches"),
 		handle("DisableFastLaunch", s.disableFastLaunch),
@@ -290,7 +305,7 @@ const emptyActionNames = `
 	DescribeClientVpnConnections DescribeClientVpnEndpoints DescribeClientVpnRoutes DescribeClientVpnTargetNetworks
 	DescribeCoipPools DescribeCustomerGateways DescribeDeclarativePoliciesReports
 	DescribeEgressOnlyInternetGateways DescribeElasticGpus DescribeExportTasks
-	DescribeFleetHistory DescribeFleetInstances DescribeFlowLogs
+	DescribeFlowLogs
 	DescribeFpgaImageAttribute DescribeFpgaImages DescribeHostReservationOfferings DescribeHostReservations DescribeHosts
 	DescribeImageUsageReportEntries DescribeImageUsageReports
 	DescribeInstanceConnectEndpoints DescribeInstanceEventWindows DescribeInstanceSqlHaHistoryStates DescribeInstanceSqlHaStates
@@ -311,8 +326,7 @@ const emptyActionNames = `
 	DescribeSecondaryInterfaces DescribeSecondaryNetworkAclAssociations DescribeSecondaryNetworkAclEntries
 	DescribeSecondaryNetworkAcls DescribeSecondaryNetworks DescribeSecondarySubnets DescribeSecurityGroupReferences
 	DescribeSecurityGroupVpcAssociations DescribeServiceLinkVirtualInterfaces
-	DescribeSpotFleetInstances DescribeSpotFleetRequestHistory
-	DescribeSpotFleetRequests DescribeSpotInstanceRequests DescribeSpotPriceHistory DescribeStaleSecurityGroups
+	DescribeStaleSecurityGroups
 	DescribeTrafficMirrorFilterRules DescribeTrafficMirrorFilters DescribeTrafficMirrorSessions
 	DescribeTrafficMirrorTargets DescribeTransitGatewayAttachments DescribeTransitGatewayConnectPeers
 	DescribeTransitGatewayConnects DescribeTransitGatewayMeteringPolicies DescribeTransitGatewayMulticastDomains

@@ -40,6 +40,12 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 		if found, err := s.associatedInstance(ctx, c, id); c.found(err) {
 			return kind, found
 		}
+	case c.Action == "DetachNetworkInterface":
+		if nic, err := s.network.InterfaceOfAttachment(account, id); err == nil && kind == "instance" {
+			return kind, nic.Attachment.Instance
+		} else if err == nil {
+			return kind, nic.ID
+		}
 	case kind == "security-group" && !strings.HasPrefix(id, "sg-"):
 		if found, err := s.network.FindGroup(account, "", id); err == nil {
 			return kind, found
@@ -86,6 +92,10 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	k, account, created := r.Keys, c.Account(), r.ID == ec2policy.Any
 	switch r.Type {
 	case "instance":
+		if created { // by CreateFleet; each of its launches is authorized with its own market too
+			k.Set("instancemarkettype",
+				cmp.Or(c.first("TargetCapacitySpecification.DefaultTargetCapacityType"), onDemand))
+		}
 		if k["ec2:instanceid"] != nil {
 			ref := ec2policy.ProfileRef{
 				Name: c.first("IamInstanceProfile.Name"), ARN: c.first("IamInstanceProfile.Arn"),

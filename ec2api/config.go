@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/fleet"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/core/launch"
@@ -23,6 +24,7 @@ type Config struct {
 	awshttp.Config
 	Policy  *ec2policy.Authorizer
 	Launch  *launch.Service
+	Fleets  *fleet.Service
 	Tags    *tags.Service
 	Network *network.Service
 

@@ -91,6 +91,9 @@ func TestFiltersAreComplete(t *testing.T) {
 	for action, fields := range map[string][]string{
 		"DescribeIamInstanceProfileAssociations": keys(profileAssociationFilters.Fields),
 		"DescribeFleets":                         keys(fleetFilters.Fields),
+		"DescribeFleetInstances":                 keys(fleetInstanceFilters.Fields),
+		"DescribeSpotInstanceRequests":           keys(spotRequestFilters.Fields),
+		"DescribeSpotPriceHistory":               keys(spotPriceFilters.Fields),
 		"DescribeLaunchTemplates":                keys(templateFilters.Fields),
 		"DescribeFastLaunchImages":               keys(fastLaunchFilters.Fields),
 		"DescribeLaunchTemplateVersions":         keys(templateVersionFilters.Fields),

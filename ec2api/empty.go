@@ -115,7 +115,6 @@ var absentCodes = map[string]string{
 	"PrefixListId":                           "InvalidPrefixListID.NotFound",
 	"ServiceId":                              "InvalidVpcEndpointServiceId.NotFound",
 	"ServiceName":                            "InvalidServiceName",
-	"SpotInstanceRequestId":                  "InvalidSpotInstanceRequestID.NotFound",
 	"TransitGatewayAttachmentId":             "InvalidTransitGatewayAttachmentID.NotFound",
 	"TransitGatewayConnectPeerId":            "InvalidTransitGatewayConnectPeerID.NotFound",
 	"TransitGatewayId":                       "InvalidTransitGatewayID.NotFound",
@@ -133,9 +132,6 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 	code := cmp.Or(absentCodes[c.Action+" "+param], absentCodes[param])
 	kind := cmp.Or(namedKinds[c.Action+" "+param], namedKinds[param])
 	switch {
-	case param == "FleetId" && ids.Check(ids.Fleet, id) == nil:
-		return cmp.Or[error](s.cfg.Tags.Check(ctx, c.Account(), id),
-			queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action))
 	case code == "" && kind != "":
 		if err := ids.Require(kind, id); err != nil {
 			return err

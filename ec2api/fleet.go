@@ -3,34 +3,51 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"strconv"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/fleet"
+	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-const onDemand = "on-demand"
+// The markets, and two of the types of fleets.
+const (
+	onDemand = "on-demand"
+	spot     = "spot"
+	instant  = "instant"
+	maintain = "maintain"
+)
 
 var fleetTagKinds = []string{"fleet", "instance", "volume", "network-interface"}
 
-// createFleet launches an instant fleet. The decoder refuses spot capacity, so spot options apply to no instance.
+// createFleet launches an instant fleet, or stores a fleet of another type.
 func (s *Server) createFleet(
 	ctx context.Context, c *Call, in *model.CreateFleetRequest,
 ) (*model.CreateFleetResult, error) {
-	if err := checkFleet(in); err != nil {
+	spec, err := decodeFleet(c.params())
+	if err != nil {
 		return nil, err
 	}
-	fleet, err := s.cfg.Launch.RunFleet(ctx, s.decodeFleet(c, in))
+	if model.Val(in.Type) != instant {
+		id, err := s.createLastingFleet(ctx, c, ids.Fleet, spec, fleetTagKinds...)
+		return &model.CreateFleetResult{FleetId: id}, err
+	}
+	launched, err := s.cfg.Launch.RunFleet(ctx, launch.FleetRequest{
+		Plan: spec.Plan, Caller: s.caller(c), Token: c.Token(), RequestID: c.RequestID, Time: c.Time,
+		Record: s.cfg.Fleets.RecordSpot,
+	})
 	if err != nil {
 		return nil, s.encodeDenial(c, err)
 	}
 	out := &model.CreateFleetResult{
-		FleetId: &fleet.ID, Errors: []model.CreateFleetError{}, Instances: []model.CreateFleetInstance{},
+		FleetId: &launched.ID, Errors: []model.CreateFleetError{}, Instances: []model.CreateFleetInstance{},
 	}
-	for _, attempt := range fleet.Attempts {
+	for _, attempt := range launched.Attempts {
 		choice, err := encodeFleetChoice(attempt.Choice)
 		if err != nil {
 			return nil, err
@@ -41,47 +58,107 @@ func (s *Server) createFleet(
 		}
 		e := queryerr.From(s.encodeDenial(c, attempt.Err))
 		out.Errors = append(out.Errors, model.CreateFleetError{
-			LaunchTemplateAndOverrides: choice, Lifecycle: new(onDemand), ErrorCode: &e.Code, ErrorMessage: &e.Message,
+			LaunchTemplateAndOverrides: choice, Lifecycle: lifecycle(attempt.Spot), ErrorCode: &e.Code,
+			ErrorMessage: &e.Message,
 		})
 	}
 	return out, s.storeFleet(ctx, c, in, out)
 }
 
-func checkFleet(in *model.CreateFleetRequest) error {
-	target := model.Val(in.TargetCapacitySpecification)
-	switch n := model.Val(target.TotalTargetCapacity); {
-	case model.Val(in.Type) != "instant":
-		return queryerr.Unsupported("Only fleets of the type instant are built.")
-	case n < 1 || n > compute.MaxRun || *cmp.Or(target.OnDemandTargetCapacity, &n) > n:
-		return queryerr.New("InvalidTargetCapacitySpecification",
-			"The total target capacity must be between 1 and %d, and not below that on demand.", compute.MaxRun)
+func lifecycle(isSpot bool) *string {
+	if isSpot {
+		return new(spot)
 	}
+	return new(onDemand)
+}
+
+// decodeFleet checks the parameters of CreateFleet, and returns the fleet that they describe.
+func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
+	in, err := decodeParams[model.CreateFleetRequest](p)
+	if err != nil {
+		return spec, err
+	}
+	spec = fleet.Spec{
+		Description: maps.Clone(p), Maintain: cmp.Or(p["Type"], maintain) == maintain,
+		ReplaceUnhealthy: model.Val(in.ReplaceUnhealthyInstances), ValidFrom: model.Val(in.ValidFrom),
+		ValidUntil: model.Val(in.ValidUntil), TerminateOnExpiry: model.Val(in.TerminateInstancesWithExpiration),
+		KeepExcess: p["ExcessCapacityTerminationPolicy"] == "no-termination",
+	}
+	spec.Templates, spec.Common = decodeFleetTemplates(p), launch.Parameters{}
 	for _, kind := range fleetTagKinds {
 		if _, err := tagsFor(in.TagSpecifications, kind, fleetTagKinds...); err != nil {
-			return err
+			return spec, err
 		}
+	}
+	for i, tagged := range p.Take("TagSpecification").Items() {
+		if tagged["ResourceType"] != "fleet" {
+			spec.Common.Put("TagSpecification."+strconv.Itoa(i+1), tagged)
+		}
+	}
+	od, sp := model.Val(in.OnDemandOptions), model.Val(in.SpotOptions)
+	spec.OnDemand.Minimum, spec.OnDemand.SingleLaunch =
+		model.Val(od.MinTargetCapacity), model.Val(od.SingleInstanceType)
+	spec.Spot.Minimum, spec.Spot.SingleLaunch = model.Val(sp.MinTargetCapacity), model.Val(sp.SingleInstanceType)
+	switch isInstant := p["Type"] == instant; {
+	case isInstant && (spec.ReplaceUnhealthy || spec.TerminateOnExpiry || in.ValidFrom != nil || in.ValidUntil != nil):
+		return spec, queryerr.Combination("A fleet of the type instant cannot have ValidFrom, ValidUntil, " +
+			"TerminateInstancesWithExpiration or ReplaceUnhealthyInstances.")
+	case !isInstant && cmp.Or(spec.OnDemand, spec.Spot) != launch.Target{}:
+		return spec, queryerr.Combination("MinTargetCapacity and SingleInstanceType need a fleet of the type instant.")
+	}
+	return spec, cmp.Or(
+		setCapacity(&spec, model.Val(in.TargetCapacitySpecification)),
+		setStrategy(&spec.OnDemand, od.AllocationStrategy, nil),
+		setStrategy(&spec.Spot, sp.AllocationStrategy, sp.InstancePoolsToUseCount),
+		launch.CheckPrices(model.Val(od.MaxTotalPrice), model.Val(sp.MaxTotalPrice)),
+		launch.CheckInterruption(model.Val(sp.InstanceInterruptionBehavior), spec.Maintain))
+}
+
+func decodeFleetTemplates(p launch.Parameters) (all []launch.FleetTemplate) {
+	for _, config := range p.Take("LaunchTemplateConfigs").Items() {
+		t := launch.FleetTemplate{Specification: launch.Parameters{}, Overrides: config.Take("Overrides").Items()}
+		maps.Copy(t.Specification, config.Take("LaunchTemplateSpecification"))
+		all = append(all, t)
+	}
+	return all
+}
+
+// setCapacity divides the total capacity between the markets.
+func setCapacity(spec *fleet.Spec, t model.TargetCapacitySpecificationRequest) error {
+	spec.OnDemand.Capacity, spec.Spot.Capacity = model.Val(t.OnDemandTargetCapacity), model.Val(t.SpotTargetCapacity)
+	total := model.Val(t.TotalTargetCapacity)
+	switch rest := total - spec.OnDemand.Capacity - spec.Spot.Capacity; {
+	case min(rest, spec.OnDemand.Capacity, spec.Spot.Capacity) < 0, total > launch.MaxCapacity,
+		total == 0 && !spec.Maintain:
+		return queryerr.New("InvalidTargetCapacitySpecification", "The total target capacity must be at most %d, "+
+			"and not below the sum of its parts. Only a fleet of the type maintain can have none.",
+			launch.MaxCapacity)
+	case model.Val(t.DefaultTargetCapacityType) == spot:
+		spec.Spot.Capacity += rest
+	case cmp.Or(model.Val(t.DefaultTargetCapacityType), onDemand) == onDemand:
+		spec.OnDemand.Capacity += rest
+	default:
+		return queryerr.Unsupported("The value %s of the parameter DefaultTargetCapacityType is not supported.",
+			*t.DefaultTargetCapacityType)
 	}
 	return nil
 }
 
-func (s *Server) decodeFleet(c *Call, in *model.CreateFleetRequest) launch.FleetRequest {
-	p, options := c.params(), model.Val(in.OnDemandOptions)
-	r := launch.FleetRequest{
-		Caller: s.caller(c), Token: c.Token(), RequestID: c.RequestID, Time: c.Time, Common: launch.Parameters{},
-		Target: *in.TargetCapacitySpecification.TotalTargetCapacity, Minimum: model.Val(options.MinTargetCapacity),
-		SingleLaunch: model.Val(options.SingleInstanceType),
+// setStrategy applies an allocation strategy. EC2 takes both lowest-price and lowestPrice, which Terraform sends.
+func setStrategy(t *launch.Target, strategy *string, pools *int) error {
+	if t.Pools = model.Val(pools); t.Pools < 0 {
+		return queryerr.Low("instancePoolsToUseCount", t.Pools, 1)
 	}
-	for i, spec := range p.Take("TagSpecification").Items() {
-		if spec["ResourceType"] != "fleet" {
-			r.Common.Put("TagSpecification."+strconv.Itoa(i+1), spec)
-		}
+	switch strings.ToLower(strings.ReplaceAll(model.Val(strategy), "-", "")) {
+	case "", "prioritized", "capacityoptimizedprioritized":
+	case "lowestprice", "pricecapacityoptimized", "capacityoptimized": // the hosts have most capacity for small types
+		t.SmallestFirst = true
+	case "diversified":
+		t.Pools = launch.MaxChoices
+	default:
+		return queryerr.Value("allocationStrategy", *strategy)
 	}
-	for _, config := range p.Take("LaunchTemplateConfigs").Items() {
-		r.Templates = append(r.Templates, launch.FleetTemplate{
-			Specification: config.Take("LaunchTemplateSpecification"), Overrides: config.Take("Overrides").Items(),
-		})
-	}
-	return r
+	return nil
 }
 
 func encodeFleetChoice(choice launch.Choice) (*model.LaunchTemplateAndOverridesResponse, error) {
@@ -102,7 +179,8 @@ func (s *Server) encodeFleetInstances(
 	o.InstanceType, o.ImageId = first.InstanceType, first.ImageId
 	o.SubnetId, o.AvailabilityZone = first.SubnetId, first.Placement.AvailabilityZone
 	out := model.CreateFleetInstance{
-		LaunchTemplateAndOverrides: choice, Lifecycle: new(onDemand), InstanceType: first.InstanceType,
+		LaunchTemplateAndOverrides: choice, Lifecycle: lifecycle(made[0].SpotRequest != ""),
+		InstanceType: first.InstanceType,
 	}
 	for _, i := range made {
 		out.InstanceIds = append(out.InstanceIds, i.ID)

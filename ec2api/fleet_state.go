@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
@@ -38,8 +40,8 @@ func (s *Server) storeFleet(
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
 		return err
 	}
-	// the decoder accepts no other value, and drops this one
-	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand)
+	target := shown.TargetCapacitySpecification
+	target.DefaultTargetCapacityType = cmp.Or(target.DefaultTargetCapacityType, new(onDemand))
 	if f.Description, err = json.Marshal(shown); err != nil {
 		return err
 	}
@@ -52,6 +54,15 @@ func (s *Server) storeFleet(
 // fleet returns a fleet and those of its instances that are not terminated.
 func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.FleetData, alive []string, _ error) {
 	if err := ids.Require(ids.Fleet, id); err != nil {
+		return out, nil, err
+	}
+	if lasting, err := s.cfg.Fleets.Get(ctx, c.Account(), id); err == nil {
+		for _, m := range lasting.Members {
+			alive = append(alive, m.ID)
+		}
+		out, err = encodeLastingFleet(lasting)
+		return out, alive, err
+	} else if errs.KindOf(err) != errs.NotFound {
 		return out, nil, err
 	}
 	f, err := s.cfg.Templates.Fleet(ctx, c.Account(), id)
@@ -67,41 +78,44 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	if err := errors.Join(err, json.Unmarshal(f.Description, &out)); err != nil {
 		return out, nil, err
 	}
-	state, activity, capacity := "active", "fulfilled", float64(len(f.Instances))
+	state, activity, capacity := "active", "fulfilled", map[string]float64{}
+	for _, launched := range out.Instances {
+		weight := cmp.Or(launched.LaunchTemplateAndOverrides.Overrides.WeightedCapacity, new(1.0))
+		capacity[*launched.Lifecycle] += *weight * float64(len(launched.InstanceIds))
+	}
+	total := capacity[onDemand] + capacity[spot]
 	switch {
 	case f.Deleted && len(alive) > 0:
 		state, activity = fleetTerminating, "pending_termination"
 	case f.Deleted:
 		state = "deleted"
-	case len(f.Instances) < *out.TargetCapacitySpecification.TotalTargetCapacity:
+	case total < float64(*out.TargetCapacitySpecification.TotalTargetCapacity):
 		activity = "error"
 	}
 	out.FleetState, out.ActivityStatus, out.FulfilledCapacity, out.FulfilledOnDemandCapacity =
-		&state, &activity, &capacity, &capacity
+		&state, &activity, &total, new(capacity[onDemand])
 	out.CreateTime, out.Tags, out.ReplaceUnhealthyInstances, out.TerminateInstancesWithExpiration =
 		&f.Created, encodeTags(f.Tags), new(false), new(false)
 	return out, alive, nil
 }
 
-// describeFleets returns the fleets that a request names. As at AWS, instant fleets are not listed otherwise.
+// describeFleets lists fleets. As at AWS, instant fleets are shown only if the request names them.
 func (s *Server) describeFleets(
 	ctx context.Context, c *Call, in *model.DescribeFleetsRequest,
 ) (*model.DescribeFleetsResult, error) {
 	l := listing[model.FleetData]{
-		items: []model.FleetData{}, filters: fleetFilters, id: func(f *model.FleetData) string { return *f.FleetId },
+		source: fleetSource(ctx, s, c, ids.Fleet, encodeLastingFleet), kind: ids.Fleet, asked: in.FleetIds,
+		filters: fleetFilters, id: func(f *model.FleetData) string { return *f.FleetId },
 	}
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(in.FleetIds))) {
+	l.source.find = findEach(func(id string) (model.FleetData, error) {
 		f, _, err := s.fleet(ctx, c, id)
-		if err != nil {
-			return nil, err
-		}
-		l.items = append(l.items, f)
-	}
+		return f, err
+	})
 	page, next, err := l.page(c)
 	return &model.DescribeFleetsResult{Fleets: page, NextToken: next}, err
 }
 
-// deleteFleets terminates the instances of fleets. The caller also needs permission to terminate them. The codes are
+// deleteFleets ends fleets. To terminate their instances, the caller also needs permission for that. The codes are
 // those of the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
 func (s *Server) deleteFleets(
 	ctx context.Context, c *Call, in *model.DeleteFleetsRequest,
@@ -110,7 +124,7 @@ func (s *Server) deleteFleets(
 		SuccessfulFleetDeletions:   []model.DeleteFleetSuccessItem{},
 		UnsuccessfulFleetDeletions: []model.DeleteFleetErrorItem{},
 	}
-	var instances []string
+	var instances, instants, lasting []string
 	for _, id := range in.FleetIds {
 		fail := func(code, message string) {
 			out.UnsuccessfulFleetDeletions = append(out.UnsuccessfulFleetDeletions,
@@ -129,28 +143,35 @@ func (s *Server) deleteFleets(
 			fail("fleetIdDoesNotExist", queryerr.From(err).Message)
 		case err != nil:
 			return nil, err
+		case *f.Type != instant:
+			state := endedState("deleted", len(alive) > 0, *in.TerminateInstances || *f.FleetState == fleetTerminating)
+			lasting = append(lasting, id)
+			out.SuccessfulFleetDeletions = append(out.SuccessfulFleetDeletions,
+				model.DeleteFleetSuccessItem{FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: &state})
 		case !model.Val(in.TerminateInstances):
 			fail("NoTerminateInstancesNotSupported", "NoTerminateInstances option is not supported for instant fleet")
 		default:
-			item := model.DeleteFleetSuccessItem{
-				FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: new(fleetTerminating),
-			}
-			if len(alive) == 0 {
-				item.CurrentFleetState = new("deleted")
-			}
-			out.SuccessfulFleetDeletions, instances =
-				append(out.SuccessfulFleetDeletions, item), append(instances, alive...)
+			state := endedState("deleted", len(alive) > 0, true)
+			instants, instances = append(instants, id), append(instances, alive...)
+			out.SuccessfulFleetDeletions = append(out.SuccessfulFleetDeletions,
+				model.DeleteFleetSuccessItem{FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: &state})
 		}
+	}
+	cancel := func(ctx context.Context) error {
+		return s.encodeDenial(c, s.cfg.Fleets.Cancel(ctx, s.caller(c), *in.TerminateInstances, lasting...))
+	}
+	if err := cancel(controlstore.WithDryRun(ctx)); err != nil && !controlstore.IsDryRun(err) {
+		return nil, err // before any instant fleet is changed
 	}
 	if err := s.terminateFor(ctx, c, slices.Compact(slices.Sorted(slices.Values(instances)))); err != nil {
 		return nil, err
 	}
-	for _, item := range out.SuccessfulFleetDeletions {
-		if err := s.cfg.Templates.DeleteFleet(ctx, c.Account(), *item.FleetId); err != nil {
+	for _, id := range instants {
+		if err := s.cfg.Templates.DeleteFleet(ctx, c.Account(), id); err != nil {
 			return nil, err
 		}
 	}
-	return out, nil
+	return out, cancel(ctx)
 }
 
 // terminateFor terminates instances, all or none, as part of another action, if the caller is allowed to terminate

@@ -103,6 +103,9 @@ func (s *Server) makeForm(shown *instanceView) {
 		&model.HibernationOptions{Configured: &i.CanHibernate}
 	f.KernelId, f.RamdiskId = orNil(i.Source.KernelID()), orNil(i.Source.RAMDiskID())
 	f.CurrentInstanceBootMode = new(bootMode(i))
+	if i.SpotRequest != "" {
+		f.InstanceLifecycle, f.SpotInstanceRequestId = new(spot), &i.SpotRequest
+	}
 	if i.NoRecovery {
 		f.MaintenanceOptions = &model.InstanceMaintenanceOptions{
 			AutoRecovery: new("disabled"), RebootMigration: f.MaintenanceOptions.RebootMigration,
@@ -166,7 +169,7 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state records.Sta
 		}
 		out.Attachment = &model.InstanceNetworkInterfaceAttachment{
 			AttachTime: &at.Time, AttachmentId: &at.ID, DeleteOnTermination: &at.DeleteOnTermination,
-			DeviceIndex: &at.DeviceIndex, Status: new(status), NetworkCardIndex: &at.NetworkCard,
+			DeviceIndex: &at.DeviceIndex, Status: new(cmp.Or(at.State, status)), NetworkCardIndex: &at.NetworkCard,
 		}
 	}
 	for n, a := range e.Addresses {

@@ -20,11 +20,16 @@ var instanceFilters = filter.Set[instanceView]{
 		"affinity": nil, "capacity-reservation-id": nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-id":                 nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
-		"host-id": nil, "instance-lifecycle": nil, "ipv6-address": nil,
+		"host-id": nil, "ipv6-address": nil,
 		"metadata-options.http-protocol-ipv4":             nil,
 		"network-performance-options.bandwidth-weighting": nil, "operator.principal": nil, "outpost-arn": nil,
 		"platform": nil, "product-code": nil, "product-code.type": nil, "requester-id": nil,
-		"spot-instance-request-id": nil, "tpm-support": nil,
+		"tpm-support": nil,
+
+		"instance-lifecycle": func(i *instanceView) []string {
+			return nonEmpty(model.Val(i.form().InstanceLifecycle))
+		},
+		"spot-instance-request-id": func(i *instanceView) []string { return nonEmpty(i.core.SpotRequest) },
 
 		"capacity-reservation-specification.capacity-reservation-preference": constant[instanceView]("open"),
 		"enclave-options.enabled": constant[instanceView]("false"),

@@ -17,7 +17,7 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 		InstanceType:                 new(t.Name),
 		CurrentGeneration:            new(!t.PreviousGeneration),
 		FreeTierEligible:             new(t.FreeTier),
-		SupportedUsageClasses:        []string{"on-demand"},
+		SupportedUsageClasses:        []string{onDemand, spot},
 		SupportedRootDeviceTypes:     []string{"ebs"},
 		SupportedVirtualizationTypes: []string{"hvm"},
 		BareMetal:                    new(false),

@@ -211,9 +211,9 @@ func TestRequestedIDsAreValidated(t *testing.T) {
 
 func TestActionTableMatchesTheModel(t *testing.T) {
 	if tab, err := newTable(&Server{}); err != nil || len(tab) < 625 || tab["DescribeRegions"].run == nil ||
-		tab["ModifyFleet"].run != nil {
+		tab["ModifyHosts"].run != nil {
 		t.Errorf("the table has %d actions (error %v), want at least 625, with a handler for DescribeRegions and "+
-			"none for ModifyFleet", len(tab), err)
+			"none for ModifyHosts", len(tab), err)
 	}
 	if a := (action{}).partly("no x"); a.note != "no x" {
 		t.Error(a.note)

@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
@@ -62,7 +63,7 @@ func encodeAttachment(a *network.Attachment) *model.NetworkInterfaceAttachment {
 	return &model.NetworkInterfaceAttachment{
 		AttachTime: new(a.Time), AttachmentId: new(a.ID), DeleteOnTermination: new(a.DeleteOnTermination),
 		DeviceIndex: new(a.DeviceIndex), NetworkCardIndex: new(a.NetworkCard), InstanceId: new(a.Instance),
-		InstanceOwnerId: new(a.InstanceAccount), Status: new("attached"),
+		InstanceOwnerId: new(a.InstanceAccount), Status: new(cmp.Or(a.State, "attached")),
 	}
 }
 

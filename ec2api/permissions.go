@@ -103,6 +103,19 @@ var aboutResources = map[string]string{
 		"launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateName " +
 		"image=LaunchTemplateConfigs.*.Overrides.*.ImageId subnet=LaunchTemplateConfigs.*.Overrides.*.SubnetId",
 
+	"RequestSpotInstances":            "+spot-instances-request",
+	"CancelSpotInstanceRequests":      "spot-instances-request=SpotInstanceRequestId.*",
+	"ModifyFleet":                     "fleet=FleetId",
+	"DescribeFleetHistory":            "fleet=FleetId",
+	"DescribeFleetInstances":          "fleet=FleetId",
+	"RequestSpotFleet":                "+spot-fleet-request",
+	"CancelSpotFleetRequests":         "spot-fleet-request=SpotFleetRequestId.*",
+	"ModifySpotFleetRequest":          "spot-fleet-request=SpotFleetRequestId",
+	"DescribeSpotFleetInstances":      "spot-fleet-request=SpotFleetRequestId",
+	"DescribeSpotFleetRequestHistory": "spot-fleet-request=SpotFleetRequestId",
+	"AttachNetworkInterface":          "instance=InstanceId network-interface=NetworkInterfaceId",
+	"DetachNetworkInterface":          "instance=AttachmentId network-interface=AttachmentId",
+
 	"CreatePlacementGroup":    "placement-group=GroupName",
 	"DeletePlacementGroup":    "placement-group=GroupName",
 	"ModifyInstancePlacement": "instance=InstanceId placement-group=GroupName placement-group=GroupId",

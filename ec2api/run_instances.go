@@ -13,7 +13,9 @@ import (
 // runInstances launches instances. The request has been checked against the model; core reads its parameters by name,
 // because it merges them with those of a launch template.
 func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstancesRequest) (*model.Reservation, error) {
-	res, err := s.cfg.Launch.Run(ctx, launch.Request{Caller: s.caller(c), Parameters: c.params(), Token: c.Token()})
+	res, err := s.cfg.Launch.Run(ctx, launch.Request{
+		Caller: s.caller(c), Parameters: c.params(), Token: c.Token(), Record: s.cfg.Fleets.RecordSpot,
+	})
 	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Name the cause.
 	if strings.HasPrefix(string(errs.ReasonOf(err)), "InvalidAMIID.") && s.cfg.CheckHypervisor != nil {
 		err = cmp.Or(s.cfg.CheckHypervisor(), err)

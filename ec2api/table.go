@@ -47,6 +47,10 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
 			return nil, err
 		}
 		c.common = PIn(in).Common()
+		if r, ok := any(in).(*model.RequestSpotFleetRequest); ok { // the only request that nests these parameters
+			config := r.SpotFleetRequestConfig
+			c.common.ClientToken, c.common.TagSpecifications = config.ClientToken, config.TagSpecifications
+		}
 		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}

@@ -15,6 +15,11 @@ var openEnums = map[string]bool{
 	"ResourceType":         true, // handlers return another error for an unknown type
 	"RegionName":           true,
 	"AccountAttributeName": true,
+
+	// EC2 takes other spellings too, and Terraform sends them.
+	"ExcessCapacityTerminationPolicy": true,
+	"FleetOnDemandAllocationStrategy": true,
+	"SpotAllocationStrategy":          true,
 }
 
 // checkedByHandler are members for which handlers return other errors than MissingParameter or InvalidParameterValue if

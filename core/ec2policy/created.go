@@ -16,7 +16,7 @@ import (
 // Instance holds the settings of an instance that policies can test.
 type Instance struct {
 	Type, Zone, ProfileARN string
-	EBSOptimized           bool
+	EBSOptimized, Spot     bool
 	Metadata               records.MetadataOptions
 }
 
@@ -29,6 +29,10 @@ func InstanceKeys(i Instance) Keys {
 
 func (i Instance) addKeys(k Keys) {
 	k.Set("instancetype", i.Type)
+	k.Set("instancemarkettype", "on-demand")
+	if i.Spot {
+		k.Set("instancemarkettype", "spot")
+	}
 	k.Set("instanceprofile", i.ProfileARN)
 	k.Set("availabilityzone", i.Zone)
 	k.Set("ebsoptimized", strconv.FormatBool(i.EBSOptimized))

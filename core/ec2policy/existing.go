@@ -112,7 +112,6 @@ func (a *Authorizer) PlacementGroupName(ctx context.Context, account, id string)
 }
 
 func (a *Authorizer) describeInstance(ctx context.Context, account, id string, k Keys) error {
-	k.Set("instancemarkettype", "on-demand")
 	k.Set("tenancy", "default")
 	k.Set("rootdevicetype", "ebs")
 	if id == Any {
@@ -123,7 +122,9 @@ func (a *Authorizer) describeInstance(ctx context.Context, account, id string, k
 		return err
 	}
 	k.Set("instanceid", i.ID)
-	settings := Instance{Type: i.Type, Zone: i.Zone, EBSOptimized: i.EBSOptimized, Metadata: i.Metadata}
+	settings := Instance{
+		Type: i.Type, Zone: i.Zone, EBSOptimized: i.EBSOptimized, Metadata: i.Metadata, Spot: i.SpotRequest != "",
+	}
 	if p := i.ActiveProfile(); p != nil {
 		settings.ProfileARN = p.ARN
 	}

@@ -45,6 +45,13 @@ func (t *Type) DefaultCredits() string {
 	return "standard"
 }
 
+// MinBid is the lowest maximum price that a request may name, in USD per hour, as on EC2.
+const MinBid = 0.001
+
+// Price returns a nominal price in USD per hour, by which tools and fleets can choose the smallest type that suits
+// them. Nothing is billed, and no price is above MinBid.
+func (t *Type) Price() float64 { return min(MinBid, (float64(t.VCPUs)+float64(t.MemoryMiB)/4096)/1e6) }
+
 // Cores returns the number of processor cores of the type.
 func (t *Type) Cores() int { return t.VCPUs / t.ThreadsPerCore }
 

@@ -23,7 +23,7 @@ const maxDevices = 128
 func ResourceTypes() []string {
 	return []string{
 		"image", "instance", "key-pair", "launch-template", "network-interface", "placement-group", "security-group",
-		"snapshot", "subnet", "volume",
+		"snapshot", spotRequestType, "subnet", "volume",
 	}
 }
 
@@ -96,9 +96,12 @@ func (s *Service) createdResources(ctx context.Context, account string, l *Launc
 		return nil, err
 	}
 	add("instance", ec2policy.InstanceKeys(ec2policy.Instance{
-		Type: cmp.Or(in.Type, compute.DefaultType), Zone: zone, EBSOptimized: in.EBSOptimized,
+		Type: cmp.Or(in.Type, compute.DefaultType), Zone: zone, EBSOptimized: in.EBSOptimized, Spot: in.Spot != nil,
 		ProfileARN: s.cfg.Policy.ProfileARN(ctx, account, l.Profile), Metadata: in.Metadata.OrDefault(img),
 	}))
+	if in.Spot != nil && len(l.Spot.Tags) > 0 { // like AWS, which does not decide on a request without tags
+		add(spotRequestType, nil)
+	}
 	for _, v := range l.volumes(img) {
 		keys, err := s.cfg.Policy.VolumeKeys(ctx, account, zone, v.ofImage, v.requested)
 		if err != nil {

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -21,49 +18,26 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-const (
-	// maxFleetChoices limits the overrides of all templates of a fleet together.
-	maxFleetChoices = 1000
-	// fleetRetention is how long a fleet is kept at least. After that it stays while one of its instances is listed.
-	fleetRetention = time.Hour
-)
+// fleetRetention is how long a fleet is kept at least. After that it stays while one of its instances is listed.
+const fleetRetention = time.Hour
 
-// FleetRequest asks for an instant fleet: a number of instances, by whichever of several launches succeed.
+// FleetRequest asks for an instant fleet: some capacity, by whichever of several launches succeed.
 type FleetRequest struct {
+	Plan
 	Caller ec2policy.Caller
 	Token  idempotency.Token
 	// RequestID gives the fleet its ID if there is no client token.
 	RequestID string
 	Time      time.Time
-	Templates []FleetTemplate
-	// Common are parameters of all launches, such as tags. They override the templates.
-	Common Parameters
-	// Target is the number of instances wanted. The first launch that succeeds must make at least Minimum.
-	Target, Minimum int
-	// SingleLaunch stops after the first launch that succeeds, so that all instances have the same type.
-	SingleLaunch bool
-}
-
-// FleetTemplate is a template with alternative overrides.
-type FleetTemplate struct {
-	Specification Parameters // LaunchTemplateId or LaunchTemplateName, and Version
-	Overrides     []Parameters
-}
-
-// Choice is one way to launch the instances of a fleet.
-type Choice struct {
-	TemplateID, Version string
-	// Overrides are as the request gave them: parameters of a launch, Priority, and the zone outside of Placement.
-	Overrides Parameters
-
-	priority float64 // the lowest is tried first
+	Record    Recorder
 }
 
 // Attempt is the outcome of trying a choice.
 type Attempt struct {
 	Choice
 	Result
-	Err error
+	Spot bool
+	Err  error
 }
 
 // Fleet is the result of RunFleet.
@@ -77,7 +51,7 @@ type Fleet struct {
 // failure is a refusal by policies, or one that no other choice would avoid. The caller stores the fleet.
 func (s *Service) RunFleet(ctx context.Context, r FleetRequest) (*Fleet, error) {
 	account := r.Caller.AccountID
-	choices, err := s.fleetChoices(ctx, account, r.Templates)
+	choices, err := s.Choices(ctx, account, r.Plan)
 	if err != nil {
 		return nil, err
 	}
@@ -85,27 +59,47 @@ func (s *Service) RunFleet(ctx context.Context, r FleetRequest) (*Fleet, error) 
 	if err := s.pruneFleets(ctx, account, fleet.ID, r.Time); err != nil && !controlstore.IsDryRun(err) {
 		return nil, err
 	}
-	launches, wanted, minimum := 0, r.Target, min(r.Target, max(1, r.Minimum))
-	for _, choice := range choices {
-		if wanted <= 0 || launches > 0 && r.SingleLaunch {
-			break
-		}
-		p, token := r.Common.Override(choice.parameters()), r.Token
-		p["MinCount"], p["MaxCount"] = strconv.Itoa(minimum), strconv.Itoa(wanted)
-		// a retry finds the same launches, whichever choices fail then
-		token.Action = fmt.Sprint(token.Action, launches)
-		result, err := s.Run(ctx, Request{
-			Caller: r.Caller, Parameters: p, Token: token,
-			SystemTags: []tags.Tag{{Key: "aws:ec2:fleet-id", Value: fleet.ID}},
-		})
-		if err == nil {
-			launches, wanted, minimum = launches+1, wanted-len(result.Instances), 1
-		} else if launches == 0 && endsFleet(err) {
+	for _, spot := range []bool{false, true} {
+		if err := s.fill(ctx, r, fleet, choices, spot); err != nil {
 			return nil, err
 		}
-		fleet.Attempts = append(fleet.Attempts, Attempt{choice, result, err})
 	}
 	return fleet, nil
+}
+
+// fill launches the capacity of one market, and adds the attempts to the fleet.
+func (s *Service) fill(ctx context.Context, r FleetRequest, fleet *Fleet, choices []Choice, spot bool) error {
+	target := r.Target(spot)
+	wanted, minimum := float64(target.Capacity), float64(min(target.Capacity, target.Minimum))
+	left, inPool := slices.Clone(choices), map[int]float64{}
+	if spot {
+		r.Token.Action += "Spot"
+	}
+	for launches := 0; wanted > 0 && len(left) > 0 && (launches == 0 || !target.SingleLaunch); {
+		choice, count := target.Next(left, inPool, wanted)
+		request := choice.Request(r.Caller, spot, choice.count(minimum), max(count, choice.count(minimum)))
+		request.SystemTags = []tags.Tag{{Key: "aws:ec2:fleet-id", Value: fleet.ID}}
+		request.Token, request.Record = r.Token, r.Record
+		// a retry finds the same launches, whichever choices fail then
+		request.Token.Action = fmt.Sprint(r.Token.Action, launches)
+		result, err := s.Run(ctx, request)
+		switch {
+		case err == nil:
+			ofType := func(c Choice) bool { return c.instanceType == result.Instances[0].Type }
+			if n := slices.IndexFunc(choices, ofType); n >= 0 && !ofType(choice) { // found by a retry
+				choice = choices[n]
+			}
+			made := choice.Weight * float64(len(result.Instances))
+			launches, wanted, minimum = launches+1, wanted-made, 0
+			inPool[choice.Pool] += made
+		case endsFleet(err) && !slices.ContainsFunc(fleet.Attempts, func(a Attempt) bool { return a.Err == nil }):
+			return err
+		default:
+			left = choice.RemoveFrom(left)
+		}
+		fleet.Attempts = append(fleet.Attempts, Attempt{choice, result, spot, err})
+	}
+	return nil
 }
 
 // endsFleet reports whether an error concerns the whole request and not one choice.
@@ -117,45 +111,6 @@ func endsFleet(err error) bool {
 		general := errs.KindOf(err) == errs.Denied || ec2policy.StoreFailure(err) != nil
 		return controlstore.IsDryRun(err) || reason == "" && general
 	}
-}
-
-// fleetChoices returns each template with each of its overrides. There are no prices, so the choices are in the order
-// of their priorities, and otherwise in the order of the request.
-func (s *Service) fleetChoices(ctx context.Context, account string, templates []FleetTemplate) (all []Choice, _ error) {
-	for _, t := range templates {
-		id, version, err := s.TemplateVersion(ctx, account, t.Specification)
-		if err != nil {
-			return nil, err
-		}
-		if len(t.Overrides) == 0 {
-			t.Overrides = []Parameters{{}}
-		}
-		if n := len(all) + len(t.Overrides); n > maxFleetChoices {
-			return nil, invalidValue(
-				"Value ( %d ) for parameter overrides is invalid. Expecting a value less than %d.", n, maxFleetChoices)
-		}
-		for _, overrides := range t.Overrides {
-			priority, err := strconv.ParseFloat(overrides["Priority"], 64)
-			if err != nil {
-				priority = math.MaxFloat64
-			}
-			all = append(all, Choice{id, strconv.FormatInt(version.Number, 10), overrides, priority})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Choice) int { return cmp.Compare(a.priority, b.priority) })
-	return all, nil
-}
-
-// parameters returns the parameters of the choice's launch.
-func (c Choice) parameters() Parameters {
-	p := Parameters{"LaunchTemplate.LaunchTemplateId": c.TemplateID, "LaunchTemplate.Version": c.Version}
-	maps.Copy(p, c.Overrides)
-	delete(p, "Priority")
-	delete(p, "WeightedCapacity")
-	delete(p, "MaxPrice") // applies only to spot instances
-	p.Put("Placement.AvailabilityZone", p.Take("AvailabilityZone"))
-	p.Put("Placement.AvailabilityZoneId", p.Take("AvailabilityZoneId"))
-	return p
 }
 
 // pruneFleets removes some expired fleets, so that the fleet with the given ID does not add to their number.

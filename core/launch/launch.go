@@ -9,10 +9,12 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -25,6 +27,7 @@ type Config struct {
 	Network   *network.Service
 	Compute   *compute.Service
 	Images    *image.Service
+	Types     *instancetype.Catalogue
 }
 
 // Service launches instances. It is safe for concurrent use.
@@ -42,7 +45,16 @@ type Request struct {
 	Token idempotency.Token
 	// SystemTags are tags with the prefix "aws:" that the calling service puts on the instances.
 	SystemTags []tags.Tag
+	// Market, unless nil, replaces the InstanceMarketOptions of the parameters and of the template.
+	Market Parameters
+	// Owner is the ID of the stored fleet or Spot request that the launch is for, if any.
+	Owner string
+	// Record is required for a launch that may ask for Spot Instances.
+	Record Recorder
 }
+
+// Recorder adds rows and conditions to the commit that makes the instances of a launch. It may be called several times.
+type Recorder func(tx *records.Tx, l *Launch, made []*records.Instance) error
 
 // Launch is a resolved launch.
 type Launch struct {
@@ -51,6 +63,8 @@ type Launch struct {
 	// Input is what compute runs. Its Profile is set only once the caller may pass Profile.
 	Input   compute.RunInput
 	Profile ec2policy.ProfileRef
+	Spot    SpotOptions // if Input.Spot is set
+	Request Request     // that was resolved
 
 	templates       []string   // the ID of the template; after a failed lookup, what the request calls it
 	fromTemplate    Parameters // nil without a template
@@ -89,6 +103,14 @@ func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 		placed.Input.Zone = zone
 		return s.Authorize(ctx, r.Caller, &placed)
 	}
+	if ids.Check(ids.SpotRequest, r.Owner) == nil {
+		in.Spot.Request = r.Owner
+	} else {
+		in.Fleet = r.Owner
+	}
+	if r.Record != nil {
+		in.Record = func(tx *records.Tx, made []*records.Instance) error { return r.Record(tx, l, made) }
+	}
 	reservation, err := s.cfg.Compute.Run(ctx, r.Caller.Principal, &in)
 	return Result{reservation, in.InstanceTags}, err
 }
@@ -96,11 +118,15 @@ func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 // Resolve returns the launch that a request stands for. With an error it still returns as much of the launch as could
 // be resolved: authorize that launch before showing the error to the caller.
 func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
-	l := &Launch{Parameters: Parameters{}}
+	l := &Launch{Parameters: Parameters{}, Request: r}
 	maps.Copy(l.Parameters, r.Parameters)
 	templateTags, err := s.applyTemplate(ctx, r.Caller.AccountID, l)
 	if err == nil {
 		err = s.ReplaceImageAlias(ctx, l.Parameters)
+	}
+	if r.Market != nil {
+		l.Parameters.Take("InstanceMarketOptions")
+		l.Parameters.Put("InstanceMarketOptions", r.Market)
 	}
 	err = cmp.Or(err, s.parse(l))
 	// The defaults are read once, so that the instances get the options that policies have seen.

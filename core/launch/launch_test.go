@@ -44,7 +44,7 @@ import (
 //	resolve               prints the merged parameters of a launch
 //	resources [type=T]    prints the resources that a launch is authorized on; with a type, their condition keys
 //	run [token=T]         launches one instance
-//	fleet template=NAME target=N  launches a fleet; each line of the input holds one set of overrides
+//	fleet template=NAME target=N [smallest] [pools=N]  launches a fleet; each line of the input holds one set of overrides
 func TestLaunchesFollowTheRulesInTestdata(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		r := newRegion(t)
@@ -57,7 +57,8 @@ func TestLaunchesFollowTheRulesInTestdata(t *testing.T) {
 func TestResourceTypesListsWhatALaunchIsAuthorizedOn(t *testing.T) {
 	r := newRegion(t)
 	r.addTemplate(t, "all", "ImageId=@image KeyName=key Placement.GroupName=group "+
-		"BlockDeviceMapping.1.Ebs.SnapshotId=snap-12345678")
+		"BlockDeviceMapping.1.Ebs.SnapshotId=snap-12345678 InstanceMarketOptions.MarketType=spot "+
+		"TagSpecification.1.ResourceType=spot-instances-request TagSpecification.1.Tag.1.Key=a")
 	l, err := r.service.Resolve(t.Context(), r.request("LaunchTemplate.LaunchTemplateName=all"))
 	testutil.Must(t, err)
 	var got []string
@@ -149,7 +150,7 @@ func newRegion(t *testing.T) *region {
 		Compute: services.Instances, Images: services.Images, Snapshots: services.Snapshots,
 	})
 	r.service = launch.NewService(launch.Config{
-		Policy: policy, Templates: r.templates, Network: nets,
+		Policy: policy, Templates: r.templates, Network: nets, Types: types,
 		Compute: services.Instances, Images: services.Images,
 	})
 	vpc := nets.DefaultVPC(account)
@@ -263,9 +264,12 @@ func (r *region) execute(t *testing.T, d *datadriven.TestData) string {
 			template.Overrides = append(template.Overrides, r.parameters(line))
 		}
 		request := launch.FleetRequest{
-			Caller: r.caller, RequestID: d.Pos, Time: time.Now(), Templates: []launch.FleetTemplate{template},
+			Caller: r.caller, RequestID: d.Pos, Time: time.Now(),
+			Plan: launch.Plan{Templates: []launch.FleetTemplate{template}},
 		}
-		d.ScanArgs(t, "target", &request.Target)
+		d.ScanArgs(t, "target", &request.OnDemand.Capacity)
+		request.OnDemand.SmallestFirst = d.HasArg("smallest")
+		d.MaybeScanArgs(t, "pools", &request.OnDemand.Pools)
 		fleet, err := r.service.RunFleet(ctx, request)
 		if err != nil {
 			return describeError(err)

@@ -56,11 +56,18 @@ func (s *Service) parse(l *Launch) error {
 	}
 
 	l.tags = readTags(r)
+	readMarket(r.member("InstanceMarketOptions"), l)
+	taggable := []string{"instance", "volume", "network-interface"}
+	if in.Spot != nil || l.fromTemplate != nil { // a fleet uses one template for both markets
+		l.Spot.Tags, err = l.tags.For(spotRequestType, taggable...)
+		r.fail(err)
+		taggable = append(taggable, spotRequestType)
+	}
 	for _, t := range []struct {
 		resourceType string
 		set          *tags.Set
 	}{{"instance", &in.InstanceTags}, {"volume", &in.VolumeTags}, {"network-interface", &in.InterfaceTags}} {
-		*t.set, err = l.tags.For(t.resourceType, "instance", "volume", "network-interface")
+		*t.set, err = l.tags.For(t.resourceType, taggable...)
 		r.fail(err)
 	}
 	return cmp.Or(r.unread(), *r.err)
@@ -89,7 +96,6 @@ func refuseUnsupported(r *reader) {
 	refuse(r.has("Ipv6Address"), noIPv6)
 	refuse(r.bool("EnablePrimaryIpv6"), noIPv6)
 	refuse(r.has("KernelId", "RamdiskId"), "Kernels and RAM disks beside those of the image are not built.")
-	refuse(r.has("InstanceMarketOptions"), "Spot instances are not built.")
 	refuse(r.has("ElasticGpuSpecification", "ElasticInferenceAccelerator"), "Accelerators are not built.")
 	refuse(reservation.has("CapacityReservationTarget"), "Capacity reservations are not built.")
 	reservation.has("CapacityReservationPreference") // there is no reservation to prefer or to avoid

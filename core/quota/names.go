@@ -30,6 +30,8 @@ const (
 	ImportTasks
 	ExportTasks
 	SnapshotCopies
+	Fleets // of the types request and maintain
+	SpotRequests
 
 	RecordBytes     // enforced by package budget
 	CallRate        // per second on each node; enforced by package throttle
@@ -68,6 +70,8 @@ var definitions = [numNames]definition{
 	ImportTasks:      {"import-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	ExportTasks:      {"export-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
+	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
+	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
 	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
 	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
 	ConcurrentCalls:  {"concurrent-calls", UnitCount, Unlimited, "RequestLimitExceeded"},

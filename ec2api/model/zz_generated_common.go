@@ -838,6 +838,81 @@ func (v *DescribeFleetsRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *RequestSpotInstancesRequest) Common() Common {
+	return Common{TagSpecifications: v.TagSpecifications, DryRun: v.DryRun, ClientToken: v.ClientToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSpotInstanceRequestsRequest) Common() Common {
+	return Common{NextToken: v.NextToken, MaxResults: v.MaxResults, DryRun: v.DryRun, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CancelSpotInstanceRequestsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSpotPriceHistoryRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyFleetRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeFleetHistoryRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeFleetInstancesRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *RequestSpotFleetRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifySpotFleetRequestRequest) Common() Common {
+	return Common{}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CancelSpotFleetRequestsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSpotFleetRequestsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, NextToken: v.NextToken, MaxResults: v.MaxResults}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSpotFleetInstancesRequest) Common() Common {
+	return Common{DryRun: v.DryRun, NextToken: v.NextToken, MaxResults: v.MaxResults}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSpotFleetRequestHistoryRequest) Common() Common {
+	return Common{DryRun: v.DryRun, NextToken: v.NextToken, MaxResults: v.MaxResults}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *AttachNetworkInterfaceRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DetachNetworkInterfaceRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *CreateLaunchTemplateRequest) Common() Common {
 	return Common{DryRun: v.DryRun, ClientToken: v.ClientToken, TagSpecifications: v.TagSpecifications}
 }

@@ -92,6 +92,20 @@ func (v *AttachInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.No
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *AttachNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Unsupported(n, "NetworkCardIndex", "0")
+	d.Unsupported(n, "EnaSrdSpecification", "false")
+	d.Unsupported(n, "EnaQueueCount")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
+	d.Required(n, "NetworkInterfaceId", v.NetworkInterfaceId != nil && *v.NetworkInterfaceId != "")
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.DeviceIndex = d.Int(n, "DeviceIndex")
+	d.Required(n, "DeviceIndex", v.DeviceIndex != nil)
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AttachVolumeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Device = d.String(n, "Device")
 	d.Required(n, "Device", v.Device != nil && *v.Device != "")
@@ -186,6 +200,22 @@ func (v *CancelImportTaskRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.CancelReason = d.String(n, "CancelReason")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.ImportTaskId = d.String(n, "ImportTaskId")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CancelSpotFleetRequestsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotFleetRequestIds = d.Strings(n, "SpotFleetRequestId")
+	d.Required(n, "SpotFleetRequestId", v.SpotFleetRequestIds != nil)
+	v.TerminateInstances = d.Bool(n, "TerminateInstances")
+	d.Required(n, "TerminateInstances", v.TerminateInstances != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CancelSpotInstanceRequestsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotInstanceRequestIds = d.Strings(n, "SpotInstanceRequestId")
+	d.Required(n, "SpotInstanceRequestId", v.SpotInstanceRequestIds != nil)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -290,17 +320,17 @@ func (v *CreateFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.SpotOptions = query.Object[SpotOptionsRequest](d, n, "SpotOptions")
 	v.OnDemandOptions = query.Object[OnDemandOptionsRequest](d, n, "OnDemandOptions")
 	d.Unsupported(n, "ReservedCapacityOptions")
-	d.Unsupported(n, "ExcessCapacityTerminationPolicy", "termination", "no-termination")
+	v.ExcessCapacityTerminationPolicy = d.Enum(n, "ExcessCapacityTerminationPolicy", isFleetExcessCapacityTerminationPolicy)
 	v.LaunchTemplateConfigs = query.Objects[FleetLaunchTemplateConfigRequest](d, n, "LaunchTemplateConfigs")
 	d.AtMost(n, "LaunchTemplateConfigs", len(v.LaunchTemplateConfigs), 50)
 	d.Required(n, "LaunchTemplateConfigs", v.LaunchTemplateConfigs != nil)
 	v.TargetCapacitySpecification = query.Object[TargetCapacitySpecificationRequest](d, n, "TargetCapacitySpecification")
 	d.Required(n, "TargetCapacitySpecification", v.TargetCapacitySpecification != nil)
-	d.Unsupported(n, "TerminateInstancesWithExpiration", "false")
+	v.TerminateInstancesWithExpiration = d.Bool(n, "TerminateInstancesWithExpiration")
 	v.Type = d.Enum(n, "Type", isFleetType)
-	d.Unsupported(n, "ValidFrom")
-	d.Unsupported(n, "ValidUntil")
-	d.Unsupported(n, "ReplaceUnhealthyInstances", "false")
+	v.ValidFrom = d.Time(n, "ValidFrom")
+	v.ValidUntil = d.Time(n, "ValidUntil")
+	v.ReplaceUnhealthyInstances = d.Bool(n, "ReplaceUnhealthyInstances")
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	d.Unsupported(n, "Context")
 }
@@ -826,6 +856,28 @@ func (v *DescribeFastSnapshotRestoresRequest) DecodeQuery(d *query.Decoder, n *q
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeFleetHistoryRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.EventType = d.Enum(n, "EventType", isFleetEventType)
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	v.FleetId = d.String(n, "FleetId")
+	d.Required(n, "FleetId", v.FleetId != nil && *v.FleetId != "")
+	v.StartTime = d.Time(n, "StartTime")
+	d.Required(n, "StartTime", v.StartTime != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeFleetInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	v.FleetId = d.String(n, "FleetId")
+	d.Required(n, "FleetId", v.FleetId != nil && *v.FleetId != "")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeFleetsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.MaxResults = d.Int(n, "MaxResults")
@@ -1094,6 +1146,58 @@ func (v *DescribeSnapshotsRequest) DecodeQuery(d *query.Decoder, n *query.Node) 
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeSpotFleetInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotFleetRequestId = d.String(n, "SpotFleetRequestId")
+	d.Required(n, "SpotFleetRequestId", v.SpotFleetRequestId != nil && *v.SpotFleetRequestId != "")
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 1000)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeSpotFleetRequestHistoryRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotFleetRequestId = d.String(n, "SpotFleetRequestId")
+	d.Required(n, "SpotFleetRequestId", v.SpotFleetRequestId != nil && *v.SpotFleetRequestId != "")
+	v.EventType = d.Enum(n, "EventType", isEventType)
+	v.StartTime = d.Time(n, "StartTime")
+	d.Required(n, "StartTime", v.StartTime != nil)
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 1000)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeSpotFleetRequestsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotFleetRequestIds = d.Strings(n, "SpotFleetRequestId")
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.Int(n, "MaxResults")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeSpotInstanceRequestsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotInstanceRequestIds = d.Strings(n, "SpotInstanceRequestId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeSpotPriceHistoryRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.StartTime = d.Time(n, "StartTime")
+	v.EndTime = d.Time(n, "EndTime")
+	v.InstanceTypes = d.Strings(n, "InstanceType")
+	v.ProductDescriptions = d.Strings(n, "ProductDescription")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.AvailabilityZone = d.String(n, "AvailabilityZone")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeStoreImageTasksRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ImageIds = d.Strings(n, "ImageId")
 	v.DryRun = d.Bool(n, "DryRun")
@@ -1183,6 +1287,14 @@ func (v *DetachInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.No
 	d.Required(n, "InternetGatewayId", v.InternetGatewayId != nil && *v.InternetGatewayId != "")
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DetachNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.AttachmentId = d.String(n, "AttachmentId")
+	d.Required(n, "AttachmentId", v.AttachmentId != nil && *v.AttachmentId != "")
+	v.Force = d.Bool(n, "Force")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1506,7 +1618,7 @@ func (v *FleetLaunchTemplateOverridesRequest) DecodeQuery(d *query.Decoder, n *q
 	v.MaxPrice = d.String(n, "MaxPrice")
 	v.SubnetId = d.String(n, "SubnetId")
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
-	d.Unsupported(n, "WeightedCapacity", "1", "1.0")
+	v.WeightedCapacity = d.Float(n, "WeightedCapacity")
 	v.Priority = d.Float(n, "Priority")
 	v.Placement = query.Object[Placement](d, n, "Placement")
 	v.KeyName = d.String(n, "KeyName")
@@ -1516,6 +1628,13 @@ func (v *FleetLaunchTemplateOverridesRequest) DecodeQuery(d *query.Decoder, n *q
 	d.Unsupported(n, "InstanceRequirements")
 	v.ImageId = d.String(n, "ImageId")
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *FleetLaunchTemplateSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.LaunchTemplateId = d.String(n, "LaunchTemplateId")
+	v.LaunchTemplateName = d.Sized(n, "LaunchTemplateName", 3, 128)
+	v.Version = d.String(n, "Version")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1590,6 +1709,12 @@ func (v *GetPasswordDataRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 // DecodeQuery reads the structure from a form.
 func (v *GetSnapshotBlockPublicAccessStateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *GroupIdentifier) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.GroupId = d.String(n, "GroupId")
+	v.GroupName = d.String(n, "GroupName")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1822,6 +1947,12 @@ func (v *LaunchTemplateCapacityReservationSpecificationRequest) DecodeQuery(d *q
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *LaunchTemplateConfig) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.LaunchTemplateSpecification = query.Object[FleetLaunchTemplateSpecification](d, n, "LaunchTemplateSpecification")
+	v.Overrides = query.Objects[LaunchTemplateOverrides](d, n, "Overrides")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *LaunchTemplateCpuOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.CoreCount = d.Int(n, "CoreCount")
 	v.ThreadsPerCore = d.Int(n, "ThreadsPerCore")
@@ -1925,6 +2056,18 @@ func (v *LaunchTemplateNetworkPerformanceOptionsRequest) DecodeQuery(d *query.De
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *LaunchTemplateOverrides) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.InstanceType = d.String(n, "InstanceType")
+	v.SpotPrice = d.String(n, "SpotPrice")
+	v.SubnetId = d.String(n, "SubnetId")
+	v.AvailabilityZone = d.String(n, "AvailabilityZone")
+	v.WeightedCapacity = d.Float(n, "WeightedCapacity")
+	v.Priority = d.Float(n, "Priority")
+	d.Unsupported(n, "InstanceRequirements")
+	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *LaunchTemplatePlacementRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
@@ -2019,6 +2162,18 @@ func (v *ModifyEbsDefaultKmsKeyIdRequest) DecodeQuery(d *query.Decoder, n *query
 	v.KmsKeyId = d.String(n, "KmsKeyId")
 	d.Required(n, "KmsKeyId", v.KmsKeyId != nil && *v.KmsKeyId != "")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ExcessCapacityTerminationPolicy = d.Enum(n, "ExcessCapacityTerminationPolicy", isFleetExcessCapacityTerminationPolicy)
+	v.LaunchTemplateConfigs = query.Objects[FleetLaunchTemplateConfigRequest](d, n, "LaunchTemplateConfig")
+	d.AtMost(n, "LaunchTemplateConfig", len(v.LaunchTemplateConfigs), 50)
+	v.FleetId = d.String(n, "FleetId")
+	d.Required(n, "FleetId", v.FleetId != nil && *v.FleetId != "")
+	v.TargetCapacitySpecification = query.Object[TargetCapacitySpecificationRequest](d, n, "TargetCapacitySpecification")
+	d.Unsupported(n, "Context")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2189,6 +2344,17 @@ func (v *ModifySnapshotTierRequest) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *ModifySpotFleetRequestRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.LaunchTemplateConfigs = query.Objects[LaunchTemplateConfig](d, n, "LaunchTemplateConfig")
+	v.OnDemandTargetCapacity = d.Int(n, "OnDemandTargetCapacity")
+	d.Unsupported(n, "Context")
+	v.SpotFleetRequestId = d.String(n, "SpotFleetRequestId")
+	d.Required(n, "SpotFleetRequestId", v.SpotFleetRequestId != nil && *v.SpotFleetRequestId != "")
+	v.TargetCapacity = d.Int(n, "TargetCapacity")
+	v.ExcessCapacityTerminationPolicy = d.String(n, "ExcessCapacityTerminationPolicy")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *ModifySubnetAttributeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AssignIpv6AddressOnCreation = query.Object[AttributeBooleanValue](d, n, "AssignIpv6AddressOnCreation")
 	v.MapPublicIpOnLaunch = query.Object[AttributeBooleanValue](d, n, "MapPublicIpOnLaunch")
@@ -2264,12 +2430,12 @@ func (v *NewDhcpConfiguration) DecodeQuery(d *query.Decoder, n *query.Node) {
 
 // DecodeQuery reads the structure from a form.
 func (v *OnDemandOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
-	v.AllocationStrategy = d.Enum(n, "AllocationStrategy", isFleetOnDemandAllocationStrategy)
+	v.AllocationStrategy = d.String(n, "AllocationStrategy")
 	d.Unsupported(n, "CapacityReservationOptions", "use-capacity-reservations-first")
 	v.SingleInstanceType = d.Bool(n, "SingleInstanceType")
 	d.Unsupported(n, "SingleAvailabilityZone", "false")
 	v.MinTargetCapacity = d.Int(n, "MinTargetCapacity")
-	d.Unsupported(n, "MaxTotalPrice")
+	v.MaxTotalPrice = d.String(n, "MaxTotalPrice")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2456,6 +2622,50 @@ func (v *RequestLaunchTemplateData) DecodeQuery(d *query.Decoder, n *query.Node)
 	d.Unsupported(n, "Operator")
 	v.NetworkPerformanceOptions = query.Object[LaunchTemplateNetworkPerformanceOptionsRequest](d, n, "NetworkPerformanceOptions")
 	d.Unsupported(n, "SecondaryInterface")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RequestSpotFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotFleetRequestConfig = query.Object[SpotFleetRequestConfigData](d, n, "SpotFleetRequestConfig")
+	d.Required(n, "SpotFleetRequestConfig", v.SpotFleetRequestConfig != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RequestSpotInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.LaunchSpecification = query.Object[RequestSpotLaunchSpecification](d, n, "LaunchSpecification")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.InstanceInterruptionBehavior = d.Enum(n, "InstanceInterruptionBehavior", isInstanceInterruptionBehavior)
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SpotPrice = d.String(n, "SpotPrice")
+	v.ClientToken = d.String(n, "ClientToken")
+	v.InstanceCount = d.Int(n, "InstanceCount")
+	v.Type = d.Enum(n, "Type", isSpotInstanceType)
+	v.ValidFrom = d.Time(n, "ValidFrom")
+	v.ValidUntil = d.Time(n, "ValidUntil")
+	d.Unsupported(n, "LaunchGroup")
+	d.Unsupported(n, "AvailabilityZoneGroup")
+	d.Unsupported(n, "BlockDurationMinutes", "0")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RequestSpotLaunchSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.SecurityGroupIds = d.Strings(n, "SecurityGroupId")
+	v.SecurityGroups = d.Strings(n, "SecurityGroup")
+	v.AddressingType = d.String(n, "AddressingType")
+	v.BlockDeviceMappings = query.Objects[BlockDeviceMapping](d, n, "BlockDeviceMapping")
+	v.EbsOptimized = d.Bool(n, "EbsOptimized")
+	v.IamInstanceProfile = query.Object[IamInstanceProfileSpecification](d, n, "IamInstanceProfile")
+	v.ImageId = d.String(n, "ImageId")
+	v.InstanceType = d.String(n, "InstanceType")
+	v.KernelId = d.String(n, "KernelId")
+	v.KeyName = d.String(n, "KeyName")
+	v.Monitoring = query.Object[RunInstancesMonitoringEnabled](d, n, "Monitoring")
+	v.NetworkInterfaces = query.Objects[InstanceNetworkInterfaceSpecification](d, n, "NetworkInterface")
+	v.Placement = query.Object[SpotPlacement](d, n, "Placement")
+	v.RamdiskId = d.String(n, "RamdiskId")
+	v.SubnetId = d.String(n, "SubnetId")
+	v.UserData = d.Sized(n, "UserData", 0, query.MaxBlob)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2669,6 +2879,83 @@ func (v *SnapshotDiskContainer) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *SpotCapacityRebalance) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ReplacementStrategy = d.Enum(n, "ReplacementStrategy", isReplacementStrategy)
+	v.TerminationDelay = d.Int(n, "TerminationDelay")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotFleetLaunchSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AddressingType = d.String(n, "AddressingType")
+	v.BlockDeviceMappings = query.Objects[BlockDeviceMapping](d, n, "BlockDeviceMapping")
+	v.EbsOptimized = d.Bool(n, "EbsOptimized")
+	v.IamInstanceProfile = query.Object[IamInstanceProfileSpecification](d, n, "IamInstanceProfile")
+	v.ImageId = d.String(n, "ImageId")
+	v.InstanceType = d.String(n, "InstanceType")
+	v.KernelId = d.String(n, "KernelId")
+	v.KeyName = d.String(n, "KeyName")
+	v.Monitoring = query.Object[SpotFleetMonitoring](d, n, "Monitoring")
+	v.NetworkInterfaces = query.Objects[InstanceNetworkInterfaceSpecification](d, n, "NetworkInterfaceSet")
+	v.Placement = query.Object[SpotPlacement](d, n, "Placement")
+	v.RamdiskId = d.String(n, "RamdiskId")
+	v.SpotPrice = d.String(n, "SpotPrice")
+	v.SubnetId = d.String(n, "SubnetId")
+	v.UserData = d.Sized(n, "UserData", 0, query.MaxBlob)
+	v.WeightedCapacity = d.Float(n, "WeightedCapacity")
+	v.TagSpecifications = query.Objects[SpotFleetTagSpecification](d, n, "TagSpecificationSet")
+	d.Unsupported(n, "InstanceRequirements")
+	v.SecurityGroups = query.Objects[GroupIdentifier](d, n, "GroupSet")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotFleetMonitoring) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Enabled = d.Bool(n, "Enabled")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotFleetRequestConfigData) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AllocationStrategy = d.Enum(n, "AllocationStrategy", isAllocationStrategy)
+	v.OnDemandAllocationStrategy = d.Enum(n, "OnDemandAllocationStrategy", isOnDemandAllocationStrategy)
+	v.SpotMaintenanceStrategies = query.Object[SpotMaintenanceStrategies](d, n, "SpotMaintenanceStrategies")
+	v.ClientToken = d.String(n, "ClientToken")
+	v.ExcessCapacityTerminationPolicy = d.String(n, "ExcessCapacityTerminationPolicy")
+	v.FulfilledCapacity = d.Float(n, "FulfilledCapacity")
+	v.OnDemandFulfilledCapacity = d.Float(n, "OnDemandFulfilledCapacity")
+	v.IamFleetRole = d.String(n, "IamFleetRole")
+	d.Required(n, "IamFleetRole", v.IamFleetRole != nil && *v.IamFleetRole != "")
+	v.LaunchSpecifications = query.Objects[SpotFleetLaunchSpecification](d, n, "LaunchSpecifications")
+	v.LaunchTemplateConfigs = query.Objects[LaunchTemplateConfig](d, n, "LaunchTemplateConfigs")
+	v.SpotPrice = d.String(n, "SpotPrice")
+	v.TargetCapacity = d.Int(n, "TargetCapacity")
+	d.Required(n, "TargetCapacity", v.TargetCapacity != nil)
+	v.OnDemandTargetCapacity = d.Int(n, "OnDemandTargetCapacity")
+	v.OnDemandMaxTotalPrice = d.String(n, "OnDemandMaxTotalPrice")
+	v.SpotMaxTotalPrice = d.String(n, "SpotMaxTotalPrice")
+	v.TerminateInstancesWithExpiration = d.Bool(n, "TerminateInstancesWithExpiration")
+	v.Type = d.Enum(n, "Type", isFleetType)
+	v.ValidFrom = d.Time(n, "ValidFrom")
+	v.ValidUntil = d.Time(n, "ValidUntil")
+	v.ReplaceUnhealthyInstances = d.Bool(n, "ReplaceUnhealthyInstances")
+	v.InstanceInterruptionBehavior = d.Enum(n, "InstanceInterruptionBehavior", isInstanceInterruptionBehavior)
+	d.Unsupported(n, "LoadBalancersConfig")
+	v.InstancePoolsToUseCount = d.Int(n, "InstancePoolsToUseCount")
+	d.Unsupported(n, "Context")
+	d.Unsupported(n, "TargetCapacityUnitType", "units")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotFleetTagSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ResourceType = d.String(n, "ResourceType")
+	v.Tags = query.Objects[Tag](d, n, "Tag")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotMaintenanceStrategies) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.CapacityRebalance = query.Object[SpotCapacityRebalance](d, n, "CapacityRebalance")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *SpotMarketOptions) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.MaxPrice = d.String(n, "MaxPrice")
 	v.SpotInstanceType = d.Enum(n, "SpotInstanceType", isSpotInstanceType)
@@ -2679,14 +2966,22 @@ func (v *SpotMarketOptions) DecodeQuery(d *query.Decoder, n *query.Node) {
 
 // DecodeQuery reads the structure from a form.
 func (v *SpotOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
-	v.AllocationStrategy = d.Enum(n, "AllocationStrategy", isSpotAllocationStrategy)
+	v.AllocationStrategy = d.String(n, "AllocationStrategy")
 	v.MaintenanceStrategies = query.Object[FleetSpotMaintenanceStrategiesRequest](d, n, "MaintenanceStrategies")
 	v.InstanceInterruptionBehavior = d.Enum(n, "InstanceInterruptionBehavior", isSpotInstanceInterruptionBehavior)
 	v.InstancePoolsToUseCount = d.Int(n, "InstancePoolsToUseCount")
 	v.SingleInstanceType = d.Bool(n, "SingleInstanceType")
-	v.SingleAvailabilityZone = d.Bool(n, "SingleAvailabilityZone")
+	d.Unsupported(n, "SingleAvailabilityZone", "false")
 	v.MinTargetCapacity = d.Int(n, "MinTargetCapacity")
 	v.MaxTotalPrice = d.String(n, "MaxTotalPrice")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *SpotPlacement) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AvailabilityZone = d.String(n, "AvailabilityZone")
+	v.GroupName = d.String(n, "GroupName")
+	v.Tenancy = d.Enum(n, "Tenancy", isTenancy)
+	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2733,8 +3028,8 @@ func (v *TargetCapacitySpecificationRequest) DecodeQuery(d *query.Decoder, n *qu
 	v.TotalTargetCapacity = d.Int(n, "TotalTargetCapacity")
 	d.Required(n, "TotalTargetCapacity", v.TotalTargetCapacity != nil)
 	v.OnDemandTargetCapacity = d.Int(n, "OnDemandTargetCapacity")
-	d.Unsupported(n, "SpotTargetCapacity", "0")
-	d.Unsupported(n, "DefaultTargetCapacityType", "on-demand")
+	v.SpotTargetCapacity = d.Int(n, "SpotTargetCapacity")
+	v.DefaultTargetCapacityType = d.Enum(n, "DefaultTargetCapacityType", isDefaultTargetCapacityType)
 	d.Unsupported(n, "TargetCapacityUnitType", "units")
 }
 

@@ -30,6 +30,14 @@ func (v *AccountAttributeValue) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ActiveInstance) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceId", v.InstanceId)
+	w.Str("instanceType", v.InstanceType)
+	w.Str("spotInstanceRequestId", v.SpotInstanceRequestId)
+	w.Str("instanceHealth", v.InstanceHealth)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *Address) EncodeXML(w *queryxml.Writer) {
 	w.Str("allocationId", v.AllocationId)
 	w.Str("associationId", v.AssociationId)
@@ -133,6 +141,12 @@ func (v *AssociateVpcCidrBlockResult) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *AssociatedKmsKey) EncodeXML(w *queryxml.Writer) {
 	w.Str("kmsKeyId", v.KmsKeyId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AttachNetworkInterfaceResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("attachmentId", v.AttachmentId)
+	w.Int("networkCardIndex", v.NetworkCardIndex)
 }
 
 // EncodeXML writes the members of the structure.
@@ -301,6 +315,46 @@ func (v *CancelImportTaskResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CancelSpotFleetRequestsError) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelSpotFleetRequestsErrorItem) EncodeXML(w *queryxml.Writer) {
+	if v.Error != nil {
+		w.Open("error")
+		v.Error.EncodeXML(w)
+		w.Close("error")
+	}
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelSpotFleetRequestsResponse) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "successfulFleetRequestSet", "item", v.SuccessfulFleetRequests)
+	queryxml.List(w, "unsuccessfulFleetRequestSet", "item", v.UnsuccessfulFleetRequests)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelSpotFleetRequestsSuccessItem) EncodeXML(w *queryxml.Writer) {
+	w.Str("currentSpotFleetRequestState", v.CurrentSpotFleetRequestState)
+	w.Str("previousSpotFleetRequestState", v.PreviousSpotFleetRequestState)
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelSpotInstanceRequestsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "spotInstanceRequestSet", "item", v.CancelledSpotInstanceRequests)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CancelledSpotInstanceRequest) EncodeXML(w *queryxml.Writer) {
+	w.Str("spotInstanceRequestId", v.SpotInstanceRequestId)
+	w.Str("state", v.State)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CapacityReservationOptions) EncodeXML(w *queryxml.Writer) {
 	w.Str("usageStrategy", v.UsageStrategy)
 }
@@ -322,6 +376,16 @@ func (v *CapacityReservationTargetResponse) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ClassicLoadBalancer) EncodeXML(w *queryxml.Writer) {
+	w.Str("name", v.Name)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ClassicLoadBalancersConfig) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "classicLoadBalancers", "item", v.ClassicLoadBalancers)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ConnectionTrackingConfiguration) EncodeXML(w *queryxml.Writer) {
 	w.Int("tcpEstablishedTimeout", v.TcpEstablishedTimeout)
 	w.Int("udpStreamTimeout", v.UdpStreamTimeout)
@@ -333,6 +397,13 @@ func (v *ConnectionTrackingSpecification) EncodeXML(w *queryxml.Writer) {
 	w.Int("tcpEstablishedTimeout", v.TcpEstablishedTimeout)
 	w.Int("udpTimeout", v.UdpTimeout)
 	w.Int("udpStreamTimeout", v.UdpStreamTimeout)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ConnectionTrackingSpecificationRequest) EncodeXML(w *queryxml.Writer) {
+	w.Int("TcpEstablishedTimeout", v.TcpEstablishedTimeout)
+	w.Int("UdpStreamTimeout", v.UdpStreamTimeout)
+	w.Int("UdpTimeout", v.UdpTimeout)
 }
 
 // EncodeXML writes the members of the structure.
@@ -820,6 +891,30 @@ func (v *DescribeFleetError) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribeFleetHistoryResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.HistoryRecords) == 0 {
+		w.Empty("historyRecordSet")
+	} else {
+		queryxml.List(w, "historyRecordSet", "item", v.HistoryRecords)
+	}
+	w.Time("lastEvaluatedTime", v.LastEvaluatedTime)
+	w.Str("nextToken", v.NextToken)
+	w.Str("fleetId", v.FleetId)
+	w.Time("startTime", v.StartTime)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeFleetInstancesResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.ActiveInstances) == 0 {
+		w.Empty("activeInstanceSet")
+	} else {
+		queryxml.List(w, "activeInstanceSet", "item", v.ActiveInstances)
+	}
+	w.Str("nextToken", v.NextToken)
+	w.Str("fleetId", v.FleetId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeFleetsInstances) EncodeXML(w *queryxml.Writer) {
 	if v.LaunchTemplateAndOverrides != nil {
 		w.Open("launchTemplateAndOverrides")
@@ -1095,6 +1190,48 @@ func (v *DescribeSnapshotsResult) EncodeXML(w *queryxml.Writer) {
 		w.Empty("snapshotSet")
 	} else {
 		queryxml.List(w, "snapshotSet", "item", v.Snapshots)
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSpotFleetInstancesResponse) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "activeInstanceSet", "item", v.ActiveInstances)
+	w.Str("nextToken", v.NextToken)
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSpotFleetRequestHistoryResponse) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "historyRecordSet", "item", v.HistoryRecords)
+	w.Time("lastEvaluatedTime", v.LastEvaluatedTime)
+	w.Str("nextToken", v.NextToken)
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+	w.Time("startTime", v.StartTime)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSpotFleetRequestsResponse) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	queryxml.List(w, "spotFleetRequestConfigSet", "item", v.SpotFleetRequestConfigs)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSpotInstanceRequestsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.SpotInstanceRequests) == 0 {
+		w.Empty("spotInstanceRequestSet")
+	} else {
+		queryxml.List(w, "spotInstanceRequestSet", "item", v.SpotInstanceRequests)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSpotPriceHistoryResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	if len(v.SpotPriceHistory) == 0 {
+		w.Empty("spotPriceHistorySet")
+	} else {
+		queryxml.List(w, "spotPriceHistorySet", "item", v.SpotPriceHistory)
 	}
 }
 
@@ -1497,6 +1634,21 @@ func (v *ElasticInferenceAcceleratorAssociation) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *EnaSrdSpecificationRequest) EncodeXML(w *queryxml.Writer) {
+	w.Bool("EnaSrdEnabled", v.EnaSrdEnabled)
+	if v.EnaSrdUdpSpecification != nil {
+		w.Open("EnaSrdUdpSpecification")
+		v.EnaSrdUdpSpecification.EncodeXML(w)
+		w.Close("EnaSrdUdpSpecification")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *EnaSrdUdpSpecificationRequest) EncodeXML(w *queryxml.Writer) {
+	w.Bool("EnaSrdUdpEnabled", v.EnaSrdUdpEnabled)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *EnableEbsEncryptionByDefaultResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("ebsEncryptionByDefault", v.EbsEncryptionByDefault)
 }
@@ -1595,6 +1747,13 @@ func (v *EnableSnapshotBlockPublicAccessResult) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *EnclaveOptions) EncodeXML(w *queryxml.Writer) {
 	w.Bool("enabled", v.Enabled)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *EventInformation) EncodeXML(w *queryxml.Writer) {
+	w.Str("eventDescription", v.EventDescription)
+	w.Str("eventSubType", v.EventSubType)
+	w.Str("instanceId", v.InstanceId)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1868,6 +2027,28 @@ func (v *HibernationOptions) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *HistoryRecord) EncodeXML(w *queryxml.Writer) {
+	if v.EventInformation != nil {
+		w.Open("eventInformation")
+		v.EventInformation.EncodeXML(w)
+		w.Close("eventInformation")
+	}
+	w.Str("eventType", v.EventType)
+	w.Time("timestamp", v.Timestamp)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *HistoryRecordEntry) EncodeXML(w *queryxml.Writer) {
+	if v.EventInformation != nil {
+		w.Open("eventInformation")
+		v.EventInformation.EncodeXML(w)
+		w.Close("eventInformation")
+	}
+	w.Str("eventType", v.EventType)
+	w.Time("timestamp", v.Timestamp)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *IamInstanceProfile) EncodeXML(w *queryxml.Writer) {
 	w.Str("arn", v.Arn)
 	w.Str("id", v.Id)
@@ -1884,6 +2065,12 @@ func (v *IamInstanceProfileAssociation) EncodeXML(w *queryxml.Writer) {
 	}
 	w.Str("state", v.State)
 	w.Time("timestamp", v.Timestamp)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *IamInstanceProfileSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Str("arn", v.Arn)
+	w.Str("name", v.Name)
 }
 
 // EncodeXML writes the members of the structure.
@@ -2539,6 +2726,41 @@ func (v *InstanceNetworkInterfaceAttachment) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *InstanceNetworkInterfaceSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Bool("associatePublicIpAddress", v.AssociatePublicIpAddress)
+	w.Bool("deleteOnTermination", v.DeleteOnTermination)
+	w.Str("description", v.Description)
+	w.Int("deviceIndex", v.DeviceIndex)
+	w.Strings("SecurityGroupId", "SecurityGroupId", v.Groups)
+	w.Int("ipv6AddressCount", v.Ipv6AddressCount)
+	queryxml.List(w, "ipv6AddressesSet", "item", v.Ipv6Addresses)
+	w.Str("networkInterfaceId", v.NetworkInterfaceId)
+	w.Str("privateIpAddress", v.PrivateIpAddress)
+	queryxml.List(w, "privateIpAddressesSet", "item", v.PrivateIpAddresses)
+	w.Int("secondaryPrivateIpAddressCount", v.SecondaryPrivateIpAddressCount)
+	w.Str("subnetId", v.SubnetId)
+	w.Bool("AssociateCarrierIpAddress", v.AssociateCarrierIpAddress)
+	w.Str("InterfaceType", v.InterfaceType)
+	w.Int("NetworkCardIndex", v.NetworkCardIndex)
+	queryxml.List(w, "Ipv4Prefix", "item", v.Ipv4Prefixes)
+	w.Int("Ipv4PrefixCount", v.Ipv4PrefixCount)
+	queryxml.List(w, "Ipv6Prefix", "item", v.Ipv6Prefixes)
+	w.Int("Ipv6PrefixCount", v.Ipv6PrefixCount)
+	w.Bool("PrimaryIpv6", v.PrimaryIpv6)
+	if v.EnaSrdSpecification != nil {
+		w.Open("EnaSrdSpecification")
+		v.EnaSrdSpecification.EncodeXML(w)
+		w.Close("EnaSrdSpecification")
+	}
+	if v.ConnectionTrackingSpecification != nil {
+		w.Open("ConnectionTrackingSpecification")
+		v.ConnectionTrackingSpecification.EncodeXML(w)
+		w.Close("ConnectionTrackingSpecification")
+	}
+	w.Int("EnaQueueCount", v.EnaQueueCount)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *InstanceNetworkPerformanceOptions) EncodeXML(w *queryxml.Writer) {
 	w.Str("bandwidthWeighting", v.BandwidthWeighting)
 }
@@ -2905,6 +3127,11 @@ func (v *Ipv4PrefixSpecification) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *Ipv4PrefixSpecificationRequest) EncodeXML(w *queryxml.Writer) {
+	w.Str("Ipv4Prefix", v.Ipv4Prefix)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *Ipv4PrefixSpecificationResponse) EncodeXML(w *queryxml.Writer) {
 	w.Str("ipv4Prefix", v.Ipv4Prefix)
 }
@@ -2912,6 +3139,11 @@ func (v *Ipv4PrefixSpecificationResponse) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *Ipv6PrefixSpecification) EncodeXML(w *queryxml.Writer) {
 	w.Str("ipv6Prefix", v.Ipv6Prefix)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *Ipv6PrefixSpecificationRequest) EncodeXML(w *queryxml.Writer) {
+	w.Str("Ipv6Prefix", v.Ipv6Prefix)
 }
 
 // EncodeXML writes the members of the structure.
@@ -2951,6 +3183,37 @@ func (v *LaunchPermission) EncodeXML(w *queryxml.Writer) {
 	w.Str("organizationalUnitArn", v.OrganizationalUnitArn)
 	w.Str("userId", v.UserId)
 	w.Str("group", v.Group)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *LaunchSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Str("userData", v.UserData)
+	w.Str("addressingType", v.AddressingType)
+	queryxml.List(w, "blockDeviceMapping", "item", v.BlockDeviceMappings)
+	w.Bool("ebsOptimized", v.EbsOptimized)
+	if v.IamInstanceProfile != nil {
+		w.Open("iamInstanceProfile")
+		v.IamInstanceProfile.EncodeXML(w)
+		w.Close("iamInstanceProfile")
+	}
+	w.Str("imageId", v.ImageId)
+	w.Str("instanceType", v.InstanceType)
+	w.Str("kernelId", v.KernelId)
+	w.Str("keyName", v.KeyName)
+	queryxml.List(w, "networkInterfaceSet", "item", v.NetworkInterfaces)
+	if v.Placement != nil {
+		w.Open("placement")
+		v.Placement.EncodeXML(w)
+		w.Close("placement")
+	}
+	w.Str("ramdiskId", v.RamdiskId)
+	w.Str("subnetId", v.SubnetId)
+	queryxml.List(w, "groupSet", "item", v.SecurityGroups)
+	if v.Monitoring != nil {
+		w.Open("monitoring")
+		v.Monitoring.EncodeXML(w)
+		w.Close("monitoring")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -3003,6 +3266,16 @@ func (v *LaunchTemplateCapacityReservationSpecificationResponse) EncodeXML(w *qu
 		v.CapacityReservationTarget.EncodeXML(w)
 		w.Close("capacityReservationTarget")
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *LaunchTemplateConfig) EncodeXML(w *queryxml.Writer) {
+	if v.LaunchTemplateSpecification != nil {
+		w.Open("launchTemplateSpecification")
+		v.LaunchTemplateSpecification.EncodeXML(w)
+		w.Close("launchTemplateSpecification")
+	}
+	queryxml.List(w, "overrides", "item", v.Overrides)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3155,6 +3428,22 @@ func (v *LaunchTemplateNetworkPerformanceOptions) EncodeXML(w *queryxml.Writer) 
 }
 
 // EncodeXML writes the members of the structure.
+func (v *LaunchTemplateOverrides) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceType", v.InstanceType)
+	w.Str("spotPrice", v.SpotPrice)
+	w.Str("subnetId", v.SubnetId)
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Float("weightedCapacity", v.WeightedCapacity)
+	w.Float("priority", v.Priority)
+	if v.InstanceRequirements != nil {
+		w.Open("instanceRequirements")
+		v.InstanceRequirements.EncodeXML(w)
+		w.Close("instanceRequirements")
+	}
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *LaunchTemplatePlacement) EncodeXML(w *queryxml.Writer) {
 	w.Str("availabilityZone", v.AvailabilityZone)
 	w.Str("availabilityZoneId", v.AvailabilityZoneId)
@@ -3246,6 +3535,20 @@ func (v *ListVolumesInRecycleBinResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *LoadBalancersConfig) EncodeXML(w *queryxml.Writer) {
+	if v.ClassicLoadBalancersConfig != nil {
+		w.Open("classicLoadBalancersConfig")
+		v.ClassicLoadBalancersConfig.EncodeXML(w)
+		w.Close("classicLoadBalancersConfig")
+	}
+	if v.TargetGroupsConfig != nil {
+		w.Open("targetGroupsConfig")
+		v.TargetGroupsConfig.EncodeXML(w)
+		w.Close("targetGroupsConfig")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *LockSnapshotResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("snapshotId", v.SnapshotId)
 	w.Str("lockState", v.LockState)
@@ -3323,6 +3626,11 @@ func (v *ModifyEbsDefaultKmsKeyIdResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyFleetResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ModifyInstanceCpuOptionsResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("instanceId", v.InstanceId)
 	w.Int("coreCount", v.CoreCount)
@@ -3386,6 +3694,11 @@ func (v *ModifySecurityGroupRulesResult) EncodeXML(w *queryxml.Writer) {
 func (v *ModifySnapshotTierResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("snapshotId", v.SnapshotId)
 	w.Time("tieringStartTime", v.TieringStartTime)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ModifySpotFleetRequestResponse) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3865,6 +4178,16 @@ func (v *ReplaceRouteTableAssociationResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *RequestSpotFleetResponse) EncodeXML(w *queryxml.Writer) {
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *RequestSpotInstancesResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "spotInstanceRequestSet", "item", v.SpotInstanceRequests)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *Reservation) EncodeXML(w *queryxml.Writer) {
 	w.Str("reservationId", v.ReservationId)
 	w.Str("ownerId", v.OwnerId)
@@ -4120,6 +4443,12 @@ func (v *RouteTableAssociationState) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *RunInstancesMonitoringEnabled) EncodeXML(w *queryxml.Writer) {
+	w.Strings("MetricCategoryId", "item", v.MetricCategoryIds)
+	w.Bool("enabled", v.Enabled)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *S3Storage) EncodeXML(w *queryxml.Writer) {
 	w.Str("AWSAccessKeyId", v.AWSAccessKeyId)
 	w.Str("bucket", v.Bucket)
@@ -4293,6 +4622,172 @@ func (v *SnapshotTierStatus) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *SpotCapacityRebalance) EncodeXML(w *queryxml.Writer) {
+	w.Str("replacementStrategy", v.ReplacementStrategy)
+	w.Int("terminationDelay", v.TerminationDelay)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotFleetLaunchSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Str("addressingType", v.AddressingType)
+	queryxml.List(w, "blockDeviceMapping", "item", v.BlockDeviceMappings)
+	w.Bool("ebsOptimized", v.EbsOptimized)
+	if v.IamInstanceProfile != nil {
+		w.Open("iamInstanceProfile")
+		v.IamInstanceProfile.EncodeXML(w)
+		w.Close("iamInstanceProfile")
+	}
+	w.Str("imageId", v.ImageId)
+	w.Str("instanceType", v.InstanceType)
+	w.Str("kernelId", v.KernelId)
+	w.Str("keyName", v.KeyName)
+	if v.Monitoring != nil {
+		w.Open("monitoring")
+		v.Monitoring.EncodeXML(w)
+		w.Close("monitoring")
+	}
+	queryxml.List(w, "networkInterfaceSet", "item", v.NetworkInterfaces)
+	if v.Placement != nil {
+		w.Open("placement")
+		v.Placement.EncodeXML(w)
+		w.Close("placement")
+	}
+	w.Str("ramdiskId", v.RamdiskId)
+	w.Str("spotPrice", v.SpotPrice)
+	w.Str("subnetId", v.SubnetId)
+	w.Str("userData", v.UserData)
+	w.Float("weightedCapacity", v.WeightedCapacity)
+	queryxml.List(w, "tagSpecificationSet", "item", v.TagSpecifications)
+	if v.InstanceRequirements != nil {
+		w.Open("instanceRequirements")
+		v.InstanceRequirements.EncodeXML(w)
+		w.Close("instanceRequirements")
+	}
+	queryxml.List(w, "groupSet", "item", v.SecurityGroups)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotFleetMonitoring) EncodeXML(w *queryxml.Writer) {
+	w.Bool("enabled", v.Enabled)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotFleetRequestConfig) EncodeXML(w *queryxml.Writer) {
+	w.Str("activityStatus", v.ActivityStatus)
+	w.Time("createTime", v.CreateTime)
+	if v.SpotFleetRequestConfig != nil {
+		w.Open("spotFleetRequestConfig")
+		v.SpotFleetRequestConfig.EncodeXML(w)
+		w.Close("spotFleetRequestConfig")
+	}
+	w.Str("spotFleetRequestId", v.SpotFleetRequestId)
+	w.Str("spotFleetRequestState", v.SpotFleetRequestState)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotFleetRequestConfigData) EncodeXML(w *queryxml.Writer) {
+	w.Str("allocationStrategy", v.AllocationStrategy)
+	w.Str("onDemandAllocationStrategy", v.OnDemandAllocationStrategy)
+	if v.SpotMaintenanceStrategies != nil {
+		w.Open("spotMaintenanceStrategies")
+		v.SpotMaintenanceStrategies.EncodeXML(w)
+		w.Close("spotMaintenanceStrategies")
+	}
+	w.Str("clientToken", v.ClientToken)
+	w.Str("excessCapacityTerminationPolicy", v.ExcessCapacityTerminationPolicy)
+	w.Float("fulfilledCapacity", v.FulfilledCapacity)
+	w.Float("onDemandFulfilledCapacity", v.OnDemandFulfilledCapacity)
+	w.Str("iamFleetRole", v.IamFleetRole)
+	queryxml.List(w, "launchSpecifications", "item", v.LaunchSpecifications)
+	queryxml.List(w, "launchTemplateConfigs", "item", v.LaunchTemplateConfigs)
+	w.Str("spotPrice", v.SpotPrice)
+	w.Int("targetCapacity", v.TargetCapacity)
+	w.Int("onDemandTargetCapacity", v.OnDemandTargetCapacity)
+	w.Str("onDemandMaxTotalPrice", v.OnDemandMaxTotalPrice)
+	w.Str("spotMaxTotalPrice", v.SpotMaxTotalPrice)
+	w.Bool("terminateInstancesWithExpiration", v.TerminateInstancesWithExpiration)
+	w.Str("type", v.Type)
+	w.Time("validFrom", v.ValidFrom)
+	w.Time("validUntil", v.ValidUntil)
+	w.Bool("replaceUnhealthyInstances", v.ReplaceUnhealthyInstances)
+	w.Str("instanceInterruptionBehavior", v.InstanceInterruptionBehavior)
+	if v.LoadBalancersConfig != nil {
+		w.Open("loadBalancersConfig")
+		v.LoadBalancersConfig.EncodeXML(w)
+		w.Close("loadBalancersConfig")
+	}
+	w.Int("instancePoolsToUseCount", v.InstancePoolsToUseCount)
+	w.Str("context", v.Context)
+	w.Str("targetCapacityUnitType", v.TargetCapacityUnitType)
+	queryxml.List(w, "TagSpecification", "item", v.TagSpecifications)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotFleetTagSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Str("resourceType", v.ResourceType)
+	queryxml.List(w, "tag", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotInstanceRequest) EncodeXML(w *queryxml.Writer) {
+	w.Str("actualBlockHourlyPrice", v.ActualBlockHourlyPrice)
+	w.Str("availabilityZoneGroup", v.AvailabilityZoneGroup)
+	w.Int("blockDurationMinutes", v.BlockDurationMinutes)
+	w.Time("createTime", v.CreateTime)
+	if v.Fault != nil {
+		w.Open("fault")
+		v.Fault.EncodeXML(w)
+		w.Close("fault")
+	}
+	w.Str("instanceId", v.InstanceId)
+	w.Str("launchGroup", v.LaunchGroup)
+	if v.LaunchSpecification != nil {
+		w.Open("launchSpecification")
+		v.LaunchSpecification.EncodeXML(w)
+		w.Close("launchSpecification")
+	}
+	w.Str("launchedAvailabilityZone", v.LaunchedAvailabilityZone)
+	w.Str("launchedAvailabilityZoneId", v.LaunchedAvailabilityZoneId)
+	w.Str("productDescription", v.ProductDescription)
+	w.Str("spotInstanceRequestId", v.SpotInstanceRequestId)
+	w.Str("spotPrice", v.SpotPrice)
+	w.Str("state", v.State)
+	if v.Status != nil {
+		w.Open("status")
+		v.Status.EncodeXML(w)
+		w.Close("status")
+	}
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("type", v.Type)
+	w.Time("validFrom", v.ValidFrom)
+	w.Time("validUntil", v.ValidUntil)
+	w.Str("instanceInterruptionBehavior", v.InstanceInterruptionBehavior)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotInstanceStateFault) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotInstanceStatus) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+	w.Time("updateTime", v.UpdateTime)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotMaintenanceStrategies) EncodeXML(w *queryxml.Writer) {
+	if v.CapacityRebalance != nil {
+		w.Open("capacityRebalance")
+		v.CapacityRebalance.EncodeXML(w)
+		w.Close("capacityRebalance")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *SpotOptions) EncodeXML(w *queryxml.Writer) {
 	w.Str("allocationStrategy", v.AllocationStrategy)
 	if v.MaintenanceStrategies != nil {
@@ -4306,6 +4801,24 @@ func (v *SpotOptions) EncodeXML(w *queryxml.Writer) {
 	w.Bool("singleAvailabilityZone", v.SingleAvailabilityZone)
 	w.Int("minTargetCapacity", v.MinTargetCapacity)
 	w.Str("maxTotalPrice", v.MaxTotalPrice)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotPlacement) EncodeXML(w *queryxml.Writer) {
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("groupName", v.GroupName)
+	w.Str("tenancy", v.Tenancy)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SpotPrice) EncodeXML(w *queryxml.Writer) {
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+	w.Str("instanceType", v.InstanceType)
+	w.Str("productDescription", v.ProductDescription)
+	w.Str("spotPrice", v.SpotPrice)
+	w.Time("timestamp", v.Timestamp)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4425,12 +4938,28 @@ func (v *TagDescription) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *TagSpecification) EncodeXML(w *queryxml.Writer) {
+	w.Str("resourceType", v.ResourceType)
+	queryxml.List(w, "Tag", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *TargetCapacitySpecification) EncodeXML(w *queryxml.Writer) {
 	w.Int("totalTargetCapacity", v.TotalTargetCapacity)
 	w.Int("onDemandTargetCapacity", v.OnDemandTargetCapacity)
 	w.Int("spotTargetCapacity", v.SpotTargetCapacity)
 	w.Str("defaultTargetCapacityType", v.DefaultTargetCapacityType)
 	w.Str("targetCapacityUnitType", v.TargetCapacityUnitType)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TargetGroup) EncodeXML(w *queryxml.Writer) {
+	w.Str("arn", v.Arn)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TargetGroupsConfig) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "targetGroups", "item", v.TargetGroups)
 }
 
 // EncodeXML writes the members of the structure.

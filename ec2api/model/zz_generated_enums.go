@@ -48,6 +48,14 @@ const (
 	AccountAttributeNameDefaultVpc         = "default-vpc"
 )
 
+// Values of ActivityStatus.
+const (
+	ActivityStatusError              = "error"
+	ActivityStatusPendingFulfillment = "pending_fulfillment"
+	ActivityStatusPendingTermination = "pending_termination"
+	ActivityStatusFulfilled          = "fulfilled"
+)
+
 // Values of AddressAttributeName.
 const (
 	AddressAttributeNameDomainName = "domain-name"
@@ -57,6 +65,15 @@ const (
 const (
 	AffinityDefault = "default"
 	AffinityHost    = "host"
+)
+
+// Values of AllocationStrategy.
+const (
+	AllocationStrategyLowestPrice                  = "lowestPrice"
+	AllocationStrategyDiversified                  = "diversified"
+	AllocationStrategyCapacityOptimized            = "capacityOptimized"
+	AllocationStrategyCapacityOptimizedPrioritized = "capacityOptimizedPrioritized"
+	AllocationStrategyPriceCapacityOptimized       = "priceCapacityOptimized"
 )
 
 // Values of AmdSevSnpSpecification.
@@ -127,6 +144,17 @@ const (
 	BareMetalExcluded = "excluded"
 )
 
+// Values of BatchState.
+const (
+	BatchStateSubmitted            = "submitted"
+	BatchStateActive               = "active"
+	BatchStateCancelled            = "cancelled"
+	BatchStateFailed               = "failed"
+	BatchStateCancelledRunning     = "cancelled_running"
+	BatchStateCancelledTerminating = "cancelled_terminating"
+	BatchStateModifying            = "modifying"
+)
+
 // Values of BlockPublicAccessMode.
 const (
 	BlockPublicAccessModeOff                = "off"
@@ -163,6 +191,23 @@ const (
 	BurstablePerformanceIncluded = "included"
 	BurstablePerformanceRequired = "required"
 	BurstablePerformanceExcluded = "excluded"
+)
+
+// Values of CancelBatchErrorCode.
+const (
+	CancelBatchErrorCodeFleetRequestIdDoesNotExist        = "fleetRequestIdDoesNotExist"
+	CancelBatchErrorCodeFleetRequestIdMalformed           = "fleetRequestIdMalformed"
+	CancelBatchErrorCodeFleetRequestNotInCancellableState = "fleetRequestNotInCancellableState"
+	CancelBatchErrorCodeUnexpectedError                   = "unexpectedError"
+)
+
+// Values of CancelSpotInstanceRequestState.
+const (
+	CancelSpotInstanceRequestStateActive    = "active"
+	CancelSpotInstanceRequestStateOpen      = "open"
+	CancelSpotInstanceRequestStateClosed    = "closed"
+	CancelSpotInstanceRequestStateCancelled = "cancelled"
+	CancelSpotInstanceRequestStateCompleted = "completed"
 )
 
 // Values of CapacityReservationPreference.
@@ -298,6 +343,20 @@ const (
 	EventCodeInstanceStop       = "instance-stop"
 )
 
+// Values of EventType.
+const (
+	EventTypeInstanceChange     = "instanceChange"
+	EventTypeFleetRequestChange = "fleetRequestChange"
+	EventTypeError              = "error"
+	EventTypeInformation        = "information"
+)
+
+// Values of ExcessCapacityTerminationPolicy.
+const (
+	ExcessCapacityTerminationPolicyNoTermination = "noTermination"
+	ExcessCapacityTerminationPolicyDefault       = "default"
+)
+
 // Values of FailoverReadiness.
 const (
 	FailoverReadinessReady            = "ready"
@@ -353,6 +412,13 @@ const (
 // Values of FleetCapacityReservationUsageStrategy.
 const (
 	FleetCapacityReservationUsageStrategyUseCapacityReservationsFirst = "use-capacity-reservations-first"
+)
+
+// Values of FleetEventType.
+const (
+	FleetEventTypeInstanceChange = "instance-change"
+	FleetEventTypeFleetChange    = "fleet-change"
+	FleetEventTypeServiceError   = "service-error"
 )
 
 // Values of FleetExcessCapacityTerminationPolicy.
@@ -556,6 +622,12 @@ const (
 const (
 	InstanceGenerationCurrent  = "current"
 	InstanceGenerationPrevious = "previous"
+)
+
+// Values of InstanceHealthStatus.
+const (
+	InstanceHealthStatusHealthy   = "healthy"
+	InstanceHealthStatusUnhealthy = "unhealthy"
 )
 
 // Values of InstanceInterruptionBehavior.
@@ -863,6 +935,12 @@ const (
 	NitroTpmSupportSupported   = "supported"
 )
 
+// Values of OnDemandAllocationStrategy.
+const (
+	OnDemandAllocationStrategyLowestPrice = "lowestPrice"
+	OnDemandAllocationStrategyPrioritized = "prioritized"
+)
+
 // Values of OperationType.
 const (
 	OperationTypeAdd    = "add"
@@ -914,10 +992,24 @@ const (
 	ProductCodeValuesMarketplace = "marketplace"
 )
 
+// Values of RIProductDescription.
+const (
+	RIProductDescriptionLinuxUNIX          = "Linux/UNIX"
+	RIProductDescriptionLinuxUNIXAmazonVPC = "Linux/UNIX (Amazon VPC)"
+	RIProductDescriptionWindows            = "Windows"
+	RIProductDescriptionWindowsAmazonVPC   = "Windows (Amazon VPC)"
+)
+
 // Values of RebootMigrationSupport.
 const (
 	RebootMigrationSupportUnsupported = "unsupported"
 	RebootMigrationSupportSupported   = "supported"
+)
+
+// Values of ReplacementStrategy.
+const (
+	ReplacementStrategyLaunch                = "launch"
+	ReplacementStrategyLaunchBeforeTerminate = "launch-before-terminate"
 )
 
 // Values of ReplicationDataState.
@@ -1072,6 +1164,16 @@ const (
 	SpotInstanceInterruptionBehaviorHibernate = "hibernate"
 	SpotInstanceInterruptionBehaviorStop      = "stop"
 	SpotInstanceInterruptionBehaviorTerminate = "terminate"
+)
+
+// Values of SpotInstanceState.
+const (
+	SpotInstanceStateOpen      = "open"
+	SpotInstanceStateActive    = "active"
+	SpotInstanceStateClosed    = "closed"
+	SpotInstanceStateCancelled = "cancelled"
+	SpotInstanceStateFailed    = "failed"
+	SpotInstanceStateDisabled  = "disabled"
 )
 
 // Values of SpotInstanceType.
@@ -1343,6 +1445,14 @@ func isAffinity(s string) bool {
 	return false
 }
 
+func isAllocationStrategy(s string) bool {
+	switch s {
+	case "lowestPrice", "diversified", "capacityOptimized", "capacityOptimizedPrioritized", "priceCapacityOptimized":
+		return true
+	}
+	return false
+}
+
 func isAmdSevSnpSpecification(s string) bool {
 	switch s {
 	case "enabled", "disabled":
@@ -1407,6 +1517,14 @@ func isDefaultInstanceMetadataTagsState(s string) bool {
 	return false
 }
 
+func isDefaultTargetCapacityType(s string) bool {
+	switch s {
+	case "spot", "on-demand", "capacity-block", "reserved-capacity":
+		return true
+	}
+	return false
+}
+
 func isDiskImageFormat(s string) bool {
 	switch s {
 	case "VMDK", "RAW", "VHD":
@@ -1423,6 +1541,30 @@ func isDomainType(s string) bool {
 	return false
 }
 
+func isEventType(s string) bool {
+	switch s {
+	case "instanceChange", "fleetRequestChange", "error", "information":
+		return true
+	}
+	return false
+}
+
+func isFleetEventType(s string) bool {
+	switch s {
+	case "instance-change", "fleet-change", "service-error":
+		return true
+	}
+	return false
+}
+
+func isFleetExcessCapacityTerminationPolicy(s string) bool {
+	switch s {
+	case "no-termination", "termination":
+		return true
+	}
+	return false
+}
+
 func isFleetHttpTokensState(s string) bool {
 	switch s {
 	case "optional", "required":
@@ -1434,14 +1576,6 @@ func isFleetHttpTokensState(s string) bool {
 func isFleetInstanceMetadataEndpointState(s string) bool {
 	switch s {
 	case "disabled", "enabled":
-		return true
-	}
-	return false
-}
-
-func isFleetOnDemandAllocationStrategy(s string) bool {
-	switch s {
-	case "lowest-price", "prioritized":
 		return true
 	}
 	return false
@@ -1687,6 +1821,14 @@ func isNetworkInterfaceCreationType(s string) bool {
 	return false
 }
 
+func isOnDemandAllocationStrategy(s string) bool {
+	switch s {
+	case "lowestPrice", "prioritized":
+		return true
+	}
+	return false
+}
+
 func isOperationType(s string) bool {
 	switch s {
 	case "add", "remove":
@@ -1698,6 +1840,14 @@ func isOperationType(s string) bool {
 func isPlacementStrategy(s string) bool {
 	switch s {
 	case "cluster", "spread", "partition", "precision-time":
+		return true
+	}
+	return false
+}
+
+func isReplacementStrategy(s string) bool {
+	switch s {
+	case "launch", "launch-before-terminate":
 		return true
 	}
 	return false
@@ -1738,14 +1888,6 @@ func isSnapshotAttributeName(s string) bool {
 func isSnapshotBlockPublicAccessState(s string) bool {
 	switch s {
 	case "block-all-sharing", "block-new-sharing", "unblocked":
-		return true
-	}
-	return false
-}
-
-func isSpotAllocationStrategy(s string) bool {
-	switch s {
-	case "lowest-price", "diversified", "capacity-optimized", "capacity-optimized-prioritized", "price-capacity-optimized":
 		return true
 	}
 	return false

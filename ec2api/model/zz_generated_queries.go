@@ -71,10 +71,6 @@ func queryText(action string) string {
 		return "ElasticGpuId:[string] DryRun:boolean Filter:filters MaxResults:integer(10,1000) NextToken:string>elasticGpuSet"
 	case "DescribeExportTasks":
 		return "Filter:filters ExportTaskId:[string]>exportTaskSet"
-	case "DescribeFleetHistory":
-		return "DryRun:boolean EventType:(instance-change|fleet-change|service-error) MaxResults:integer NextToken:string !FleetId:string !StartTime:timestamp>historyRecordSet"
-	case "DescribeFleetInstances":
-		return "DryRun:boolean MaxResults:integer NextToken:string !FleetId:string Filter:filters>activeInstanceSet"
 	case "DescribeFlowLogs":
 		return "DryRun:boolean Filter:filters FlowLogId:[string] MaxResults:integer NextToken:string>flowLogSet"
 	case "DescribeFpgaImageAttribute":
@@ -223,16 +219,6 @@ func queryText(action string) string {
 		return "ServiceLinkVirtualInterfaceId:[string] Filter:filters MaxResults:integer(5,1000) NextToken:string DryRun:boolean>serviceLinkVirtualInterfaceSet"
 	case "DescribeSpotDatafeedSubscription":
 		return "DryRun:boolean>"
-	case "DescribeSpotFleetInstances":
-		return "DryRun:boolean !SpotFleetRequestId:string NextToken:string MaxResults:integer(1,1000)>activeInstanceSet"
-	case "DescribeSpotFleetRequestHistory":
-		return "DryRun:boolean !SpotFleetRequestId:string EventType:(instanceChange|fleetRequestChange|error|information) !StartTime:timestamp NextToken:string MaxResults:integer(1,1000)>historyRecordSet"
-	case "DescribeSpotFleetRequests":
-		return "DryRun:boolean SpotFleetRequestId:[string] NextToken:string MaxResults:integer>spotFleetRequestConfigSet"
-	case "DescribeSpotInstanceRequests":
-		return "NextToken:string MaxResults:integer DryRun:boolean SpotInstanceRequestId:[string] Filter:filters>spotInstanceRequestSet"
-	case "DescribeSpotPriceHistory":
-		return "AvailabilityZoneId:string DryRun:boolean StartTime:timestamp EndTime:timestamp InstanceType:[string] ProductDescription:[string] Filter:filters AvailabilityZone:string MaxResults:integer NextToken:string>spotPriceHistorySet"
 	case "DescribeStaleSecurityGroups":
 		return "DryRun:boolean MaxResults:integer(5,255) NextToken:string !VpcId:string>staleSecurityGroupSet"
 	case "DescribeTrafficMirrorFilterRules":

@@ -80,6 +80,14 @@ type AttachInternetGatewayRequest struct {
 	VpcId             *string
 }
 
+// AttachNetworkInterfaceRequest is the structure of that name in the API model.
+type AttachNetworkInterfaceRequest struct {
+	DryRun             *bool
+	NetworkInterfaceId *string
+	InstanceId         *string
+	DeviceIndex        *int
+}
+
 // AttachVolumeRequest is the structure of that name in the API model.
 type AttachVolumeRequest struct {
 	Device     *string
@@ -167,6 +175,19 @@ type CancelImportTaskRequest struct {
 	ImportTaskId *string
 }
 
+// CancelSpotFleetRequestsRequest is the structure of that name in the API model.
+type CancelSpotFleetRequestsRequest struct {
+	DryRun              *bool
+	SpotFleetRequestIds []string
+	TerminateInstances  *bool
+}
+
+// CancelSpotInstanceRequestsRequest is the structure of that name in the API model.
+type CancelSpotInstanceRequestsRequest struct {
+	DryRun                 *bool
+	SpotInstanceRequestIds []string
+}
+
 // CapacityReservationSpecification is the structure of that name in the API model.
 type CapacityReservationSpecification struct {
 	CapacityReservationPreference *string
@@ -250,14 +271,19 @@ type CreateDhcpOptionsRequest struct {
 
 // CreateFleetRequest is the structure of that name in the API model.
 type CreateFleetRequest struct {
-	DryRun                      *bool
-	ClientToken                 *string
-	SpotOptions                 *SpotOptionsRequest
-	OnDemandOptions             *OnDemandOptionsRequest
-	LaunchTemplateConfigs       []FleetLaunchTemplateConfigRequest
-	TargetCapacitySpecification *TargetCapacitySpecificationRequest
-	Type                        *string
-	TagSpecifications           []TagSpecification
+	DryRun                           *bool
+	ClientToken                      *string
+	SpotOptions                      *SpotOptionsRequest
+	OnDemandOptions                  *OnDemandOptionsRequest
+	ExcessCapacityTerminationPolicy  *string
+	LaunchTemplateConfigs            []FleetLaunchTemplateConfigRequest
+	TargetCapacitySpecification      *TargetCapacitySpecificationRequest
+	TerminateInstancesWithExpiration *bool
+	Type                             *string
+	ValidFrom                        *time.Time
+	ValidUntil                       *time.Time
+	ReplaceUnhealthyInstances        *bool
+	TagSpecifications                []TagSpecification
 }
 
 // CreateImageRequest is the structure of that name in the API model.
@@ -718,6 +744,25 @@ type DescribeFastSnapshotRestoresRequest struct {
 	DryRun     *bool
 }
 
+// DescribeFleetHistoryRequest is the structure of that name in the API model.
+type DescribeFleetHistoryRequest struct {
+	DryRun     *bool
+	EventType  *string
+	MaxResults *int
+	NextToken  *string
+	FleetId    *string
+	StartTime  *time.Time
+}
+
+// DescribeFleetInstancesRequest is the structure of that name in the API model.
+type DescribeFleetInstancesRequest struct {
+	DryRun     *bool
+	MaxResults *int
+	NextToken  *string
+	FleetId    *string
+	Filters    []Filter
+}
+
 // DescribeFleetsRequest is the structure of that name in the API model.
 type DescribeFleetsRequest struct {
 	DryRun     *bool
@@ -972,6 +1017,55 @@ type DescribeSnapshotsRequest struct {
 	Filters             []Filter
 }
 
+// DescribeSpotFleetInstancesRequest is the structure of that name in the API model.
+type DescribeSpotFleetInstancesRequest struct {
+	DryRun             *bool
+	SpotFleetRequestId *string
+	NextToken          *string
+	MaxResults         *int
+}
+
+// DescribeSpotFleetRequestHistoryRequest is the structure of that name in the API model.
+type DescribeSpotFleetRequestHistoryRequest struct {
+	DryRun             *bool
+	SpotFleetRequestId *string
+	EventType          *string
+	StartTime          *time.Time
+	NextToken          *string
+	MaxResults         *int
+}
+
+// DescribeSpotFleetRequestsRequest is the structure of that name in the API model.
+type DescribeSpotFleetRequestsRequest struct {
+	DryRun              *bool
+	SpotFleetRequestIds []string
+	NextToken           *string
+	MaxResults          *int
+}
+
+// DescribeSpotInstanceRequestsRequest is the structure of that name in the API model.
+type DescribeSpotInstanceRequestsRequest struct {
+	NextToken              *string
+	MaxResults             *int
+	DryRun                 *bool
+	SpotInstanceRequestIds []string
+	Filters                []Filter
+}
+
+// DescribeSpotPriceHistoryRequest is the structure of that name in the API model.
+type DescribeSpotPriceHistoryRequest struct {
+	AvailabilityZoneId  *string
+	DryRun              *bool
+	StartTime           *time.Time
+	EndTime             *time.Time
+	InstanceTypes       []string
+	ProductDescriptions []string
+	Filters             []Filter
+	AvailabilityZone    *string
+	MaxResults          *int
+	NextToken           *string
+}
+
 // DescribeStoreImageTasksRequest is the structure of that name in the API model.
 type DescribeStoreImageTasksRequest struct {
 	ImageIds   []string
@@ -1053,6 +1147,13 @@ type DetachInternetGatewayRequest struct {
 	DryRun            *bool
 	InternetGatewayId *string
 	VpcId             *string
+}
+
+// DetachNetworkInterfaceRequest is the structure of that name in the API model.
+type DetachNetworkInterfaceRequest struct {
+	DryRun       *bool
+	AttachmentId *string
+	Force        *bool
 }
 
 // DetachVolumeRequest is the structure of that name in the API model.
@@ -1347,6 +1448,7 @@ type FleetLaunchTemplateOverridesRequest struct {
 	MaxPrice            *string
 	SubnetId            *string
 	AvailabilityZone    *string
+	WeightedCapacity    *float64
 	Priority            *float64
 	Placement           *Placement
 	KeyName             *string
@@ -1355,6 +1457,13 @@ type FleetLaunchTemplateOverridesRequest struct {
 	MetadataOptions     *FleetInstanceMetadataOptionsRequest
 	ImageId             *string
 	AvailabilityZoneId  *string
+}
+
+// FleetLaunchTemplateSpecification is the structure of that name in the API model.
+type FleetLaunchTemplateSpecification struct {
+	LaunchTemplateId   *string
+	LaunchTemplateName *string
+	Version            *string
 }
 
 // FleetLaunchTemplateSpecificationRequest is the structure of that name in the API model.
@@ -1424,6 +1533,12 @@ type GetPasswordDataRequest struct {
 // GetSnapshotBlockPublicAccessStateRequest is the structure of that name in the API model.
 type GetSnapshotBlockPublicAccessStateRequest struct {
 	DryRun *bool
+}
+
+// GroupIdentifier is the structure of that name in the API model.
+type GroupIdentifier struct {
+	GroupId   *string
+	GroupName *string
 }
 
 // HibernationOptionsRequest is the structure of that name in the API model.
@@ -1578,6 +1693,7 @@ type InstanceNetworkInterfaceSpecification struct {
 	PrimaryIpv6                     *bool
 	EnaSrdSpecification             *EnaSrdSpecificationRequest
 	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
+	EnaQueueCount                   *int
 }
 
 // InstanceSpecification is the structure of that name in the API model.
@@ -1646,6 +1762,12 @@ type LaunchTemplateBlockDeviceMappingRequest struct {
 type LaunchTemplateCapacityReservationSpecificationRequest struct {
 	CapacityReservationPreference *string
 	CapacityReservationTarget     *CapacityReservationTarget
+}
+
+// LaunchTemplateConfig is the structure of that name in the API model.
+type LaunchTemplateConfig struct {
+	LaunchTemplateSpecification *FleetLaunchTemplateSpecification
+	Overrides                   []LaunchTemplateOverrides
 }
 
 // LaunchTemplateCpuOptionsRequest is the structure of that name in the API model.
@@ -1750,6 +1872,18 @@ type LaunchTemplateNetworkPerformanceOptionsRequest struct {
 	BandwidthWeighting *string
 }
 
+// LaunchTemplateOverrides is the structure of that name in the API model.
+type LaunchTemplateOverrides struct {
+	InstanceType         *string
+	SpotPrice            *string
+	SubnetId             *string
+	AvailabilityZone     *string
+	WeightedCapacity     *float64
+	Priority             *float64
+	InstanceRequirements *InstanceRequirements
+	AvailabilityZoneId   *string
+}
+
 // LaunchTemplatePlacementRequest is the structure of that name in the API model.
 type LaunchTemplatePlacementRequest struct {
 	AvailabilityZone     *string
@@ -1842,6 +1976,15 @@ type LockSnapshotRequest struct {
 type ModifyEbsDefaultKmsKeyIdRequest struct {
 	KmsKeyId *string
 	DryRun   *bool
+}
+
+// ModifyFleetRequest is the structure of that name in the API model.
+type ModifyFleetRequest struct {
+	DryRun                          *bool
+	ExcessCapacityTerminationPolicy *string
+	LaunchTemplateConfigs           []FleetLaunchTemplateConfigRequest
+	FleetId                         *string
+	TargetCapacitySpecification     *TargetCapacitySpecificationRequest
 }
 
 // ModifyImageAttributeRequest is the structure of that name in the API model.
@@ -1994,6 +2137,15 @@ type ModifySnapshotTierRequest struct {
 	DryRun      *bool
 }
 
+// ModifySpotFleetRequestRequest is the structure of that name in the API model.
+type ModifySpotFleetRequestRequest struct {
+	LaunchTemplateConfigs           []LaunchTemplateConfig
+	OnDemandTargetCapacity          *int
+	SpotFleetRequestId              *string
+	TargetCapacity                  *int
+	ExcessCapacityTerminationPolicy *string
+}
+
 // ModifySubnetAttributeRequest is the structure of that name in the API model.
 type ModifySubnetAttributeRequest struct {
 	AssignIpv6AddressOnCreation             *AttributeBooleanValue
@@ -2064,6 +2216,7 @@ type OnDemandOptionsRequest struct {
 	AllocationStrategy *string
 	SingleInstanceType *bool
 	MinTargetCapacity  *int
+	MaxTotalPrice      *string
 }
 
 // OperatorRequest is the structure of that name in the API model.
@@ -2236,6 +2389,46 @@ type RequestLaunchTemplateData struct {
 	NetworkPerformanceOptions         *LaunchTemplateNetworkPerformanceOptionsRequest
 }
 
+// RequestSpotFleetRequest is the structure of that name in the API model.
+type RequestSpotFleetRequest struct {
+	DryRun                 *bool
+	SpotFleetRequestConfig *SpotFleetRequestConfigData
+}
+
+// RequestSpotInstancesRequest is the structure of that name in the API model.
+type RequestSpotInstancesRequest struct {
+	LaunchSpecification          *RequestSpotLaunchSpecification
+	TagSpecifications            []TagSpecification
+	InstanceInterruptionBehavior *string
+	DryRun                       *bool
+	SpotPrice                    *string
+	ClientToken                  *string
+	InstanceCount                *int
+	Type                         *string
+	ValidFrom                    *time.Time
+	ValidUntil                   *time.Time
+}
+
+// RequestSpotLaunchSpecification is the structure of that name in the API model.
+type RequestSpotLaunchSpecification struct {
+	SecurityGroupIds    []string
+	SecurityGroups      []string
+	AddressingType      *string
+	BlockDeviceMappings []BlockDeviceMapping
+	EbsOptimized        *bool
+	IamInstanceProfile  *IamInstanceProfileSpecification
+	ImageId             *string
+	InstanceType        *string
+	KernelId            *string
+	KeyName             *string
+	Monitoring          *RunInstancesMonitoringEnabled
+	NetworkInterfaces   []InstanceNetworkInterfaceSpecification
+	Placement           *SpotPlacement
+	RamdiskId           *string
+	SubnetId            *string
+	UserData            *string
+}
+
 // ResetEbsDefaultKmsKeyIdRequest is the structure of that name in the API model.
 type ResetEbsDefaultKmsKeyIdRequest struct {
 	DryRun *bool
@@ -2326,7 +2519,8 @@ type RevokeSecurityGroupIngressRequest struct {
 
 // RunInstancesMonitoringEnabled is the structure of that name in the API model.
 type RunInstancesMonitoringEnabled struct {
-	Enabled *bool
+	MetricCategoryIds []string
+	Enabled           *bool
 }
 
 // RunInstancesRequest is the structure of that name in the API model.
@@ -2426,6 +2620,81 @@ type SnapshotDiskContainer struct {
 	UserBucket  *UserBucket
 }
 
+// SpotCapacityRebalance is the structure of that name in the API model.
+type SpotCapacityRebalance struct {
+	ReplacementStrategy *string
+	TerminationDelay    *int
+}
+
+// SpotFleetLaunchSpecification is the structure of that name in the API model.
+type SpotFleetLaunchSpecification struct {
+	AddressingType       *string
+	BlockDeviceMappings  []BlockDeviceMapping
+	EbsOptimized         *bool
+	IamInstanceProfile   *IamInstanceProfileSpecification
+	ImageId              *string
+	InstanceType         *string
+	KernelId             *string
+	KeyName              *string
+	Monitoring           *SpotFleetMonitoring
+	NetworkInterfaces    []InstanceNetworkInterfaceSpecification
+	Placement            *SpotPlacement
+	RamdiskId            *string
+	SpotPrice            *string
+	SubnetId             *string
+	UserData             *string
+	WeightedCapacity     *float64
+	TagSpecifications    []SpotFleetTagSpecification
+	InstanceRequirements *InstanceRequirements
+	SecurityGroups       []GroupIdentifier
+}
+
+// SpotFleetMonitoring is the structure of that name in the API model.
+type SpotFleetMonitoring struct {
+	Enabled *bool
+}
+
+// SpotFleetRequestConfigData is the structure of that name in the API model.
+type SpotFleetRequestConfigData struct {
+	AllocationStrategy               *string
+	OnDemandAllocationStrategy       *string
+	SpotMaintenanceStrategies        *SpotMaintenanceStrategies
+	ClientToken                      *string
+	ExcessCapacityTerminationPolicy  *string
+	FulfilledCapacity                *float64
+	OnDemandFulfilledCapacity        *float64
+	IamFleetRole                     *string
+	LaunchSpecifications             []SpotFleetLaunchSpecification
+	LaunchTemplateConfigs            []LaunchTemplateConfig
+	SpotPrice                        *string
+	TargetCapacity                   *int
+	OnDemandTargetCapacity           *int
+	OnDemandMaxTotalPrice            *string
+	SpotMaxTotalPrice                *string
+	TerminateInstancesWithExpiration *bool
+	Type                             *string
+	ValidFrom                        *time.Time
+	ValidUntil                       *time.Time
+	ReplaceUnhealthyInstances        *bool
+	InstanceInterruptionBehavior     *string
+	LoadBalancersConfig              *LoadBalancersConfig
+	InstancePoolsToUseCount          *int
+	Context                          *string
+	TargetCapacityUnitType           *string
+	TagSpecifications                []TagSpecification
+}
+
+// SpotFleetTagSpecification is the structure of that name in the API model.
+type SpotFleetTagSpecification struct {
+	ResourceType *string
+	Tags         []Tag
+}
+
+// SpotMaintenanceStrategies is the structure of that name in the API model.
+type SpotMaintenanceStrategies struct {
+	CapacityRebalance *SpotCapacityRebalance
+}
+
 // SpotMarketOptions is the structure of that name in the API model.
 type SpotMarketOptions struct {
 	MaxPrice                     *string
@@ -2442,9 +2711,16 @@ type SpotOptionsRequest struct {
 	InstanceInterruptionBehavior *string
 	InstancePoolsToUseCount      *int
 	SingleInstanceType           *bool
-	SingleAvailabilityZone       *bool
 	MinTargetCapacity            *int
 	MaxTotalPrice                *string
+}
+
+// SpotPlacement is the structure of that name in the API model.
+type SpotPlacement struct {
+	AvailabilityZone   *string
+	GroupName          *string
+	Tenancy            *string
+	AvailabilityZoneId *string
 }
 
 // StandbyVolumeAvailabilityZoneRequest is the structure of that name in the API model.
@@ -2488,8 +2764,10 @@ type TagSpecification struct {
 
 // TargetCapacitySpecificationRequest is the structure of that name in the API model.
 type TargetCapacitySpecificationRequest struct {
-	TotalTargetCapacity    *int
-	OnDemandTargetCapacity *int
+	TotalTargetCapacity       *int
+	OnDemandTargetCapacity    *int
+	SpotTargetCapacity        *int
+	DefaultTargetCapacityType *string
 }
 
 // TerminateInstancesRequest is the structure of that name in the API model.

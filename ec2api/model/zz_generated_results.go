@@ -29,6 +29,14 @@ type AccountAttributeValue struct {
 	AttributeValue *string
 }
 
+// ActiveInstance is the structure of that name in the API model.
+type ActiveInstance struct {
+	InstanceId            *string
+	InstanceType          *string
+	SpotInstanceRequestId *string
+	InstanceHealth        *string
+}
+
 // Address is the structure of that name in the API model.
 type Address struct {
 	AllocationId            *string
@@ -113,6 +121,12 @@ type AssociateVpcCidrBlockResult struct {
 // AssociatedKmsKey is the structure of that name in the API model.
 type AssociatedKmsKey struct {
 	KmsKeyId *string
+}
+
+// AttachNetworkInterfaceResult is the structure of that name in the API model.
+type AttachNetworkInterfaceResult struct {
+	AttachmentId     *string
+	NetworkCardIndex *int
 }
 
 // AttachmentEnaSrdSpecification is the structure of that name in the API model.
@@ -230,6 +244,42 @@ type CancelImportTaskResult struct {
 	State         *string
 }
 
+// CancelSpotFleetRequestsError is the structure of that name in the API model.
+type CancelSpotFleetRequestsError struct {
+	Code    *string
+	Message *string
+}
+
+// CancelSpotFleetRequestsErrorItem is the structure of that name in the API model.
+type CancelSpotFleetRequestsErrorItem struct {
+	Error              *CancelSpotFleetRequestsError
+	SpotFleetRequestId *string
+}
+
+// CancelSpotFleetRequestsResponse is the structure of that name in the API model.
+type CancelSpotFleetRequestsResponse struct {
+	SuccessfulFleetRequests   []CancelSpotFleetRequestsSuccessItem
+	UnsuccessfulFleetRequests []CancelSpotFleetRequestsErrorItem
+}
+
+// CancelSpotFleetRequestsSuccessItem is the structure of that name in the API model.
+type CancelSpotFleetRequestsSuccessItem struct {
+	CurrentSpotFleetRequestState  *string
+	PreviousSpotFleetRequestState *string
+	SpotFleetRequestId            *string
+}
+
+// CancelSpotInstanceRequestsResult is the structure of that name in the API model.
+type CancelSpotInstanceRequestsResult struct {
+	CancelledSpotInstanceRequests []CancelledSpotInstanceRequest
+}
+
+// CancelledSpotInstanceRequest is the structure of that name in the API model.
+type CancelledSpotInstanceRequest struct {
+	SpotInstanceRequestId *string
+	State                 *string
+}
+
 // CapacityReservationOptions is the structure of that name in the API model.
 type CapacityReservationOptions struct {
 	UsageStrategy *string
@@ -245,6 +295,16 @@ type CapacityReservationSpecificationResponse struct {
 type CapacityReservationTargetResponse struct {
 	CapacityReservationId               *string
 	CapacityReservationResourceGroupArn *string
+}
+
+// ClassicLoadBalancer is the structure of that name in the API model.
+type ClassicLoadBalancer struct {
+	Name *string
+}
+
+// ClassicLoadBalancersConfig is the structure of that name in the API model.
+type ClassicLoadBalancersConfig struct {
+	ClassicLoadBalancers []ClassicLoadBalancer
 }
 
 // ConnectionTrackingConfiguration is the structure of that name in the API model.
@@ -607,6 +667,22 @@ type DescribeFleetError struct {
 	ErrorMessage               *string
 }
 
+// DescribeFleetHistoryResult is the structure of that name in the API model.
+type DescribeFleetHistoryResult struct {
+	HistoryRecords    []HistoryRecordEntry
+	LastEvaluatedTime *time.Time
+	NextToken         *string
+	FleetId           *string
+	StartTime         *time.Time
+}
+
+// DescribeFleetInstancesResult is the structure of that name in the API model.
+type DescribeFleetInstancesResult struct {
+	ActiveInstances []ActiveInstance
+	NextToken       *string
+	FleetId         *string
+}
+
 // DescribeFleetsInstances is the structure of that name in the API model.
 type DescribeFleetsInstances struct {
 	LaunchTemplateAndOverrides *LaunchTemplateAndOverridesResponse
@@ -772,6 +848,40 @@ type DescribeSnapshotTierStatusResult struct {
 type DescribeSnapshotsResult struct {
 	NextToken *string
 	Snapshots []Snapshot
+}
+
+// DescribeSpotFleetInstancesResponse is the structure of that name in the API model.
+type DescribeSpotFleetInstancesResponse struct {
+	ActiveInstances    []ActiveInstance
+	NextToken          *string
+	SpotFleetRequestId *string
+}
+
+// DescribeSpotFleetRequestHistoryResponse is the structure of that name in the API model.
+type DescribeSpotFleetRequestHistoryResponse struct {
+	HistoryRecords     []HistoryRecord
+	LastEvaluatedTime  *time.Time
+	NextToken          *string
+	SpotFleetRequestId *string
+	StartTime          *time.Time
+}
+
+// DescribeSpotFleetRequestsResponse is the structure of that name in the API model.
+type DescribeSpotFleetRequestsResponse struct {
+	NextToken               *string
+	SpotFleetRequestConfigs []SpotFleetRequestConfig
+}
+
+// DescribeSpotInstanceRequestsResult is the structure of that name in the API model.
+type DescribeSpotInstanceRequestsResult struct {
+	SpotInstanceRequests []SpotInstanceRequest
+	NextToken            *string
+}
+
+// DescribeSpotPriceHistoryResult is the structure of that name in the API model.
+type DescribeSpotPriceHistoryResult struct {
+	NextToken        *string
+	SpotPriceHistory []SpotPrice
 }
 
 // DescribeStoreImageTasksResult is the structure of that name in the API model.
@@ -1150,6 +1260,13 @@ type EnclaveOptions struct {
 	Enabled *bool
 }
 
+// EventInformation is the structure of that name in the API model.
+type EventInformation struct {
+	EventDescription *string
+	EventSubType     *string
+	InstanceId       *string
+}
+
 // ExportImageResult is the structure of that name in the API model.
 type ExportImageResult struct {
 	Description       *string
@@ -1239,13 +1356,6 @@ type FleetLaunchTemplateOverrides struct {
 	ImageId              *string
 	BlockDeviceMappings  []BlockDeviceMappingResponse
 	AvailabilityZoneId   *string
-}
-
-// FleetLaunchTemplateSpecification is the structure of that name in the API model.
-type FleetLaunchTemplateSpecification struct {
-	LaunchTemplateId   *string
-	LaunchTemplateName *string
-	Version            *string
 }
 
 // FleetSpotCapacityRebalance is the structure of that name in the API model.
@@ -1353,15 +1463,23 @@ type GpuInfo struct {
 	TotalGpuMemoryInMiB *int
 }
 
-// GroupIdentifier is the structure of that name in the API model.
-type GroupIdentifier struct {
-	GroupId   *string
-	GroupName *string
-}
-
 // HibernationOptions is the structure of that name in the API model.
 type HibernationOptions struct {
 	Configured *bool
+}
+
+// HistoryRecord is the structure of that name in the API model.
+type HistoryRecord struct {
+	EventInformation *EventInformation
+	EventType        *string
+	Timestamp        *time.Time
+}
+
+// HistoryRecordEntry is the structure of that name in the API model.
+type HistoryRecordEntry struct {
+	EventInformation *EventInformation
+	EventType        *string
+	Timestamp        *time.Time
 }
 
 // IamInstanceProfile is the structure of that name in the API model.
@@ -2043,6 +2161,25 @@ type KeyPairInfo struct {
 	KeyFingerprint *string
 }
 
+// LaunchSpecification is the structure of that name in the API model.
+type LaunchSpecification struct {
+	UserData            *string
+	AddressingType      *string
+	BlockDeviceMappings []BlockDeviceMapping
+	EbsOptimized        *bool
+	IamInstanceProfile  *IamInstanceProfileSpecification
+	ImageId             *string
+	InstanceType        *string
+	KernelId            *string
+	KeyName             *string
+	NetworkInterfaces   []InstanceNetworkInterfaceSpecification
+	Placement           *SpotPlacement
+	RamdiskId           *string
+	SubnetId            *string
+	SecurityGroups      []GroupIdentifier
+	Monitoring          *RunInstancesMonitoringEnabled
+}
+
 // LaunchTemplate is the structure of that name in the API model.
 type LaunchTemplate struct {
 	LaunchTemplateId     *string
@@ -2287,6 +2424,12 @@ type ListVolumesInRecycleBinResult struct {
 	NextToken *string
 }
 
+// LoadBalancersConfig is the structure of that name in the API model.
+type LoadBalancersConfig struct {
+	ClassicLoadBalancersConfig *ClassicLoadBalancersConfig
+	TargetGroupsConfig         *TargetGroupsConfig
+}
+
 // LockSnapshotResult is the structure of that name in the API model.
 type LockSnapshotResult struct {
 	SnapshotId             *string
@@ -2360,6 +2503,11 @@ type ModifyEbsDefaultKmsKeyIdResult struct {
 	KmsKeyId *string
 }
 
+// ModifyFleetResult is the structure of that name in the API model.
+type ModifyFleetResult struct {
+	Return *bool
+}
+
 // ModifyInstanceCpuOptionsResult is the structure of that name in the API model.
 type ModifyInstanceCpuOptionsResult struct {
 	InstanceId           *string
@@ -2416,6 +2564,11 @@ type ModifySecurityGroupRulesResult struct {
 type ModifySnapshotTierResult struct {
 	SnapshotId       *string
 	TieringStartTime *time.Time
+}
+
+// ModifySpotFleetRequestResponse is the structure of that name in the API model.
+type ModifySpotFleetRequestResponse struct {
+	Return *bool
 }
 
 // ModifyVolumeResult is the structure of that name in the API model.
@@ -2790,6 +2943,16 @@ type ReplaceRouteTableAssociationResult struct {
 	AssociationState *RouteTableAssociationState
 }
 
+// RequestSpotFleetResponse is the structure of that name in the API model.
+type RequestSpotFleetResponse struct {
+	SpotFleetRequestId *string
+}
+
+// RequestSpotInstancesResult is the structure of that name in the API model.
+type RequestSpotInstancesResult struct {
+	SpotInstanceRequests []SpotInstanceRequest
+}
+
 // Reservation is the structure of that name in the API model.
 type Reservation struct {
 	ReservationId *string
@@ -3121,6 +3284,53 @@ type SnapshotTierStatus struct {
 	RestoreExpiryTime                *time.Time
 }
 
+// SpotFleetRequestConfig is the structure of that name in the API model.
+type SpotFleetRequestConfig struct {
+	ActivityStatus         *string
+	CreateTime             *time.Time
+	SpotFleetRequestConfig *SpotFleetRequestConfigData
+	SpotFleetRequestId     *string
+	SpotFleetRequestState  *string
+	Tags                   []Tag
+}
+
+// SpotInstanceRequest is the structure of that name in the API model.
+type SpotInstanceRequest struct {
+	ActualBlockHourlyPrice       *string
+	AvailabilityZoneGroup        *string
+	BlockDurationMinutes         *int
+	CreateTime                   *time.Time
+	Fault                        *SpotInstanceStateFault
+	InstanceId                   *string
+	LaunchGroup                  *string
+	LaunchSpecification          *LaunchSpecification
+	LaunchedAvailabilityZone     *string
+	LaunchedAvailabilityZoneId   *string
+	ProductDescription           *string
+	SpotInstanceRequestId        *string
+	SpotPrice                    *string
+	State                        *string
+	Status                       *SpotInstanceStatus
+	Tags                         []Tag
+	Type                         *string
+	ValidFrom                    *time.Time
+	ValidUntil                   *time.Time
+	InstanceInterruptionBehavior *string
+}
+
+// SpotInstanceStateFault is the structure of that name in the API model.
+type SpotInstanceStateFault struct {
+	Code    *string
+	Message *string
+}
+
+// SpotInstanceStatus is the structure of that name in the API model.
+type SpotInstanceStatus struct {
+	Code       *string
+	Message    *string
+	UpdateTime *time.Time
+}
+
 // SpotOptions is the structure of that name in the API model.
 type SpotOptions struct {
 	AllocationStrategy           *string
@@ -3131,6 +3341,16 @@ type SpotOptions struct {
 	SingleAvailabilityZone       *bool
 	MinTargetCapacity            *int
 	MaxTotalPrice                *string
+}
+
+// SpotPrice is the structure of that name in the API model.
+type SpotPrice struct {
+	AvailabilityZone   *string
+	AvailabilityZoneId *string
+	InstanceType       *string
+	ProductDescription *string
+	SpotPrice          *string
+	Timestamp          *time.Time
 }
 
 // StandbyVolumeAvailabilityZone is the structure of that name in the API model.
@@ -3229,6 +3449,16 @@ type TargetCapacitySpecification struct {
 	SpotTargetCapacity        *int
 	DefaultTargetCapacityType *string
 	TargetCapacityUnitType    *string
+}
+
+// TargetGroup is the structure of that name in the API model.
+type TargetGroup struct {
+	Arn *string
+}
+
+// TargetGroupsConfig is the structure of that name in the API model.
+type TargetGroupsConfig struct {
+	TargetGroups []TargetGroup
 }
 
 // TerminateInstancesResult is the structure of that name in the API model.

@@ -184,6 +184,24 @@ func (c *cloud) input(action, when string) object {
 	case "ec2:DeleteFleets":
 		id := c.must(c.root, "ec2:CreateFleet", c.fleet(object{})).field("fleetId")
 		return object{"FleetIds": []any{id}, "TerminateInstances": true}
+	case "ec2:ModifyFleet":
+		in := c.input("ec2:CreateFleet", when)
+		in["Type"] = "maintain"
+		return object{"FleetId": c.must(c.root, "ec2:CreateFleet", in).field("fleetId")}
+	case "ec2:RequestSpotInstances":
+		return object{"LaunchSpecification": with(role, "IamInstanceProfile", profile, object{"ImageId": c.image()})}
+	case "ec2:RequestSpotFleet":
+		return object{"SpotFleetRequestConfig": object{
+			"IamFleetRole":   c.must(c.root, "iam:GetRole", object{"RoleName": "passed"}).field("Arn"),
+			"TargetCapacity": 1, "LaunchSpecifications": []any{object{"ImageId": c.image()}},
+		}}
+	case "ec2:ModifySpotFleetRequest", "ec2:CancelSpotFleetRequests":
+		id := c.must(c.root, "ec2:RequestSpotFleet", c.input("ec2:RequestSpotFleet", when)).field("spotFleetRequestId")
+		c.await("ec2:DescribeSpotFleetInstances", object{"SpotFleetRequestId": id}, "<instanceId>")
+		if action == "ec2:ModifySpotFleetRequest" {
+			return object{"SpotFleetRequestId": id}
+		}
+		return object{"SpotFleetRequestIds": []any{id}, "TerminateInstances": true}
 	case "ec2:EnableFastLaunch":
 		return object{"ImageId": c.image()}
 	case "ec2:DeregisterImage":

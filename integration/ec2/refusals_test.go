@@ -129,8 +129,8 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 		{"an unknown key of a disk",
 			ebs(&types.EbsBlockDevice{Encrypted: aws.Bool(true), KmsKeyId: aws.String("alias/none")}),
 			"InvalidKMSKey.NotFound"},
-		{"a spot instance", run(func(in *ec2.RunInstancesInput) {
-			in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeSpot}
+		{"a capacity block", run(func(in *ec2.RunInstancesInput) {
+			in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeCapacityBlock}
 		}), "UnsupportedOperation"},
 		{"a dedicated host", run(func(in *ec2.RunInstancesInput) {
 			in.Placement = &types.Placement{Tenancy: types.TenancyDedicated}

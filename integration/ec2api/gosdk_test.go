@@ -181,7 +181,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 		refused(t, err, "InvalidVpcPeeringConnectionID.NotFound")
 		_, err = c.DescribeFlowLogs(ctx, &ec2.DescribeFlowLogsInput{Filter: []types.Filter{filter("nonsense", "x")}})
 		refused(t, err, "InvalidParameterValue")
-		_, err = c.ModifyFleet(ctx, &ec2.ModifyFleetInput{FleetId: aws.String("fleet-1")})
+		_, err = c.ModifyHosts(ctx, &ec2.ModifyHostsInput{HostIds: []string{"h-1"}})
 		refused(t, err, "UnsupportedOperation")
 	})
 

@@ -25,6 +25,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 	victim.disks()
 	victim.storedImage()
 	victim.recycleBin()
+	victim.idleFleets()
 	f := &fixture{
 		t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory", ""), names: maps.Clone(victim.names),
 	}
@@ -36,6 +37,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 	f.disks()
 	f.storedImage()
 	f.recycleBin()
+	f.idleFleets()
 	before, pairs := victim.state(t), 0
 	ask := func(form string) string {
 		reply, _ := f.ask(t, f.owner, form)

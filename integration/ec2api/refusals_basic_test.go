@@ -8,10 +8,11 @@ import (
 // noDryRun are actions whose requests have no DryRun.
 var noDryRun = names(`AssignPrivateIpAddresses AssociateVpcCidrBlock DisassociateVpcCidrBlock ModifySubnetAttribute ModifyVpcAttribute ModifyInstancePlacement
 	AssociateIamInstanceProfile DescribeIamInstanceProfileAssociations DisassociateIamInstanceProfile ReplaceIamInstanceProfileAssociation
-	CancelExportTask UnassignPrivateIpAddresses`)
+	ModifySpotFleetRequest CancelExportTask UnassignPrivateIpAddresses`)
 
 // noFilters are Describe actions without filters. (Those of DescribeImportImageTasks are called Filters.)
-var noFilters = names(`DescribeConversionTasks DescribeAccountAttributes DescribeAddressesAttribute DescribeImageAttribute DescribeImportImageTasks DescribeInstanceAttribute
+var noFilters = names(`DescribeFleetHistory DescribeSpotFleetInstances DescribeSpotFleetRequestHistory DescribeSpotFleetRequests
+	DescribeConversionTasks DescribeAccountAttributes DescribeAddressesAttribute DescribeImageAttribute DescribeImportImageTasks DescribeInstanceAttribute
 	DescribeNetworkInterfaceAttribute DescribeImportSnapshotTasks DescribeSnapshotAttribute DescribeVolumeAttribute DescribeVpcAttribute`)
 
 func names(list string) map[string]bool {

@@ -136,7 +136,7 @@ var computeRefusals = map[string]refusals{
 		{"Placement.GroupName=hers", "InvalidPlacementGroup.Unknown", ""},
 		{"Placement.GroupName=there&Placement.PartitionNumber=1", "InvalidParameterValue", "no partition 1"},
 		{"Placement.Tenancy=dedicated", "UnsupportedOperation", ""},
-		{"InstanceMarketOptions.MarketType=spot", "UnsupportedOperation", ""},
+		{"InstanceMarketOptions.MarketType=capacity-block", "UnsupportedOperation", ""},
 		{"LaunchTemplate.LaunchTemplateName=none", "InvalidLaunchTemplateName.NotFoundException", ""},
 		{"LaunchTemplate.LaunchTemplateId={lt}&LaunchTemplate.Version=9", "InvalidLaunchTemplateId.VersionNotFound",
 			""},

@@ -53,6 +53,7 @@ var kinds = map[string]struct{ malformed, absent string }{
 	"vpc-cidr-assoc": {"InvalidVpcCidrBlockAssociationId.Malformed", "InvalidVpcCidrBlockAssociationID.NotFound"},
 	"iip-assoc":      {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
 	"pg":             {"InvalidParameterValue", "InvalidPlacementGroup.Unknown"},
+	"sir":            {"InvalidSpotInstanceRequestID.Malformed", "InvalidSpotInstanceRequestID.NotFound"},
 	"lt":             {"InvalidLaunchTemplateId.Malformed", "InvalidLaunchTemplateId.NotFound"},
 	"key":            {"InvalidKeyPair.Malformed", "InvalidKeyPair.NotFound"},
 	"import-ami":     {"InvalidConversionTaskId.Malformed", "InvalidConversionTaskId.Malformed"},
@@ -128,7 +129,7 @@ func (r *refusals) cases(f *fixture) []bad {
 func allRefusals() map[string]refusals {
 	tables := map[string]refusals{}
 	for _, area := range []map[string]refusals{
-		basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals,
+		basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals, fleetRefusals,
 	} {
 		maps.Copy(tables, area)
 	}

@@ -25,6 +25,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	f.disks()
 	f.storedImage()
 	f.recycleBin()
+	f.idleFleets()
 	built, _ := actions(t)
 	tables, types := allRefusals(), readParameters(t)
 	empty := emptyActions(t)
@@ -94,6 +95,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 // checks all actions, but with resources that do not exist.
 func (f *fixture) checkRights(t *testing.T, action, good, want string) {
 	rights := "ec2:" + action + " iam:PassRole s3:* " + map[string]string{
+		"RequestSpotInstances": "ec2:RunInstances", "RequestSpotFleet": "ec2:RunInstances",
 		"CreateFleet": "ec2:RunInstances", "DeleteFleets": "ec2:TerminateInstances",
 		"EnableFastLaunch": "ec2:RunInstances", "CreateStoreImageTask": "ebs:ListSnapshotBlocks ebs:GetSnapshotBlock",
 	}[action]
@@ -256,4 +258,16 @@ func (f *fixture) storedImage() {
 	f.names["stored"] = f.made(f.owner, "CreateStoreImageTask&ImageId={registered}&Bucket={bucket}", "objectKey")
 	f.shows(f.owner, "DescribeStoreImageTasks", "storeTaskState", "Completed")
 	f.names["secret"] = f.made(f.owner, "RegisterImage&Name=secret&"+rootFrom+"{sealed}", "imageId")
+}
+
+// idleFleets creates requests of each kind that launch nothing, and gives an instance a second interface.
+func (f *fixture) idleFleets() {
+	f.names["fleet"] = f.made(f.owner, "CreateFleet&"+fleetOf+"0", "fleetId")
+	f.names["sfr"] = f.made(f.owner, "RequestSpotFleet&"+spotFleetOf+"0", "spotFleetRequestId")
+	f.names["sir"] = f.made(f.owner, "RequestSpotInstances&ValidFrom=2100-01-01T00:00:00Z&"+spotOf,
+		"spotInstanceRequestId")
+	eni := f.made(f.owner, "CreateNetworkInterface&SubnetId={subnet2}", "networkInterfaceId")
+	f.names["secondattachment"] = f.made(f.owner,
+		"AttachNetworkInterface&InstanceId={kept}&DeviceIndex=1&NetworkInterfaceId="+eni, "attachmentId")
+	f.shows(f.owner, attachmentOf+eni, "status", "attached")
 }

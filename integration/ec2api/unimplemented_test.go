@@ -117,7 +117,6 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 
 		"DescribePlacementGroups&GroupName.1=a":                  "InvalidPlacementGroup.Unknown",
 		"DescribePlacementGroups&GroupId.1=pg-0123456789abcdef0": "InvalidPlacementGroup.Unknown",
-		"DescribeFleetInstances&FleetId=fleet-1":                 "InvalidFleetId.NotFound",
 
 		"DescribeVpcEndpointServiceConfigurations&ServiceId.1=vpce-svc-1": "InvalidVpcEndpointServiceId.NotFound",
 
@@ -131,7 +130,6 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 		"DescribeVpcPeeringConnections&VpcPeeringConnectionId.1=pcx-1":   "InvalidVpcPeeringConnectionID.NotFound",
 		"DescribeIpamPools&IpamPoolId.1=ipam-pool-1":                     "InvalidIpamPoolId.NotFound",
 		"DescribeHosts&HostId.1=h-1":                                     "InvalidHostID.NotFound",
-		"DescribeSpotInstanceRequests&SpotInstanceRequestId.1=sir-1":     "InvalidSpotInstanceRequestID.NotFound",
 		"GetSubnetCidrReservations&SubnetId=subnet-0123456789abcdef0":    "InvalidSubnetID.NotFound",
 		"DescribeSecurityGroupReferences&GroupId.1=sg-0123456789abcdef0": "InvalidGroup.NotFound",
 		"DescribeVolumesModifications&VolumeId.1=vol-0123456789abcdef0":  "InvalidVolumeModification.NotFound",

@@ -123,7 +123,7 @@ func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	c.bad("unsigned", get(regions), 403, "MissingAuthenticationToken")
 	c.bad("no action", v4(post("Version=2016-11-15"), "us-east-1", "ec2"), 400, "MissingAction")
 	c.bad("no such action", v4(post("Action=MakeCoffee&Version=2016-11-15"), "us-east-1", "ec2"), 400, "InvalidAction")
-	c.bad("not built", v4(post("Action=ModifyFleet&Version=2016-11-15"), "us-east-1", "ec2"), 400,
+	c.bad("not built", v4(post("Action=ModifyHosts&Version=2016-11-15"), "us-east-1", "ec2"), 400,
 		"UnsupportedOperation")
 	c.bad("unknown parameter", v4(post(regions+"&Colour=red"), "us-east-1", "ec2"), 400, "UnknownParameter")
 	c.bad("bad escape", v4(post(regions+"&RegionName.1=%"), "us-east-1", "ec2"), 400, "MalformedQueryString")

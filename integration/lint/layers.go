@@ -63,6 +63,9 @@ var layers = map[string][]string{
 		"core/tags"},
 	"core/launch": {"core/compute", "core/compute/...", "core/controlstore", "core/ec2policy", "core/errs",
 		"core/idempotency", "core/ids", "core/instancetype", "core/launchtemplate", "core/network", "core/tags"},
+	"core/fleet": {"core/budget", "core/compute/records", "core/controller", "core/controlstore", "core/ec2policy",
+		"core/errs", "core/iam", "core/idempotency", "core/ids", "core/launch", "core/quota", "core/tags",
+		"storage/kv"},
 	"core/launchtemplate": {"core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency",
 		"core/ids", "core/tags", "storage/keys", "storage/kv"},
 

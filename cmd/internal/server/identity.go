@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/delivery"
+	"github.com/aureole-cloud/aureole/core/fleet"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
@@ -43,7 +44,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.masterKey = &masterkey.Rotator{
 		Keyring: s.node.Keyring(),
 		Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(),
-			launchtemplate.Sealed(), image.Sealed()),
+			launchtemplate.Sealed(), image.Sealed(), fleet.Sealed()),
 	}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil

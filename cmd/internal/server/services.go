@@ -22,6 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/fleet"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/core/launch"
@@ -74,20 +75,24 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store, s.sealer)
 	s.background("user data", func(ctx context.Context) { templates.RunSealer(ctx, c.Logger, &s.controllers) })
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
-	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, templates)
+	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, fleet.TagOwner{}, templates)
 	policy := ec2policy.New(ec2policy.Config{
 		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.networks, KeyPairs: pairs,
 		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
 	})
 	s.ec2Policy = policy
 	launcher := launch.NewService(launch.Config{
-		Policy: policy, Templates: templates, Network: s.networks,
+		Policy: policy, Templates: templates, Network: s.networks, Types: s.types,
 		Compute: s.compute.Instances, Images: s.compute.Images,
 	})
+	fleets := fleet.NewService(fleet.Config{
+		Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Launch: launcher,
+	})
+	s.background("fleets", func(ctx context.Context) { fleets.Run(ctx, c.Logger, &s.controllers) })
 	return ec2api.New(ec2api.Config{
 		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
 		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,
 		Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
-		CheckHypervisor: s.compute.Records.CheckHypervisor,
+		CheckHypervisor: s.compute.Records.CheckHypervisor, Fleets: fleets,
 	})
 }

@@ -38,7 +38,7 @@ refused("InvalidKeyPair.Duplicate", client.create_key_pair, KeyName="boto3")
 refused("DryRunOperation", client.create_key_pair, KeyName="dry", DryRun=True)
 refused("InvalidVpcID.NotFound", client.describe_vpcs, VpcIds=["vpc-0123456789abcdef0"])
 refused("InvalidParameterValue", client.describe_vpcs, Filters=[{"Name": "colour", "Values": ["red"]}])
-refused("InvalidFleetId.NotFound", client.describe_fleet_history, FleetId="fleet-1", StartTime="2026-01-01T00:00:00Z")
+refused("InvalidFleetId.Malformed", client.describe_fleet_history, FleetId="fleet-1", StartTime="2026-01-01T00:00:00Z")
 refused("UnsupportedOperation", client.create_transit_gateway)
 
 client.delete_tags(Resources=[vpc.id], Tags=[{"Key": "empty"}, {"Key": "Name", "Value": "mäin"}])

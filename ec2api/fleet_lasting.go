@@ -1,0 +1,241 @@
+package ec2api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/fleet"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/ec2api/filter"
+	"github.com/aureole-cloud/aureole/ec2api/model"
+)
+
+// This file has the EC2 Fleets of the types request and maintain, and what they share with Spot Fleets.
+
+func (s *Server) createLastingFleet(
+	ctx context.Context, c *Call, kind ids.Kind, spec fleet.Spec, taggable ...string,
+) (*string, error) {
+	set, err := tagsFor(c.common.TagSpecifications, kind.Names().Type, taggable...)
+	if err != nil {
+		return nil, err
+	}
+	made, err := s.cfg.Fleets.Create(ctx,
+		fleet.Request{Spec: spec, Caller: s.caller(c), Token: c.Token(), Kind: kind, Count: 1, Tags: set})
+	if err != nil {
+		return nil, s.encodeDenial(c, err)
+	}
+	return &made[0], nil
+}
+
+// lastingFleet returns a fleet that package fleet keeps. It refuses an instant fleet.
+func (s *Server) lastingFleet(ctx context.Context, c *Call, kind ids.Kind, id string) (*fleet.Fleet, error) {
+	if err := ids.Require(kind, id); err != nil {
+		return nil, err
+	}
+	f, err := s.cfg.Fleets.Get(ctx, c.Account(), id)
+	if errs.KindOf(err) == errs.NotFound && s.cfg.Tags.Check(ctx, c.Account(), id) == nil {
+		err = queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action)
+	}
+	return f, err
+}
+
+// fleetSource returns a source of the account's fleets of one kind, in the form that encode gives them.
+func fleetSource[T any](
+	ctx context.Context, s *Server, c *Call, kind ids.Kind, encode func(*fleet.Fleet) (T, error),
+) *source[T] {
+	return &source[T]{
+		walk: func(after string, yield func(T) bool) error {
+			return s.cfg.Fleets.Each(ctx, c.Account(), kind, after, func(f *fleet.Fleet) (bool, error) {
+				item, err := encode(f)
+				return err == nil && yield(item), err
+			})
+		},
+		find: findEach(func(id string) (item T, _ error) {
+			f, err := s.cfg.Fleets.Get(ctx, c.Account(), id)
+			if err != nil {
+				return item, err
+			}
+			return encode(f)
+		}),
+	}
+}
+
+// findEach returns the function find of a source, given a function that reads one item.
+func findEach[T any](get func(id string) (T, error)) func([]string, func(T) bool) error {
+	return func(list []string, yield func(T) bool) error {
+		for _, id := range list {
+			if item, err := get(id); errs.KindOf(err) != errs.NotFound && (err != nil || !yield(item)) {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// fleetStatus returns the state and the activity of a fleet. ended is the action's word for it: deleted or cancelled.
+func fleetStatus(f *fleet.Fleet, ended string) (state, activity *string) {
+	state, activity = new("active"), new("fulfilled")
+	if f.End != "" {
+		*state = endedState(ended, len(f.Members) > 0, f.Terminating)
+	}
+	switch {
+	case f.End == "" && f.Problem != nil:
+		*activity = "error"
+	case f.End == "" && (f.Missing(false) > 0 || f.Missing(true) > 0):
+		*activity = "pending_fulfillment"
+	case slices.ContainsFunc(f.Members, func(m fleet.Member) bool { return m.Leaving }):
+		*activity = "pending_termination"
+	}
+	return state, activity
+}
+
+func endedState(ended string, hasInstances, terminating bool) string {
+	switch {
+	case !hasInstances:
+		return ended
+	case terminating:
+		return ended + "_terminating"
+	}
+	return ended + "_running"
+}
+
+func encodeLastingFleet(f *fleet.Fleet) (out model.FleetData, _ error) {
+	in, err := decodeParams[model.CreateFleetRequest](launch.Parameters{
+		"Type": maintain, "ExcessCapacityTerminationPolicy": "termination", "ReplaceUnhealthyInstances": "false",
+		"TerminateInstancesWithExpiration": "false", "TargetCapacitySpecification.DefaultTargetCapacityType": onDemand,
+		onDemandTarget: "0", spotTarget: "0",
+	}.Override(f.Description))
+	if err := errors.Join(err, copyMembers(&out, in)); err != nil {
+		return out, err
+	}
+	out.FleetId, out.CreateTime, out.Tags = &f.ID, &f.Created, encodeTags(f.Tags)
+	out.FleetState, out.ActivityStatus = fleetStatus(f, "deleted")
+	out.FulfilledCapacity = new(f.Fulfilled(false) + f.Fulfilled(true))
+	out.FulfilledOnDemandCapacity = new(f.Fulfilled(false))
+	return out, nil
+}
+
+// The parameters for the parts of a fleet's capacity.
+const (
+	onDemandTarget = "TargetCapacitySpecification.OnDemandTargetCapacity"
+	spotTarget     = "TargetCapacitySpecification.SpotTargetCapacity"
+)
+
+func (s *Server) modifyFleet(
+	ctx context.Context, c *Call, in *model.ModifyFleetRequest,
+) (*model.ModifyFleetResult, error) {
+	err := s.modifyLastingFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
+		if t := in.TargetCapacitySpecification; t != nil { // the parts that the request leaves out shrink to fit
+			rest := *t.TotalTargetCapacity - model.Val(t.OnDemandTargetCapacity) - model.Val(t.SpotTargetCapacity)
+			for _, name := range []string{onDemandTarget, spotTarget} {
+				if part, err := strconv.Atoi(p[name]); err == nil && c.first(name) == "" {
+					p[name], rest = strconv.Itoa(max(0, min(part, rest))), rest-part
+				}
+			}
+		}
+		return decodeFleet(p)
+	})
+	return &model.ModifyFleetResult{Return: new(true)}, err
+}
+
+// modifyLastingFleet merges the parameters of a call over those that a fleet was requested with.
+func (s *Server) modifyLastingFleet(
+	ctx context.Context, c *Call, kind ids.Kind, id string, decode func(launch.Parameters) (fleet.Spec, error),
+) error {
+	if _, err := s.lastingFleet(ctx, c, kind, id); err != nil {
+		return err
+	}
+	change := c.params()
+	change.Put("LaunchTemplateConfigs", change.Take("LaunchTemplateConfig"))
+	return s.encodeDenial(c, s.cfg.Fleets.Modify(ctx, s.caller(c), id, func(old fleet.Spec) (fleet.Spec, error) {
+		return decode(old.Description.Override(change))
+	}))
+}
+
+var fleetInstanceFilters = filter.Set[model.ActiveInstance]{
+	Fields: filter.Fields[model.ActiveInstance](filterNames("DescribeFleetInstances"), nil),
+}
+
+func (s *Server) describeFleetInstances(
+	ctx context.Context, c *Call, in *model.DescribeFleetInstancesRequest,
+) (*model.DescribeFleetInstancesResult, error) {
+	page, next, err := s.activeInstances(ctx, c, ids.Fleet, *in.FleetId)
+	return &model.DescribeFleetInstancesResult{FleetId: in.FleetId, ActiveInstances: page, NextToken: next}, err
+}
+
+// activeInstances returns a page of the instances of a fleet that are not terminated.
+func (s *Server) activeInstances(
+	ctx context.Context, c *Call, kind ids.Kind, id string,
+) ([]model.ActiveInstance, *string, error) {
+	f, err := s.lastingFleet(ctx, c, kind, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	items := []model.ActiveInstance{}
+	for _, m := range f.Members {
+		item := model.ActiveInstance{
+			InstanceId: &m.ID, InstanceType: &m.Type, SpotInstanceRequestId: orNil(m.SpotRequest),
+		}
+		if m.Unhealthy {
+			item.InstanceHealth = new("unhealthy")
+		} else if f.ReplaceUnhealthy {
+			item.InstanceHealth = new("healthy")
+		}
+		items = append(items, item)
+	}
+	return listing[model.ActiveInstance]{
+		items: items, filters: fleetInstanceFilters, id: func(i *model.ActiveInstance) string { return *i.InstanceId },
+	}.page(c)
+}
+
+// fleetEventTypes maps the types of events to their names for EC2 Fleets.
+var fleetEventTypes = map[string]string{
+	fleet.FleetChange: "fleet-change", fleet.InstanceChange: "instance-change", fleet.Failure: "service-error",
+}
+
+func (s *Server) describeFleetHistory(
+	ctx context.Context, c *Call, in *model.DescribeFleetHistoryRequest,
+) (*model.DescribeFleetHistoryResult, error) {
+	page, next, err := s.fleetHistory(ctx, c, ids.Fleet, *in.FleetId, *in.StartTime)
+	out := &model.DescribeFleetHistoryResult{FleetId: in.FleetId, StartTime: in.StartTime, NextToken: next}
+	if next == nil {
+		out.LastEvaluatedTime = &c.Time
+	}
+	return out, cmp.Or(err, copyMembers(&out.HistoryRecords, page))
+}
+
+// fleetHistory returns a page of the events of a fleet since start, of the call's EventType if it has one.
+func (s *Server) fleetHistory(
+	ctx context.Context, c *Call, kind ids.Kind, id string, start time.Time,
+) ([]model.HistoryRecord, *string, error) {
+	f, err := s.lastingFleet(ctx, c, kind, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	l := listing[fleet.Event]{id: func(e *fleet.Event) string { return fmt.Sprintf("%012d", e.Number) }}
+	for _, e := range f.History {
+		if kind == ids.Fleet {
+			e.Type, e.SubType = fleetEventTypes[e.Type], strings.Replace(e.SubType, "cancelled", "deleted", 1)
+		}
+		if !e.Time.Before(start) && cmp.Or(c.first("EventType"), e.Type) == e.Type {
+			l.items = append(l.items, e)
+		}
+	}
+	page, next, err := l.page(c)
+	out := make([]model.HistoryRecord, len(page))
+	for n, e := range page {
+		out[n] = model.HistoryRecord{EventType: &e.Type, Timestamp: &e.Time, EventInformation: &model.EventInformation{
+			EventSubType: &e.SubType, InstanceId: orNil(e.Instance), EventDescription: orNil(e.Message),
+		}}
+	}
+	return out, next, err
+}
