@@ -189,7 +189,7 @@ func (h *Host) countAccounts(size int) error {
 	holders := maps.Clone(h.holders)
 	h.allocate.Unlock()
 	return h.take(c, table, size, sharing{
-		owner: func(a netip.Addr) string { return holders[a].account },
+		owner: func(a netip.Addr) string { return byAddress(holders, a).account },
 		limit: func(used map[string]int) int { return share(size, used) },
 		setFull: func(accounts map[string]bool) error {
 			uplinks := map[string]bool{}
@@ -206,7 +206,7 @@ func (h *Host) countAccounts(size int) error {
 // countInstances enforces the allowances in the tables of all networks.
 func (h *Host) countInstances(size int) (failed error) {
 	for _, n := range h.networks() {
-		failed = errors.Join(failed, ignoreClosed(n.countInstances(size)))
+		failed = errors.Join(failed, ignoreClosed(n.countInstances(size)), ignoreClosed(n.endReroutedFlows()))
 	}
 	return failed
 }
@@ -240,7 +240,9 @@ func (n *network) countInstances(size int) error {
 }
 
 // instanceAt returns the instance that has a private address, or an empty string.
-func (v *view) instanceAt(a netip.Addr) string { return v.interfaces[v.byAddr[a]].instance() }
+func (v *view) instanceAt(a netip.Addr) string {
+	return v.interfaces[byAddress(v.byAddr, a)].instance()
+}
 
 // remaining returns how many more connections the instance of an interface may have in the network's table, and its
 // account in the host's. It is for entries that this process adds, which no rule limits. The caller holds n.mu.
@@ -259,7 +261,7 @@ func (n *network) remaining(i Interface) (ofInstance, ofAccount int, _ error) {
 	holders := maps.Clone(h.holders)
 	h.allocate.Unlock()
 	instances, inside := count(n.ns, v.instanceAt)
-	accounts, outside := count(nil, func(a netip.Addr) string { return holders[a].account })
+	accounts, outside := count(nil, func(a netip.Addr) string { return byAddress(holders, a).account })
 	if err := errors.Join(inside, outside); err != nil {
 		return 0, 0, err
 	}

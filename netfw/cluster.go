@@ -30,7 +30,7 @@ const MaxVNI = 1<<24 - 1
 // publicVNI identifies the overlay that carries packets for the public addresses of other hosts.
 const publicVNI = 0
 
-// Cluster describes the other hosts of the cluster. All addresses are IPv4.
+// Cluster describes the other hosts of the cluster. Self and Hosts are IPv4 addresses.
 type Cluster struct {
 	// Self is the address at which the other hosts reach this host. It cannot change while the Host is open.
 	Self netip.Addr
@@ -137,7 +137,8 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 		t := c.tunnel
 		c.rekeying.Go(func() { h.followSecret(t, changed) })
 	}
-	if c.public, err = link.EnsureOverlay(nil, publicOverlayName(h.cfg.Prefix), mark, publicVNI, u); err != nil {
+	c.public, err = link.EnsureOverlay(nil, publicOverlayName(h.cfg.Prefix), mark, link.Segment{VNI: publicVNI}, u)
+	if err != nil {
 		c.closeTunnel()
 		return err
 	}
@@ -159,7 +160,7 @@ func (h *Host) announce() error {
 	}
 	public := make(map[netip.Addr]bool, len(h.routed))
 	for a := range h.routed {
-		if h.reserved[a] == "" { // not the address of an uplink, which other hosts use too
+		if a.Is4() {
 			public[a] = true
 		}
 	}

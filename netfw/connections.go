@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
@@ -47,10 +48,11 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 	}
 	var inside, outside []Connection
 	for _, c := range all {
-		if !c.Src.Addr().Is4() || !c.Dst.Addr().Is4() || !c.ReplySrc.Addr().Is4() || !c.ReplyDst.Addr().Is4() {
+		v4 := c.Src.Addr().Is4() && c.Dst.Addr().Is4() && c.ReplySrc.Addr().Is4() && c.ReplyDst.Addr().Is4()
+		if !v4 && (!c.Src.Addr().Is6() || !c.Dst.Addr().Is6() || c.ReplySrc != c.Dst || c.ReplyDst != c.Src) {
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
 		}
-		toPublic := c.Dst != c.ReplySrc
+		toPublic := c.Dst != c.ReplySrc || !v4 && !n.view.Load().network.contains(c.Src.Addr())
 		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {
 			continue
 		}
@@ -68,6 +70,9 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 // owns reports whether the interface is an end of a connection, and still has the public address that it uses.
 func (i *Interface) owns(c Connection) bool {
 	return slices.ContainsFunc(i.Addresses, func(a Address) bool {
+		if block := constraint.Block(a.IP); a.IP.Is6() {
+			return block.Contains(c.Src.Addr()) || block.Contains(c.Dst.Addr())
+		}
 		leavesAs, calledAs := c.ReplyDst.Addr(), c.Dst.Addr()
 		return c.Src.Addr() == a.IP && (leavesAs == a.IP || leavesAs == a.Public) ||
 			c.ReplySrc.Addr() == a.IP && (calledAs == a.IP || calledAs == a.Public)

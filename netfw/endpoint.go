@@ -3,6 +3,7 @@ package netfw
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"net"
 	"net/netip"
@@ -28,9 +29,9 @@ func EndpointAddr() netip.Addr { return nft.EndpointAddr }
 // Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
 // it opens nothing of the host.
 //
-// A guest can connect if it could connect to the outside: it needs a public address and a route to an internet gateway,
-// and its groups and its ACL must allow it. The remote address of a connection is that public address, because tenants
-// choose their private ones. A connection is closed when its guest loses the address.
+// A guest needs a public address and a route to an internet gateway, a default route to a public NAT gateway, or a route
+// to a gateway endpoint; and its groups and its ACL must allow the connection. Connections have a method Origin() Origin,
+// and are closed when that origin is no longer true.
 type Endpoint struct {
 	cfg    EndpointConfig
 	limits *guestLimits
@@ -81,17 +82,53 @@ type endpointClients struct {
 	conns map[*endpointConn]bool
 }
 
+// Origin says where a connection to the Endpoint comes from. It has an Endpoint, a Public address, or both.
+type Origin struct {
+	Network, Interface string
+	Private            netip.Addr
+	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to.
+	Endpoint string
+	// Public is the guest's public address, or else that of its NAT gateway.
+	Public netip.Addr
+}
+
+func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() }
+
+// origin returns the origin of the connections from a private address.
+func (v *view) origin(private netip.Addr) Origin {
+	i := v.interfaces[v.byAddr[private]]
+	o := v.origins[i.Subnet]
+	o.Network, o.Interface, o.Private = v.network.ID, i.ID, private
+	for _, a := range i.Addresses {
+		if a.IP == private && a.Public.IsValid() {
+			o.Public = a.Public
+		}
+	}
+	return o
+}
+
 // endpointConn is a connection of a guest to the endpoint.
 type endpointConn struct {
 	*guestConn
 	private netip.AddrPort
-	binding natBinding
+	origin  Origin
 	clients *endpointClients
 }
 
-// RemoteAddr returns the guest's public address.
+// Origin returns where the connection comes from.
+func (c *endpointConn) Origin() Origin { return c.origin }
+
+// RemoteAddr returns the guest's public address, because tenants choose their private ones. A guest without one gets
+// an address in the reserved block 100::/8 (RFC 4291) that follows from the id of its interface, and so is no other
+// client's address.
 func (c *endpointConn) RemoteAddr() net.Addr {
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(c.binding.source, c.private.Port()))
+	addr := c.origin.Public
+	if !addr.IsValid() {
+		sum := sha256.Sum256([]byte(c.origin.Interface))
+		sum[0] = 0x01
+		addr = netip.AddrFrom16([16]byte(sum[:]))
+	}
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(addr, c.private.Port()))
 }
 
 // Close closes the connection and forgets it.
@@ -119,7 +156,7 @@ func (n *network) serveEndpoint(socket net.Listener) {
 				continue
 			}
 			c := n.addEndpointClient(accepted.(*guestConn))
-			if c.binding.source.IsValid() {
+			if c.origin.connects() {
 				select {
 				case e.conns <- c:
 					continue
@@ -141,7 +178,7 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	c.binding = n.view.Load().bindings[c.private.Addr()]
+	c.origin = n.view.Load().origin(c.private.Addr())
 	if all.conns == nil {
 		all.conns = map[*endpointConn]bool{}
 	}
@@ -149,14 +186,14 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	return c
 }
 
-// cutEndpointClients resets the connections whose guests no longer have the addresses that they connected with. Such a
+// cutEndpointClients resets the connections whose origin has changed, or all if the view is nil. Such a
 // connection would go on under a public address that may be another tenant's by now.
-func (n *network) cutEndpointClients(bindings map[netip.Addr]natBinding) {
+func (n *network) cutEndpointClients(v *view) {
 	all := &n.endpointClients
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for c := range all.conns {
-		if bindings[c.private.Addr()] != c.binding {
+		if v == nil || v.origin(c.private.Addr()) != c.origin {
 			_ = c.SetLinger(0)
 			_ = c.guestConn.Close()
 			delete(all.conns, c)

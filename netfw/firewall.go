@@ -1,16 +1,14 @@
 package netfw
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
 // firewall returns the desired content of the firewall table.
-func (n *network) firewall(want *Network, desired map[string]Interface) nft.Firewall {
+func (n *network) firewall(want *Network) nft.Firewall {
 	f := nft.Firewall{
 		Uplink:   !n.host.cfg.Isolated,
 		Blocks:   want.CIDRs,
@@ -18,45 +16,15 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 		Metadata: n.host.cfg.Metadata != nil,
 		Groups:   want.Groups,
 		Overlay:  want.VNI != 0,
-		Peers:    n.overlay.peers,
-		Subnets:  n.filteredSubnets(want, desired),
+		Peers:    slices.Clone(n.overlay.peers),
+		Policy:   n.routing.policy,
+		Taps:     n.taps,
 	}
 	f.EndpointPort = n.host.cfg.Endpoint.port()
-	if n.taps == nil {
-		n.taps = n.translate(want, desired)
+	for _, p := range n.peerings {
+		f.Peers = append(f.Peers, p.peers...)
 	}
-	f.Taps = n.taps
 	return f
-}
-
-// filteredSubnets returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to
-// enforce.
-func (n *network) filteredSubnets(want *Network, desired map[string]Interface) (all []nft.Subnet) {
-	for _, s := range want.Subnets {
-		out := nft.Subnet{ID: s.ID, Blocks: []netip.Prefix{s.CIDR}, Routes: want.uplinkRoutes(s.ID)}
-		if acl, ok := want.ACLs[s.ID]; ok {
-			out.ACL = &ACL{Ingress: slices.Clone(acl.Ingress), Egress: slices.Clone(acl.Egress)}
-		} else if out.Routes == nil {
-			continue
-		}
-		if s.IPv6.IsValid() {
-			out.Blocks = append(out.Blocks, s.IPv6)
-		}
-		all = append(all, out)
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	taps := map[string][]string{}
-	for k := range want.Interfaces {
-		if i, ok := desired[want.Interfaces[k].ID]; ok {
-			taps[i.Subnet] = append(taps[i.Subnet], TapName(n.host.cfg.Prefix, i.ID))
-		}
-	}
-	for k := range all {
-		all[k].Taps = taps[all[k].ID]
-	}
-	return slices.DeleteFunc(all, func(s nft.Subnet) bool { return s.Taps == nil })
 }
 
 // translate returns the taps for the firewall table.
@@ -69,19 +37,15 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 		if !ok || seen[i.ID] || len(i.Addresses) == 0 {
 			continue
 		}
-		seen[i.ID] = true
+		if seen[i.ID] = true; i.FlowLog {
+			n.logged[i.ID] = true
+		}
 		t := nft.Tap{Name: TapName(n.host.cfg.Prefix, i.ID), MAC: i.MAC, Groups: i.Groups, AnySource: i.AnySource,
-			Addrs: make([]nft.Translation, 0, len(i.Addresses))}
+			Subnet: i.Subnet, FlowLog: i.FlowLog, Addrs: make([]nft.Translation, 0, len(i.Addresses))}
 		for _, a := range i.Addresses {
 			tr := nft.Translation{IP: a.IP}
-			switch {
-			case n.host.cfg.Isolated || !a.IP.Is4():
-			case a.Public.IsValid():
-				tr.Public, tr.Source = a.Public, a.Public
-			case a.NAT.IsValid():
-				tr.Source = a.NAT
-			case a.Egress:
-				tr.Source = n.uplink
+			if !n.host.cfg.Isolated && a.IP.Is4() {
+				tr.Public = a.Public
 			}
 			t.Addrs = append(t.Addrs, tr)
 		}
@@ -108,47 +72,9 @@ func (n *Network) mtu() int {
 	return n.MTU
 }
 
-func needsUplinkAddress(desired map[string]Interface) bool {
-	for _, i := range desired {
-		if slices.ContainsFunc(i.Addresses, func(a Address) bool {
-			return a.Egress && !a.Public.IsValid() && !a.NAT.IsValid()
-		}) {
-			return true
-		}
-	}
-	return false
-}
-
-// uplinkAddress returns the address of a network on the host, or a free one if it has none. The host's routes show
-// which addresses are in use, so nothing else needs to be stored.
-func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
-	h.allocate.Lock()
-	defer h.allocate.Unlock()
-	name := uplinkName(h.cfg.Prefix, network)
-	taken, err := link.Public(h.cfg.Uplinks)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	for a, owner := range taken {
-		if owner == name {
-			h.reserved[a] = network
-			return a, nil
-		}
-	}
-	for a := h.cfg.Uplinks.Masked().Addr().Next(); h.cfg.Uplinks.Contains(a); a = a.Next() {
-		// An address may be reserved for a network that has no route for it yet.
-		if _, ok := taken[a]; ok || h.reserved[a] != "" && h.reserved[a] != network {
-			continue
-		}
-		h.reserved[a] = network
-		return a, nil
-	}
-	return netip.Addr{}, fmt.Errorf("no address is left in %s", h.cfg.Uplinks)
-}
-
 func (i *Interface) equal(o *Interface) bool {
 	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
-		i.Standby == o.Standby && i.Instance == o.Instance &&
+		i.Standby == o.Standby && i.Instance == o.Instance && i.NATGateway == o.NATGateway && i.FlowLog == o.FlowLog &&
 		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

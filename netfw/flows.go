@@ -6,15 +6,16 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// natBinding is the tap of a private address, and the public addresses that it is translated to.
+// natBinding is the tap of a private address, and the public address that it is translated to.
 type natBinding struct {
-	tap            string
-	public, source netip.Addr
-	remote         bool // the tap is on another host only
+	tap    string
+	public netip.Addr
+	remote bool // the tap is on another host only, or in a peered network
 }
 
 func (n *network) natBindings() map[netip.Addr]natBinding {
@@ -22,11 +23,15 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 	for _, t := range n.taps {
 		for _, a := range t.Addrs {
 			if _, taken := m[a.IP]; !taken {
-				m[a.IP] = natBinding{t.Name, a.Public, a.Source, false}
+				m[a.IP] = natBinding{t.Name, a.Public, false}
 			}
 		}
 	}
-	for _, r := range n.overlay.remote {
+	remote := slices.Clip(n.overlay.remote)
+	for _, id := range slices.Sorted(maps.Keys(n.peerings)) {
+		remote = append(remote, n.peerings[id].Interfaces...)
+	}
+	for _, r := range remote {
 		for _, a := range r.Addresses {
 			if _, taken := m[a.IP]; !taken {
 				m[a.IP] = natBinding{tap: TapName(n.host.cfg.Prefix, r.ID), remote: true}
@@ -34,6 +39,14 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 		}
 	}
 	return m
+}
+
+// byAddress returns the value for an address, or else for the delegated prefix that contains the address.
+func byAddress[V any](m map[netip.Addr]V, a netip.Addr) V {
+	if v, ok := m[a]; ok || a.Is4() {
+		return v
+	}
+	return m[constraint.PrefixKey(a)]
 }
 
 // endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently.
@@ -57,7 +70,7 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 		if s.public.IsValid() && (s.tap != is.tap || s.public != is.public && !is.remote) {
 			lost = append(lost, s.public)
 		}
-		if s.source.IsValid() && s.source != is.source || is.remote && !s.remote {
+		if s.public.IsValid() && s.public != is.public || is.remote && !s.remote {
 			moved = append(moved, a)
 		}
 	}
@@ -73,13 +86,14 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 	}
 	// An address without a plugged guest has no valid connections: its former guest is gone.
 	unassigned := func(a netip.Addr) bool {
-		return !plugged[now[a].tap] && want.contains(a) && !slices.Contains(local, a)
+		return !plugged[byAddress(now, a).tap] && want.contains(a) && !slices.Contains(local, a)
 	}
 	ends := func(f link.Flow) bool {
 		switch {
-		case slices.ContainsFunc(lost, f.Has), now[f.Src].remote && now[f.ReplySrc].remote:
+		case slices.ContainsFunc(lost, f.Has),
+			now[f.Src].remote && now[f.ReplySrc].remote && len(n.routing.policy.NextHops) == 0:
 			return true
-		case f.Src != f.ReplyDst && now[f.Src].source != f.ReplyDst,
+		case f.Src != f.ReplyDst && now[f.Src].public != f.ReplyDst,
 			f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
 			return true
 		}
@@ -92,9 +106,11 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 		err = n.ns.EndFlowsOf(append(lost, moved...), ends)
 	}
 	public := map[netip.Addr]bool{}
-	for _, b := range now {
-		if b.source.IsValid() { // an address with a public one also leaves as that
-			public[b.source] = true
+	for a, b := range now {
+		if b.public.IsValid() {
+			public[b.public] = true
+		} else if a.Is6() && !b.remote {
+			public[a] = true
 		}
 	}
 	err = errors.Join(err, n.host.hold(holder{n.id, want.account()}, public))
@@ -109,7 +125,9 @@ func (n *network) local(want *Network) []netip.Addr {
 		local = append(local, nft.EndpointAddr)
 	}
 	for _, s := range want.Subnets {
-		local = append(local, gateway(s.CIDR))
+		if local = append(local, gateway(s.CIDR)); s.IPv6.IsValid() {
+			local = append(local, gateway(s.IPv6))
+		}
 	}
 	return local
 }
@@ -162,17 +180,13 @@ func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 	}
 	elsewhere := h.elsewhere
 	h.allocate.Unlock()
-	ends := func(a, other netip.Addr) bool { return lost[a] && (!elsewhere[a].IsValid() || !local[other]) }
+	ends := func(a, other netip.Addr) bool {
+		return byAddress(lost, a) && (!byAddress(elsewhere, a).IsValid() || !byAddress(local, other))
+	}
 	var host *link.Namespace
 	return host.EndFlowsOf(slices.Collect(maps.Keys(lost)), func(f link.Flow) bool {
 		return ends(f.Src, f.Dst) || ends(f.Dst, f.Src)
 	})
-}
-
-// publicRoutes returns the links that public addresses are routed to. The routes also show the addresses of other
-// hosts, and those of other servers on this host.
-func publicRoutes() (map[netip.Addr]string, error) {
-	return link.Public(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 }
 
 // endInheritedFlows deletes the host's tracked connections of the addresses that have left the host while no process
@@ -201,7 +215,7 @@ func (h *Host) endStrayFlows() (err error) {
 		return nil
 	}
 	defer func() { h.strayFlows.CompareAndSwap(false, err != nil) }()
-	routed, err := publicRoutes()
+	routed, err := link.Public()
 	if err != nil {
 		return err
 	}
@@ -213,7 +227,7 @@ func (h *Host) endStrayFlows() (err error) {
 		return err
 	}
 	free := func(a netip.Addr) bool {
-		return routed[a] == "" && slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
+		return byAddress(routed, a) == "" && slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
 	}
 	var host *link.Namespace
 	return host.EndFlows(func(f link.Flow) bool { return free(f.Src) || free(f.Dst) })

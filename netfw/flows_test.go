@@ -45,12 +45,6 @@ func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 			func(i *netfw.Interface) { i.Addresses[0].Public = netip.Addr{} }, true},
 		{"another public address", func(i *netfw.Interface) { i.Addresses[0].Public = public }, outsideAddr + ":8000",
 			func(i *netfw.Interface) { i.Addresses[0].Public = other }, true},
-		{"a public address instead of the gateway's", func(i *netfw.Interface) { i.Addresses[0].NAT = public },
-			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].Public = other }, true},
-		{"no NAT gateway, which others still have", func(i *netfw.Interface) { i.Addresses[0].NAT = public },
-			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].NAT = netip.Addr{} }, true},
-		{"no default egress, which others still have", func(i *netfw.Interface) { i.Addresses[0].Egress = true },
-			outsideAddr + ":8000", func(i *netfw.Interface) { i.Addresses[0].Egress = false }, true},
 		{"a public address comes, within the network", func(*netfw.Interface) {}, "10.0.0.11:80",
 			func(i *netfw.Interface) { i.Addresses[0].Public = public }, false},
 	} {
@@ -66,11 +60,6 @@ func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 				a := c.guest(n, "10.0.0.10", "sg-1").static()
 				b := c.guest(n, "10.0.0.11", "sg-1").static()
 				b.listen(80)
-				b.set(n, func(i *netfw.Interface) {
-					i.Addresses[0].NAT = public
-					test.before(i)
-					i.Addresses[0].Public = netip.Addr{}
-				})
 				a.set(n, test.before)
 				conn := a.flow(test.to)
 				if killed {

@@ -118,6 +118,11 @@ func (c *cloud) guest(n *netfw.Network, ip string, groups ...string) *guest {
 	g := &guest{t: c.t, c: c, netID: n.ID, iface: netfw.Interface{
 		ID: fmt.Sprintf("eni-%017x", num), MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)},
 		Subnet: "subnet-1", Addresses: []netfw.Address{{IP: netip.MustParseAddr(ip)}}, Groups: groups}}
+	for _, s := range n.Subnets {
+		if s.CIDR.Contains(g.iface.Addresses[0].IP) {
+			g.iface.Subnet = s.ID
+		}
+	}
 	n.Interfaces = append(n.Interfaces, g.iface)
 	c.apply(n)
 	g.start()

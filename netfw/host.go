@@ -56,9 +56,6 @@ type Config struct {
 	PublicNames dns.PublicNames
 	// Resolvers are asked for names outside the network. Nil means the resolvers in /etc/resolv.conf.
 	Resolvers []netip.AddrPort
-	// Uplinks is the block from which each network gets an address on the host, which Address.Egress uses. The zero
-	// value means 100.64.0.0/16.
-	Uplinks netip.Prefix
 	// Pool lists the ranges that public addresses come from. Addresses in them that no interface has are unreachable
 	// from the host.
 	Pool []netip.Prefix

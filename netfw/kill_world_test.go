@@ -92,16 +92,11 @@ func randomWorld(r *rand.Rand) world {
 				MAC: net.HardwareAddr{2, 0, 0, byte(0xb + v), byte(r.IntN(2)), byte(k)}, Subnet: "subnet-1",
 				Groups: someGroups(r), AnySource: r.IntN(4) == 0}
 			a := netfw.Address{IP: netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", 20+last[k]))}
-			switch r.IntN(4) {
-			case 0:
+			if r.IntN(3) == 0 {
 				a.Public, public = netip.MustParseAddr(fmt.Sprintf("203.0.113.%d", 20+public[0])), public[1:]
 				if len(public) == 0 {
 					public = []int{40 + 10*v + k}
 				}
-			case 1:
-				a.NAT = netip.MustParseAddr(fmt.Sprintf("203.0.113.%d", 200+v))
-			case 2:
-				a.Egress = true
 			}
 			i.Addresses = []netfw.Address{a}
 			if r.IntN(3) == 0 {
@@ -302,7 +297,7 @@ var (
 	chance = strings.NewReplacer(" linkdown", "", "NO-CARRIER,", "", ",LOWER_UP", "", " dead", "", " state UNKNOWN",
 		"", " state DOWN", "", " state UP", "")
 	ours     = regexp.MustCompile(`\bau[tu][0-9a-f]+\b`)
-	byChance = regexp.MustCompile(`^\d+: |@if\d+|link-netns(id)? \S+|([0-9a-f]{2}:){5}[0-9a-f]{2}|100\.64\.0\.\d+`)
+	byChance = regexp.MustCompile(`^\d+: |@if\d+|link-netns(id)? \S+|([0-9a-f]{2}:){5}[0-9a-f]{2}`)
 )
 
 // neutral returns a placeholder for a value that varies without significance. The MAC addresses of guests and of the
@@ -311,8 +306,6 @@ func neutral(s string) string {
 	switch {
 	case strings.HasPrefix(s, "02:00:00:"), s == net.HardwareAddr(link.RouterMAC[:]).String():
 		return s
-	case strings.HasPrefix(s, "100.64."):
-		return "EGRESS"
 	case strings.Count(s, ":") == 5:
 		return "MAC"
 	}

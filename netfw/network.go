@@ -30,21 +30,26 @@ type network struct {
 	plugged map[string]Interface // by id, with the settings that their taps were last configured with
 	desired map[string]Interface
 	order   []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
-	uplink  netip.Addr   // the network's address on the host, if it has one
 	public  []netip.Addr // the addresses that are routed to the uplink; nil if unknown
 	mtu     int
-	// the desired interfaces, converted for the firewall; nil if that is still to be done
-	taps         []nft.Tap
-	linksApplied bool                      // links and public addresses were configured without an error
-	staleFlows   bool                      // tracked connections may remain that should have been deleted
-	bindings     map[netip.Addr]natBinding // as they were when connections were last ended
-	overlay      overlay
-	census       atomic.Pointer[census] // nil until the namespace has rules
+	// the desired interfaces, converted for the firewall
+	taps           []nft.Tap
+	linksApplied   bool                      // links and public addresses were configured without an error
+	staleFlows     bool                      // tracked connections may remain that should have been deleted
+	bindings       map[netip.Addr]natBinding // as they were when connections were last ended
+	overlay        overlay
+	routing        routing
+	peerings       map[string]*peering
+	peeringsPruned bool                   // the namespace has no links of other peerings
+	gateways       map[string]*natGateway // by the id of the interface
+	logged         map[string]bool        // the interfaces that have had FlowLog since the last call of Flows
+	census         atomic.Pointer[census] // nil until the namespace has rules
 	services
 }
 
 func newNetwork(h *Host, id string) *network {
-	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{}}
+	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{},
+		gateways: map[string]*natGateway{}, logged: map[string]bool{}}
 }
 
 // Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
@@ -113,25 +118,22 @@ func (n *network) apply(want *Network) error {
 	}
 	previous, adopts := n.taps, !n.ready
 	moved := n.overlay.setRemote(want.Remote)
+	moved = n.setPeerings(want.Peerings) || moved
 	if !same {
-		n.taps = nil
+		n.taps = n.translate(want, desired)
 	}
 	// If the interfaces have not changed, their links need no update.
 	linksCurrent := same && n.linksApplied && n.mtu == want.mtu()
-	var egress error
-	if !linksCurrent && n.uplink == (netip.Addr{}) && needsUplinkAddress(desired) && !n.host.cfg.Isolated {
-		addr, err := n.host.uplinkAddress(n.id)
-		addError("uplink", err)
-		egress = err
-		n.uplink, n.taps = addr, nil
-	}
-	addError("firewall", n.table.Apply(n.firewall(want, desired)))
+	n.desired = desired
+	n.setPolicy(want)
+	addError("next hops", n.addRoutingRules(want.hasIPv6()))
+	addError("firewall", n.table.Apply(n.firewall(want)))
 	addError("tracked connections", beginCensus(&n.census, n.ns, "instance"))
 	addError("router", n.ensureRouter(want))
 	addError("overlay", n.ensureOverlay(want.VNI))
+	addError("peerings", n.ensurePeerings())
 	public := n.ensurePublic(desired, linksCurrent)
 	addError("public addresses", public)
-	n.desired = desired
 	if !same || moved || !n.published(want) {
 		n.publish(want)
 	}
@@ -139,8 +141,14 @@ func (n *network) apply(want *Network) error {
 	if !linksCurrent {
 		links := n.ensurePlugged(want)
 		addError("links", links)
-		n.linksApplied = egress == nil && public == nil && links == nil
+		n.linksApplied = public == nil && links == nil
 	}
+	if !linksCurrent || len(n.gateways) > 0 {
+		gateways := n.ensureGateways(want)
+		addError("NAT gateways", gateways)
+		n.linksApplied = n.linksApplied && gateways == nil
+	}
+	addError("next hops", n.ensureNextHops())
 	addError("flows", n.endFlows(want, previous, adopts, moved))
 	return errors.Join(errs...)
 }
@@ -199,16 +207,26 @@ func (n *network) open() error {
 	if n.ns != nil {
 		return nil
 	}
-	ns, err := link.EnsureNamespace(NamespaceName(n.host.cfg.Prefix, n.id))
+	ns, err := n.host.ensureNamespace(n.id)
+	if err == nil {
+		n.ns, n.table = ns, nft.New(tableName, ns.FD())
+	}
+	return err
+}
+
+// ensureNamespace opens the namespace of a network or of a NAT gateway's interface, and creates it if necessary.
+func (h *Host) ensureNamespace(id string) (*link.Namespace, error) {
+	h.namespaces.Lock()
+	defer h.namespaces.Unlock()
+	ns, err := link.EnsureNamespace(NamespaceName(h.cfg.Prefix, id))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := ns.SetMark(n.host.ownerMark()); err != nil {
+	if err := ns.SetMark(h.ownerMark()); err != nil {
 		ns.Close()
-		return err
+		return nil, err
 	}
-	n.ns, n.table = ns, nft.New(tableName, ns.FD())
-	return nil
+	return ns, nil
 }
 
 // unplug removes the taps of interfaces that are no longer desired. The first call also removes those that an earlier
@@ -262,7 +280,8 @@ func (n *network) ensureRouter(want *Network) error {
 	}
 	if !n.host.cfg.Isolated {
 		name := uplinkName(n.host.cfg.Prefix, n.id)
-		if err := n.ns.EnsureUplink(name, nft.Uplink, alias(n.host.cfg.Prefix, n.id), want.mtu()); err != nil {
+		err := n.ns.EnsureUplink(name, nft.Uplink, alias(n.host.cfg.Prefix, n.id), want.mtu(), want.hasIPv6())
+		if err != nil {
 			return err
 		}
 	}
@@ -282,9 +301,6 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 		return nil
 	}
 	seen := map[netip.Addr]bool{}
-	if n.uplink.IsValid() {
-		seen[n.uplink] = true
-	}
 	for _, i := range desired {
 		if i.Standby {
 			continue
@@ -292,9 +308,6 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 		for _, a := range i.Addresses {
 			if a.Public.IsValid() {
 				seen[a.Public] = true
-			}
-			if a.NAT.IsValid() {
-				seen[a.NAT] = true
 			}
 		}
 	}
@@ -367,6 +380,9 @@ func (n *network) close() {
 		_ = c.counter.Close()
 	}
 	if n.ns != nil {
+		for _, g := range n.gateways {
+			g.close()
+		}
 		n.table.Close()
 		n.ns.Close()
 		n.ns = nil
@@ -395,6 +411,9 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 		for i := range n.desired {
 			errs = append(errs, link.DeleteLink(nil, TapName(h.cfg.Prefix, i)))
 		}
+		for _, g := range n.gateways {
+			errs = append(errs, h.removeNamespace(g.ns.Name))
+		}
 	}
 	errs = append(errs, h.removeNamespace(NamespaceName(h.cfg.Prefix, id)),
 		link.DeleteLink(nil, uplinkName(h.cfg.Prefix, id)))
@@ -407,9 +426,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	ended := h.hold(holder{network: id}, nil)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	ofNetwork := func(_ netip.Addr, of string) bool { return of == id }
-	maps.DeleteFunc(h.reserved, ofNetwork)
-	maps.DeleteFunc(h.routed, ofNetwork)
+	maps.DeleteFunc(h.routed, func(_ netip.Addr, of string) bool { return of == id })
 	return errors.Join(ended, h.announce())
 }
 

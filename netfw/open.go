@@ -47,10 +47,11 @@ type Host struct {
 	}
 	cluster  cluster
 	underlay atomic.Pointer[link.Underlay] // nil until the host has joined a cluster
-	// allocate guards reserved and routed. It is held while a network gets its address on the host or the routes of its
-	// public addresses. reserved says for which network an address is reserved, routed to which network it is routed.
+	// namespaces is held while a namespace or the veth pair of a peering is made, which either side may do.
+	namespaces sync.Mutex
+	// allocate is held while a network gets the routes of its public addresses. It guards routed, which says to which
+	// network an address is routed.
 	allocate sync.Mutex
-	reserved map[netip.Addr]string
 	routed   map[netip.Addr]string
 	// holders has the public addresses of all interfaces, also of those on standby. allocate guards it.
 	holders map[netip.Addr]holder
@@ -73,12 +74,6 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if !validPrefix.MatchString(cfg.Prefix) {
 		return nil, fmt.Errorf("%w: prefix %q", ErrInvalid, cfg.Prefix)
 	}
-	if !cfg.Uplinks.IsValid() {
-		cfg.Uplinks = netip.MustParsePrefix("100.64.0.0/16")
-	}
-	if !cfg.Uplinks.Addr().Is4() {
-		return nil, fmt.Errorf("%w: block of uplinks %s", ErrInvalid, cfg.Uplinks)
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -98,7 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, fmt.Errorf("%w: nftables: %w", ErrUnsupported, err)
 	}
 	var err error
-	if h.inherited, err = publicRoutes(); err == nil {
+	if h.inherited, err = link.Public(); err == nil {
 		err = h.claim()
 	}
 	if err != nil {
@@ -106,7 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
-	h.mu.networks, h.reserved, h.routed = map[string]*network{}, map[netip.Addr]string{}, map[netip.Addr]string{}
+	h.mu.networks, h.routed = map[string]*network{}, map[netip.Addr]string{}
 	h.holders = map[netip.Addr]holder{}
 	h.strayFlows.Store(true)
 	h.watchers.Go(func() { h.watch(h.countAccounts) })

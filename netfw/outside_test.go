@@ -163,33 +163,6 @@ func TestPublicAddressesAreTranslated(t *testing.T) {
 	}
 }
 
-func TestEgressWithoutPublicAddress(t *testing.T) {
-	ext := outside(t)
-	listenIn(t, ext, 8000)
-	c := newCloud(t, netfw.Config{Masquerade: true})
-	n := c.network("vpc-b3", "10.0.0.0/16")
-	n.Groups = []netfw.Group{openGroup("sg-1")}
-	a := c.guest(n, "10.0.0.10", "sg-1").static()
-	b := c.guest(n, "10.0.0.11", "sg-1").static()
-	d := c.guest(n, "10.0.0.12", "sg-1").static()
-	a.set(n, func(i *netfw.Interface) { i.Addresses[0].NAT = netip.MustParseAddr("203.0.113.9") })
-	b.set(n, func(i *netfw.Interface) { i.Addresses[0].Egress = true })
-	// Public addresses are masqueraded with the host's address.
-	if as := a.mustReach(outsideAddr + ":8000"); as != hostAddr {
-		t.Errorf("the outside sees the guest behind the NAT gateway as %s", as)
-	}
-	if as := b.mustReach(outsideAddr + ":8000"); as != hostAddr {
-		t.Errorf("the outside sees the guest with default egress as %s", as)
-	}
-	d.mustNotReach(outsideAddr + ":8000")
-	b.listen(80)
-	if _, ok := reachesFrom(nil, "100.64.0.1:80"); ok {
-		t.Error("default egress lets packets in")
-	}
-	// Packets to unassigned addresses of the network do not leave the network.
-	a.mustNotReach("10.0.200.1:80")
-}
-
 func TestVPCsAreIsolated(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	var guests []*guest

@@ -11,35 +11,56 @@ import (
 
 // overlay holds the applied state of a network's connection to other hosts.
 type overlay struct {
-	remote []Remote
-	peers  []nft.Peer    // remote, converted for the firewall
-	device *link.Overlay // nil if there is none, or it is to be read again
-	vni    int           // of the device
-	routed bool          // the kernel has the routes to remote
+	remote     []Remote
+	forwarders map[string]Remote // those of remote with AnySource, by id
+	peers      []nft.Peer        // remote, converted for the firewall
+	device     *link.Overlay     // nil if there is none, or it is to be read again
+	vni        int               // of the device
+	routed     bool              // the kernel has the routes to remote
 }
 
 // setRemote notes the interfaces on other hosts, and reports whether they have changed.
 func (o *overlay) setRemote(want []Remote) bool {
-	if slices.EqualFunc(o.remote, want, func(a, b Remote) bool {
-		return a.ID == b.ID && a.Host == b.Host && a.AnySource == b.AnySource && slices.Equal(a.Addresses, b.Addresses)
-	}) {
+	if slices.EqualFunc(o.remote, want, Remote.equal) {
 		return false
 	}
-	o.remote, o.peers, o.routed = slices.Clone(want), nil, false
-	index := map[netip.Addr]int{}
-	for k, r := range want {
-		o.remote[k].Addresses = slices.Clone(r.Addresses)
-		if _, ok := index[r.Host]; !ok {
-			index[r.Host] = len(o.peers)
-			o.peers = append(o.peers, nft.Peer{MAC: link.HostMAC(r.Host)})
+	o.remote, o.peers, o.forwarders, o.routed = cloneRemote(want), peersOf(nft.Overlay, want), map[string]Remote{}, false
+	for _, r := range o.remote {
+		if r.AnySource {
+			o.forwarders[r.ID] = r
 		}
-		p := &o.peers[index[r.Host]]
+	}
+	return true
+}
+
+func (r Remote) equal(o Remote) bool {
+	return r.ID == o.ID && r.Host == o.Host && r.AnySource == o.AnySource && r.NATGateway == o.NATGateway &&
+		slices.Equal(r.Addresses, o.Addresses)
+}
+
+func cloneRemote(all []Remote) []Remote {
+	all = slices.Clone(all)
+	for k := range all {
+		all[k].Addresses = slices.Clone(all[k].Addresses)
+	}
+	return all
+}
+
+// peersOf groups the interfaces behind a link by their hosts.
+func peersOf(by string, interfaces []Remote) (peers []nft.Peer) {
+	index := map[netip.Addr]int{}
+	for _, r := range interfaces {
+		if _, ok := index[r.Host]; !ok {
+			index[r.Host] = len(peers)
+			peers = append(peers, nft.Peer{Link: by, MAC: link.HostMAC(r.Host)})
+		}
+		p := &peers[index[r.Host]]
 		p.AnySource = p.AnySource || r.AnySource
 		for _, a := range r.Addresses {
 			p.Addrs = append(p.Addrs, a.IP)
 		}
 	}
-	return true
+	return peers
 }
 
 // ensureOverlay configures the VXLAN device and the routes to other hosts.
@@ -67,7 +88,7 @@ func (n *network) routeRemote() (err error) {
 	case u == nil:
 		return fmt.Errorf("%w: the host is not connected with the others", ErrInvalid)
 	case o.device == nil:
-		if o.device, err = link.EnsureOverlay(n.ns, nft.Overlay, "", o.vni, *u); err != nil {
+		if o.device, err = link.EnsureOverlay(n.ns, nft.Overlay, "", link.Segment{VNI: o.vni}, *u); err != nil {
 			return err
 		}
 	}

@@ -51,6 +51,9 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string,
 		}
 		delete(n.plugged, i.ID)
 		n.publishPlugged()
+		if err := n.ensureNextHops(); err != nil {
+			return "", err
+		}
 		// The guest starts again, so the tracked connections of its last run are invalid.
 		err := n.ns.EndFlows(func(f link.Flow) bool {
 			return slices.ContainsFunc(i.Addresses, func(a Address) bool { return f.Has(a.IP) })
@@ -119,7 +122,7 @@ func (h *Host) Plug(ctx context.Context, networkID, iface string) error {
 		return err
 	}
 	n.publishPlugged()
-	return nil
+	return n.ensureNextHops()
 }
 
 // setUp configures a tap in the namespace: its routes, neighbours and MTU.

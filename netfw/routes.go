@@ -1,16 +1,13 @@
 package netfw
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// RouteTable decides where the packets of a subnet go that are for addresses outside the network's blocks. The route
-// with the longest matching prefix decides, and a packet that matches no route is dropped.
+// RouteTable decides where the packets of a subnet go that leave the subnet. The route with the longest matching prefix
+// decides, the network's blocks count as routes, and a packet that matches no route is dropped.
 type RouteTable []Route
 
 // Route sends the packets for a block of addresses to a target.
@@ -22,7 +19,7 @@ type Route struct {
 // Target is the next hop of a route. The zero value is a blackhole.
 type Target struct {
 	Kind TargetKind
-	ID   string // the resource id of the target, for messages
+	ID   string // the resource id of the target
 }
 
 // TargetKind is the kind of a route's target.
@@ -34,6 +31,14 @@ const (
 	Blackhole TargetKind = iota
 	// InternetGateway sends the packets through the uplink, if their source address has a translation for the outside.
 	InternetGateway
+	// EgressOnlyGateway sends IPv6 packets through the uplink, and lets only replies come back.
+	EgressOnlyGateway
+	// NextHop sends the packets to the interface with the ID, if a host has that interface and it has AnySource.
+	NextHop
+	// PeeredNetwork sends the packets through the peering with the ID.
+	PeeredNetwork
+	// GatewayEndpoint lets the subnet connect to the Endpoint. The destination is EndpointAddr.
+	GatewayEndpoint
 )
 
 // validate returns an error if a route is invalid or two routes have the same destination.
@@ -43,7 +48,7 @@ func (t RouteTable) validate() error {
 		switch d := r.Destination; {
 		case !d.IsValid() || d != d.Masked() || d.Addr().Is4In6() || seen[d]:
 			return fmt.Errorf("destination %s", d)
-		case r.Target.Kind > InternetGateway:
+		case r.Target.Kind > GatewayEndpoint:
 			return fmt.Errorf("target %q of kind %d", r.Target.ID, r.Target.Kind)
 		}
 		seen[r.Destination] = true
@@ -51,35 +56,28 @@ func (t RouteTable) validate() error {
 	return nil
 }
 
-// reachesInternet reports whether any route of a subnet leads to an internet gateway.
-func (n *Network) reachesInternet(subnet string) bool {
-	table, ok := n.Routes[subnet]
-	return !ok || slices.ContainsFunc(table, func(r Route) bool { return r.Target.Kind == InternetGateway })
+// Exits says how the subnets of a route table reach the outside by IPv4.
+type Exits struct {
+	// Internet says that a route leads to an internet gateway. Only then do public addresses have an effect.
+	Internet bool
+	// Endpoint is the id of a gateway endpoint, and Default that of the NextHop of the default route. Both may be empty.
+	Endpoint, Default string
 }
 
-// uplinkRoutes returns the routes that the firewall must enforce for a subnet, the longest prefix first. It returns nil
-// if the table treats all destinations alike: then the addresses of the interfaces decide whether a packet may leave.
-func (n *Network) uplinkRoutes(subnet string) []nft.Route {
-	table, ok := n.Routes[subnet]
-	if !ok {
-		return nil
-	}
-	routes := make([]nft.Route, 0, len(table)+1)
-	for _, r := range table {
-		if r.Destination.Addr().Is4() { // IPv6 packets never leave by the uplink
-			routes = append(routes, nft.Route{Destination: r.Destination, Drop: r.Target.Kind == Blackhole})
+// Exits returns the exits of the table.
+func (t RouteTable) Exits() (e Exits) {
+	for _, r := range t {
+		switch kind := r.Target.Kind; {
+		case !r.Destination.Addr().Is4():
+		case kind == InternetGateway:
+			e.Internet = true
+		case kind == GatewayEndpoint:
+			e.Endpoint = r.Target.ID
+		case kind == NextHop && r.Destination.Bits() == 0:
+			e.Default = r.Target.ID
 		}
 	}
-	slices.SortFunc(routes, func(a, b nft.Route) int {
-		return cmp.Or(b.Destination.Bits()-a.Destination.Bits(), a.Destination.Addr().Compare(b.Destination.Addr()))
-	})
-	if len(routes) == 0 || routes[len(routes)-1].Destination.Bits() > 0 {
-		routes = append(routes, nft.Route{Destination: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Drop: true})
-	}
-	if !n.reachesInternet(subnet) || !slices.ContainsFunc(routes, func(r nft.Route) bool { return r.Drop }) {
-		return nil
-	}
-	return routes
+	return e
 }
 
 // dropUnrouted removes all translations from the addresses in subnets without a route to an internet gateway. Their
@@ -87,7 +85,7 @@ func (n *Network) uplinkRoutes(subnet string) []nft.Route {
 func (n *Network) dropUnrouted() {
 	var private []netip.Prefix
 	for _, s := range n.Subnets {
-		if !n.reachesInternet(s.ID) {
+		if table, ok := n.Routes[s.table()]; ok && !table.Exits().Internet {
 			private = append(private, s.CIDR)
 		}
 	}
@@ -101,7 +99,9 @@ func (n *Network) dropUnrouted() {
 		}
 		out := make([]Address, len(addresses))
 		for k, a := range addresses {
-			out[k] = Address{IP: a.IP, Name: a.Name}
+			if out[k] = a; a.IP.Is4() {
+				out[k] = Address{IP: a.IP, Name: a.Name}
+			}
 		}
 		return out
 	}

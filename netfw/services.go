@@ -176,6 +176,18 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 			addAll(r.Addresses)
 		}
 	}
+	for _, p := range n.Peerings {
+		for _, r := range p.Interfaces {
+			for _, a := range r.Addresses {
+				if a.PublicName != "" {
+					add(a.PublicName, a.IP)
+				}
+				if a.Name != "" && z.Names[a.Name] == nil {
+					add(a.Name, a.IP)
+				}
+			}
+		}
+	}
 	return z
 }
 

@@ -87,11 +87,10 @@ func TestHostIsClosed(t *testing.T) {
 	n.Subnets[0].IPv6 = netip.MustParsePrefix("fd00::/64")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	n.Groups[0].Egress = append(n.Groups[0].Egress, cidr(netfw.Any, 0, 0, "::/0"))
-	named, shared := c.guest(n, "10.0.0.10", "sg-1").static(), c.guest(n, "10.0.0.11", "sg-1").static()
+	named, shared := c.guest(n, "10.0.0.10", "sg-1").static(), c.behindNAT(n)
 	named.set(n, func(i *netfw.Interface) { i.Addresses[0].Public = netip.MustParseAddr("203.0.113.5") })
-	shared.set(n, func(i *netfw.Interface) { i.Addresses[0].Egress = true })
 	named.set(n, func(i *netfw.Interface) {
-		i.Addresses = append(i.Addresses, netfw.Address{IP: netip.MustParseAddr("fd00::a")})
+		i.Addresses = append(i.Addresses, routed("fd00::a"))
 	})
 	addAddr(t, named.ns, "eth0", "fd00::a/64")
 	eth, err := named.ns.Handle.LinkByName("eth0")

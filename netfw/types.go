@@ -19,11 +19,13 @@ type Network struct {
 	CIDRs []netip.Prefix
 	// Subnets must include those of the interfaces on this host. The router has the first address of each subnet.
 	Subnets []Subnet
-	// ACLs are the network ACLs by the ids of their subnets. A subnet without one lets everything pass.
+	// ACLs are the network ACLs by their ids. A subnet without one lets everything pass.
 	ACLs map[string]ACL
-	// Routes are the route tables by the ids of their subnets. A subnet without one has a default route to an internet
-	// gateway. The translations of addresses have an effect only in subnets with a route to an internet gateway.
+	// Routes are the route tables by their ids. A subnet without one has default routes to an internet gateway. Public
+	// IPv4 addresses have an effect only in subnets with a route to an internet gateway.
 	Routes map[string]RouteTable
+	// Peerings are the active peering connections.
+	Peerings []Peering
 	// Domain is the domain of the instances' names, such as ec2.internal. Empty means internal.
 	Domain string
 	// NoDNS turns off the DNS resolver, which has the network's base address plus two, and 169.254.169.253.
@@ -45,10 +47,11 @@ type Network struct {
 // Remote is the network interface of a guest on another host. The other fields are those of Interface.
 type Remote struct {
 	// Host is one of Cluster.Hosts. Packets for the addresses go there, and packets from them must come from there.
-	Host      netip.Addr
-	ID        string
-	Addresses []Address
-	AnySource bool
+	Host       netip.Addr
+	ID         string
+	Addresses  []Address
+	AnySource  bool
+	NATGateway bool
 }
 
 // Subnet is a subnet of a network. The router has its first address.
@@ -57,7 +60,13 @@ type Subnet struct {
 	CIDR netip.Prefix
 	// IPv6 is the subnet's IPv6 block, if it has one.
 	IPv6 netip.Prefix
+	// ACL and RouteTable are keys of Network.ACLs and Network.Routes. Empty means ID.
+	ACL, RouteTable string
 }
+
+func (s Subnet) acl() string { return cmp.Or(s.ACL, s.ID) }
+
+func (s Subnet) table() string { return cmp.Or(s.RouteTable, s.ID) }
 
 // Interface is a network interface on this host. It needs no instance: its addresses, rules and names are in force from
 // Apply on, and any program may open its tap.
@@ -78,6 +87,11 @@ type Interface struct {
 	// AnySource allows packets with addresses that are not the guest's own, for a NAT or VPN instance. In AWS this is
 	// sourceDestCheck=false. The source MAC is still checked.
 	AnySource bool
+	// NATGateway says that the interface has no guest. Apply gives it a namespace that forwards the connections that
+	// routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
+	NATGateway bool
+	// FlowLog says that the packets of the interface are counted for Host.Flows.
+	FlowLog bool
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.
 	Hostname string
 	// Standby says that the guest runs, or may run, on another host. The interface has its tap and its rules here, but
@@ -92,16 +106,12 @@ func (i Interface) instance() string { return cmp.Or(i.Instance, i.ID) }
 
 // Address is a private address of an interface and its translation.
 type Address struct {
-	// IP is the private address. It must be unique in the network.
+	// IP is the private address. It must be unique in the network. A delegated IPv6 prefix is given by its
+	// constraint.PrefixKey.
 	IP netip.Addr
-	// Public is the public or Elastic IP address that is translated to IP and back. IPv4 only. The zero value means
-	// none.
+	// Public is the public or Elastic IP address that is translated to IP and back. The zero value means none.
+	// IPv6 is not translated: Public is equal to IP if the host routes the address.
 	Public netip.Addr
-	// NAT is the public address of a NAT gateway, which several private addresses share. It is the source address of
-	// packets that leave the network if there is no Public.
-	NAT netip.Addr
-	// Egress allows connections to the outside from the host's own address, if there is neither Public nor NAT.
-	Egress bool
 	// Name is the DNS name of the address, without a final dot. Empty means a name such as ip-10-0-0-5.DOMAIN.
 	Name string
 	// PublicName is the DNS name of Public. Inside the network it resolves to IP.

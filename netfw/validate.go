@@ -37,8 +37,8 @@ func (n *Network) check() error {
 	return nil
 }
 
-// dropInvalid removes the invalid remote interfaces and subnets from n, makes invalid ACLs and route tables drop
-// everything, and returns their errors. It does not write to the caller's slices and maps.
+// dropInvalid removes the invalid remote interfaces, subnets and peerings from n, makes invalid ACLs and route tables
+// drop everything, and returns their errors. It does not write to the caller's slices and maps.
 func (n *Network) dropInvalid() error {
 	var errs []error
 	badRemote := func(r Remote) bool {
@@ -60,19 +60,30 @@ func (n *Network) dropInvalid() error {
 			errs = append(errs, fmt.Errorf("%w: %s: subnet %s has block %s", ErrInvalid, n.ID, s.ID, s.CIDR))
 			continue
 		}
-		if err := n.ACLs[s.ID].Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("%w: %s: ACL of %s: %w", ErrInvalid, n.ID, s.ID, err))
-			n.ACLs = maps.Clone(n.ACLs)
-			n.ACLs[s.ID] = ACL{}
-		}
-		if err := n.Routes[s.ID].validate(); err != nil {
-			errs = append(errs, fmt.Errorf("%w: %s: route of %s: %w", ErrInvalid, n.ID, s.ID, err))
-			n.Routes = maps.Clone(n.Routes)
-			n.Routes[s.ID] = nil
-		}
 		seen[s.ID], subnets = true, append(subnets, s)
 	}
 	n.Subnets = subnets
+	for id, acl := range n.ACLs {
+		if err := acl.Validate(); err != nil {
+			errs = append(errs, fmt.Errorf("%w: %s: ACL %s: %w", ErrInvalid, n.ID, id, err))
+			n.ACLs = maps.Clone(n.ACLs)
+			n.ACLs[id] = ACL{}
+		}
+	}
+	for id, table := range n.Routes {
+		if err := table.validate(); err != nil {
+			errs = append(errs, fmt.Errorf("%w: %s: route of %s: %w", ErrInvalid, n.ID, id, err))
+			n.Routes = maps.Clone(n.Routes)
+			n.Routes[id] = nil
+		}
+	}
+	n.Peerings = slices.DeleteFunc(slices.Clone(n.Peerings), func(p Peering) bool {
+		valid := n.validPeering(p)
+		if !valid {
+			errs = append(errs, fmt.Errorf("%w: %s: peering %q", ErrInvalid, n.ID, p.ID))
+		}
+		return !valid
+	})
 	return errors.Join(errs...)
 }
 
@@ -97,13 +108,11 @@ func (n *Network) checkInterface(i *Interface, subnets map[string]Subnet) error 
 		if !inside || a.IP == gateway(s.CIDR) {
 			return fmt.Errorf("%w: %s: address %s is none of subnet %s for guests", ErrInvalid, i.ID, a.IP, s.CIDR)
 		}
-		for _, out := range []netip.Addr{a.Public, a.NAT} {
-			if !out.IsValid() {
-				continue
-			}
-			if err := constraint.PublicAddress(out, n.CIDRs); err != nil {
-				return fmt.Errorf("%w: %s: %w", ErrInvalid, i.ID, err)
-			}
+		if !a.Public.IsValid() || a.IP.Is6() && a.Public == a.IP {
+			continue
+		}
+		if err := constraint.PublicAddress(a.Public, n.CIDRs); err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrInvalid, i.ID, err)
 		}
 	}
 	if !printable(i.Hostname) {

@@ -92,7 +92,7 @@ func (h *Host) verifyCluster(f *Findings, outside link.Inventory) error {
 		return tunnelErr
 	}
 	f.Losses = append(f.Losses, Loss{What: o.String()})
-	device, err := link.EnsureOverlay(nil, name, mark, publicVNI, *h.underlay.Load())
+	device, err := link.EnsureOverlay(nil, name, mark, link.Segment{VNI: publicVNI}, *h.underlay.Load())
 	if err == nil {
 		c.public, err = device, device.Route(public)
 	}
@@ -107,11 +107,27 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 	lose := func(what string) {
 		f.Losses = append(f.Losses, Loss{n.id, what})
 		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false
+		n.routing.hops = nil
+		for _, p := range n.peerings {
+			p.routed = false
+		}
+		for _, g := range n.gateways {
+			g.applied = link.NATGateway{}
+		}
 	}
 	changed, tableErr := n.table.Verify()
 	if changed {
 		lose("rules")
 		n.staleFlows = true // connections may have begun that the rules forbid
+	}
+	for id, g := range n.gateways {
+		changed, err := g.verify()
+		if tableErr = errors.Join(tableErr, err); changed {
+			lose("NAT gateway of " + id)
+		}
+	}
+	if n.routing.hops != nil && n.routing.hops.Lost() {
+		lose("next hop")
 	}
 	if !n.ns.Named() {
 		lose("name of the namespace")
@@ -157,6 +173,9 @@ func (n *network) routerObjects() (outside, inside []link.Object) {
 	if !n.host.cfg.Isolated {
 		name := uplinkName(n.host.cfg.Prefix, n.id)
 		outside, inside = link.UplinkObjects(name, nft.Uplink)
+		if n.router.hasIPv6() {
+			inside = append(inside, link.Object{Kind: link.KindRoute, Link: nft.Uplink, Dst: netip.MustParsePrefix("::/0")})
+		}
 		for _, a := range n.public {
 			if n.host.routedTo(a, n.id) {
 				outside = append(outside, link.RouteTo(name, a))
@@ -176,6 +195,11 @@ func (n *network) routerObjects() (outside, inside []link.Object) {
 			for _, a := range r.Addresses {
 				inside = append(inside, link.PathTo(nft.Overlay, a.IP)...)
 			}
+		}
+	}
+	for _, p := range n.peerings {
+		if p.routed {
+			inside = append(inside, p.objects()...)
 		}
 	}
 	return outside, inside

@@ -1,6 +1,7 @@
 package netfw
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -12,10 +13,10 @@ import (
 // services holds the services of a network and the data that they read. The data is a view, which is replaced as a
 // whole, so services never wait for a lock.
 type services struct {
-	view    atomic.Pointer[view]
-	byIndex map[int]string // link index -> interface id, for plugged taps; guarded by network.mu
-	running []func()       // functions that stop the running services; guarded by network.mu
-	wait    sync.WaitGroup
+	view     atomic.Pointer[view]
+	tapIndex map[string]int // interface id -> link index, for plugged taps; guarded by network.mu
+	running  []func()       // functions that stop the running services; guarded by network.mu
+	wait     sync.WaitGroup
 
 	endpointClients endpointClients
 }
@@ -28,14 +29,14 @@ type view struct {
 	byAddr     map[netip.Addr]string
 	byIndex    map[int]string
 	zone       *dns.Zone
-	bindings   map[netip.Addr]natBinding // by private address; only with an endpoint
+	origins    map[string]Origin // as in routing
 }
 
 // publish replaces the view with one for the desired state.
 func (n *network) publish(want *Network) {
 	v := &view{network: *want, subnets: make(map[string]Subnet, len(want.Subnets)), interfaces: n.desired,
-		byAddr: make(map[netip.Addr]string, len(n.desired))}
-	v.network.Groups, v.network.Interfaces, v.network.Remote = nil, nil, nil
+		byAddr: make(map[netip.Addr]string, len(n.desired)), origins: n.routing.origins}
+	v.network.Groups, v.network.Interfaces, v.network.Remote, v.network.Peerings = nil, nil, nil, nil
 	// Copy the slices, because the caller may change them later.
 	v.network.CIDRs, v.network.Subnets, v.network.Records =
 		slices.Clone(want.CIDRs), slices.Clone(want.Subnets), slices.Clone(want.Records)
@@ -54,20 +55,19 @@ func (n *network) publish(want *Network) {
 	v.zone = want.zone(n.desired)
 	v.zone.Public = n.host.cfg.PublicNames
 	if e := n.host.cfg.Endpoint; e != nil {
-		v.bindings = n.natBindings()
 		for _, name := range e.cfg.Names {
 			v.zone.Names[name] = []netip.Addr{EndpointAddr()}
 		}
 	}
 	n.view.Store(v)
-	n.cutEndpointClients(v.bindings)
+	n.cutEndpointClients(v)
 }
 
 // published reports whether the view has the desired settings. It does not compare the interfaces.
 func (n *network) published(want *Network) bool {
 	v := n.view.Load()
 	return v != nil && v.network.Account == want.Account && v.network.MTU == want.MTU &&
-		v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain &&
+		v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain && maps.Equal(v.origins, n.routing.origins) &&
 		slices.Equal(v.network.CIDRs, want.CIDRs) && slices.Equal(v.network.Subnets, want.Subnets) &&
 		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool {
 			return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses)
@@ -82,10 +82,10 @@ func (n *network) publishPlugged() {
 }
 
 func (n *network) indexes() map[int]string {
-	m := make(map[int]string, len(n.byIndex))
-	for index, id := range n.byIndex {
+	m := make(map[int]string, len(n.tapIndex))
+	for id, index := range n.tapIndex {
 		if _, ok := n.plugged[id]; !ok {
-			delete(n.byIndex, index)
+			delete(n.tapIndex, id)
 			continue
 		}
 		m[index] = id
@@ -95,13 +95,8 @@ func (n *network) indexes() map[int]string {
 
 // index records the link index of a plugged interface's tap.
 func (n *network) index(i int, id string) {
-	if n.byIndex == nil {
-		n.byIndex = map[int]string{}
+	if n.tapIndex == nil {
+		n.tapIndex = map[string]int{}
 	}
-	for old, have := range n.byIndex {
-		if have == id && old != i {
-			delete(n.byIndex, old)
-		}
-	}
-	n.byIndex[i] = id
+	n.tapIndex[id] = i
 }

@@ -181,7 +181,7 @@ var layers = map[string][]string{
 	"netfw":            {"netfw/..."},
 	"netfw/nft":        {"netfw/constraint"},
 	"netfw/constraint": {},
-	"netfw/link":       {},
+	"netfw/link":       {"netfw/constraint"},
 	"netfw/dhcp":       {},
 	"netfw/tunnel":     {},
 	"netfw/dns":        {},

@@ -30,7 +30,7 @@ type Connection struct {
 	Timeout                      uint32         // seconds until it ends if it stays idle
 }
 
-// Connections returns the tracked connections of TCP and UDP over IPv4 that satisfy want. It leaves out those that are
+// Connections returns the tracked connections of TCP and UDP that satisfy want. It leaves out those that are
 // closed, and those without a reply: Track would let their packets pass as established.
 func (n *Namespace) Connections(want func(Connection) bool) (all []Connection, _ error) {
 	t, err := OpenFlows(n)
@@ -38,7 +38,7 @@ func (n *Namespace) Connections(want func(Connection) bool) (all []Connection, _
 		return nil, err
 	}
 	defer t.Close()
-	err = t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_INET, nil), func(attrs []byte) bool {
+	err = t.scan(ctMessage(ctGet, netlink.Dump, unix.AF_UNSPEC, nil), func(attrs []byte) bool {
 		c, replied := parseConnection(attrs)
 		open := c.Protocol == unix.IPPROTO_UDP || c.Protocol == unix.IPPROTO_TCP && c.State < nl.TCP_CONNTRACK_TIME_WAIT
 		if open && replied && want(c) {
@@ -97,13 +97,14 @@ func Track(n *Namespace, all []Connection) error {
 	}
 	defer func() { _ = conn.Close() }()
 	for _, c := range all {
+		family := byte(nl.GetIPFamily(ip(c.Src.Addr())))
 		attrs, err := c.encode()
 		if err == nil {
-			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, unix.AF_INET, attrs))
+			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, family, attrs))
 		}
 		if err == nil || errors.Is(err, unix.ENOENT) {
 			_, err = conn.Execute(
-				ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, unix.AF_INET, attrs))
+				ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, family, attrs))
 		}
 		if err != nil && !errors.Is(err, unix.EEXIST) { // a packet came in between
 			return fmt.Errorf("track %s to %s: %w", c.Src, c.Dst, err)
@@ -147,8 +148,12 @@ func (c Connection) encode() ([]byte, error) {
 func encodeTuple(protocol uint8, src, dst netip.AddrPort) func(*netlink.AttributeEncoder) error {
 	return func(ae *netlink.AttributeEncoder) error {
 		ae.Nested(ctaTupleIP, func(ae *netlink.AttributeEncoder) error {
-			ae.Bytes(nl.CTA_IP_V4_SRC, src.Addr().AsSlice())
-			ae.Bytes(nl.CTA_IP_V4_DST, dst.Addr().AsSlice())
+			source := uint16(nl.CTA_IP_V4_SRC)
+			if src.Addr().Is6() {
+				source = nl.CTA_IP_V6_SRC
+			}
+			ae.Bytes(source, src.Addr().AsSlice())
+			ae.Bytes(source+1, dst.Addr().AsSlice())
 			return nil
 		})
 		ae.Nested(nl.CTA_TUPLE_PROTO, func(ae *netlink.AttributeEncoder) error {

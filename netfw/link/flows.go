@@ -14,6 +14,8 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // Constants of the kernel's conntrack interface, from linux/netfilter/nfnetlink_conntrack.h.
@@ -44,9 +46,9 @@ type Flow struct {
 	Assured bool
 }
 
-// Has reports whether an address is one of the ends of the flow, before or after translation.
+// Has reports whether an address or delegated prefix is an end of the flow, before or after translation.
 func (f Flow) Has(a netip.Addr) bool {
-	return f.Src == a || f.Dst == a || f.ReplySrc == a || f.ReplyDst == a
+	return slices.ContainsFunc([]netip.Addr{f.Src, f.Dst, f.ReplySrc, f.ReplyDst}, constraint.Block(a).Contains)
 }
 
 // FlowTable gives access to the tracked connections of a namespace. It needs the same memory for any number of them. It
@@ -180,7 +182,7 @@ const few = 4
 
 // EndFlowsOf is like EndFlows, but considers only the flows from or to the given addresses. The kernel selects them.
 func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
-	if len(addrs) > few {
+	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) { // which may stand for a prefix
 		return n.EndFlows(f)
 	}
 	if len(addrs) == 0 {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // Object is something that this package creates in a namespace.
@@ -42,11 +44,11 @@ func (o Object) String() string {
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
 // RouteTo returns the route to one address.
-func RouteTo(link string, a netip.Addr) Object { return Object{KindRoute, link, single(a)} }
+func RouteTo(link string, a netip.Addr) Object { return Object{KindRoute, link, constraint.Block(a)} }
 
 // PathTo returns the route and the neighbour entry by which a tap or an overlay reaches an address.
 func PathTo(link string, a netip.Addr) []Object {
-	return []Object{RouteTo(link, a), {KindNeighbour, link, single(a)}}
+	return []Object{RouteTo(link, a), {KindNeighbour, link, single(neighbourOf(a))}}
 }
 
 // UplinkObjects returns what EnsureUplink creates in the namespace of the process and in the other one.

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -29,9 +30,17 @@ type Underlay struct {
 	MTU  int        // of the packets inside
 }
 
+// Segment identifies what an overlay carries.
+type Segment struct {
+	VNI     int    // of the packets that it receives
+	PeerVNI int    // of the packets that it sends; 0 means VNI
+	Table   uint32 // of its routes; 0 means the main table
+}
+
 // Overlay is a VXLAN device that neither learns nor floods: it carries only packets to the addresses that Route was
 // given. It is not safe for concurrent use.
 type Overlay struct {
+	Segment
 	handle *netlink.Handle
 	index  int
 	source netip.Addr // of packets that the namespace sends itself; may be zero
@@ -44,13 +53,13 @@ type Overlay struct {
 
 // EnsureOverlay opens a VXLAN device, and makes it unless there is one with these settings. Its UDP socket is in the
 // namespace of the process, which is also what a nil namespace means.
-func EnsureOverlay(n *Namespace, name, alias string, vni int, u Underlay) (*Overlay, error) {
+func EnsureOverlay(n *Namespace, name, alias string, s Segment, u Underlay) (*Overlay, error) {
 	h := handle(n)
 	l, err := Find(n, name)
 	if err != nil {
 		return nil, err
 	}
-	if v, ok := l.(*netlink.Vxlan); !ok || v.VxlanId != vni || fromIP(v.SrcAddr) != u.Self || v.Port != u.Port {
+	if v, ok := l.(*netlink.Vxlan); !ok || v.VxlanId != s.VNI || fromIP(v.SrcAddr) != u.Self || v.Port != u.Port {
 		if err := DeleteLink(n, name); err != nil {
 			return nil, err
 		}
@@ -59,7 +68,7 @@ func EnsureOverlay(n *Namespace, name, alias string, vni int, u Underlay) (*Over
 		if n != nil {
 			attrs.Namespace = netlink.NsFd(n.FD())
 		}
-		v = &netlink.Vxlan{LinkAttrs: attrs, VxlanId: vni, SrcAddr: ip(u.Self), Port: u.Port, UDPCSum: true}
+		v = &netlink.Vxlan{LinkAttrs: attrs, VxlanId: s.VNI, SrcAddr: ip(u.Self), Port: u.Port, UDPCSum: true}
 		if err := netlink.LinkAdd(v); err != nil {
 			return nil, fmt.Errorf("make VXLAN device %s: %w", name, err)
 		}
@@ -67,7 +76,7 @@ func EnsureOverlay(n *Namespace, name, alias string, vni int, u Underlay) (*Over
 			return nil, err
 		}
 	}
-	o := &Overlay{handle: h, index: l.Attrs().Index}
+	o := &Overlay{Segment: s, handle: h, index: l.Attrs().Index}
 	if n == nil {
 		o.source = u.Self
 		err = openToHosts(l, alias)
@@ -77,6 +86,9 @@ func EnsureOverlay(n *Namespace, name, alias string, vni int, u Underlay) (*Over
 	}
 	return o, nil
 }
+
+// Index returns the index of the link.
+func (o *Overlay) Index() int { return o.index }
 
 // EnsureTunnel brings up a link in the namespace of the process, and routes all packets for a UDP port to it. The
 // routing table has the number of the port.
@@ -119,8 +131,7 @@ func openToHosts(l netlink.Link, alias string) error {
 	return errors.Join(netlink.LinkSetAlias(l, alias), joinUplinks(l), netlink.AddrReplace(l, addr), set([]Sysctl{
 		{"ipv4/conf/" + name + "/forwarding", "1"},
 		{"ipv4/conf/" + name + "/rp_filter", "2"},
-		{"ipv6/conf/" + name + "/disable_ipv6", "1"},
-	}), netlink.LinkSetUp(l))
+	}), setIPv6(name, l.Type() == "vxlan"), netlink.LinkSetUp(l))
 }
 
 // read loads the entries that an earlier process has left in the kernel.
@@ -131,7 +142,7 @@ func (o *Overlay) read() error {
 		return err
 	}
 	for _, e := range entries {
-		if host := fromIP(e.IP); host.Is4() {
+		if host := fromIP(e.IP); host.Is4() && !isNextHopMAC(e.HardwareAddr) {
 			o.hosts[host] = true
 		}
 	}
@@ -139,15 +150,15 @@ func (o *Overlay) read() error {
 		return err
 	}
 	for _, e := range entries {
-		if e.State&netlink.NUD_PERMANENT != 0 && len(e.HardwareAddr) == 6 {
+		if e.State&netlink.NUD_PERMANENT != 0 && len(e.HardwareAddr) == 6 && !isNextHopMAC(e.HardwareAddr) {
 			o.neighbours[fromIP(e.IP)] = netip.AddrFrom4([4]byte(e.HardwareAddr[2:]))
 		}
 	}
 	routes, err := o.handle.RouteListFiltered(netlink.FAMILY_ALL,
-		&netlink.Route{LinkIndex: o.index, Protocol: protocol},
-		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL)
+		&netlink.Route{LinkIndex: o.index, Protocol: protocol, Table: cmp.Or(int(o.Table), unix.RT_TABLE_MAIN)},
+		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	for _, r := range routes {
-		o.routes[fromIP(r.Dst.IP)] = true
+		o.routes[addressOf(r)] = true
 	}
 	return err
 }
@@ -156,14 +167,18 @@ func (o *Overlay) read() error {
 // neighbour entry for an address that moves from one host to another.
 func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 	used := make(map[netip.Addr]bool, len(o.hosts))
+	ofPrefixes := map[netip.Addr]bool{}
+	var failed error // a route that cannot be added must not keep others from being added or removed
 	for a, host := range want {
-		used[host] = true
+		if used[host] = true; neighbourOf(a) != a {
+			ofPrefixes[neighbourOf(a)] = true
+		}
 		if err := o.add(a, host); err != nil {
-			return fmt.Errorf("route %s to host %s: %w", a, host, err)
+			failed = fmt.Errorf("route %s to host %s: %w", a, host, err)
 		}
 	}
-	unused := func(a netip.Addr) bool { return !want[a].IsValid() }
-	return errors.Join(
+	unused := func(a netip.Addr) bool { return !want[a].IsValid() && !ofPrefixes[a] }
+	return errors.Join(failed,
 		prune(o.routes, unused, func(a netip.Addr) error { return o.handle.RouteDel(o.route(a)) }),
 		prune(o.neighbours, unused, func(a netip.Addr) error {
 			return o.handle.NeighDel(o.neighbor(a, o.neighbours[a]))
@@ -174,17 +189,17 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 }
 
 func (o *Overlay) add(a, host netip.Addr) error {
-	if !o.hosts[host] {
+	if !o.hosts[host] && host != ThisHost() {
 		if err := o.handle.NeighSet(o.forwarding(host)); err != nil {
 			return err
 		}
 		o.hosts[host] = true
 	}
-	if o.neighbours[a] != host {
-		if err := o.handle.NeighSet(o.neighbor(a, host)); err != nil {
+	if via := neighbourOf(a); o.neighbours[via] != host {
+		if err := o.handle.NeighSet(o.neighbor(via, host)); err != nil {
 			return err
 		}
-		o.neighbours[a] = host
+		o.neighbours[via] = host
 	}
 	if !o.routes[a] {
 		if err := o.handle.RouteReplace(o.route(a)); err != nil {
@@ -209,12 +224,13 @@ func prune[V any](have map[netip.Addr]V, unused func(netip.Addr) bool, remove fu
 	return nil
 }
 
-// route has no gateway, because the address of a host may also be one of the network.
+// route does not have the host as its gateway, because the address of a host may also be one of the network.
 func (o *Overlay) route(a netip.Addr) *netlink.Route {
-	return &netlink.Route{
-		LinkIndex: o.index, Dst: bits(a), Src: ip(o.source), Protocol: protocol, Scope: scopeOf(a),
-		Priority: overlayMetric,
+	r := directRoute(o.index, a)
+	if r.Priority, r.Table = overlayMetric, int(o.Table); a.Is4() {
+		r.Src = ip(o.source)
 	}
+	return &r
 }
 
 func (o *Overlay) neighbor(a, host netip.Addr) *netlink.Neigh {
@@ -223,7 +239,7 @@ func (o *Overlay) neighbor(a, host netip.Addr) *netlink.Neigh {
 
 func (o *Overlay) forwarding(host netip.Addr) *netlink.Neigh {
 	e := o.neighbor(host, host)
-	e.Family, e.Flags = unix.AF_BRIDGE, netlink.NTF_SELF
+	e.Family, e.Flags, e.VNI = unix.AF_BRIDGE, netlink.NTF_SELF, o.PeerVNI
 	return e
 }
 

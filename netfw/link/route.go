@@ -3,10 +3,13 @@ package link
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // protocol is the protocol number of the routes that this package makes. It leaves others alone.
@@ -38,11 +41,54 @@ func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
 		if wanted[routeKey(r)] {
 			continue
 		}
-		if err := h.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
-			errs = append(errs, fmt.Errorf("remove route to %s: %w", r.Dst, err))
-		}
+		errs = append(errs, deleteRoute(h, r))
 	}
 	return errors.Join(errs...)
+}
+
+// deleteRoute deletes a route that was read from the kernel, unless it is gone.
+func deleteRoute(h *netlink.Handle, r netlink.Route) error {
+	r.Flags = 0 // the kernel refuses the flags by which it reports the state of the link
+	if err := h.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
+		return fmt.Errorf("remove route to %s: %w", r.Dst, err)
+	}
+	return nil
+}
+
+// routeVia returns a route to a block by a neighbour of a link.
+func routeVia(index int, to netip.Prefix, via netip.Addr) netlink.Route {
+	r := netlink.Route{LinkIndex: index, Gw: ip(via), Protocol: protocol,
+		Dst: &net.IPNet{IP: ip(to.Masked().Addr()), Mask: prefixMask(to.Bits(), to.Addr().BitLen())}}
+	if via.Is4() {
+		r.Flags = int(netlink.FLAG_ONLINK)
+	}
+	return r
+}
+
+// neighbourOf returns the address of the neighbour entry for an address: the address itself, or for the key of a
+// delegated prefix a link-local address with the last 64 bits of the prefix.
+func neighbourOf(a netip.Addr) netip.Addr {
+	if constraint.Block(a).IsSingleIP() {
+		return a
+	}
+	const end = constraint.DelegatedBits / 8
+	return fromIP(append(linkLocalRouter.AsSlice()[:8], a.AsSlice()[end-8:end]...))
+}
+
+// directRoute returns the route to an address or a delegated prefix behind a link.
+func directRoute(index int, a netip.Addr) netlink.Route {
+	if via := neighbourOf(a); via != a {
+		return routeVia(index, constraint.Block(a), via)
+	}
+	return netlink.Route{LinkIndex: index, Dst: bits(a), Protocol: protocol, Scope: scopeOf(a)}
+}
+
+// addressOf is the inverse of directRoute.
+func addressOf(r netlink.Route) netip.Addr {
+	if p := fromIPNet(r.Dst); p.IsSingleIP() {
+		return p.Addr()
+	}
+	return constraint.PrefixKey(fromIPNet(r.Dst).Addr())
 }
 
 // routeKey returns a key that is equal for equal routes.

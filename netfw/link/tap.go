@@ -18,6 +18,9 @@ var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 // linkLocalRouter is the router's IPv6 address on every tap.
 var linkLocalRouter = netip.MustParseAddr("fe80::1")
 
+// linkLocalPeer selects the neighbour entry of the other end of a tap or an uplink, which does not have that address.
+var linkLocalPeer = netip.MustParseAddr("fe80::2")
+
 // CreateTap creates a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
 func CreateTap(name, alias string, mtu int) error {
 	attrs := netlink.NewLinkAttrs()
@@ -151,14 +154,18 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 	if err := n.Do(func() error { return set([]Sysctl{{"ipv4/neigh/" + name + "/proxy_delay", "0"}}) }); err != nil {
 		return err
 	}
-	ensure := n.dropAddr
+	ensure, neighbours := n.dropAddr, make([]Host, len(hosts))
+	for k, h := range hosts {
+		neighbours[k].Addr = neighbourOf(h.Addr)
+	}
 	if slices.ContainsFunc(hosts, func(h Host) bool { return h.Addr.Is6() }) {
 		ensure = func(l netlink.Link, a netip.Addr) error { return n.ensureAddr(l, a, 64) }
+		neighbours = append(neighbours, Host{Addr: linkLocalPeer})
 	}
 	if err := ensure(l, linkLocalRouter); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if err := n.ensureNeighbors(l, guest, hosts); err != nil {
+	if err := n.ensureNeighbors(l, guest, neighbours); err != nil {
 		return fmt.Errorf("neighbours of %s: %w", name, err)
 	}
 	if err := n.ensureHostRoutes(l, hosts); err != nil {
@@ -230,10 +237,9 @@ func bits(a netip.Addr) *net.IPNet {
 func (n *Namespace) ensureHostRoutes(l netlink.Link, hosts []Host) error {
 	want := make([]netlink.Route, 0, len(hosts))
 	for _, h := range hosts {
-		want = append(want, netlink.Route{
-			LinkIndex: l.Attrs().Index, Dst: bits(h.Addr), Src: ip(h.Gateway), Protocol: protocol,
-			Scope: scopeOf(h.Addr),
-		})
+		r := directRoute(l.Attrs().Index, h.Addr)
+		r.Src = ip(h.Gateway)
+		want = append(want, r)
 	}
 	return ensureRoutes(n.Handle, l.Attrs().Index, want)
 }

@@ -1,12 +1,15 @@
 package link
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // Addresses that the two ends of an uplink use as the next hop. Neither end has them: they only select neighbour
@@ -20,7 +23,7 @@ func prefixMask(ones, size int) net.IPMask { return net.CIDRMask(ones, size) }
 
 // EnsureUplink connects the namespace with that of the process by a veth pair. outer is its name outside and inner the
 // name inside, where it gets the default route. The alias of the outer end identifies its owner.
-func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
+func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int, ipv6 bool) error {
 	out, err := Find(nil, outer)
 	if err != nil {
 		return err
@@ -65,9 +68,8 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
 		{"ipv4/conf/" + outer + "/rp_filter", "0"},
 		{"ipv4/conf/" + outer + "/send_redirects", "0"},
 		{"ipv4/conf/" + outer + "/accept_redirects", "0"},
-		{"ipv6/conf/" + outer + "/disable_ipv6", "1"},
 	})
-	if err != nil {
+	if err := errors.Join(err, setIPv6(outer, ipv6)); err != nil {
 		return err
 	}
 	if err := n.Do(func() error { return set([]Sysctl{{"ipv4/conf/" + inner + "/proxy_arp", "0"}}) }); err != nil {
@@ -92,14 +94,32 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int) error {
 			LinkIndex: end.l.Attrs().Index, State: netlink.NUD_PERMANENT, IP: ip(end.peer),
 			HardwareAddr: end.peerLink.Attrs().HardwareAddr,
 		}
-		if err := end.h.NeighSet(e); err != nil {
+		if err = end.h.NeighSet(e); err == nil && ipv6 {
+			e.IP = ip(linkLocalPeer)
+			err = end.h.NeighSet(e)
+		}
+		if err != nil {
 			return fmt.Errorf("neighbour of %s: %w", end.l.Attrs().Name, err)
 		}
 	}
-	return ensureRoutes(n.Handle, in.Attrs().Index, []netlink.Route{{
-		LinkIndex: in.Attrs().Index, Gw: ip(hostEnd), Flags: int(netlink.FLAG_ONLINK), Protocol: protocol,
-		Dst: &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)},
-	}})
+	routes := []netlink.Route{routeVia(in.Attrs().Index, fromIPNet(nil), hostEnd)}
+	if ipv6 {
+		routes = append(routes, routeVia(in.Attrs().Index, netip.PrefixFrom(linkLocalPeer, 0), linkLocalPeer))
+	}
+	return ensureRoutes(n.Handle, in.Attrs().Index, routes)
+}
+
+// setIPv6 turns IPv6 on or off for a link of the host that leads to guests. The link gets no address, and the host takes
+// no configuration from it.
+func setIPv6(name string, on bool) error {
+	conf := "ipv6/conf/" + name + "/"
+	if !on {
+		return set([]Sysctl{{conf + "disable_ipv6", "1"}})
+	}
+	return set([]Sysctl{
+		{conf + "accept_ra", "0"}, {conf + "accept_redirects", "0"}, {conf + "addr_gen_mode", "1"},
+		{conf + "disable_ipv6", "0"},
+	})
 }
 
 // EnsurePublic routes the given addresses, and no others, to the uplink named outer.
@@ -110,17 +130,18 @@ func EnsurePublic(outer string, addrs []netip.Addr) error {
 	}
 	want := make([]netlink.Route, 0, len(addrs))
 	for _, a := range addrs {
-		want = append(want, netlink.Route{
-			LinkIndex: l.Attrs().Index, Dst: bits(a), Gw: ip(innerEnd), Flags: int(netlink.FLAG_ONLINK),
-			Protocol: protocol,
-		})
+		via := innerEnd
+		if a.Is6() {
+			via = linkLocalPeer
+		}
+		want = append(want, routeVia(l.Attrs().Index, constraint.Block(a), via))
 	}
 	return ensureRoutes(handle(nil), l.Attrs().Index, want)
 }
 
-// Public returns the addresses in a block that are routed to an uplink, with the name of the uplink.
-func Public(block netip.Prefix) (map[netip.Addr]string, error) {
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: protocol},
+// Public returns the addresses that are routed to an uplink, with the name of the uplink.
+func Public() (map[netip.Addr]string, error) {
+	routes, err := netlink.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{Protocol: protocol},
 		netlink.RT_FILTER_PROTOCOL)
 	if err != nil {
 		return nil, err
@@ -128,7 +149,7 @@ func Public(block netip.Prefix) (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	names := map[int]string{}
 	for _, r := range routes {
-		if r.Dst == nil || r.Type != unix.RTN_UNICAST || !block.Contains(fromIP(r.Dst.IP)) {
+		if r.Dst == nil || r.Type != unix.RTN_UNICAST {
 			continue
 		}
 		name, ok := names[r.LinkIndex]
@@ -143,7 +164,7 @@ func Public(block netip.Prefix) (map[netip.Addr]string, error) {
 			name = l.Attrs().Name
 			names[r.LinkIndex] = name
 		}
-		out[fromIP(r.Dst.IP)] = name
+		out[addressOf(r)] = name
 	}
 	return out, nil
 }

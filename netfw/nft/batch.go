@@ -156,14 +156,9 @@ func (b *batch) send(t *Table) error {
 		for _, r := range c.rules {
 			for _, sp := range r.sets {
 				ids++
-				s := &nftables.Set{
-					Table: nc.Table, ID: ids, Name: "__set%d", Anonymous: true, Constant: true, Interval: true,
-					KeyType: sp.key,
-				}
-				if err := conn.AddSet(s, sp.elements()); err != nil {
+				if err := sp.add(conn, nc.Table, ids); err != nil {
 					return fmt.Errorf("set of %q: %w", r.text, err)
 				}
-				sp.lookup.SetID, sp.lookup.SetName = s.ID, s.Name
 			}
 			conn.AddRule(&nftables.Rule{
 				Table: nc.Table, Chain: nc, Exprs: r.exprs,
@@ -188,11 +183,11 @@ func (b *batch) send(t *Table) error {
 	for _, o := range b.delChains {
 		conn.FlushChain(ref(o))
 	}
-	for _, o := range b.delChains {
-		conn.DelChain(ref(o))
-	}
 	for _, o := range b.delSets {
 		conn.DelSet(set(o))
+	}
+	for _, o := range b.delChains {
+		conn.DelChain(ref(o))
 	}
 	if err := conn.Flush(); err != nil {
 		t.closeConn()
@@ -227,9 +222,9 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 	return nil
 }
 
-// kindOf returns the name of a set without the number at its end, if it has one.
+// kindOf returns the name of a set without the number or generation at its end, if it has one.
 func kindOf(set string) string {
-	for _, kind := range []string{groupsOf, outgoing, incoming} {
+	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets} {
 		if strings.HasPrefix(set, kind) {
 			return kind
 		}
@@ -241,11 +236,23 @@ func kindOf(set string) string {
 func shape(o object) *nftables.Set {
 	s := &nftables.Set{}
 	switch kindOf(o.name) {
-	case outgoing, incoming:
+	case outgoing, incoming, subnetOut, subnetIn, subnetRoutes:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeMark, nftables.TypeVerdict
-	case aclOut, aclIn:
-		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeVerdict
-	case groupsOf:
+	case nextHops:
+		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeEtherAddr, nftables.TypeMark
+	case endpointSubnets:
+		s.KeyType = nftables.TypeMark
+	case routers, logged:
+		s.KeyType = nftables.TypeIFName
+	case flowSets:
+		s.KeyType, s.Dynamic, s.Size = nftables.TypeIFName, true, MaxFlows
+		if version := o.name[len(flowSets)]; version != '_' {
+			addr := addrType(version == '4')
+			s.KeyType = concat(nftables.TypeIFName, addr, addr, nftables.TypeMark, nftables.TypeMark)
+		}
+	case hosts6:
+		s.KeyType = nftables.TypeIP6Addr
+	case groupsOf, subnetOf:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeMark
 	case rates:
 		s.KeyType, s.Dynamic, s.HasTimeout, s.Size = nftables.TypeIFName, true, true, 1<<16

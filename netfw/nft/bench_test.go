@@ -124,7 +124,7 @@ func BenchmarkFirewall(b *testing.B) {
 			t, f := loaded(b)
 			public := netip.MustParseAddr("203.0.113.5")
 			for k := 0; b.Loop(); k++ {
-				f.Taps[k%2].Addrs = []Translation{{IP: addr(k % 2), Public: public, Source: public}}
+				f.Taps[k%2].Addrs = []Translation{{IP: addr(k % 2), Public: public}}
 				f.Taps[1-k%2].Addrs = []Translation{{IP: addr(1 - k%2)}}
 				apply(b, t, f)
 			}

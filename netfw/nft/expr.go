@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // match is a list of expressions that must all be true.
@@ -113,6 +115,17 @@ func inSet(set string, v4, source bool) match {
 	return append(family(v4), loadAddr(v4, source), &expr.Lookup{SourceRegister: reg, SetName: set})
 }
 
+// interfaceIn matches packets whose interface is in a set.
+func interfaceIn(key expr.MetaKey, set string) match {
+	return match{loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: set}}
+}
+
+// toPrefixKey returns an expression that replaces the IPv6 address in a register with its constraint.PrefixKey.
+func toPrefixKey(register uint32) expr.Any {
+	return &expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 16,
+		Mask: net.CIDRMask(constraint.DelegatedBits, 128), Xor: constraint.PrefixKey(netip.IPv6Unspecified()).AsSlice()}
+}
+
 func port(n int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(n)) }
 
 // toPort matches TCP or UDP packets to a port.
@@ -143,6 +156,13 @@ func tracked(states uint32) match {
 	}
 }
 
+func established() match { return tracked(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED) }
+
+// original matches packets from the side that began their connection.
+func original() match {
+	return match{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg}, equal([]byte{0})}
+}
+
 // Bits of the status of a tracked connection.
 const (
 	statusConfirmed = 0x08 // it is in the table
@@ -169,6 +189,8 @@ func accept() expr.Any { return &expr.Verdict{Kind: expr.VerdictAccept} }
 func returnVerdict() expr.Any { return &expr.Verdict{Kind: expr.VerdictReturn} }
 
 func jump(chain string) expr.Any { return &expr.Verdict{Kind: expr.VerdictJump, Chain: chain} }
+
+func goTo(chain string) expr.Any { return &expr.Verdict{Kind: expr.VerdictGoto, Chain: chain} }
 
 func drop() expr.Any { return &expr.Verdict{Kind: expr.VerdictDrop} }
 

@@ -13,6 +13,9 @@ import (
 // ErrInvalid is wrapped by all errors for an invalid Firewall.
 var ErrInvalid = errors.New("invalid firewall")
 
+// ErrNeedsApply means that Update cannot make a change, and has changed nothing.
+var ErrNeedsApply = errors.New("the change needs the whole network")
+
 // Any means all protocols, all ICMP types or all ICMP codes.
 const Any = constraint.Any
 
@@ -53,7 +56,7 @@ type Firewall struct {
 	EndpointPort int
 	Groups       []Group
 	Taps         []Tap
-	Subnets      []Subnet // those with an ACL or with routes
+	Policy
 	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
 	Overlay bool
 	Peers   []Peer
@@ -72,6 +75,8 @@ type Group struct {
 	Egress  []Rule
 	// Remote lists members other than the taps that are in the group.
 	Remote []netip.Addr
+	// Peered says that the group belongs to a peered network. Only a peering may then send from its addresses.
+	Peered bool
 }
 
 // Tap is the interface of one guest.
@@ -80,21 +85,22 @@ type Tap struct {
 	MAC       net.HardwareAddr
 	Addrs     []Translation
 	Groups    []string
-	AnySource bool // do not check the source address
+	AnySource bool   // do not check the source address
+	Subnet    string // one of Policy.Subnets; empty means neither an ACL nor routes
+	FlowLog   bool   // count its packets for Flows
 }
 
 // Translation is an address of a tap and its translation.
 type Translation struct {
-	IP netip.Addr
-	// Public is translated to IP in packets that come from the uplink. The zero value means none.
+	IP netip.Addr // or the constraint.PrefixKey of a delegated prefix
+	// Public is translated to IP and back at the uplink. With the zero value, no IPv4 packet leaves.
 	Public netip.Addr
-	// Source replaces IP in packets that leave by the uplink. With the zero value, no packet leaves.
-	Source netip.Addr
 }
 
 func (t *Tap) equal(o *Tap) bool {
 	return t.Name == o.Name && t.AnySource == o.AnySource && slices.Equal(t.MAC, o.MAC) &&
-		slices.Equal(t.Addrs, o.Addrs) && slices.Equal(t.Groups, o.Groups)
+		slices.Equal(t.Addrs, o.Addrs) && slices.Equal(t.Groups, o.Groups) && t.Subnet == o.Subnet &&
+		t.FlowLog == o.FlowLog
 }
 
 func (t *Tap) clone() Tap {
@@ -103,10 +109,11 @@ func (t *Tap) clone() Tap {
 	return c
 }
 
-func (g *Group) equal(o *Group) bool {
-	return g.ID == o.ID && slices.Equal(g.Ingress, o.Ingress) && slices.Equal(g.Egress, o.Egress) &&
-		slices.Equal(g.Remote, o.Remote)
+func (g *Group) sameRules(o *Group) bool {
+	return g.ID == o.ID && slices.Equal(g.Ingress, o.Ingress) && slices.Equal(g.Egress, o.Egress)
 }
+
+func sameMembers(a, b Group) bool { return a.Peered == b.Peered && slices.Equal(a.Remote, b.Remote) }
 
 func (g *Group) clone() Group {
 	c := *g
@@ -171,11 +178,9 @@ func (t *Tap) validate() error {
 		if !a.IP.IsValid() || a.IP.Is4In6() || a.IP.IsUnspecified() || a.IP.IsMulticast() {
 			return fmt.Errorf("%w: tap %s has address %s", ErrInvalid, t.Name, a.IP)
 		}
-		for _, out := range []netip.Addr{a.Public, a.Source} {
-			if out.IsValid() && (!out.Is4() || !a.IP.Is4()) {
-				return fmt.Errorf("%w: tap %s translates %s to %s; only IPv4 is translated", ErrInvalid, t.Name, a.IP,
-					out)
-			}
+		if a.Public.IsValid() && (!a.Public.Is4() || !a.IP.Is4()) {
+			return fmt.Errorf("%w: tap %s translates %s to %s; only IPv4 is translated", ErrInvalid, t.Name, a.IP,
+				a.Public)
 		}
 	}
 	for _, g := range t.Groups {

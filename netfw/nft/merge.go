@@ -63,18 +63,21 @@ func ports(from, to int) span { return span{string(port(from)), string(port(to))
 type spanSet struct {
 	key    nftables.SetDatatype
 	spans  []span
+	marks  []uint32     // for a map, the value of each span
 	lookup *expr.Lookup // gets the set's id when the transaction is sent
 }
 
 // elements returns the spans as the kernel expects them: an element for the beginning of each, and one for the first
 // value after it.
 func (s *spanSet) elements() []nftables.SetElement {
-	var out []nftables.SetElement
+	out := make([]nftables.SetElement, 0, 2*len(s.spans)+1)
 	if first := s.spans[0].from; !allBytes(first, 0) {
 		out = append(out, nftables.SetElement{Key: make([]byte, len(first)), IntervalEnd: true})
 	}
-	for _, sp := range s.spans {
-		out = append(out, nftables.SetElement{Key: []byte(sp.from)})
+	for k, sp := range s.spans {
+		if out = append(out, nftables.SetElement{Key: []byte(sp.from)}); s.marks != nil {
+			out[len(out)-1].Val = native32(s.marks[k])
+		}
 		if end, ok := after(sp.to); ok {
 			out = append(out, nftables.SetElement{Key: []byte(end), IntervalEnd: true})
 		}
@@ -82,7 +85,27 @@ func (s *spanSet) elements() []nftables.SetElement {
 	return out
 }
 
-// maxSpans is the maximum number of spans in one set. The elements must fit into one netlink attribute of 64 KiB.
+// add adds the set to a transaction, and tells its lookup the id.
+func (s *spanSet) add(conn *nftables.Conn, table *nftables.Table, id uint32) error {
+	set := &nftables.Set{
+		Table: table, ID: id, Name: "__set%d", Anonymous: true, Constant: true, Interval: true, KeyType: s.key,
+		IsMap: s.marks != nil, DataType: nftables.TypeMark,
+	}
+	s.lookup.SetID, s.lookup.SetName = set.ID, set.Name
+	err := conn.AddSet(set, nil)
+	set.Anonymous = false // or the library refuses; the kernel takes elements until a rule uses the set
+	elements := s.elements()
+	for len(elements) > 0 && err == nil {
+		n := min(len(elements), 2*maxSpans)
+		if n < len(elements) && elements[n].IntervalEnd { // both ends of a span must be in one message
+			n++
+		}
+		err, elements = conn.SetAddElements(set, elements[:n]), elements[n:]
+	}
+	return err
+}
+
+// maxSpans is the maximum number of spans in one message. The elements must fit into one netlink attribute of 64 KiB.
 const maxSpans = 400
 
 // service is what a rule allows, without the peer.
@@ -190,10 +213,8 @@ func compileRules(rules []Rule, ingress bool) []rule {
 	}
 	for group, theirs := range byGroup {
 		for _, s := range services(theirs) {
-			for _, v4 := range []bool{true, false} {
-				set := memberSet(group, v4).name
-				r := rule{text: s.text + direction + "@" + set}
-				r.match(inSet(set, v4, ingress)...)
+			for _, r := range memberRules(group, ingress) {
+				r.text = s.text + direction + r.text
 				r.service(s, allow...)
 				out = append(out, r)
 			}
@@ -204,6 +225,17 @@ func compileRules(rules []Rule, ingress bool) []rule {
 		out[i].text = shorten(out[i].text)
 	}
 	return out
+}
+
+// memberRules returns rules without a verdict, one of which matches if the source or the destination of a packet is a
+// member of a group.
+func memberRules(group string, source bool) []rule {
+	v4, v6 := memberSet(group, true).name, memberSet(group, false).name
+	return []rule{
+		{text: "@" + v4, exprs: inSet(v4, true, source)}, {text: "@" + v6, exprs: inSet(v6, false, source)},
+		{text: "@" + v6 + ", by prefix", exprs: append(ipv6(), loadAddr(false, source), toPrefixKey(reg),
+			&expr.Lookup{SourceRegister: reg, SetName: v6})},
+	}
 }
 
 func addrType(v4 bool) nftables.SetDatatype {
@@ -256,7 +288,7 @@ func (r *rule) within(loaded expr.Any, key nftables.SetDatatype, spans []span) {
 	}
 	l := &expr.Lookup{SourceRegister: reg}
 	r.match(loaded, l)
-	r.sets = append(r.sets, &spanSet{key, spans, l})
+	r.sets = append(r.sets, &spanSet{key: key, spans: spans, lookup: l})
 }
 
 // service adds expressions that match a service, and the verdict.

@@ -5,8 +5,8 @@ import (
 	"hash/fnv"
 )
 
-// numbers assigns numbers to groups, for maps and packet marks. After a restart they are read from the kernel: the
-// elements that lead from a number to a group's chain have the group's id as their comment.
+// numbers assigns numbers to groups and subnets, for maps and marks. After a restart they are read from the kernel:
+// the elements that lead from a number to a group's chain have the group's id as their comment.
 type numbers struct {
 	byID map[string]string
 	ids  map[string]string // number -> id

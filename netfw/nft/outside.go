@@ -70,15 +70,7 @@ const masqueradeMark = 0x08000000
 func named(key expr.MetaKey, prefix string) match { return match{loadMeta(key), equal([]byte(prefix))} }
 
 // ApplyOutside gives the table the rules for the host's own namespace.
-func (t *Table) ApplyOutside(o Outside) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.ensureLoaded(); err != nil {
-		return err
-	}
-	u := compileOutside(o)
-	return t.run(&plan{changes: []change{{"outside", &u, func() {}}}})
-}
+func (t *Table) ApplyOutside(o Outside) error { return t.applyWhole(compileOutside(o)) }
 
 func compileOutside(o Outside) desiredObjects {
 	// A tap that waits for its guest has no firewall yet, so its packets are dropped.
@@ -119,7 +111,7 @@ func compileOutside(o Outside) desiredObjects {
 	u.chains = append(u.chains, chain{object{inet, "leave"}, &hook{
 		nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept,
 	}, []rule{o.toUplinks(),
-		{text: "masquerade, with random ports", exprs: join(ipv4(), marked, one(&expr.Masq{FullyRandom: true}))}}})
+		{text: "masquerade, with random ports", exprs: join(marked, one(&expr.Masq{FullyRandom: true}))}}})
 	return u
 }
 
@@ -169,9 +161,10 @@ func toHost(o Outside) []rule {
 		rules = append(rules, s.rule())
 	}
 	if o.Cluster != nil {
-		rules = append(rules, rule{text: "to other hosts", exprs: join(inSet(hosts, true, false), one(drop()))})
+		rules = append(rules, drops("to other hosts", inSet(hosts, true, false)),
+			drops("to other hosts, IPv6", inSet(hosts6, false, false)))
 	}
-	return append(rules, rule{text: "to the host", exprs: join(toThisHost(), one(drop()))})
+	return append(rules, drops("to the host", toThisHost()))
 }
 
 // toThisHost matches packets that the host would not forward.

@@ -15,8 +15,13 @@ import (
 // Overlay is the name of the interface that connects a namespace with those of the same network on other hosts.
 const Overlay = "overlay"
 
-// Peer is another host, as one network sees it.
+// PeeringLinks is the beginning of the names of the interfaces that lead to peered networks.
+const PeeringLinks = "pcx"
+
+// Peer is the part of this network on another host, or the part of a peered network on any host.
 type Peer struct {
+	// Link is the interface by which it sends: Overlay, or one of PeeringLinks.
+	Link string
 	// MAC is the source of its frames on the overlay. The host's table has compared it with the sender.
 	MAC net.HardwareAddr
 	// Addrs are the addresses of its guests, and so the sources that its packets may have.
@@ -29,7 +34,7 @@ type Peer struct {
 func (t *Table) peerChanges(p *plan, want []Peer) {
 	wanted := make(map[string]bool, len(want))
 	for _, peer := range want {
-		key := "peer " + peer.MAC.String()
+		key := "peer " + peer.Link + " " + peer.MAC.String()
 		wanted[key] = true
 		if previous, ok := t.mu.peers[key]; ok && previous.AnySource == peer.AnySource &&
 			slices.Equal(previous.Addrs, peer.Addrs) {
@@ -38,6 +43,7 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 		peer.Addrs = slices.Clone(peer.Addrs)
 		u := compilePeer(peer)
 		p.changes = append(p.changes, change{key, &u, func() { t.mu.peers[key] = peer }})
+		p.onRefusal(key, func() change { return change{key, nil, func() { delete(t.mu.peers, key) }} })
 	}
 	for key := range t.mu.peers {
 		if !wanted[key] {
@@ -48,7 +54,7 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 
 // compilePeer returns the elements with which the guard checks a peer's packets as it checks those of a tap.
 func compilePeer(p Peer) desiredObjects {
-	validMAC := string(ifname(Overlay)) + padded(p.MAC)
+	validMAC := string(ifname(p.Link)) + padded(p.MAC)
 	var u desiredObjects
 	if p.AnySource {
 		u.elements = append(u.elements, element{object{inet, anySource}, validMAC, ""})
@@ -78,6 +84,7 @@ type Cluster struct {
 // Sets of the host's table in a cluster.
 const (
 	hosts    = "hosts"     // addresses of the other hosts
+	hosts6   = "hosts6"    // the same for IPv6
 	hostMACs = "host_macs" // valid combinations of a VXLAN packet's source address and the source MAC inside
 )
 
@@ -87,7 +94,7 @@ const innerSourceMAC = 8 + 8 + 6
 // compile returns the sets of hosts, and a chain that keeps VXLAN packets out of the host's tracked connections: the
 // packets inside are tracked by their network.
 func (c *Cluster) compile() desiredObjects {
-	u := desiredObjects{sets: []object{{inet, hosts}, {inet, hostMACs}}, chains: []chain{
+	u := desiredObjects{sets: []object{{inet, hosts}, {inet, hosts6}, {inet, hostMACs}}, chains: []chain{
 		{object{inet, "to_hosts"}, &hook{
 			nftables.ChainTypeFilter, nftables.ChainHookOutput, -300, nftables.ChainPolicyAccept,
 		}, []rule{
@@ -101,7 +108,11 @@ func (c *Cluster) compile() desiredObjects {
 				})})
 	}
 	for _, a := range c.Closed {
-		u.elements = append(u.elements, element{object{inet, hosts}, string(a.AsSlice()), ""})
+		set := hosts
+		if a.Is6() {
+			set = hosts6
+		}
+		u.elements = append(u.elements, element{object{inet, set}, string(a.AsSlice()), ""})
 	}
 	for a, mac := range c.Hosts {
 		addr := string(a.AsSlice())

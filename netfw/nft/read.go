@@ -55,7 +55,7 @@ func (t *Table) readAll() (*kernelState, error) {
 			if s.Anonymous {
 				continue // an anonymous set of a rule
 			}
-			if s.Name == rates { // its elements are the kernel's
+			if s.Name == rates || kindOf(s.Name) == flowSets { // its elements are the kernel's
 				m.sets[object{fam, s.Name}] = map[string]string{}
 				continue
 			}
@@ -85,19 +85,21 @@ func (t *Table) readAll() (*kernelState, error) {
 // the comment, which has the id of the chain's group or subnet.
 func elementValue(o object, e nftables.SetElement) string {
 	switch kindOf(o.name) {
-	case incoming, aclIn:
+	case incoming, subnetIn:
 		return "i_" + e.Comment
-	case outgoing, aclOut:
+	case subnetRoutes:
+		return "r_" + e.Comment
+	case outgoing, subnetOut:
 		return "o_" + e.Comment
 	}
 	return string(e.Val)
 }
 
-// numbers returns the numbers that groups have in the kernel.
+// numbers returns the numbers that groups and subnets have in the kernel.
 func (m *kernelState) numbers() numbers {
 	n := newNumbers()
 	for o, elements := range m.sets {
-		if kindOf(o.name) != incoming {
+		if kindOf(o.name) != incoming && o.name != subnetIn {
 			continue
 		}
 		for number, chain := range elements {

@@ -14,7 +14,8 @@ import (
 // kernel. The flag -rewrite writes the present output to the files. The commands are:
 //
 //	group                       lines of "in|out RULE"
-//	subnet block=PREFIX         lines of "allow|deny in|out RULE" and "route|blackhole PREFIX"
+//	acl                         lines of "allow|deny in|out RULE"
+//	routes                      prefixes
 //	base [uplink] [overlay] [metadata] [block=PREFIX]
 //
 // A RULE is "PROTOCOL FROM TO PEER": a protocol is a name or a number, "any" means Any, and a peer is a prefix or a
@@ -34,14 +35,13 @@ func TestRulesCompile(t *testing.T) {
 				if err = g.validate(); err == nil {
 					compiled = compileGroup(g)
 				}
-			case "subnet":
-				s := scanSubnet(d.Input)
-				if s.Blocks = blocks; s.ACL != nil {
-					err = s.ACL.Validate()
+			case "acl":
+				acl := scanACL(d.Input)
+				if err = acl.Validate(); err == nil {
+					compiled = compileACL("acl-1", acl)
 				}
-				if err == nil {
-					compiled = compileACLs([]Subnet{s})
-				}
+			case "routes":
+				return formatRoutes(d.Input)
 			case "base":
 				f := Firewall{
 					Uplink: d.HasArg("uplink"), Overlay: d.HasArg("overlay"), Metadata: d.HasArg("metadata"),
@@ -71,26 +71,30 @@ func scanGroup(input string) Group {
 	return g
 }
 
-func scanSubnet(input string) Subnet {
-	s := Subnet{ID: "subnet-1"}
+func scanACL(input string) (acl ACL) {
 	for line := range strings.Lines(input) {
 		words := strings.Fields(line)
-		if words[0] == "route" || words[0] == "blackhole" {
-			s.Routes = append(s.Routes, Route{
-				Destination: netip.MustParsePrefix(words[1]), Drop: words[0] == "blackhole",
-			})
-			continue
-		}
-		if s.ACL == nil {
-			s.ACL = &ACL{}
-		}
 		if entry := (ACLEntry{Allow: words[0] == "allow", Rule: scanRule(words[2:])}); words[1] == "in" {
-			s.ACL.Ingress = append(s.ACL.Ingress, entry)
+			acl.Ingress = append(acl.Ingress, entry)
 		} else {
-			s.ACL.Egress = append(s.ACL.Egress, entry)
+			acl.Egress = append(acl.Egress, entry)
 		}
 	}
-	return s
+	return acl
+}
+
+// formatRoutes lists which of some prefixes each range of addresses belongs to.
+func formatRoutes(input string) (text string) {
+	var routes []Route
+	for _, word := range strings.Fields(input) {
+		routes = append(routes, Route{Destination: netip.MustParsePrefix(word)})
+	}
+	for _, s := range append(flatten(routes, true), flatten(routes, false)...) {
+		if s.route.Mark != Blackhole {
+			text += fmt.Sprintf("%s: %s\n", blockText(s.span), s.route.Destination)
+		}
+	}
+	return text
 }
 
 func scanRule(words []string) Rule {

@@ -38,8 +38,10 @@ type Table struct {
 		// generation is the number that the namespace's rules have unless another program has changed any since Verify
 		generation uint32
 
-		subnets   []Subnet
-		aclsStale bool // subnets are not those of the last Apply
+		policy         Policy
+		members        map[string]Group // the groups that have Remote
+		flowGeneration string           // of the sets that count flows; empty if none do
+		logs           bool             // a tap has FlowLog
 	}
 }
 
@@ -97,7 +99,8 @@ func (t *Table) ensureLoaded() error {
 	if err != nil {
 		return fmt.Errorf("read the firewall: %w", err)
 	}
-	t.mu.kernel, t.mu.base, t.mu.subnets, t.mu.clean = m, nil, nil, false
+	t.mu.kernel, t.mu.base, t.mu.members, t.mu.clean = m, nil, map[string]Group{}, false
+	t.mu.policy = Policy{Subnets: map[string]Subnet{}, ACLs: map[string]ACL{}, Routes: map[string][]Route{}}
 	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{},
 		map[string]desiredObjects{}
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
@@ -108,12 +111,23 @@ func (t *Table) ensureLoaded() error {
 func (t *Table) run(p *plan) error {
 	if len(t.mu.units) == 0 {
 		p.adopt(t)
-		if t.mu.kernel.foreign && len(p.changes) > 0 && p.changes[0].key == "base" {
+		k := slices.IndexFunc(p.changes, func(c change) bool { return c.key == "base" })
+		if t.mu.kernel.foreign && k >= 0 {
 			// Replace the rules of another version only after everything exists that the new rules refer to.
-			p.changes = append(p.changes[1:], p.changes[0])
+			p.changes = slices.Concat(p.changes[:k], p.changes[k+1:], p.changes[k:k+1])
 		}
 	}
 	return t.commit(p)
+}
+
+// applyWhole makes one unit the whole content of the table.
+func (t *Table) applyWhole(u desiredObjects) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err := t.ensureLoaded(); err != nil {
+		return err
+	}
+	return t.run(&plan{changes: []change{{"rules", &u, func() {}}}})
 }
 
 // change is the change of one unit. If next is nil, the unit is deleted.
@@ -127,6 +141,7 @@ type change struct {
 func (t *Table) changes(f Firewall) (*plan, []error) {
 	p := &plan{}
 	t.mu.round++
+	t.flowLogChanges(p, f.Taps)
 	slots := slots(f.Taps)
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
 		b.EndpointPort != f.EndpointPort ||
@@ -138,7 +153,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 		}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
 	}
-	t.aclChanges(p, f.Subnets)
+	removals := t.policyChanges(p, f.Policy)
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
 	t.peerChanges(p, f.Peers)
@@ -162,6 +177,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 			}})
 		}
 	}
+	p.changes = append(p.changes, removals...)
 	return p, errs
 }
 
@@ -169,6 +185,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 func (t *Table) groupChanges(p *plan, want []Group) []error {
 	var errs []error
 	var added map[string]bool // new groups
+	members := map[string]Group{}
 	for k := range want {
 		g := &want[k]
 		previous := t.mu.groups[g.ID]
@@ -179,7 +196,10 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 		if previous != nil {
 			previous.round = t.mu.round
 			p.keptGroups++
-			if previous.spec.equal(g) {
+			if have := t.mu.members[g.ID]; previous.spec.sameRules(g) && slices.Equal(have.Remote, g.Remote) {
+				if len(have.Remote) > 0 {
+					members[g.ID] = have
+				}
 				continue
 			}
 		}
@@ -198,14 +218,23 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 			}
 			added[g.ID] = true
 		}
-		p.changes = append(p.changes, t.groupChange(next))
-		p.onRefusal("group "+g.ID, func() change { return t.groupChange(Group{ID: next.ID}) })
+		if len(next.Remote) > 0 {
+			members[g.ID] = next
+		}
+		t.changeGroup(p, next)
 	}
-	p.added = added
+	removals := unitKind[Group]{"members", t.mu.members, sameMembers, compileMembers}.changes(p, members)
+	p.changes, p.added = append(p.changes, removals...), added
 	return errs
 }
 
-// groupChange returns the change that gives a group the rules and members of g.
+// changeGroup adds the rules of a valid group to the plan.
+func (t *Table) changeGroup(p *plan, g Group) {
+	p.changes = append(p.changes, t.groupChange(g))
+	p.onRefusal("group "+g.ID, func() change { return t.groupChange(Group{ID: g.ID}) })
+}
+
+// groupChange returns the change that gives a group the rules of g.
 func (t *Table) groupChange(g Group) change {
 	u := compileGroup(g)
 	return change{"group " + g.ID, &u, func() { t.mu.groups[g.ID] = &applied[Group]{g, t.mu.round} }}
@@ -412,5 +441,5 @@ func (t *Table) Has(tap string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, ok := t.mu.taps[tap]
-	return ok && t.mu.kernel != nil && !t.mu.aclsStale
+	return ok && t.mu.kernel != nil
 }

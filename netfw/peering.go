@@ -1,0 +1,161 @@
+package netfw
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// Peering is the connection with another network, whose blocks overlap none of this network. Packets pass it only
+// from an address of an interface on one side to an address of an interface on the other.
+type Peering struct {
+	ID string
+	// Network is the id of the other network, which must have the peering too.
+	Network string
+	// VNI identifies the packets from other hosts to this side, and PeerVNI those to the other side. They differ from
+	// all other VNIs. 0 means that the peering is on this host alone.
+	VNI, PeerVNI int
+	// Interfaces are those of the other network. Their Host is the zero value if they are on this host. Their public
+	// names resolve to their private addresses.
+	Interfaces []Remote
+}
+
+// peering is an applied Peering. It has a veth pair to the other network on this host, and a VXLAN device to that
+// network on other hosts. Both put their routes into the table of the peering's mark.
+type peering struct {
+	Peering
+	peers  []nft.Peer
+	routes [2]map[netip.Addr]netip.Addr // address -> host, for each of the links
+	routed bool
+}
+
+// peeringLinks returns the names of the veth pair and of the VXLAN device.
+func peeringLinks(id string) [2]string {
+	return [2]string{nft.PeeringLinks + "l" + tail(id, 11), nft.PeeringLinks + "r" + tail(id, 11)}
+}
+
+// setPeerings notes the desired peerings, and reports whether they have changed.
+func (n *network) setPeerings(want []Peering) (changed bool) {
+	next := make(map[string]*peering, len(want))
+	for _, w := range want {
+		p := n.peerings[w.ID]
+		if p == nil || p.Network != w.Network || p.VNI != w.VNI || p.PeerVNI != w.PeerVNI ||
+			!slices.EqualFunc(p.Interfaces, w.Interfaces, Remote.equal) {
+			p, changed = newPeering(w), true
+		}
+		next[w.ID] = p
+	}
+	for id := range n.peerings {
+		if next[id] == nil {
+			changed, n.peeringsPruned = true, false
+		}
+	}
+	n.peerings = next
+	return changed
+}
+
+func newPeering(want Peering) *peering {
+	p := &peering{Peering: want, routes: [2]map[netip.Addr]netip.Addr{{}, {}}}
+	p.Interfaces = cloneRemote(want.Interfaces)
+	var behind [2][]Remote
+	for _, r := range want.Interfaces {
+		k := 1
+		if r.AnySource = false; !r.Host.IsValid() {
+			k, r.Host = 0, link.ThisHost()
+		}
+		behind[k] = append(behind[k], r)
+		for _, a := range r.Addresses {
+			p.routes[k][a.IP] = r.Host
+		}
+	}
+	for k, name := range peeringLinks(p.ID) {
+		p.peers = append(p.peers, peersOf(name, behind[k])...)
+	}
+	return p
+}
+
+// ensurePeerings configures the links and routes of the peerings that have changed, and deletes those of others.
+func (n *network) ensurePeerings() (err error) {
+	if !n.peeringsPruned {
+		err = n.prunePeerings()
+		n.peeringsPruned = err == nil
+	}
+	for _, p := range n.peerings {
+		if p.routed {
+			continue
+		}
+		failed := errors.Join(n.routeLocalPeer(p), n.routeRemotePeer(p))
+		if p.routed = failed == nil; failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", p.ID, failed))
+		}
+	}
+	return err
+}
+
+func (n *network) prunePeerings() error {
+	wanted := map[string]bool{}
+	for id, p := range n.peerings {
+		names := peeringLinks(id)
+		wanted[names[0]], wanted[names[1]] = true, p.VNI != 0
+	}
+	links, err := link.Links(n.ns)
+	for _, l := range links {
+		if name := l.Attrs().Name; strings.HasPrefix(name, nft.PeeringLinks) && !wanted[name] {
+			err = errors.Join(err, link.DeleteLink(n.ns, name))
+		}
+	}
+	return err
+}
+
+// routeLocalPeer leaves a veth pair without routes in place, because the other side may have routes on it.
+func (n *network) routeLocalPeer(p *peering) error {
+	name := peeringLinks(p.ID)[0]
+	n.host.namespaces.Lock()
+	defer n.host.namespaces.Unlock()
+	if l, err := link.Find(n.ns, name); err != nil || l == nil && len(p.routes[0]) == 0 {
+		return err
+	}
+	device, err := n.ns.EnsureLocalPeering(NamespaceName(n.host.cfg.Prefix, p.Network), name, n.routing.marks[p.ID])
+	if err != nil {
+		return err
+	}
+	return device.Route(p.routes[0])
+}
+
+func (n *network) routeRemotePeer(p *peering) error {
+	u := n.host.underlay.Load()
+	if p.VNI == 0 || u == nil {
+		return nil
+	}
+	segment := link.Segment{VNI: p.VNI, PeerVNI: p.PeerVNI, Table: n.routing.marks[p.ID]}
+	device, err := link.EnsureOverlay(n.ns, peeringLinks(p.ID)[1], "", segment, *u)
+	if err != nil {
+		return err
+	}
+	return device.Route(p.routes[1])
+}
+
+// objects returns what the peering has in the network's namespace.
+func (p *peering) objects() (all []link.Object) {
+	for k, name := range peeringLinks(p.ID) {
+		for a := range p.routes[k] {
+			all = append(all, link.PathTo(name, a)...)
+		}
+	}
+	return all
+}
+
+// validPeering reports whether a peering can be applied.
+func (n *Network) validPeering(p Peering) bool {
+	return validID.MatchString(p.ID) && validID.MatchString(p.Network) && p.Network != n.ID &&
+		min(p.VNI, p.PeerVNI) >= 0 && max(p.VNI, p.PeerVNI) <= MaxVNI && (p.VNI == 0) == (p.PeerVNI == 0) &&
+		!slices.ContainsFunc(p.Interfaces, func(r Remote) bool {
+			return r.Host.IsValid() && (!r.Host.Is4() || p.VNI == 0) ||
+				slices.ContainsFunc(r.Addresses, func(a Address) bool { return !a.IP.IsValid() || n.contains(a.IP) })
+		})
+}
