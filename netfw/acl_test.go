@@ -74,7 +74,7 @@ func TestACLsAcrossHosts(t *testing.T) {
 	r.apply()
 	for _, g := range []*clusterGuest{web, mate} {
 		seenAs(t, far.ns, g.ip()+":81", far.ip())
-		if left := g.host.inside("vpc-1", "nft list ruleset"); strings.Contains(left, "subnet") {
+		if left := g.host.inside("vpc-1", "nft list ruleset"); strings.Contains(left, "ao_") {
 			t.Errorf("left:\n%s", left)
 		}
 	}

@@ -29,9 +29,9 @@ func EndpointAddr() netip.Addr { return nft.EndpointAddr }
 // Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
 // it opens nothing of the host.
 //
-// A guest needs a public address and a route to an internet gateway, a default route to a public NAT gateway, or a route
-// to a gateway endpoint; and its groups and its ACL must allow the connection. Connections have a method Origin() Origin,
-// and are closed when that origin is no longer true.
+// A guest needs a public address and a route to an internet gateway, a default route to a public NAT gateway, or a
+// route to a gateway endpoint; and its groups and its ACL must allow the connection. Connections have a method Origin()
+// Origin, and are closed when that origin is no longer true.
 type Endpoint struct {
 	cfg    EndpointConfig
 	limits *guestLimits

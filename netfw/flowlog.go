@@ -35,7 +35,8 @@ func (h *Host) Flows(ctx context.Context, networkID string) (map[string]Interfac
 		}
 		for id := range n.logged {
 			tap := TapName(h.cfg.Prefix, id)
-			if all[id] = (InterfaceFlows{byTap[tap], err != nil || slices.Contains(skipped, tap)}); !n.desired[id].FlowLog {
+			if all[id] = (InterfaceFlows{byTap[tap], err != nil ||
+				slices.Contains(skipped, tap)}); !n.desired[id].FlowLog {
 				delete(n.logged, id)
 			}
 		}

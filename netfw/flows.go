@@ -227,7 +227,8 @@ func (h *Host) endStrayFlows() (err error) {
 		return err
 	}
 	free := func(a netip.Addr) bool {
-		return byAddress(routed, a) == "" && slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
+		return byAddress(routed, a) == "" &&
+			slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
 	}
 	var host *link.Namespace
 	return host.EndFlows(func(f link.Flow) bool { return free(f.Src) || free(f.Dst) })

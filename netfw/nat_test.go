@@ -61,7 +61,8 @@ func TestNATGatewayOutlivesRestartsAndDamage(t *testing.T) {
 		t.Fatalf("after a restart the outside sees the connection as %q, want %s", as, natPublic)
 	}
 	for _, damage := range [][2]string{
-		{natInterface, "nft flush ruleset"}, {natInterface, "ip route del default"}, {n.ID, "ip rule del priority 1002"},
+		{natInterface, "nft flush ruleset"}, {natInterface, "ip route del default"},
+		{n.ID, "ip rule del priority 1002"},
 		{n.ID, "ip link del " + netfw.TapName("au", natInterface)}, {n.ID, "ip route flush table all via 10.0.0.9"},
 	} {
 		if found := testutil.MustGet(c.host.Verify(t.Context()))(t); len(found.Losses) > 0 {
@@ -85,7 +86,8 @@ func TestNATGatewayOutlivesRestartsAndDamage(t *testing.T) {
 func TestFlowsAreCountedOnceAcrossRestarts(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-b4", "10.0.0.0/16")
-	n.Groups = []netfw.Group{openGroup("sg-1"), {ID: "sg-2", Ingress: []netfw.Rule{cidr(netfw.TCP, 80, 80, "0.0.0.0/0")}}}
+	n.Groups = []netfw.Group{openGroup("sg-1"),
+		{ID: "sg-2", Ingress: []netfw.Rule{cidr(netfw.TCP, 80, 80, "0.0.0.0/0")}}}
 	client, server := c.guest(n, "10.0.0.10", "sg-1").static(), c.guest(n, "10.0.0.11", "sg-2").static()
 	server.listen(80)
 	server.set(n, func(i *netfw.Interface) { i.FlowLog = true })

@@ -24,7 +24,8 @@ func (o *overlay) setRemote(want []Remote) bool {
 	if slices.EqualFunc(o.remote, want, Remote.equal) {
 		return false
 	}
-	o.remote, o.peers, o.forwarders, o.routed = cloneRemote(want), peersOf(nft.Overlay, want), map[string]Remote{}, false
+	o.remote, o.peers, o.forwarders, o.routed = cloneRemote(want), peersOf(nft.Overlay, want), map[string]Remote{},
+		false
 	for _, r := range o.remote {
 		if r.AnySource {
 			o.forwarders[r.ID] = r

@@ -80,8 +80,8 @@ func (n *network) originBy(e Exits) Origin {
 	return o
 }
 
-// setTargets gives a mark to each peering and to each next hop of a route. A mark is a hash of the id, so that a restart
-// changes nothing.
+// setTargets gives a mark to each peering and to each next hop of a route. A mark is a hash of the id, so that a
+// restart changes nothing.
 func (n *network) setTargets() {
 	r, targets := &n.routing, map[string]bool{}
 	for id := range n.peerings {

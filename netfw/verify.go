@@ -174,7 +174,8 @@ func (n *network) routerObjects() (outside, inside []link.Object) {
 		name := uplinkName(n.host.cfg.Prefix, n.id)
 		outside, inside = link.UplinkObjects(name, nft.Uplink)
 		if n.router.hasIPv6() {
-			inside = append(inside, link.Object{Kind: link.KindRoute, Link: nft.Uplink, Dst: netip.MustParsePrefix("::/0")})
+			inside = append(inside, link.Object{Kind: link.KindRoute, Link: nft.Uplink,
+				Dst: netip.MustParsePrefix("::/0")})
 		}
 		for _, a := range n.public {
 			if n.host.routedTo(a, n.id) {

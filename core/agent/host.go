@@ -80,7 +80,7 @@ func furtherAddresses(cfg *Config) (all []string) {
 			"err", err)
 	}
 	for _, f := range found {
-		if n, ok := f.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() && !n.IP.Equal(self) {
+		if n, ok := f.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && !n.IP.Equal(self) {
 			all = append(all, n.IP.String())
 		}
 	}

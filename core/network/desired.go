@@ -28,24 +28,43 @@ type DesiredVPC struct {
 	Groups     []DesiredGroup
 	VNI        int      // identifies the VPC between hosts; 0 without [Service.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
+	Peerings   []DesiredPeering
+}
+
+// DesiredPeering is an active peering, as one of its VPCs sees it.
+type DesiredPeering struct {
+	Peering *Peering
+	Peer    *VPC
+	// VNI identifies the packets to this side between hosts, and PeerVNI those to the other. Both are 0 without
+	// [Service.AddRemote].
+	VNI, PeerVNI int
+	// Interfaces are those of Peer that are on any host. Host is the zero value for those on this one.
+	Interfaces []Remote
+}
+
+// Same reports whether p and o were derived from the same records.
+func (p DesiredPeering) Same(o DesiredPeering) bool {
+	return p.Peering == o.Peering && p.Peer == o.Peer && p.VNI == o.VNI && slices.Equal(p.Interfaces, o.Interfaces)
 }
 
 // DesiredSubnet is a subnet and what applies to it. A DesiredVPC has all subnets of the VPC, because every host needs
 // their ranges and routers.
 type DesiredSubnet struct {
 	Subnet *Subnet
+	Table  string // the id of its route table
 	// Routes are those of the subnet's route table, without the local ones. Without a route to an internet gateway, the
 	// interfaces may have public addresses, but those cannot be reached.
 	Routes []DesiredRoute
 	ACL    *ACL
 }
 
-// DesiredRoute is a route whose target has been looked up.
+// DesiredRoute is a route whose target has been looked up. A prefix list gives a route for each entry.
 type DesiredRoute struct {
 	Destination netip.Prefix
 	Kind        TargetKind
 	Target      string // the id of the target; for a blackhole, of the target that is gone
 	Interface   string // for TargetInterface
+	PrefixList  string // that Destination is an entry of, if any
 }
 
 // TargetKind is the kind of a route's target.
@@ -63,8 +82,10 @@ const (
 
 // DesiredGroup is a security group of an interface on this host, or one that a rule of such a group refers to.
 type DesiredGroup struct {
-	Group   *Group
-	Members []netip.Addr // private addresses of all its interfaces, also of those on other hosts; sorted
+	Group *Group
+	// Rules are those of the group, with a rule for each entry of a prefix list. A group of another VPC has none.
+	Rules   []Rule
+	Members []netip.Addr // the keys of all its interfaces, also of those on other hosts; sorted
 }
 
 // SameShape reports whether d and o have the same VPC, subnets and routes.
@@ -77,9 +98,9 @@ func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 // Same reports whether d and o are equal: they were derived from the same records.
 func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI &&
-		slices.Equal(d.Remote, o.Remote) &&
+		slices.Equal(d.Remote, o.Remote) && slices.EqualFunc(d.Peerings, o.Peerings, DesiredPeering.Same) &&
 		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool {
-			return a.Group == b.Group && slices.Equal(a.Members, b.Members)
+			return a.Group == b.Group && slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Members, b.Members)
 		})
 }
 
@@ -109,32 +130,66 @@ func (s *Service) desired(interfaces []string) Desired {
 				return constraint.PublicAddress(a, blocks) != nil
 			})
 		}
-		for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
-			v.Subnets = append(v.Subnets, st.desiredSubnet(vpc, sub))
-		}
-		v.Groups = st.desiredGroups(v.Interfaces)
+		v.Subnets, v.Peerings = st.desiredSubnets(vpc), st.desiredPeerings(vpc.ID, byVPC)
+		v.Groups = st.desiredGroups(&v)
 		d.VPCs = append(d.VPCs, v)
 	}
 	return d
 }
 
-func (st *state) desiredSubnet(vpc *VPC, sub *Subnet) DesiredSubnet {
-	d := DesiredSubnet{Subnet: sub, ACL: st.acls.get(sub.ACL)}
-	table := sub.RouteTable
-	if table == "" {
-		table = vpc.MainTable
+func (st *state) desiredSubnets(vpc *VPC) (all []DesiredSubnet) {
+	tables := map[string][]DesiredRoute{}
+	for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
+		id := cmp.Or(sub.RouteTable, vpc.MainTable)
+		if t := st.tables.get(id); t != nil && tables[id] == nil {
+			tables[id] = st.desiredRoutes(t)
+		}
+		all = append(all, DesiredSubnet{sub, id, tables[id], st.acls.get(sub.ACL)})
 	}
-	if t := st.tables.get(table); t != nil {
-		for k := range t.Routes {
-			d.Routes = append(d.Routes, st.resolveRoute(vpc.ID, &t.Routes[k]))
+	return all
+}
+
+// desiredRoutes returns one route for each destination. As at AWS, a route of its own precedes an entry of a prefix
+// list.
+func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
+	all, taken := make([]DesiredRoute, 0, len(t.Routes)), make(map[netip.Prefix]bool, len(t.Routes))
+	for k, r := range t.Routes {
+		if r.PrefixList == "" {
+			all, taken[r.Destination] = append(all, st.resolveRoute(t.VPC, &t.Routes[k])), true
 		}
 	}
-	return d
+	for _, r := range t.Routes {
+		for _, e := range st.prefixListEntries(r.PrefixList) {
+			if r.Destination = e.CIDR; !taken[e.CIDR] {
+				all, taken[e.CIDR] = append(all, st.resolveRoute(t.VPC, &r)), true
+			}
+		}
+	}
+	return all
+}
+
+// desiredPeerings returns the active peerings of a VPC. local holds the interfaces on the host, by VPC.
+func (st *state) desiredPeerings(vpc string, local map[string][]*Interface) (all []DesiredPeering) {
+	for _, p := range st.peerings.pick(st.inVPC.peerings.ids(vpc)) {
+		d := DesiredPeering{Peering: p, Peer: st.vpcs.get(p.VPC)}
+		if p.VPC == vpc {
+			d.Peer = st.vpcs.get(p.PeerVPC)
+		}
+		if !p.connects(vpc) || d.Peer == nil {
+			continue
+		}
+		for _, nic := range local[d.Peer.ID] {
+			d.Interfaces = append(d.Interfaces, Remote{Interface: nic})
+		}
+		all = append(all, d)
+	}
+	return all
 }
 
 // resolveRoute looks up the target of a route of a VPC.
 func (st *state) resolveRoute(vpc string, r *Route) DesiredRoute {
-	out := DesiredRoute{Destination: r.Destination, Target: r.Target(), Interface: r.Interface}
+	out := DesiredRoute{Destination: r.Destination, Target: r.Target(), Interface: r.Interface,
+		PrefixList: r.PrefixList}
 	if g := st.nats.get(r.NATGateway); g != nil {
 		out.Interface = g.Interface
 	}
@@ -193,9 +248,9 @@ func (st *state) interfacesFor(endpoint string) iter.Seq[string] {
 	}
 }
 
-func (st *state) desiredGroups(local []*Interface) []DesiredGroup {
+func (st *state) desiredGroups(v *DesiredVPC) []DesiredGroup {
 	want := map[string]struct{}{}
-	for _, nic := range local {
+	for _, nic := range v.Interfaces {
 		for _, g := range nic.Groups {
 			want[g] = struct{}{}
 		}
@@ -211,18 +266,70 @@ func (st *state) desiredGroups(local []*Interface) []DesiredGroup {
 	}
 	var out []DesiredGroup
 	for _, g := range st.groups.pick(maps.Keys(want)) {
-		out = append(out, DesiredGroup{g, st.memberAddresses(g.ID)})
+		d := DesiredGroup{Group: g}
+		if g.VPC == v.VPC.ID {
+			d.Rules, d.Members = st.desiredRules(g), st.memberAddresses(g.ID)
+		} else {
+			d.Members = st.peeredMembers(v.Peerings, g)
+		}
+		out = append(out, d)
 	}
 	return out
+}
+
+// peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It leaves out the addresses
+// that a further peer could have too, and so pass for a member.
+func (st *state) peeredMembers(peerings []DesiredPeering, g *Group) []netip.Addr {
+	if !slices.ContainsFunc(peerings, func(p DesiredPeering) bool { return p.Peer.ID == g.VPC }) {
+		return nil
+	}
+	members := st.memberAddresses(g.ID)
+	for _, p := range peerings {
+		for _, c := range p.Peer.CIDRs {
+			if p.Peer.ID != g.VPC {
+				members = slices.DeleteFunc(members, c.CIDR.Contains)
+			}
+		}
+	}
+	return members
+}
+
+func (st *state) desiredRules(g *Group) (rules []Rule) {
+	if !slices.ContainsFunc(g.Rules, func(r Rule) bool { return r.PrefixList != "" }) {
+		return g.Rules
+	}
+	for _, r := range g.Rules {
+		if r.PrefixList == "" {
+			rules = append(rules, r)
+		}
+		for _, e := range st.prefixListEntries(r.PrefixList) {
+			r.CIDR = e.CIDR
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// AppendKeys appends the private addresses by which hosts know the interface: those of Addresses, those of IPv6, each
+// address of a delegated IPv4 prefix, and the constraint.PrefixKey of a delegated IPv6 prefix.
+func (n *Interface) AppendKeys(all []netip.Addr) []netip.Addr {
+	for _, a := range n.Addresses {
+		all = append(all, a.Private)
+	}
+	all = append(all, n.IPv6...)
+	for _, p := range n.Prefixes {
+		for a := constraint.PrefixKey(p.Addr()); p.Contains(a); a = a.Next() {
+			all = append(all, a)
+		}
+	}
+	return all
 }
 
 func (st *state) memberAddresses(group string) []netip.Addr {
 	all := make([]netip.Addr, 0, st.members.count(group))
 	for id := range st.members.ids(group) {
 		if nic := st.interfaces.get(id); nic != nil {
-			for i := range nic.Addresses {
-				all = append(all, nic.Addresses[i].Private)
-			}
+			all = nic.AppendKeys(all)
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)

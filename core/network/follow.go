@@ -22,6 +22,7 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	defer s.mu.Unlock()
 	s.mu.state = st
 	s.applied(index, true)
+	s.mu.journal = journal{base: s.mu.version}
 	return nil
 }
 
@@ -41,7 +42,9 @@ func (s *Service) apply(ev kv.Event) {
 		}
 		changed = ours || changed
 	}
-	s.applied(ev.Index, changed)
+	if s.applied(ev.Index, changed); changed {
+		s.mu.journal.note(s.mu.version, ev)
+	}
 }
 
 // applied records that the state includes the commit index, and announces a change of the network if there was one. The

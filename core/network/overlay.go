@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -59,34 +60,106 @@ func (st *state) vni(v *VPC) int {
 	return int(n)
 }
 
+// peeringVNI returns the VNIs at which a VPC and its peer receive, or zeros if anything else has one of them.
+func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
+	var vnis [2]int
+	for k, digits := range peeringDigits(p.ID) {
+		n, _ := strconv.ParseUint(digits, 16, 24) // 0 after an error
+		if vnis[k] = int(n); n == 0 || st.withVNI.count(digits)+st.peeringVNIs.count(digits) > 1 {
+			return 0, 0
+		}
+	}
+	if p.VPC == vpc {
+		return vnis[0], vnis[1]
+	}
+	return vnis[1], vnis[0]
+}
+
 // AddRemote adds to d what a host of a cluster needs. elsewhere maps the endpoints on other hosts (see
-// [Service.DesiredFor]) to those hosts.
-func (s *Service) AddRemote(d *Desired, elsewhere map[string]netip.Addr) {
+// [Service.DesiredFor]) to the addresses of those hosts, and hosts does so for the ids of the other hosts.
+func (s *Service) AddRemote(d *Desired, elsewhere, hosts map[string]netip.Addr) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
-	here := map[string]*DesiredVPC{}
+	byVPC := map[string][]Remote{}
+	d.Public = map[netip.Addr]netip.Addr{}
+	add := func(endpoint string, host netip.Addr) {
+		for id := range st.interfacesFor(endpoint) {
+			nic := st.interfaces.get(id)
+			byVPC[nic.VPC] = append(byVPC[nic.VPC], Remote{nic, host})
+			for _, a := range nic.RoutedAddresses() {
+				d.Public[a] = host
+			}
+		}
+	}
+	for endpoint, host := range elsewhere {
+		add(endpoint, host)
+	}
+	for _, g := range st.nats.rows {
+		if host, ok := hosts[g.v.Host]; ok {
+			add(g.v.Interface, host)
+		}
+	}
+	// An interface that moves is on two hosts, and the first entry stays: that of the host which the store names.
+	merge := func(lists ...[]Remote) []Remote {
+		all := slices.Concat(lists...)
+		slices.SortStableFunc(all, func(a, b Remote) int { return cmp.Compare(a.Interface.ID, b.Interface.ID) })
+		return slices.CompactFunc(all, func(a, b Remote) bool { return a.Interface.ID == b.Interface.ID })
+	}
 	for k := range d.VPCs {
 		v := &d.VPCs[k]
 		if v.VNI = st.vni(v.VPC); v.VNI != 0 {
-			here[v.VPC.ID] = v
+			v.Remote = merge(byVPC[v.VPC.ID])
 		}
-	}
-	d.Public = map[netip.Addr]netip.Addr{}
-	for endpoint, host := range elsewhere {
-		for id := range st.interfacesFor(endpoint) {
-			nic := st.interfaces.get(id)
-			if v := here[nic.VPC]; v != nil {
-				v.Remote = append(v.Remote, Remote{nic, host})
-			}
-			for _, a := range nic.Addresses {
-				if a.Public.IsValid() {
-					d.Public[a.Public] = host
-				}
+		for k := range v.Peerings {
+			p := &v.Peerings[k]
+			if p.VNI, p.PeerVNI = st.peeringVNI(p.Peering, v.VPC.ID); p.VNI != 0 {
+				p.Interfaces = merge(byVPC[p.Peer.ID], p.Interfaces)
 			}
 		}
 	}
-	for _, v := range here {
-		slices.SortFunc(v.Remote, func(a, b Remote) int { return cmp.Compare(a.Interface.ID, b.Interface.ID) })
+}
+
+// RoutedAddresses returns the addresses that hosts route to the interface from the outside: its public IPv4 addresses
+// and its IPv6 keys.
+func (n *Interface) RoutedAddresses() (all []netip.Addr) {
+	if len(n.IPv6)+len(n.Prefixes) > 0 {
+		all = slices.DeleteFunc(n.AppendKeys(nil), netip.Addr.Is4)
 	}
+	for _, a := range n.Addresses {
+		if a.Public.IsValid() {
+			all = append(all, a.Public)
+		}
+	}
+	return all
+}
+
+// ReportNATGateways records that a host serves its NAT gateways, as far as inForce returns true for their interfaces.
+// inForce must not call the Service.
+func (s *Service) ReportNATGateways(ctx context.Context, host string, inForce func(*Interface) bool) error {
+	due := func(st *state) (all []string) {
+		for id, g := range st.nats.rows {
+			if g.v.Host != host || g.v.ServedBy == host || len(all) == claimsPerCommit {
+				continue
+			}
+			if nic := st.interfaces.get(g.v.Interface); nic != nil && inForce(nic) {
+				all = append(all, id)
+			}
+		}
+		return all
+	}
+	s.mu.RLock()
+	none := len(due(s.mu.state)) == 0
+	s.mu.RUnlock()
+	if none {
+		return nil
+	}
+	return s.commit(ctx, "network.ReportNATGateways", "", nil, func(tx *Tx) error {
+		for _, id := range due(tx.state()) {
+			g := *read(tx, tx.state().nats, id)
+			g.ServedBy = host
+			update(tx, tx.state().nats, id, &g)
+		}
+		return nil
+	})
 }

@@ -105,6 +105,7 @@ type Service struct {
 		applied kv.Index      // last commit that state includes
 		changed chan struct{} // closed and replaced when the network changes
 		version uint64        // number of changes of the network
+		journal journal
 	}
 }
 

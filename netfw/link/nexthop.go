@@ -15,7 +15,8 @@ import (
 )
 
 // Routing rules lead from the mark of a packet to the routing table with the same number. The kernel tries rules one
-// after the other, so they are sorted into buckets by the last bits of the mark, and a packet skips all buckets but one.
+// after the other, so they are sorted into buckets by the last bits of the mark, and a packet skips all buckets but
+// one.
 const (
 	// MarkBase is set in the mark of every next hop, and MarkMask has the bits in which those marks differ. Read as an
 	// IPv4 address, a mark is in the reserved block 240.0.0.0/5.

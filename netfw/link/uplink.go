@@ -109,8 +109,8 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int, ipv6 bool)
 	return ensureRoutes(n.Handle, in.Attrs().Index, routes)
 }
 
-// setIPv6 turns IPv6 on or off for a link of the host that leads to guests. The link gets no address, and the host takes
-// no configuration from it.
+// setIPv6 turns IPv6 on or off for a link of the host that leads to guests. The link gets no address, and the host
+// takes no configuration from it.
 func setIPv6(name string, on bool) error {
 	conf := "ipv6/conf/" + name + "/"
 	if !on {

@@ -71,7 +71,8 @@ func fromUnbound(v4 bool) match {
 // ifUnbound returns rules for the packets of both families that match m and fromUnbound.
 func ifUnbound(text string, then expr.Any, m ...match) []rule {
 	return []rule{
-		verdict(text, then, join(m...), fromUnbound(true)), verdict(text+", IPv6", then, join(m...), fromUnbound(false)),
+		verdict(text, then, join(m...), fromUnbound(true)),
+		verdict(text+", IPv6", then, join(m...), fromUnbound(false)),
 	}
 }
 

@@ -33,9 +33,11 @@ func endpointChains(port int) []chain {
 				loadMeta(expr.MetaKeyIIFNAME), mapped(subnetOf), storeMark(), loadMeta(expr.MetaKeyMARK),
 				&expr.Lookup{SourceRegister: reg, SetName: endpointSubnets}}),
 			drops("all else")),
-		regular("endpoint_port", accepts("replies", established()), accepts("port "+strconv.Itoa(port), toPort(TCP, port))),
+		regular("endpoint_port", accepts("replies", established()),
+			accepts("port "+strconv.Itoa(port), toPort(TCP, port))),
 		filter("from_router", nftables.ChainHookOutput, 0, nftables.ChainPolicyAccept,
 			verdict("from the endpoint", jump("from_endpoint"), ofEndpoint(true))),
-		regular("from_endpoint", bySubnet(expr.MetaKeyOIFNAME, subnetIn), verdict("count for the receiver", jump(acceptIn))),
+		regular("from_endpoint", bySubnet(expr.MetaKeyOIFNAME, subnetIn),
+			verdict("count for the receiver", jump(acceptIn))),
 	}
 }

@@ -112,7 +112,8 @@ func countRules(key expr.MetaKey, kind byte, generation string) (rules []rule) {
 				first, mask = load(expr.PayloadBaseTransportHeader, 13, 1), 0x17
 			}
 			rules = append(rules, verdict(fmt.Sprintf("protocol %d in @%s", p, sets[k].name), returnVerdict(), m, match{
-				first, &expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: []byte{mask, 0, 0, 0},
+				first, storeMark(), loadMeta(expr.MetaKeyMARK), // by the mark, so that the tool nft can list the rule
+				&expr.Bitwise{SourceRegister: reg, DestRegister: reg, Len: 4, Mask: []byte{mask, 0, 0, 0},
 					Xor: []byte{0, p, kind, 0}}, storeMark(),
 				loadMeta(key), loadTo(source, expr.PayloadBaseNetworkHeader, offset, size),
 				loadTo(source+size/4, expr.PayloadBaseNetworkHeader, offset+size, size), loadPorts,
@@ -172,7 +173,8 @@ func (t *Table) Flows() (flows []Flow, skipped []string, _ error) {
 			index[f], flows = len(flows), append(flows, f)
 		}
 		sum := &flows[index[f]]
-		sum.TCPFlags, sum.Packets, sum.Bytes = sum.TCPFlags|flags, sum.Packets+e.Counter.Packets, sum.Bytes+e.Counter.Bytes
+		sum.TCPFlags, sum.Packets, sum.Bytes = sum.TCPFlags|flags, sum.Packets+e.Counter.Packets,
+			sum.Bytes+e.Counter.Bytes
 	}
 	if !t.mu.logs {
 		err = t.transact([]change{t.flowLogChange("")})

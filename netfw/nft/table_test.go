@@ -123,7 +123,7 @@ func TestIncrementalChangesEqualAFreshLoad(t *testing.T) {
 			}
 		}
 		if f.Uplink {
-			f.Taps[step%n].Addrs[0].Public, f.Taps[step%n].Addrs[0].Source = public, public
+			f.Taps[step%n].Addrs[0].Public = public
 		}
 		if step%11 == 0 {
 			table.Forget()

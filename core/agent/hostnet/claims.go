@@ -55,3 +55,13 @@ func (h *Network) dropClaims(ctx context.Context) error {
 	defer cancel()
 	return h.cfg.Network.DropClaims(ctx, h.cfg.Host, gone)
 }
+
+// reportGateways tells the store which NAT gateways are in force with all their addresses. The caller holds h.mu.
+func (h *Network) reportGateways(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	return h.cfg.Network.ReportNATGateways(ctx, h.cfg.Host, func(e *network.Interface) bool {
+		v := h.applied[e.VPC]
+		return v != nil && v.plan != nil && slices.Contains(v.plan.Desired.Interfaces, e)
+	})
+}

@@ -1,6 +1,7 @@
 package hostnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/dataplane"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -22,6 +24,7 @@ import (
 // Driver configures the network of the host. *netfw.Host implements it and documents the methods.
 type Driver interface {
 	Apply(ctx context.Context, n netfw.Network) error
+	Update(ctx context.Context, network string, d netfw.Delta) error
 	Remove(ctx context.Context, network string) error
 	PrepareTap(ctx context.Context, network, iface string) (string, error)
 	Plug(ctx context.Context, network, iface string) error
@@ -60,11 +63,13 @@ type Network struct {
 	batches   sync.WaitGroup
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
 
-	mu      sync.Mutex // held while changes are applied
-	on      map[string]bool
-	applied map[string]*appliedVPC
-	version uint64 // version of the cloud's network that was last applied; 0 after a failure
-	swept   bool   // the networks that an earlier process left have been removed
+	mu       sync.Mutex // held while changes are applied
+	on       map[string]bool
+	applied  map[string]*appliedVPC
+	version  uint64    // version of the cloud's network that was last applied; 0 after a failure
+	located  uint64    // version of the locations that was last applied
+	compared time.Time // when the whole network was last compared
+	swept    bool      // the networks that an earlier process left have been removed
 
 	next struct {
 		sync.Mutex
@@ -122,44 +127,72 @@ type applyBatch struct {
 	err               error             // valid once done is closed
 }
 
-// appliedVPC holds what was applied for a VPC and the records that it was made from. Records are never changed, only
-// replaced, so equal pointers mean an unchanged network.
+// appliedVPC holds what was applied for a VPC.
 type appliedVPC struct {
-	desired network.DesiredVPC
-	network netfw.Network
-	// public lists the public addresses that the kernel may have for the VPC. After a failure, the other fields are
-	// empty and public also has the addresses from before the failure.
+	plan *dataplane.Plan // nil after a failure
+	// public lists the public addresses that the kernel may have for the VPC. After a failure, it also has the
+	// addresses from before the failure.
 	public map[netip.Addr]bool
 }
 
-// gather is the minimum time between two applications of network changes, so that changes in quick succession are
+// gather is the minimum time between two comparisons of the whole network, so that changes in quick succession are
 // applied together.
 const gather = 10 * time.Millisecond
 
 // Run applies changes of the cloud's network, such as those of security group rules, and repairs the host's network,
 // until ctx is done.
 func (h *Network) Run(ctx context.Context) {
-	if h.driver == nil {
-		return
-	}
-	var applied time.Time
 	changes := controller.New(controller.Config[controller.Singleton]{
 		Name: "host-network", Logger: h.log, Metrics: h.cfg.Metrics, MinBackoff: time.Second, MaxBackoff: time.Second,
-		Sources: []controller.Source[controller.Singleton]{h.watchChanges},
-		Reconcile: controller.Job(func(ctx context.Context) error {
-			if wait := gather - time.Since(applied); wait > 0 && !controller.Sleep(ctx, wait) {
-				return ctx.Err()
-			}
-			defer func() { applied = time.Now() }()
-			return h.apply(ctx, nil)
-		}),
+		Sources:   []controller.Source[controller.Singleton]{h.watchChanges},
+		Reconcile: controller.Job(h.followChanges),
 	})
+	if h.driver == nil {
+		changes.Run(ctx)
+		return
+	}
 	repairs := controller.New(controller.Config[controller.Singleton]{
 		Name: "host-network-repair", Logger: h.log, Metrics: h.cfg.Metrics, MaxBackoff: repairInterval,
 		Sources:   []controller.Source[controller.Singleton]{controller.Every(repairInterval)},
 		Reconcile: controller.Job(h.repair),
 	})
 	controller.RunAll(ctx, changes.Run, repairs.Run)
+}
+
+// followChanges applies the changes of the cloud's network.
+func (h *Network) followChanges(ctx context.Context) error {
+	if h.driver == nil { // NAT gateways are simulated like the VMs
+		return h.cfg.Network.ReportNATGateways(ctx, h.cfg.Host, func(*network.Interface) bool { return true })
+	}
+	h.mu.Lock()
+	current, wait := h.applyDeltas(ctx), gather-time.Since(h.compared)
+	h.mu.Unlock()
+	if current || wait > 0 && !controller.Sleep(ctx, wait) {
+		return ctx.Err()
+	}
+	return h.apply(ctx, nil)
+}
+
+// applyDeltas applies the changes since the last batch if only rules and routes have changed, and reports whether the
+// host is up to date. The caller holds h.mu.
+func (h *Network) applyDeltas(ctx context.Context) bool {
+	version, located := h.versions()
+	deltas, ok := h.cfg.Network.DeltasSince(h.version)
+	if !ok || located != h.located {
+		return false
+	}
+	for id, delta := range deltas {
+		v := h.applied[id]
+		if v == nil {
+			continue
+		}
+		// The error is dropped, because the batch that follows meets it again if it lasts.
+		if d, ok := v.plan.Update(delta); !ok || h.driver.Update(ctx, id, d) != nil {
+			v.plan, version = nil, 0
+		}
+	}
+	h.version = version
+	return version != 0
 }
 
 // watchChanges asks for an application at once, and after each change of the cloud's network or of an instance's host.
@@ -238,11 +271,12 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
-	version := h.networkVersion()
-	if same && h.version == version {
+	version, located := h.versions()
+	if same && h.version == version && h.located == located {
 		return nil
 	}
 	h.version = 0
+	defer func() { h.compared = time.Now() }()
 	failed := applyError{}
 	claiming, cancel := context.WithTimeout(ctx, claimTimeout)
 	desired, err := h.cfg.Network.DesiredFor(claiming, h.cfg.Host, maps.Keys(h.on))
@@ -259,16 +293,17 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		id := d.VPC.ID
 		present[id] = true
 		old := h.applied[id]
-		if old != nil && old.desired.Same(d) {
+		plan := cmp.Or(old, &appliedVPC{}).plan
+		if plan != nil && plan.Desired.Same(d) {
 			continue
 		}
-		n := h.translate(d, old)
-		if err := h.driver.Apply(ctx, n); err != nil {
+		plan = dataplane.Translate(h.cfg.Network, d, plan)
+		if err := h.driver.Apply(ctx, plan.Network); err != nil {
 			failed[id] = err
 			h.applied[id] = h.failedVPC(d, old)
 			continue
 		}
-		h.applied[id] = &appliedVPC{*d, n, publicAddresses(d)}
+		h.applied[id] = &appliedVPC{plan, publicAddresses(d)}
 	}
 	for id := range maps.Clone(h.applied) {
 		if present[id] {
@@ -285,13 +320,13 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
-	if err := h.dropClaims(ctx); err != nil {
+	if err := errors.Join(h.dropClaims(ctx), h.reportGateways(ctx)); err != nil {
 		failed["claims"] = errors.Join(failed["claims"], err)
 	}
 	if len(failed) > 0 {
 		return failed
 	}
-	h.version = version
+	h.version, h.located = version, located
 	return nil
 }
 

@@ -107,6 +107,7 @@ type recorder struct {
 	hold    chan struct{} // Apply blocks on it
 	entered chan struct{}
 	applied []netfw.Network
+	deltas  []netfw.Delta
 	removed []string
 }
 
@@ -126,6 +127,11 @@ func (r *recorder) Apply(ctx context.Context, n netfw.Network) error {
 	}
 	r.applied = append(r.applied, n)
 	return nil
+}
+
+func (r *recorder) Update(_ context.Context, _ string, d netfw.Delta) error {
+	r.deltas = append(r.deltas, d)
+	return r.fail
 }
 
 func (r *recorder) Remove(_ context.Context, id string) error {
@@ -193,6 +199,35 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	if len(r.removed) != 1 {
 		t.Errorf("removed %v", r.removed)
 	}
+}
+
+func TestRulesReachTheHostAsDeltas(t *testing.T) {
+	r := &recorder{}
+	p, ctx := newPlan(t, r), t.Context()
+	testutil.Must(t, p.Join(ctx, p.launch(2, "", p.group)...))
+	expect := func(after string, deltas, wholes int) {
+		t.Helper()
+		if err := p.followChanges(ctx); !errors.Is(err, r.fail) || len(r.deltas) != deltas || len(r.applied) != wholes {
+			t.Fatalf("after %s the host got %d deltas and %d networks, %v; want %d and %d", after, len(r.deltas),
+				len(r.applied), err, deltas, wholes)
+		}
+	}
+	p.allow(p.group, 80)
+	p.allow(p.group, 81)
+	if expect("two rules", 1, 1); len(r.deltas[0].Groups) != 1 || len(r.deltas[0].Groups[0].Ingress) != 2 {
+		t.Errorf("the delta is %+v, want one group with both rules", r.deltas[0])
+	}
+	testutil.MustGet(p.nets.Authorize(ctx, account, p.group, false,
+		[]network.RuleSpec{{Protocol: "-1", GroupName: "default"}}, nil))(t)
+	expect("a rule that names a further group", 1, 2)
+	p.allow(p.group, 82)
+	p.launch(1, "", p.group)
+	expect("a rule and a member", 1, 3)
+	r.fail = errors.New("refused")
+	p.allow(p.group, 83)
+	expect("a refusal", 2, 3)
+	r.fail = nil
+	expect("the end of the refusals", 2, 4)
 }
 
 // Callers that arrive during an Apply are all served by the next one.
@@ -365,8 +400,7 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	}
 }
 
-// A guest gets the host name that its launch specifies, and its host gets the ACL of its subnet unless that allows
-// everything.
+// A guest gets the host name that its launch specifies, and its host gets the ACL of its subnet.
 func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
@@ -392,13 +426,13 @@ func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 		CIDR: netip.MustParsePrefix("0.0.0.0/0")}
 	testutil.Must(p, p.nets.CreateACLEntry(ctx, account, acl, ping))
 	testutil.Must(p, p.apply(ctx, nil))
-	if got := r.last().ACLs[sub]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
+	if got := r.last().ACLs[acl]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
 		got.Egress[0].From != 8 || !got.Egress[1].Allow {
 		t.Errorf("ACL %+v", got)
 	}
 	testutil.Must(p, p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
 	testutil.Must(p, p.apply(ctx, nil))
-	if got := r.last().ACLs; len(got) > 0 {
+	if got := r.last().ACLs[acl]; len(got.Egress) != 1 {
 		t.Errorf("ACLs %+v", got)
 	}
 }
@@ -418,13 +452,13 @@ func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 	want := netfw.RouteTable{{
 		Destination: netip.MustParsePrefix("0.0.0.0/0"), Target: netfw.Target{Kind: netfw.InternetGateway, ID: gateway},
 	}}
-	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
+	if got := r.last().Routes[p.nets.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
 		t.Errorf("the default subnet has the routes %v, want %v", got, want)
 	}
 	testutil.Must(p, p.nets.DetachGateway(ctx, account, gateway, nic.VPC))
 	testutil.Must(p, p.Join(ctx))
 	want[0].Target.Kind = netfw.Blackhole
-	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
+	if got := r.last().Routes[p.nets.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
 		t.Errorf("after the gateway was detached, the subnet has the routes %v, want %v", got, want)
 	}
 	testutil.Must(p, p.Unplug(ctx, nic.ID))

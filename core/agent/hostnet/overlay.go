@@ -2,6 +2,7 @@ package hostnet
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -41,12 +42,12 @@ func (h *Network) closedAddresses() (all []netip.Addr) {
 	return slices.Compact(all)
 }
 
-// networkVersion returns a number that grows with every change of the cloud's network and of the places of instances.
-func (h *Network) networkVersion() uint64 {
-	if h.locations == nil {
-		return h.cfg.Network.Version()
+// versions returns numbers that grow with every change of the cloud's network, and of the places of instances.
+func (h *Network) versions() (ofNetwork, ofLocations uint64) {
+	if h.locations != nil {
+		ofLocations = h.locations.Version()
 	}
-	return h.cfg.Network.Version() + h.locations.Version()
+	return h.cfg.Network.Version(), ofLocations
 }
 
 // applyCluster connects this host with the others, if there are any, and adds their interfaces to d.
@@ -56,25 +57,21 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
 		return nil
 	}
 	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: h.closedAddresses()}
-	for _, addr := range addresses {
-		if addr != c.Self {
-			c.Hosts = append(c.Hosts, addr)
-		}
-	}
-	slices.SortFunc(c.Hosts, netip.Addr.Compare)
+	maps.DeleteFunc(addresses, func(_ string, addr netip.Addr) bool { return addr == c.Self })
+	c.Hosts = slices.SortedFunc(maps.Values(addresses), netip.Addr.Compare)
 	elsewhere := map[string]netip.Addr{}
 	for instance, host := range h.locations.Hosts() {
-		if addr, ok := addresses[host]; ok && addr != c.Self {
+		if addr, ok := addresses[host]; ok {
 			elsewhere[instance] = addr
 		}
 	}
-	h.cfg.Network.AddRemote(d, elsewhere)
+	h.cfg.Network.AddRemote(d, elsewhere, addresses)
 	holders := map[netip.Addr]string{}
 	for _, v := range d.VPCs {
 		for _, e := range v.Interfaces {
-			for _, ad := range e.Addresses {
-				if holders[ad.Public] = e.ID; e.Attachment != nil {
-					holders[ad.Public] = e.Attachment.Instance
+			for _, addr := range e.RoutedAddresses() {
+				if holders[addr] = e.ID; e.Attachment != nil {
+					holders[addr] = e.Attachment.Instance
 				}
 			}
 		}

@@ -1,0 +1,80 @@
+package network
+
+import (
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// journal lists the latest versions of the network, as long as they have only replaced groups, ACLs and route tables.
+// Entry k holds the ids of the records that version base+k+1 has replaced.
+type journal struct {
+	base    uint64
+	entries [][]string
+}
+
+// maxJournal is how many versions a host may lag behind and still get deltas.
+const maxJournal = 256
+
+// note records the commit that has made a version.
+func (j *journal) note(version uint64, ev kv.Event) {
+	var replaced []string
+	further := false
+	classify := func(key []byte, put bool) {
+		switch tag, id, ok := splitRow(key); {
+		case !ok, tag == tagCounter, tag == tagRule:
+		case put && (tag == tagGroup || tag == tagACL || tag == tagTable):
+			replaced = append(replaced, id)
+		default:
+			further = true
+		}
+	}
+	for _, p := range ev.Puts {
+		classify(p.Key, true)
+	}
+	for _, key := range ev.Deletes {
+		classify(key, false)
+	}
+	if j.entries = append(j.entries, replaced); further {
+		*j = journal{base: version}
+	} else if len(j.entries) > maxJournal {
+		j.base, j.entries = j.base+1, j.entries[1:]
+	}
+}
+
+// Delta holds the groups, ACLs and route tables of a VPC that have new content.
+type Delta struct {
+	Groups []DesiredGroup // without members
+	ACLs   []*ACL
+	Routes map[string][]DesiredRoute // by route table
+}
+
+// DeltasSince returns, by VPC, what has changed after a [Service.Version]. It returns false if anything else has
+// changed too, or if the version is too old. Its cost does not depend on the size of the VPCs.
+func (s *Service) DeltasSince(version uint64) (map[string]*Delta, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st, j := s.mu.state, &s.mu.journal
+	if version < j.base || version > s.mu.version {
+		return nil, false
+	}
+	all := map[string]*Delta{}
+	of := func(vpc string) *Delta {
+		if all[vpc] == nil {
+			all[vpc] = &Delta{Routes: map[string][]DesiredRoute{}}
+		}
+		return all[vpc]
+	}
+	replaced := slices.Concat(j.entries[version-j.base:]...)
+	slices.Sort(replaced)
+	for _, id := range slices.Compact(replaced) {
+		if g := st.groups.get(id); g != nil {
+			of(g.VPC).Groups = append(of(g.VPC).Groups, DesiredGroup{Group: g, Rules: st.desiredRules(g)})
+		} else if a := st.acls.get(id); a != nil {
+			of(a.VPC).ACLs = append(of(a.VPC).ACLs, a)
+		} else if t := st.tables.get(id); t != nil {
+			of(t.VPC).Routes[id] = st.desiredRoutes(t)
+		}
+	}
+	return all, true
+}
