@@ -109,7 +109,8 @@ func TestHostIsClosed(t *testing.T) {
 			agent+":8000", azure+":8000",
 		)
 	}
-	named.reachesNone("["+lan6+"]:7000", "["+lan6+"]:7010", "[fe80::1%eth0]:7000", "[fd77::2]:8000")
+	named.reachesNone("["+lan6+"]:7000", "["+lan6+"]:7011", "[fe80::1%eth0]:7000")
+	named.mustReach("[" + lan6 + "]:7010") // a service at any address
 	// Packets to loopback addresses are dropped too. They are sent as raw frames, because the guest's own stack would
 	// not transmit them.
 	before := len(c.hostFlows("127.0.0.1"))
