@@ -13,14 +13,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// requestedVolume returns what CreateVolume asks for.
+// requestedVolume returns what CreateVolume or ImportVolume asks for.
 func requestedVolume(c *Call) compute.DiskRequest {
-	number := func(name string) *int {
-		n, _ := strconv.Atoi(c.first(name)) // the decoder refuses what is not a number
+	number := func(names ...string) *int {
+		n, _ := strconv.Atoi(c.first(names...)) // the decoder refuses what is not a number
 		return &n
 	}
 	return compute.DiskRequest{
-		Snapshot: c.first("SnapshotId"), SizeGiB: number("Size"), Type: c.first("VolumeType"),
+		Snapshot: c.first("SnapshotId"), SizeGiB: number("Size", "Volume.Size"), Type: c.first("VolumeType"),
 		IOPS: number("Iops"), Throughput: number("Throughput"),
 		Encryption: volumekey.Encryption{On: c.first("Encrypted") == "true", Key: c.first("KmsKeyId")},
 	}

@@ -75,6 +75,7 @@ var aboutResources = map[string]string{
 	"ModifyImageAttribute": "image=ImageId",
 	"ResetImageAttribute":  "image=ImageId",
 	"ImportImage":          "+image +import-image-task",
+	"ImportVolume":         "+volume",
 	"ImportSnapshot":       "+snapshot +import-snapshot-task",
 	"CancelImportTask":     "import-image-task=ImportTaskId",
 

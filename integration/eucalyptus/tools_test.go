@@ -130,3 +130,16 @@ func TestCommandsWriteEucarcAndOpenOldBundles(t *testing.T) {
 		t.Errorf("a cut part gave %v and the images %v, want the part's name and no new image", err, images)
 	}
 }
+
+func TestPoliciesOnVolumesApplyToAnImport(t *testing.T) {
+	c := start(t)
+	c.must("iam", "CreateUser", "UserName=ann")
+	c.must("iam", "PutUserPolicy", "UserName=ann", "PolicyName=p", `PolicyDocument={"Statement":[
+		{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"*",
+		"Resource":"arn:aws:ec2:*:*:volume/*","Condition":{"NumericGreaterThan":{"ec2:VolumeSize":"5"}}}]}`)
+	ann := c.withKey(c.must("iam", "CreateAccessKey", "UserName=ann"))
+	for size, want := range map[string]string{"5": "import-vol-", "6": "UnauthorizedOperation"} {
+		ann.has(ann.call("ec2", "ImportVolume", "AvailabilityZone=us-east-1a", "Volume.Size="+size, "Image.Format=RAW",
+			"Image.Bytes=512", "Image.ImportManifestUrl=http://localhost/disks/manifest"), want)
+	}
+}
