@@ -104,9 +104,10 @@ func (r *request) cutServicePath(path string) (service, rest string) {
 }
 
 // maySignServicePath reports whether the signature may cover the service path, as boto's does. If the bucket "services"
-// exists, such a signature may have been made for one of its objects, and must not hold for another bucket.
+// exists, such a signature may have been made for one of its objects, and must not hold for another bucket. A link
+// may outlive that bucket, and its holder may have chosen the key, so its signature never covers the service path.
 func (r *request) maySignServicePath() bool {
-	if r.servicePath == "" {
+	if _, link := r.query.lookup("AWSAccessKeyId"); link || r.servicePath == "" {
 		return false
 	}
 	_, err := r.srv.objects.Buckets.Owner(r.ctx, "services")

@@ -76,16 +76,20 @@ func TestSignatureForTheBucketServicesHoldsForNoOtherBucket(t *testing.T) {
 	c := start(t)
 	c.put("/private", nil)
 	c.put("/private/key", []byte("secret"))
-	get := func(signedPath string) response {
+	inHeader := func(r *wire.Request) { c.signer.SignV2(r, time.Now()) }
+	asLink := func(r *wire.Request) { c.signer.PresignV2(r, time.Now().Add(time.Hour)) }
+	get := func(signedPath string, sign func(*wire.Request)) response {
 		r := &wire.Request{Method: "GET", Path: signedPath + "/private/key"}
-		c.signer.PresignV2(r, time.Now().Add(time.Hour))
+		sign(r)
 		r.Path = servicePath + "/private/key"
 		return c.send(r)
 	}
-	c.has(get(servicePath), "secret") // as boto signs
+	c.has(get(servicePath, inHeader), "secret") // as boto signs
+	c.has(get(servicePath, asLink), "SignatureDoesNotMatch")
 	c.put("/services", nil)
-	c.has(get(servicePath), "SignatureDoesNotMatch")
-	c.has(get(""), "secret") // as euca2ools signs
+	c.has(get(servicePath, inHeader), "SignatureDoesNotMatch")
+	c.has(get("", inHeader), "secret") // as euca2ools signs
+	c.has(get("", asLink), "secret")
 	c.has(c.sendV4("s3", &wire.Request{Method: "GET", Path: servicePath + "/private/key"}), "NoSuchKey")
 }
 
