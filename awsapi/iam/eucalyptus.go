@@ -148,11 +148,11 @@ func (s *server) createSigningCertificate(ctx context.Context, c *call, _ *creat
 	if err := c.may(ctx, "UploadSigningCertificate", c.ask.Resource); err != nil {
 		return nil, err
 	}
-	certificate, key, err := bundle.NewCertificate(c.on.Name)
-	if err != nil {
-		return nil, err
-	}
-	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.on, certificate)
+	var key string
+	k, err := s.iam.Certificates.CreateSigningCertificate(ctx, c.on, func() (certificate string, err error) {
+		certificate, key, err = bundle.NewCertificate(c.on.Name)
+		return certificate, err
+	})
 	return new(encoder(func(w *queryxml.Writer) {
 		w.Open("Certificate")
 		new(c.encodeSigningCertificate(k)).EncodeXML(w)

@@ -62,6 +62,26 @@ func (cs *Certificates) AddSigningCertificate(ctx context.Context, user Holder, 
 	return cs.addPublicKey(ctx, user, PublicKey{ID: id, Body: body})
 }
 
+// CreateSigningCertificate is AddSigningCertificate for a certificate that is costly to make. It does not call generate
+// for a user who does not exist or has reached the quota.
+func (cs *Certificates) CreateSigningCertificate(
+	ctx context.Context, user Holder, generate func() (body string, err error),
+) (PublicKey, error) {
+	u, err := cs.iam.User(ctx, user.Account, user.Name)
+	if err != nil {
+		return PublicKey{}, err
+	}
+	have := slices.DeleteFunc(slices.Clone(u.PublicKeys), func(k PublicKey) bool { return k.SSH })
+	if len(have) >= MaxSigningCertificates {
+		return PublicKey{}, overQuota("CertificatesPerUser", MaxSigningCertificates)
+	}
+	body, err := generate()
+	if err != nil {
+		return PublicKey{}, err
+	}
+	return cs.AddSigningCertificate(ctx, user, body)
+}
+
 func (cs *Certificates) addPublicKey(ctx context.Context, user Holder, k PublicKey) (PublicKey, error) {
 	k.Created = unixTime(time.Now().Unix())
 	quota, most, duplicate := "CertificatesPerUser", MaxSigningCertificates,
