@@ -50,6 +50,7 @@ type VersionName struct {
 type ImportInput struct {
 	VersionName
 	rows.Stamp
+	Account   string       `json:"account"` // must own the bucket, whose name may pass to another account
 	Action    ImportAction `json:"action"`
 	Overwrite bool         `json:"overwrite,omitzero"` // replace a version that is not from Stamp.Source
 
@@ -83,6 +84,9 @@ type ImportPart struct {
 func (n VersionName) Validate() error {
 	if n.ID == "" || len(n.ID) > maxImportedID || !plainText(n.ID) {
 		return invalidArgument("A version ID has 1 to %d letters, digits or characters of +-./:=_~", maxImportedID)
+	}
+	if strings.Contains(n.Key, "\x00") { // no request could read or delete the version
+		return invalidArgument("The key has a null character.")
 	}
 	return checkKey(n.Key)
 }
@@ -158,8 +162,8 @@ func (s *ImportService) Bucket(ctx context.Context, name string) (Bucket, error)
 }
 
 // Import changes one version durably, and reports whether its body has matched a checksum. Only ImportPut reads body.
-// An error has the kind Exists for a version from elsewhere, Denied for a legal hold or a compliance retention, and
-// Invalid for a body that does not match.
+// An error has the kind Exists for a version from elsewhere or another account's bucket, Denied for a legal hold or a
+// compliance retention, and Invalid for a body that does not match.
 func (s *ImportService) Import(ctx context.Context, bucket string, in *ImportInput, body io.Reader) (bool, error) {
 	if !kv.Reached(s.writer.kv, kv.SixthVersion) {
 		return false, errs.New(errs.Precondition, "", "an import needs cluster version 6; upgrade all nodes")
@@ -168,6 +172,9 @@ func (s *ImportService) Import(ctx context.Context, bucket string, in *ImportInp
 		return false, err
 	}
 	b, err := s.writer.catalog.bucket(ctx, bucket)
+	if err == nil && b.Owner.AccountID != in.Account {
+		return false, errs.New(errs.Exists, "", "The bucket belongs to another account.")
+	}
 	verified := in.Verified
 	if err == nil && in.Action == ImportPut {
 		verified, err = s.put(ctx, b, in, body)

@@ -19,7 +19,7 @@ import (
 func importOf(id string, order int64) *object.ImportInput {
 	return &object.ImportInput{
 		VersionName: object.VersionName{Key: "key", ID: id}, Stamp: rows.Stamp{Source: 1, Content: uint64(order)},
-		Action: object.ImportPut, Order: order, Modified: time.Unix(1000, 0),
+		Action: object.ImportPut, Order: order, Modified: time.Unix(1000, 0), Account: alice.AccountID,
 	}
 }
 
@@ -85,4 +85,33 @@ func TestImportCannotUndoComplianceRetention(t *testing.T) {
 		wantErr(t, w.importBody(in, nil), errs.Denied, object.AccessDenied)
 	}
 	w.wantBody("lck", "key", "v", []byte("data"))
+}
+
+func TestImportIsRefusedBeforeItsBodyIsRead(t *testing.T) {
+	w := lockWorld(t)
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "lck", object.Quota{Bytes: 1 << 20}))
+	for name, change := range map[string]func(*object.ImportInput){
+		"another account's bucket":   func(in *object.ImportInput) { in.Account = "999999999999" },
+		"a key that no URL can name": func(in *object.ImportInput) { in.Key = "a\x00" },
+		"far beyond the quota":       func(in *object.ImportInput) { in.Size = 1 << 40 },
+	} {
+		in, body := importOf("v", 1), strings.NewReader("data")
+		in.Size = body.Size()
+		change(in)
+		if _, err := w.Imports.Import(ctx, "lck", in, body); err == nil || body.Len() == 0 {
+			t.Errorf("%s: got %v with %d bytes unread, want an error and an unread body", name, err, body.Len())
+		}
+	}
+}
+
+func TestUpdateLiftsALegalHoldOnlyIfTheSourceHasLiftedIt(t *testing.T) {
+	w, in := lockWorld(t), importOf("v", 1)
+	in.Lock.Hold = object.HoldOn
+	testutil.Must(t, w.importBody(in, nil))
+	in.Action, in.Lock = object.ImportUpdate, object.ObjectLock{}
+	testutil.Must(t, w.importBody(in, nil))
+	wantErr(t, w.deleteVersion("key", "v", false), errs.Denied, object.AccessDenied)
+	in.Lock.Hold = object.HoldOff
+	testutil.Must(t, w.importBody(in, nil))
+	testutil.Must(t, w.deleteVersion("key", "v", false))
 }

@@ -20,6 +20,13 @@ import (
 // put stores a version at its position among the versions of its key.
 func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, body io.Reader) (bool, error) {
 	wr := s.writer
+	if in.Size > MaxPutSize { // the commit checks the quotas too, but by then such a body may have filled the devices
+		done, err := wr.quotas.reserve(ctx, b, new(kv.Batch), growth{bytes: in.Size})
+		if err != nil {
+			return false, err
+		}
+		done(false)
+	}
 	rec := &record{Version: rows.Version{
 		ID: rows.NewVersionID(time.Unix(0, in.Order), rows.VersionID{}), Modified: in.Modified.UnixMilli(),
 		Size: in.Size, Import: &rows.Import{ID: in.ID, Stamp: in.Stamp},
@@ -188,7 +195,9 @@ func (tx *keyTx) describe(r *record, in *ImportInput) (err error) {
 		(next.Mode != LockCompliance || next.Until.Before(had.Until)) {
 		return protected()
 	}
-	setLock(&r.Detail, in.Lock)
+	lock := in.Lock
+	lock.Hold = cmp.Or(lock.Hold, lockOf(&r.Detail).Hold) // a hold that the source never had was placed by a client
+	setLock(&r.Detail, lock)
 	setMetadata(&r.Detail, in.Headers, in.UserMetadata, in.Tags)
 	r.Import.Metadata = in.Metadata
 	r.Class, err = storageclass.Parse(in.StorageClass)

@@ -233,6 +233,7 @@ func (c *bucketCopy) prune(ctx context.Context) error {
 			if err := c.confirmDeleted(ctx, name); err == nil {
 				deleted = append(deleted, &change{ImportInput: object.ImportInput{
 					VersionName: name, Action: object.ImportDelete, Stamp: rows.Stamp{Source: c.run.source},
+					Account: c.to.Account,
 				}})
 			} else if err := c.report(ctx, "object", c.label(name), err); err != nil {
 				return err

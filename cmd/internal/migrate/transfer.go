@@ -119,7 +119,7 @@ func (c *bucketCopy) open(ctx context.Context, t *task, body bool) (_ *change, _
 		VersionName: t.name, Action: object.ImportPut, Overwrite: c.Overwrite, Order: t.order,
 		Modified: t.version.Modified.UTC(), Marker: t.version.Marker, OpaqueETag: c.OpaqueETags || o.OpaqueETag,
 	}}
-	ch.Source = c.run.source
+	ch.Source, ch.Account = c.run.source, c.to.Account
 	return ch, o.Body, ch.describe(o)
 }
 
