@@ -67,7 +67,9 @@ func listedVersion(x *s3xml.Doc, e *object.VersionEntry, urlEncoded bool) {
 	x.Name("Key", e.Key, urlEncoded)
 	x.Text("VersionId", e.VersionID)
 	x.Bool("IsLatest", e.IsLatest)
-	x.Time("LastModified", e.LastModified)
+	x.Open("LastModified")
+	x.ModifiedText(e.LastModified, e.Imported)
+	x.Close("LastModified")
 	if !e.DeleteMarker {
 		x.ETag(e.ETag)
 		for _, a := range e.Checksums {

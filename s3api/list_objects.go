@@ -148,7 +148,7 @@ func (r *request) finishList(x *s3xml.Doc, in *object.ListInput, page *object.Li
 		x.Lit("<Contents><Key>")
 		x.NameText(e.Key, urlEncoded)
 		x.Lit("</Key><LastModified>")
-		x.TimeText(e.LastModified)
+		x.ModifiedText(e.LastModified, e.Imported)
 		x.Lit("</LastModified><ETag>&quot;")
 		x.Lit(e.ETag) // digits and a dash, which need no escaping
 		x.Lit("&quot;</ETag>")

@@ -266,7 +266,7 @@ func (l *lister) add(key []byte, r *record) {
 	l.entries = append(l.entries, sp)
 	e := ListEntry{
 		Size: r.Size, LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class),
-		Owner: l.owners.of(r.Owner),
+		Owner: l.owners.of(r.Owner), Imported: r.Import != nil,
 	}
 	if len(r.Sums) > 0 {
 		e.Checksums = algorithmsOf(r.Sums)

@@ -42,6 +42,7 @@ type VersionEntry struct {
 	Owner        *Owner // shared with other entries
 	Checksums    []checksum.Algorithm
 	ChecksumType checksum.Type
+	Imported     bool // LastModified is from the source of a migration
 	Restore      *Restore
 }
 
@@ -276,7 +277,7 @@ func (l *versionLister) add(key string, r *record, latest bool) {
 	e := VersionEntry{
 		Key: key, VersionID: r.versionID(VersioningEnabled), IsLatest: latest, DeleteMarker: r.Is(rows.FlagMarker),
 		Size: r.Size, ETag: r.ETag(), LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class),
-		Owner: l.owners.of(r.Owner),
+		Owner: l.owners.of(r.Owner), Imported: r.Import != nil,
 	}
 	if len(r.Sums) > 0 {
 		e.Checksums = algorithmsOf(r.Sums)

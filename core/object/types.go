@@ -259,6 +259,7 @@ type ListEntry struct {
 	Owner        *Owner // shared with other entries
 	Checksums    []checksum.Algorithm
 	ChecksumType checksum.Type
+	Imported     bool // LastModified is from the source of a migration
 	Restore      *Restore
 }
 

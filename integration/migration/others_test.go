@@ -58,7 +58,7 @@ func (w written) check(t *testing.T, from, to *store, bucket string) {
 			}
 		}
 		want := append(versions, markers...)
-		if !slices.EqualFunc(got[key], want, func(a, b listed) bool { a.seconds = 0; return a == b }) {
+		if !slices.EqualFunc(got[key], want, func(a, b listed) bool { a.modified = 0; return a == b }) {
 			t.Errorf("%s/%s has the versions %v, want %v", bucket, key, got[key], want)
 		}
 		delete(got, key)

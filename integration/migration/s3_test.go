@@ -176,7 +176,7 @@ func fakeS3(t *testing.T, list http.HandlerFunc, get func(w http.ResponseWriter,
 	return connect(server.URL, "any", "any")
 }
 
-const fakeEntry = "<Contents><Key>%s</Key><LastModified>%d-01-02T03:04:05Z</LastModified><ETag>%x</ETag></Contents>"
+const fakeEntry = "<Contents><Key>%s</Key><LastModified>%d-01-02T03:04:05.678Z</LastModified><ETag>%x</ETag></Contents>"
 
 func TestHostileSourceStopsNothing(t *testing.T) {
 	t.Parallel()
@@ -223,5 +223,9 @@ func TestHostileSourceStopsNothing(t *testing.T) {
 	migrate(t, server, from.env(), "s3", from.url).wantSkipped(t, "fake")
 	if got := to.list(t, "fake", 10); len(got) != 2 || got["../good"] == nil || got["cut-once"] == nil {
 		t.Errorf("the target has %v, want the two sound objects", got)
+	}
+	current := testutil.MustGet(to.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new("fake")}))(t).Contents
+	if got := current[0].LastModified.Format(time.RFC3339Nano); got != "2001-01-02T03:04:05.678Z" {
+		t.Errorf("the listing has the time %s, want that of the source", got)
 	}
 }

@@ -135,7 +135,7 @@ func inParallel(n int, f func(i int)) {
 type listed struct {
 	id             string
 	marker, latest bool
-	seconds        int64 // S3 shows no fractions
+	modified       int64 // in nanoseconds
 }
 
 // list returns the versions of each key in their order, and then its delete markers in their order.
@@ -145,11 +145,11 @@ func (s *store) list(t *testing.T, bucket string, pageSize int32) map[string][]l
 	for more := true; more; {
 		page := testutil.MustGet(s.ListObjectVersions(t.Context(), in))(t)
 		for _, v := range page.Versions {
-			keys[*v.Key] = append(keys[*v.Key], listed{*v.VersionId, false, *v.IsLatest, v.LastModified.Unix()})
+			keys[*v.Key] = append(keys[*v.Key], listed{*v.VersionId, false, *v.IsLatest, v.LastModified.UnixNano()})
 		}
 		for _, v := range page.DeleteMarkers {
 			markers[*v.Key] = append(markers[*v.Key],
-				listed{*v.VersionId, true, *v.IsLatest, v.LastModified.Unix()})
+				listed{*v.VersionId, true, *v.IsLatest, v.LastModified.UnixNano()})
 		}
 		more, in.KeyMarker, in.VersionIdMarker = *page.IsTruncated, page.NextKeyMarker, page.NextVersionIdMarker
 	}

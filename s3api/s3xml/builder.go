@@ -144,6 +144,15 @@ func (d *Doc) TimeText(t time.Time) {
 	d.b = appendClock(append(d.b, d.date[:]...), left/3_600_000, left/60_000%60, left/1000%60)
 }
 
+// ModifiedText is TimeText for the time of a version. An imported version keeps the milliseconds that the listings of
+// its source have shown, because tools that synchronize compare them.
+func (d *Doc) ModifiedText(t time.Time, imported bool) {
+	if d.TimeText(t); imported {
+		ms := t.Nanosecond() / 1e6
+		d.b = append(d.b[:len(d.b)-len("000Z")], digit(ms/100), digit(ms/10), digit(ms), 'Z')
+	}
+}
+
 // IntText is Int without the tags.
 func (d *Doc) IntText(n int64) { d.b = strconv.AppendInt(d.b, n, 10) }
 
