@@ -21,7 +21,7 @@ const (
 // Report is the progress and the result of the latest run of a migration. Counts and Findings describe the whole
 // source, so they do not depend on how many runs it took.
 type Report struct {
-	ID      string    `json:"id"`     // 16 hex digits, the same for all runs with one source
+	ID      string    `json:"id"`     // 16 hex digits, the same for all runs with one source and account
 	Kind    string    `json:"kind"`   // s3, minio, swift or ec2
 	Source  string    `json:"source"` // the URL or the directories
 	DryRun  bool      `json:"dryRun,omitempty"`

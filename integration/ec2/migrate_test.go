@@ -25,7 +25,7 @@ func TestMigratedInstanceBootsWithItsDataAndItsRules(t *testing.T) {
 
 	to := startNumber(t, os.Getpid()+333, nil, "libvirt")
 	t.Cleanup(func() { to.clean(t) })
-	cmd := to.Command("migrate", "ec2", old.Endpoint, "--allow-snapshots")
+	cmd := to.Command("migrate", "ec2", old.Endpoint, "--allow-snapshots", "--operator-account")
 	cmd.Env = append(cmd.Env, old.AWSEnv()...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("migrate ec2 failed: %v\n%s", err, out)

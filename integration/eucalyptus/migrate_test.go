@@ -188,6 +188,7 @@ type report struct {
 }
 
 func (s *source) command(to client, flags ...string) *exec.Cmd {
+	flags = append(flags, "--operator-account")
 	cmd := to.Command(append([]string{"migrate", "ec2", s.url, "--json", "--bundle-key", "cloud-pk.pem"}, flags...)...)
 	cmd.Dir, cmd.Env = s.dir, append(cmd.Env, "EC2_ACCESS_KEY="+s.AccessKey, "EC2_SECRET_KEY="+s.SecretKey)
 	return cmd
@@ -362,6 +363,7 @@ func TestHowTo(t *testing.T) {
 	out := harness.Run(t, harness.Command{Path: "/bin/bash", Args: []string{"-exc", script}, Dir: s.dir, Env: []string{
 		"PATH=" + s.dir + ":" + filepath.Dir(harness.Tool(t, "aws1")) + ":/usr/bin:/bin", "AUREOLE_DATA=" + to.Data[0],
 	}, Timeout: 10 * time.Minute})
+	to = to.withKey(to.must("iam", "CreateAccessKey", "DelegateAccount=moved"))
 	to.has(response{body: out}, "StartingInstances", to.await("stopped", "DescribeInstances").first("instanceId"))
 	s.await("running", "DescribeInstances")
 }

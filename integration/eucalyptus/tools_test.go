@@ -1,6 +1,7 @@
 package eucalyptus
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -146,4 +147,28 @@ func TestPoliciesOnVolumesApplyToAnImport(t *testing.T) {
 		ann.has(ann.call("ec2", "ImportVolume", "AvailabilityZone=us-east-1a", "Volume.Size="+size, "Image.Format=RAW",
 			"Image.Bytes=512", "Image.ImportManifestUrl=http://localhost/disks/manifest"), want)
 	}
+}
+
+func TestMigratedUsersEnterTheOperatorsAccountOnlyOnRequest(t *testing.T) {
+	from, to := start(t), start(t)
+	from.must("iam", "CreateUser", "UserName=ann")
+	tenant, profiles := to.tenant("team"), filepath.Join(t.TempDir(), "credentials")
+	const profile = "[%s]\naws_access_key_id=%s\naws_secret_access_key=%s\n"
+	testutil.Must(t, os.WriteFile(profiles, fmt.Appendf(nil, profile+profile, "root", to.AccessKey, to.SecretKey,
+		"team", tenant.signer.Access, tenant.signer.Secret), 0o600))
+	migrate := func(flags ...string) response {
+		cmd := to.Command(append([]string{"migrate", "ec2", from.Endpoint}, flags...)...)
+		cmd.Env = append(cmd.Env, "EC2_ACCESS_KEY="+from.AccessKey, "EC2_SECRET_KEY="+from.SecretKey,
+			"AWS_SHARED_CREDENTIALS_FILE="+profiles)
+		out, _ := cmd.CombinedOutput() // the simulated image is skipped
+		return response{body: string(out)}
+	}
+	to.has(migrate(), "allow that by --operator-account")
+	to.has(migrate("--profile", "root"), "allow that by --operator-account")
+	to.has(migrate("--no-users"), "1 VPCs")
+	to.has(migrate("--profile", "team"), "1 users")
+	tenant.must("iam", "GetUser", "UserName=ann")
+	to.has(to.call("iam", "GetUser", "UserName=ann"), "NoSuchEntity")
+	migrate("--operator-account")
+	to.must("iam", "GetUser", "UserName=ann")
 }

@@ -59,7 +59,7 @@ func TestDrivesOfOtherLayouts(t *testing.T) {
 					t.Errorf("the migration of only %s returned %v, want too few drives", drives, err)
 				}
 			}
-			migrate(t, server, m.variables, append([]string{"minio"}, m.drives...)...).wantSkipped(t)
+			migrate(t, server, m.variables, append([]string{"minio", trusted}, m.drives...)...).wantSkipped(t)
 			if !maps.Equal(harness.TreeSums(t, dir), before) {
 				t.Error("the migration has changed the drives")
 			}

@@ -26,6 +26,8 @@ import (
 
 var objects = flag.Int("migration.objects", 20_000, "versions in the MinIO of TestMinIO")
 
+const trusted = "--operator-account"
+
 // minioServer is a MinIO with four drives, a KMS, and compression of *.txt.
 type minioServer struct {
 	*store
@@ -183,9 +185,9 @@ func TestMinIO(t *testing.T) {
 		server, to := startServer(t)
 		stop := m.write(t)
 		defer stop()
-		migrate(t, server, m.variables, "minio", m.url)
+		migrate(t, server, m.variables, "minio", trusted, m.url)
 		stop()
-		live = migrate(t, server, m.variables, "minio", m.url)
+		live = migrate(t, server, m.variables, "minio", trusted, m.url)
 		for name := range live.Work {
 			if name == "changes in IAM" || name == "versions updated" || name == "bucket settings changed" {
 				t.Errorf("the second run has done %v, want only the changed objects", live.Work)
@@ -195,7 +197,7 @@ func TestMinIO(t *testing.T) {
 	})
 	t.Run("kills", func(t *testing.T) {
 		server, to := startServer(t)
-		r := migrateWithKills(t, server, live.Counts, m.variables, "minio", m.url)
+		r := migrateWithKills(t, server, live.Counts, m.variables, "minio", trusted, m.url)
 		if !maps.Equal(r.Counts, live.Counts) || !slices.Equal(r.Findings, live.Findings) {
 			t.Errorf("after the kills, the report is\n%v\nwant\n%v", r, live)
 		}
@@ -204,10 +206,10 @@ func TestMinIO(t *testing.T) {
 	t.Run("drives", func(t *testing.T) {
 		server, to := startServer(t)
 		m.stop()
-		r := migrate(t, server, m.variables, append([]string{"minio"}, m.drives[1:]...)...)
+		r := migrate(t, server, m.variables, append([]string{"minio", trusted}, m.drives[1:]...)...)
 		m.start(t)
 		check(t, server, to, r)
-		if next := migrate(t, server, m.variables, "minio", m.url); next.Work["versions copied"] != 0 ||
+		if next := migrate(t, server, m.variables, "minio", trusted, m.url); next.Work["versions copied"] != 0 ||
 			next.ID != r.ID {
 			t.Errorf("a live run after that from the drives has done %v, want no copies", next.Work)
 		}
@@ -284,12 +286,12 @@ func TestChangedUsersOfMinIO(t *testing.T) {
 	m := startMinIO(t)
 	m.addUsers(t)
 	server, to := startServer(t)
-	migrate(t, server, m.variables, "minio", m.url).wantSkipped(t)
+	migrate(t, server, m.variables, "minio", trusted, m.url).wantSkipped(t)
 	m.mc(t, "admin user enable old off", "admin group rm old readers bob", "admin user rm old backup",
 		"admin user svcacct edit old root-app --secret-key another-secret",
 		"admin policy attach old readonly --user ann",
 		"admin policy detach old home --user ann")
-	migrate(t, server, m.variables, "minio", m.url).wantSkipped(t)
+	migrate(t, server, m.variables, "minio", trusted, m.url).wantSkipped(t)
 	if got, want := rights(t, to.url), rights(t, m.url); !maps.Equal(got, want) {
 		t.Errorf("the keys have the rights %v, want %v", got, want)
 	}
@@ -303,6 +305,9 @@ func TestHowTosForMinIOAndS3(t *testing.T) {
 		m.put(t, "photos", "cat.jpg", 1000)
 		server, to := startServer(t)
 		runHowTo(t, server, page, "OLD="+m.url, "NEW="+to.url, "OLD_KEY="+m.access, "OLD_SECRET="+m.secret)
+		if page == "migrate-minio.md" { // the buckets are in a new account
+			to = connect(to.url, m.access, m.secret)
+		}
 		(&comparison{source: m.store}).version(t, to, "photos", "cat.jpg", "")
 		m.describe(t, "photos", "after-the-switch.txt", "") // by the way back
 	}

@@ -26,7 +26,7 @@ const maxMigrationWorkers = 128
 type migrateFlags struct {
 	profile, sourceProfile, sourceRegion string
 	rate, report                         string
-	dryRun, json                         bool
+	dryRun, json, operatorAccount        bool
 	selection                            migrate.Selection
 }
 
@@ -60,6 +60,25 @@ func (f *migrateFlags) addCommonFlags(c *cobra.Command) {
 	s.StringVar(&f.rate, "rate", "0", "`size` that is read a second at most; 0 for no limit")
 	s.BoolVar(&f.json, "json", false, "print the report as JSON")
 	s.StringVar(&f.report, "report", "", "also write the report as JSON to this `file`")
+}
+
+const operatorAccountFlag = "operator-account"
+
+// addUserFlags adds the flags of a source with users.
+func (f *migrateFlags) addUserFlags(c *cobra.Command) {
+	c.Flags().BoolVar(&f.selection.NoUsers, "no-users", false, "leave out users, groups, roles and policies")
+	c.Flags().BoolVar(&f.operatorAccount, operatorAccountFlag, false,
+		"let the users of the source have their rights in the operator's account")
+}
+
+// checkAccount keeps the users of a source out of the operator's account, unless the operator has asked for them.
+func (f *migrateFlags) checkAccount(c *cobra.Command, to *migrate.Target) error {
+	hasUsers := c.Flags().Lookup(operatorAccountFlag) != nil && !f.selection.NoUsers
+	if !hasUsers || !to.Operator || f.operatorAccount {
+		return nil
+	}
+	return fmt.Errorf("%w: the users of the source would get their rights in the operator's account; name another "+
+		"account by --profile, leave them out by --no-users, or allow that by --operator-account", errUsage)
 }
 
 // addBucketFlags adds the flags of a source of objects.
@@ -106,6 +125,10 @@ func (p *program) runMigration(
 	if err != nil {
 		return err
 	}
+	if err := f.checkAccount(c, to); err != nil {
+		return err
+	}
+	o.Account = to.Account
 	if f.report != "" { // a wrong path must not show only after hours
 		if err := os.WriteFile(f.report, nil, 0o600); err != nil {
 			return fmt.Errorf("%w: --report: %v", errUsage, err)

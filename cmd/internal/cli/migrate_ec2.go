@@ -42,12 +42,14 @@ func (p *program) migrateEC2(f *migrateFlags) *cobra.Command {
 				source.IAM = cmp.Or(source.IAM, os.Getenv("AWS_IAM_URL"), os.Getenv("EUARE_URL"))
 				source.S3 = cmp.Or(source.S3, os.Getenv("S3_URL"))
 			}
-			return p.runMigration(c, f, migrate.Options{Source: a[0], Identity: "ec2 " + a[0]},
+			source.NoUsers = f.selection.NoUsers
+			return p.runMigration(c, f, migrate.Options{Source: a[0]},
 				func(ctx context.Context, run *migrate.Run, to *migrate.Target) error {
 					return ec2source.Copy(ctx, run, source, to.AWS, to.Account)
 				})
 		},
 	}
+	f.addUserFlags(c)
 	s := c.Flags()
 	s.BoolVar(&source.AllowSnapshots, "allow-snapshots", false, "read volumes by temporary snapshots in the source")
 	s.StringVar(&files, "files", "", "`directory` with ID.raw for volumes and snapshots, and NAME.pub for key pairs")

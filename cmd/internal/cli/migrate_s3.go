@@ -62,7 +62,7 @@ func (p *program) migrateMinIO(f *migrateFlags) *cobra.Command {
 	}
 	f.addBucketFlags(c)
 	f.addETagFlag(c)
-	c.Flags().BoolVar(&f.selection.NoUsers, "no-users", false, "leave out users, groups and policies")
+	f.addUserFlags(c)
 	c.Flags().BoolVar(&listedOnly, "listed-only", false,
 		"do not search a running MinIO for keys that it does not list, such as a/b beside a")
 	return c

@@ -50,7 +50,9 @@ from the cloud in clouds.yaml that --source-profile names. With only OS_AUTH_TOK
 		} else if err != nil {
 			return err
 		}
-		return p.migrateObjects(c, f, migrate.Options{Source: source.Account()}, source)
+		// The server names the account, so the name counts only together with that server.
+		o := migrate.Options{Source: source.Account(), Identity: u.Host + " " + source.Account()}
+		return p.migrateObjects(c, f, o, source)
 	}
 	return c
 }

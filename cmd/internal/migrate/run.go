@@ -37,6 +37,7 @@ type Options struct {
 	Source string // for people; without secrets
 	// Identity is equal in all runs with one source; "" is Source.
 	Identity string
+	Account  string // of the target
 	DryRun   bool
 	Rate     int64 // bytes per second that all readers of Run.Reader return together; 0 is no limit
 }
@@ -63,7 +64,9 @@ type sample struct {
 
 // NewRun begins a run. The caller must call End.
 func NewRun(o Options) *Run {
-	r := &Run{DryRun: o.DryRun, source: xxhash.Sum64String(cmp.Or(o.Identity, o.Source)) | 1}
+	// A source may choose its Identity, and must not pass for a source of another kind or account.
+	source := xxhash.Sum64String(o.Kind + " " + o.Account + " " + cmp.Or(o.Identity, o.Source))
+	r := &Run{DryRun: o.DryRun, source: source | 1}
 	r.report = migration.Report{
 		ID: fmt.Sprintf("%016x", r.source), Kind: o.Kind, Source: printable(o.Source), DryRun: o.DryRun,
 		State: migration.Running, Started: time.Now().UTC(), Counts: map[string]int64{}, Work: map[string]int64{},

@@ -32,9 +32,10 @@ var errTarget = errors.New("the target has failed")
 
 // Target is the server that a migration writes to.
 type Target struct {
-	Admin   *adminapi.Client // on the socket
-	Account string           // owns what the migration creates
-	AWS     aws.Config       // the endpoint, with keys of Account
+	Admin    *adminapi.Client // on the socket
+	Account  string           // owns what the migration creates
+	AWS      aws.Config       // the endpoint, with keys of Account
+	Operator bool             // Account is the operator's
 }
 
 // NewTarget returns the server of a data directory, with the account of a profile's keys, or else of the server's root.
@@ -61,13 +62,18 @@ func NewTarget(ctx context.Context, admin *adminapi.Client, local remote.Local, 
 	if err != nil {
 		return nil, err
 	}
-	account, err := callTarget(ctx, func() (string, error) {
-		return admin.CheckAccessKey(ctx, keys.AccessKeyID, keys.SecretAccessKey)
-	})
+	accountOf := func(id, secret string) (string, error) {
+		return callTarget(ctx, func() (string, error) { return admin.CheckAccessKey(ctx, id, secret) })
+	}
+	operator, err := accountOf(local.AccessKey, local.SecretKey)
+	if err != nil {
+		return nil, err
+	}
+	account, err := accountOf(keys.AccessKeyID, keys.SecretAccessKey)
 	if err == nil && account == "" {
 		err = fmt.Errorf("%s is no permanent access key of the target, or has another secret", keys.AccessKeyID)
 	}
-	return &Target{admin, account, cfg}, err
+	return &Target{admin, account, cfg, account == operator}, err
 }
 
 // Publish gives the server a report, unless the report is of a dry run.

@@ -15,6 +15,9 @@ import (
 
 // identities copies IAM. It comes after EC2, because policies name resources by their ids.
 func (m *migration) identities(ctx context.Context) {
+	if m.NoUsers {
+		return
+	}
 	for _, k := range []struct {
 		noun, entity, list string
 		only               params

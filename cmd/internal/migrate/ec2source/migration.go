@@ -41,6 +41,7 @@ type Config struct {
 	Files          *os.Root   // has ID.raw for volumes and snapshots, and NAME.pub for key pairs; may be nil
 	BundleKeys     []*rsa.PrivateKey
 	AllowSnapshots bool // temporary snapshots may be created in the source
+	NoUsers        bool // leave out IAM
 }
 
 type (

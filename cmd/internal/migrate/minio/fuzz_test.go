@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// The users arrive in the operator's account, so no policy of a source may allow anything but S3.
+// The users may arrive in the operator's account, so no policy of a source may allow anything but S3.
 func FuzzPolicyAllowsOnlyS3(f *testing.F) {
 	for _, members := range []string{
 		`"Action":["*","*","iam:*","aureole:*"]`, `"NotAction":"s3:Get*"`, `"action":"*"`,
