@@ -26,7 +26,10 @@ import (
 
 var objects = flag.Int("migration.objects", 20_000, "versions in the MinIO of TestMinIO")
 
-const trusted = "--operator-account"
+const (
+	minioRoot = "old-root"
+	trusted   = "--operator-account"
+)
 
 // minioServer is a MinIO with four drives, a KMS, and compression of *.txt.
 type minioServer struct {

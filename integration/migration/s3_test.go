@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -24,8 +25,6 @@ func withHeaders(in *s3.PutObjectInput) {
 }
 
 func withTags(in *s3.PutObjectInput) { in.Tagging = new("a=b&c%20d=e%2Bf") }
-
-const minioRoot = "old-root"
 
 var oddKeys = []string{"odd/a b+c%20&=?#", "odd/ü/日本", "odd/[x]*", "odd/directory/", "odd/<xml>'\""}
 
@@ -74,10 +73,6 @@ func (s *store) fill(t *testing.T, n int) {
 	})
 	s.upload(t, s3.CreateMultipartUploadInput{Bucket: new("versioned"), Key: new("parts"), ChecksumAlgorithm: "CRC32",
 		ContentType: new("a/b")}, 1, 2, 3)
-	if s.access != minioRoot { // MinIO lacks the operation
-		testutil.MustGet(s.DeletePublicAccessBlock(t.Context(),
-			&s3.DeletePublicAccessBlockInput{Bucket: new("plain")}))(t)
-	}
 	testutil.MustGet(s.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: new("plain"), Policy: new(
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:GetObject"],` +
 			`"Resource":["arn:aws:s3:::plain/0/*"]}]}`)}))(t)
@@ -228,4 +223,48 @@ func TestHostileSourceStopsNothing(t *testing.T) {
 	if got := current[0].LastModified.Format(time.RFC3339Nano); got != "2001-01-02T03:04:05.678Z" {
 		t.Errorf("the listing has the time %s, want that of the source", got)
 	}
+}
+
+func TestPolicyLosesItsGrantsToOtherAccounts(t *testing.T) {
+	t.Parallel()
+	_, from := startServer(t)
+	server, to := startServer(t)
+	ctx, bucket := t.Context(), new("shared")
+	from.create(t, *bucket)
+	const rule = `{"Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/*","Effect":`
+	for _, effect := range []string{"Deny", "Allow"} {
+		testutil.MustGet(from.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: bucket, Policy: new(
+			`{"Statement":[` + rule + `"Allow","Principal":{"AWS":"222222222222"}},` +
+				rule + `"Allow","Principal":"*","Condition":{"StringEquals":{"aws:PrincipalAccount":"222222222222"}}},` +
+				rule + `"` + effect + `","Principal":"*"}]}`)}))(t)
+		r := migrate(t, server, from.env(), "s3", from.url)
+		r.wantSkipped(t, "shared?policy", "shared?policy")
+		got := *testutil.MustGet(to.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: bucket}))(t).Policy
+		if strings.Contains(got, "2222") || !strings.Contains(got, effect) {
+			t.Errorf("the policy is %s, want only the %s for everybody", got, effect)
+		}
+		if strings.Contains(fmt.Sprint(r.Findings), "is public") != (effect == "Allow") {
+			t.Errorf("with %s, the findings are %v, want a note only for a public policy", effect, r.Findings)
+		}
+	}
+}
+
+func TestSourceCannotLiftTheTargetsPublicAccessBlock(t *testing.T) {
+	t.Parallel()
+	_, from := startServer(t)
+	server := harness.Start(t, harness.Options{Alone: true, Args: []string{"--block-public-access"}})
+	from.create(t, "none", "weak", "full")
+	for _, b := range []string{"none", "weak"} {
+		testutil.MustGet(from.PutBucketPolicy(t.Context(), &s3.PutBucketPolicyInput{Bucket: &b, Policy: new(
+			`{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::` + b + `"}}`)}))(t)
+	}
+	for b, on := range map[string]bool{"weak": false, "full": true} {
+		testutil.MustGet(from.PutPublicAccessBlock(t.Context(), &s3.PutPublicAccessBlockInput{
+			Bucket: &b, PublicAccessBlockConfiguration: &types.PublicAccessBlockConfiguration{
+				BlockPublicAcls: new(true), IgnorePublicAcls: &on, BlockPublicPolicy: &on, RestrictPublicBuckets: &on,
+			},
+		}))(t)
+	}
+	migrate(t, server, from.env(), "s3", from.url).wantSkipped(t,
+		"none?policy", "weak?policy", "weak?publicAccessBlock")
 }

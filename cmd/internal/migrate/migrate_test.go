@@ -3,14 +3,17 @@ package migrate
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -60,4 +63,23 @@ func TestEveryFindingIsKeptAndPrintable(t *testing.T) {
 	if len(r.Findings) != maxFindings || more != 3 || strings.Contains(FormatReport(r), "\x1b") {
 		t.Errorf("got %d and %d findings like %q, want all, escaped", len(r.Findings), more, r.Findings[0].Name)
 	}
+}
+
+func FuzzBucketPolicyAllowsNoOtherAccount(f *testing.F) {
+	const grant = `{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::b","Principal":`
+	f.Add(`{"Statement":` + grant + `{"AWS":"222222222222"}}}`)
+	f.Add(`{"Statement":[` + grant + `{"AWS":"111111111111"}},` + grant + `{"CanonicalUser":"abc"}},` + grant +
+		`"*","Condition":{"StringEquals":{"aws:PrincipalAccount":"222222222222"}}}]}`)
+	f.Fuzz(func(t *testing.T, original string) {
+		document, public, _ := confinePolicy(NewRun(Options{}), "b", "111111111111", []byte(original))
+		got, err := policy.Parse(document, policy.Resource)
+		if err != nil { // the target refuses the document too
+			return
+		}
+		if got.Public() != public || slices.ContainsFunc(got.Statements, func(s policy.Statement) bool {
+			return s.Effect == policy.Allow && strings.Contains(fmt.Sprint(s.Principal.AWS), "[222222222222]")
+		}) {
+			t.Errorf("%s allows another account, or public is not %t", document, public)
+		}
+	})
 }

@@ -18,7 +18,7 @@ func earlySettings() []string { return []string{"versioning", "object-lock", "en
 
 // lateSettings follow the versions: lifecycle rules must not see half of a key, nor the public half of a bucket.
 func lateSettings() []string {
-	return []string{"ownershipControls", "publicAccessBlock", "cors", "tagging", "website", "lifecycle", "policy"}
+	return []string{"ownershipControls", accessBlock, "cors", "tagging", "website", "lifecycle", "policy"}
 }
 
 // SettingNames returns the subresources of a bucket that Copy applies.
@@ -53,7 +53,13 @@ func (c *bucketCopy) applySettings(ctx context.Context, names []string) error {
 		if document == nil && (present || name == "versioning" || name == "object-lock") { // these two are permanent
 			continue
 		}
-		if err := c.apply(ctx, name, document, func() error { return c.putSetting(ctx, name, document) }); err != nil {
+		var err error
+		if name == "policy" && document != nil {
+			err = c.applyPolicy(ctx, document)
+		} else {
+			err = c.apply(ctx, name, document, func() error { return c.putSetting(ctx, name, document) })
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -85,15 +91,14 @@ func (c *bucketCopy) apply(ctx context.Context, name string, document []byte, pu
 
 // putSetting puts a setting, or deletes the setting if document is nil.
 func (c *bucketCopy) putSetting(ctx context.Context, name string, document []byte) error {
+	if name == accessBlock {
+		if err := c.checkAccessBlock(ctx, document); err != nil {
+			return err
+		}
+	}
 	r := s3client.Request{Method: http.MethodPut, Query: url.Values{name: {""}}, Body: document}
 	if document == nil {
 		r.Method = http.MethodDelete
 	}
-	err := c.send(ctx, r)
-	// A new bucket blocks public policies, but the source's bucket has no such block.
-	if _, blocks := c.settings.Documents["publicAccessBlock"]; name == "policy" && !blocks &&
-		statusOf(err) == http.StatusForbidden && c.putSetting(ctx, "publicAccessBlock", nil) == nil {
-		return c.send(ctx, r)
-	}
-	return err
+	return c.send(ctx, r)
 }

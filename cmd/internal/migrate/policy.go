@@ -1,0 +1,131 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
+	"github.com/aureole-cloud/aureole/core/iam/policy"
+)
+
+// callerKey matches the condition keys whose values name accounts, users or networks of a cloud.
+var callerKey = regexp.MustCompile(`^aws:(principal|user|source(account|arn|org|owner|vpc))|^s3:dataaccesspoint`)
+
+// namesStrangers reports whether a statement is neither about everybody nor about an account's own principals. The
+// names of a source mean nobody in the target, or another tenant.
+func namesStrangers(s *policy.Statement, account string) bool {
+	p := s.Principal
+	return len(p.Canonical)+len(p.Federated)+len(p.Service) > 0 ||
+		slices.ContainsFunc(p.AWS, func(name string) bool {
+			return name != "*" && name != account && !strings.HasPrefix(name, "arn:aws:iam::"+account+":")
+		}) ||
+		slices.ContainsFunc(s.Conditions, func(c policy.Condition) bool { return callerKey.MatchString(c.Key) })
+}
+
+// confinePolicy returns a bucket policy without its grants to strangers, or nil if no statement is left. It reports the
+// statements that name strangers.
+func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, public bool, err error) {
+	parsed, err := policy.Parse(document, policy.Resource)
+	var members map[string]json.RawMessage
+	if err != nil {
+		return nil, false, err
+	} else if err := json.Unmarshal(document, &members); err != nil {
+		return nil, false, err
+	}
+	var all, kept []json.RawMessage
+	if json.Unmarshal(members["Statement"], &all) != nil {
+		all = []json.RawMessage{members["Statement"]}
+	}
+	var confined policy.Document
+	for i, s := range parsed.Statements {
+		if strangers := namesStrangers(&s, account); strangers && s.Effect == policy.Allow {
+			run.Skip("setting", name,
+				fmt.Sprintf("statement %d allows principals of the source; add it with their new names", i+1))
+			continue
+		} else if strangers {
+			run.Note("setting", name,
+				fmt.Sprintf("statement %d denies by names of the source; give it the new names", i+1))
+		}
+		kept, confined.Statements = append(kept, all[i]), append(confined.Statements, s)
+	}
+	if len(kept) == 0 {
+		return nil, false, nil
+	} else if len(kept) < len(all) {
+		members["Statement"], _ = json.Marshal(kept) // they were decoded from JSON
+		document, err = json.Marshal(members)
+	}
+	return document, confined.Public(), err
+}
+
+// applyPolicy is apply for the policy of the source.
+func (c *bucketCopy) applyPolicy(ctx context.Context, original []byte) error {
+	name := c.bucket.Name + "?policy"
+	document, public, err := confinePolicy(c.run, name, c.to.Account, original)
+	if err != nil {
+		return c.report(ctx, "setting", name, err)
+	}
+	var refused error
+	err = c.apply(ctx, "policy", document, func() error {
+		refused = c.putSetting(ctx, "policy", document)
+		if public && statusOf(refused) == http.StatusForbidden {
+			return fmt.Errorf("is public; lift the target's Block Public Access, and run again (%w)", refused)
+		}
+		return refused
+	})
+	if public && refused == nil {
+		c.run.Note("setting", name, "is public, as in the source")
+	}
+	return err
+}
+
+const accessBlock = "publicAccessBlock"
+
+// checkAccessBlock returns an error if the source's document, which may be nil, blocks less than the target's bucket
+// does. The operator may have set that block, as by --block-public-access.
+func (c *bucketCopy) checkAccessBlock(ctx context.Context, document []byte) error {
+	current, err := callTarget(ctx, func() ([]byte, error) {
+		return c.s3.Read(ctx, s3client.Request{Path: c.bucket.Name, Query: url.Values{accessBlock: {""}}}, 1<<20)
+	})
+	if statusOf(err) == http.StatusNotFound {
+		return nil
+	}
+	var have, want blockFlags
+	_ = xml.Unmarshal(document, &want) // a malformed document blocks nothing
+	if err := cmp.Or(err, xml.Unmarshal(current, &have)); err != nil {
+		return err
+	}
+	for _, flag := range have.Flags {
+		if name := flag.XMLName.Local; flag.On && !want.blocks(name) {
+			return fmt.Errorf("would turn off %s in the target; do that yourself if you want it", name)
+		}
+	}
+	return nil
+}
+
+// blockFlags is a PublicAccessBlockConfiguration.
+type blockFlags struct {
+	Flags []struct {
+		XMLName xml.Name
+		On      bool `xml:",chardata"`
+	} `xml:",any"`
+}
+
+// blocks reports whether a flag is present, and true wherever it is repeated.
+func (b blockFlags) blocks(name string) (on bool) {
+	for _, flag := range b.Flags {
+		if flag.XMLName.Local == name {
+			if on = flag.On; !on {
+				break
+			}
+		}
+	}
+	return on
+}
