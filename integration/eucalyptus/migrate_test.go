@@ -281,6 +281,46 @@ func TestMigrationSkipsWhatIsDamagedOrForeign(t *testing.T) {
 	same(t, "the groups of the target's own user", to.must("iam", "ListGroupsForUser", "UserName=ann").all("Arn"), "[]")
 }
 
+func TestCopyWithoutADenyAllowsNothing(t *testing.T) {
+	s, to := newSource(t), start(t)
+	const rule = `PolicyDocument={"Version":"2012-10-17","Statement":{"Effect":"%s","Action":"ec2:RunInstances",` +
+		`"Resource":"*","Condition":{"StringLike":{"ec2:InstanceType":"m*"}}}}`
+	deny, users := fmt.Sprintf(rule, "Deny"), []string{"inline", "managed", "member", "unaffected"}
+	for _, name := range users {
+		s.must("iam", "CreateUser", "UserName="+name)
+		s.must("iam", "AttachUserPolicy", "UserName="+name, "PolicyArn=arn:aws:iam::aws:policy/AdministratorAccess")
+	}
+	s.must("iam", "PutUserPolicy", "UserName=inline", "PolicyName=p", deny)
+	s.must("iam", "PutUserPolicy", "UserName=unaffected", "PolicyName=p", fmt.Sprintf(rule, "Allow"))
+	s.must("iam", "AttachUserPolicy", "UserName=managed",
+		"PolicyArn="+s.must("iam", "CreatePolicy", "PolicyName=p", deny).first("Arn"))
+	s.must("iam", "PutGroupPolicy", "GroupName=staff", "PolicyName=p", deny)
+	s.must("iam", "AddUserToGroup", "UserName=member", "GroupName=staff")
+	const describeACL = "DescribeNetworkAcls Filter.1.Name=default Filter.1.Value=false"
+	for _, number := range []int{76, 78} {
+		s.ec2("CreateNetworkAclEntry NetworkAclId=%s RuleNumber=%d Egress=false Protocol=-1 RuleAction=allow "+
+			"CidrBlock=10.0.0.0/8", s.ec2(describeACL).first("networkAclId"), number)
+	}
+	check := func(rules, statuses string) {
+		t.Helper()
+		var got []int
+		for _, name := range users {
+			user := to.withKey(to.must("iam", "CreateAccessKey", "UserName="+name))
+			got = append(got, user.call("ec2", "DescribeVpcs").status)
+		}
+		same(t, fmt.Sprint("calls by ", users), got, statuses)
+		same(t, "the rules", slices.Sorted(slices.Values(to.ec2(describeACL).all("ruleNumber"))), rules)
+	}
+	s.setObserver(func(_ *http.Response, body []byte) []byte {
+		return []byte(strings.NewReplacer("StringLike", "Unknown", "<to>9<", "<to>99999<").Replace(string(body)))
+	})
+	s.migrate(to, "incomplete")
+	check("[32767 32767 76]", "[403 403 403 200]")
+	s.setObserver(nil)
+	s.migrate(to, "complete", allowSnapshots)
+	check("[32767 32767 76 77 78]", "[200 200 200 200]")
+}
+
 // Most clouds of Eucalyptus have no VPCs, and none gives out public keys.
 func TestMigrationFromEC2Classic(t *testing.T) {
 	s, to := newSource(t), start(t)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
@@ -199,6 +200,7 @@ func unlessAbsent(err error) error {
 	return err
 }
 
+// copyPolicies returns errLostDeny if a policy that may deny something did not come along.
 func (m *migration) copyPolicies(ctx context.Context, entity string, key params) error {
 	inline, attached, err := m.from.policies(ctx, entity, key)
 	nowInline, nowAttached, unread := m.to.policies(ctx, entity, key)
@@ -210,23 +212,33 @@ func (m *migration) copyPolicies(ctx context.Context, entity string, key params)
 		delete(inline, groupMark)
 		delete(nowInline, groupMark)
 	}
+	_, denies := inline[guardPolicy] // the source may be the target of an earlier migration
+	delete(inline, guardPolicy)
+	delete(nowInline, guardPolicy)
 	for _, p := range inline {
 		p["PolicyDocument"] = m.rewrite(p["PolicyDocument"])
 	}
 	for arn, p := range attached {
 		if p["PolicyArn"], err = m.policyARN(arn); !m.check("attached policy", owner+" "+arn, err) {
 			delete(attached, arn)
+			denies = denies || m.managedMayDeny(ctx, arn)
 		}
 	}
-	m.syncEntries("inline policy", owner, inline, nowInline, m.iamChange(ctx, "Put"+entity+"Policy", key),
+	lost := m.syncEntries("inline policy", owner, inline, nowInline, m.iamChange(ctx, "Put"+entity+"Policy", key),
 		func(p params) error {
 			if inline[p["PolicyName"]] != nil { // replaced in one step, so that a Deny is never missing
 				return nil
 			}
 			return m.iamChange(ctx, "Delete"+entity+"Policy", key)(params{"PolicyName": p["PolicyName"]})
 		})
-	m.syncEntries("attached policy", owner, attached, nowAttached, m.iamChange(ctx, "Attach"+entity+"Policy", key),
-		m.iamChange(ctx, "Detach"+entity+"Policy", key))
+	for _, name := range lost {
+		denies = denies || mayDeny(inline[name]["PolicyDocument"])
+	}
+	lost = m.syncEntries("attached policy", owner, attached, nowAttached,
+		m.iamChange(ctx, "Attach"+entity+"Policy", key), m.iamChange(ctx, "Detach"+entity+"Policy", key))
+	if denies || slices.ContainsFunc(lost, func(arn string) bool { return m.managedMayDeny(ctx, arn) }) {
+		return errLostDeny
+	}
 	return nil
 }
 
@@ -251,7 +263,7 @@ func (m *migration) copyGroup(ctx context.Context, old *node) error {
 	if err != nil {
 		return err
 	}
-	return m.copyPolicies(ctx, "Group", key)
+	return m.guard(ctx, "Group", key, m.copyPolicies(ctx, "Group", key))
 }
 
 // copyPrincipal copies a user or a role with its boundary and its policies, and returns the earlier copy or nil.
@@ -278,8 +290,9 @@ func (m *migration) copyPrincipal(ctx context.Context, entity string, key, creat
 	return have, m.copyPolicies(ctx, entity, key)
 }
 
-// syncMembers gives a user the copies of its original's groups, or a profile the copy of its original's role.
-func (m *migration) syncMembers(entity, owner string, old, now []*node, add, remove func(params) error) {
+// syncMembers gives a user the copies of its original's groups, or a profile the copy of its original's role. It
+// reports whether all of them came along.
+func (m *migration) syncMembers(entity, owner string, old, now []*node, add, remove func(params) error) bool {
 	want, have, noun := entries{}, entries{}, strings.ToLower(entity)+" membership"
 	for _, name := range texts(old, entity+"Name") {
 		if _, err := m.mapped(entity + " " + name); m.check(noun, owner+" "+name, err) {
@@ -289,22 +302,33 @@ func (m *migration) syncMembers(entity, owner string, old, now []*node, add, rem
 	for _, name := range texts(now, entity+"Name") {
 		have[name] = params{entity + "Name": name}
 	}
-	m.syncEntries(noun, owner, want, have, add, remove)
+	return len(m.syncEntries(noun, owner, want, have, add, remove)) == 0 && len(want) == len(old)
 }
 
-func (m *migration) copyUser(ctx context.Context, old *node) error {
-	name := old.Text("UserName")
-	key := params{"UserName": name}
-	if _, err := m.copyPrincipal(ctx, "User", key, nil); err != nil {
-		return err
+// copyRights copies a user with its policies and its groups.
+func (m *migration) copyRights(ctx context.Context, key params) error {
+	_, lost := m.copyPrincipal(ctx, "User", key, nil)
+	if lost != nil && !errors.Is(lost, errLostDeny) {
+		return lost
 	}
 	groups, err := m.from.iam.List(ctx, "ListGroupsForUser", "Groups", key)
 	now, unread := m.to.iam.List(ctx, "ListGroupsForUser", "Groups", key)
 	if err := cmp.Or(err, unlessAbsent(unread)); err != nil {
 		return err
 	}
-	m.syncMembers("Group", name, groups, now, m.iamChange(ctx, "AddUserToGroup", key),
-		m.iamChange(ctx, "RemoveUserFromGroup", key))
+	if !m.syncMembers("Group", key["UserName"], groups, now, m.iamChange(ctx, "AddUserToGroup", key),
+		m.iamChange(ctx, "RemoveUserFromGroup", key)) {
+		return errLostDeny
+	}
+	return lost
+}
+
+func (m *migration) copyUser(ctx context.Context, old *node) error {
+	name := old.Text("UserName")
+	key := params{"UserName": name}
+	if err := m.guard(ctx, "User", key, m.copyRights(ctx, key)); err != nil {
+		return err
+	}
 	const secret = "the source does not give out secrets; create a new one"
 	keys, err := m.from.iam.List(ctx, "ListAccessKeys", "AccessKeyMetadata", key)
 	for _, id := range texts(keys, "AccessKeyId") {
@@ -314,7 +338,8 @@ func (m *migration) copyUser(ctx context.Context, old *node) error {
 	for _, id := range texts(certificates, "CertificateId") {
 		m.run.Skip("signing certificate", name+" "+id, "bundles need none in the target")
 	}
-	if _, unread = m.from.iam.Call(ctx, "GetLoginProfile", key); unread == nil {
+	_, unread := m.from.iam.Call(ctx, "GetLoginProfile", key)
+	if unread == nil {
 		m.run.Skip("password", name, secret)
 	}
 	return unlessUnsupported(cmp.Or(err, unlisted, unlessAbsent(unread)))
@@ -329,7 +354,7 @@ func (m *migration) copyRole(ctx context.Context, old *node) error {
 	have, err := m.copyPrincipal(ctx, "Role", key, params{
 		element: trust, "Description": old.Text("Description"), "MaxSessionDuration": old.Text("MaxSessionDuration"),
 	})
-	if err == nil && have != nil && document(have.Text(element)) != trust {
+	if err = m.guard(ctx, "Role", key, err); err == nil && have != nil && document(have.Text(element)) != trust {
 		err = m.iamChange(ctx, "UpdateAssumeRolePolicy", key)(params{"PolicyDocument": trust})
 	}
 	return err

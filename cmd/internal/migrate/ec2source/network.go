@@ -193,12 +193,18 @@ func (m *migration) networkACLs(ctx context.Context) {
 			return nil, err
 		}
 		to := params{"NetworkAclId": have.Text(networkACL.id)}
-		m.syncEntries("network ACL rule", old.Text(networkACL.id), aclRules(old), aclRules(have),
-			func(p params) error { return m.do(ctx, "CreateNetworkAclEntry", to, p) },
-			func(p params) error {
-				return m.do(ctx, "DeleteNetworkAclEntry", to,
-					params{"Egress": p["Egress"], "RuleNumber": p["RuleNumber"]})
-			})
+		remove := func(p params) error {
+			return m.do(ctx, "DeleteNetworkAclEntry", to, params{"Egress": p["Egress"], "RuleNumber": p["RuleNumber"]})
+		}
+		id, rules := old.Text(networkACL.id), aclRules(old)
+		lost := m.syncEntries("network ACL rule", id, rules, aclRules(have),
+			func(p params) error { return m.do(ctx, "CreateNetworkAclEntry", to, p) }, remove)
+		for _, name := range shadowedRules(rules, lost) {
+			if m.check("removal of a network ACL rule", id+" "+name, remove(rules[name])) {
+				m.run.Count("network ACL rules", -1)
+				m.run.Skip("network ACL rule", id+" "+name, "an earlier rule that denies did not come along")
+			}
+		}
 		return have, m.associate(ctx, networkACL, old, have)
 	})
 }

@@ -174,8 +174,11 @@ func (m *migration) ensure(
 // entries are the rules or routes of a resource, each by a name for the report and as the parameters that create it.
 type entries map[string]params
 
-// syncEntries removes the entries that are not wanted, and then adds the missing entries.
-func (m *migration) syncEntries(noun, owner string, want, have entries, add, remove func(params) error) {
+// syncEntries removes the entries that are not wanted, and then adds the missing entries. It returns the names of
+// the entries that could not be added.
+func (m *migration) syncEntries(
+	noun, owner string, want, have entries, add, remove func(params) error,
+) (lost []string) {
 	missing := maps.Clone(want)
 	names := map[string]string{}
 	for name, p := range want {
@@ -191,8 +194,11 @@ func (m *migration) syncEntries(noun, owner string, want, have entries, add, rem
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if missing[name] == nil || m.check(noun, owner+" "+name, add(want[name])) {
 			m.run.Count(strings.Replace(noun+"s", "policys", "policies", 1), 1)
+		} else {
+			lost = append(lost, name)
 		}
 	}
+	return lost
 }
 
 func (m *migration) keyPairs(ctx context.Context) {
