@@ -70,8 +70,9 @@ func (ch *change) describe(o *Object) (err error) {
 		return err
 	}
 	ch.Content = xxhash.Sum64(fmt.Appendf(nil, "%d %q %d %t", ch.Size, ch.ETag, ch.Modified.UnixMilli(), ch.Marker))
-	ch.Metadata = xxhash.Sum64(fmt.Appendf(nil, "%q %q %q %q %d %d %d", ch.Headers, ch.UserMetadata, ch.Tags,
-		ch.StorageClass, ch.Lock.Hold, ch.Lock.Retention.Mode, ch.Lock.Retention.Until.UnixMilli()))
+	metadata := fmt.Appendf(nil, "%q %q %q %q %d %d %d", ch.Headers, ch.UserMetadata, ch.Tags,
+		ch.StorageClass, ch.Lock.Hold, ch.Lock.Retention.Mode, ch.Lock.Retention.Until.UnixMilli())
+	ch.Metadata, ch.metadataBytes = xxhash.Sum64(metadata), len(metadata)
 	if err := ch.Validate(); err != nil {
 		return errors.New(reasonOf(err))
 	}

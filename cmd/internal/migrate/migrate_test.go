@@ -83,3 +83,17 @@ func FuzzBucketPolicyAllowsNoOtherAccount(f *testing.F) {
 		}
 	})
 }
+
+// A batch beyond the limit of the target would end the copy of its bucket.
+func TestWeightCoversTheMetadata(t *testing.T) {
+	o := &Object{Header: http.Header{"X-Amz-Meta-A": {strings.Repeat("<", 4000)}}}
+	for i := range 1000 {
+		o.Header.Set(fmt.Sprint("X-Amz-Meta-", i), "")
+	}
+	var ch change
+	ch.Key, ch.ID, ch.Action, ch.Source, ch.Order, ch.Modified = "k", "v", object.ImportPut, 1, 1, time.Unix(1, 0)
+	testutil.Must(t, ch.describe(o))
+	if sent := len(testutil.MustGet(json.Marshal(ch.ImportInput))(t)); sent > ch.weight() {
+		t.Errorf("a version of %d bytes has the weight %d", sent, ch.weight())
+	}
+}

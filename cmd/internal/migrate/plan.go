@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/object"
@@ -18,7 +19,8 @@ import (
 
 const (
 	keysPerLookup = 200
-	senders       = 4 // batches that the target stores at once
+	senders       = 4        // batches that the target stores at once
+	maxWaiting    = 32 << 20 // bytes of the keys between the listing and the workers
 	// orderStep is the distance between versions with one time, in nanoseconds. A later run can insert between them.
 	orderStep = 1000
 )
@@ -37,10 +39,16 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 	keys, tasks := make(chan Key, keysPerLookup), make(chan *task, c.Workers)
 	small := make(chan *change, c.Workers)
 	stages, ctx := errgroup.WithContext(parent)
+	waiting := semaphore.NewWeighted(maxWaiting)
 	var listing error
 	stages.Go(func() error {
 		defer close(keys)
-		listing = c.from.List(ctx, c.bucket, func(k Key) error { return push(ctx, keys, k) })
+		listing = c.from.List(ctx, c.bucket, func(k Key) error {
+			if err := waiting.Acquire(ctx, k.memory()); err != nil {
+				return err
+			}
+			return push(ctx, keys, k)
+		})
 		return nil
 	})
 	stages.Go(func() error {
@@ -48,6 +56,9 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 		for batch := range batches(keys, keysPerLookup, func(k Key) int { return max(1, len(k.Versions)) }) {
 			if err := c.plan(ctx, batch, tasks); err != nil {
 				return err
+			}
+			for _, k := range batch {
+				waiting.Release(k.memory())
 			}
 		}
 		return nil
@@ -76,6 +87,15 @@ func (c *bucketCopy) copyVersions(parent context.Context) error {
 		return c.prune(parent)
 	}
 	return nil
+}
+
+// memory estimates the bytes that a key takes, up to maxWaiting.
+func (k Key) memory() int64 {
+	n := len(k.Name)
+	for _, v := range k.Versions {
+		n += 512 + len(k.Name) + len(v.ID)
+	}
+	return int64(min(n, maxWaiting))
 }
 
 func push[T any](ctx context.Context, to chan<- T, v T) error {

@@ -19,10 +19,11 @@ type Source interface {
 	// Buckets returns all buckets. An error ends the migration.
 	Buckets(ctx context.Context) ([]Bucket, error)
 	// Settings returns the settings of a bucket, and gives run the findings about the bucket. An error skips the
-	// bucket.
+	// bucket. The copy of one bucket ends before Settings is called for the next.
 	Settings(ctx context.Context, run *Run, b Bucket) (Settings, error)
 	// List calls emit once for each key, in any order, and returns the first error of emit. emit is safe for concurrent
-	// use, and blocks while about 500 keys wait. After an error of List, no key of the bucket counts as deleted.
+	// use, and blocks while about 500 keys or 32 MiB of them wait. After an error of List, no key of the bucket counts
+	// as deleted.
 	List(ctx context.Context, b Bucket, emit func(Key) error) error
 }
 

@@ -23,13 +23,15 @@ const (
 // change is what the target must do for a version. An empty Action is nothing.
 type change struct {
 	object.ImportInput
-	body  []byte
-	notes []string
+	body          []byte
+	notes         []string
+	metadataBytes int
 }
 
 // weight keeps a batch within the limits of the target.
 func (ch *change) weight() int {
-	return batchWeight/adminapi.MaxImportVersions + len(ch.body) + 32*len(ch.Parts)
+	const escaped = len(`\u003c`) // what JSON may make of a byte
+	return batchWeight/adminapi.MaxImportVersions + len(ch.body) + 32*len(ch.Parts) + escaped*ch.metadataBytes
 }
 
 // copy makes a version of the target equal to that of the source. It stores a large version itself, and passes other

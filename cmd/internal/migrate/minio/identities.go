@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	maxIdentities = 50_000 // in one file
+	maxIdentities = 50_000   // in one file
+	maxInherited  = 32 << 20 // bytes of the policies that all service accounts copy from their parents
 	userName      = "${aws:username}"
 	allOfS3       = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`
 )
@@ -41,6 +42,7 @@ type translation struct {
 	originals map[string]json.RawMessage // policies
 	used      map[string]bool            // policies that were translated or reported
 	users     map[string]migrate.User
+	inherited int // see maxInherited
 }
 
 // Identities translates the files of export-iam, by their names without the directory. MinIO's root, which is in no
@@ -93,8 +95,8 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 			"delete the key when no client needs it, and at once if its password is weak")
 	}
 	t.Users = slices.Collect(maps.Values(t.users))
-	for key, a := range accounts {
-		if err := t.addServiceAccount(key, a); err != nil {
+	for _, key := range slices.Sorted(maps.Keys(accounts)) {
+		if err := t.addServiceAccount(key, accounts[key]); err != nil {
 			run.Skip("service account", key, err.Error())
 		}
 	}
@@ -195,6 +197,9 @@ func (t *translation) addServiceAccount(key string, a record) error {
 			if size += len(u.Inline["policy-"+name]); t.Policies[name] == "" || size > iam.MaxPolicyBytes {
 				return fmt.Errorf("needs the policy %s, which was skipped or is too large", name)
 			}
+		}
+		if t.inherited += size; t.inherited > maxInherited {
+			return errors.New("the policies of all service accounts together are too large")
 		}
 	}
 	var own struct{ Statement []struct{} }

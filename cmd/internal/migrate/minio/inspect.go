@@ -92,6 +92,9 @@ func readJournals(data []byte, bucket string, known func(string) bool) (map[stri
 			return nil, err
 		}
 		versions, err := xl.ParseJournal(content)
+		for _, v := range versions { // a parsed part is much larger than its encoding
+			budget -= min(budget, uint64(128+24*len(v.Parts)))
+		}
 		vote := xxhash.Sum64(fmt.Append(nil, key, versions))
 		if err != nil && most[key] == 0 {
 			keys[key] = nil

@@ -47,7 +47,7 @@ func Connect(ctx context.Context, client *s3client.Client, accessKey, secretKey 
 		err = json.Unmarshal(data, &info)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("MinIO's admin API, which needs the keys of MinIO's root: %w", err)
+		return nil, fmt.Errorf("MinIO's admin API, which needs the keys of MinIO's root: %.300q", err)
 	}
 	l.Deployment = info.DeploymentID
 	return l, nil

@@ -34,8 +34,9 @@ import (
 )
 
 const (
-	maxHeaders = 64 << 10
-	maxSilence = 2 * time.Minute
+	maxHeaders  = 64 << 10
+	maxSilence  = 2 * time.Minute
+	maxReadTime = 10 * time.Minute // of a whole document
 )
 
 // ErrNetwork is wrapped by the errors of connections.
@@ -162,6 +163,8 @@ func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, err error
 
 // Read sends a request, and returns a body of at most limit bytes.
 func (c *Client) Read(ctx context.Context, r Request, limit int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, maxReadTime)
+	defer cancel()
 	resp, err := c.Do(ctx, r)
 	if err != nil {
 		return nil, err

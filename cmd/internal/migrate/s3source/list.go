@@ -20,7 +20,8 @@ import (
 const (
 	maxKeyBytes   = 48 << 20 // of the entries of one key in memory; about 100,000 versions
 	maxEmptyPages = 10_000   // in a row
-	maxSiblings   = 10_000   // prefixes that wait for lister.siblings
+	maxETag       = 256
+	maxSiblings   = 10_000 // prefixes that wait for lister.siblings
 )
 
 // entry is an object, a version or a delete marker in a listing.
@@ -62,7 +63,9 @@ func (p *listing) normalize() error {
 		return e.XMLName.Local != "Contents" && e.XMLName.Local != "Version" && !e.marker()
 	})
 	for _, e := range p.Entries {
-		unescape(&e.Key)
+		if unescape(&e.Key); len(e.ETag) > maxETag {
+			e.ETag = "" // the headers of the version decide
+		}
 	}
 	unescape(&p.NextKeyMarker)
 	return nil
@@ -75,6 +78,7 @@ type lister struct {
 	versioned bool
 	emit      func(migrate.Key) error
 	seen      migrate.KeySet
+	waiting   int // see maxSiblings; of all levels of the recursion
 }
 
 // List implements migrate.Source.
@@ -133,6 +137,7 @@ func (l *lister) pages(ctx context.Context, query url.Values, f func(*listing) e
 func (l *lister) versions(ctx context.Context, prefix string) error {
 	var open []*entry // of the key at which the last page has ended
 	var ends []string
+	defer func() { l.waiting -= len(ends) }()
 	err := l.pages(ctx, url.Values{"versions": {""}, "prefix": {prefix}}, func(p *listing) error {
 		// A page may have its delete markers apart from its versions.
 		var keys []string
@@ -155,8 +160,8 @@ func (l *lister) versions(ctx context.Context, prefix string) error {
 			}
 		}
 		for i := len(prefix); i < min(len(last), 1024) && p.IsTruncated && !l.MinIO; i++ {
-			if last[i] == '/' && len(ends) < maxSiblings && !slices.Contains(ends, last[:i]) {
-				ends = append(ends, strings.Clone(last[:i]))
+			if last[i] == '/' && l.waiting < maxSiblings && !slices.Contains(ends, last[:i]) {
+				ends, l.waiting = append(ends, strings.Clone(last[:i])), l.waiting+1
 			}
 		}
 		return nil

@@ -19,11 +19,12 @@ import (
 )
 
 const (
-	nullVersion = "null"
-	markerType  = "application/x-deleted"
-	maxName     = 1024
-	maxVersions = 50_000 // of a key
-	inspectors  = 16     // keys whose headers are read at once
+	nullVersion  = "null"
+	markerType   = "application/x-deleted"
+	maxName      = 1024
+	maxVersions  = 50_000 // of a key
+	manyVersions = 1000   // only one key with more is in memory at a time
+	inspectors   = 16     // keys whose headers are read at once
 )
 
 var errTooManyVersions = fmt.Errorf("more than %d versions", maxVersions)
@@ -47,20 +48,22 @@ type stored struct {
 	at resource
 }
 
-func (s *Source) container(b migrate.Bucket) *container {
-	c, _ := s.containers.Load(b.Name)
-	return c.(*container)
-}
-
 // List implements migrate.Source. Listings name expired objects, and give symlinks and dynamic large objects the size
 // 0. So List reads the headers of every version.
-func (s *Source) List(parent context.Context, b migrate.Bucket, emit func(migrate.Key) error) error {
-	c := s.container(b)
+func (s *Source) List(parent context.Context, _ migrate.Bucket, emit func(migrate.Key) error) error {
+	c := s.current.Load()
 	group, ctx := errgroup.WithContext(parent)
 	group.SetLimit(inspectors)
+	var large sync.Mutex
 	inspect := func(key string, listed []stored) {
+		release := func() {}
+		grown := sync.OnceFunc(func() { large.Lock(); release = large.Unlock })
+		if len(listed) > manyVersions {
+			grown()
+		}
 		group.Go(func() error {
-			versions, err := c.versions(ctx, key, listed)
+			versions, err := c.versions(ctx, key, listed, grown)
+			defer release()
 			return emit(migrate.Key{Name: key, Versions: versions, Err: err})
 		})
 	}
@@ -105,8 +108,14 @@ func (c *container) listKeys(ctx context.Context, visit func(key string, listed 
 	return err
 }
 
-// versions returns the versions of a key, newest first. listed is nil for a key that was found in the archive.
-func (c *container) versions(ctx context.Context, key string, listed []stored) (all []migrate.Version, err error) {
+// versions returns the versions of a key, newest first. listed is nil for a key that was found in the archive. grown is
+// called when the archive has more than manyVersions.
+func (c *container) versions(
+	ctx context.Context, key string, listed []stored, grown func(),
+) (all []migrate.Version, err error) {
+	if len(key) > maxName {
+		return nil, fmt.Errorf("the name has more than %d bytes", maxName)
+	}
 	var current string
 	if c.versioned || c.archive != "" {
 		if current, err = c.currentID(ctx, key); err != nil {
@@ -117,7 +126,7 @@ func (c *container) versions(ctx context.Context, key string, listed []stored) (
 		if (current == "") != (listed == nil) { // the key belongs to the other listing
 			return nil, nil
 		}
-		listed, err = c.archived(ctx, key, current)
+		listed, err = c.archived(ctx, key, current, grown)
 	}
 	switch {
 	case err != nil:
@@ -181,10 +190,13 @@ func (c *container) currentID(ctx context.Context, key string) (string, error) {
 }
 
 // archived returns the versions of a key in a container that has an archive, newest first.
-func (c *container) archived(ctx context.Context, key, current string) (all []stored, err error) {
-	err = c.listArchive(ctx, archivePrefix(key), func(_ string, v stored) error {
-		if v.ID != current {
+func (c *container) archived(ctx context.Context, key, current string, grown func()) (all []stored, err error) {
+	err = c.listArchive(ctx, archivePrefix(key), func(of string, v stored) error {
+		if of == key && v.ID != current {
 			all = append(all, v)
+		}
+		if len(all) > manyVersions {
+			grown()
 		}
 		if len(all) > maxVersions {
 			return errTooManyVersions
@@ -239,8 +251,8 @@ func parseTime(text string) time.Time {
 }
 
 // Exists implements migrate.Prober. Swift's listings can lag behind its objects.
-func (s *Source) Exists(ctx context.Context, b migrate.Bucket, key, id string) (bool, error) {
-	c := s.container(b)
+func (s *Source) Exists(ctx context.Context, _ migrate.Bucket, key, id string) (bool, error) {
+	c := s.current.Load()
 	at := resource{container: c.name, object: key}
 	switch {
 	case c.versioned:

@@ -30,7 +30,7 @@ func (s *Source) Settings(ctx context.Context, run *migrate.Run, b migrate.Bucke
 	if err != nil {
 		return migrate.Settings{}, err
 	}
-	s.containers.Store(b.Name, c)
+	s.current.Store(c)
 	return c.translate(b.Name, h), nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	openstack "github.com/ncw/swift/v2"
 
@@ -32,10 +33,10 @@ var ErrNoCredentials = errors.New("set ST_USER and ST_KEY, the OS_* variables of
 // Source is a migrate.Source for one run.
 type Source struct {
 	client
-	account    string
-	header     http.Header // of the account
-	reported   sync.Once
-	containers sync.Map // from the name of a bucket to its *container
+	account  string
+	header   http.Header // of the account
+	reported sync.Once
+	current  atomic.Pointer[container] // of the latest call of Settings
 }
 
 // Open signs in at the address, with the variables of Swift's command line client. If there is only OS_AUTH_TOKEN, the
