@@ -57,7 +57,8 @@ func TestSwift(t *testing.T) {
 	}
 	account("fill")
 	r = migrate(t, server, env, "swift", url)
-	r.wantSkipped(t, "files/broken", "files/dangling", "files X-Container-Meta-Temp-Url-Key", "shared X-Container-Read")
+	r.wantSkipped(t, "files/broken", "files/dangling", "files X-Container-Meta-Temp-Url-Key", "shared X-Container-Read",
+		"listed/private-link", "listed/private-dynamic")
 	if r.Counts["versions verified by size only"] != 1 || strings.Contains(fmt.Sprint(r), "hush") {
 		t.Errorf("the report is %v, want all but files/nested verified by checksum, and no secret", r)
 	}

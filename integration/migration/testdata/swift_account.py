@@ -73,6 +73,11 @@ def fill():
         put(name, X_Container_Read=acl, X_Container_Meta_Web_Index="name",
             X_Container_Meta_Access_Control_Allow_Origin="https://example.com")
         put(name + "/name", b"page")
+    put("listed/link", X_Symlink_Target="listed/name")
+    put("listed/dynamic", X_Object_Manifest="listed/name")
+    put("excepted/link", X_Symlink_Target="listed/name")
+    put("listed/private-link", X_Symlink_Target="files/a")
+    put("listed/private-dynamic", X_Object_Manifest="files_segments/s%20p/")
 
     # The first page of 100 ends at a null version, and older versions of that key follow.
     put("paged")
@@ -106,6 +111,8 @@ def fill():
 
 
 def change():
+    swift("DELETE", "listed/private-link")
+    swift("DELETE", "listed/private-dynamic")
     for path in "files/deleted", "files/broken", "files/dangling", "stack/back", "versioned/back":
         swift("DELETE", path)
     for path in ("files/rewritten", "files_segments/s p/3", "versioned/before", "versioned/restored", "history/ké/y",
@@ -146,7 +153,7 @@ def compare_container(s3, container, bucket):
 
     def compare_current(entry):
         key = entry["name"]
-        if key == "broken" or (old := swift("GET", f"{container}/{key}")).status == 404:
+        if key.startswith(("broken", "private-")) or (old := swift("GET", f"{container}/{key}")).status == 404:
             return None
         compare_object(s3, old, Bucket=bucket, Key=key)
         if container == "files":

@@ -37,6 +37,7 @@ type container struct {
 	versioned bool   // Swift keeps the versions itself
 	archive   string // or the container that has the older versions
 	documents map[string][]byte
+	publicACL string // X-Container-Read, if that has become a policy
 
 	mu       sync.Mutex
 	expiries map[string]bool // days on which objects expire

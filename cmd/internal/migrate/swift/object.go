@@ -1,6 +1,7 @@
 package swift
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/hex"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -70,6 +72,9 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 		return nil, err
 	}
 	o, err := describe(resp.Header)
+	if err == nil && c.publicACL != "" {
+		err = c.checkOrigin(ctx, resp.Header)
+	}
 	var sizes []int64
 	if err == nil && body && o.OpaqueETag {
 		sizes, err = c.segmentSizes(ctx, at, resp.Header)
@@ -85,6 +90,47 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 		}
 	}
 	return o, nil
+}
+
+// checkOrigin refuses a symlink or a dynamic large object of a public container unless its content is as public. Swift
+// asks the ACL of the content at each read, so any writer of the container may point at what only the owner can read.
+func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
+	check := func(name string) error {
+		if name == c.name {
+			return nil
+		}
+		other, err := c.head(ctx, resource{container: name})
+		acl := strings.ReplaceAll(other.Get("X-Container-Read"), ",.rlistings", "")
+		if err == nil && acl != ".r:*" && acl != strings.ReplaceAll(c.publicACL, ",.rlistings", "") ||
+			errors.Is(err, errNotFound) {
+			return fmt.Errorf("its copy would publish content of the container %s, which has another ACL", name)
+		}
+		return err
+	}
+	if target := h.Get("Content-Location"); target != "" { // /VERSION/ACCOUNT/CONTAINER/OBJECT
+		account, _, err := c.session(ctx, "")
+		names := strings.SplitN(unescape(target), "/", 5)
+		if err != nil || len(names) < 5 || names[2] != unescape(path.Base(account)) {
+			return cmp.Or(err, errors.New("its copy would publish content of another account"))
+		}
+		if err := check(names[3]); err != nil {
+			return err
+		}
+	}
+	manifest := h.Get("X-Object-Manifest")
+	if manifest == "" {
+		return nil
+	}
+	segments, prefix, _ := strings.Cut(unescape(manifest), "/")
+	if err := check(segments); err != nil {
+		return err
+	}
+	return c.list(ctx, segments, prefix, false, func(it item) error {
+		if it.Symlink != "" { // which may lead on to any other symlink
+			return fmt.Errorf("its copy would publish the target of the symlink %s", it.Name)
+		}
+		return nil
+	})
 }
 
 // describe translates the headers of an object.

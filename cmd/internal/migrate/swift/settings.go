@@ -178,6 +178,7 @@ func (c *container) setPolicy(bucket, acl string) {
 		}
 	}
 	if statements != nil { // of strings, which cannot fail
+		c.publicACL = acl
 		c.documents["policy"], _ = json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements})
 	}
 }
