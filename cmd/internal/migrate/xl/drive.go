@@ -20,6 +20,8 @@ const (
 	maxDocument = 4 << 20 // bytes of a file of MinIO's configuration
 )
 
+var errSpecialFile = errors.New("not a regular file")
+
 // drive is a directory that MinIO has formatted.
 type drive struct {
 	name string
@@ -66,6 +68,11 @@ func openDir(dir *os.File, name string) (*os.File, error) {
 
 // openFile opens a regular file. A named pipe does not block it.
 func openFile(dir *os.File, name string) (*os.File, fs.FileInfo, error) {
+	var s unix.Stat_t // merely opening a device can have an effect, such as starting the host's watchdog
+	if unix.Fstatat(int(dir.Fd()), name, &s, unix.AT_SYMLINK_NOFOLLOW) == nil &&
+		s.Mode&unix.S_IFMT != unix.S_IFREG && s.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return nil, nil, errSpecialFile
+	}
 	f, err := openBelow(dir, name, unix.O_NONBLOCK|unix.O_NOCTTY)
 	if err != nil {
 		return nil, nil, err
@@ -76,7 +83,7 @@ func openFile(dir *os.File, name string) (*os.File, fs.FileInfo, error) {
 	case info.IsDir(): // a part of a key can have any name
 		err = fs.ErrNotExist
 	case !info.Mode().IsRegular():
-		err = errors.New("not a regular file")
+		err = errSpecialFile
 	default:
 		return f, info, nil
 	}

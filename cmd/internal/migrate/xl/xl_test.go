@@ -222,3 +222,16 @@ func TestPlainFilesOfOldServersAreObjects(t *testing.T) {
 	testutil.Must(t, errors.Join(os.Mkdir(r.dir+"d1/bucket/dir", 0o700), os.Symlink("dropped", r.dir+"d1/bucket/link")))
 	r.check(t, "", "1", "cut", "link")
 }
+
+func TestSpecialFileIsNotEvenOpened(t *testing.T) {
+	r := unpack(t)
+	file := r.dir + "d1/bucket/a/xl.meta"
+	testutil.Must(t, errors.Join(os.Remove(file), unix.Mkfifo(file, 0o600)))
+	events := testutil.MustGet(unix.InotifyInit1(unix.IN_NONBLOCK))(t)
+	defer unix.Close(events)
+	testutil.MustGet(unix.InotifyAddWatch(events, file, unix.IN_OPEN))(t)
+	r.check(t, testKey, "1234")
+	if _, err := unix.Read(events, make([]byte, 1024)); !errors.Is(err, unix.EAGAIN) {
+		t.Errorf("reading the events of the file gave %v, want no event", err)
+	}
+}
