@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
@@ -48,6 +49,8 @@ func TestDrivesOfOtherLayouts(t *testing.T) {
 			for i := range 200 { // too many to stay in memory
 				m.put(t, "bucket", "versions", i)
 			}
+			testutil.MustGet(m.CreateMultipartUpload(t.Context(),
+				&s3.CreateMultipartUploadInput{Bucket: new("bucket"), Key: new("begun")}))(t)
 			m.stop()
 			for _, drive := range c.lost {
 				testutil.Must(t, os.Rename(dir+drive, dir+drive+".lost"))
@@ -59,7 +62,7 @@ func TestDrivesOfOtherLayouts(t *testing.T) {
 					t.Errorf("the migration of only %s returned %v, want too few drives", drives, err)
 				}
 			}
-			migrate(t, server, m.variables, append([]string{"minio", trusted}, m.drives...)...).wantSkipped(t)
+			migrate(t, server, m.variables, append([]string{"minio", trusted}, m.drives...)...).wantSkipped(t, "all")
 			if !maps.Equal(harness.TreeSums(t, dir), before) {
 				t.Error("the migration has changed the drives")
 			}

@@ -58,6 +58,11 @@ func (s *Source) reportTo(run *migrate.Run) {
 		for _, reason := range s.drives.Missing {
 			run.Note("drive", "missing", reason)
 		}
+		if n, err := s.drives.Uploads(); err != nil {
+			run.Skip("uploads", "all", "could not be listed: "+err.Error())
+		} else if n > 0 {
+			run.Skip("uploads", "all", fmt.Sprintf("%d are not completed; their clients must begin again", n))
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package s3source
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -53,4 +54,18 @@ func FuzzSetting(f *testing.F) {
 			t.Errorf("%s still has foreign elements", once)
 		}
 	})
+}
+
+func TestOnlySettingsWithAnEffectAreKept(t *testing.T) {
+	const list = "<ListMetricsConfigurationsResult><IsTruncated>false</IsTruncated>%s</ListMetricsConfigurationsResult>"
+	for document, want := range map[string]int{
+		fmt.Sprintf(list, ""): 0, fmt.Sprintf(list, "<MetricsConfiguration><Id>a</Id></MetricsConfiguration>"): 1,
+		"<R><Payer>BucketOwner</Payer></R>": 0, "<R><Payer>Requester</Payer></R>": 1,
+		"<ListBucketResult><Name>b</Name></ListBucketResult>": 0,
+	} {
+		s := migrate.Settings{Documents: map[string][]byte{}}
+		if AddSetting(migrate.NewRun(migrate.Options{}), &s, "b", "any", []byte(document)); len(s.Documents) != want {
+			t.Errorf("%s gave the settings %s, want %d", document, s.Documents, want)
+		}
+	}
 }

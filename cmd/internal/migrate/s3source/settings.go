@@ -18,7 +18,8 @@ import (
 // Settings implements migrate.Source.
 func (s *Source) Settings(ctx context.Context, run *migrate.Run, b migrate.Bucket) (migrate.Settings, error) {
 	settings := migrate.Settings{Documents: map[string][]byte{}}
-	for _, name := range append(migrate.SettingNames(), "notification", "replication", "logging") {
+	for _, name := range append(migrate.SettingNames(), "notification", "replication", "logging", "accelerate",
+		"requestPayment", "inventory", "metrics", "analytics", "intelligent-tiering") {
 		document, err := migrate.Retry(ctx, func() ([]byte, error) {
 			return s.Client.Read(ctx, s3client.Request{Path: b.Name, Query: url.Values{name: {""}}}, maxDocument)
 		})
@@ -77,8 +78,8 @@ func AddSetting(run *migrate.Run, settings *migrate.Settings, bucket, name strin
 		run.Skip("setting", bucket+"?"+name, "could not be read: "+err.Error())
 		return
 	}
-	if strings.HasPrefix(root.XMLName.Local, "List") { // the store has ignored the subresource
-		return
+	if strings.HasPrefix(root.XMLName.Local, "List") && !strings.Contains(root.XMLName.Local, "Configuration") {
+		return // the store has ignored the subresource
 	}
 	root.clean(name, func(what string) { run.Note("setting", bucket+"?"+name, "without "+what) })
 	if !root.empty() {
@@ -114,7 +115,11 @@ func (e *element) clean(setting string, removed func(what string)) {
 		c.clean(setting, removed)
 		what := ""
 		switch name := c.XMLName.Local; name {
-		case "ExpiryUpdatedAt":
+		case "ExpiryUpdatedAt", "IsTruncated":
+		case "Payer":
+			return c.Text == "BucketOwner"
+		case "Status":
+			return setting == "accelerate" && c.Text == "Suspended"
 		case "ExcludedPrefixes", "ExcludeFolders", "DelMarkerExpiration", "ExpiredObjectAllVersions", "MfaDelete":
 			what = "the element " + name
 		case "KMSMasterKeyID":

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/tinylib/msgp/msgp"
@@ -161,6 +162,18 @@ func (d *Deployment) WalkIAM(visit func(name string, document []byte, err error)
 		}
 		return visit(strings.TrimPrefix(o.Key, prefix+"/"), data, err)
 	})
+}
+
+// Uploads returns the number of multipart uploads that are not completed. The drives have only hashes of their keys.
+func (d *Deployment) Uploads() (int64, error) {
+	var n atomic.Int64
+	err := d.walk(d.drives, systemDir, "multipart", ignoreDamage, func(o *Object) error {
+		if len(o.Versions) > 0 && (!d.plain || strings.HasSuffix(o.Key, "/fs.json")) {
+			n.Add(1)
+		}
+		return nil
+	})
+	return n.Load(), err
 }
 
 // settingFiles maps the fields of .metadata.bin to the names that MinIO exports them by.
