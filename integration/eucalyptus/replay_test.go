@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -40,7 +41,7 @@ func TestRequestsOfEuca2ools(t *testing.T) {
 	for line := range strings.Lines(string(testutil.MustGet(os.ReadFile("testdata/requests.jsonl"))(t))) {
 		line = variable.ReplaceAllStringFunc(line, func(name string) string {
 			if plain, ok := strings.CutPrefix(name, "{rsa:"); ok {
-				return encrypt(t, certificate, strings.TrimSuffix(plain, "}"))
+				return harness.EncryptFor(t, certificate, strings.TrimSuffix(plain, "}"))
 			}
 			return strings.ReplaceAll(variables[name], "\n", `\n`)
 		})
