@@ -7,12 +7,15 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -90,11 +93,41 @@ func TestMeasureMemory(t *testing.T) {
 		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sum))
 		w.Write(body)
 	})
+	measureMemory(t, from.env(), "s3", from.url)
+}
+
+// TestMeasureMemoryWithMinIO migrates one bucket from a drive, and from the MinIO on that drive. Uploads would take an
+// hour, so the keys are links to the file of one small object, which does not have its own name in it.
+func TestMeasureMemoryWithMinIO(t *testing.T) {
+	m, dir := startMinIOOn(t, "MINIO_SCANNER_SPEED=slowest", "drive")
+	m.create(t, "many")
+	m.put(t, "many", "first", 11)
+	m.stop()
+	journal := testutil.MustGet(os.ReadFile(dir + "drive/many/first/xl.meta"))(t)
+	original := dir + "drive/many/first/xl.meta"
+	for i := 1; i < *manyObjects; i++ {
+		file := fmt.Sprintf("%sdrive/many/%d/%040d.jpg/xl.meta", dir, i/1000, i)
+		testutil.Must(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		if i%1000 == 0 { // a file has a limited number of links
+			original = file
+			testutil.Must(t, os.WriteFile(file, journal, 0o600))
+		} else {
+			testutil.Must(t, os.Link(original, file))
+		}
+	}
+	t.Run("drives", func(t *testing.T) { measureMemory(t, m.variables, "minio", trusted, dir+"drive") })
+	t.Run("live", func(t *testing.T) {
+		m.start(t)
+		measureMemory(t, m.variables, "minio", trusted, m.url)
+	})
+}
+
+func measureMemory(t *testing.T, env []string, args ...string) {
 	server, _ := startServer(t)
-	cmd := startMigration(t, server, from.env(), "s3", from.url)
+	cmd := startMigration(t, server, env, args...)
 	r := awaitReport(t, cmd)
 	peak := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss >> 10
-	t.Logf("%d MiB for %v\n%s", peak, r.Counts, cmd.Stderr)
+	t.Logf("%d MiB for %v", peak, r.Counts)
 	if peak >= 300 || r.Counts["versions"] != int64(*manyObjects) {
 		t.Errorf("want less than 300 MiB for %d versions", *manyObjects)
 	}
