@@ -403,7 +403,9 @@ func TestHowTo(t *testing.T) {
 	out := harness.Run(t, harness.Command{Path: "/bin/bash", Args: []string{"-exc", script}, Dir: s.dir, Env: []string{
 		"PATH=" + s.dir + ":" + filepath.Dir(harness.Tool(t, "aws1")) + ":/usr/bin:/bin", "AUREOLE_DATA=" + to.Data[0],
 	}, Timeout: 10 * time.Minute})
-	to = to.withKey(to.must("iam", "CreateAccessKey", "DelegateAccount=moved"))
+	accounts := to.must("iam", "ListAccounts").all("AccountId")
+	moved := accounts[1-slices.Index(accounts, to.must("sts", "GetCallerIdentity").first("Account"))]
+	to = to.withKey(to.must("iam", "CreateAccessKey", "DelegateAccount="+moved))
 	to.has(response{body: out}, "StartingInstances", to.await("stopped", "DescribeInstances").first("instanceId"))
 	s.await("running", "DescribeInstances")
 }
