@@ -227,7 +227,7 @@ func (c *client) list(ctx context.Context, container, prefix string, versions bo
 			last = it
 		}
 		if query.Set("marker", last.Name); last.Version == nullVersion {
-			// After version_marker=null, Swift leaves out all versions that have an ID.
+			// After version_marker=null, Swift 2.30 leaves out all versions that have an ID; 2.38 does not.
 			query.Set("version_marker", "9999999999.99999")
 		} else if versions {
 			query.Set("version_marker", last.Version)
