@@ -1,6 +1,10 @@
 package network
 
-import "slices"
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+)
 
 // InterfaceIndex selects an index by which InterfaceIDs finds interfaces.
 type InterfaceIndex int
@@ -61,4 +65,21 @@ func (s *Service) GroupsAfter(account, after string, n int) []*Group {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.state.groups.after(account, after, n)
+}
+
+// VPCAt returns the id of the VPC that has a public IPv4 address or an IPv6 address, or an empty string.
+func (s *Service) VPCAt(a netip.Addr) string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st := s.mu.state
+	for id, v := range st.vpcs.rows {
+		if slices.ContainsFunc(v.v.IPv6, func(c CIDRAssociation) bool { return c.CIDR.Contains(a) }) {
+			return id
+		}
+	}
+	holder := cmp.Or(st.public.get(a.String()), &holderRecord{}).ID
+	if e := st.elasticIPs.get(holder); e != nil {
+		holder = e.Interface
+	}
+	return cmp.Or(st.interfaces.get(holder), &Interface{}).VPC
 }

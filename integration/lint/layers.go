@@ -144,6 +144,9 @@ var layers = map[string][]string{
 	"core/agent/internal": {"core/compute/...", "core/controller", "core/diskspace", "core/errs", "hypervisor",
 		"hypervisor/image"},
 
+	"core/flowlog":      {"core/dataplane", "core/network", "netfw"},
+	"core/reachability": {"core/dataplane", "core/network", "netfw", "netfw/constraint", "netfw/nft"},
+
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 
 	"storage/blobref":            {},

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some
+// HostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some
 // of these agents hand out credentials, so packets to these addresses must not leave a network.
-func hostOnlyBlocks() []netip.Prefix {
+func HostOnlyBlocks() []netip.Prefix {
 	var all []netip.Prefix
 	for _, p := range []string{
 		"127.0.0.0/8", "169.254.0.0/16",
@@ -201,7 +201,7 @@ func gatewayChains(f Firewall) []chain {
 		// from one of the addresses below.
 		accepts("a reply to the outside", status(statusDNAT, true)),
 	}
-	for _, p := range hostOnlyBlocks() {
+	for _, p := range HostOnlyBlocks() {
 		gateway = append(gateway, drops("only hosts may ask "+p.String(), within(p, false)))
 	}
 	translated := []rule{

@@ -1,0 +1,33 @@
+package dataplane
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// Within reports whether an address is in a block of a subnet.
+func Within(s *netfw.Subnet, a netip.Addr) bool { return s.CIDR.Contains(a) || s.IPv6.Contains(a) }
+
+// Block returns the block of a network that contains an address, or the zero value.
+func Block(blocks []netip.Prefix, a netip.Addr) netip.Prefix {
+	if k := slices.IndexFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) }); k >= 0 {
+		return blocks[k]
+	}
+	return netip.Prefix{}
+}
+
+// Route returns the position of the route that hosts choose for a packet that leaves its subnet, or -1. Without a
+// route, a packet is delivered only if its destination is in the network's blocks.
+func Route(table netfw.RouteTable, blocks []netip.Prefix, dst netip.Addr) int {
+	local := Block(blocks, dst)
+	best, bits := -1, local.Bits()
+	for k, r := range table {
+		leaves := r.Target.Kind != netfw.NextHop && r.Target.Kind != netfw.Blackhole
+		if r.Destination.Bits() > bits && r.Destination.Contains(dst) && !(leaves && local.IsValid()) {
+			best, bits = k, r.Destination.Bits()
+		}
+	}
+	return best
+}
