@@ -33,7 +33,7 @@ func retired(name string) action {
 // computeActions returns the actions for instances and images.
 func (s *Server) computeActions() []action {
 	return []action{
-		handle("RunInstances", s.runInstances).authorizedByCore().partly("no IPv6"),
+		handle("RunInstances", s.runInstances).authorizedByCore(),
 		handle("DescribeInstances", s.describeInstances),
 		handle("AttachNetworkInterface", s.attachNetworkInterface),
 		handle("DetachNetworkInterface", s.detachNetworkInterface),
@@ -66,7 +66,7 @@ func (s *Server) computeActions() []action {
 		handle("ModifyInstanceMetadataDefaults", s.modifyInstanceMetadataDefaults),
 		handle("ModifyInstanceMaintenanceOptions", s.modifyInstanceMaintenanceOptions).partly("no RebootMigration"),
 		handle("ModifyInstanceCpuOptions", s.modifyInstanceCPUOptions).partly("no nested virtualization"),
-		handle("ModifyPrivateDnsNameOptions", s.modifyPrivateDNSNameOptions).partly("IPv4 only"),
+		handle("ModifyPrivateDnsNameOptions", s.modifyPrivateDNSNameOptions),
 
 		handle("DescribeImages", s.describeImages),
 		handle("RegisterImage", s.registerImage).partly("no TPM or UEFI data"),
@@ -194,19 +194,19 @@ func (s *Server) diskActions() []action {
 func (s *Server) networkActions() []action {
 	return []action{
 		handle("DescribeVpcs", s.describeVpcs),
-		handle("CreateVpc", s.createVpc).partly("IPv4 only; tenancy default"),
+		handle("CreateVpc", s.createVpc).partly("no IPAM; tenancy default"),
 		handle("CreateDefaultVpc", s.createDefaultVpc),
 		handle("DeleteVpc", s.deleteVpc),
 		handle("DescribeVpcAttribute", s.describeVpcAttribute),
 		handle("ModifyVpcAttribute", s.modifyVpcAttribute),
-		handle("AssociateVpcCidrBlock", s.associateVpcCidrBlock).partly("IPv4 only"),
+		handle("AssociateVpcCidrBlock", s.associateVpcCidrBlock).partly("no IPAM"),
 		handle("DisassociateVpcCidrBlock", s.disassociateVpcCidrBlock),
 
 		handle("DescribeSubnets", s.describeSubnets),
-		handle("CreateSubnet", s.createSubnet).partly("IPv4 only"),
+		handle("CreateSubnet", s.createSubnet).partly("no IPAM or IPv6-only subnets"),
 		handle("CreateDefaultSubnet", s.createDefaultSubnet),
 		handle("DeleteSubnet", s.deleteSubnet),
-		handle("ModifySubnetAttribute", s.modifySubnetAttribute).partly("IPv6 and Outposts stay off"),
+		handle("ModifySubnetAttribute", s.modifySubnetAttribute).partly("DNS64 and Outposts stay off"),
 
 		handle("DescribeSecurityGroups", s.describeSecurityGroups),
 		handle("CreateSecurityGroup", s.createSecurityGroup),
@@ -221,7 +221,7 @@ func (s *Server) networkActions() []action {
 		handle("UpdateSecurityGroupRuleDescriptionsEgress", s.updateSecurityGroupRuleDescriptionsEgress),
 
 		handle("DescribeNetworkInterfaces", s.describeNetworkInterfaces),
-		handle("CreateNetworkInterface", s.createNetworkInterface).partly("IPv4 only, no prefixes"),
+		handle("CreateNetworkInterface", s.createNetworkInterface).partly("no EFA, trunks or timeouts"),
 		handle("DeleteNetworkInterface", s.deleteNetworkInterface),
 		handle("ModifyNetworkInterfaceAttribute", s.modifyNetworkInterfaceAttribute),
 		handle("ResetNetworkInterfaceAttribute", s.resetNetworkInterfaceAttribute),
@@ -235,14 +235,58 @@ func (s *Server) networkActions() []action {
 		handle("AttachInternetGateway", s.attachInternetGateway),
 		handle("DetachInternetGateway", s.detachInternetGateway),
 
+		handle("AssignPrivateNatGatewayAddress", s.assignPrivateNatGatewayAddress),
+		handle("AssociateNatGatewayAddress", s.associateNatGatewayAddress),
+		handle("CreateNatGateway", s.createNatGateway).partly("zonal; no NAT64"),
+		handle("DeleteNatGateway", s.deleteNatGateway),
+		handle("DescribeNatGateways", s.describeNatGateways),
+		handle("DisassociateNatGatewayAddress", s.disassociateNatGatewayAddress).partly("no draining"),
+		handle("UnassignPrivateNatGatewayAddress", s.unassignPrivateNatGatewayAddress).partly("no draining"),
+
+		handle("CreateEgressOnlyInternetGateway", s.createEgressOnlyInternetGateway),
+		handle("DeleteEgressOnlyInternetGateway", s.deleteEgressOnlyInternetGateway),
+		handle("DescribeEgressOnlyInternetGateways", s.describeEgressOnlyInternetGateways),
+
+		handle("AcceptVpcPeeringConnection", s.acceptVpcPeeringConnection),
+		handle("CreateVpcPeeringConnection", s.createVpcPeeringConnection).partly("within the region"),
+		handle("DeleteVpcPeeringConnection", s.deleteVpcPeeringConnection),
+		handle("DescribeSecurityGroupReferences", s.describeSecurityGroupReferences),
+		handle("DescribeStaleSecurityGroups", s.describeStaleSecurityGroups),
+		handle("DescribeVpcPeeringConnections", s.describeVpcPeeringConnections),
+		handle("ModifyVpcPeeringConnectionOptions", s.modifyVpcPeeringConnectionOptions),
+		handle("RejectVpcPeeringConnection", s.rejectVpcPeeringConnection),
+
+		handle("CreateVpcEndpoint", s.createVpcEndpoint).partly("gateway endpoints for S3"),
+		handle("DeleteVpcEndpoints", s.deleteVpcEndpoints),
+		handle("DescribeVpcEndpointServices", s.describeVpcEndpointServices),
+		handle("DescribeVpcEndpoints", s.describeVpcEndpoints),
+		handle("ModifyVpcEndpoint", s.modifyVpcEndpoint),
+
+		handle("CreateManagedPrefixList", s.createManagedPrefixList),
+		handle("DeleteManagedPrefixList", s.deleteManagedPrefixList),
+		handle("DescribeManagedPrefixLists", s.describeManagedPrefixLists),
+		handle("DescribePrefixLists", s.describePrefixLists),
+		handle("GetManagedPrefixListAssociations", s.getManagedPrefixListAssociations),
+		handle("GetManagedPrefixListEntries", s.getManagedPrefixListEntries),
+		handle("ModifyManagedPrefixList", s.modifyManagedPrefixList),
+		handle("RestoreManagedPrefixListVersion", s.restoreManagedPrefixListVersion),
+
+		handle("AssignIpv6Addresses", s.assignIPv6Addresses),
+		handle("AssociateSubnetCidrBlock", s.associateSubnetCidrBlock),
+		handle("CreateSubnetCidrReservation", s.createSubnetCidrReservation),
+		handle("DeleteSubnetCidrReservation", s.deleteSubnetCidrReservation),
+		handle("DisassociateSubnetCidrBlock", s.disassociateSubnetCidrBlock),
+		handle("GetSubnetCidrReservations", s.getSubnetCidrReservations),
+		handle("UnassignIpv6Addresses", s.unassignIPv6Addresses),
+
 		handle("DescribeRouteTables", s.describeRouteTables),
 		handle("CreateRouteTable", s.createRouteTable),
 		handle("DeleteRouteTable", s.deleteRouteTable),
 		handle("AssociateRouteTable", s.associateRouteTable).partly("subnets only"),
 		handle("DisassociateRouteTable", s.disassociateRouteTable),
 		handle("ReplaceRouteTableAssociation", s.replaceRouteTableAssociation),
-		handle("CreateRoute", s.createRoute).partly("0.0.0.0/0 to an internet gateway"),
-		handle("ReplaceRoute", s.replaceRoute).partly("0.0.0.0/0 to an internet gateway"),
+		handle("CreateRoute", s.createRoute).partly("no VPN, transit gateways or NAT64"),
+		handle("ReplaceRoute", s.replaceRoute).partly("not the local route"),
 		handle("DeleteRoute", s.deleteRoute),
 
 		handle("DescribeNetworkAcls", s.describeNetworkAcls),
@@ -256,8 +300,7 @@ func (s *Server) networkActions() []action {
 		handle("DescribeDhcpOptions", s.describeDhcpOptions),
 		handle("CreateDhcpOptions", s.createDhcpOptions),
 		handle("DeleteDhcpOptions", s.deleteDhcpOptions),
-		handle("AssociateDhcpOptions",
-			s.associateDhcpOptions).partly("domain-name, and AmazonProvidedDNS as the name server"),
+		handle("AssociateDhcpOptions", s.associateDhcpOptions),
 
 		handle("DescribeAddresses", s.describeAddresses),
 		handle("DescribeAddressesAttribute", s.describeAddressesAttribute),
@@ -304,7 +347,7 @@ const emptyActionNames = `
 	DescribeCapacityReservations DescribeCarrierGateways DescribeClassicLinkInstances DescribeClientVpnAuthorizationRules
 	DescribeClientVpnConnections DescribeClientVpnEndpoints DescribeClientVpnRoutes DescribeClientVpnTargetNetworks
 	DescribeCoipPools DescribeCustomerGateways DescribeDeclarativePoliciesReports
-	DescribeEgressOnlyInternetGateways DescribeElasticGpus DescribeExportTasks
+	DescribeElasticGpus DescribeExportTasks
 	DescribeFlowLogs
 	DescribeFpgaImageAttribute DescribeFpgaImages DescribeHostReservationOfferings DescribeHostReservations DescribeHosts
 	DescribeImageUsageReportEntries DescribeImageUsageReports
@@ -316,17 +359,16 @@ const emptyActionNames = `
 	DescribeLocalGatewayRouteTableVirtualInterfaceGroupAssociations
 	DescribeLocalGatewayRouteTableVpcAssociations DescribeLocalGatewayRouteTables DescribeLocalGatewayVirtualInterfaceGroups
 	DescribeLocalGatewayVirtualInterfaces DescribeLocalGateways DescribeMacHosts
-	DescribeMacModificationTasks DescribeManagedPrefixLists DescribeMovingAddresses DescribeNatGateways
+	DescribeMacModificationTasks DescribeMovingAddresses
 	DescribeNetworkInsightsAccessScopeAnalyses DescribeNetworkInsightsAccessScopes DescribeNetworkInsightsAnalyses
 	DescribeNetworkInsightsPaths DescribeNetworkInterfacePermissions DescribeNetworkingFlexCostAllocationPolicies
-	DescribeNetworkingFlexCostAllocationPolicyAssociations DescribeOutpostLags DescribePrefixLists
+	DescribeNetworkingFlexCostAllocationPolicyAssociations DescribeOutpostLags
 	DescribePublicIpv4Pools DescribeReplaceRootVolumeTasks DescribeReservedInstances DescribeReservedInstancesListings
 	DescribeReservedInstancesModifications DescribeReservedInstancesOfferings DescribeRouteServerEndpoints
 	DescribeRouteServerPeers DescribeRouteServers DescribeScheduledInstanceAvailability DescribeScheduledInstances
 	DescribeSecondaryInterfaces DescribeSecondaryNetworkAclAssociations DescribeSecondaryNetworkAclEntries
-	DescribeSecondaryNetworkAcls DescribeSecondaryNetworks DescribeSecondarySubnets DescribeSecurityGroupReferences
+	DescribeSecondaryNetworkAcls DescribeSecondaryNetworks DescribeSecondarySubnets
 	DescribeSecurityGroupVpcAssociations DescribeServiceLinkVirtualInterfaces
-	DescribeStaleSecurityGroups
 	DescribeTrafficMirrorFilterRules DescribeTrafficMirrorFilters DescribeTrafficMirrorSessions
 	DescribeTrafficMirrorTargets DescribeTransitGatewayAttachments DescribeTransitGatewayConnectPeers
 	DescribeTransitGatewayConnects DescribeTransitGatewayMeteringPolicies DescribeTransitGatewayMulticastDomains
@@ -340,7 +382,7 @@ const emptyActionNames = `
 	DescribeVirtualEdgeNetworkRouteServerPeers DescribeVpcBlockPublicAccessExclusions
 	DescribeVpcEncryptionControls DescribeVpcEndpointAssociations DescribeVpcEndpointConnectionNotifications
 	DescribeVpcEndpointConnections DescribeVpcEndpointServiceConfigurations DescribeVpcEndpointServicePermissions
-	DescribeVpcEndpointServices DescribeVpcEndpoints DescribeVpcPeeringConnections DescribeVpnConcentrators DescribeVpnConnections
+	DescribeVpnConcentrators DescribeVpnConnections
 	DescribeVpnGateways GetActiveVpnTunnelStatus GetAssociatedIpv6PoolCidrs GetCapacityManagerMonitoredTagKeys
 	GetCapacityReservationUsage GetClientVpnEndpointAuthorizationPolicy GetCoipPoolUsage GetDeclarativePoliciesReportSummary
 	GetFlowLogsIntegrationTemplate GetGroupsForCapacityReservation GetHostReservationPurchasePreview GetImageFindings
@@ -349,10 +391,10 @@ const emptyActionNames = `
 	GetIpamPolicyAllocationRules GetIpamPolicyOrganizationTargets GetIpamPoolAllocations GetIpamPoolCidrs
 	GetIpamPrefixListResolverRules GetIpamPrefixListResolverVersionEntries GetIpamPrefixListResolverVersions GetIpamResourceCidrs
 	GetIpamRouteOriginAuthorizations GetIpamRouteProtectionFindings GetIpamRoutingPolicyRegistrationDeltas
-	GetIpamRoutingPolicyRegistrations GetManagedPrefixListAssociations GetManagedPrefixListEntries
+	GetIpamRoutingPolicyRegistrations
 	GetNetworkInsightsAccessScopeAnalysisFindings GetNetworkInsightsAccessScopeContent
 	GetNetworkingFlexCostAllocationPolicyVersions GetReservedInstancesExchangeQuote GetRouteServerAssociations
-	GetRouteServerPropagations GetRouteServerRoutingDatabase GetSubnetCidrReservations GetTransitGatewayAttachmentNatConfiguration
+	GetRouteServerPropagations GetRouteServerRoutingDatabase GetTransitGatewayAttachmentNatConfiguration
 	GetTransitGatewayAttachmentPropagations GetTransitGatewayMeteringPolicyEntries GetTransitGatewayMulticastDomainAssociations
 	GetTransitGatewayPolicyTableAssociations GetTransitGatewayPolicyTableEntries GetTransitGatewayPrefixListReferences
 	GetTransitGatewayRouteTableAssociations GetTransitGatewayRouteTablePropagations GetVerifiedAccessEndpointPolicy

@@ -77,9 +77,26 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 				return kind, sub.ID
 			}
 		}
+	case kind == "subnet" && strings.HasPrefix(id, "subnet-cidr-assoc-"):
+		for _, sub := range s.network.Subnets(account) {
+			if sub.IPv6 != nil && sub.IPv6.ID == id {
+				return kind, sub.ID
+			}
+		}
+	case kind == "network-interface" && c.Action == "DisassociateNatGatewayAddress":
+		for _, g := range s.network.NAT.List(account) {
+			if g.ID == id {
+				return kind, g.Interface
+			}
+		}
+	case kind == "vpc" && c.Action == "AcceptVpcPeeringConnection":
+		if p := s.network.Peerings.Get(account, id); p != nil {
+			return kind, p.PeerVPC
+		}
 	case kind == "vpc" && strings.HasPrefix(id, "vpc-cidr-assoc-"):
 		for _, v := range s.network.VPCs(account) {
-			if slices.ContainsFunc(v.CIDRs, func(a network.CIDRAssociation) bool { return a.ID == id }) {
+			blocks := slices.Concat(v.CIDRs, v.IPv6)
+			if slices.ContainsFunc(blocks, func(a network.CIDRAssociation) bool { return a.ID == id }) {
 				return kind, v.ID
 			}
 		}
@@ -120,6 +137,13 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	case "network-interface":
 		if created {
 			maps.Copy(k, s.cfg.Policy.InterfaceKeys(s.requestedSubnet(c)))
+		}
+	case "vpc-peering-connection":
+		if created {
+			s.cfg.Policy.AddPeering(k, &network.Peering{
+				Account: account, VPC: c.first("VpcId"),
+				PeerAccount: cmp.Or(c.first("PeerOwnerId"), account), PeerVPC: c.first("PeerVpcId"),
+			})
 		}
 	case "volume":
 		if created {

@@ -132,6 +132,9 @@ func (s *Server) addNetwork(shown *instanceView) {
 		}
 		out.PrivateDnsName, out.PrivateIpAddress = new(s.network.Hostname(e)), eni.PrivateIpAddress
 		out.SecurityGroups, out.SourceDestCheck = eni.Groups, eni.SourceDestCheck
+		if len(e.IPv6) > 0 {
+			out.Ipv6Address = eni.Ipv6Addresses[0].Ipv6Address
+		}
 		if a := eni.Association; a != nil {
 			out.PublicIpAddress, out.PublicDnsName = a.PublicIp, a.PublicDnsName
 		}
@@ -141,6 +144,7 @@ func (s *Server) addNetwork(shown *instanceView) {
 		}
 		if at := e.Attachment; at != nil {
 			*options.EnableResourceNameDnsARecord = at.ResourceNameA
+			*options.EnableResourceNameDnsAAAARecord = at.ResourceNameAAAA
 			if at.ResourceName {
 				*options.HostnameType = network.ResourceName
 			}
@@ -152,11 +156,13 @@ func (s *Server) addNetwork(shown *instanceView) {
 // encodeInstanceInterface returns the form that a network interface has within its instance.
 func (s *Server) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
-		Description: &e.Description, Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{},
+		Description: &e.Description, Groups: []model.GroupIdentifier{},
 		MacAddress: &e.MAC, NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck,
 		Status: new("in-use"), SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"),
 		Operator: s.anyInstance.Operator,
 	}
+	out.Ipv6Addresses, _ = encodeIPv6Addresses(e)
+	encodePrefixes(e.Prefixes, &out.Ipv4Prefixes, &out.Ipv6Prefixes)
 	for _, id := range e.Groups {
 		if g := s.cfg.Network.Group(id); g != nil {
 			out.Groups = append(out.Groups, model.GroupIdentifier{GroupId: &g.ID, GroupName: &g.Name})

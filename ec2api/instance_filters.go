@@ -20,8 +20,8 @@ var instanceFilters = filter.Set[instanceView]{
 		"affinity": nil, "capacity-reservation-id": nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-id":                 nil,
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
-		"host-id": nil, "ipv6-address": nil,
-		"metadata-options.http-protocol-ipv4":             nil,
+		"host-id":                             nil,
+		"metadata-options.http-protocol-ipv4": nil,
 		"network-performance-options.bandwidth-weighting": nil, "operator.principal": nil, "outpost-arn": nil,
 		"platform": nil, "product-code": nil, "product-code.type": nil, "requester-id": nil,
 		"tpm-support": nil,
@@ -41,7 +41,10 @@ var instanceFilters = filter.Set[instanceView]{
 
 		"maintenance-options.auto-recovery": func(i *instanceView) []string { return []string{autoRecovery(i.core)} },
 		"operator.managed":                  constant[instanceView]("false"),
-		"private-dns-name-options.enable-resource-name-dns-aaaa-record": constant[instanceView]("false"),
+		"private-dns-name-options.enable-resource-name-dns-aaaa-record": func(i *instanceView) []string {
+			options := model.Val(i.form().PrivateDnsNameOptions)
+			return []string{strconv.FormatBool(model.Val(options.EnableResourceNameDnsAAAARecord))}
+		},
 		"hypervisor":          constant[instanceView]("xen"),
 		"ena-support":         constant[instanceView]("true"),
 		"platform-details":    constant[instanceView]("Linux/UNIX"),
@@ -174,9 +177,8 @@ var instanceFilters = filter.Set[instanceView]{
 func interfaceFilterFields() map[string]func(*instanceView) []string {
 	f := map[string]func(*instanceView) []string{}
 	for _, name := range []string{"addresses.association.carrier-ip", "addresses.association.customer-owned-ip",
-		"association.carrier-ip", "association.customer-owned-ip", "deny-all-igw-traffic", "ipv4-prefixes.ipv4-prefix",
-		"ipv6-address", "ipv6-addresses.ipv6-address", "ipv6-addresses.is-primary-ipv6", "ipv6-native",
-		"ipv6-prefixes.ipv6-prefix", "operator.managed", "operator.principal", "outpost-arn", "tag-key", "tag-value"} {
+		"association.carrier-ip", "association.customer-owned-ip", "deny-all-igw-traffic", "ipv6-native",
+		"operator.managed", "operator.principal", "outpost-arn", "tag-key", "tag-value"} {
 		f["network-interface."+name] = nil
 	}
 	eni := func(name string, values func(e *network.Interface, shown *model.InstanceNetworkInterface) []string) {
@@ -188,6 +190,14 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 			return all
 		}
 	}
+	for name, values := range filter.Fields[model.InstanceNetworkInterface]([]string{
+		"ipv4-prefixes.ipv4-prefix", "ipv6-prefixes.ipv6-prefix", "ipv6-addresses.ipv6-address",
+		"ipv6-addresses.is-primary-ipv6",
+	}, nil) {
+		eni(name, func(_ *network.Interface, shown *model.InstanceNetworkInterface) []string { return values(shown) })
+	}
+	f["ipv6-address"] = f["network-interface.ipv6-addresses.ipv6-address"]
+	f["network-interface.ipv6-address"] = f["ipv6-address"]
 	address := func(name string, value func(e *network.Interface, n int) string) {
 		eni("addresses."+name, func(e *network.Interface, _ *model.InstanceNetworkInterface) (all []string) {
 			for n := range e.Addresses {

@@ -81,8 +81,10 @@ func oneTo(most int) []int {
 func (s *Server) modifyPrivateDNSNameOptions(
 	ctx context.Context, c *Call, in *model.ModifyPrivateDnsNameOptionsRequest,
 ) (*model.ModifyPrivateDnsNameOptionsResult, error) {
-	_, err := s.modifyInstance(ctx, c, in.InstanceId,
-		compute.InstanceChange{HostnameType: in.PrivateDnsHostnameType, ResourceNameA: in.EnableResourceNameDnsARecord})
+	_, err := s.modifyInstance(ctx, c, in.InstanceId, compute.InstanceChange{
+		HostnameType: in.PrivateDnsHostnameType, ResourceNameA: in.EnableResourceNameDnsARecord,
+		ResourceNameAAAA: in.EnableResourceNameDnsAAAARecord,
+	})
 	return &model.ModifyPrivateDnsNameOptionsResult{Return: new(true)}, err
 }
 

@@ -40,8 +40,8 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 				NetworkCardIndex: new(0), NetworkPerformance: new(t.Network),
 				MaximumNetworkInterfaces: new(t.MaxInterfaces),
 			}},
-			Ipv4AddressesPerInterface: new(t.AddressesEach), Ipv6AddressesPerInterface: new(0),
-			Ipv6Supported: new(false), EnaSupport: new("unsupported"), EfaSupported: new(false),
+			Ipv4AddressesPerInterface: new(t.AddressesEach), Ipv6AddressesPerInterface: new(t.AddressesEach),
+			Ipv6Supported: new(true), EnaSupport: new("unsupported"), EfaSupported: new(false),
 			EncryptionInTransitSupported: new(false), EnaSrdSupported: new(false),
 		},
 		PlacementGroupInfo: &model.PlacementGroupInfo{

@@ -84,3 +84,61 @@ func (s *Server) detachInternetGateway(
 ) (*model.Done, error) {
 	return done(s.network.DetachGateway(ctx, c.Account(), model.Val(in.InternetGatewayId), model.Val(in.VpcId)))
 }
+
+func encodeEgressOnly(g *network.Gateway, t tags.Set) *model.EgressOnlyInternetGateway {
+	return &model.EgressOnlyInternetGateway{
+		EgressOnlyInternetGatewayId: &g.ID, Tags: allTags(t),
+		Attachments: []model.InternetGatewayAttachment{{State: new("attached"), VpcId: &g.VPC}},
+	}
+}
+
+var egressOnlyFilters = filter.Set[model.EgressOnlyInternetGateway]{
+	Fields: filter.Fields[model.EgressOnlyInternetGateway](filterNames("DescribeEgressOnlyInternetGateways"), nil),
+	Tags:   func(x *model.EgressOnlyInternetGateway) map[string]string { return tagMap(x.Tags) },
+}
+
+// createEgressOnlyInternetGateway creates the egress-only internet gateway of a VPC.
+func (s *Server) createEgressOnlyInternetGateway(
+	ctx context.Context, c *Call, in *model.CreateEgressOnlyInternetGatewayRequest,
+) (*model.CreateEgressOnlyInternetGatewayResult, error) {
+	tagged, err := tagsFor(in.TagSpecifications, "egress-only-internet-gateway")
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.network.IPv6.CreateGateway(ctx, c.Account(), *in.VpcId, tagged, c.Token())
+	if err != nil {
+		return nil, err
+	}
+	return &model.CreateEgressOnlyInternetGatewayResult{
+		EgressOnlyInternetGateway: encodeEgressOnly(g, tagged), ClientToken: in.ClientToken,
+	}, nil
+}
+
+// deleteEgressOnlyInternetGateway deletes an egress-only internet gateway.
+func (s *Server) deleteEgressOnlyInternetGateway(
+	ctx context.Context, c *Call, in *model.DeleteEgressOnlyInternetGatewayRequest,
+) (*model.DeleteEgressOnlyInternetGatewayResult, error) {
+	err := s.network.IPv6.DeleteGateway(ctx, c.Account(), *in.EgressOnlyInternetGatewayId)
+	return &model.DeleteEgressOnlyInternetGatewayResult{ReturnCode: new(true)}, err
+}
+
+// describeEgressOnlyInternetGateways lists egress-only internet gateways. Like AWS, it leaves out IDs that do not
+// exist, and Terraform relies on that.
+func (s *Server) describeEgressOnlyInternetGateways(
+	ctx context.Context, c *Call, in *model.DescribeEgressOnlyInternetGatewaysRequest,
+) (*model.DescribeEgressOnlyInternetGatewaysResult, error) {
+	tagged, err := s.described(ctx, c, ids.EgressOnlyGateway)
+	if err != nil {
+		return nil, err
+	}
+	l := listing[model.EgressOnlyInternetGateway]{
+		kind: ids.EgressOnlyGateway, asked: in.EgressOnlyInternetGatewayIds, filters: egressOnlyFilters,
+		absent: func(string) error { return nil },
+		id:     func(x *model.EgressOnlyInternetGateway) string { return *x.EgressOnlyInternetGatewayId },
+	}
+	for _, x := range s.network.IPv6.Gateways(c.Account()) {
+		l.items = append(l.items, *encodeEgressOnly(x, tagged[x.ID]))
+	}
+	page, next, err := l.page(c)
+	return &model.DescribeEgressOnlyInternetGatewaysResult{EgressOnlyInternetGateways: page, NextToken: next}, err
+}

@@ -382,6 +382,9 @@ func (s *Server) getLaunchTemplateData(
 			model.LaunchTemplateInstanceNetworkInterfaceSpecification{
 				DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,
 			})
+		if len(e.IPv6) > 0 {
+			data.NetworkInterfaces[len(data.NetworkInterfaces)-1].Ipv6AddressCount = new(len(e.IPv6))
+		}
 	}
 	for _, d := range i.Disks {
 		found, err := s.cfg.Compute.Volumes(ctx, c.Account(), d.Volume)

@@ -167,7 +167,7 @@ func (l listing[T]) named() ([]T, error) {
 	case len(missing) == 0:
 		return found, nil
 	case l.absent != nil:
-		return nil, l.absent(missing[0])
+		return found, l.absent(missing[0])
 	}
 	return nil, ids.NotFound(l.kind, missing...)
 }

@@ -3,10 +3,12 @@ package ec2api
 import (
 	"context"
 	"net/netip"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -76,22 +78,39 @@ func ipv4(param string, p *string) (netip.Addr, error) {
 	return list[0], nil
 }
 
-// noIPv6 returns an error if a request asks for IPv6 addresses. Networks do not have any.
-func noIPv6(asked ...bool) error {
-	for _, a := range asked {
-		if a {
-			return queryerr.Unsupported("IPv6 addresses of VPCs, subnets and interfaces are not supported.")
-		}
+// anyCIDR parses a range of either address family.
+func anyCIDR(param, text string) (netip.Prefix, error) {
+	if strings.Contains(text, ":") {
+		return network.ParseIPv6CIDR(param, text)
+	}
+	return network.ParseCIDR(param, errs.Clip(text))
+}
+
+// onlyThisRegion refuses a parameter that names another region.
+func (s *Server) onlyThisRegion(param string, region *string) error {
+	if region != nil && *region != s.cfg.Region {
+		return queryerr.Unsupported("The value %s of the parameter %s is not supported: there is only the region %s.",
+			errs.Clip(*region), param, s.cfg.Region)
 	}
 	return nil
 }
 
-// noIPAM returns an error if a request asks for a range from an IPAM pool.
-func noIPAM(pools ...*string) error {
-	for _, p := range pools {
-		if p != nil {
-			return queryerr.New("InvalidIpamPoolId.NotFound", "The ipam-pool ID '%s' does not exist", errs.Clip(*p))
-		}
+// encodeEach converts the items of a list. It returns nil for an empty list, which responses omit.
+func encodeEach[From, To any](items []From, encode func(From) To) (out []To) {
+	for _, item := range items {
+		out = append(out, encode(item))
 	}
-	return nil
+	return out
 }
+
+// decodeEach converts the items of a list, and stops at the first error.
+func decodeEach[From, To any](items []From, decode func(From) (To, error)) (out []To, err error) {
+	out = make([]To, len(items))
+	for i := 0; i < len(items) && err == nil; i++ {
+		out[i], err = decode(items[i])
+	}
+	return out, err
+}
+
+// neverNil returns a list that responses do not omit.
+func neverNil[T any](items []T) []T { return append([]T{}, items...) }

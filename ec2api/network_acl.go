@@ -36,6 +36,12 @@ func (s *Server) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
 			CidrBlock: new("0.0.0.0/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
 			RuleNumber: new(impliedEntry),
 		})
+		if v := s.network.VPC(a.VPC); v != nil && len(v.IPv6) > 0 {
+			out.Entries = append(out.Entries, model.NetworkAclEntry{
+				Ipv6CidrBlock: new("::/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
+				RuleNumber: new(impliedEntry + 1),
+			})
+		}
 	}
 	return out
 }

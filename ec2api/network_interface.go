@@ -40,6 +40,16 @@ func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.Network
 			PrivateIpAddress: new(a.Private.String()),
 		})
 	}
+	ipv6, primaryIPv6 := encodeIPv6Addresses(n)
+	for _, a := range ipv6 {
+		out.Ipv6Addresses = append(out.Ipv6Addresses,
+			model.NetworkInterfaceIpv6Address{Ipv6Address: a.Ipv6Address, IsPrimaryIpv6: a.IsPrimaryIpv6})
+	}
+	out.Ipv6Address = primaryIPv6
+	encodePrefixes(n.Prefixes, &out.Ipv4Prefixes, &out.Ipv6Prefixes)
+	if n.NATGateway != "" {
+		out.Status, out.InterfaceType = new("in-use"), new("nat_gateway")
+	}
 	if n.Attachment != nil {
 		out.Status, out.Attachment = new("in-use"), encodeAttachment(n.Attachment)
 	}
@@ -101,12 +111,9 @@ func (s *Server) encodeGroups(groups []string) []model.GroupIdentifier {
 func (s *Server) createNetworkInterface(
 	ctx context.Context, c *Call, in *model.CreateNetworkInterfaceRequest,
 ) (*model.CreateNetworkInterfaceResult, error) {
-	if err := noIPv6(len(in.Ipv6Addresses) > 0, model.Val(in.Ipv6AddressCount) != 0, len(in.Ipv6Prefixes) > 0,
-		model.Val(in.Ipv6PrefixCount) != 0, model.Val(in.EnablePrimaryIpv6)); err != nil {
+	extra, err := extraAddresses(in)
+	if err != nil {
 		return nil, err
-	}
-	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) != 0 {
-		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
 	}
 	if t := model.Val(in.InterfaceType); t != "" && t != "interface" {
 		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", errs.Clip(t))
@@ -118,7 +125,7 @@ func (s *Server) createNetworkInterface(
 	spec := network.InterfaceSpec{
 		Subnet: model.Val(in.SubnetId), Groups: in.Groups, Description: model.Val(in.Description),
 		SecondaryN: model.Val(in.SecondaryPrivateIpAddressCount), Tags: tagged,
-		Requester: c.Who.UserID,
+		Requester: c.Who.UserID, Extra: extra, PrimaryIPv6: model.Val(in.EnablePrimaryIpv6),
 	}
 	if spec.SecondaryN < 0 {
 		return nil, queryerr.Value("secondaryPrivateIpAddressCount", strconv.Itoa(spec.SecondaryN))
@@ -215,8 +222,8 @@ func (s *Server) interfaceSource() networkSource[network.Interface, model.Networ
 func (s *Server) assignPrivateIPAddresses(
 	ctx context.Context, c *Call, in *model.AssignPrivateIpAddressesRequest,
 ) (*model.AssignPrivateIpAddressesResult, error) {
-	if len(in.Ipv4Prefixes) > 0 || in.Ipv4PrefixCount != nil {
-		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
+	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) != 0 {
+		return s.assignIPv4Prefixes(ctx, c, in)
 	}
 	named, err := ipv4s("privateIpAddresses", in.PrivateIpAddresses)
 	if err != nil {
@@ -248,17 +255,18 @@ func (s *Server) assignPrivateIPAddresses(
 func (s *Server) unassignPrivateIPAddresses(
 	ctx context.Context, c *Call, in *model.UnassignPrivateIpAddressesRequest,
 ) (*model.Done, error) {
-	if len(in.Ipv4Prefixes) > 0 {
-		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
+	x, err := network.ParseExtraAddresses(nil, in.Ipv4Prefixes, nil)
+	if err != nil {
+		return nil, err
 	}
 	named, err := ipv4s("privateIpAddresses", in.PrivateIpAddresses)
 	if err != nil {
 		return nil, err
 	}
-	if len(named) == 0 {
+	if len(named) == 0 && x.Empty() {
 		return nil, queryerr.Missing("privateIpAddresses")
 	}
-	return done(s.network.UnassignAddresses(ctx, c.Account(), model.Val(in.NetworkInterfaceId), named))
+	return done(s.network.UnassignAddresses(ctx, c.Account(), *in.NetworkInterfaceId, named, x.IPv4Prefixes...))
 }
 
 var interfaceFilters = filter.Set[model.NetworkInterface]{

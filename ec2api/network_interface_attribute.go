@@ -47,11 +47,6 @@ func (s *Server) describeNetworkInterfaceAttribute(
 func (s *Server) modifyNetworkInterfaceAttribute(
 	ctx context.Context, c *Call, in *model.ModifyNetworkInterfaceAttributeRequest,
 ) (*model.Done, error) {
-	if in.EnaSrdSpecification != nil || in.ConnectionTrackingSpecification != nil ||
-		in.AssociatePublicIpAddress != nil || in.EnablePrimaryIpv6 != nil {
-		return nil, queryerr.Unsupported("Of network interfaces the description, the groups, the source/destination " +
-			"check and the attachment can be changed.")
-	}
 	var change network.InterfaceChange
 	n := 0
 	if len(in.Groups) > 0 {
@@ -64,6 +59,9 @@ func (s *Server) modifyNetworkInterfaceAttribute(
 	}
 	if in.SourceDestCheck != nil {
 		change.SourceDestCheck = new(model.Val(in.SourceDestCheck.Value))
+		n++
+	}
+	if change.PrimaryIPv6 = in.EnablePrimaryIpv6; change.PrimaryIPv6 != nil {
 		n++
 	}
 	if a := in.Attachment; a != nil {

@@ -160,6 +160,40 @@ var aboutResources = map[string]string{
 	"AttachInternetGateway": "internet-gateway=InternetGatewayId vpc=VpcId",
 	"DetachInternetGateway": "internet-gateway=InternetGatewayId vpc=VpcId",
 
+	"CreateEgressOnlyInternetGateway": "+egress-only-internet-gateway vpc=VpcId",
+	"DeleteEgressOnlyInternetGateway": "egress-only-internet-gateway=EgressOnlyInternetGatewayId",
+	"AssociateSubnetCidrBlock":        "subnet=SubnetId",
+	"DisassociateSubnetCidrBlock":     "subnet=AssociationId",
+	"AssignIpv6Addresses":             "network-interface=NetworkInterfaceId",
+	"UnassignIpv6Addresses":           "network-interface=NetworkInterfaceId",
+
+	"CreateNatGateway": "+natgateway subnet=SubnetId elastic-ip=AllocationId elastic-ip=SecondaryAllocationId.*",
+	"DeleteNatGateway": "natgateway=NatGatewayId",
+
+	"AssignPrivateNatGatewayAddress":   "natgateway=NatGatewayId",
+	"UnassignPrivateNatGatewayAddress": "natgateway=NatGatewayId",
+	"AssociateNatGatewayAddress":       "natgateway=NatGatewayId elastic-ip=AllocationId.*",
+	"DisassociateNatGatewayAddress": "natgateway=NatGatewayId elastic-ip=AssociationId.* " +
+		"network-interface=NatGatewayId",
+
+	"CreateVpcPeeringConnection":        "+vpc-peering-connection vpc=VpcId",
+	"AcceptVpcPeeringConnection":        "vpc-peering-connection=VpcPeeringConnectionId vpc=VpcPeeringConnectionId",
+	"DeleteVpcPeeringConnection":        "vpc-peering-connection=VpcPeeringConnectionId",
+	"ModifyVpcPeeringConnectionOptions": "vpc-peering-connection=VpcPeeringConnectionId",
+	"RejectVpcPeeringConnection":        "vpc-peering-connection=VpcPeeringConnectionId",
+	"DescribeSecurityGroupReferences":   "security-group=GroupId.*",
+
+	"CreateVpcEndpoint":  "+vpc-endpoint vpc=VpcId route-table=RouteTableId.*",
+	"ModifyVpcEndpoint":  "vpc-endpoint=VpcEndpointId route-table=AddRouteTableId.* route-table=RemoveRouteTableId.*",
+	"DeleteVpcEndpoints": "vpc-endpoint=VpcEndpointId.*",
+
+	"CreateManagedPrefixList":          "+prefix-list",
+	"DeleteManagedPrefixList":          "prefix-list=PrefixListId",
+	"GetManagedPrefixListAssociations": "prefix-list=PrefixListId",
+	"GetManagedPrefixListEntries":      "prefix-list=PrefixListId",
+	"ModifyManagedPrefixList":          "prefix-list=PrefixListId",
+	"RestoreManagedPrefixListVersion":  "prefix-list=PrefixListId",
+
 	"CreateRouteTable":             "+route-table vpc=VpcId",
 	"DeleteRouteTable":             "route-table=RouteTableId",
 	"AssociateRouteTable":          "route-table=RouteTableId subnet=SubnetId",

@@ -1,11 +1,13 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -21,32 +23,71 @@ func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.Route
 		OwnerId: new(t.Account),
 	}
 	if v := s.network.VPC(t.VPC); v != nil {
-		for _, a := range v.CIDRs {
-			out.Routes = append(out.Routes, model.Route{
-				DestinationCidrBlock: new(a.CIDR.String()), GatewayId: new("local"), Origin: new("CreateRouteTable"),
-				State: new("active"),
-			})
+		for _, a := range slices.Concat(v.CIDRs, v.IPv6) {
+			local := routeTo(a.CIDR)
+			local.GatewayId, local.Origin = new("local"), new("CreateRouteTable")
+			out.Routes = append(out.Routes, local)
 		}
 		if v.MainTable == t.ID {
 			out.Associations = append(out.Associations, encodeAssociation(v.MainAssociate, t.ID, "", true))
 		}
 	}
 	for i := range t.Routes {
-		r := &t.Routes[i]
-		state := "blackhole"
-		if s.network.TargetExists(t.VPC, r) {
-			state = "active"
-		}
-		out.Routes = append(out.Routes, model.Route{
-			DestinationCidrBlock: new(r.Destination.String()), GatewayId: optional(r.Gateway),
-			NatGatewayId: optional(r.NATGateway), NetworkInterfaceId: optional(r.Interface), Origin: new("CreateRoute"),
-			State: new(state),
-		})
+		out.Routes = append(out.Routes, s.encodeRoute(t.VPC, &t.Routes[i]))
 	}
 	for _, n := range s.network.TableAssociations(t.ID) {
 		out.Associations = append(out.Associations, encodeAssociation(n.RouteAssociate, t.ID, n.ID, false))
 	}
 	return out
+}
+
+// routeTo returns an active route without a target. An invalid destination is left out.
+func routeTo(d netip.Prefix) model.Route {
+	out := model.Route{Origin: new("CreateRoute"), State: new("active")}
+	if d.Addr().Is4() {
+		out.DestinationCidrBlock = new(d.String())
+	} else if d.IsValid() {
+		out.DestinationIpv6CidrBlock = new(d.String())
+	}
+	return out
+}
+
+func (s *Server) encodeRoute(vpc string, r *network.Route) model.Route {
+	out := routeTo(r.Destination)
+	out.DestinationPrefixListId, out.GatewayId = optional(r.PrefixList), optional(cmp.Or(r.Gateway, r.Endpoint))
+	out.NatGatewayId, out.NetworkInterfaceId = optional(r.NATGateway), optional(r.Interface)
+	out.EgressOnlyInternetGatewayId, out.VpcPeeringConnectionId = optional(r.EgressOnlyGateway), optional(r.Peering)
+	if n := s.network.Interface(r.Interface); n != nil && n.Attachment != nil {
+		out.InstanceId, out.InstanceOwnerId = &n.Attachment.Instance, &n.Attachment.InstanceAccount
+	}
+	if !s.network.TargetExists(vpc, r) {
+		out.State = new("blackhole")
+	}
+	return out
+}
+
+// markStoppedTargets shows the routes to stopped instances as black holes.
+func (s *Server) markStoppedTargets(ctx context.Context, c *Call, tables []model.RouteTable) error {
+	states := map[string][]*string{} // by instance
+	for _, t := range tables {
+		for _, r := range t.Routes {
+			if r.InstanceId != nil {
+				states[*r.InstanceId] = append(states[*r.InstanceId], r.State)
+			}
+		}
+	}
+	for id, ofRoutes := range states {
+		i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)
+		if err := unlessAbsent(err); err != nil {
+			return err
+		}
+		if err != nil || i.State == records.Stopped {
+			for _, state := range ofRoutes {
+				*state = "blackhole"
+			}
+		}
+	}
+	return nil
 }
 
 func encodeAssociation(id, table, subnet string, main bool) model.RouteTableAssociation {
@@ -65,36 +106,43 @@ var tableFilters = filter.Set[model.RouteTable]{
 	Tags:   func(x *model.RouteTable) map[string]string { return tagMap(x.Tags) },
 }
 
-// destination returns the destination of a route in a request.
-func destination(v4, v6, list *string) (netip.Prefix, error) {
-	switch {
-	case v6 != nil, list != nil:
-		return netip.Prefix{}, queryerr.Unsupported("Destinations of routes are IPv4 ranges.")
-	case v4 == nil:
-		return netip.Prefix{}, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of "+
-			"destinationCidrBlock, destinationIpv6CidrBlock or destinationPrefixListId")
-	}
-	return network.ParseCIDR("destinationCidrBlock", *v4)
-}
-
-// target sets the target of a route from the parameters of a request. Only one of them may be set.
-func target(spec *network.RouteSpec, gateway, nat *string, others ...*string) error {
-	n := 0
-	for _, p := range append(others, gateway, nat) {
-		if p != nil {
-			n++
+// requestedRoute returns the route of CreateRoute, ReplaceRoute or DeleteRoute, whose parameters have the same names.
+func requestedRoute(c *Call) (spec network.RouteSpec, err error) {
+	given := 0
+	param := func(name string) string {
+		value := c.first(name)
+		if value != "" {
+			given++
 		}
+		return value
 	}
-	if n > 1 {
-		return queryerr.Combination("The request must contain exactly one target of the route.")
+	spec = network.RouteSpec{
+		Gateway: param("GatewayId"), EgressOnlyGateway: param("EgressOnlyInternetGatewayId"),
+		NATGateway: param("NatGatewayId"), Interface: param("NetworkInterfaceId"), Instance: param("InstanceId"),
+		Peering: param("VpcPeeringConnectionId"),
 	}
-	spec.Gateway, spec.NATGateway = model.Val(gateway), model.Val(nat)
-	for _, p := range others {
-		if p != nil {
-			spec.Other = errs.Clip(*p)
-		}
+	switch endpoint := param("VpcEndpointId"); {
+	case given > 1:
+		return spec, queryerr.Combination("The request must contain exactly one target of the route.")
+	case endpoint != "":
+		return spec, queryerr.Unsupported("The parameter VpcEndpointId is for Gateway Load Balancer endpoints, " +
+			"which are not supported. Add the route table to a gateway endpoint with ModifyVpcEndpoint.")
 	}
-	return nil
+	const one = "The request must contain exactly one of destinationCidrBlock, destinationIpv6CidrBlock or " +
+		"destinationPrefixListId"
+	given = 0
+	spec.PrefixList = param("DestinationPrefixListId")
+	switch v4, v6 := param("DestinationCidrBlock"), param("DestinationIpv6CidrBlock"); {
+	case given == 0:
+		err = queryerr.New(queryerr.MissingParameter, one)
+	case given > 1:
+		err = queryerr.Combination(one)
+	case v4 != "":
+		spec.Destination, err = network.ParseCIDR("destinationCidrBlock", v4)
+	case v6 != "":
+		spec.Destination, err = network.ParseIPv6CIDR("destinationIpv6CidrBlock", v6)
+	}
+	return spec, err
 }
 
 // createRouteTable creates a route table.
@@ -131,6 +179,9 @@ func (s *Server) describeRouteTables(
 	for _, t := range s.network.RouteTables(c.Account()) {
 		all = append(all, s.encodeTable(t, tagged[t.ID]))
 	}
+	if err := s.markStoppedTargets(ctx, c, all); err != nil {
+		return nil, err
+	}
 	page, next, err := listing[model.RouteTable]{
 		items: all, id: func(t *model.RouteTable) string { return model.Val(t.RouteTableId) }, kind: ids.RouteTable,
 		asked: in.RouteTableIds, filters: tableFilters,
@@ -147,7 +198,7 @@ func (s *Server) associateRouteTable(
 ) (*model.AssociateRouteTableResult, error) {
 	switch {
 	case in.GatewayId != nil:
-		return nil, queryerr.Unsupported("Route tables of gateways are not supported.")
+		return nil, queryerr.Unsupported("The parameter GatewayId is not supported: gateways have no route tables.")
 	case in.SubnetId == nil:
 		return nil, queryerr.New(queryerr.MissingParameter,
 			"The request must contain exactly one of subnetId or gatewayId")
@@ -182,14 +233,8 @@ func (s *Server) replaceRouteTableAssociation(
 func (s *Server) createRoute(
 	ctx context.Context, c *Call, in *model.CreateRouteRequest,
 ) (*model.CreateRouteResult, error) {
-	d, err := destination(in.DestinationCidrBlock, in.DestinationIpv6CidrBlock, in.DestinationPrefixListId)
+	spec, err := requestedRoute(c)
 	if err != nil {
-		return nil, err
-	}
-	spec := network.RouteSpec{Destination: d}
-	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId,
-		in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
-		in.TransitGatewayId, in.LocalGatewayId, in.CarrierGatewayId, in.VpcEndpointId, in.CoreNetworkArn); err != nil {
 		return nil, err
 	}
 	if err := s.network.CreateRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec); err != nil {
@@ -200,17 +245,8 @@ func (s *Server) createRoute(
 
 // replaceRoute replaces the target of a route.
 func (s *Server) replaceRoute(ctx context.Context, c *Call, in *model.ReplaceRouteRequest) (*model.Done, error) {
-	if model.Val(in.LocalTarget) {
-		return nil, queryerr.Unsupported("Local routes cannot be replaced.")
-	}
-	d, err := destination(in.DestinationCidrBlock, in.DestinationIpv6CidrBlock, in.DestinationPrefixListId)
+	spec, err := requestedRoute(c)
 	if err != nil {
-		return nil, err
-	}
-	spec := network.RouteSpec{Destination: d}
-	if err := target(&spec, in.GatewayId, in.NatGatewayId, in.InstanceId, in.NetworkInterfaceId,
-		in.VpcPeeringConnectionId, in.EgressOnlyInternetGatewayId,
-		in.TransitGatewayId, in.LocalGatewayId, in.CarrierGatewayId, in.VpcEndpointId, in.CoreNetworkArn); err != nil {
 		return nil, err
 	}
 	return done(s.network.ReplaceRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec))
@@ -218,9 +254,9 @@ func (s *Server) replaceRoute(ctx context.Context, c *Call, in *model.ReplaceRou
 
 // deleteRoute deletes a route.
 func (s *Server) deleteRoute(ctx context.Context, c *Call, in *model.DeleteRouteRequest) (*model.Done, error) {
-	d, err := destination(in.DestinationCidrBlock, in.DestinationIpv6CidrBlock, in.DestinationPrefixListId)
+	spec, err := requestedRoute(c)
 	if err != nil {
 		return nil, err
 	}
-	return done(s.network.DeleteRoute(ctx, c.Account(), model.Val(in.RouteTableId), d))
+	return done(s.network.DeleteRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec))
 }

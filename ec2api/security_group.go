@@ -1,13 +1,13 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -44,7 +44,7 @@ func (s *Server) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 				at[k] = n
 				*list = append(*list, emptyPermission(r))
 			}
-			addPeer(&(*list)[n], g, r)
+			s.addPeer(&(*list)[n], g, r)
 		}
 	}
 	return out
@@ -66,11 +66,13 @@ func hasPorts(protocol int) bool {
 	return protocol == network.TCP || protocol == network.UDP || protocol == network.ICMP || protocol == network.ICMPv6
 }
 
-func addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
+func (s *Server) addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
 	switch {
 	case r.Group != "":
-		p.UserIdGroupPairs = append(p.UserIdGroupPairs, model.UserIdGroupPair{
-			GroupId: new(r.Group), UserId: new(g.Account), Description: optional(r.Description),
+		p.UserIdGroupPairs = append(p.UserIdGroupPairs, s.encodePeerGroup(g, r))
+	case r.PrefixList != "":
+		p.PrefixListIds = append(p.PrefixListIds, model.PrefixListId{
+			PrefixListId: &r.PrefixList, Description: optional(r.Description),
 		})
 	case r.CIDR.Addr().Is6():
 		p.Ipv6Ranges = append(p.Ipv6Ranges, model.Ipv6Range{
@@ -94,7 +96,13 @@ func (s *Server) encodeRule(account, group string, r *network.Rule, t tags.Set) 
 	}
 	switch {
 	case r.Group != "":
-		out.ReferencedGroupInfo = &model.ReferencedSecurityGroup{GroupId: new(r.Group), UserId: new(account)}
+		peer := s.encodePeerGroup(cmp.Or(s.network.Group(group), &network.Group{Account: account}), r)
+		out.ReferencedGroupInfo = &model.ReferencedSecurityGroup{
+			GroupId: peer.GroupId, UserId: peer.UserId, VpcId: peer.VpcId, PeeringStatus: peer.PeeringStatus,
+			VpcPeeringConnectionId: peer.VpcPeeringConnectionId,
+		}
+	case r.PrefixList != "":
+		out.PrefixListId = &r.PrefixList
 	case r.CIDR.Addr().Is6():
 		out.CidrIpv6 = new(r.CIDR.String())
 	default:
@@ -123,6 +131,8 @@ func encodeRevoked(group string, rules []network.Rule) []model.RevokedSecurityGr
 		}
 		switch {
 		case r.Group != "":
+		case r.PrefixList != "":
+			out[i].PrefixListId = &r.PrefixList
 		case r.CIDR.Addr().Is6():
 			out[i].CidrIpv6 = new(r.CIDR.String())
 		default:
@@ -159,11 +169,8 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 			})
 		}
 		for _, r := range p.UserIdGroupPairs {
-			if r.VpcPeeringConnectionId != nil {
-				return nil, queryerr.New("InvalidVpcPeeringConnectionID.NotFound",
-					"The vpcPeeringConnection ID '%s' does not exist", errs.Clip(*r.VpcPeeringConnectionId))
-			}
 			add(func(spec *network.RuleSpec) {
+				spec.Peering = model.Val(r.VpcPeeringConnectionId)
 				spec.Group, spec.GroupName, spec.Owner, spec.Description =
 					model.Val(r.GroupId), model.Val(r.GroupName), model.Val(r.UserId), r.Description
 			})

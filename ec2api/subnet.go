@@ -3,6 +3,7 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/ids"
@@ -14,17 +15,21 @@ import (
 )
 
 func (s *Server) encodeSubnet(n *network.Subnet, t tags.Set) model.Subnet {
+	ipv6 := []model.SubnetIpv6CidrBlockAssociation{}
+	if n.IPv6 != nil {
+		ipv6 = append(ipv6, *encodeSubnetIPv6(n.IPv6, "associated"))
+	}
 	return model.Subnet{
 		AvailabilityZone: new(n.Zone), AvailabilityZoneId: new(s.network.ZoneID(n.Zone)),
 		AvailableIpAddressCount: new(s.network.FreeAddresses(n)), CidrBlock: new(n.CIDR.String()),
 		DefaultForAz: new(n.DefaultForZone), MapPublicIpOnLaunch: new(n.MapPublicIP), State: new("available"),
-		SubnetId: new(n.ID), VpcId: new(n.VPC), OwnerId: new(n.Account), AssignIpv6AddressOnCreation: new(false),
-		MapCustomerOwnedIpOnLaunch: new(false), Ipv6CidrBlockAssociationSet: []model.SubnetIpv6CidrBlockAssociation{},
+		SubnetId: new(n.ID), VpcId: new(n.VPC), OwnerId: new(n.Account), AssignIpv6AddressOnCreation: &n.AssignIPv6,
+		MapCustomerOwnedIpOnLaunch: new(false), Ipv6CidrBlockAssociationSet: ipv6,
 		Tags: encodeTags(t), SubnetArn: new("arn:aws:ec2:" + s.cfg.Region + ":" + n.Account + ":subnet/" + n.ID),
 		EnableDns64: new(false), Ipv6Native: new(false),
 		PrivateDnsNameOptionsOnLaunch: &model.PrivateDnsNameOptionsOnLaunch{
 			HostnameType: new(cmp.Or(n.HostnameType, "ip-name")), EnableResourceNameDnsARecord: new(n.ResourceNameA),
-			EnableResourceNameDnsAAAARecord: new(false),
+			EnableResourceNameDnsAAAARecord: &n.ResourceNameAAAA,
 		},
 	}
 }
@@ -41,21 +46,21 @@ var subnetFilters = filter.Set[model.Subnet]{
 func (s *Server) createSubnet(
 	ctx context.Context, c *Call, in *model.CreateSubnetRequest,
 ) (*model.CreateSubnetResult, error) {
-	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
-		return nil, err
-	}
-	if err := noIPv6(in.Ipv6CidrBlock != nil, model.Val(in.Ipv6Native), in.Ipv6NetmaskLength != nil); err != nil {
-		return nil, err
-	}
 	if in.OutpostArn != nil {
 		return nil, queryerr.Unsupported("Outposts are not supported.")
 	}
 	if in.CidrBlock == nil {
-		return nil, queryerr.New(queryerr.MissingParameter, "Either 'cidrBlock' or 'ipv6CidrBlock' should be provided.")
+		return nil, queryerr.Missing("cidrBlock")
 	}
 	cidr, err := network.ParseCIDR("cidrBlock", *in.CidrBlock)
 	if err != nil {
 		return nil, err
+	}
+	var ipv6 netip.Prefix
+	if in.Ipv6CidrBlock != nil {
+		if ipv6, err = network.ParseIPv6CIDR("ipv6CidrBlock", *in.Ipv6CidrBlock); err != nil {
+			return nil, err
+		}
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "subnet")
 	if err != nil {
@@ -63,7 +68,7 @@ func (s *Server) createSubnet(
 	}
 	n, err := s.network.CreateSubnet(ctx, c.Account(), network.SubnetSpec{
 		VPC: model.Val(in.VpcId), Zone: model.Val(in.AvailabilityZone), ZoneID: model.Val(in.AvailabilityZoneId),
-		CIDR: cidr, Tags: tagged,
+		CIDR: cidr, IPv6: ipv6, Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
@@ -75,9 +80,6 @@ func (s *Server) createSubnet(
 func (s *Server) createDefaultSubnet(
 	ctx context.Context, c *Call, in *model.CreateDefaultSubnetRequest,
 ) (*model.CreateDefaultSubnetResult, error) {
-	if err := noIPv6(model.Val(in.Ipv6Native)); err != nil {
-		return nil, err
-	}
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
 	}
@@ -136,11 +138,11 @@ func (s *Server) modifySubnetAttribute(
 	}
 	change.MapPublicIP = flag(in.MapPublicIpOnLaunch)
 	change.ResourceNameA = flag(in.EnableResourceNameDnsARecordOnLaunch)
+	change.ResourceNameAAAA = flag(in.EnableResourceNameDnsAAAARecordOnLaunch)
+	change.AssignIPv6 = flag(in.AssignIpv6AddressOnCreation)
 	// These attributes are always false.
 	for name, v := range map[string]*model.AttributeBooleanValue{
-		"assignIpv6AddressOnCreation": in.AssignIpv6AddressOnCreation, "enableDns64": in.EnableDns64,
-		"enableResourceNameDnsAAAARecordOnLaunch": in.EnableResourceNameDnsAAAARecordOnLaunch,
-		"mapCustomerOwnedIpOnLaunch":              in.MapCustomerOwnedIpOnLaunch,
+		"enableDns64": in.EnableDns64, "mapCustomerOwnedIpOnLaunch": in.MapCustomerOwnedIpOnLaunch,
 	} {
 		if model.Val(flag(v)) {
 			return nil, queryerr.Unsupported("The attribute %s cannot be turned on: it is not supported.", name)

@@ -191,6 +191,8 @@ func filterNames(action string) []string {
 		})
 	case "DescribeNetworkInterfaces":
 		return slices.Concat(names, []string{"group-name"})
+	case "DescribeManagedPrefixLists":
+		return slices.Concat(names, []string{"tag", "tag-key"})
 	case "DescribeAddresses":
 		return slices.Concat(names, []string{"domain"})
 	case "DescribeRouteTables":

@@ -2,6 +2,7 @@ package ec2api
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -12,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func encodeVPC(v *network.VPC, t tags.Set) model.Vpc {
+func (s *Server) encodeVPC(v *network.VPC, t tags.Set) model.Vpc {
 	out := model.Vpc{
 		CidrBlock: new(v.CIDRs[0].CIDR.String()), DhcpOptionsId: new("default"), State: new("available"),
 		VpcId: new(v.ID), OwnerId: new(v.Account), InstanceTenancy: new("default"), IsDefault: new(v.Default),
@@ -24,7 +25,25 @@ func encodeVPC(v *network.VPC, t tags.Set) model.Vpc {
 	for _, a := range v.CIDRs {
 		out.CidrBlockAssociationSet = append(out.CidrBlockAssociationSet, encodeCIDR(a, "associated"))
 	}
+	for _, a := range v.IPv6 {
+		out.Ipv6CidrBlockAssociationSet = append(out.Ipv6CidrBlockAssociationSet, *s.encodeVPCIPv6(a, "associated"))
+	}
 	return out
+}
+
+func (s *Server) encodeVPCIPv6(a network.CIDRAssociation, state string) *model.VpcIpv6CidrBlockAssociation {
+	return &model.VpcIpv6CidrBlockAssociation{
+		AssociationId: &a.ID, Ipv6CidrBlock: new(a.CIDR.String()), Ipv6Pool: new("Amazon"), IpSource: new("amazon"),
+		Ipv6CidrBlockState: &model.VpcCidrBlockState{State: &state}, NetworkBorderGroup: &s.cfg.Region,
+		Ipv6AddressAttribute: ipv6Scope(a.CIDR),
+	}
+}
+
+func ipv6Scope(p netip.Prefix) *string {
+	if p.Addr().IsPrivate() {
+		return new("private")
+	}
+	return new("public")
 }
 
 func encodeCIDR(a network.CIDRAssociation, state string) model.VpcCidrBlockAssociation {
@@ -50,11 +69,7 @@ func publicAccess() *model.BlockPublicAccessStates {
 
 // createVpc creates a VPC.
 func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequest) (*model.CreateVpcResult, error) {
-	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
-		return nil, err
-	}
-	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil,
-		in.Ipv6NetmaskLength != nil); err != nil {
+	if err := s.onlyThisRegion("Ipv6CidrBlockNetworkBorderGroup", in.Ipv6CidrBlockNetworkBorderGroup); err != nil {
 		return nil, err
 	}
 	switch t := model.Val(in.InstanceTenancy); t {
@@ -76,19 +91,20 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.network.CreateVPC(ctx, c.Account(), network.VPCSpec{CIDR: cidr, Tags: tagged})
+	v, err := s.network.CreateVPC(ctx, c.Account(),
+		network.VPCSpec{CIDR: cidr, IPv6: model.Val(in.AmazonProvidedIpv6CidrBlock), Tags: tagged})
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateVpcResult{Vpc: newVPC(v, tagged)}, nil
+	return &model.CreateVpcResult{Vpc: s.newVPC(v, tagged)}, nil
 }
 
 // newVPC returns the form of a VPC in the response to its creation. Its state is "pending", although it is available
 // immediately.
-func newVPC(v *network.VPC, t tags.Set) *model.Vpc {
-	out := encodeVPC(v, t)
+func (s *Server) newVPC(v *network.VPC, t tags.Set) *model.Vpc {
+	out := s.encodeVPC(v, t)
 	out.State, out.Tags, out.Ipv6CidrBlockAssociationSet =
-		new("pending"), allTags(t), []model.VpcIpv6CidrBlockAssociation{}
+		new("pending"), allTags(t), neverNil(out.Ipv6CidrBlockAssociationSet)
 	return &out
 }
 
@@ -100,7 +116,7 @@ func (s *Server) createDefaultVpc(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateDefaultVpcResult{Vpc: newVPC(v, nil)}, nil
+	return &model.CreateDefaultVpcResult{Vpc: s.newVPC(v, nil)}, nil
 }
 
 // deleteVpc deletes a VPC that contains only what was created with it.
@@ -118,7 +134,7 @@ func (s *Server) describeVpcs(
 	}
 	vpcs := []model.Vpc{}
 	for _, v := range s.network.VPCs(c.Account()) {
-		out := encodeVPC(v, tagged[v.ID])
+		out := s.encodeVPC(v, tagged[v.ID])
 		out.BlockPublicAccessStates = publicAccess()
 		vpcs = append(vpcs, out)
 	}
@@ -189,16 +205,21 @@ func (s *Server) modifyVpcAttribute(
 	return done(s.network.ModifyVPC(ctx, c.Account(), model.Val(in.VpcId), change))
 }
 
-// associateVpcCidrBlock adds an IPv4 range to a VPC.
+// associateVpcCidrBlock adds a range to a VPC.
 func (s *Server) associateVpcCidrBlock(
 	ctx context.Context, c *Call, in *model.AssociateVpcCidrBlockRequest,
 ) (*model.AssociateVpcCidrBlockResult, error) {
-	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
+	if err := s.onlyThisRegion("Ipv6CidrBlockNetworkBorderGroup", in.Ipv6CidrBlockNetworkBorderGroup); err != nil {
 		return nil, err
 	}
-	if err := noIPv6(model.Val(in.AmazonProvidedIpv6CidrBlock), in.Ipv6CidrBlock != nil, in.Ipv6Pool != nil,
-		in.Ipv6NetmaskLength != nil); err != nil {
-		return nil, err
+	if model.Val(in.AmazonProvidedIpv6CidrBlock) {
+		if in.CidrBlock != nil {
+			return nil, queryerr.Combination("An IPv4 and an IPv6 CIDR block cannot be associated in the same request.")
+		}
+		a, err := s.network.IPv6.AssociateVPC(ctx, c.Account(), model.Val(in.VpcId))
+		return &model.AssociateVpcCidrBlockResult{
+			VpcId: in.VpcId, Ipv6CidrBlockAssociation: s.encodeVPCIPv6(a, "associating"),
+		}, err
 	}
 	if in.CidrBlock == nil {
 		return nil, queryerr.Missing("cidrBlock")
@@ -216,13 +237,18 @@ func (s *Server) associateVpcCidrBlock(
 	}, nil
 }
 
-// disassociateVpcCidrBlock removes an IPv4 range from a VPC.
+// disassociateVpcCidrBlock removes a range from a VPC.
 func (s *Server) disassociateVpcCidrBlock(
 	ctx context.Context, c *Call, in *model.DisassociateVpcCidrBlockRequest,
 ) (*model.DisassociateVpcCidrBlockResult, error) {
 	v, a, err := s.network.DisassociateCIDR(ctx, c.Account(), model.Val(in.AssociationId))
 	if err != nil {
 		return nil, err
+	}
+	if a.CIDR.Addr().Is6() {
+		return &model.DisassociateVpcCidrBlockResult{
+			VpcId: new(v.ID), Ipv6CidrBlockAssociation: s.encodeVPCIPv6(a, "disassociating"),
+		}, nil
 	}
 	return &model.DisassociateVpcCidrBlockResult{
 		VpcId: new(v.ID), CidrBlockAssociation: new(encodeCIDR(a, "disassociating")),

@@ -42,8 +42,10 @@ func (h *hosts) called(call string) bool {
 	return h.calls[call]
 }
 
-func (*hosts) Hosts(context.Context) ([]records.HostUsage, error)                    { return nil, nil }
-func (*hosts) InstancesOn(context.Context, string) ([]*records.Instance, error)      { return nil, nil }
+func (*hosts) Hosts(context.Context) ([]records.HostUsage, error)               { return nil, nil }
+func (*hosts) InstancesOn(context.Context, string) ([]*records.Instance, error) { return nil, nil }
+func (*hosts) NATGatewaysOn(string) int                                         { return 0 }
+
 func (*hosts) VolumesOn(context.Context, string) (map[string]*records.Volume, error) { return nil, nil }
 func (*hosts) ObsoleteVolumes(context.Context, string) (map[string]kv.Index, error)  { return nil, nil }
 func (*hosts) RecoveryHosts(context.Context, []*records.Instance) (map[string]string, error) {

@@ -20,6 +20,7 @@ type Hosts interface {
 	Hosts(ctx context.Context) ([]records.HostUsage, error)
 	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
 	RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error)
+	NATGatewaysOn(host string) int
 	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	CordonHost(ctx context.Context, id string, cordoned bool) error

@@ -72,6 +72,7 @@ type HostStatus struct {
 	MemoryMiB    int64          `json:"memoryMiB"`
 	UsedMiB      int64          `json:"usedMiB"`
 	Volumes      int            `json:"volumes"`
+	NATGateways  int            `json:"natGateways"`
 	Instances    []HostInstance `json:"instances"`
 }
 

@@ -25,6 +25,7 @@ type InstanceChange struct {
 	NoRecovery       *bool
 	HostnameType     *string // see network.Attach
 	ResourceNameA    *bool
+	ResourceNameAAAA *bool
 }
 
 // Modify changes attributes of an instance. Attributes of the virtual hardware can change only while the instance is
@@ -79,10 +80,10 @@ func notStopped(i *records.Instance) error {
 // modifyHostname changes the private DNS names of an instance. A guest learns its host name when it boots, so the type
 // of that name can change only while the instance is stopped.
 func modifyHostname(tx *records.Tx, i *records.Instance, c *InstanceChange) error {
-	if c.HostnameType == nil && c.ResourceNameA == nil {
+	if c.HostnameType == nil && c.ResourceNameA == nil && c.ResourceNameAAAA == nil {
 		return nil
 	}
-	renamed, err := tx.Network().SetHostname(i.Interface, c.HostnameType, c.ResourceNameA)
+	renamed, err := tx.Network().SetHostname(i.Interface, c.HostnameType, c.ResourceNameA, c.ResourceNameAAAA)
 	if renamed && i.State != records.Stopped {
 		return notStopped(i)
 	}

@@ -42,6 +42,7 @@ type RunInput struct {
 	NoRecovery       bool
 	HostnameType     string // see network.Attach
 	ResourceNameA    *bool
+	ResourceNameAAAA *bool
 	Monitoring       bool
 	EBSOptimized     bool
 	CPUCredits       string
@@ -275,7 +276,8 @@ func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput) error {
 		r := &in.Interfaces[n]
 		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard,
 			DeleteOnTermination: !r.Keep && r.Existing == "",
-			HostnameType:        in.HostnameType, ResourceNameA: in.ResourceNameA}
+			HostnameType:        in.HostnameType, ResourceNameA: in.ResourceNameA,
+			ResourceNameAAAA: in.ResourceNameAAAA}
 		var eni *network.Interface
 		var err error
 		if r.Existing != "" {

@@ -63,7 +63,7 @@ func (in *RunInput) checkInterfaces() error {
 				r.DeviceIndex)
 		}
 		at[r.DeviceIndex] = true
-		if in.Max > 1 && (r.Existing != "" || r.Private.IsValid() || len(r.Secondary) > 0) {
+		if in.Max > 1 && (r.Existing != "" || r.Private.IsValid() || len(r.Secondary) > 0 || r.Extra.Named()) {
 			return records.InvalidCombinationf("An existing network interface or a private address cannot be " +
 				"specified when more than one instance is launched.")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
@@ -186,6 +187,13 @@ func (a *Authorizer) AddVPC(k Keys, account, vpc string) {
 	}
 }
 
+// AddPeering adds the keys of a VPC peering connection.
+func (a *Authorizer) AddPeering(k Keys, p *network.Peering) {
+	k.Set("vpcpeeringconnectionid", p.ID)
+	k.Set("requestervpc", a.ARN(p.Account, "vpc", p.VPC))
+	k.Set("acceptervpc", a.ARN(p.PeerAccount, "vpc", p.PeerVPC))
+}
+
 func (a *Authorizer) describeNetworkResource(account string, r *Resource) {
 	nets, k := a.cfg.Network, r.Keys
 	switch r.Type {
@@ -215,6 +223,13 @@ func (a *Authorizer) describeNetworkResource(account string, r *Resource) {
 			k.Set(strings.ReplaceAll(r.Type, "-", "")+"id", r.ID)
 			a.AddVPC(k, account, a.vpcOfTable(account, r.ID))
 		}
+	case "vpc-peering-connection":
+		if p := nets.Peerings.Get(account, r.ID); p != nil {
+			a.AddPeering(k, p)
+		}
+	case "vpc-endpoint":
+		k.Set("vpceservicename", nets.Endpoints.ServiceName())
+		k.Set("vpceserviceowner", "amazon")
 	case "elastic-ip":
 		k.Set("domain", "vpc")
 		for _, e := range nets.ElasticIPs(account) {

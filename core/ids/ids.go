@@ -68,6 +68,7 @@ const (
 	EgressOnlyGateway     Kind = "eigw"
 	Peering               Kind = "pcx"
 	VPCEndpoint           Kind = "vpce"
+	CIDRReservation       Kind = "scr"
 )
 
 // The number of digits after the dash.

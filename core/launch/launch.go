@@ -199,9 +199,10 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 		if p.members()["NetworkInterface"] == nil {
 			// what the request says about the instance applies to this interface
 			p[primary+".DeviceIndex"] = "0"
-			for _, name := range []string{"SubnetId", "SecurityGroupId", "PrivateIpAddress"} {
+			for _, name := range []string{"SubnetId", "SecurityGroupId", "PrivateIpAddress", "Ipv6AddressCount"} {
 				p.Put(primary+"."+name, p.Take(name))
 			}
+			p.Put(primary+".Ipv6Addresses", p.Take("Ipv6Address"))
 		}
 		break
 	}

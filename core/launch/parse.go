@@ -30,6 +30,7 @@ func (s *Service) parse(l *Launch) error {
 	in.NoRecovery = r.member("MaintenanceOptions").text("AutoRecovery") == "disabled"
 	dns := r.member("PrivateDnsNameOptions")
 	in.HostnameType, in.ResourceNameA = dns.text("HostnameType"), dns.optionalBool("EnableResourceNameDnsARecord")
+	in.ResourceNameAAAA = dns.optionalBool("EnableResourceNameDnsAAAARecord")
 
 	var err error
 	placement := r.member("Placement")
@@ -92,21 +93,15 @@ func refuseUnsupported(r *reader) {
 	refuse(tenancy != "default", "The tenancy %s is not built; hosts are shared.", errs.Clip(tenancy))
 	refuse(placement.has("HostId", "Affinity", "HostResourceGroupArn", "SpreadDomain"),
 		"Dedicated hosts are not built.")
-	refuse(r.int("Ipv6AddressCount") != 0, noIPv6)
-	refuse(r.has("Ipv6Address"), noIPv6)
-	refuse(r.bool("EnablePrimaryIpv6"), noIPv6)
 	refuse(r.has("KernelId", "RamdiskId"), "Kernels and RAM disks beside those of the image are not built.")
 	refuse(r.has("ElasticGpuSpecification", "ElasticInferenceAccelerator"), "Accelerators are not built.")
 	refuse(reservation.has("CapacityReservationTarget"), "Capacity reservations are not built.")
 	reservation.has("CapacityReservationPreference") // there is no reservation to prefer or to avoid
 	refuse(r.has("LicenseSpecification"), "License configurations are not built.")
 	refuse(r.member("EnclaveOptions").bool("Enabled"), "Enclaves are not built.")
-	refuse(r.member("PrivateDnsNameOptions").bool("EnableResourceNameDnsAAAARecord"), noIPv6)
 	refuse(r.has("AdditionalInfo"), "AdditionalInfo is reserved.")
 	r.member("NetworkPerformanceOptions").allow("BandwidthWeighting", "default")
 }
-
-const noIPv6 = "IPv6 is not built yet."
 
 func readCPUOptions(r *reader) compute.CPUChange {
 	r.allow("NestedVirtualization", "disabled")

@@ -53,6 +53,7 @@ func readInterfaces(r *reader) (all []compute.InterfaceRequest, listed bool) {
 		Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), GroupNames: r.texts("SecurityGroup"),
 	}
 	r.fail(cmp.Or(ids.Require(ids.SecurityGroup, only.Groups...), requireOptionalID(ids.Subnet, only.Subnet)))
+	only.Extra, only.PrimaryIPv6 = readExtraAddresses(r, "Ipv6Address"), r.bool("EnablePrimaryIpv6")
 	items := r.list("NetworkInterface")
 	if len(items) == 0 {
 		if len(only.GroupNames) > 0 && only.Subnet != "" {
@@ -67,11 +68,17 @@ func readInterfaces(r *reader) (all []compute.InterfaceRequest, listed bool) {
 		r.fail(invalidCombination(both, "subnet ID"))
 	case len(only.Groups)+len(only.GroupNames) > 0:
 		r.fail(invalidCombination(both, "security groups"))
+	case !only.Extra.Empty():
+		r.fail(invalidCombination(both, "IPv6 address"))
 	case hasAddress:
 		r.fail(invalidCombination(both, "private IP address"))
 	}
 	for _, item := range items {
 		all = append(all, readInterface(item, len(items)))
+	}
+	all[0].PrimaryIPv6 = all[0].PrimaryIPv6 || only.PrimaryIPv6
+	if only.PrimaryIPv6 && all[0].Existing != "" {
+		r.fail(invalidCombination(both, "primary IPv6 address"))
 	}
 	return all, true
 }
@@ -89,6 +96,7 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 		InterfaceSpec: network.InterfaceSpec{
 			Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), Description: r.text("Description"),
 			AutoPublic: r.optionalBool("AssociatePublicIpAddress"), SecondaryN: r.int("SecondaryPrivateIpAddressCount"),
+			Extra: readExtraAddresses(r, "Ipv6Addresses"), PrimaryIPv6: r.bool("PrimaryIpv6"),
 		},
 	}
 	if n.AutoPublic != nil && (n.Existing != "" || total > 1) {
@@ -96,7 +104,8 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 			"multiple network interfaces or an existing one."))
 	}
 	if n.Existing != "" {
-		if r.has("PrivateIpAddress", "PrivateIpAddresses") || n.Subnet != "" || len(n.Groups) > 0 {
+		if r.has("PrivateIpAddress", "PrivateIpAddresses") || n.Subnet != "" || len(n.Groups) > 0 ||
+			!n.Extra.Empty() || n.PrimaryIPv6 {
 			r.fail(invalidCombination(
 				"A network interface may not specify both a network interface ID and a subnet, a group or an address"))
 		}
@@ -122,15 +131,24 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 	return n
 }
 
+// readExtraAddresses reads IPv6 addresses, whose list has the given name, and delegated prefixes.
+func readExtraAddresses(r *reader, addresses string) network.ExtraAddresses {
+	texts := func(list, member string) (all []string) {
+		for _, item := range r.list(list) {
+			item.allow("IsPrimaryIpv6", "false")
+			all = append(all, item.text(member))
+		}
+		return all
+	}
+	x, err := network.ParseExtraAddresses(texts(addresses, "Ipv6Address"), texts("Ipv4Prefix", "Ipv4Prefix"),
+		texts("Ipv6Prefix", "Ipv6Prefix"))
+	r.fail(err)
+	x.IPv6Count = r.optionalInt("Ipv6AddressCount")
+	x.IPv4PrefixCount, x.IPv6PrefixCount = r.int("Ipv4PrefixCount"), r.int("Ipv6PrefixCount")
+	return x
+}
+
 func refuseUnsupportedInterface(r *reader) {
-	addresses, prefixes := r.int("Ipv6AddressCount"), r.int("Ipv6PrefixCount")
-	ipv6 := r.has("Ipv6Addresses", "Ipv6Prefix")
-	if r.bool("PrimaryIpv6") || ipv6 || addresses != 0 || prefixes != 0 {
-		r.fail(unsupported(noIPv6))
-	}
-	if count := r.int("Ipv4PrefixCount"); r.has("Ipv4Prefix") || count != 0 {
-		r.fail(unsupported("Prefixes of interfaces are not built."))
-	}
 	carrier := r.bool("AssociateCarrierIpAddress")
 	if r.has("EnaSrdSpecification", "ConnectionTrackingSpecification") || carrier {
 		r.fail(unsupported("Carrier addresses, ENA Express and settings of connection tracking are not built."))

@@ -78,18 +78,6 @@ func (s *Service) DeleteACL(ctx context.Context, account, id string) error {
 	})
 }
 
-// AllowsAll reports whether the first entry of each direction allows every packet. These networks have no IPv6 packets.
-func (a *ACL) AllowsAll() bool {
-	for _, egress := range []bool{false, true} {
-		// sorted by number
-		at := slices.IndexFunc(a.Entries, func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is4() })
-		if at < 0 || !a.Entries[at].Allow || a.Entries[at].Protocol != Any || a.Entries[at].CIDR != anywhere4() {
-			return false
-		}
-	}
-	return true
-}
-
 // maxACLNumber is the highest number of an entry. The implied deny comes after it.
 const maxACLNumber = 32766
 
@@ -111,6 +99,12 @@ func (s *Service) editACL(
 		entries, err := edit(a, at)
 		if err != nil {
 			return err
+		}
+		for _, ipv6 := range []bool{false, true} {
+			counts := func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is6() == ipv6 }
+			if countFunc(entries, counts) > max(s.limit.EntriesPerACL, countFunc(a.Entries, counts)) {
+				return exceeded(LimitACLEntries, "The maximum number of network ACL entries has been reached.").On(id)
+			}
 		}
 		slices.SortFunc(entries, func(a, b ACLEntry) int {
 			if a.Egress != b.Egress {
@@ -136,16 +130,6 @@ func (s *Service) CreateACLEntry(ctx context.Context, account, id string, e ACLE
 				return nil, errs.New(errs.Exists, ACLEntryExists,
 					"The network acl entry identified by %d already exists.",
 					e.Number).On(id)
-			}
-			n := 0
-			for i := range a.Entries {
-				if a.Entries[i].Egress == e.Egress {
-					n++
-				}
-			}
-			if n >= s.limit.EntriesPerACL {
-				return nil, exceeded(LimitACLEntries,
-					"The maximum number of network ACL entries has been reached.").On(id)
 			}
 			return append(slices.Clone(a.Entries), e), nil
 		})
@@ -216,7 +200,7 @@ type ACLEntrySpec struct {
 	Allow      bool
 	Protocol   string
 	CIDR       string
-	IPv6       bool // CIDR is an IPv6 range. The entry is stored but has no effect, because networks have no IPv6.
+	IPv6       bool // CIDR is an IPv6 range
 	From, To   *int
 	Type, Code *int
 }

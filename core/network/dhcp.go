@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -19,6 +20,7 @@ const (
 	optNTP     = "ntp-servers"
 	optWINS    = "netbios-name-servers"
 	optNode    = "netbios-node-type"
+	optLease   = "ipv6-address-preferred-lease-time" // seconds
 
 	// ProvidedDNS is the value of domain-name-servers that means the DNS resolver of the VPC.
 	ProvidedDNS = "AmazonProvidedDNS"
@@ -87,16 +89,22 @@ func checkOption(o DHCPOption) error {
 			return bad()
 		}
 	case optServers, optNTP, optWINS:
-		if len(o.Values) > 4 {
+		const most = 4 // of each address family
+		ipv6 := countFunc(o.Values, func(v string) bool { return strings.Contains(v, ":") })
+		if ipv6 > most || len(o.Values)-ipv6 > most || ipv6 > 0 && o.Key == optWINS {
 			return bad()
 		}
 		for _, v := range o.Values {
 			if o.Key == optServers && v == ProvidedDNS {
 				continue
 			}
-			if a, err := netip.ParseAddr(v); err != nil || !a.Is4() {
+			if a, err := netip.ParseAddr(v); err != nil || a.Is4In6() || a.Zone() != "" {
 				return bad()
 			}
+		}
+	case optLease:
+		if n, err := strconv.ParseUint(o.Values[0], 10, 31); err != nil || n < 140 || len(o.Values) != 1 {
+			return bad()
 		}
 	case optNode:
 		if len(o.Values) != 1 || !slices.Contains([]string{"1", "2", "4", "8"}, o.Values[0]) {
@@ -136,8 +144,8 @@ func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) err
 	})
 }
 
-// supported reports whether hosts support all options of the set.
-func (o *DHCPOptions) supported() bool {
+// basic reports whether hosts before kv.SeventhVersion support all options of the set.
+func (o *DHCPOptions) basic() bool {
 	return !slices.ContainsFunc(o.Options, func(o DHCPOption) bool {
 		return o.Key != optDomain && (o.Key != optServers || len(o.Values) != 1 || o.Values[0] != ProvidedDNS)
 	})
@@ -158,10 +166,8 @@ func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc str
 			if err != nil {
 				return err
 			}
-			if !o.supported() {
-				return errs.New(errs.NotImplemented, Unsupported,
-					"DHCP options other than domain-name and domain-name-servers=%s cannot be associated.",
-					ProvidedDNS).On(id)
+			if err := tx.requireUpgrade("This set of DHCP options"); err != nil && !o.basic() {
+				return err
 			}
 			c.DHCPOptions = id
 			tx.use(id, 1)

@@ -93,7 +93,6 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 	var assoc string
 	err := s.change(ctx, "network.AssociateAddress", account, func(tx *Tx) error {
 		st := tx.state()
-		assoc = ids.New(ids.AddressAssociation)
 		e, err := tx.ownAllocation(spec.Allocation)
 		if err != nil {
 			return err
@@ -109,12 +108,8 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 					spec.Private)
 			}
 		}
-		if st.inVPC.gateways.count(nic.VPC) == 0 {
-			return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", nic.VPC).On(nic.VPC)
-		}
-		if constraint.PublicAddress(e.Public, peek(tx, st.vpcs, nic.VPC).Blocks()) != nil {
-			return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public,
-				nic.VPC)
+		if err := tx.checkMappable(e, nic); err != nil {
+			return err
 		}
 		if e.Interface == nic.ID && e.Private == nic.Addresses[i].Private {
 			assoc = e.Association
@@ -125,7 +120,9 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 				return fail(AlreadyAssociated, "resource %s is already associated with associate-id %s",
 					spec.Allocation, e.Association).On(spec.Allocation)
 			}
-			tx.disassociate(e)
+			if err := tx.disassociate(e); err != nil {
+				return err
+			}
 			nic = peek(tx, st.interfaces, nic.ID) // disassociate may have changed this interface
 		}
 		c := nic.edit()
@@ -135,15 +132,37 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 				a.Association).On(nic.ID)
 		}
 		tx.dropPublic(c, a)
-		a.Public, a.Allocation, a.Association = e.Public, e.Allocation, assoc
-		tx.use(mappedIn(c.VPC), 1)
+		tx.mapAddress(e, c, a)
+		assoc = a.Association
 		update(tx, st.interfaces, c.ID, c)
-		ee := *e
-		ee.Association, ee.Interface, ee.Private = assoc, c.ID, a.Private
-		update(tx, st.elasticIPs, ee.Allocation, &ee)
 		return nil
 	})
 	return assoc, err
+}
+
+// checkMappable returns an error if the VPC of an interface cannot have an Elastic IP.
+func (tx *Tx) checkMappable(e *ElasticIP, nic *Interface) error {
+	st := tx.state()
+	for gateway := range st.inVPC.gateways.ids(nic.VPC) {
+		read(tx, st.gateways, gateway) // may be detached meanwhile
+	}
+	if st.inVPC.gateways.count(nic.VPC) == 0 {
+		return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", nic.VPC).On(nic.VPC)
+	}
+	if constraint.PublicAddress(e.Public, peek(tx, st.vpcs, nic.VPC).Blocks()) != nil {
+		return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public,
+			nic.VPC)
+	}
+	return nil
+}
+
+// mapAddress associates an Elastic IP with the address a of an interface. The caller writes the interface.
+func (tx *Tx) mapAddress(e *ElasticIP, nic *Interface, a *Address) {
+	a.Public, a.Allocation, a.Association = e.Public, e.Allocation, ids.New(ids.AddressAssociation)
+	tx.use(mappedIn(nic.VPC), 1)
+	c := *e
+	c.Association, c.Interface, c.Private = a.Association, nic.ID, a.Private
+	update(tx, tx.state().elasticIPs, c.Allocation, &c)
 }
 
 // associateTo returns the interface that spec refers to.
@@ -163,9 +182,12 @@ func (tx *Tx) associateTo(spec AssociateSpec) (*Interface, error) {
 }
 
 // disassociate removes an Elastic IP from its interface.
-func (tx *Tx) disassociate(e *ElasticIP) {
+func (tx *Tx) disassociate(e *ElasticIP) error {
 	st := tx.state()
 	if nic := read(tx, st.interfaces, e.Interface); nic != nil {
+		if err := nic.checkUnmanaged(); err != nil {
+			return err
+		}
 		c := nic.edit()
 		for i := range c.Addresses {
 			if c.Addresses[i].Allocation == e.Allocation {
@@ -174,6 +196,7 @@ func (tx *Tx) disassociate(e *ElasticIP) {
 		}
 		update(tx, st.interfaces, c.ID, c)
 	}
+	return nil
 }
 
 // DisassociateAddress removes the association of an Elastic IP.
@@ -186,7 +209,6 @@ func (s *Service) DisassociateAddress(ctx context.Context, account, assoc string
 		if e == nil || e.Account != account {
 			return ids.NotFound(ids.AddressAssociation, assoc)
 		}
-		tx.disassociate(e)
-		return nil
+		return tx.disassociate(e)
 	})
 }

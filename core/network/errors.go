@@ -44,3 +44,13 @@ func dependency(id, noun string) error {
 	return errs.New(errs.Conflict, DependencyViolation, "The %s '%s' has dependencies and cannot be deleted.", noun,
 		id).On(id)
 }
+
+// unsupported returns an error with the code UnsupportedOperation.
+func unsupported(msg string, args ...any) error {
+	return errs.New(errs.NotImplemented, Unsupported, msg, args...)
+}
+
+// combination returns an error with the code InvalidParameterCombination.
+func combination(msg string, args ...any) error {
+	return errs.New(errs.Invalid, InvalidCombination, msg, args...)
+}

@@ -1,9 +1,13 @@
 package network
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
@@ -115,5 +119,53 @@ func (s *Service) DeleteGateway(ctx context.Context, account, id string) error {
 		tx.count(quotaOf(account, quotaGateways), -1)
 		tx.untag(id)
 		return nil
+	})
+}
+
+func egressOnlyTable(st *state) *table[Gateway] { return st.egressOnly }
+
+// Gateways returns the egress-only internet gateways of an account.
+func (s IPv6Service) Gateways(account string) []*Gateway {
+	return listOwned(s.net, account, egressOnlyTable)
+}
+
+func (st *state) hasEgressOnlyGateway(v *VPC) bool {
+	return slices.ContainsFunc(st.egressOnly.of(v.Account), func(g *Gateway) bool { return g.VPC == v.ID })
+}
+
+// CreateGateway creates an egress-only internet gateway. A VPC has at most one.
+func (s IPv6Service) CreateGateway(
+	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,
+) (*Gateway, error) {
+	const op = "network.CreateEgressOnlyGateway"
+	id, err := s.net.createIdempotent(ctx, op, account, tok, func(tx *Tx) (string, error) {
+		st := tx.state()
+		v, err := tx.ownVPC(vpc)
+		if err := cmp.Or(err, tx.requireUpgrade("An egress-only internet gateway")); err != nil {
+			return "", err
+		}
+		if st.hasEgressOnlyGateway(v) {
+			return "", exceeded("EgressOnlyInternetGatewayLimitExceeded",
+				"Network %s already has an egress-only internet gateway.", vpc)
+		}
+		g := &Gateway{ID: ids.New(ids.EgressOnlyGateway), Account: account, VPC: vpc, Created: tx.now}
+		touch(tx, st.vpcs, vpc)
+		create(tx, st.egressOnly, g.ID, g)
+		tx.tag(g.ID, tagged)
+		return g.ID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return created(s.net, id, egressOnlyTable)
+}
+
+// DeleteGateway deletes an egress-only internet gateway. Routes to the gateway become black holes.
+func (s IPv6Service) DeleteGateway(ctx context.Context, account, id string) error {
+	return s.net.change(ctx, "network.DeleteEgressOnlyGateway", account, func(tx *Tx) error {
+		_, err := getOwned(tx, tx.state().egressOnly, id, read)
+		drop(tx, tx.state().egressOnly, id)
+		tx.untag(id)
+		return err
 	})
 }

@@ -69,6 +69,9 @@ func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpe
 		}
 		g = &Group{ID: ids.New(ids.SecurityGroup), Account: account, VPC: vpc.ID, Name: spec.Name,
 			Description: spec.Description, Rules: []Rule{newEgress()}, Created: tx.now}
+		if len(vpc.IPv6) > 0 {
+			g.Rules = append(g.Rules, newIPv6Egress())
+		}
 		tx.use(id, 1)
 		tx.createGroupRows(g)
 		tx.tag(g.ID, spec.Tags)
@@ -144,13 +147,13 @@ func (tx *Tx) dropGroup(g *Group) {
 // reverse.
 func (tx *Tx) addRule(g *Group, r *Rule) {
 	create(tx, tx.state().rules, r.ID, &holderRecord{ID: g.ID})
-	tx.refer(g.ID, r.Group, 1)
+	tx.refer(g.ID, r, 1)
 }
 
 func (tx *Tx) dropRule(g *Group, r *Rule) {
 	drop(tx, tx.state().rules, r.ID)
 	tx.untag(r.ID)
-	tx.refer(g.ID, r.Group, -1)
+	tx.refer(g.ID, r, -1)
 }
 
 // createGroupRows creates a security group. The caller has validated it.
@@ -162,10 +165,10 @@ func (tx *Tx) createGroupRows(g *Group) {
 	}
 }
 
-// refer adds n to the number of references from rules of one group to another group.
-func (tx *Tx) refer(from, to string, n int64) {
-	if to != "" && to != from {
-		tx.use(to, n)
+// refer adds n to the number of references from rules of one group to another group of its VPC.
+func (tx *Tx) refer(from string, r *Rule, n int64) {
+	if r.Group != "" && r.Group != from && r.GroupVPC == "" {
+		tx.use(r.Group, n)
 	}
 }
 
@@ -189,6 +192,9 @@ func (s *Service) Authorize(
 			if err != nil {
 				return err
 			}
+			if tx.state().isStale(g, &r) {
+				return ids.NotFound(ids.SecurityGroup, r.Group)
+			}
 			r.ID = ids.New(ids.SecurityGroupRule)
 			if slices.ContainsFunc(added, func(o Rule) bool { return o.same(&r) }) {
 				return invalid("The same permission must not appear multiple times")
@@ -208,12 +214,11 @@ func (s *Service) Authorize(
 
 // putRules replaces the rules of a group.
 func (tx *Tx) putRules(g *Group, rules []Rule) error {
-	counts := map[[2]bool]int{}
+	if tx.ruleLoad(rules).exceeds(tx.s.limit.RulesPerGroup, tx.ruleLoad(g.Rules)) {
+		return exceeded(LimitRules, "The maximum number of rules per security group has been reached.").On(g.ID)
+	}
 	for i := range rules {
-		f := rules[i].family()
-		if counts[f]++; counts[f] > tx.s.limit.RulesPerGroup && len(rules) > len(g.Rules) {
-			return exceeded(LimitRules, "The maximum number of rules per security group has been reached.").On(g.ID)
-		}
+		tx.referToList(g.ID, rules[i].PrefixList)
 	}
 	c := *g
 	c.Rules = rules
@@ -290,8 +295,8 @@ func (s *Service) ModifyRules(ctx context.Context, account, id string, changes [
 			if err != nil {
 				return err
 			}
-			tx.refer(g.ID, rules[at].Group, -1)
-			tx.refer(g.ID, r.Group, 1)
+			tx.refer(g.ID, &rules[at], -1)
+			tx.refer(g.ID, &r, 1)
 			r.ID = c.Rule
 			rules[at] = r
 		}

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -69,6 +70,7 @@ type InterfaceChange struct {
 	Groups              []string // security group ids
 	Description         *string
 	SourceDestCheck     *bool
+	PrimaryIPv6         *bool
 	Attachment          string // required with DeleteOnTermination
 	DeleteOnTermination *bool
 }
@@ -103,6 +105,9 @@ func (s *Service) ModifyInterface(ctx context.Context, account, id string, ch In
 			c.Description = *ch.Description
 		}
 		set(&c.SourceDestCheck, ch.SourceDestCheck)
+		if err := c.setPrimaryIPv6(*cmp.Or(ch.PrimaryIPv6, &c.PrimaryIPv6)); err != nil {
+			return err
+		}
 		if ch.DeleteOnTermination != nil {
 			switch {
 			case ch.Attachment == "":
@@ -134,9 +139,8 @@ func (s *Service) AssignAddresses(
 		if sub == nil {
 			return ids.NotFound(ids.Subnet, nic.Subnet)
 		}
-		if len(nic.Addresses)+len(named)+n > s.limit.AddressesPerNIC {
-			return exceeded(LimitPrivateAddresses, "Number of private addresses will exceed limit of %d.",
-				s.limit.AddressesPerNIC)
+		if err := tx.checkAddressQuota(nic, false, len(named)+n); err != nil {
+			return err
 		}
 		c := nic.edit()
 		for _, a := range slices.Concat(named, make([]netip.Addr, n)) {
@@ -166,7 +170,7 @@ func (s *Service) AssignAddresses(
 func (tx *Tx) moveAddressFrom(id string, a netip.Addr) error {
 	st := tx.state()
 	nic := read(tx, st.interfaces, id)
-	if nic == nil || nic.Account != tx.account || nic.Addresses[0].Private == a {
+	if nic == nil || nic.Account != tx.account || nic.NATGateway != "" || nic.Addresses[0].Private == a {
 		return fail(AddressInUse, "Address %s is in use.", a)
 	}
 	c := nic.edit()
@@ -181,13 +185,19 @@ func (tx *Tx) moveAddressFrom(id string, a netip.Addr) error {
 	return nil
 }
 
-// UnassignAddresses removes secondary private addresses from an interface.
-func (s *Service) UnassignAddresses(ctx context.Context, account, id string, named []netip.Addr) error {
+// UnassignAddresses removes secondary private addresses, IPv6 addresses and delegated prefixes from an interface.
+func (s *Service) UnassignAddresses(
+	ctx context.Context, account, id string, named []netip.Addr, prefixes ...netip.Prefix,
+) error {
 	return s.change(ctx, "network.UnassignAddresses", account, func(tx *Tx) error {
-		if _, err := tx.ownInterface(id); err != nil {
+		nic, err := tx.ownInterface(id)
+		if err != nil {
 			return err
 		}
-		for _, a := range named {
+		if err := tx.unassignExtra(nic, slices.DeleteFunc(slices.Clone(named), netip.Addr.Is4), prefixes); err != nil {
+			return err
+		}
+		for _, a := range slices.DeleteFunc(slices.Clone(named), netip.Addr.Is6) {
 			nic := peek(tx, tx.state().interfaces, id)
 			i := slices.IndexFunc(nic.Addresses, func(have Address) bool { return have.Private == a })
 			switch {

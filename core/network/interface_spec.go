@@ -18,6 +18,8 @@ type InterfaceSpec struct {
 	Private     netip.Addr   // the primary address; invalid means any free one
 	Secondary   []netip.Addr // secondary addresses
 	SecondaryN  int          // number of secondary addresses to choose
+	Extra       ExtraAddresses
+	PrimaryIPv6 bool
 	Description string
 	Requester   string // the requester id; empty for the interfaces that a launch makes
 	// AutoPublic says whether the interface gets a public address while its instance runs. Nil means that the subnet's
@@ -37,6 +39,7 @@ type Attach struct {
 	DeleteOnTermination bool
 	HostnameType        string // ip-name or resource-name; empty means that the subnet decides
 	ResourceNameA       *bool  // nil means that the subnet decides
+	ResourceNameAAAA    *bool  // the same
 }
 
 // ResourceName is the host name type for names that contain the instance id.

@@ -27,6 +27,13 @@ func (tx *Tx) createInterface(spec InterfaceSpec) (*Interface, error) {
 	if err != nil {
 		return nil, err
 	}
+	if x := &spec.Extra; sub.AssignIPv6 && x.IPv6Count == nil && len(x.IPv6) == 0 {
+		x.IPv6Count = new(1)
+	}
+	return tx.createInterfaceRows(sub, groups, spec)
+}
+
+func (tx *Tx) createInterfaceRows(sub *Subnet, groups []string, spec InterfaceSpec) (_ *Interface, err error) {
 	st := tx.state()
 	if err := tx.quota(tx.account, quotaInterfaces, st.interfaces.byAccount.count(tx.account), tx.s.limit.Interfaces,
 		LimitInterfaces,
@@ -45,7 +52,14 @@ func (tx *Tx) createInterface(spec InterfaceSpec) (*Interface, error) {
 	case spec.AutoPublic != nil:
 		nic.AutoPublic = *spec.AutoPublic
 	}
+	// Prefixes come first, because an address that is chosen at random could break up the last free prefix.
+	if err := tx.assignExtra(sub, nic, spec.Extra, append([]netip.Addr{spec.Private}, spec.Secondary...)); err != nil {
+		return nil, err
+	}
 	if nic.Addresses, err = tx.takeAddresses(sub, nic.ID, spec.Private, spec.Secondary, spec.SecondaryN); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(tx.checkAddressQuota(nic, false, 0), nic.setPrimaryIPv6(spec.PrimaryIPv6)); err != nil {
 		return nil, err
 	}
 	tx.use(sub.ID, 1)
@@ -96,20 +110,21 @@ func (tx *Tx) takeAddresses(sub *Subnet, nic string, primary netip.Addr, more []
 	return out, nil
 }
 
+// isTaken reports whether an address of a subnet has a row.
+func (tx *Tx) isTaken(sub *Subnet, a netip.Addr) bool {
+	return peek(tx, tx.state().private, privateName(sub.ID, a)) != nil
+}
+
 // takePrivate assigns the address a of a subnet, or any free one if a is invalid.
 func (tx *Tx) takePrivate(sub *Subnet, nic string, a netip.Addr) (netip.Addr, error) {
 	st := tx.state()
-	taken := func(a netip.Addr) bool {
-		if r := tx.rows[string(rowKey(tagPrivate, privateName(sub.ID, a)))]; r != nil && r.write != writeNone {
-			return r.write == writePut
-		}
-		_, ok := st.used[sub.ID][a]
-		return ok
-	}
+	taken := func(a netip.Addr) bool { return tx.isTaken(sub, a) }
 	switch {
 	case !a.IsValid():
+		reservations := st.reservationsOf(sub.ID)
+		unavailable := func(a netip.Addr) bool { return taken(a) || reservations.contain(a) }
 		var ok bool
-		if a, ok = tx.s.private.pick(sub.CIDR, reservedLow, reservedHigh, taken); !ok {
+		if a, ok = tx.s.private.pick(sub.CIDR, reservedLow, reservedHigh, unavailable); !ok {
 			return a, exceeded(NoFreeAddress,
 				"The specified subnet does not have enough free addresses to satisfy the request.")
 		}
@@ -124,7 +139,7 @@ func (tx *Tx) takePrivate(sub *Subnet, nic string, a netip.Addr) (netip.Addr, er
 	return a, nil
 }
 
-// ownInterface returns an interface of the account. The commit fails if the interface changes meanwhile.
+// ownInterface returns an interface that the account may change. The commit fails if the interface changes meanwhile.
 func (tx *Tx) ownInterface(id string) (*Interface, error) {
 	if err := checkID(ids.NetworkInterface, id); err != nil {
 		return nil, err
@@ -133,7 +148,7 @@ func (tx *Tx) ownInterface(id string) (*Interface, error) {
 	if nic == nil || nic.Account != tx.account {
 		return nil, ids.NotFound(ids.NetworkInterface, id)
 	}
-	return nic, nil
+	return nic, nic.checkUnmanaged()
 }
 
 // edit returns a copy of an interface, which the caller may change and pass to update.
@@ -141,6 +156,7 @@ func (n *Interface) edit() *Interface {
 	c := *n
 	c.Addresses = slices.Clone(n.Addresses)
 	c.Groups = slices.Clone(n.Groups)
+	c.IPv6, c.Prefixes = slices.Clone(n.IPv6), slices.Clone(n.Prefixes)
 	if n.Attachment != nil {
 		a := *n.Attachment
 		c.Attachment = &a
@@ -185,6 +201,10 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 		if a.ResourceNameA != nil {
 			nic.Attachment.ResourceNameA = *a.ResourceNameA
 		}
+		nic.Attachment.ResourceNameAAAA = *cmp.Or(a.ResourceNameAAAA, &sub.ResourceNameAAAA)
+		if nic.Attachment.ResourceNameAAAA && sub.IPv6 == nil {
+			return nil, noIPv6Block(sub.ID)
+		}
 	}
 	if err := tx.takeAutoPublic(nic); err != nil {
 		return nil, err
@@ -195,7 +215,7 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 
 // SetHostname changes what [Attach] has set for the names of an instance's primary interface. Nil values stay as they
 // are. renamed reports whether the host name has changed.
-func (tx *Tx) SetHostname(eni string, hostnameType *string, resourceNameA *bool) (renamed bool, err error) {
+func (tx *Tx) SetHostname(eni string, hostnameType *string, recordA, recordAAAA *bool) (renamed bool, err error) {
 	err = tx.locked(func() error {
 		nic, err := tx.ownInterface(eni)
 		if err != nil {
@@ -208,7 +228,11 @@ func (tx *Tx) SetHostname(eni string, hostnameType *string, resourceNameA *bool)
 		if hostnameType != nil {
 			c.Attachment.ResourceName = *hostnameType == ResourceName
 		}
-		set(&c.Attachment.ResourceNameA, resourceNameA)
+		set(&c.Attachment.ResourceNameA, recordA)
+		set(&c.Attachment.ResourceNameAAAA, recordAAAA)
+		if recordAAAA != nil && *recordAAAA && peek(tx, tx.state().subnets, c.Subnet).IPv6 == nil {
+			return noIPv6Block(c.Subnet)
+		}
 		renamed = c.Attachment.ResourceName != nic.Attachment.ResourceName
 		update(tx, tx.state().interfaces, eni, c)
 		return nil
@@ -333,6 +357,7 @@ func (tx *Tx) deleteInterface(nic *Interface) {
 		tx.dropPublic(c, &c.Addresses[i])
 		drop(tx, st.private, privateName(c.Subnet, c.Addresses[i].Private))
 	}
+	tx.releaseExtra(c.Subnet, c.IPv6, c.Prefixes)
 	drop(tx, st.interfaces, c.ID)
 	tx.use(c.Subnet, -1)
 	for _, g := range c.Groups {

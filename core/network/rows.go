@@ -14,26 +14,29 @@ const rowPrefix = "net."
 
 // The tags of rows.
 const (
-	tagVPC        = 'v'
-	tagSubnet     = 's'
-	tagGroup      = 'g'
-	tagInterface  = 'e'
-	tagTable      = 'r'
-	tagGateway    = 'w'
-	tagACL        = 'l'
-	tagDHCP       = 'o'
-	tagElasticIP  = 'a'
-	tagNAT        = 'N'
-	tagEgressOnly = 'W'
-	tagPeering    = 'P'
-	tagEndpoint   = 'E'
-	tagPrefixList = 'L'
-	tagDefaults   = 'd' // account -> its default VPC
-	tagPrivate    = 'i' // subnet, address -> interface
-	tagPublic     = 'p' // address -> interface or allocation
-	tagName       = 'n' // VPC, group name -> group
-	tagRule       = 'u' // rule -> the group that contains it
-	tagCounter    = 'c' // name of a counter -> a number, not a record
+	tagVPC         = 'v'
+	tagSubnet      = 's'
+	tagGroup       = 'g'
+	tagInterface   = 'e'
+	tagTable       = 'r'
+	tagGateway     = 'w'
+	tagACL         = 'l'
+	tagDHCP        = 'o'
+	tagElasticIP   = 'a'
+	tagNAT         = 'N'
+	tagEgressOnly  = 'W'
+	tagPeering     = 'P'
+	tagEndpoint    = 'E'
+	tagPrefixList  = 'L'
+	tagReservation = 'R'
+	tagListVersion = 'V' // prefix list, version -> the list as it was
+	tagIPv6Block   = 'x' // IPv6 block -> VPC
+	tagDefaults    = 'd' // account -> its default VPC
+	tagPrivate     = 'i' // subnet, address -> interface
+	tagPublic      = 'p' // address -> interface or allocation
+	tagName        = 'n' // VPC, group name -> group
+	tagRule        = 'u' // rule -> the group that contains it
+	tagCounter     = 'c' // name of a counter -> a number, not a record
 )
 
 func rowKey(tag byte, id string) []byte {
@@ -52,6 +55,8 @@ func Families() []controlstore.Family {
 	// The pool limits the public addresses, and an account has one row of defaults.
 	return append(controlstore.Unowned(prefix(tagPublic), prefix(tagDefaults), prefix(tagCounter)),
 		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
+		controlstore.Family{Prefix: prefix(tagEndpoint), Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
+		heldBy(tagIPv6Block, tagVPC),
 		heldBy(tagPrivate, tagInterface), heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
 }
 

@@ -28,7 +28,8 @@ type RuleSpec struct {
 	IPv6       string
 	Group      string
 	GroupName  string
-	Owner      string // the account of the group; empty means the caller's
+	Owner      string // the account of the group; optional
+	Peering    string // that leads to the group; optional
 	PrefixList string
 	// Description is nil if the request has none.
 	Description *string
@@ -148,9 +149,10 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	case spec.IPv6 != "":
 		r.CIDR, err = ruleCIDR(spec.IPv6, true)
 	case spec.Group != "" || spec.GroupName != "":
-		r.Group, err = tx.peer(g, spec)
+		err = tx.setPeerGroup(g, &r, spec)
 	case spec.PrefixList != "":
-		err = ids.NotFound(ids.PrefixList, spec.PrefixList)
+		r.PrefixList = spec.PrefixList
+		_, err = tx.usableList(r.PrefixList)
 	default:
 		err = errs.New(errs.Invalid, MissingParameter,
 			"The request must contain a source or destination: cidrIp, cidrIpv6, groupId or prefixListId")
@@ -158,46 +160,67 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	return r, err
 }
 
-// peer returns the id of the group that a rule of g refers to.
-func (tx *Tx) peer(g *Group, spec *RuleSpec) (string, error) {
+// setPeerGroup looks up the group that the rule r of g refers to. It also accepts the group of a stale rule of g, so
+// that such a rule can be revoked.
+func (tx *Tx) setPeerGroup(g *Group, r *Rule, spec *RuleSpec) error {
 	st := tx.state()
-	id := spec.Group
-	if id == "" {
+	if spec.Peering != "" && !st.peerings.get(spec.Peering).visibleTo(tx.account) {
+		return ids.NotFound(ids.Peering, errs.Clip(spec.Peering))
+	}
+	if r.Group = spec.Group; r.Group == "" {
 		h := peek(tx, st.names, groupName(g.VPC, spec.GroupName))
 		if h == nil {
-			return "", ids.NotFound(ids.SecurityGroup, spec.GroupName)
+			return ids.NotFound(ids.SecurityGroup, spec.GroupName)
 		}
-		id = h.ID
+		r.Group = h.ID
 	}
-	if err := checkID(ids.SecurityGroup, id); err != nil {
-		return "", err
+	owner := spec.Owner
+	if account, id, ok := strings.Cut(r.Group, "/"); ok && owner == "" {
+		owner, r.Group = account, id
 	}
-	if id == g.ID {
-		return id, nil
+	if err := checkID(ids.SecurityGroup, r.Group); err != nil || r.Group == g.ID {
+		return err
 	}
-	other := require(tx, st.groups, id)
-	switch {
-	case other == nil || other.Account != tx.account || spec.Owner != "" && spec.Owner != other.Account:
-		return "", ids.NotFound(ids.SecurityGroup, id)
-	case other.VPC != g.VPC:
-		return "", errs.New(errs.NotFound, "InvalidGroup.NotFound",
-			"You have specified two resources that belong to different networks.").On(id)
+	for _, have := range g.Rules {
+		if have.Group == r.Group && st.isStale(g, &have) {
+			r.GroupVPC, r.GroupAccount = have.GroupVPC, have.GroupAccount
+			return nil
+		}
 	}
-	return id, nil
+	switch other := require(tx, st.groups, r.Group); {
+	case other == nil || owner != "" && owner != other.Account:
+	case other.VPC == g.VPC:
+		return nil
+	case st.peeringBetween(g.VPC, other.VPC) != nil:
+		r.GroupVPC, r.GroupAccount = other.VPC, other.Account
+		return nil
+	case other.Account == tx.account:
+		return errs.New(errs.NotFound, "InvalidGroup.NotFound",
+			"You have specified two resources that belong to different networks.").On(r.Group)
+	}
+	return ids.NotFound(ids.SecurityGroup, r.Group)
+}
+
+// IsStale reports whether a rule of g refers to a group of another VPC that is deleted or no longer peered.
+func (s PeeringService) IsStale(g *Group, r *Rule) bool {
+	s.net.mu.RLock()
+	defer s.net.mu.RUnlock()
+	return s.net.mu.state.isStale(g, r)
+}
+
+func (st *state) isStale(g *Group, r *Rule) bool {
+	return r.GroupVPC != "" && (st.groups.get(r.Group) == nil || st.peeringBetween(g.VPC, r.GroupVPC) == nil)
 }
 
 // Peer returns the peer of a rule as text.
 func (r *Rule) Peer() string {
-	if r.Group != "" {
-		return r.Group
-	}
-	return r.CIDR.String()
+	return cmp.Or(r.Group, r.PrefixList, r.CIDR.String())
 }
 
 // same reports whether two rules allow the same traffic. A group must not contain both.
 func (r *Rule) same(o *Rule) bool {
 	return r.Egress == o.Egress && r.Protocol == o.Protocol && r.From == o.From && r.To == o.To && r.CIDR == o.CIDR &&
-		r.Group == o.Group
+		r.Group == o.Group && r.PrefixList == o.PrefixList
 }
 
 // text returns a rule as EC2 writes it in error messages.
@@ -214,7 +237,3 @@ func (r *Rule) text() string {
 	}
 	return fmt.Sprintf("peer: %s, %s, ALLOW", r.Peer(), name)
 }
-
-// family returns the direction and the address family of a rule. Rules of different families count against different
-// quotas.
-func (r *Rule) family() [2]bool { return [2]bool{r.Egress, r.CIDR.IsValid() && r.CIDR.Addr().Is6()} }

@@ -22,6 +22,8 @@ type Config struct {
 	Zones  []Zone
 	// PublicPool lists the ranges of public addresses. The first and the last address of each range are not used.
 	PublicPool []netip.Prefix
+	// IPv6Pool is the range that the IPv6 blocks of VPCs come from. If it is the zero value, VPCs get none.
+	IPv6Pool netip.Prefix
 	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, unless
 	// AddressAsName makes each address its own name, which needs no resolver.
 	PublicDomain  string
@@ -48,10 +50,17 @@ type Limits struct {
 	ElasticIPs        int
 	Gateways          int
 	RouteTablesPerVPC int
-	RoutesPerTable    int
+	RoutesPerTable    int // per address family
 	ACLsPerVPC        int
-	EntriesPerACL     int // per direction
+	EntriesPerACL     int // per direction and address family
 	DHCPOptions       int
+
+	NATGatewaysPerZone    int
+	PeeringsPerVPC        int // active
+	PeeringRequests       int // that an account has made and that await acceptance
+	Endpoints             int
+	PrefixLists           int
+	ReservationsPerSubnet int
 }
 
 // DefaultLimits returns EC2's default quotas, except for interfaces, of which a private cloud may have more.
@@ -60,6 +69,8 @@ func DefaultLimits() Limits {
 		VPCs: 5, CIDRsPerVPC: 5, SubnetsPerVPC: 200, GroupsPerVPC: 2500, RulesPerGroup: 60, GroupsPerNIC: 5,
 		Interfaces: 10_000, AddressesPerNIC: 50, ElasticIPs: 5, Gateways: 5, RouteTablesPerVPC: 200,
 		RoutesPerTable: 500, ACLsPerVPC: 200, EntriesPerACL: 20, DHCPOptions: 100,
+		NATGatewaysPerZone: 5, PeeringsPerVPC: 50, PeeringRequests: 25, Endpoints: 20, PrefixLists: 100,
+		ReservationsPerSubnet: 100,
 	}
 }
 
@@ -83,6 +94,9 @@ func (c Config) Validate() error {
 			return fmt.Errorf("network: public pool %s overlaps another", p)
 		}
 	}
+	if c.IPv6Pool.IsValid() {
+		return CheckIPv6Pool(c.IPv6Pool)
+	}
 	return nil
 }
 
@@ -91,6 +105,13 @@ const maxZones = 16
 
 // Service manages the networks of the cloud. It is safe for concurrent use. Close it before its store.
 type Service struct {
+	NAT          NATService
+	Peerings     PeeringService
+	PrefixLists  PrefixListService
+	Endpoints    EndpointService
+	Reservations ReservationService
+	IPv6         IPv6Service
+
 	store kv.Store
 	log   *slog.Logger
 	conf  Config
@@ -118,6 +139,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
+	s.NAT.net, s.Peerings.net, s.PrefixLists.net, s.Endpoints.net, s.Reservations.net, s.IPv6.net = s, s, s, s, s, s
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
@@ -203,6 +225,13 @@ func lookUp[T any](s *Service, id string, t func(*state) *table[T]) *T {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return t(s.mu.state).get(id)
+}
+
+// listOwned returns the records of an account, sorted by id.
+func listOwned[T any](s *Service, account string, t func(*state) *table[T]) []*T {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return t(s.mu.state).of(account)
 }
 
 // Interface returns an interface of any account, or nil if there is none.

@@ -3,7 +3,9 @@ package network
 import (
 	"net/netip"
 
+	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -13,25 +15,28 @@ type state struct {
 	byTag  map[byte]anyTable     // all of the following
 	byKind map[ids.Kind]anyTable // only tables of resources
 
-	vpcs        *table[VPC]
-	subnets     *table[Subnet]
-	groups      *table[Group]
-	interfaces  *table[Interface]
-	tables      *table[RouteTable]
-	gateways    *table[Gateway]
-	acls        *table[ACL]
-	dhcps       *table[DHCPOptions]
-	elasticIPs  *table[ElasticIP]
-	nats        *table[NATGateway]
-	egressOnly  *table[Gateway]
-	peerings    *table[Peering]
-	endpoints   *table[Endpoint]
-	prefixLists *table[PrefixList]
-	defaults    *table[defaultsRecord]
-	private     *table[holderRecord]
-	public      *table[holderRecord]
-	names       *table[holderRecord]
-	rules       *table[holderRecord]
+	vpcs         *table[VPC]
+	subnets      *table[Subnet]
+	groups       *table[Group]
+	interfaces   *table[Interface]
+	tables       *table[RouteTable]
+	gateways     *table[Gateway]
+	acls         *table[ACL]
+	dhcps        *table[DHCPOptions]
+	elasticIPs   *table[ElasticIP]
+	nats         *table[NATGateway]
+	egressOnly   *table[Gateway]
+	peerings     *table[Peering]
+	endpoints    *table[Endpoint]
+	prefixLists  *table[PrefixList]
+	oldLists     *table[PrefixList]
+	reservations *table[Reservation]
+	ipv6Blocks   *table[holderRecord]
+	defaults     *table[defaultsRecord]
+	private      *table[holderRecord]
+	public       *table[holderRecord]
+	names        *table[holderRecord]
+	rules        *table[holderRecord]
 
 	inVPC struct { // VPC -> ids of what it contains
 		subnets, groups, interfaces, tables, gateways, acls index
@@ -46,12 +51,19 @@ type state struct {
 	peeringVNIs  index                            // digits of the id -> peerings
 	withTable    index                            // route table -> subnets that are explicitly associated with it
 	withACL      index                            // ACL -> subnets
-	routedTo     index                            // interface -> route tables with a route to it
+	routedTo     index                            // target -> route tables with a route to it
 	claims       index                            // host -> public addresses that it claims
 	released     map[string]bool                  // public addresses that have claims and no owner
 	attachments  map[string]string                // attachment -> its interface
 	associations map[string]string                // id of an association -> subnet, VPC or allocation
-	used         map[string]map[netip.Addr]string // subnet -> address -> interface
+	used         map[string]map[netip.Addr]string // subnet -> IPv4 address -> interface
+
+	peerReferrers    index                       // VPC, group of another VPC -> groups that refer to that group
+	usedIPv6         index                       // constraint.PrefixKey -> the rows of the addresses in that prefix
+	reservedIn       index                       // subnet -> reservations
+	listUsers        index                       // prefix list -> groups and route tables
+	offeredTo        index                       // account -> peerings that other accounts have requested
+	endpointPolicies map[string]*policy.Document // nil for a policy that cannot be parsed, which allows nothing
 }
 
 func newState() *state {
@@ -62,6 +74,8 @@ func newState() *state {
 		claims: index{}, released: map[string]bool{}, peeringVNIs: index{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}
+	st.usedIPv6, st.reservedIn, st.listUsers, st.offeredTo = index{}, index{}, index{}, index{}
+	st.peerReferrers, st.endpointPolicies = index{}, map[string]*policy.Document{}
 	in := &st.inVPC
 	in.subnets, in.groups, in.interfaces, in.tables, in.gateways, in.acls =
 		index{}, index{}, index{}, index{}, index{}, index{}
@@ -99,9 +113,16 @@ func newState() *state {
 		func(p *Peering, _ string) { st.indexPeering(p, index.add) },
 		func(p *Peering, _ string) { st.indexPeering(p, index.del) })
 	st.endpoints = newTable[Endpoint](st, ids.VPCEndpoint, tagEndpoint, func(e *Endpoint) string { return e.Account },
-		nil, nil)
+		func(e *Endpoint, id string) { st.endpointPolicies[id], _ = parseEndpointPolicy(e.Policy) },
+		func(_ *Endpoint, id string) { delete(st.endpointPolicies, id) })
 	st.prefixLists = newTable[PrefixList](st, ids.PrefixList, tagPrefixList,
 		func(l *PrefixList) string { return l.Account }, nil, nil)
+	st.oldLists = newTable[PrefixList](st, "", tagListVersion, nil, nil, nil)
+	st.reservations = newTable[Reservation](st, ids.CIDRReservation, tagReservation,
+		func(r *Reservation) string { return r.Account },
+		func(r *Reservation, id string) { st.reservedIn.add(r.Subnet, id) },
+		func(r *Reservation, id string) { st.reservedIn.del(r.Subnet, id) })
+	st.ipv6Blocks = newTable[holderRecord](st, "", tagIPv6Block, nil, nil, nil)
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)
 	st.private = newTable[holderRecord](st, "", tagPrivate, nil, st.linkPrivate, st.unlinkPrivate)
 	st.public = newTable[holderRecord](st, "", tagPublic, nil, st.linkPublic, st.unlinkPublic)
@@ -180,7 +201,10 @@ func (st *state) linkGroup(g *Group, id string) {
 	st.inVPC.groups.add(g.VPC, id)
 	for i := range g.Rules {
 		r := &g.Rules[i]
-		if r.Group != id {
+		st.listUsers.add(r.PrefixList, id)
+		if r.GroupVPC != "" {
+			st.peerReferrers.add(g.VPC+"/"+r.Group, id)
+		} else if r.Group != id {
 			st.referrers.add(r.Group, id)
 		}
 	}
@@ -190,6 +214,8 @@ func (st *state) unlinkGroup(g *Group, id string) {
 	st.inVPC.groups.del(g.VPC, id)
 	for i := range g.Rules {
 		r := &g.Rules[i]
+		st.listUsers.del(r.PrefixList, id)
+		st.peerReferrers.del(g.VPC+"/"+r.Group, id)
 		st.referrers.del(r.Group, id)
 	}
 }
@@ -221,19 +247,25 @@ func (st *state) unlinkInterface(i *Interface, id string) {
 func (st *state) linkTable(t *RouteTable, id string) {
 	st.inVPC.tables.add(t.VPC, id)
 	for _, r := range t.Routes {
-		st.routedTo.add(r.Interface, id)
+		st.routedTo.add(r.Target(), id)
+		st.listUsers.add(r.PrefixList, id)
 	}
 }
 
 func (st *state) unlinkTable(t *RouteTable, id string) {
 	st.inVPC.tables.del(t.VPC, id)
 	for _, r := range t.Routes {
-		st.routedTo.del(r.Interface, id)
+		st.routedTo.del(r.Target(), id)
+		st.listUsers.del(r.PrefixList, id)
 	}
 }
 
 func (st *state) linkPrivate(h *holderRecord, name string) {
 	subnet, a := splitPrivate(name)
+	if a.Is6() {
+		st.usedIPv6.add(constraint.PrefixKey(a).String(), name)
+		return
+	}
 	if st.used[subnet] == nil {
 		st.used[subnet] = map[netip.Addr]string{}
 	}
@@ -242,6 +274,10 @@ func (st *state) linkPrivate(h *holderRecord, name string) {
 
 func (st *state) unlinkPrivate(_ *holderRecord, name string) {
 	subnet, a := splitPrivate(name)
+	if a.Is6() {
+		st.usedIPv6.del(constraint.PrefixKey(a).String(), name)
+		return
+	}
 	delete(st.used[subnet], a)
 	if len(st.used[subnet]) == 0 {
 		delete(st.used, subnet)
@@ -251,6 +287,9 @@ func (st *state) unlinkPrivate(_ *holderRecord, name string) {
 func (st *state) indexPeering(p *Peering, edit func(x index, key, id string)) {
 	edit(st.inVPC.peerings, p.VPC, p.ID)
 	edit(st.inVPC.peerings, p.PeerVPC, p.ID)
+	if p.PeerAccount != p.Account && !p.Misaddressed {
+		edit(st.offeredTo, p.PeerAccount, p.ID)
+	}
 	for _, digits := range peeringDigits(p.ID) {
 		edit(st.peeringVNIs, digits, p.ID)
 	}

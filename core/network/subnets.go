@@ -15,6 +15,7 @@ type SubnetSpec struct {
 	Zone   string // empty means the zone with ZoneID, or the first zone
 	ZoneID string
 	CIDR   netip.Prefix
+	IPv6   netip.Prefix // optional
 	Tags   tags.Set
 }
 
@@ -71,13 +72,16 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 		sub = tx.createSubnetRows(vpc, zone.Name, spec.CIDR, false)
 		tx.tag(sub.ID, spec.Tags)
 		update(tx, tx.state().vpcs, vpc.ID, vpc) // writing the VPC makes concurrent creations of subnets conflict
+		if spec.IPv6.IsValid() {
+			sub.IPv6, err = tx.newSubnetBlock(vpc, spec.IPv6)
+			return err
+		}
 		return nil
 	})
 	return sub, err
 }
 
 // checkSubnetQuota returns an error if the VPC has as many subnets as it may have; createSubnetRows counts the new one.
-// It also returns an error if the VPC's default ACL allows some packets and denies others.
 func (tx *Tx) checkSubnetQuota(vpc *VPC) error {
 	st := tx.state()
 	if st.inVPC.subnets.count(vpc.ID) >= tx.s.limit.SubnetsPerVPC {
@@ -144,7 +148,7 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 	return sub, err
 }
 
-// DeleteSubnet deletes a subnet. It fails if the subnet has interfaces.
+// DeleteSubnet deletes a subnet. It fails if the subnet has interfaces or is the destination of a route.
 func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteSubnet", account, func(tx *Tx) error {
 		st := tx.state()
@@ -152,11 +156,18 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 		if err != nil {
 			return err
 		}
-		if st.inSubnet.count(id) > 0 {
+		if st.inSubnet.count(id) > 0 || tx.hasRouteInto(sub.VPC, sub.CIDR, sub.ipv6Block()) {
 			return dependency(id, "subnet")
 		}
 		tx.unused(id)
 		drop(tx, st.subnets, id)
+		if sub.IPv6 != nil {
+			tx.unused(sub.IPv6.ID)
+		}
+		for reservation := range st.reservedIn.ids(id) {
+			drop(tx, st.reservations, reservation)
+			tx.untag(reservation)
+		}
 		tx.use(sub.VPC, -1)
 		tx.use(sub.ACL, -1)
 		if sub.RouteTable != "" {
@@ -170,9 +181,11 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 
 // SubnetChange says which attributes of a subnet to change. Nil fields stay as they are.
 type SubnetChange struct {
-	MapPublicIP   *bool
-	ResourceNameA *bool
-	HostnameType  *string
+	MapPublicIP      *bool
+	ResourceNameA    *bool
+	HostnameType     *string
+	AssignIPv6       *bool
+	ResourceNameAAAA *bool
 }
 
 // ModifySubnet changes attributes of a subnet.
@@ -186,6 +199,11 @@ func (s *Service) ModifySubnet(ctx context.Context, account, id string, c Subnet
 		set(&v.MapPublicIP, c.MapPublicIP)
 		set(&v.ResourceNameA, c.ResourceNameA)
 		set(&v.HostnameType, c.HostnameType)
+		set(&v.AssignIPv6, c.AssignIPv6)
+		set(&v.ResourceNameAAAA, c.ResourceNameAAAA)
+		if (v.AssignIPv6 || v.ResourceNameAAAA) && v.IPv6 == nil {
+			return noIPv6Block(id)
+		}
 		update(tx, tx.state().subnets, id, &v)
 		return nil
 	})

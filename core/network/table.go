@@ -214,3 +214,13 @@ func (x sorted) count(key string) int {
 	}
 	return x[key].Len()
 }
+
+// countFunc returns the number of items that match.
+func countFunc[T any](items []T, match func(T) bool) (n int) {
+	for _, item := range items {
+		if match(item) {
+			n++
+		}
+	}
+	return n
+}

@@ -26,6 +26,9 @@ func (s *Service) TagRow(v kv.View, account, id string) ([]byte, bool, error) {
 	if err == nil && k == ids.SecurityGroupRule {
 		_, owner, err = st.groups.rowOf(v, owner)
 	}
+	if k == ids.Peering && s.Peerings.Get(account, id) != nil { // each side has tags of its own
+		owner = account
+	}
 	switch {
 	case errors.Is(err, kv.ErrNotFound), err == nil && owner != account:
 		return nil, true, ids.NotFound(k, id)

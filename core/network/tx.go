@@ -2,6 +2,7 @@ package network
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ type Tx struct {
 	counters map[string]*txCounter
 	tagged   map[string]tags.Set // tags of new resources
 	untagged []string            // deleted resources
+	ipv6     []netip.Addr        // new addresses where a prefix could be delegated
 }
 
 // txRow is a row that the transaction has read or writes.
@@ -134,6 +136,21 @@ func update[T any, P record[T]](tx *Tx, t *table[T], id string, v P) {
 	r.write, r.value, r.data = writePut, (*T)(v), v
 }
 
+// touch rewrites a record unchanged, so that the commit conflicts with concurrent changes that have read the record.
+func touch[T any, P record[T]](tx *Tx, t *table[T], id string) {
+	if v := read(tx, t, id); v != nil {
+		update(tx, t, id, P(v))
+	}
+}
+
+// requireUpgrade refuses a feature that nodes before kv.SeventhVersion would drop or ignore.
+func (tx *Tx) requireUpgrade(feature string) error {
+	if kv.Reached(tx.s.store, kv.SeventhVersion) {
+		return nil
+	}
+	return unsupported("%s needs cluster version %d. Upgrade all nodes first.", feature, kv.SeventhVersion)
+}
+
 // drop deletes a record. It adds no condition; read does that.
 func drop[T any](tx *Tx, t *table[T], id string) {
 	r := tx.row(t.tag, id)
@@ -220,6 +237,10 @@ const (
 	quotaTables     = "tables"
 	quotaACLs       = "acls"
 	quotaDHCP       = "dhcp"
+	quotaNATs       = "nats-" // followed by a zone
+	quotaRequests   = "peering-requests"
+	quotaEndpoints  = "endpoints"
+	quotaLists      = "prefix-lists"
 )
 
 // quota counts one more resource of an owner. It returns an error if the owner has as many as it may have. have is the

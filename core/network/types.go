@@ -56,6 +56,9 @@ type Subnet struct {
 	RouteAssociate string           `msg:"ra,omitempty"`
 	IPv6           *CIDRAssociation `msg:"c6,omitempty"`
 	Created        time.Time        `msg:"t"`
+
+	AssignIPv6       bool `msg:"p6,omitempty"` // new interfaces get an IPv6 address by default
+	ResourceNameAAAA bool `msg:"h6,omitempty"` // like ResourceNameA, for IPv6
 }
 
 // Interface is a network interface. All its addresses are in its subnet.
@@ -78,6 +81,8 @@ type Interface struct {
 	Requester        string         `msg:"rq,omitempty"`
 	Attachment       *Attachment    `msg:"at"` // nil if it is not attached
 	Created          time.Time      `msg:"t"`
+
+	PrimaryIPv6 bool `msg:"k6,omitempty"` // the first IPv6 address cannot be unassigned
 }
 
 // Address is a private address of an interface and the public address that it is translated to.
@@ -129,6 +134,11 @@ type Rule struct {
 	PrefixList  string       `msg:"l,omitempty"`
 	Group       string       `msg:"g,omitempty"`
 	Description string       `msg:"d,omitempty"`
+
+	// GroupVPC and GroupAccount are set if Group is in another VPC. Such a rule does not keep Group from being deleted,
+	// and allows nothing unless the two VPCs have an active peering.
+	GroupVPC     string `msg:"gv,omitempty"`
+	GroupAccount string `msg:"ga,omitempty"`
 }
 
 // RouteTable holds the routes of its subnets. The ranges of the VPC are always local and are not among the routes.
@@ -163,6 +173,11 @@ type NATGateway struct {
 	Host      string    `msg:"h,omitempty"` // that is to serve the gateway; empty if there is none
 	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in force
 	Created   time.Time `msg:"t"`
+
+	Zone          string    `msg:"z"`
+	Ended         time.Time `msg:"x,omitzero"`  // when the gateway was deleted or failed
+	Failure       string    `msg:"f,omitempty"` // why the gateway has failed
+	LastAddresses []Address `msg:"l,omitempty"` // of a gateway that has ended
 }
 
 // Peering is a VPC peering connection.
@@ -178,6 +193,10 @@ type Peering struct {
 	ResolveDNS     bool      `msg:"d,omitempty"`
 	PeerResolveDNS bool      `msg:"pd,omitempty"`
 	Created        time.Time `msg:"t"`
+
+	Ended        time.Time `msg:"x,omitzero"`  // when the peering reached a final state
+	EndedBy      string    `msg:"b,omitempty"` // the account that deleted or rejected the peering
+	Misaddressed bool      `msg:"m,omitempty"` // PeerAccount had no PeerVPC, and does not see the request
 }
 
 // PeeringActive is the state of an accepted peering.
@@ -198,11 +217,27 @@ type PrefixList struct {
 	Account string            `msg:"a"`
 	Entries []PrefixListEntry `msg:"e"`
 	Created time.Time         `msg:"t"`
+
+	Name       string `msg:"n"`
+	IPv6       bool   `msg:"6,omitempty"`
+	MaxEntries int    `msg:"m"` // what a reference to the list counts against the quotas of rules and routes
+	Version    int64  `msg:"v"` // from 1; grows with each change of the entries
+	State      string `msg:"s"` // EC2's name for the last change, such as modify-complete
 }
 
 // PrefixListEntry is a range of a prefix list.
 type PrefixListEntry struct {
 	CIDR        netip.Prefix `msg:"c"`
+	Description string       `msg:"d,omitempty"`
+}
+
+// Reservation is a range of a subnet from which no single address is assigned automatically.
+type Reservation struct {
+	ID          string       `msg:"i"`
+	Account     string       `msg:"a"`
+	Subnet      string       `msg:"s"`
+	CIDR        netip.Prefix `msg:"c"`
+	Explicit    bool         `msg:"x,omitempty"` // nor is a prefix; otherwise prefixes come from here first
 	Description string       `msg:"d,omitempty"`
 }
 

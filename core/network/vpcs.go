@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -14,6 +15,7 @@ import (
 // VPCSpec holds the parameters of CreateVPC.
 type VPCSpec struct {
 	CIDR netip.Prefix
+	IPv6 bool // adds a block from the IPv6 pool
 	Tags tags.Set
 }
 
@@ -83,7 +85,9 @@ func (s *Service) CreateVPC(ctx context.Context, account string, spec VPCSpec) (
 	}
 	var vpc *VPC
 	err := s.change(ctx, "network.CreateVPC", account, func(tx *Tx) (err error) {
-		vpc, err = tx.createVPCRows(spec, false)
+		if vpc, err = tx.createVPCRows(spec, false); err == nil && spec.IPv6 {
+			vpc, err = tx.addIPv6Block(vpc)
+		}
 		return err
 	})
 	return vpc, err
@@ -119,11 +123,14 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 		}
 		in := &st.inVPC
 		if in.subnets.count(id) > 0 || in.gateways.count(id) > 0 || in.groups.count(id) > 1 ||
-			in.tables.count(id) > 1 || in.acls.count(id) > 1 {
+			in.tables.count(id) > 1 || in.acls.count(id) > 1 || st.hasConnections(vpc) {
 			return dependency(id, "vpc")
 		}
 		tx.unused(id)
 		drop(tx, st.vpcs, id)
+		for _, block := range vpc.IPv6 {
+			drop(tx, st.ipv6Blocks, block.CIDR.String())
+		}
 		tx.use(vpc.DHCPOptions, -1)
 		drop(tx, st.tables, vpc.MainTable)
 		drop(tx, st.acls, vpc.DefaultACL)
@@ -148,6 +155,18 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 	})
 }
 
+// hasConnections reports whether a VPC has an egress-only gateway, an endpoint, an active peering, or a request for a
+// peering that the VPC's side has made.
+func (st *state) hasConnections(v *VPC) bool {
+	for id := range st.inVPC.peerings.ids(v.ID) {
+		if p := st.peerings.get(id); p.State == PeeringActive || p.State == PeeringPending && p.VPC == v.ID {
+			return true
+		}
+	}
+	return st.hasEgressOnlyGateway(v) ||
+		slices.ContainsFunc(st.endpoints.of(v.Account), func(e *Endpoint) bool { return e.VPC == v.ID })
+}
+
 // VPCChange says which attributes of a VPC to change. Nil fields stay as they are.
 type VPCChange struct{ DNSSupport, DNSHostnames, AddressUsage *bool }
 
@@ -157,6 +176,10 @@ func (s *Service) ModifyVPC(ctx context.Context, account, id string, c VPCChange
 		vpc, err := tx.ownVPC(id)
 		if err != nil {
 			return err
+		}
+		if c.AddressUsage != nil && *c.AddressUsage {
+			return unsupported("The attribute enableNetworkAddressUsageMetrics cannot be turned on: " +
+				"there are no such metrics.")
 		}
 		v := *vpc
 		set(&v.DNSSupport, c.DNSSupport)
@@ -201,7 +224,7 @@ func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr ne
 		v := *vpc
 		v.CIDRs = append(slices.Clone(vpc.CIDRs), assoc)
 		update(tx, tx.state().vpcs, id, &v)
-		return nil
+		return cmp.Or(tx.checkPeersAvoid(id, cidr), tx.checkRoutesAvoid(id, cidr))
 	})
 	return assoc, err
 }
@@ -230,26 +253,32 @@ func (s *Service) DisassociateCIDR(ctx context.Context, account, assoc string) (
 		}
 		st := tx.state()
 		for _, candidate := range st.vpcs.of(account) {
-			i := slices.IndexFunc(candidate.CIDRs, func(a CIDRAssociation) bool { return a.ID == assoc })
+			blocks := slices.Concat(candidate.CIDRs, candidate.IPv6)
+			named := func(a CIDRAssociation) bool { return a.ID == assoc }
+			i := slices.IndexFunc(blocks, named)
 			if i < 0 {
 				continue
 			}
 			if vpc = read(tx, st.vpcs, candidate.ID); vpc == nil {
 				break
 			}
-			gone = vpc.CIDRs[i]
+			gone = blocks[i]
 			if i == 0 {
 				return fail("OperationNotPermitted", "The vpc CIDR block with association ID %s may not be "+
 					"disassociated. It is the primary IPv4 CIDR block of the VPC", assoc).On(assoc)
 			}
 			for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
-				if gone.CIDR.Overlaps(sub.CIDR) {
+				if gone.CIDR.Overlaps(sub.CIDR) || gone.CIDR.Overlaps(sub.ipv6Block()) {
 					return fail("InvalidCidr.InUse", "The vpc CIDR block with association ID %s may not be "+
 						"disassociated. The CIDR block contains subnets", assoc).On(assoc)
 				}
 			}
 			v := *vpc
-			v.CIDRs = slices.Delete(slices.Clone(vpc.CIDRs), i, i+1)
+			v.CIDRs = slices.DeleteFunc(slices.Clone(vpc.CIDRs), named)
+			if gone.CIDR.Addr().Is6() {
+				v.IPv6 = slices.DeleteFunc(slices.Clone(vpc.IPv6), named)
+				drop(tx, st.ipv6Blocks, gone.CIDR.String())
+			}
 			update(tx, st.vpcs, v.ID, &v)
 			return nil
 		}

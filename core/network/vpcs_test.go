@@ -124,15 +124,15 @@ func TestRouteTableOperations(t *testing.T) {
 		spec RouteSpec
 		code errs.Reason
 	}{
-		"local":           {RouteSpec{Destination: vpc.CIDRs[0].CIDR, Gateway: gw.ID}, Unsupported},
-		"part of the way": {RouteSpec{Destination: prefix("8.8.8.0/24"), Gateway: gw.ID}, Unsupported},
+		"local":    {RouteSpec{Destination: vpc.CIDRs[0].CIDR, Gateway: gw.ID}, InvalidValue},
+		"metadata": {RouteSpec{Destination: prefix("169.254.169.254/32"), Gateway: gw.ID}, InvalidValue},
 		"absent gateway": {RouteSpec{Destination: anywhere4(), Gateway: "igw-00000000000000000"},
 			"InvalidGatewayID.NotFound"},
 		"another VPC's": {RouteSpec{Destination: anywhere4(), Gateway: other.ID}, InvalidValue},
 		"absent NAT": {RouteSpec{
 			Destination: anywhere4(), NATGateway: "nat-00000000000000000",
 		}, "InvalidNatGatewayID.NotFound"},
-		"an instance":      {RouteSpec{Destination: anywhere4(), Other: "i-00000000000000000"}, Unsupported},
+		"an instance":      {RouteSpec{Destination: anywhere4(), Instance: "i-00000000"}, "InvalidInstanceID.NotFound"},
 		"no target at all": {RouteSpec{Destination: anywhere4()}, MissingParameter},
 	} {
 		if err := s.CreateRoute(ctx, alice, table.ID, c.spec); errs.ReasonOf(err) != c.code {
@@ -151,8 +151,8 @@ func TestRouteTableOperations(t *testing.T) {
 	if internet() {
 		t.Error("a table that the subnet does not use leads it out")
 	}
-	refused(t, s.DeleteRoute(ctx, alice, table.ID, vpc.CIDRs[0].CIDR), InvalidValue)
-	refused(t, s.DeleteRoute(ctx, alice, table.ID, prefix("1.0.0.0/8")), RouteNotFound)
+	refused(t, s.DeleteRoute(ctx, alice, table.ID, RouteSpec{Destination: vpc.CIDRs[0].CIDR}), InvalidValue)
+	refused(t, s.DeleteRoute(ctx, alice, table.ID, RouteSpec{Destination: prefix("1.0.0.0/8")}), RouteNotFound)
 
 	assoc, err := s.AssociateRouteTable(ctx, alice, table.ID, sub.ID)
 	testutil.Must(t, err)
@@ -177,7 +177,7 @@ func TestRouteTableOperations(t *testing.T) {
 	if main == vpc.MainAssociate || s.VPC(vpc.ID).MainAssociate != main {
 		t.Errorf("the association is %s", main)
 	}
-	testutil.Must(t, s.DeleteRoute(ctx, alice, table.ID, anywhere4()))
+	testutil.Must(t, s.DeleteRoute(ctx, alice, table.ID, RouteSpec{Destination: anywhere4()}))
 	audit(t, s)
 }
 
@@ -225,7 +225,7 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	closed := func() bool {
 		for _, a := range s.ACLs(alice) {
 			if a.ID == sub.ACL {
-				return !a.AllowsAll()
+				return countFunc(a.Entries, func(e ACLEntry) bool { return e.Allow && e.CIDR == anywhere4() }) < 2
 			}
 		}
 		t.Fatal("no ACL")
@@ -281,7 +281,7 @@ func TestDHCPOptionsAreValidatedAndAssociated(t *testing.T) {
 	ntp, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"ntp-servers", []string{"10.0.0.1"}}}, nil)
 	testutil.Must(t, err)
 	vpc := s.DefaultVPC(alice)
-	refused(t, s.AssociateDHCPOptions(ctx, alice, ntp.ID, vpc.ID), Unsupported)
+	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, ntp.ID, vpc.ID))
 	refused(t, s.AssociateDHCPOptions(ctx, alice, "dopt-00000000000000000", vpc.ID), "InvalidDhcpOptionID.NotFound")
 	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, own.ID, vpc.ID))
 	nic := launch(t, s, InterfaceSpec{})

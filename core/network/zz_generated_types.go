@@ -1519,8 +1519,8 @@ func (z *Group) Msgsize() (s int) {
 func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1553,6 +1553,10 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Requester == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.PrimaryIPv6 == false {
+		zb0001Len--
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1665,6 +1669,11 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendTime(o, z.Created)
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "k6"
+			o = append(o, 0xa2, 0x6b, 0x36)
+			o = msgp.AppendBool(o, z.PrimaryIPv6)
+		}
 	}
 	return
 }
@@ -1896,6 +1905,12 @@ func (z *Interface) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "k6":
+			z.PrimaryIPv6, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PrimaryIPv6")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1936,7 +1951,7 @@ func (z *Interface) Msgsize() (s int) {
 	} else {
 		s += z.Attachment.Msgsize()
 	}
-	s += 2 + msgp.TimeSize
+	s += 2 + msgp.TimeSize + 3 + msgp.BoolSize
 	return
 }
 
@@ -1944,8 +1959,8 @@ func (z *Interface) Msgsize() (s int) {
 func (z *NATGateway) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Private == false {
 		zb0001Len--
@@ -1958,6 +1973,18 @@ func (z *NATGateway) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ServedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Ended.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.Failure == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.LastAddresses == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1997,6 +2024,31 @@ func (z *NATGateway) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendTime(o, z.Created)
+		// string "z"
+		o = append(o, 0xa1, 0x7a)
+		o = msgp.AppendString(o, z.Zone)
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendTime(o, z.Ended)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendString(o, z.Failure)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LastAddresses)))
+			for za0001 := range z.LastAddresses {
+				o, err = z.LastAddresses[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "LastAddresses", za0001)
+					return
+				}
+			}
+		}
 	}
 	return
 }
@@ -2077,6 +2129,47 @@ func (z *NATGateway) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "z":
+			z.Zone, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Zone")
+				return
+			}
+		case "x":
+			z.Ended, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Ended")
+				return
+			}
+		case "f":
+			z.Failure, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Failure")
+				return
+			}
+		case "l":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastAddresses")
+				return
+			}
+			if zb0002 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.LastAddresses) >= int(zb0002) {
+				z.LastAddresses = (z.LastAddresses)[:zb0002]
+			} else {
+				z.LastAddresses = make([]Address, zb0002)
+			}
+			for za0001 := range z.LastAddresses {
+				bts, err = z.LastAddresses[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastAddresses", za0001)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2091,7 +2184,10 @@ func (z *NATGateway) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *NATGateway) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.StringPrefixSize + len(z.ServedBy) + 2 + msgp.TimeSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.StringPrefixSize + len(z.ServedBy) + 2 + msgp.TimeSize + 2 + msgp.StringPrefixSize + len(z.Zone) + 2 + msgp.TimeSize + 2 + msgp.StringPrefixSize + len(z.Failure) + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.LastAddresses {
+		s += z.LastAddresses[za0001].Msgsize()
+	}
 	return
 }
 
@@ -2099,8 +2195,8 @@ func (z *NATGateway) Msgsize() (s int) {
 func (z *Peering) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.ResolveDNS == false {
 		zb0001Len--
@@ -2109,6 +2205,18 @@ func (z *Peering) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.PeerResolveDNS == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Ended.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.EndedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.Misaddressed == false {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2146,6 +2254,21 @@ func (z *Peering) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendTime(o, z.Created)
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendTime(o, z.Ended)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendString(o, z.EndedBy)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "m"
+			o = append(o, 0xa1, 0x6d)
+			o = msgp.AppendBool(o, z.Misaddressed)
+		}
 	}
 	return
 }
@@ -2226,6 +2349,24 @@ func (z *Peering) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "x":
+			z.Ended, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Ended")
+				return
+			}
+		case "b":
+			z.EndedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "EndedBy")
+				return
+			}
+		case "m":
+			z.Misaddressed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Misaddressed")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2240,56 +2381,86 @@ func (z *Peering) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Peering) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 3 + msgp.StringPrefixSize + len(z.PeerAccount) + 3 + msgp.StringPrefixSize + len(z.PeerVPC) + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.TimeSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 3 + msgp.StringPrefixSize + len(z.PeerAccount) + 3 + msgp.StringPrefixSize + len(z.PeerVPC) + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.TimeSize + 2 + msgp.StringPrefixSize + len(z.EndedBy) + 2 + msgp.BoolSize
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
 func (z *PrefixList) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	// map header, size 4
-	// string "i"
-	o = append(o, 0x84, 0xa1, 0x69)
-	o = msgp.AppendString(o, z.ID)
-	// string "a"
-	o = append(o, 0xa1, 0x61)
-	o = msgp.AppendString(o, z.Account)
-	// string "e"
-	o = append(o, 0xa1, 0x65)
-	o = msgp.AppendArrayHeader(o, uint32(len(z.Entries)))
-	for za0001 := range z.Entries {
-		// check for omitted fields
-		zb0002Len := uint32(2)
-		var zb0002Mask uint8 /* 2 bits */
-		_ = zb0002Mask
-		if z.Entries[za0001].Description == "" {
-			zb0002Len--
-			zb0002Mask |= 0x2
-		}
-		// variable map header, size zb0002Len
-		o = append(o, 0x80|uint8(zb0002Len))
-
-		// skip if no fields are to be emitted
-		if zb0002Len != 0 {
-			// string "c"
-			o = append(o, 0xa1, 0x63)
-			var zb0003 string
-			zb0003, err = prefixText(z.Entries[za0001].CIDR)
-			if err != nil {
-				err = msgp.WrapError(err, "Entries", za0001, "CIDR")
-				return
-			}
-			o = msgp.AppendString(o, zb0003)
-			if (zb0002Mask & 0x2) == 0 { // if not omitted
-				// string "d"
-				o = append(o, 0xa1, 0x64)
-				o = msgp.AppendString(o, z.Entries[za0001].Description)
-			}
-		}
+	// check for omitted fields
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
+	_ = zb0001Mask
+	if z.IPv6 == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
-	// string "t"
-	o = append(o, 0xa1, 0x74)
-	o = msgp.AppendTime(o, z.Created)
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Account)
+		// string "e"
+		o = append(o, 0xa1, 0x65)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.Entries)))
+		for za0001 := range z.Entries {
+			// check for omitted fields
+			zb0002Len := uint32(2)
+			var zb0002Mask uint8 /* 2 bits */
+			_ = zb0002Mask
+			if z.Entries[za0001].Description == "" {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				// string "c"
+				o = append(o, 0xa1, 0x63)
+				var zb0003 string
+				zb0003, err = prefixText(z.Entries[za0001].CIDR)
+				if err != nil {
+					err = msgp.WrapError(err, "Entries", za0001, "CIDR")
+					return
+				}
+				o = msgp.AppendString(o, zb0003)
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "d"
+					o = append(o, 0xa1, 0x64)
+					o = msgp.AppendString(o, z.Entries[za0001].Description)
+				}
+			}
+		}
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendTime(o, z.Created)
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendString(o, z.Name)
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "6"
+			o = append(o, 0xa1, 0x36)
+			o = msgp.AppendBool(o, z.IPv6)
+		}
+		// string "m"
+		o = append(o, 0xa1, 0x6d)
+		o = msgp.AppendInt(o, z.MaxEntries)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendInt64(o, z.Version)
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.State)
+	}
 	return
 }
 
@@ -2398,6 +2569,36 @@ func (z *PrefixList) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "n":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "6":
+			z.IPv6, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "IPv6")
+				return
+			}
+		case "m":
+			z.MaxEntries, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MaxEntries")
+				return
+			}
+		case "v":
+			z.Version, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Version")
+				return
+			}
+		case "s":
+			z.State, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "State")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2419,7 +2620,7 @@ func (z *PrefixList) Msgsize() (s int) {
 		_ = z.Entries[za0001].CIDR
 		s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Entries[za0001].Description)
 	}
-	s += 2 + msgp.TimeSize
+	s += 2 + msgp.TimeSize + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.State)
 	return
 }
 
@@ -2518,6 +2719,146 @@ func (z PrefixListEntry) Msgsize() (s int) {
 	var zb0001 string
 	_ = z.CIDR
 	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.Description)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Reservation) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
+	_ = zb0001Mask
+	if z.Explicit == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Description == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Account)
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.Subnet)
+		// string "c"
+		o = append(o, 0xa1, 0x63)
+		var zb0002 string
+		zb0002, err = prefixText(z.CIDR)
+		if err != nil {
+			err = msgp.WrapError(err, "CIDR")
+			return
+		}
+		o = msgp.AppendString(o, zb0002)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendBool(o, z.Explicit)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendString(o, z.Description)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Reservation) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "s":
+			z.Subnet, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Subnet")
+				return
+			}
+		case "c":
+			{
+				var zb0002 string
+				zb0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CIDR")
+					return
+				}
+				z.CIDR, err = textPrefix(zb0002)
+
+				if err != nil {
+					err = msgp.WrapError(err, "CIDR")
+					return
+				}
+			}
+		case "x":
+			z.Explicit, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Explicit")
+				return
+			}
+		case "d":
+			z.Description, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Description")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Reservation) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.Subnet) + 2
+	var zb0001 string
+	_ = z.CIDR
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Description)
 	return
 }
 
@@ -2833,8 +3174,8 @@ func (z *RouteTable) Msgsize() (s int) {
 func (z *Rule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Egress == false {
 		zb0001Len--
@@ -2851,6 +3192,14 @@ func (z *Rule) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Description == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.GroupVPC == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.GroupAccount == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2897,6 +3246,16 @@ func (z *Rule) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendString(o, z.Description)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "gv"
+			o = append(o, 0xa2, 0x67, 0x76)
+			o = msgp.AppendString(o, z.GroupVPC)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "ga"
+			o = append(o, 0xa2, 0x67, 0x61)
+			o = msgp.AppendString(o, z.GroupAccount)
 		}
 	}
 	return
@@ -2987,6 +3346,18 @@ func (z *Rule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Description")
 				return
 			}
+		case "gv":
+			z.GroupVPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "GroupVPC")
+				return
+			}
+		case "ga":
+			z.GroupAccount, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "GroupAccount")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -3004,7 +3375,7 @@ func (z *Rule) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2
 	var zb0001 string
 	_ = z.CIDR
-	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.PrefixList) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Description)
+	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.StringPrefixSize + len(z.PrefixList) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Description) + 3 + msgp.StringPrefixSize + len(z.GroupVPC) + 3 + msgp.StringPrefixSize + len(z.GroupAccount)
 	return
 }
 
@@ -3012,8 +3383,8 @@ func (z *Rule) Msgsize() (s int) {
 func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.DefaultForZone == false {
 		zb0001Len--
@@ -3043,8 +3414,16 @@ func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
+	if z.AssignIPv6 == false {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.ResourceNameAAAA == false {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -3129,6 +3508,16 @@ func (z *Subnet) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendTime(o, z.Created)
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "p6"
+			o = append(o, 0xa2, 0x70, 0x36)
+			o = msgp.AppendBool(o, z.AssignIPv6)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "h6"
+			o = append(o, 0xa2, 0x68, 0x36)
+			o = msgp.AppendBool(o, z.ResourceNameAAAA)
+		}
 	}
 	return
 }
@@ -3307,6 +3696,18 @@ func (z *Subnet) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Created")
 				return
 			}
+		case "p6":
+			z.AssignIPv6, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AssignIPv6")
+				return
+			}
+		case "h6":
+			z.ResourceNameAAAA, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResourceNameAAAA")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -3321,7 +3722,7 @@ func (z *Subnet) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Subnet) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Zone) + 2
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.StringPrefixSize + len(z.Zone) + 2
 	var zb0001 string
 	_ = z.CIDR
 	s += msgp.StringPrefixSize + len(zb0001) + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.HostnameType) + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.ACL) + 3 + msgp.StringPrefixSize + len(z.ACLAssociation) + 2 + msgp.StringPrefixSize + len(z.RouteTable) + 3 + msgp.StringPrefixSize + len(z.RouteAssociate) + 3
@@ -3333,7 +3734,7 @@ func (z *Subnet) Msgsize() (s int) {
 		_ = z.IPv6.CIDR
 		s += msgp.StringPrefixSize + len(zb0002)
 	}
-	s += 2 + msgp.TimeSize
+	s += 2 + msgp.TimeSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize
 	return
 }
 

@@ -13,14 +13,14 @@ import (
 // TestUntypedActionsAreValidated checks that requests without Go types are validated like all others.
 func TestUntypedActionsAreValidated(t *testing.T) {
 	for _, tc := range []struct{ action, form, code string }{
-		{"DescribeNatGateways", "", ""},
-		{"DescribeNatGateways",
-			"NatGatewayId.1=nat-1&Filter.1.Name=state&Filter.1.Value.1=available&MaxResults=5&DryRun=false&NextToken=",
+		{"DescribeCarrierGateways", "", ""},
+		{"DescribeCarrierGateways",
+			"CarrierGatewayId.1=cagw-1&Filter.1.Name=state&Filter.1.Value.1=available&MaxResults=5&DryRun=false&NextToken=",
 			""},
-		{"DescribeNatGateways", "MaxResults=4", "InvalidParameterValue"},
-		{"DescribeNatGateways", "MaxResults=x", "InvalidParameterValue"},
-		{"DescribeNatGateways", "DryRun=maybe", "InvalidParameterValue"},
-		{"DescribeNatGateways", "Colour=red", "UnknownParameter"},
+		{"DescribeCarrierGateways", "MaxResults=4", "InvalidParameterValue"},
+		{"DescribeCarrierGateways", "MaxResults=x", "InvalidParameterValue"},
+		{"DescribeCarrierGateways", "DryRun=maybe", "InvalidParameterValue"},
+		{"DescribeCarrierGateways", "Colour=red", "UnknownParameter"},
 		{"DescribeFpgaImageAttribute", "FpgaImageId=afi-1&Attribute=productCodes", ""},
 		{"DescribeFpgaImageAttribute", "FpgaImageId=afi-1&Attribute=colour", "InvalidParameterValue"},
 		{"DescribeFpgaImageAttribute", "Attribute=productCodes", "MissingParameter"},
@@ -55,8 +55,8 @@ func TestUntypedActionsAreValidated(t *testing.T) {
 			t.Errorf("%s&%s: %q, want %q", tc.action, tc.form, got, tc.code)
 		}
 	}
-	q, _ := model.LookupUntyped("DescribeVpcEndpointServices")
-	if got := strings.Join(q.Lists, " "); got != "serviceNameSet serviceDetailSet" {
-		t.Errorf("lists of DescribeVpcEndpointServices = %s, want serviceNameSet serviceDetailSet", got)
+	q, _ := model.LookupUntyped("DescribeCarrierGateways")
+	if got := strings.Join(q.Lists, " "); got != "carrierGatewaySet" {
+		t.Errorf("lists of DescribeCarrierGateways = %s, want carrierGatewaySet", got)
 	}
 }

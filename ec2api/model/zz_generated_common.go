@@ -1061,3 +1061,193 @@ func (v *CancelConversionRequest) Common() Common {
 func (v *DescribeConversionTasksRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
+
+// Common returns the parameters that mean the same in every action.
+func (v *AcceptVpcPeeringConnectionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *AssignIpv6AddressesRequest) Common() Common {
+	return Common{}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *AssignPrivateNatGatewayAddressRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *AssociateNatGatewayAddressRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *AssociateSubnetCidrBlockRequest) Common() Common {
+	return Common{}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateEgressOnlyInternetGatewayRequest) Common() Common {
+	return Common{ClientToken: v.ClientToken, DryRun: v.DryRun, TagSpecifications: v.TagSpecifications}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateManagedPrefixListRequest) Common() Common {
+	return Common{DryRun: v.DryRun, TagSpecifications: v.TagSpecifications, ClientToken: v.ClientToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateNatGatewayRequest) Common() Common {
+	return Common{ClientToken: v.ClientToken, DryRun: v.DryRun, TagSpecifications: v.TagSpecifications}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateSubnetCidrReservationRequest) Common() Common {
+	return Common{DryRun: v.DryRun, TagSpecifications: v.TagSpecifications}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateVpcEndpointRequest) Common() Common {
+	return Common{DryRun: v.DryRun, ClientToken: v.ClientToken, TagSpecifications: v.TagSpecifications}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateVpcPeeringConnectionRequest) Common() Common {
+	return Common{TagSpecifications: v.TagSpecifications, DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteEgressOnlyInternetGatewayRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteManagedPrefixListRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteNatGatewayRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteSubnetCidrReservationRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteVpcEndpointsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteVpcPeeringConnectionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeEgressOnlyInternetGatewaysRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeManagedPrefixListsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeNatGatewaysRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filter, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribePrefixListsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeSecurityGroupReferencesRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeStaleSecurityGroupsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeVpcEndpointServicesRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeVpcEndpointsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeVpcPeeringConnectionsRequest) Common() Common {
+	return Common{NextToken: v.NextToken, MaxResults: v.MaxResults, DryRun: v.DryRun, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DisassociateNatGatewayAddressRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DisassociateSubnetCidrBlockRequest) Common() Common {
+	return Common{}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *GetManagedPrefixListAssociationsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *GetManagedPrefixListEntriesRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *GetSubnetCidrReservationsRequest) Common() Common {
+	return Common{Filters: v.Filters, DryRun: v.DryRun, NextToken: v.NextToken, MaxResults: v.MaxResults}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyManagedPrefixListRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyVpcEndpointRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyVpcPeeringConnectionOptionsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *RejectVpcPeeringConnectionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *RestoreManagedPrefixListVersionRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *UnassignIpv6AddressesRequest) Common() Common {
+	return Common{}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *UnassignPrivateNatGatewayAddressRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}

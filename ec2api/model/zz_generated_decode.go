@@ -7,6 +7,20 @@ import (
 )
 
 // DecodeQuery reads the structure from a form.
+func (v *AcceptVpcPeeringConnectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
+	d.Required(n, "VpcPeeringConnectionId", v.VpcPeeringConnectionId != nil && *v.VpcPeeringConnectionId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *AddPrefixListEntry) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Cidr = d.String(n, "Cidr")
+	d.Required(n, "Cidr", v.Cidr != nil && *v.Cidr != "")
+	v.Description = d.String(n, "Description")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AllocateAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Domain = d.Enum(n, "Domain", isDomainType)
 	v.Address = d.String(n, "Address")
@@ -19,6 +33,16 @@ func (v *AllocateAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *AssignIpv6AddressesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Ipv6PrefixCount = d.Int(n, "Ipv6PrefixCount")
+	v.Ipv6Prefixes = d.Strings(n, "Ipv6Prefix")
+	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
+	d.Required(n, "NetworkInterfaceId", v.NetworkInterfaceId != nil && *v.NetworkInterfaceId != "")
+	v.Ipv6Addresses = d.Strings(n, "Ipv6Addresses")
+	v.Ipv6AddressCount = d.Int(n, "Ipv6AddressCount")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AssignPrivateIpAddressesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Ipv4Prefixes = d.Strings(n, "Ipv4Prefix")
 	v.Ipv4PrefixCount = d.Int(n, "Ipv4PrefixCount")
@@ -27,6 +51,15 @@ func (v *AssignPrivateIpAddressesRequest) DecodeQuery(d *query.Decoder, n *query
 	v.PrivateIpAddresses = d.Strings(n, "PrivateIpAddress")
 	v.SecondaryPrivateIpAddressCount = d.Int(n, "SecondaryPrivateIpAddressCount")
 	v.AllowReassignment = d.Bool(n, "AllowReassignment")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *AssignPrivateNatGatewayAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NatGatewayId = d.String(n, "NatGatewayId")
+	d.Required(n, "NatGatewayId", v.NatGatewayId != nil && *v.NatGatewayId != "")
+	v.PrivateIpAddresses = d.Strings(n, "PrivateIpAddress")
+	v.PrivateIpAddressCount = d.IntIn(n, "PrivateIpAddressCount", 1, 31)
+	v.DryRun = d.Bool(n, "DryRun")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -58,6 +91,18 @@ func (v *AssociateIamInstanceProfileRequest) DecodeQuery(d *query.Decoder, n *qu
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *AssociateNatGatewayAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NatGatewayId = d.String(n, "NatGatewayId")
+	d.Required(n, "NatGatewayId", v.NatGatewayId != nil && *v.NatGatewayId != "")
+	v.AllocationIds = d.Strings(n, "AllocationId")
+	d.Required(n, "AllocationId", v.AllocationIds != nil)
+	v.PrivateIpAddresses = d.Strings(n, "PrivateIpAddress")
+	v.DryRun = d.Bool(n, "DryRun")
+	d.Unsupported(n, "AvailabilityZone")
+	d.Unsupported(n, "AvailabilityZoneId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AssociateRouteTableRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.GatewayId = d.String(n, "GatewayId")
 	d.Unsupported(n, "PublicIpv4Pool")
@@ -68,15 +113,24 @@ func (v *AssociateRouteTableRequest) DecodeQuery(d *query.Decoder, n *query.Node
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *AssociateSubnetCidrBlockRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Unsupported(n, "Ipv6IpamPoolId")
+	d.Unsupported(n, "Ipv6NetmaskLength")
+	v.SubnetId = d.String(n, "SubnetId")
+	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
+	v.Ipv6CidrBlock = d.String(n, "Ipv6CidrBlock")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AssociateVpcCidrBlockRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.CidrBlock = d.String(n, "CidrBlock")
 	v.Ipv6CidrBlockNetworkBorderGroup = d.String(n, "Ipv6CidrBlockNetworkBorderGroup")
-	v.Ipv6Pool = d.String(n, "Ipv6Pool")
-	v.Ipv6CidrBlock = d.String(n, "Ipv6CidrBlock")
-	v.Ipv4IpamPoolId = d.String(n, "Ipv4IpamPoolId")
-	v.Ipv4NetmaskLength = d.Int(n, "Ipv4NetmaskLength")
-	v.Ipv6IpamPoolId = d.String(n, "Ipv6IpamPoolId")
-	v.Ipv6NetmaskLength = d.Int(n, "Ipv6NetmaskLength")
+	d.Unsupported(n, "Ipv6Pool")
+	d.Unsupported(n, "Ipv6CidrBlock")
+	d.Unsupported(n, "Ipv4IpamPoolId")
+	d.Unsupported(n, "Ipv4NetmaskLength")
+	d.Unsupported(n, "Ipv6IpamPoolId")
+	d.Unsupported(n, "Ipv6NetmaskLength")
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
 	v.AmazonProvidedIpv6CidrBlock = d.Bool(n, "AmazonProvidedIpv6CidrBlock")
@@ -296,7 +350,7 @@ func (v *CpuOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *CreateDefaultSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
 	v.DryRun = d.Bool(n, "DryRun")
-	v.Ipv6Native = d.Bool(n, "Ipv6Native")
+	d.Unsupported(n, "Ipv6Native", "false")
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
 }
 
@@ -311,6 +365,15 @@ func (v *CreateDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) 
 	d.Required(n, "DhcpConfiguration", v.DhcpConfigurations != nil)
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CreateEgressOnlyInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.ClientToken = d.String(n, "ClientToken")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcId = d.String(n, "VpcId")
+	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -393,6 +456,38 @@ func (v *CreateLaunchTemplateVersionRequest) DecodeQuery(d *query.Decoder, n *qu
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreateManagedPrefixListRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListName = d.String(n, "PrefixListName")
+	d.Required(n, "PrefixListName", v.PrefixListName != nil && *v.PrefixListName != "")
+	v.Entries = query.Objects[AddPrefixListEntry](d, n, "Entry")
+	d.AtMost(n, "Entry", len(v.Entries), 100)
+	v.MaxEntries = d.Int(n, "MaxEntries")
+	d.Required(n, "MaxEntries", v.MaxEntries != nil)
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.AddressFamily = d.String(n, "AddressFamily")
+	d.Required(n, "AddressFamily", v.AddressFamily != nil && *v.AddressFamily != "")
+	v.ClientToken = d.String(n, "ClientToken")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CreateNatGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Unsupported(n, "AvailabilityMode", "zonal")
+	v.AllocationId = d.String(n, "AllocationId")
+	v.ClientToken = d.String(n, "ClientToken")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.SubnetId = d.String(n, "SubnetId")
+	d.Unsupported(n, "VpcId")
+	d.Unsupported(n, "AvailabilityZoneAddress")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.ConnectivityType = d.Enum(n, "ConnectivityType", isConnectivityType)
+	v.PrivateIpAddress = d.String(n, "PrivateIpAddress")
+	v.SecondaryAllocationIds = d.Strings(n, "SecondaryAllocationId")
+	v.SecondaryPrivateIpAddresses = d.Strings(n, "SecondaryPrivateIpAddress")
+	v.SecondaryPrivateIpAddressCount = d.IntIn(n, "SecondaryPrivateIpAddressCount", 1, 31)
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CreateNetworkAclEntryRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkAclId = d.String(n, "NetworkAclId")
@@ -430,7 +525,7 @@ func (v *CreateNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.N
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.ClientToken = d.String(n, "ClientToken")
 	v.EnablePrimaryIpv6 = d.Bool(n, "EnablePrimaryIpv6")
-	v.ConnectionTrackingSpecification = query.Object[ConnectionTrackingSpecificationRequest](d, n, "ConnectionTrackingSpecification")
+	d.Unsupported(n, "ConnectionTrackingSpecification")
 	d.Unsupported(n, "Operator")
 	v.SubnetId = d.String(n, "SubnetId")
 	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
@@ -472,10 +567,10 @@ func (v *CreateRestoreImageTaskRequest) DecodeQuery(d *query.Decoder, n *query.N
 func (v *CreateRouteRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DestinationPrefixListId = d.String(n, "DestinationPrefixListId")
 	v.VpcEndpointId = d.String(n, "VpcEndpointId")
-	v.TransitGatewayId = d.String(n, "TransitGatewayId")
-	v.LocalGatewayId = d.String(n, "LocalGatewayId")
-	v.CarrierGatewayId = d.String(n, "CarrierGatewayId")
-	v.CoreNetworkArn = d.String(n, "CoreNetworkArn")
+	d.Unsupported(n, "TransitGatewayId")
+	d.Unsupported(n, "LocalGatewayId")
+	d.Unsupported(n, "CarrierGatewayId")
+	d.Unsupported(n, "CoreNetworkArn")
 	d.Unsupported(n, "OdbNetworkArn")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.RouteTableId = d.String(n, "RouteTableId")
@@ -545,6 +640,19 @@ func (v *CreateStoreImageTaskRequest) DecodeQuery(d *query.Decoder, n *query.Nod
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreateSubnetCidrReservationRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.SubnetId = d.String(n, "SubnetId")
+	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
+	v.Cidr = d.String(n, "Cidr")
+	d.Required(n, "Cidr", v.Cidr != nil && *v.Cidr != "")
+	v.ReservationType = d.Enum(n, "ReservationType", isSubnetCidrReservationType)
+	d.Required(n, "ReservationType", v.ReservationType != nil && *v.ReservationType != "")
+	v.Description = d.String(n, "Description")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CreateSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
@@ -554,11 +662,11 @@ func (v *CreateSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.OutpostArn = d.String(n, "OutpostArn")
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
-	v.Ipv6Native = d.Bool(n, "Ipv6Native")
-	v.Ipv4IpamPoolId = d.String(n, "Ipv4IpamPoolId")
-	v.Ipv4NetmaskLength = d.Int(n, "Ipv4NetmaskLength")
-	v.Ipv6IpamPoolId = d.String(n, "Ipv6IpamPoolId")
-	v.Ipv6NetmaskLength = d.Int(n, "Ipv6NetmaskLength")
+	d.Unsupported(n, "Ipv6Native", "false")
+	d.Unsupported(n, "Ipv4IpamPoolId")
+	d.Unsupported(n, "Ipv4NetmaskLength")
+	d.Unsupported(n, "Ipv6IpamPoolId")
+	d.Unsupported(n, "Ipv6NetmaskLength")
 	v.DryRun = d.Bool(n, "DryRun")
 }
 
@@ -607,14 +715,48 @@ func (v *CreateVolumeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreateVpcEndpointRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	d.Unsupported(n, "VpcEndpointType", "Gateway")
+	v.VpcId = d.String(n, "VpcId")
+	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+	v.ServiceName = d.String(n, "ServiceName")
+	v.PolicyDocument = d.String(n, "PolicyDocument")
+	v.RouteTableIds = d.Strings(n, "RouteTableId")
+	d.Unsupported(n, "SubnetId")
+	d.Unsupported(n, "SecurityGroupId")
+	d.Unsupported(n, "IpAddressType", "ipv4")
+	d.Unsupported(n, "DnsOptions", "service-defined", "false")
+	v.ClientToken = d.String(n, "ClientToken")
+	d.Unsupported(n, "PrivateDnsEnabled", "false")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	d.Unsupported(n, "SubnetConfiguration")
+	d.Unsupported(n, "ServiceNetworkArn")
+	d.Unsupported(n, "ResourceConfigurationArn")
+	v.ServiceRegion = d.String(n, "ServiceRegion")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CreateVpcPeeringConnectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.PeerRegion = d.String(n, "PeerRegion")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	d.Unsupported(n, "RequesterPeeringConnectionOptions", "false")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcId = d.String(n, "VpcId")
+	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+	v.PeerVpcId = d.String(n, "PeerVpcId")
+	v.PeerOwnerId = d.String(n, "PeerOwnerId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CreateVpcRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.CidrBlock = d.String(n, "CidrBlock")
-	v.Ipv6Pool = d.String(n, "Ipv6Pool")
-	v.Ipv6CidrBlock = d.String(n, "Ipv6CidrBlock")
-	v.Ipv4IpamPoolId = d.String(n, "Ipv4IpamPoolId")
-	v.Ipv4NetmaskLength = d.Int(n, "Ipv4NetmaskLength")
-	v.Ipv6IpamPoolId = d.String(n, "Ipv6IpamPoolId")
-	v.Ipv6NetmaskLength = d.Int(n, "Ipv6NetmaskLength")
+	d.Unsupported(n, "Ipv6Pool")
+	d.Unsupported(n, "Ipv6CidrBlock")
+	d.Unsupported(n, "Ipv4IpamPoolId")
+	d.Unsupported(n, "Ipv4NetmaskLength")
+	d.Unsupported(n, "Ipv6IpamPoolId")
+	d.Unsupported(n, "Ipv6NetmaskLength")
 	v.Ipv6CidrBlockNetworkBorderGroup = d.String(n, "Ipv6CidrBlockNetworkBorderGroup")
 	d.Unsupported(n, "VpcEncryptionControl")
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
@@ -634,6 +776,13 @@ func (v *DeleteDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) 
 	v.DhcpOptionsId = d.String(n, "DhcpOptionsId")
 	d.Required(n, "DhcpOptionsId", v.DhcpOptionsId != nil && *v.DhcpOptionsId != "")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteEgressOnlyInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.EgressOnlyInternetGatewayId = d.String(n, "EgressOnlyInternetGatewayId")
+	d.Required(n, "EgressOnlyInternetGatewayId", v.EgressOnlyInternetGatewayId != nil && *v.EgressOnlyInternetGatewayId != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -673,6 +822,20 @@ func (v *DeleteLaunchTemplateVersionsRequest) DecodeQuery(d *query.Decoder, n *q
 	v.LaunchTemplateName = d.Sized(n, "LaunchTemplateName", 3, 128)
 	v.Versions = d.Strings(n, "LaunchTemplateVersion")
 	d.Required(n, "LaunchTemplateVersion", v.Versions != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteManagedPrefixListRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListId = d.String(n, "PrefixListId")
+	d.Required(n, "PrefixListId", v.PrefixListId != nil && *v.PrefixListId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteNatGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NatGatewayId = d.String(n, "NatGatewayId")
+	d.Required(n, "NatGatewayId", v.NatGatewayId != nil && *v.NatGatewayId != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -739,6 +902,13 @@ func (v *DeleteSnapshotRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DeleteSubnetCidrReservationRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.SubnetCidrReservationId = d.String(n, "SubnetCidrReservationId")
+	d.Required(n, "SubnetCidrReservationId", v.SubnetCidrReservationId != nil && *v.SubnetCidrReservationId != "")
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DeleteSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.SubnetId = d.String(n, "SubnetId")
 	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
@@ -758,6 +928,20 @@ func (v *DeleteVolumeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.VolumeId = d.String(n, "VolumeId")
 	d.Required(n, "VolumeId", v.VolumeId != nil && *v.VolumeId != "")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteVpcEndpointsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcEndpointIds = d.Strings(n, "VpcEndpointId")
+	d.Required(n, "VpcEndpointId", v.VpcEndpointIds != nil)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteVpcPeeringConnectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
+	d.Required(n, "VpcPeeringConnectionId", v.VpcPeeringConnectionId != nil && *v.VpcPeeringConnectionId != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -826,6 +1010,15 @@ func (v *DescribeDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node
 	v.NextToken = d.String(n, "NextToken")
 	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
 	v.DryRun = d.Bool(n, "DryRun")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeEgressOnlyInternetGatewaysRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.EgressOnlyInternetGatewayIds = d.Strings(n, "EgressOnlyInternetGatewayId")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 255)
+	v.NextToken = d.String(n, "NextToken")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
 }
 
@@ -1047,6 +1240,24 @@ func (v *DescribeLockedSnapshotsRequest) DecodeQuery(d *query.Decoder, n *query.
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeManagedPrefixListsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 100)
+	v.NextToken = d.String(n, "NextToken")
+	v.PrefixListIds = d.Strings(n, "PrefixListId")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeNatGatewaysRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.Filter = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
+	v.NatGatewayIds = d.Strings(n, "NatGatewayId")
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeNetworkAclsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.NextToken = d.String(n, "NextToken")
 	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
@@ -1082,6 +1293,15 @@ func (v *DescribePlacementGroupsRequest) DecodeQuery(d *query.Decoder, n *query.
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribePrefixListsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	v.PrefixListIds = d.Strings(n, "PrefixListId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeRegionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.RegionNames = d.Strings(n, "RegionName")
 	v.AllRegions = d.Bool(n, "AllRegions")
@@ -1096,6 +1316,13 @@ func (v *DescribeRouteTablesRequest) DecodeQuery(d *query.Decoder, n *query.Node
 	v.DryRun = d.Bool(n, "DryRun")
 	v.RouteTableIds = d.Strings(n, "RouteTableId")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeSecurityGroupReferencesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.GroupId = d.Strings(n, "GroupId")
+	d.Required(n, "GroupId", v.GroupId != nil)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1198,6 +1425,15 @@ func (v *DescribeSpotPriceHistoryRequest) DecodeQuery(d *query.Decoder, n *query
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeStaleSecurityGroupsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 255)
+	v.NextToken = d.Sized(n, "NextToken", 1, 1024)
+	v.VpcId = d.String(n, "VpcId")
+	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeStoreImageTasksRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ImageIds = d.Strings(n, "ImageId")
 	v.DryRun = d.Bool(n, "DryRun")
@@ -1269,6 +1505,34 @@ func (v *DescribeVpcAttributeRequest) DecodeQuery(d *query.Decoder, n *query.Nod
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeVpcEndpointServicesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ServiceNames = d.Strings(n, "ServiceName")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	v.ServiceRegions = d.Strings(n, "ServiceRegion")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeVpcEndpointsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcEndpointIds = d.Strings(n, "VpcEndpointId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeVpcPeeringConnectionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcPeeringConnectionIds = d.Strings(n, "VpcPeeringConnectionId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1374,8 +1638,24 @@ func (v *DisassociateIamInstanceProfileRequest) DecodeQuery(d *query.Decoder, n 
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DisassociateNatGatewayAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NatGatewayId = d.String(n, "NatGatewayId")
+	d.Required(n, "NatGatewayId", v.NatGatewayId != nil && *v.NatGatewayId != "")
+	v.AssociationIds = d.Strings(n, "AssociationId")
+	d.Required(n, "AssociationId", v.AssociationIds != nil)
+	v.MaxDrainDurationSeconds = d.IntIn(n, "MaxDrainDurationSeconds", 1, 4000)
+	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DisassociateRouteTableRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
+	v.AssociationId = d.String(n, "AssociationId")
+	d.Required(n, "AssociationId", v.AssociationId != nil && *v.AssociationId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DisassociateSubnetCidrBlockRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AssociationId = d.String(n, "AssociationId")
 	d.Required(n, "AssociationId", v.AssociationId != nil && *v.AssociationId != "")
 }
@@ -1435,20 +1715,9 @@ func (v *ElasticInferenceAccelerator) DecodeQuery(d *query.Decoder, n *query.Nod
 }
 
 // DecodeQuery reads the structure from a form.
-func (v *EnaSrdSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
-	v.EnaSrdEnabled = d.Bool(n, "EnaSrdEnabled")
-	v.EnaSrdUdpSpecification = query.Object[EnaSrdUdpSpecification](d, n, "EnaSrdUdpSpecification")
-}
-
-// DecodeQuery reads the structure from a form.
 func (v *EnaSrdSpecificationRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.EnaSrdEnabled = d.Bool(n, "EnaSrdEnabled")
 	v.EnaSrdUdpSpecification = query.Object[EnaSrdUdpSpecificationRequest](d, n, "EnaSrdUdpSpecification")
-}
-
-// DecodeQuery reads the structure from a form.
-func (v *EnaSrdUdpSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
-	v.EnaSrdUdpEnabled = d.Bool(n, "EnaSrdUdpEnabled")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1700,6 +1969,25 @@ func (v *GetLaunchTemplateDataRequest) DecodeQuery(d *query.Decoder, n *query.No
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *GetManagedPrefixListAssociationsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListId = d.String(n, "PrefixListId")
+	d.Required(n, "PrefixListId", v.PrefixListId != nil && *v.PrefixListId != "")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 255)
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *GetManagedPrefixListEntriesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListId = d.String(n, "PrefixListId")
+	d.Required(n, "PrefixListId", v.PrefixListId != nil && *v.PrefixListId != "")
+	v.TargetVersion = d.Long(n, "TargetVersion")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 100)
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *GetPasswordDataRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.InstanceId = d.String(n, "InstanceId")
 	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
@@ -1709,6 +1997,16 @@ func (v *GetPasswordDataRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 // DecodeQuery reads the structure from a form.
 func (v *GetSnapshotBlockPublicAccessStateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *GetSubnetCidrReservationsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.SubnetId = d.String(n, "SubnetId")
+	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NextToken = d.String(n, "NextToken")
+	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1822,7 +2120,7 @@ func (v *InstanceCreditSpecificationRequest) DecodeQuery(d *query.Decoder, n *qu
 // DecodeQuery reads the structure from a form.
 func (v *InstanceIpv6Address) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Ipv6Address = d.String(n, "Ipv6Address")
-	v.IsPrimaryIpv6 = d.Bool(n, "IsPrimaryIpv6")
+	d.Unsupported(n, "IsPrimaryIpv6", "false")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2289,11 +2587,26 @@ func (v *ModifyLaunchTemplateRequest) DecodeQuery(d *query.Decoder, n *query.Nod
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *ModifyManagedPrefixListRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListId = d.String(n, "PrefixListId")
+	d.Required(n, "PrefixListId", v.PrefixListId != nil && *v.PrefixListId != "")
+	v.CurrentVersion = d.Long(n, "CurrentVersion")
+	v.PrefixListName = d.String(n, "PrefixListName")
+	v.AddEntries = query.Objects[AddPrefixListEntry](d, n, "AddEntry")
+	d.AtMost(n, "AddEntry", len(v.AddEntries), 100)
+	v.RemoveEntries = query.Objects[RemovePrefixListEntry](d, n, "RemoveEntry")
+	d.AtMost(n, "RemoveEntry", len(v.RemoveEntries), 100)
+	v.MaxEntries = d.Int(n, "MaxEntries")
+	d.Unsupported(n, "IpamPrefixListResolverSyncEnabled", "false")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *ModifyNetworkInterfaceAttributeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
-	v.EnaSrdSpecification = query.Object[EnaSrdSpecification](d, n, "EnaSrdSpecification")
+	d.Unsupported(n, "EnaSrdSpecification")
 	v.EnablePrimaryIpv6 = d.Bool(n, "EnablePrimaryIpv6")
-	v.ConnectionTrackingSpecification = query.Object[ConnectionTrackingSpecificationRequest](d, n, "ConnectionTrackingSpecification")
-	v.AssociatePublicIpAddress = d.Bool(n, "AssociatePublicIpAddress")
+	d.Unsupported(n, "ConnectionTrackingSpecification")
+	d.Unsupported(n, "AssociatePublicIpAddress")
 	d.Unsupported(n, "AssociatedSubnetId")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
@@ -2311,7 +2624,7 @@ func (v *ModifyPrivateDnsNameOptionsRequest) DecodeQuery(d *query.Decoder, n *qu
 	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
 	v.PrivateDnsHostnameType = d.Enum(n, "PrivateDnsHostnameType", isHostnameType)
 	v.EnableResourceNameDnsARecord = d.Bool(n, "EnableResourceNameDnsARecord")
-	d.Unsupported(n, "EnableResourceNameDnsAAAARecord", "false")
+	v.EnableResourceNameDnsAAAARecord = d.Bool(n, "EnableResourceNameDnsAAAARecord")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2402,6 +2715,34 @@ func (v *ModifyVpcAttributeRequest) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *ModifyVpcEndpointRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcEndpointId = d.String(n, "VpcEndpointId")
+	d.Required(n, "VpcEndpointId", v.VpcEndpointId != nil && *v.VpcEndpointId != "")
+	v.ResetPolicy = d.Bool(n, "ResetPolicy")
+	v.PolicyDocument = d.String(n, "PolicyDocument")
+	v.AddRouteTableIds = d.Strings(n, "AddRouteTableId")
+	v.RemoveRouteTableIds = d.Strings(n, "RemoveRouteTableId")
+	d.Unsupported(n, "AddSubnetId")
+	d.Unsupported(n, "RemoveSubnetId")
+	d.Unsupported(n, "AddSecurityGroupId")
+	d.Unsupported(n, "RemoveSecurityGroupId")
+	d.Unsupported(n, "IpAddressType", "ipv4")
+	d.Unsupported(n, "DnsOptions", "service-defined", "false")
+	d.Unsupported(n, "PrivateDnsEnabled", "false")
+	d.Unsupported(n, "SubnetConfiguration")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyVpcPeeringConnectionOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AccepterPeeringConnectionOptions = query.Object[PeeringConnectionOptionsRequest](d, n, "AccepterPeeringConnectionOptions")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.RequesterPeeringConnectionOptions = query.Object[PeeringConnectionOptionsRequest](d, n, "RequesterPeeringConnectionOptions")
+	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
+	d.Required(n, "VpcPeeringConnectionId", v.VpcPeeringConnectionId != nil && *v.VpcPeeringConnectionId != "")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *MonitorInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.InstanceIds = d.Strings(n, "InstanceId")
 	d.Unsupported(n, "MetricCategoryId")
@@ -2441,6 +2782,15 @@ func (v *OnDemandOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 // DecodeQuery reads the structure from a form.
 func (v *OperatorRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Principal = d.String(n, "Principal")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *PeeringConnectionOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.AllowDnsResolutionFromRemoteVpc = d.Bool(n, "AllowDnsResolutionFromRemoteVpc")
+	d.Unsupported(n, "AllowEgressFromLocalClassicLinkToRemoteVpc", "false")
+	d.Unsupported(n, "AllowEgressFromLocalVpcToRemoteClassicLink", "false")
+	d.Unsupported(n, "AllowMultipathResilience", "false")
+	d.Unsupported(n, "MultipathResilienceMode")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2511,11 +2861,24 @@ func (v *RegisterImageRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *RejectVpcPeeringConnectionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
+	d.Required(n, "VpcPeeringConnectionId", v.VpcPeeringConnectionId != nil && *v.VpcPeeringConnectionId != "")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *ReleaseAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AllocationId = d.String(n, "AllocationId")
 	v.PublicIp = d.String(n, "PublicIp")
 	v.NetworkBorderGroup = d.String(n, "NetworkBorderGroup")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RemovePrefixListEntry) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Cidr = d.String(n, "Cidr")
+	d.Required(n, "Cidr", v.Cidr != nil && *v.Cidr != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2558,11 +2921,11 @@ func (v *ReplaceNetworkAclEntryRequest) DecodeQuery(d *query.Decoder, n *query.N
 func (v *ReplaceRouteRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DestinationPrefixListId = d.String(n, "DestinationPrefixListId")
 	v.VpcEndpointId = d.String(n, "VpcEndpointId")
-	v.LocalTarget = d.Bool(n, "LocalTarget")
-	v.TransitGatewayId = d.String(n, "TransitGatewayId")
-	v.LocalGatewayId = d.String(n, "LocalGatewayId")
-	v.CarrierGatewayId = d.String(n, "CarrierGatewayId")
-	v.CoreNetworkArn = d.String(n, "CoreNetworkArn")
+	d.Unsupported(n, "LocalTarget", "false")
+	d.Unsupported(n, "TransitGatewayId")
+	d.Unsupported(n, "LocalGatewayId")
+	d.Unsupported(n, "CarrierGatewayId")
+	d.Unsupported(n, "CoreNetworkArn")
 	d.Unsupported(n, "OdbNetworkArn")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.RouteTableId = d.String(n, "RouteTableId")
@@ -2713,6 +3076,17 @@ func (v *RestoreImageFromRecycleBinRequest) DecodeQuery(d *query.Decoder, n *que
 	v.ImageId = d.String(n, "ImageId")
 	d.Required(n, "ImageId", v.ImageId != nil && *v.ImageId != "")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RestoreManagedPrefixListVersionRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.PrefixListId = d.String(n, "PrefixListId")
+	d.Required(n, "PrefixListId", v.PrefixListId != nil && *v.PrefixListId != "")
+	v.PreviousVersion = d.Long(n, "PreviousVersion")
+	d.Required(n, "PreviousVersion", v.PreviousVersion != nil)
+	v.CurrentVersion = d.Long(n, "CurrentVersion")
+	d.Required(n, "CurrentVersion", v.CurrentVersion != nil)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -3042,11 +3416,29 @@ func (v *TerminateInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *UnassignIpv6AddressesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Ipv6Prefixes = d.Strings(n, "Ipv6Prefix")
+	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
+	d.Required(n, "NetworkInterfaceId", v.NetworkInterfaceId != nil && *v.NetworkInterfaceId != "")
+	v.Ipv6Addresses = d.Strings(n, "Ipv6Addresses")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *UnassignPrivateIpAddressesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Ipv4Prefixes = d.Strings(n, "Ipv4Prefix")
 	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
 	d.Required(n, "NetworkInterfaceId", v.NetworkInterfaceId != nil && *v.NetworkInterfaceId != "")
 	v.PrivateIpAddresses = d.Strings(n, "PrivateIpAddress")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *UnassignPrivateNatGatewayAddressRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NatGatewayId = d.String(n, "NatGatewayId")
+	d.Required(n, "NatGatewayId", v.NatGatewayId != nil && *v.NatGatewayId != "")
+	v.PrivateIpAddresses = d.Strings(n, "PrivateIpAddress")
+	d.Required(n, "PrivateIpAddress", v.PrivateIpAddresses != nil)
+	v.MaxDrainDurationSeconds = d.IntIn(n, "MaxDrainDurationSeconds", 1, 4000)
+	v.DryRun = d.Bool(n, "DryRun")
 }
 
 // DecodeQuery reads the structure from a form.

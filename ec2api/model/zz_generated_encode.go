@@ -19,6 +19,15 @@ func (v *AcceleratorTotalMemoryMiB) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *AcceptVpcPeeringConnectionResult) EncodeXML(w *queryxml.Writer) {
+	if v.VpcPeeringConnection != nil {
+		w.Open("vpcPeeringConnection")
+		v.VpcPeeringConnection.EncodeXML(w)
+		w.Close("vpcPeeringConnection")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *AccountAttribute) EncodeXML(w *queryxml.Writer) {
 	w.Str("attributeName", v.AttributeName)
 	queryxml.List(w, "attributeValueSet", "item", v.AttributeValues)
@@ -88,10 +97,23 @@ func (v *ApplicationStatusSummary) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *AssignIpv6AddressesResult) EncodeXML(w *queryxml.Writer) {
+	w.Strings("assignedIpv6Addresses", "item", v.AssignedIpv6Addresses)
+	w.Strings("assignedIpv6PrefixSet", "item", v.AssignedIpv6Prefixes)
+	w.Str("networkInterfaceId", v.NetworkInterfaceId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *AssignPrivateIpAddressesResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("networkInterfaceId", v.NetworkInterfaceId)
 	queryxml.List(w, "assignedPrivateIpAddressesSet", "item", v.AssignedPrivateIpAddresses)
 	queryxml.List(w, "assignedIpv4PrefixSet", "item", v.AssignedIpv4Prefixes)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AssignPrivateNatGatewayAddressResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("natGatewayId", v.NatGatewayId)
+	queryxml.List(w, "natGatewayAddressSet", "item", v.NatGatewayAddresses)
 }
 
 // EncodeXML writes the members of the structure.
@@ -114,6 +136,12 @@ func (v *AssociateIamInstanceProfileResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *AssociateNatGatewayAddressResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("natGatewayId", v.NatGatewayId)
+	queryxml.List(w, "natGatewayAddressSet", "item", v.NatGatewayAddresses)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *AssociateRouteTableResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("associationId", v.AssociationId)
 	if v.AssociationState != nil {
@@ -121,6 +149,16 @@ func (v *AssociateRouteTableResult) EncodeXML(w *queryxml.Writer) {
 		v.AssociationState.EncodeXML(w)
 		w.Close("associationState")
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AssociateSubnetCidrBlockResult) EncodeXML(w *queryxml.Writer) {
+	if v.Ipv6CidrBlockAssociation != nil {
+		w.Open("ipv6CidrBlockAssociation")
+		v.Ipv6CidrBlockAssociation.EncodeXML(w)
+		w.Close("ipv6CidrBlockAssociation")
+	}
+	w.Str("subnetId", v.SubnetId)
 }
 
 // EncodeXML writes the members of the structure.
@@ -376,6 +414,11 @@ func (v *CapacityReservationTargetResponse) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CidrBlock) EncodeXML(w *queryxml.Writer) {
+	w.Str("cidrBlock", v.CidrBlock)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ClassicLoadBalancer) EncodeXML(w *queryxml.Writer) {
 	w.Str("name", v.Name)
 }
@@ -484,6 +527,16 @@ func (v *CreateDhcpOptionsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreateEgressOnlyInternetGatewayResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("clientToken", v.ClientToken)
+	if v.EgressOnlyInternetGateway != nil {
+		w.Open("egressOnlyInternetGateway")
+		v.EgressOnlyInternetGateway.EncodeXML(w)
+		w.Close("egressOnlyInternetGateway")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CreateFleetError) EncodeXML(w *queryxml.Writer) {
 	if v.LaunchTemplateAndOverrides != nil {
 		w.Open("launchTemplateAndOverrides")
@@ -561,6 +614,25 @@ func (v *CreateLaunchTemplateVersionResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreateManagedPrefixListResult) EncodeXML(w *queryxml.Writer) {
+	if v.PrefixList != nil {
+		w.Open("prefixList")
+		v.PrefixList.EncodeXML(w)
+		w.Close("prefixList")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CreateNatGatewayResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("clientToken", v.ClientToken)
+	if v.NatGateway != nil {
+		w.Open("natGateway")
+		v.NatGateway.EncodeXML(w)
+		w.Close("natGateway")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CreateNetworkAclResult) EncodeXML(w *queryxml.Writer) {
 	if v.NetworkAcl != nil {
 		w.Open("networkAcl")
@@ -628,6 +700,15 @@ func (v *CreateStoreImageTaskResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreateSubnetCidrReservationResult) EncodeXML(w *queryxml.Writer) {
+	if v.SubnetCidrReservation != nil {
+		w.Open("subnetCidrReservation")
+		v.SubnetCidrReservation.EncodeXML(w)
+		w.Close("subnetCidrReservation")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CreateSubnetResult) EncodeXML(w *queryxml.Writer) {
 	if v.Subnet != nil {
 		w.Open("subnet")
@@ -640,6 +721,25 @@ func (v *CreateSubnetResult) EncodeXML(w *queryxml.Writer) {
 func (v *CreateVolumePermission) EncodeXML(w *queryxml.Writer) {
 	w.Str("userId", v.UserId)
 	w.Str("group", v.Group)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CreateVpcEndpointResult) EncodeXML(w *queryxml.Writer) {
+	if v.VpcEndpoint != nil {
+		w.Open("vpcEndpoint")
+		v.VpcEndpoint.EncodeXML(w)
+		w.Close("vpcEndpoint")
+	}
+	w.Str("clientToken", v.ClientToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CreateVpcPeeringConnectionResult) EncodeXML(w *queryxml.Writer) {
+	if v.VpcPeeringConnection != nil {
+		w.Open("vpcPeeringConnection")
+		v.VpcPeeringConnection.EncodeXML(w)
+		w.Close("vpcPeeringConnection")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -661,6 +761,11 @@ func (v *DefaultConnectionTrackingConfiguration) EncodeXML(w *queryxml.Writer) {
 	w.Int("defaultTcpEstablishedTimeout", v.DefaultTcpEstablishedTimeout)
 	w.Int("defaultUdpTimeout", v.DefaultUdpTimeout)
 	w.Int("defaultUdpStreamTimeout", v.DefaultUdpStreamTimeout)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteEgressOnlyInternetGatewayResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("returnCode", v.ReturnCode)
 }
 
 // EncodeXML writes the members of the structure.
@@ -733,6 +838,20 @@ func (v *DeleteLaunchTemplateVersionsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DeleteManagedPrefixListResult) EncodeXML(w *queryxml.Writer) {
+	if v.PrefixList != nil {
+		w.Open("prefixList")
+		v.PrefixList.EncodeXML(w)
+		w.Close("prefixList")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteNatGatewayResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("natGatewayId", v.NatGatewayId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DeleteSecurityGroupResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 	w.Str("groupId", v.GroupId)
@@ -742,6 +861,25 @@ func (v *DeleteSecurityGroupResult) EncodeXML(w *queryxml.Writer) {
 func (v *DeleteSnapshotReturnCode) EncodeXML(w *queryxml.Writer) {
 	w.Str("snapshotId", v.SnapshotId)
 	w.Str("returnCode", v.ReturnCode)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteSubnetCidrReservationResult) EncodeXML(w *queryxml.Writer) {
+	if v.DeletedSubnetCidrReservation != nil {
+		w.Open("deletedSubnetCidrReservation")
+		v.DeletedSubnetCidrReservation.EncodeXML(w)
+		w.Close("deletedSubnetCidrReservation")
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteVpcEndpointsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "unsuccessful", "item", v.Unsuccessful)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteVpcPeeringConnectionResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
 }
 
 // EncodeXML writes the members of the structure.
@@ -809,6 +947,16 @@ func (v *DescribeDhcpOptionsResult) EncodeXML(w *queryxml.Writer) {
 	} else {
 		queryxml.List(w, "dhcpOptionsSet", "item", v.DhcpOptions)
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeEgressOnlyInternetGatewaysResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.EgressOnlyInternetGateways) == 0 {
+		w.Empty("egressOnlyInternetGatewaySet")
+	} else {
+		queryxml.List(w, "egressOnlyInternetGatewaySet", "item", v.EgressOnlyInternetGateways)
+	}
+	w.Str("nextToken", v.NextToken)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1077,6 +1225,26 @@ func (v *DescribeLockedSnapshotsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribeManagedPrefixListsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	if len(v.PrefixLists) == 0 {
+		w.Empty("prefixListSet")
+	} else {
+		queryxml.List(w, "prefixListSet", "item", v.PrefixLists)
+	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeNatGatewaysResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.NatGateways) == 0 {
+		w.Empty("natGatewaySet")
+	} else {
+		queryxml.List(w, "natGatewaySet", "item", v.NatGateways)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeNetworkAclsResult) EncodeXML(w *queryxml.Writer) {
 	if len(v.NetworkAcls) == 0 {
 		w.Empty("networkAclSet")
@@ -1128,6 +1296,16 @@ func (v *DescribePlacementGroupsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribePrefixListsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	if len(v.PrefixLists) == 0 {
+		w.Empty("prefixListSet")
+	} else {
+		queryxml.List(w, "prefixListSet", "item", v.PrefixLists)
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeRegionsResult) EncodeXML(w *queryxml.Writer) {
 	if len(v.Regions) == 0 {
 		w.Empty("regionInfo")
@@ -1144,6 +1322,15 @@ func (v *DescribeRouteTablesResult) EncodeXML(w *queryxml.Writer) {
 		queryxml.List(w, "routeTableSet", "item", v.RouteTables)
 	}
 	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeSecurityGroupReferencesResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.SecurityGroupReferenceSet) == 0 {
+		w.Empty("securityGroupReferenceSet")
+	} else {
+		queryxml.List(w, "securityGroupReferenceSet", "item", v.SecurityGroupReferenceSet)
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -1236,6 +1423,16 @@ func (v *DescribeSpotPriceHistoryResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribeStaleSecurityGroupsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	if len(v.StaleSecurityGroupSet) == 0 {
+		w.Empty("staleSecurityGroupSet")
+	} else {
+		queryxml.List(w, "staleSecurityGroupSet", "item", v.StaleSecurityGroupSet)
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeStoreImageTasksResult) EncodeXML(w *queryxml.Writer) {
 	if len(v.StoreImageTaskResults) == 0 {
 		w.Empty("storeImageTaskResultSet")
@@ -1324,6 +1521,41 @@ func (v *DescribeVpcAttributeResult) EncodeXML(w *queryxml.Writer) {
 		w.Close("enableNetworkAddressUsageMetrics")
 	}
 	w.Str("vpcId", v.VpcId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeVpcEndpointServicesResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.ServiceNames) == 0 {
+		w.Empty("serviceNameSet")
+	} else {
+		w.Strings("serviceNameSet", "item", v.ServiceNames)
+	}
+	if len(v.ServiceDetails) == 0 {
+		w.Empty("serviceDetailSet")
+	} else {
+		queryxml.List(w, "serviceDetailSet", "item", v.ServiceDetails)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeVpcEndpointsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.VpcEndpoints) == 0 {
+		w.Empty("vpcEndpointSet")
+	} else {
+		queryxml.List(w, "vpcEndpointSet", "item", v.VpcEndpoints)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeVpcPeeringConnectionsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.VpcPeeringConnections) == 0 {
+		w.Empty("vpcPeeringConnectionSet")
+	} else {
+		queryxml.List(w, "vpcPeeringConnectionSet", "item", v.VpcPeeringConnections)
+	}
+	w.Str("nextToken", v.NextToken)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1456,6 +1688,22 @@ func (v *DisassociateIamInstanceProfileResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DisassociateNatGatewayAddressResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("natGatewayId", v.NatGatewayId)
+	queryxml.List(w, "natGatewayAddressSet", "item", v.NatGatewayAddresses)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DisassociateSubnetCidrBlockResult) EncodeXML(w *queryxml.Writer) {
+	if v.Ipv6CidrBlockAssociation != nil {
+		w.Open("ipv6CidrBlockAssociation")
+		v.Ipv6CidrBlockAssociation.EncodeXML(w)
+		w.Close("ipv6CidrBlockAssociation")
+	}
+	w.Str("subnetId", v.SubnetId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DisassociateVpcCidrBlockResult) EncodeXML(w *queryxml.Writer) {
 	if v.Ipv6CidrBlockAssociation != nil {
 		w.Open("ipv6CidrBlockAssociation")
@@ -1489,6 +1737,20 @@ func (v *DiskInfo) EncodeXML(w *queryxml.Writer) {
 	w.Long("sizeInGB", v.SizeInGB)
 	w.Int("count", v.Count)
 	w.Str("type", v.Type)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DnsEntry) EncodeXML(w *queryxml.Writer) {
+	w.Str("dnsName", v.DnsName)
+	w.Str("hostedZoneId", v.HostedZoneId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DnsOptions) EncodeXML(w *queryxml.Writer) {
+	w.Str("dnsRecordIpType", v.DnsRecordIpType)
+	w.Bool("privateDnsOnlyForInboundResolverEndpoint", v.PrivateDnsOnlyForInboundResolverEndpoint)
+	w.Str("privateDnsPreference", v.PrivateDnsPreference)
+	w.Strings("privateDnsSpecifiedDomainSet", "item", v.PrivateDnsSpecifiedDomains)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1610,6 +1872,13 @@ func (v *EbsStatusSummary) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *EfaInfo) EncodeXML(w *queryxml.Writer) {
 	w.Int("maximumEfaInterfaces", v.MaximumEfaInterfaces)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *EgressOnlyInternetGateway) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "attachmentSet", "item", v.Attachments)
+	w.Str("egressOnlyInternetGatewayId", v.EgressOnlyInternetGatewayId)
+	queryxml.List(w, "tagSet", "item", v.Tags)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1977,6 +2246,18 @@ func (v *GetLaunchTemplateDataResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *GetManagedPrefixListAssociationsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "prefixListAssociationSet", "item", v.PrefixListAssociations)
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *GetManagedPrefixListEntriesResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "entrySet", "item", v.Entries)
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *GetPasswordDataResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("instanceId", v.InstanceId)
 	w.Time("timestamp", v.Timestamp)
@@ -1987,6 +2268,13 @@ func (v *GetPasswordDataResult) EncodeXML(w *queryxml.Writer) {
 func (v *GetSnapshotBlockPublicAccessStateResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("state", v.State)
 	w.Str("managedBy", v.ManagedBy)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *GetSubnetCidrReservationsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "subnetIpv4CidrReservationSet", "item", v.SubnetIpv4CidrReservations)
+	queryxml.List(w, "subnetIpv6CidrReservationSet", "item", v.SubnetIpv6CidrReservations)
+	w.Str("nextToken", v.NextToken)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3137,6 +3425,11 @@ func (v *Ipv4PrefixSpecificationResponse) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *Ipv6CidrBlock) EncodeXML(w *queryxml.Writer) {
+	w.Str("ipv6CidrBlock", v.Ipv6CidrBlock)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *Ipv6PrefixSpecification) EncodeXML(w *queryxml.Writer) {
 	w.Str("ipv6Prefix", v.Ipv6Prefix)
 }
@@ -3175,6 +3468,12 @@ func (v *KeyPairInfo) EncodeXML(w *queryxml.Writer) {
 	w.Time("createTime", v.CreateTime)
 	w.Str("keyName", v.KeyName)
 	w.Str("keyFingerprint", v.KeyFingerprint)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *LastError) EncodeXML(w *queryxml.Writer) {
+	w.Str("message", v.Message)
+	w.Str("code", v.Code)
 }
 
 // EncodeXML writes the members of the structure.
@@ -3574,6 +3873,22 @@ func (v *LockedSnapshotsInfo) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ManagedPrefixList) EncodeXML(w *queryxml.Writer) {
+	w.Str("prefixListId", v.PrefixListId)
+	w.Str("addressFamily", v.AddressFamily)
+	w.Str("state", v.State)
+	w.Str("stateMessage", v.StateMessage)
+	w.Str("prefixListArn", v.PrefixListArn)
+	w.Str("prefixListName", v.PrefixListName)
+	w.Int("maxEntries", v.MaxEntries)
+	w.Long("version", v.Version)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("ownerId", v.OwnerId)
+	w.Str("ipamPrefixListResolverTargetId", v.IpamPrefixListResolverTargetId)
+	w.Bool("ipamPrefixListResolverSyncEnabled", v.IpamPrefixListResolverSyncEnabled)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *MaxRulesUpdate) EncodeXML(w *queryxml.Writer) {
 	w.Int("value", v.Value)
 	w.Str("status", v.Status)
@@ -3681,6 +3996,15 @@ func (v *ModifyLaunchTemplateResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyManagedPrefixListResult) EncodeXML(w *queryxml.Writer) {
+	if v.PrefixList != nil {
+		w.Open("prefixList")
+		v.PrefixList.EncodeXML(w)
+		w.Close("prefixList")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ModifyPrivateDnsNameOptionsResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 }
@@ -3711,6 +4035,25 @@ func (v *ModifyVolumeResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyVpcEndpointResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ModifyVpcPeeringConnectionOptionsResult) EncodeXML(w *queryxml.Writer) {
+	if v.AccepterPeeringConnectionOptions != nil {
+		w.Open("accepterPeeringConnectionOptions")
+		v.AccepterPeeringConnectionOptions.EncodeXML(w)
+		w.Close("accepterPeeringConnectionOptions")
+	}
+	if v.RequesterPeeringConnectionOptions != nil {
+		w.Open("requesterPeeringConnectionOptions")
+		v.RequesterPeeringConnectionOptions.EncodeXML(w)
+		w.Close("requesterPeeringConnectionOptions")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *MonitorInstancesResult) EncodeXML(w *queryxml.Writer) {
 	queryxml.List(w, "instancesSet", "item", v.InstanceMonitorings)
 }
@@ -3733,6 +4076,56 @@ func (v *MultiAvailabilityZoneStatusDetails) EncodeXML(w *queryxml.Writer) {
 func (v *MultiAvailabilityZoneVolumeConfiguration) EncodeXML(w *queryxml.Writer) {
 	w.Str("configurationType", v.ConfigurationType)
 	queryxml.List(w, "standbyAvailabilityZoneSet", "item", v.StandbyAvailabilityZones)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *NatGateway) EncodeXML(w *queryxml.Writer) {
+	w.Time("createTime", v.CreateTime)
+	w.Time("deleteTime", v.DeleteTime)
+	w.Str("failureCode", v.FailureCode)
+	w.Str("failureMessage", v.FailureMessage)
+	queryxml.List(w, "natGatewayAddressSet", "item", v.NatGatewayAddresses)
+	w.Str("natGatewayId", v.NatGatewayId)
+	if v.ProvisionedBandwidth != nil {
+		w.Open("provisionedBandwidth")
+		v.ProvisionedBandwidth.EncodeXML(w)
+		w.Close("provisionedBandwidth")
+	}
+	w.Str("state", v.State)
+	w.Str("subnetId", v.SubnetId)
+	w.Str("vpcId", v.VpcId)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("connectivityType", v.ConnectivityType)
+	w.Str("availabilityMode", v.AvailabilityMode)
+	w.Str("autoScalingIps", v.AutoScalingIps)
+	w.Str("autoProvisionZones", v.AutoProvisionZones)
+	queryxml.List(w, "attachedApplianceSet", "item", v.AttachedAppliances)
+	w.Str("routeTableId", v.RouteTableId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *NatGatewayAddress) EncodeXML(w *queryxml.Writer) {
+	w.Str("allocationId", v.AllocationId)
+	w.Str("networkInterfaceId", v.NetworkInterfaceId)
+	w.Str("privateIp", v.PrivateIp)
+	w.Str("publicIp", v.PublicIp)
+	w.Str("associationId", v.AssociationId)
+	w.Bool("isPrimary", v.IsPrimary)
+	w.Str("failureMessage", v.FailureMessage)
+	w.Str("status", v.Status)
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *NatGatewayAttachedAppliance) EncodeXML(w *queryxml.Writer) {
+	w.Str("type", v.Type)
+	w.Str("applianceArn", v.ApplianceArn)
+	w.Str("vpcEndpointId", v.VpcEndpointId)
+	w.Str("attachmentState", v.AttachmentState)
+	w.Str("modificationState", v.ModificationState)
+	w.Str("failureCode", v.FailureCode)
+	w.Str("failureMessage", v.FailureMessage)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4006,6 +4399,21 @@ func (v *OwnerOrganizationPath) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *PayerResponsibilityEntry) EncodeXML(w *queryxml.Writer) {
+	w.Str("scope", v.Scope)
+	w.Str("payerResponsibilityType", v.PayerResponsibilityType)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PeeringConnectionOptions) EncodeXML(w *queryxml.Writer) {
+	w.Bool("allowDnsResolutionFromRemoteVpc", v.AllowDnsResolutionFromRemoteVpc)
+	w.Bool("allowEgressFromLocalClassicLinkToRemoteVpc", v.AllowEgressFromLocalClassicLinkToRemoteVpc)
+	w.Bool("allowEgressFromLocalVpcToRemoteClassicLink", v.AllowEgressFromLocalVpcToRemoteClassicLink)
+	w.Bool("allowMultipathResilience", v.AllowMultipathResilience)
+	w.Str("multipathResilienceMode", v.MultipathResilienceMode)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *PerformanceFactorReference) EncodeXML(w *queryxml.Writer) {
 	w.Str("instanceFamily", v.InstanceFamily)
 }
@@ -4067,9 +4475,33 @@ func (v *PortRange) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *PrefixList) EncodeXML(w *queryxml.Writer) {
+	w.Strings("cidrSet", "item", v.Cidrs)
+	w.Str("prefixListId", v.PrefixListId)
+	w.Str("prefixListName", v.PrefixListName)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PrefixListAssociation) EncodeXML(w *queryxml.Writer) {
+	w.Str("resourceId", v.ResourceId)
+	w.Str("resourceOwner", v.ResourceOwner)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PrefixListEntry) EncodeXML(w *queryxml.Writer) {
+	w.Str("cidr", v.Cidr)
+	w.Str("description", v.Description)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *PrefixListId) EncodeXML(w *queryxml.Writer) {
 	w.Str("description", v.Description)
 	w.Str("prefixListId", v.PrefixListId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PrivateDnsDetails) EncodeXML(w *queryxml.Writer) {
+	w.Str("privateDnsName", v.PrivateDnsName)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4112,6 +4544,15 @@ func (v *PropagatingVgw) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ProvisionedBandwidth) EncodeXML(w *queryxml.Writer) {
+	w.Time("provisionTime", v.ProvisionTime)
+	w.Str("provisioned", v.Provisioned)
+	w.Time("requestTime", v.RequestTime)
+	w.Str("requested", v.Requested)
+	w.Str("status", v.Status)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *PtrUpdateStatus) EncodeXML(w *queryxml.Writer) {
 	w.Str("value", v.Value)
 	w.Str("status", v.Status)
@@ -4151,6 +4592,11 @@ func (v *RegionGeography) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *RegisterImageResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("imageId", v.ImageId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *RejectVpcPeeringConnectionResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4327,6 +4773,15 @@ func (v *RestoreImageFromRecycleBinResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *RestoreManagedPrefixListVersionResult) EncodeXML(w *queryxml.Writer) {
+	if v.PrefixList != nil {
+		w.Open("prefixList")
+		v.PrefixList.EncodeXML(w)
+		w.Close("prefixList")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *RestoreSnapshotFromRecycleBinResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("snapshotId", v.SnapshotId)
 	w.Str("outpostArn", v.OutpostArn)
@@ -4493,6 +4948,20 @@ func (v *SecurityGroup) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *SecurityGroupIdentifier) EncodeXML(w *queryxml.Writer) {
+	w.Str("groupId", v.GroupId)
+	w.Str("groupName", v.GroupName)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SecurityGroupReference) EncodeXML(w *queryxml.Writer) {
+	w.Str("groupId", v.GroupId)
+	w.Str("referencingVpcId", v.ReferencingVpcId)
+	w.Str("vpcPeeringConnectionId", v.VpcPeeringConnectionId)
+	w.Str("transitGatewayId", v.TransitGatewayId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *SecurityGroupRule) EncodeXML(w *queryxml.Writer) {
 	w.Str("securityGroupRuleId", v.SecurityGroupRuleId)
 	w.Str("groupId", v.GroupId)
@@ -4512,6 +4981,32 @@ func (v *SecurityGroupRule) EncodeXML(w *queryxml.Writer) {
 	w.Str("description", v.Description)
 	queryxml.List(w, "tagSet", "item", v.Tags)
 	w.Str("securityGroupRuleArn", v.SecurityGroupRuleArn)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ServiceDetail) EncodeXML(w *queryxml.Writer) {
+	w.Str("serviceName", v.ServiceName)
+	w.Str("serviceId", v.ServiceId)
+	queryxml.List(w, "serviceType", "item", v.ServiceType)
+	w.Str("serviceRegion", v.ServiceRegion)
+	w.Strings("availabilityZoneIdSet", "item", v.AvailabilityZoneIds)
+	w.Strings("availabilityZoneSet", "item", v.AvailabilityZones)
+	w.Str("owner", v.Owner)
+	w.Strings("baseEndpointDnsNameSet", "item", v.BaseEndpointDnsNames)
+	w.Str("privateDnsName", v.PrivateDnsName)
+	queryxml.List(w, "privateDnsNameSet", "item", v.PrivateDnsNames)
+	w.Bool("vpcEndpointPolicySupported", v.VpcEndpointPolicySupported)
+	w.Bool("acceptanceRequired", v.AcceptanceRequired)
+	w.Bool("managesVpcEndpoints", v.ManagesVpcEndpoints)
+	w.Str("payerResponsibility", v.PayerResponsibility)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("privateDnsNameVerificationState", v.PrivateDnsNameVerificationState)
+	w.Strings("supportedIpAddressTypeSet", "item", v.SupportedIpAddressTypes)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ServiceTypeDetail) EncodeXML(w *queryxml.Writer) {
+	w.Str("serviceType", v.ServiceType)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4822,6 +5317,26 @@ func (v *SpotPrice) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *StaleIpPermission) EncodeXML(w *queryxml.Writer) {
+	w.Int("fromPort", v.FromPort)
+	w.Str("ipProtocol", v.IpProtocol)
+	w.Strings("ipRanges", "item", v.IpRanges)
+	w.Strings("prefixListIds", "item", v.PrefixListIds)
+	w.Int("toPort", v.ToPort)
+	queryxml.List(w, "groups", "item", v.UserIdGroupPairs)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *StaleSecurityGroup) EncodeXML(w *queryxml.Writer) {
+	w.Str("description", v.Description)
+	w.Str("groupId", v.GroupId)
+	w.Str("groupName", v.GroupName)
+	queryxml.List(w, "staleIpPermissions", "item", v.StaleIpPermissions)
+	queryxml.List(w, "staleIpPermissionsEgress", "item", v.StaleIpPermissionsEgress)
+	w.Str("vpcId", v.VpcId)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *StandbyVolumeAvailabilityZone) EncodeXML(w *queryxml.Writer) {
 	w.Str("availabilityZone", v.AvailabilityZone)
 	w.Str("availabilityZoneId", v.AvailabilityZoneId)
@@ -4906,6 +5421,23 @@ func (v *SubnetCidrBlockState) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *SubnetCidrReservation) EncodeXML(w *queryxml.Writer) {
+	w.Str("subnetCidrReservationId", v.SubnetCidrReservationId)
+	w.Str("subnetId", v.SubnetId)
+	w.Str("cidr", v.Cidr)
+	w.Str("reservationType", v.ReservationType)
+	w.Str("ownerId", v.OwnerId)
+	w.Str("description", v.Description)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *SubnetIpPrefixes) EncodeXML(w *queryxml.Writer) {
+	w.Str("subnetId", v.SubnetId)
+	w.Strings("ipPrefixSet", "item", v.IpPrefixes)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *SubnetIpv6CidrBlockAssociation) EncodeXML(w *queryxml.Writer) {
 	w.Str("associationId", v.AssociationId)
 	w.Str("ipv6CidrBlock", v.Ipv6CidrBlock)
@@ -4974,6 +5506,19 @@ func (v *TotalLocalStorageGB) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *UnassignIpv6AddressesResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("networkInterfaceId", v.NetworkInterfaceId)
+	w.Strings("unassignedIpv6Addresses", "item", v.UnassignedIpv6Addresses)
+	w.Strings("unassignedIpv6PrefixSet", "item", v.UnassignedIpv6Prefixes)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *UnassignPrivateNatGatewayAddressResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("natGatewayId", v.NatGatewayId)
+	queryxml.List(w, "natGatewayAddressSet", "item", v.NatGatewayAddresses)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *UnlockSnapshotResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("snapshotId", v.SnapshotId)
 }
@@ -4995,6 +5540,22 @@ func (v *UnsuccessfulInstanceCreditSpecificationItem) EncodeXML(w *queryxml.Writ
 
 // EncodeXML writes the members of the structure.
 func (v *UnsuccessfulInstanceCreditSpecificationItemError) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *UnsuccessfulItem) EncodeXML(w *queryxml.Writer) {
+	if v.Error != nil {
+		w.Open("error")
+		v.Error.EncodeXML(w)
+		w.Close("error")
+	}
+	w.Str("resourceId", v.ResourceId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *UnsuccessfulItemError) EncodeXML(w *queryxml.Writer) {
 	w.Str("code", v.Code)
 	w.Str("message", v.Message)
 }
@@ -5372,6 +5933,44 @@ func (v *VpcEncryptionControlExclusions) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *VpcEndpoint) EncodeXML(w *queryxml.Writer) {
+	w.Str("vpcEndpointId", v.VpcEndpointId)
+	w.Str("vpcEndpointType", v.VpcEndpointType)
+	w.Str("vpcId", v.VpcId)
+	w.Str("serviceName", v.ServiceName)
+	w.Str("state", v.State)
+	w.Str("policyDocument", v.PolicyDocument)
+	w.Strings("routeTableIdSet", "item", v.RouteTableIds)
+	w.Strings("subnetIdSet", "item", v.SubnetIds)
+	queryxml.List(w, "groupSet", "item", v.Groups)
+	w.Str("ipAddressType", v.IpAddressType)
+	if v.DnsOptions != nil {
+		w.Open("dnsOptions")
+		v.DnsOptions.EncodeXML(w)
+		w.Close("dnsOptions")
+	}
+	w.Bool("privateDnsEnabled", v.PrivateDnsEnabled)
+	w.Bool("requesterManaged", v.RequesterManaged)
+	w.Strings("networkInterfaceIdSet", "item", v.NetworkInterfaceIds)
+	queryxml.List(w, "dnsEntrySet", "item", v.DnsEntries)
+	w.Time("creationTimestamp", v.CreationTimestamp)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("ownerId", v.OwnerId)
+	if v.LastError != nil {
+		w.Open("lastError")
+		v.LastError.EncodeXML(w)
+		w.Close("lastError")
+	}
+	queryxml.List(w, "ipv4PrefixSet", "item", v.Ipv4Prefixes)
+	queryxml.List(w, "ipv6PrefixSet", "item", v.Ipv6Prefixes)
+	w.Str("failureReason", v.FailureReason)
+	w.Str("serviceNetworkArn", v.ServiceNetworkArn)
+	w.Str("resourceConfigurationArn", v.ResourceConfigurationArn)
+	w.Str("serviceRegion", v.ServiceRegion)
+	queryxml.List(w, "payerResponsibilitySet", "item", v.PayerResponsibilities)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *VpcIpv6CidrBlockAssociation) EncodeXML(w *queryxml.Writer) {
 	w.Str("associationId", v.AssociationId)
 	w.Str("ipv6CidrBlock", v.Ipv6CidrBlock)
@@ -5384,4 +5983,57 @@ func (v *VpcIpv6CidrBlockAssociation) EncodeXML(w *queryxml.Writer) {
 	w.Str("ipv6Pool", v.Ipv6Pool)
 	w.Str("ipv6AddressAttribute", v.Ipv6AddressAttribute)
 	w.Str("ipSource", v.IpSource)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *VpcPeeringConnection) EncodeXML(w *queryxml.Writer) {
+	if v.AccepterVpcInfo != nil {
+		w.Open("accepterVpcInfo")
+		v.AccepterVpcInfo.EncodeXML(w)
+		w.Close("accepterVpcInfo")
+	}
+	w.Time("expirationTime", v.ExpirationTime)
+	if v.RequesterVpcInfo != nil {
+		w.Open("requesterVpcInfo")
+		v.RequesterVpcInfo.EncodeXML(w)
+		w.Close("requesterVpcInfo")
+	}
+	if v.Status != nil {
+		w.Open("status")
+		v.Status.EncodeXML(w)
+		w.Close("status")
+	}
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("vpcPeeringConnectionId", v.VpcPeeringConnectionId)
+	w.Str("multipathResilienceStatus", v.MultipathResilienceStatus)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *VpcPeeringConnectionOptionsDescription) EncodeXML(w *queryxml.Writer) {
+	w.Bool("allowDnsResolutionFromRemoteVpc", v.AllowDnsResolutionFromRemoteVpc)
+	w.Bool("allowEgressFromLocalClassicLinkToRemoteVpc", v.AllowEgressFromLocalClassicLinkToRemoteVpc)
+	w.Bool("allowEgressFromLocalVpcToRemoteClassicLink", v.AllowEgressFromLocalVpcToRemoteClassicLink)
+	w.Bool("allowMultipathResilience", v.AllowMultipathResilience)
+	w.Str("multipathResilienceMode", v.MultipathResilienceMode)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *VpcPeeringConnectionStateReason) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *VpcPeeringConnectionVpcInfo) EncodeXML(w *queryxml.Writer) {
+	w.Str("cidrBlock", v.CidrBlock)
+	queryxml.List(w, "ipv6CidrBlockSet", "item", v.Ipv6CidrBlockSet)
+	queryxml.List(w, "cidrBlockSet", "item", v.CidrBlockSet)
+	w.Str("ownerId", v.OwnerId)
+	if v.PeeringOptions != nil {
+		w.Open("peeringOptions")
+		v.PeeringOptions.EncodeXML(w)
+		w.Close("peeringOptions")
+	}
+	w.Str("vpcId", v.VpcId)
+	w.Str("region", v.Region)
 }

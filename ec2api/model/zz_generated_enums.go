@@ -114,6 +114,24 @@ const (
 	AttachmentStatusDetached  = "detached"
 )
 
+// Values of AutoProvisionZonesState.
+const (
+	AutoProvisionZonesStateEnabled  = "enabled"
+	AutoProvisionZonesStateDisabled = "disabled"
+)
+
+// Values of AutoScalingIpsState.
+const (
+	AutoScalingIpsStateEnabled  = "enabled"
+	AutoScalingIpsStateDisabled = "disabled"
+)
+
+// Values of AvailabilityMode.
+const (
+	AvailabilityModeZonal    = "zonal"
+	AvailabilityModeRegional = "regional"
+)
+
 // Values of AvailabilityZoneOptInStatus.
 const (
 	AvailabilityZoneOptInStatusOptInNotRequired = "opt-in-not-required"
@@ -217,6 +235,12 @@ const (
 	CapacityReservationPreferenceNone                     = "none"
 )
 
+// Values of ConnectivityType.
+const (
+	ConnectivityTypePrivate = "private"
+	ConnectivityTypePublic  = "public"
+)
+
 // Values of ConversionTaskState.
 const (
 	ConversionTaskStateActive     = "active"
@@ -292,6 +316,21 @@ const (
 const (
 	DiskTypeHdd = "hdd"
 	DiskTypeSsd = "ssd"
+)
+
+// Values of DnsNameState.
+const (
+	DnsNameStatePendingVerification = "pendingVerification"
+	DnsNameStateVerified            = "verified"
+	DnsNameStateFailed              = "failed"
+)
+
+// Values of DnsRecordIpType.
+const (
+	DnsRecordIpTypeIpv4           = "ipv4"
+	DnsRecordIpTypeDualstack      = "dualstack"
+	DnsRecordIpTypeIpv6           = "ipv6"
+	DnsRecordIpTypeServiceDefined = "service-defined"
 )
 
 // Values of DomainType.
@@ -705,6 +744,13 @@ const (
 	InstanceTypeHypervisorXen   = "xen"
 )
 
+// Values of IpAddressType.
+const (
+	IpAddressTypeIpv4      = "ipv4"
+	IpAddressTypeDualstack = "dualstack"
+	IpAddressTypeIpv6      = "ipv6"
+)
+
 // Values of IpSource.
 const (
 	IpSourceAmazon = "amazon"
@@ -852,6 +898,59 @@ const (
 	MultiAzConfigurationTypeMultiAz1 = "multi-az-1"
 )
 
+// Values of MultipathResilienceMode.
+const (
+	MultipathResilienceModeAlwaysOn = "always-on"
+)
+
+// Values of MultipathResilienceStatus.
+const (
+	MultipathResilienceStatusPending  = "pending"
+	MultipathResilienceStatusEnabled  = "enabled"
+	MultipathResilienceStatusDisabled = "disabled"
+)
+
+// Values of NatGatewayAddressStatus.
+const (
+	NatGatewayAddressStatusAssigning      = "assigning"
+	NatGatewayAddressStatusUnassigning    = "unassigning"
+	NatGatewayAddressStatusAssociating    = "associating"
+	NatGatewayAddressStatusDisassociating = "disassociating"
+	NatGatewayAddressStatusSucceeded      = "succeeded"
+	NatGatewayAddressStatusFailed         = "failed"
+)
+
+// Values of NatGatewayApplianceModifyState.
+const (
+	NatGatewayApplianceModifyStateModifying = "modifying"
+	NatGatewayApplianceModifyStateCompleted = "completed"
+	NatGatewayApplianceModifyStateFailed    = "failed"
+)
+
+// Values of NatGatewayApplianceState.
+const (
+	NatGatewayApplianceStateAttaching    = "attaching"
+	NatGatewayApplianceStateAttached     = "attached"
+	NatGatewayApplianceStateDetaching    = "detaching"
+	NatGatewayApplianceStateDetached     = "detached"
+	NatGatewayApplianceStateAttachFailed = "attach-failed"
+	NatGatewayApplianceStateDetachFailed = "detach-failed"
+)
+
+// Values of NatGatewayApplianceType.
+const (
+	NatGatewayApplianceTypeNetworkFirewallProxy = "network-firewall-proxy"
+)
+
+// Values of NatGatewayState.
+const (
+	NatGatewayStatePending   = "pending"
+	NatGatewayStateFailed    = "failed"
+	NatGatewayStateAvailable = "available"
+	NatGatewayStateDeleting  = "deleting"
+	NatGatewayStateDeleted   = "deleted"
+)
+
 // Values of NestedVirtualizationSpecification.
 const (
 	NestedVirtualizationSpecificationEnabled  = "enabled"
@@ -947,6 +1046,24 @@ const (
 	OperationTypeRemove = "remove"
 )
 
+// Values of PayerResponsibility.
+const (
+	PayerResponsibilityServiceOwner = "ServiceOwner"
+)
+
+// Values of PayerResponsibilityScope.
+const (
+	PayerResponsibilityScopeVpcEndpointCharges     = "vpc-endpoint-charges"
+	PayerResponsibilityScopeResourceGatewayCharges = "resource-gateway-charges"
+)
+
+// Values of PayerResponsibilityType.
+const (
+	PayerResponsibilityTypeVpcEndpointAccount        = "vpc-endpoint-account"
+	PayerResponsibilityTypeResourceGatewayAccount    = "resource-gateway-account"
+	PayerResponsibilityTypeVpcEndpointServiceAccount = "vpc-endpoint-service-account"
+)
+
 // Values of PermissionGroup.
 const (
 	PermissionGroupAll = "all"
@@ -984,6 +1101,22 @@ const (
 // Values of PlatformValues.
 const (
 	PlatformValuesWindows = "Windows"
+)
+
+// Values of PrefixListState.
+const (
+	PrefixListStateCreateInProgress  = "create-in-progress"
+	PrefixListStateCreateComplete    = "create-complete"
+	PrefixListStateCreateFailed      = "create-failed"
+	PrefixListStateModifyInProgress  = "modify-in-progress"
+	PrefixListStateModifyComplete    = "modify-complete"
+	PrefixListStateModifyFailed      = "modify-failed"
+	PrefixListStateRestoreInProgress = "restore-in-progress"
+	PrefixListStateRestoreComplete   = "restore-complete"
+	PrefixListStateRestoreFailed     = "restore-failed"
+	PrefixListStateDeleteInProgress  = "delete-in-progress"
+	PrefixListStateDeleteComplete    = "delete-complete"
+	PrefixListStateDeleteFailed      = "delete-failed"
 )
 
 // Values of ProductCodeValues.
@@ -1094,6 +1227,12 @@ const (
 	SecondaryInterfaceVlanModeAccess = "access"
 )
 
+// Values of ServiceConnectivityType.
+const (
+	ServiceConnectivityTypeIpv4 = "ipv4"
+	ServiceConnectivityTypeIpv6 = "ipv6"
+)
+
 // Values of ServiceManaged.
 const (
 	ServiceManagedAlb                    = "alb"
@@ -1102,6 +1241,13 @@ const (
 	ServiceManagedRds                    = "rds"
 	ServiceManagedLambdaNetworkConnector = "lambda-network-connector"
 	ServiceManagedIgwFirewall            = "igw-firewall"
+)
+
+// Values of ServiceType.
+const (
+	ServiceTypeInterface           = "Interface"
+	ServiceTypeGateway             = "Gateway"
+	ServiceTypeGatewayLoadBalancer = "GatewayLoadBalancer"
 )
 
 // Values of SeverityLabel.
@@ -1188,6 +1334,19 @@ const (
 	SpreadLevelRack = "rack"
 )
 
+// Values of State.
+const (
+	StatePendingAcceptance = "PendingAcceptance"
+	StatePending           = "Pending"
+	StateAvailable         = "Available"
+	StateDeleting          = "Deleting"
+	StateDeleted           = "Deleted"
+	StateRejected          = "Rejected"
+	StateFailed            = "Failed"
+	StateExpired           = "Expired"
+	StatePartial           = "Partial"
+)
+
 // Values of StatusName.
 const (
 	StatusNameReachability = "reachability"
@@ -1215,6 +1374,12 @@ const (
 	SubnetCidrBlockStateCodeDisassociated  = "disassociated"
 	SubnetCidrBlockStateCodeFailing        = "failing"
 	SubnetCidrBlockStateCodeFailed         = "failed"
+)
+
+// Values of SubnetCidrReservationType.
+const (
+	SubnetCidrReservationTypePrefix   = "prefix"
+	SubnetCidrReservationTypeExplicit = "explicit"
 )
 
 // Values of SubnetState.
@@ -1422,6 +1587,29 @@ const (
 	VpcEncryptionControlStateDeleteFailed      = "delete-failed"
 )
 
+// Values of VpcEndpointType.
+const (
+	VpcEndpointTypeInterface           = "Interface"
+	VpcEndpointTypeGateway             = "Gateway"
+	VpcEndpointTypeGatewayLoadBalancer = "GatewayLoadBalancer"
+	VpcEndpointTypeResource            = "Resource"
+	VpcEndpointTypeServiceNetwork      = "ServiceNetwork"
+	VpcEndpointTypeTunnel              = "Tunnel"
+)
+
+// Values of VpcPeeringConnectionStateReasonCode.
+const (
+	VpcPeeringConnectionStateReasonCodeInitiatingRequest = "initiating-request"
+	VpcPeeringConnectionStateReasonCodePendingAcceptance = "pending-acceptance"
+	VpcPeeringConnectionStateReasonCodeActive            = "active"
+	VpcPeeringConnectionStateReasonCodeDeleted           = "deleted"
+	VpcPeeringConnectionStateReasonCodeRejected          = "rejected"
+	VpcPeeringConnectionStateReasonCodeFailed            = "failed"
+	VpcPeeringConnectionStateReasonCodeExpired           = "expired"
+	VpcPeeringConnectionStateReasonCodeProvisioning      = "provisioning"
+	VpcPeeringConnectionStateReasonCodeDeleting          = "deleting"
+)
+
 // Values of VpcState.
 const (
 	VpcStatePending   = "pending"
@@ -1480,6 +1668,14 @@ func isBootModeValues(s string) bool {
 func isCapacityReservationPreference(s string) bool {
 	switch s {
 	case "capacity-reservations-only", "open", "none":
+		return true
+	}
+	return false
+}
+
+func isConnectivityType(s string) bool {
+	switch s {
+	case "private", "public":
 		return true
 	}
 	return false
@@ -1912,6 +2108,14 @@ func isSpotInstanceType(s string) bool {
 func isSpreadLevel(s string) bool {
 	switch s {
 	case "host", "rack":
+		return true
+	}
+	return false
+}
+
+func isSubnetCidrReservationType(s string) bool {
+	switch s {
+	case "prefix", "explicit":
 		return true
 	}
 	return false

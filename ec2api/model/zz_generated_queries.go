@@ -65,8 +65,6 @@ func queryText(action string) string {
 		return "CustomerGatewayId:[string] Filter:filters DryRun:boolean>customerGatewaySet"
 	case "DescribeDeclarativePoliciesReports":
 		return "DryRun:boolean NextToken:string MaxResults:integer(1,1000) ReportId:[string]>reportSet"
-	case "DescribeEgressOnlyInternetGateways":
-		return "DryRun:boolean EgressOnlyInternetGatewayId:[string] MaxResults:integer(5,255) NextToken:string Filter:filters>egressOnlyInternetGatewaySet"
 	case "DescribeElasticGpus":
 		return "ElasticGpuId:[string] DryRun:boolean Filter:filters MaxResults:integer(10,1000) NextToken:string>elasticGpuSet"
 	case "DescribeExportTasks":
@@ -149,14 +147,10 @@ func queryText(action string) string {
 		return "Filter:filters HostId:[string] MaxResults:integer(5,500) NextToken:string>macHostSet"
 	case "DescribeMacModificationTasks":
 		return "DryRun:boolean Filter:filters MacModificationTaskId:[string] MaxResults:integer(1,500) NextToken:string>macModificationTaskSet"
-	case "DescribeManagedPrefixLists":
-		return "DryRun:boolean Filter:filters MaxResults:integer(1,100) NextToken:string PrefixListId:[string]>prefixListSet"
 	case "DescribeMetricCategories":
 		return "MetricCategoryId:[string] Filter:filters MaxResults:integer(5,100) NextToken:string DryRun:boolean>metricCategorySet"
 	case "DescribeMovingAddresses":
 		return "DryRun:boolean PublicIp:[string] NextToken:string Filter:filters MaxResults:integer(5,1000)>movingAddressStatusSet"
-	case "DescribeNatGateways":
-		return "DryRun:boolean Filter:filters MaxResults:integer(5,1000) NatGatewayId:[string] NextToken:string>natGatewaySet"
 	case "DescribeNetworkInsightsAccessScopeAnalyses":
 		return "NetworkInsightsAccessScopeAnalysisId:[string] NetworkInsightsAccessScopeId:string AnalysisStartTimeBegin:timestamp AnalysisStartTimeEnd:timestamp Filter:filters MaxResults:integer(1,100) DryRun:boolean NextToken:string>networkInsightsAccessScopeAnalysisSet"
 	case "DescribeNetworkInsightsAccessScopes":
@@ -173,8 +167,6 @@ func queryText(action string) string {
 		return "FcaPolicyAssociationIds:[string] MaxResults:integer(5,1000) Filters:filters NextToken:string DryRun:boolean>fcaPolicyAssociations"
 	case "DescribeOutpostLags":
 		return "OutpostLagId:[string] Filter:filters MaxResults:integer(5,1000) NextToken:string DryRun:boolean>outpostLagSet"
-	case "DescribePrefixLists":
-		return "DryRun:boolean Filter:filters MaxResults:integer NextToken:string PrefixListId:[string]>prefixListSet"
 	case "DescribePrincipalIdFormat":
 		return "DryRun:boolean Resource:[string] MaxResults:integer(1,1000) NextToken:string>principalSet"
 	case "DescribePublicIpv4Pools":
@@ -211,16 +203,12 @@ func queryText(action string) string {
 		return "DryRun:boolean Filter:filters MaxResults:integer(5,1000) NextToken:string SecondaryNetworkId:[string]>secondaryNetworkSet"
 	case "DescribeSecondarySubnets":
 		return "DryRun:boolean Filter:filters MaxResults:integer(5,1000) NextToken:string SecondarySubnetId:[string]>secondarySubnetSet"
-	case "DescribeSecurityGroupReferences":
-		return "DryRun:boolean !GroupId:[string]>securityGroupReferenceSet"
 	case "DescribeSecurityGroupVpcAssociations":
 		return "Filter:filters NextToken:string MaxResults:integer(5,1000) DryRun:boolean>securityGroupVpcAssociationSet"
 	case "DescribeServiceLinkVirtualInterfaces":
 		return "ServiceLinkVirtualInterfaceId:[string] Filter:filters MaxResults:integer(5,1000) NextToken:string DryRun:boolean>serviceLinkVirtualInterfaceSet"
 	case "DescribeSpotDatafeedSubscription":
 		return "DryRun:boolean>"
-	case "DescribeStaleSecurityGroups":
-		return "DryRun:boolean MaxResults:integer(5,255) NextToken:string !VpcId:string>staleSecurityGroupSet"
 	case "DescribeTrafficMirrorFilterRules":
 		return "TrafficMirrorFilterRuleId:[string] TrafficMirrorFilterId:string DryRun:boolean Filter:filters MaxResults:integer(5,1000) NextToken:string>trafficMirrorFilterRuleSet"
 	case "DescribeTrafficMirrorFilters":
@@ -301,12 +289,6 @@ func queryText(action string) string {
 		return "DryRun:boolean ServiceId:[string] Filter:filters MaxResults:integer NextToken:string>serviceConfigurationSet"
 	case "DescribeVpcEndpointServicePermissions":
 		return "DryRun:boolean !ServiceId:string Filter:filters MaxResults:integer NextToken:string>allowedPrincipals"
-	case "DescribeVpcEndpointServices":
-		return "DryRun:boolean ServiceName:[string] Filter:filters MaxResults:integer NextToken:string ServiceRegion:[string]>serviceNameSet serviceDetailSet"
-	case "DescribeVpcEndpoints":
-		return "DryRun:boolean VpcEndpointId:[string] Filter:filters MaxResults:integer NextToken:string>vpcEndpointSet"
-	case "DescribeVpcPeeringConnections":
-		return "NextToken:string MaxResults:integer(5,1000) DryRun:boolean VpcPeeringConnectionId:[string] Filter:filters>vpcPeeringConnectionSet"
 	case "DescribeVpnConcentrators":
 		return "VpnConcentratorId:[string] Filter:filters MaxResults:integer(200,1000) NextToken:string DryRun:boolean>vpnConcentratorSet"
 	case "DescribeVpnConnections":
@@ -401,10 +383,6 @@ func queryText(action string) string {
 		return "DryRun:boolean !IpamInternetRegistryAssociationId:string DeltaId:string StartTime:timestamp EndTime:timestamp ChronologicalOrder:(forward|reverse) MaxResults:integer(1,1000) NextToken:string>ipamRoutingPolicyRegistrationDeltaSet"
 	case "GetIpamRoutingPolicyRegistrations":
 		return "DryRun:boolean !IpamInternetRegistryAssociationId:string Cidr:string MaxResults:integer(1,1000) NextToken:string>ipamRoutingPolicyRegistrationSet"
-	case "GetManagedPrefixListAssociations":
-		return "DryRun:boolean !PrefixListId:string MaxResults:integer(5,255) NextToken:string>prefixListAssociationSet"
-	case "GetManagedPrefixListEntries":
-		return "DryRun:boolean !PrefixListId:string TargetVersion:long MaxResults:integer(1,100) NextToken:string>entrySet"
 	case "GetManagedResourceVisibility":
 		return "DryRun:boolean>"
 	case "GetNetworkInsightsAccessScopeAnalysisFindings":
@@ -427,8 +405,6 @@ func queryText(action string) string {
 		return "DryRun:boolean>"
 	case "GetSpotPlacementScores":
 		return "InstanceType:[string] !TargetCapacity:integer(1,2000000000) TargetCapacityUnitType:(vcpu|memory-mib|units) SingleAvailabilityZone:boolean RegionName:[string] InstanceRequirementsWithMetadata:{ArchitectureType:[(i386|x86_64|arm64|x86_64_mac|arm64_mac)] VirtualizationType:[(hvm|paravirtual)] InstanceRequirements:{!VCpuCount:{!Min:integer Max:integer} !MemoryMiB:{!Min:integer Max:integer} CpuManufacturer:[(intel|amd|amazon-web-services|apple)] MemoryGiBPerVCpu:{Min:double Max:double} ExcludedInstanceType:[string] InstanceGeneration:[(current|previous)] SpotMaxPricePercentageOverLowestPrice:integer OnDemandMaxPricePercentageOverLowestPrice:integer BareMetal:(included|required|excluded) BurstablePerformance:(included|required|excluded) RequireHibernateSupport:boolean NetworkInterfaceCount:{Min:integer Max:integer} LocalStorage:(included|required|excluded) LocalStorageType:[(hdd|ssd)] TotalLocalStorageGB:{Min:double Max:double} BaselineEbsBandwidthMbps:{Min:integer Max:integer} AcceleratorType:[(gpu|fpga|inference|media)] AcceleratorCount:{Min:integer Max:integer} AcceleratorManufacturer:[(amazon-web-services|amd|nvidia|xilinx|habana)] AcceleratorName:[(a100|inferentia|k520|k80|m60|radeon-pro-v520|t4|vu9p|v100|a10g|h100|t4g|l40s|l4|gaudi-hl-205|inferentia2|trainium|trainium2|u30)] AcceleratorTotalMemoryMiB:{Min:integer Max:integer} NetworkBandwidthGbps:{Min:double Max:double} AllowedInstanceType:[string] MaxSpotPriceAsPercentageOfOptimalOnDemandPrice:integer BaselinePerformanceFactors:{Cpu:{Reference:[{InstanceFamily:string}]}} RequireEncryptionInTransit:boolean}} DryRun:boolean MaxResults:integer(10,1000) NextToken:string IncludeLocalZones:boolean>spotPlacementScoreSet"
-	case "GetSubnetCidrReservations":
-		return "Filter:filters !SubnetId:string DryRun:boolean NextToken:string MaxResults:integer(5,1000)>subnetIpv4CidrReservationSet subnetIpv6CidrReservationSet"
 	case "GetTransitGatewayAttachmentNatConfiguration":
 		return "!TransitGatewayAttachmentId:string DryRun:boolean>natGatewayRuleSet"
 	case "GetTransitGatewayAttachmentPropagations":

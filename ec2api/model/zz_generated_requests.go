@@ -6,6 +6,18 @@ import (
 	"time"
 )
 
+// AcceptVpcPeeringConnectionRequest is the structure of that name in the API model.
+type AcceptVpcPeeringConnectionRequest struct {
+	DryRun                 *bool
+	VpcPeeringConnectionId *string
+}
+
+// AddPrefixListEntry is the structure of that name in the API model.
+type AddPrefixListEntry struct {
+	Cidr        *string
+	Description *string
+}
+
 // AllocateAddressRequest is the structure of that name in the API model.
 type AllocateAddressRequest struct {
 	Domain                *string
@@ -17,6 +29,15 @@ type AllocateAddressRequest struct {
 	DryRun                *bool
 }
 
+// AssignIpv6AddressesRequest is the structure of that name in the API model.
+type AssignIpv6AddressesRequest struct {
+	Ipv6PrefixCount    *int
+	Ipv6Prefixes       []string
+	NetworkInterfaceId *string
+	Ipv6Addresses      []string
+	Ipv6AddressCount   *int
+}
+
 // AssignPrivateIpAddressesRequest is the structure of that name in the API model.
 type AssignPrivateIpAddressesRequest struct {
 	Ipv4Prefixes                   []string
@@ -25,6 +46,14 @@ type AssignPrivateIpAddressesRequest struct {
 	PrivateIpAddresses             []string
 	SecondaryPrivateIpAddressCount *int
 	AllowReassignment              *bool
+}
+
+// AssignPrivateNatGatewayAddressRequest is the structure of that name in the API model.
+type AssignPrivateNatGatewayAddressRequest struct {
+	NatGatewayId          *string
+	PrivateIpAddresses    []string
+	PrivateIpAddressCount *int
+	DryRun                *bool
 }
 
 // AssociateAddressRequest is the structure of that name in the API model.
@@ -51,6 +80,14 @@ type AssociateIamInstanceProfileRequest struct {
 	InstanceId         *string
 }
 
+// AssociateNatGatewayAddressRequest is the structure of that name in the API model.
+type AssociateNatGatewayAddressRequest struct {
+	NatGatewayId       *string
+	AllocationIds      []string
+	PrivateIpAddresses []string
+	DryRun             *bool
+}
+
 // AssociateRouteTableRequest is the structure of that name in the API model.
 type AssociateRouteTableRequest struct {
 	GatewayId    *string
@@ -59,16 +96,16 @@ type AssociateRouteTableRequest struct {
 	RouteTableId *string
 }
 
+// AssociateSubnetCidrBlockRequest is the structure of that name in the API model.
+type AssociateSubnetCidrBlockRequest struct {
+	SubnetId      *string
+	Ipv6CidrBlock *string
+}
+
 // AssociateVpcCidrBlockRequest is the structure of that name in the API model.
 type AssociateVpcCidrBlockRequest struct {
 	CidrBlock                       *string
 	Ipv6CidrBlockNetworkBorderGroup *string
-	Ipv6Pool                        *string
-	Ipv6CidrBlock                   *string
-	Ipv4IpamPoolId                  *string
-	Ipv4NetmaskLength               *int
-	Ipv6IpamPoolId                  *string
-	Ipv6NetmaskLength               *int
 	VpcId                           *string
 	AmazonProvidedIpv6CidrBlock     *bool
 }
@@ -253,7 +290,6 @@ type CpuOptionsRequest struct {
 type CreateDefaultSubnetRequest struct {
 	AvailabilityZone   *string
 	DryRun             *bool
-	Ipv6Native         *bool
 	AvailabilityZoneId *string
 }
 
@@ -267,6 +303,14 @@ type CreateDhcpOptionsRequest struct {
 	DhcpConfigurations []NewDhcpConfiguration
 	TagSpecifications  []TagSpecification
 	DryRun             *bool
+}
+
+// CreateEgressOnlyInternetGatewayRequest is the structure of that name in the API model.
+type CreateEgressOnlyInternetGatewayRequest struct {
+	ClientToken       *string
+	DryRun            *bool
+	VpcId             *string
+	TagSpecifications []TagSpecification
 }
 
 // CreateFleetRequest is the structure of that name in the API model.
@@ -334,6 +378,31 @@ type CreateLaunchTemplateVersionRequest struct {
 	ResolveAlias       *bool
 }
 
+// CreateManagedPrefixListRequest is the structure of that name in the API model.
+type CreateManagedPrefixListRequest struct {
+	DryRun            *bool
+	PrefixListName    *string
+	Entries           []AddPrefixListEntry
+	MaxEntries        *int
+	TagSpecifications []TagSpecification
+	AddressFamily     *string
+	ClientToken       *string
+}
+
+// CreateNatGatewayRequest is the structure of that name in the API model.
+type CreateNatGatewayRequest struct {
+	AllocationId                   *string
+	ClientToken                    *string
+	DryRun                         *bool
+	SubnetId                       *string
+	TagSpecifications              []TagSpecification
+	ConnectivityType               *string
+	PrivateIpAddress               *string
+	SecondaryAllocationIds         []string
+	SecondaryPrivateIpAddresses    []string
+	SecondaryPrivateIpAddressCount *int
+}
+
 // CreateNetworkAclEntryRequest is the structure of that name in the API model.
 type CreateNetworkAclEntryRequest struct {
 	DryRun        *bool
@@ -358,24 +427,23 @@ type CreateNetworkAclRequest struct {
 
 // CreateNetworkInterfaceRequest is the structure of that name in the API model.
 type CreateNetworkInterfaceRequest struct {
-	Ipv4Prefixes                    []Ipv4PrefixSpecificationRequest
-	Ipv4PrefixCount                 *int
-	Ipv6Prefixes                    []Ipv6PrefixSpecificationRequest
-	Ipv6PrefixCount                 *int
-	InterfaceType                   *string
-	TagSpecifications               []TagSpecification
-	ClientToken                     *string
-	EnablePrimaryIpv6               *bool
-	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
-	SubnetId                        *string
-	Description                     *string
-	PrivateIpAddress                *string
-	Groups                          []string
-	PrivateIpAddresses              []PrivateIpAddressSpecification
-	SecondaryPrivateIpAddressCount  *int
-	Ipv6Addresses                   []InstanceIpv6Address
-	Ipv6AddressCount                *int
-	DryRun                          *bool
+	Ipv4Prefixes                   []Ipv4PrefixSpecificationRequest
+	Ipv4PrefixCount                *int
+	Ipv6Prefixes                   []Ipv6PrefixSpecificationRequest
+	Ipv6PrefixCount                *int
+	InterfaceType                  *string
+	TagSpecifications              []TagSpecification
+	ClientToken                    *string
+	EnablePrimaryIpv6              *bool
+	SubnetId                       *string
+	Description                    *string
+	PrivateIpAddress               *string
+	Groups                         []string
+	PrivateIpAddresses             []PrivateIpAddressSpecification
+	SecondaryPrivateIpAddressCount *int
+	Ipv6Addresses                  []InstanceIpv6Address
+	Ipv6AddressCount               *int
+	DryRun                         *bool
 }
 
 // CreatePlacementGroupRequest is the structure of that name in the API model.
@@ -404,10 +472,6 @@ type CreateRestoreImageTaskRequest struct {
 type CreateRouteRequest struct {
 	DestinationPrefixListId     *string
 	VpcEndpointId               *string
-	TransitGatewayId            *string
-	LocalGatewayId              *string
-	CarrierGatewayId            *string
-	CoreNetworkArn              *string
 	DryRun                      *bool
 	RouteTableId                *string
 	DestinationCidrBlock        *string
@@ -462,6 +526,16 @@ type CreateStoreImageTaskRequest struct {
 	DryRun       *bool
 }
 
+// CreateSubnetCidrReservationRequest is the structure of that name in the API model.
+type CreateSubnetCidrReservationRequest struct {
+	SubnetId          *string
+	Cidr              *string
+	ReservationType   *string
+	Description       *string
+	DryRun            *bool
+	TagSpecifications []TagSpecification
+}
+
 // CreateSubnetRequest is the structure of that name in the API model.
 type CreateSubnetRequest struct {
 	TagSpecifications  []TagSpecification
@@ -471,11 +545,6 @@ type CreateSubnetRequest struct {
 	Ipv6CidrBlock      *string
 	OutpostArn         *string
 	VpcId              *string
-	Ipv6Native         *bool
-	Ipv4IpamPoolId     *string
-	Ipv4NetmaskLength  *int
-	Ipv6IpamPoolId     *string
-	Ipv6NetmaskLength  *int
 	DryRun             *bool
 }
 
@@ -516,15 +585,31 @@ type CreateVolumeRequest struct {
 	DryRun                   *bool
 }
 
+// CreateVpcEndpointRequest is the structure of that name in the API model.
+type CreateVpcEndpointRequest struct {
+	DryRun            *bool
+	VpcId             *string
+	ServiceName       *string
+	PolicyDocument    *string
+	RouteTableIds     []string
+	ClientToken       *string
+	TagSpecifications []TagSpecification
+	ServiceRegion     *string
+}
+
+// CreateVpcPeeringConnectionRequest is the structure of that name in the API model.
+type CreateVpcPeeringConnectionRequest struct {
+	PeerRegion        *string
+	TagSpecifications []TagSpecification
+	DryRun            *bool
+	VpcId             *string
+	PeerVpcId         *string
+	PeerOwnerId       *string
+}
+
 // CreateVpcRequest is the structure of that name in the API model.
 type CreateVpcRequest struct {
 	CidrBlock                       *string
-	Ipv6Pool                        *string
-	Ipv6CidrBlock                   *string
-	Ipv4IpamPoolId                  *string
-	Ipv4NetmaskLength               *int
-	Ipv6IpamPoolId                  *string
-	Ipv6NetmaskLength               *int
 	Ipv6CidrBlockNetworkBorderGroup *string
 	TagSpecifications               []TagSpecification
 	DryRun                          *bool
@@ -541,6 +626,12 @@ type CreditSpecificationRequest struct {
 type DeleteDhcpOptionsRequest struct {
 	DhcpOptionsId *string
 	DryRun        *bool
+}
+
+// DeleteEgressOnlyInternetGatewayRequest is the structure of that name in the API model.
+type DeleteEgressOnlyInternetGatewayRequest struct {
+	DryRun                      *bool
+	EgressOnlyInternetGatewayId *string
 }
 
 // DeleteFleetsRequest is the structure of that name in the API model.
@@ -576,6 +667,18 @@ type DeleteLaunchTemplateVersionsRequest struct {
 	LaunchTemplateId   *string
 	LaunchTemplateName *string
 	Versions           []string
+}
+
+// DeleteManagedPrefixListRequest is the structure of that name in the API model.
+type DeleteManagedPrefixListRequest struct {
+	DryRun       *bool
+	PrefixListId *string
+}
+
+// DeleteNatGatewayRequest is the structure of that name in the API model.
+type DeleteNatGatewayRequest struct {
+	DryRun       *bool
+	NatGatewayId *string
 }
 
 // DeleteNetworkAclEntryRequest is the structure of that name in the API model.
@@ -632,6 +735,12 @@ type DeleteSnapshotRequest struct {
 	DryRun     *bool
 }
 
+// DeleteSubnetCidrReservationRequest is the structure of that name in the API model.
+type DeleteSubnetCidrReservationRequest struct {
+	SubnetCidrReservationId *string
+	DryRun                  *bool
+}
+
 // DeleteSubnetRequest is the structure of that name in the API model.
 type DeleteSubnetRequest struct {
 	SubnetId *string
@@ -649,6 +758,18 @@ type DeleteTagsRequest struct {
 type DeleteVolumeRequest struct {
 	VolumeId *string
 	DryRun   *bool
+}
+
+// DeleteVpcEndpointsRequest is the structure of that name in the API model.
+type DeleteVpcEndpointsRequest struct {
+	DryRun         *bool
+	VpcEndpointIds []string
+}
+
+// DeleteVpcPeeringConnectionRequest is the structure of that name in the API model.
+type DeleteVpcPeeringConnectionRequest struct {
+	DryRun                 *bool
+	VpcPeeringConnectionId *string
 }
 
 // DeleteVpcRequest is the structure of that name in the API model.
@@ -716,6 +837,15 @@ type DescribeDhcpOptionsRequest struct {
 	MaxResults     *int
 	DryRun         *bool
 	Filters        []Filter
+}
+
+// DescribeEgressOnlyInternetGatewaysRequest is the structure of that name in the API model.
+type DescribeEgressOnlyInternetGatewaysRequest struct {
+	DryRun                       *bool
+	EgressOnlyInternetGatewayIds []string
+	MaxResults                   *int
+	NextToken                    *string
+	Filters                      []Filter
 }
 
 // DescribeExportImageTasksRequest is the structure of that name in the API model.
@@ -922,6 +1052,24 @@ type DescribeLockedSnapshotsRequest struct {
 	DryRun      *bool
 }
 
+// DescribeManagedPrefixListsRequest is the structure of that name in the API model.
+type DescribeManagedPrefixListsRequest struct {
+	DryRun        *bool
+	Filters       []Filter
+	MaxResults    *int
+	NextToken     *string
+	PrefixListIds []string
+}
+
+// DescribeNatGatewaysRequest is the structure of that name in the API model.
+type DescribeNatGatewaysRequest struct {
+	DryRun        *bool
+	Filter        []Filter
+	MaxResults    *int
+	NatGatewayIds []string
+	NextToken     *string
+}
+
 // DescribeNetworkAclsRequest is the structure of that name in the API model.
 type DescribeNetworkAclsRequest struct {
 	NextToken     *string
@@ -955,6 +1103,15 @@ type DescribePlacementGroupsRequest struct {
 	Filters    []Filter
 }
 
+// DescribePrefixListsRequest is the structure of that name in the API model.
+type DescribePrefixListsRequest struct {
+	DryRun        *bool
+	Filters       []Filter
+	MaxResults    *int
+	NextToken     *string
+	PrefixListIds []string
+}
+
 // DescribeRegionsRequest is the structure of that name in the API model.
 type DescribeRegionsRequest struct {
 	RegionNames []string
@@ -970,6 +1127,12 @@ type DescribeRouteTablesRequest struct {
 	DryRun        *bool
 	RouteTableIds []string
 	Filters       []Filter
+}
+
+// DescribeSecurityGroupReferencesRequest is the structure of that name in the API model.
+type DescribeSecurityGroupReferencesRequest struct {
+	DryRun  *bool
+	GroupId []string
 }
 
 // DescribeSecurityGroupRulesRequest is the structure of that name in the API model.
@@ -1066,6 +1229,14 @@ type DescribeSpotPriceHistoryRequest struct {
 	NextToken           *string
 }
 
+// DescribeStaleSecurityGroupsRequest is the structure of that name in the API model.
+type DescribeStaleSecurityGroupsRequest struct {
+	DryRun     *bool
+	MaxResults *int
+	NextToken  *string
+	VpcId      *string
+}
+
 // DescribeStoreImageTasksRequest is the structure of that name in the API model.
 type DescribeStoreImageTasksRequest struct {
 	ImageIds   []string
@@ -1131,6 +1302,34 @@ type DescribeVpcAttributeRequest struct {
 	Attribute *string
 	VpcId     *string
 	DryRun    *bool
+}
+
+// DescribeVpcEndpointServicesRequest is the structure of that name in the API model.
+type DescribeVpcEndpointServicesRequest struct {
+	DryRun         *bool
+	ServiceNames   []string
+	Filters        []Filter
+	MaxResults     *int
+	NextToken      *string
+	ServiceRegions []string
+}
+
+// DescribeVpcEndpointsRequest is the structure of that name in the API model.
+type DescribeVpcEndpointsRequest struct {
+	DryRun         *bool
+	VpcEndpointIds []string
+	Filters        []Filter
+	MaxResults     *int
+	NextToken      *string
+}
+
+// DescribeVpcPeeringConnectionsRequest is the structure of that name in the API model.
+type DescribeVpcPeeringConnectionsRequest struct {
+	NextToken               *string
+	MaxResults              *int
+	DryRun                  *bool
+	VpcPeeringConnectionIds []string
+	Filters                 []Filter
 }
 
 // DescribeVpcsRequest is the structure of that name in the API model.
@@ -1225,9 +1424,22 @@ type DisassociateIamInstanceProfileRequest struct {
 	AssociationId *string
 }
 
+// DisassociateNatGatewayAddressRequest is the structure of that name in the API model.
+type DisassociateNatGatewayAddressRequest struct {
+	NatGatewayId            *string
+	AssociationIds          []string
+	MaxDrainDurationSeconds *int
+	DryRun                  *bool
+}
+
 // DisassociateRouteTableRequest is the structure of that name in the API model.
 type DisassociateRouteTableRequest struct {
 	DryRun        *bool
+	AssociationId *string
+}
+
+// DisassociateSubnetCidrBlockRequest is the structure of that name in the API model.
+type DisassociateSubnetCidrBlockRequest struct {
 	AssociationId *string
 }
 
@@ -1279,21 +1491,10 @@ type ElasticInferenceAccelerator struct {
 	Count *int
 }
 
-// EnaSrdSpecification is the structure of that name in the API model.
-type EnaSrdSpecification struct {
-	EnaSrdEnabled          *bool
-	EnaSrdUdpSpecification *EnaSrdUdpSpecification
-}
-
 // EnaSrdSpecificationRequest is the structure of that name in the API model.
 type EnaSrdSpecificationRequest struct {
 	EnaSrdEnabled          *bool
 	EnaSrdUdpSpecification *EnaSrdUdpSpecificationRequest
-}
-
-// EnaSrdUdpSpecification is the structure of that name in the API model.
-type EnaSrdUdpSpecification struct {
-	EnaSrdUdpEnabled *bool
 }
 
 // EnaSrdUdpSpecificationRequest is the structure of that name in the API model.
@@ -1524,6 +1725,23 @@ type GetLaunchTemplateDataRequest struct {
 	InstanceId *string
 }
 
+// GetManagedPrefixListAssociationsRequest is the structure of that name in the API model.
+type GetManagedPrefixListAssociationsRequest struct {
+	DryRun       *bool
+	PrefixListId *string
+	MaxResults   *int
+	NextToken    *string
+}
+
+// GetManagedPrefixListEntriesRequest is the structure of that name in the API model.
+type GetManagedPrefixListEntriesRequest struct {
+	DryRun        *bool
+	PrefixListId  *string
+	TargetVersion *int64
+	MaxResults    *int
+	NextToken     *string
+}
+
 // GetPasswordDataRequest is the structure of that name in the API model.
 type GetPasswordDataRequest struct {
 	InstanceId *string
@@ -1533,6 +1751,15 @@ type GetPasswordDataRequest struct {
 // GetSnapshotBlockPublicAccessStateRequest is the structure of that name in the API model.
 type GetSnapshotBlockPublicAccessStateRequest struct {
 	DryRun *bool
+}
+
+// GetSubnetCidrReservationsRequest is the structure of that name in the API model.
+type GetSubnetCidrReservationsRequest struct {
+	Filters    []Filter
+	SubnetId   *string
+	DryRun     *bool
+	NextToken  *string
+	MaxResults *int
 }
 
 // GroupIdentifier is the structure of that name in the API model.
@@ -2090,26 +2317,35 @@ type ModifyLaunchTemplateRequest struct {
 	DefaultVersion     *string
 }
 
+// ModifyManagedPrefixListRequest is the structure of that name in the API model.
+type ModifyManagedPrefixListRequest struct {
+	DryRun         *bool
+	PrefixListId   *string
+	CurrentVersion *int64
+	PrefixListName *string
+	AddEntries     []AddPrefixListEntry
+	RemoveEntries  []RemovePrefixListEntry
+	MaxEntries     *int
+}
+
 // ModifyNetworkInterfaceAttributeRequest is the structure of that name in the API model.
 type ModifyNetworkInterfaceAttributeRequest struct {
-	EnaSrdSpecification             *EnaSrdSpecification
-	EnablePrimaryIpv6               *bool
-	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
-	AssociatePublicIpAddress        *bool
-	DryRun                          *bool
-	NetworkInterfaceId              *string
-	Description                     *AttributeValue
-	SourceDestCheck                 *AttributeBooleanValue
-	Groups                          []string
-	Attachment                      *NetworkInterfaceAttachmentChanges
+	EnablePrimaryIpv6  *bool
+	DryRun             *bool
+	NetworkInterfaceId *string
+	Description        *AttributeValue
+	SourceDestCheck    *AttributeBooleanValue
+	Groups             []string
+	Attachment         *NetworkInterfaceAttachmentChanges
 }
 
 // ModifyPrivateDnsNameOptionsRequest is the structure of that name in the API model.
 type ModifyPrivateDnsNameOptionsRequest struct {
-	DryRun                       *bool
-	InstanceId                   *string
-	PrivateDnsHostnameType       *string
-	EnableResourceNameDnsARecord *bool
+	DryRun                          *bool
+	InstanceId                      *string
+	PrivateDnsHostnameType          *string
+	EnableResourceNameDnsARecord    *bool
+	EnableResourceNameDnsAAAARecord *bool
 }
 
 // ModifySecurityGroupRulesRequest is the structure of that name in the API model.
@@ -2187,6 +2423,24 @@ type ModifyVpcAttributeRequest struct {
 	EnableNetworkAddressUsageMetrics *AttributeBooleanValue
 }
 
+// ModifyVpcEndpointRequest is the structure of that name in the API model.
+type ModifyVpcEndpointRequest struct {
+	DryRun              *bool
+	VpcEndpointId       *string
+	ResetPolicy         *bool
+	PolicyDocument      *string
+	AddRouteTableIds    []string
+	RemoveRouteTableIds []string
+}
+
+// ModifyVpcPeeringConnectionOptionsRequest is the structure of that name in the API model.
+type ModifyVpcPeeringConnectionOptionsRequest struct {
+	AccepterPeeringConnectionOptions  *PeeringConnectionOptionsRequest
+	DryRun                            *bool
+	RequesterPeeringConnectionOptions *PeeringConnectionOptionsRequest
+	VpcPeeringConnectionId            *string
+}
+
 // MonitorInstancesRequest is the structure of that name in the API model.
 type MonitorInstancesRequest struct {
 	InstanceIds []string
@@ -2222,6 +2476,11 @@ type OnDemandOptionsRequest struct {
 // OperatorRequest is the structure of that name in the API model.
 type OperatorRequest struct {
 	Principal *string
+}
+
+// PeeringConnectionOptionsRequest is the structure of that name in the API model.
+type PeeringConnectionOptionsRequest struct {
+	AllowDnsResolutionFromRemoteVpc *bool
 }
 
 // Placement is the structure of that name in the API model.
@@ -2291,12 +2550,23 @@ type RegisterImageRequest struct {
 	EnaSupport          *bool
 }
 
+// RejectVpcPeeringConnectionRequest is the structure of that name in the API model.
+type RejectVpcPeeringConnectionRequest struct {
+	DryRun                 *bool
+	VpcPeeringConnectionId *string
+}
+
 // ReleaseAddressRequest is the structure of that name in the API model.
 type ReleaseAddressRequest struct {
 	AllocationId       *string
 	PublicIp           *string
 	NetworkBorderGroup *string
 	DryRun             *bool
+}
+
+// RemovePrefixListEntry is the structure of that name in the API model.
+type RemovePrefixListEntry struct {
+	Cidr *string
 }
 
 // ReplaceIamInstanceProfileAssociationRequest is the structure of that name in the API model.
@@ -2330,11 +2600,6 @@ type ReplaceNetworkAclEntryRequest struct {
 type ReplaceRouteRequest struct {
 	DestinationPrefixListId     *string
 	VpcEndpointId               *string
-	LocalTarget                 *bool
-	TransitGatewayId            *string
-	LocalGatewayId              *string
-	CarrierGatewayId            *string
-	CoreNetworkArn              *string
 	DryRun                      *bool
 	RouteTableId                *string
 	DestinationCidrBlock        *string
@@ -2466,6 +2731,14 @@ type ResetSnapshotAttributeRequest struct {
 type RestoreImageFromRecycleBinRequest struct {
 	ImageId *string
 	DryRun  *bool
+}
+
+// RestoreManagedPrefixListVersionRequest is the structure of that name in the API model.
+type RestoreManagedPrefixListVersionRequest struct {
+	DryRun          *bool
+	PrefixListId    *string
+	PreviousVersion *int64
+	CurrentVersion  *int64
 }
 
 // RestoreSnapshotFromRecycleBinRequest is the structure of that name in the API model.
@@ -2777,11 +3050,26 @@ type TerminateInstancesRequest struct {
 	DryRun         *bool
 }
 
+// UnassignIpv6AddressesRequest is the structure of that name in the API model.
+type UnassignIpv6AddressesRequest struct {
+	Ipv6Prefixes       []string
+	NetworkInterfaceId *string
+	Ipv6Addresses      []string
+}
+
 // UnassignPrivateIpAddressesRequest is the structure of that name in the API model.
 type UnassignPrivateIpAddressesRequest struct {
 	Ipv4Prefixes       []string
 	NetworkInterfaceId *string
 	PrivateIpAddresses []string
+}
+
+// UnassignPrivateNatGatewayAddressRequest is the structure of that name in the API model.
+type UnassignPrivateNatGatewayAddressRequest struct {
+	NatGatewayId            *string
+	PrivateIpAddresses      []string
+	MaxDrainDurationSeconds *int
+	DryRun                  *bool
 }
 
 // UnlockSnapshotRequest is the structure of that name in the API model.

@@ -18,6 +18,11 @@ type AcceleratorTotalMemoryMiB struct {
 	Max *int
 }
 
+// AcceptVpcPeeringConnectionResult is the structure of that name in the API model.
+type AcceptVpcPeeringConnectionResult struct {
+	VpcPeeringConnection *VpcPeeringConnection
+}
+
 // AccountAttribute is the structure of that name in the API model.
 type AccountAttribute struct {
 	AttributeName   *string
@@ -83,11 +88,24 @@ type ApplicationStatusSummary struct {
 	ImpairedSince *time.Time
 }
 
+// AssignIpv6AddressesResult is the structure of that name in the API model.
+type AssignIpv6AddressesResult struct {
+	AssignedIpv6Addresses []string
+	AssignedIpv6Prefixes  []string
+	NetworkInterfaceId    *string
+}
+
 // AssignPrivateIpAddressesResult is the structure of that name in the API model.
 type AssignPrivateIpAddressesResult struct {
 	NetworkInterfaceId         *string
 	AssignedPrivateIpAddresses []AssignedPrivateIpAddress
 	AssignedIpv4Prefixes       []Ipv4PrefixSpecification
+}
+
+// AssignPrivateNatGatewayAddressResult is the structure of that name in the API model.
+type AssignPrivateNatGatewayAddressResult struct {
+	NatGatewayId        *string
+	NatGatewayAddresses []NatGatewayAddress
 }
 
 // AssignedPrivateIpAddress is the structure of that name in the API model.
@@ -105,10 +123,22 @@ type AssociateIamInstanceProfileResult struct {
 	IamInstanceProfileAssociation *IamInstanceProfileAssociation
 }
 
+// AssociateNatGatewayAddressResult is the structure of that name in the API model.
+type AssociateNatGatewayAddressResult struct {
+	NatGatewayId        *string
+	NatGatewayAddresses []NatGatewayAddress
+}
+
 // AssociateRouteTableResult is the structure of that name in the API model.
 type AssociateRouteTableResult struct {
 	AssociationId    *string
 	AssociationState *RouteTableAssociationState
+}
+
+// AssociateSubnetCidrBlockResult is the structure of that name in the API model.
+type AssociateSubnetCidrBlockResult struct {
+	Ipv6CidrBlockAssociation *SubnetIpv6CidrBlockAssociation
+	SubnetId                 *string
 }
 
 // AssociateVpcCidrBlockResult is the structure of that name in the API model.
@@ -297,6 +327,11 @@ type CapacityReservationTargetResponse struct {
 	CapacityReservationResourceGroupArn *string
 }
 
+// CidrBlock is the structure of that name in the API model.
+type CidrBlock struct {
+	CidrBlock *string
+}
+
 // ClassicLoadBalancer is the structure of that name in the API model.
 type ClassicLoadBalancer struct {
 	Name *string
@@ -378,6 +413,12 @@ type CreateDhcpOptionsResult struct {
 	DhcpOptions *DhcpOptions
 }
 
+// CreateEgressOnlyInternetGatewayResult is the structure of that name in the API model.
+type CreateEgressOnlyInternetGatewayResult struct {
+	ClientToken               *string
+	EgressOnlyInternetGateway *EgressOnlyInternetGateway
+}
+
 // CreateFleetError is the structure of that name in the API model.
 type CreateFleetError struct {
 	LaunchTemplateAndOverrides *LaunchTemplateAndOverridesResponse
@@ -425,6 +466,17 @@ type CreateLaunchTemplateResult struct {
 type CreateLaunchTemplateVersionResult struct {
 	LaunchTemplateVersion *LaunchTemplateVersion
 	Warning               *ValidationWarning
+}
+
+// CreateManagedPrefixListResult is the structure of that name in the API model.
+type CreateManagedPrefixListResult struct {
+	PrefixList *ManagedPrefixList
+}
+
+// CreateNatGatewayResult is the structure of that name in the API model.
+type CreateNatGatewayResult struct {
+	ClientToken *string
+	NatGateway  *NatGateway
 }
 
 // CreateNetworkAclResult is the structure of that name in the API model.
@@ -478,9 +530,25 @@ type CreateStoreImageTaskResult struct {
 	ObjectKey *string
 }
 
+// CreateSubnetCidrReservationResult is the structure of that name in the API model.
+type CreateSubnetCidrReservationResult struct {
+	SubnetCidrReservation *SubnetCidrReservation
+}
+
 // CreateSubnetResult is the structure of that name in the API model.
 type CreateSubnetResult struct {
 	Subnet *Subnet
+}
+
+// CreateVpcEndpointResult is the structure of that name in the API model.
+type CreateVpcEndpointResult struct {
+	VpcEndpoint *VpcEndpoint
+	ClientToken *string
+}
+
+// CreateVpcPeeringConnectionResult is the structure of that name in the API model.
+type CreateVpcPeeringConnectionResult struct {
+	VpcPeeringConnection *VpcPeeringConnection
 }
 
 // CreateVpcResult is the structure of that name in the API model.
@@ -498,6 +566,11 @@ type DefaultConnectionTrackingConfiguration struct {
 	DefaultTcpEstablishedTimeout *int
 	DefaultUdpTimeout            *int
 	DefaultUdpStreamTimeout      *int
+}
+
+// DeleteEgressOnlyInternetGatewayResult is the structure of that name in the API model.
+type DeleteEgressOnlyInternetGatewayResult struct {
+	ReturnCode *bool
 }
 
 // DeleteFleetError is the structure of that name in the API model.
@@ -557,6 +630,16 @@ type DeleteLaunchTemplateVersionsResult struct {
 	UnsuccessfullyDeletedLaunchTemplateVersions []DeleteLaunchTemplateVersionsResponseErrorItem
 }
 
+// DeleteManagedPrefixListResult is the structure of that name in the API model.
+type DeleteManagedPrefixListResult struct {
+	PrefixList *ManagedPrefixList
+}
+
+// DeleteNatGatewayResult is the structure of that name in the API model.
+type DeleteNatGatewayResult struct {
+	NatGatewayId *string
+}
+
 // DeleteSecurityGroupResult is the structure of that name in the API model.
 type DeleteSecurityGroupResult struct {
 	Return  *bool
@@ -567,6 +650,21 @@ type DeleteSecurityGroupResult struct {
 type DeleteSnapshotReturnCode struct {
 	SnapshotId *string
 	ReturnCode *string
+}
+
+// DeleteSubnetCidrReservationResult is the structure of that name in the API model.
+type DeleteSubnetCidrReservationResult struct {
+	DeletedSubnetCidrReservation *SubnetCidrReservation
+}
+
+// DeleteVpcEndpointsResult is the structure of that name in the API model.
+type DeleteVpcEndpointsResult struct {
+	Unsuccessful []UnsuccessfulItem
+}
+
+// DeleteVpcPeeringConnectionResult is the structure of that name in the API model.
+type DeleteVpcPeeringConnectionResult struct {
+	Return *bool
 }
 
 // DeregisterImageResult is the structure of that name in the API model.
@@ -610,6 +708,12 @@ type DescribeConversionTasksResult struct {
 type DescribeDhcpOptionsResult struct {
 	NextToken   *string
 	DhcpOptions []DhcpOptions
+}
+
+// DescribeEgressOnlyInternetGatewaysResult is the structure of that name in the API model.
+type DescribeEgressOnlyInternetGatewaysResult struct {
+	EgressOnlyInternetGateways []EgressOnlyInternetGateway
+	NextToken                  *string
 }
 
 // DescribeExportImageTasksResult is the structure of that name in the API model.
@@ -781,6 +885,18 @@ type DescribeLockedSnapshotsResult struct {
 	NextToken *string
 }
 
+// DescribeManagedPrefixListsResult is the structure of that name in the API model.
+type DescribeManagedPrefixListsResult struct {
+	NextToken   *string
+	PrefixLists []ManagedPrefixList
+}
+
+// DescribeNatGatewaysResult is the structure of that name in the API model.
+type DescribeNatGatewaysResult struct {
+	NatGateways []NatGateway
+	NextToken   *string
+}
+
 // DescribeNetworkAclsResult is the structure of that name in the API model.
 type DescribeNetworkAclsResult struct {
 	NetworkAcls []NetworkAcl
@@ -808,6 +924,12 @@ type DescribePlacementGroupsResult struct {
 	PlacementGroups []PlacementGroup
 }
 
+// DescribePrefixListsResult is the structure of that name in the API model.
+type DescribePrefixListsResult struct {
+	NextToken   *string
+	PrefixLists []PrefixList
+}
+
 // DescribeRegionsResult is the structure of that name in the API model.
 type DescribeRegionsResult struct {
 	Regions []Region
@@ -817,6 +939,11 @@ type DescribeRegionsResult struct {
 type DescribeRouteTablesResult struct {
 	RouteTables []RouteTable
 	NextToken   *string
+}
+
+// DescribeSecurityGroupReferencesResult is the structure of that name in the API model.
+type DescribeSecurityGroupReferencesResult struct {
+	SecurityGroupReferenceSet []SecurityGroupReference
 }
 
 // DescribeSecurityGroupRulesResult is the structure of that name in the API model.
@@ -884,6 +1011,12 @@ type DescribeSpotPriceHistoryResult struct {
 	SpotPriceHistory []SpotPrice
 }
 
+// DescribeStaleSecurityGroupsResult is the structure of that name in the API model.
+type DescribeStaleSecurityGroupsResult struct {
+	NextToken             *string
+	StaleSecurityGroupSet []StaleSecurityGroup
+}
+
 // DescribeStoreImageTasksResult is the structure of that name in the API model.
 type DescribeStoreImageTasksResult struct {
 	StoreImageTaskResults []StoreImageTaskResult
@@ -933,6 +1066,25 @@ type DescribeVpcAttributeResult struct {
 	EnableDnsSupport                 *AttributeBooleanValue
 	EnableNetworkAddressUsageMetrics *AttributeBooleanValue
 	VpcId                            *string
+}
+
+// DescribeVpcEndpointServicesResult is the structure of that name in the API model.
+type DescribeVpcEndpointServicesResult struct {
+	ServiceNames   []string
+	ServiceDetails []ServiceDetail
+	NextToken      *string
+}
+
+// DescribeVpcEndpointsResult is the structure of that name in the API model.
+type DescribeVpcEndpointsResult struct {
+	VpcEndpoints []VpcEndpoint
+	NextToken    *string
+}
+
+// DescribeVpcPeeringConnectionsResult is the structure of that name in the API model.
+type DescribeVpcPeeringConnectionsResult struct {
+	VpcPeeringConnections []VpcPeeringConnection
+	NextToken             *string
 }
 
 // DescribeVpcsResult is the structure of that name in the API model.
@@ -1044,6 +1196,18 @@ type DisassociateIamInstanceProfileResult struct {
 	IamInstanceProfileAssociation *IamInstanceProfileAssociation
 }
 
+// DisassociateNatGatewayAddressResult is the structure of that name in the API model.
+type DisassociateNatGatewayAddressResult struct {
+	NatGatewayId        *string
+	NatGatewayAddresses []NatGatewayAddress
+}
+
+// DisassociateSubnetCidrBlockResult is the structure of that name in the API model.
+type DisassociateSubnetCidrBlockResult struct {
+	Ipv6CidrBlockAssociation *SubnetIpv6CidrBlockAssociation
+	SubnetId                 *string
+}
+
 // DisassociateVpcCidrBlockResult is the structure of that name in the API model.
 type DisassociateVpcCidrBlockResult struct {
 	Ipv6CidrBlockAssociation *VpcIpv6CidrBlockAssociation
@@ -1070,6 +1234,20 @@ type DiskInfo struct {
 	SizeInGB *int64
 	Count    *int
 	Type     *string
+}
+
+// DnsEntry is the structure of that name in the API model.
+type DnsEntry struct {
+	DnsName      *string
+	HostedZoneId *string
+}
+
+// DnsOptions is the structure of that name in the API model.
+type DnsOptions struct {
+	DnsRecordIpType                          *string
+	PrivateDnsOnlyForInboundResolverEndpoint *bool
+	PrivateDnsPreference                     *string
+	PrivateDnsSpecifiedDomains               []string
 }
 
 // EbsBlockDeviceResponse is the structure of that name in the API model.
@@ -1148,6 +1326,13 @@ type EbsStatusSummary struct {
 // EfaInfo is the structure of that name in the API model.
 type EfaInfo struct {
 	MaximumEfaInterfaces *int
+}
+
+// EgressOnlyInternetGateway is the structure of that name in the API model.
+type EgressOnlyInternetGateway struct {
+	Attachments                 []InternetGatewayAttachment
+	EgressOnlyInternetGatewayId *string
+	Tags                        []Tag
 }
 
 // ElasticGpuAssociation is the structure of that name in the API model.
@@ -1428,6 +1613,18 @@ type GetLaunchTemplateDataResult struct {
 	LaunchTemplateData *ResponseLaunchTemplateData
 }
 
+// GetManagedPrefixListAssociationsResult is the structure of that name in the API model.
+type GetManagedPrefixListAssociationsResult struct {
+	PrefixListAssociations []PrefixListAssociation
+	NextToken              *string
+}
+
+// GetManagedPrefixListEntriesResult is the structure of that name in the API model.
+type GetManagedPrefixListEntriesResult struct {
+	Entries   []PrefixListEntry
+	NextToken *string
+}
+
 // GetPasswordDataResult is the structure of that name in the API model.
 type GetPasswordDataResult struct {
 	InstanceId   *string
@@ -1439,6 +1636,13 @@ type GetPasswordDataResult struct {
 type GetSnapshotBlockPublicAccessStateResult struct {
 	State     *string
 	ManagedBy *string
+}
+
+// GetSubnetCidrReservationsResult is the structure of that name in the API model.
+type GetSubnetCidrReservationsResult struct {
+	SubnetIpv4CidrReservations []SubnetCidrReservation
+	SubnetIpv6CidrReservations []SubnetCidrReservation
+	NextToken                  *string
 }
 
 // GpuDeviceInfo is the structure of that name in the API model.
@@ -2131,6 +2335,11 @@ type Ipv4PrefixSpecificationResponse struct {
 	Ipv4Prefix *string
 }
 
+// Ipv6CidrBlock is the structure of that name in the API model.
+type Ipv6CidrBlock struct {
+	Ipv6CidrBlock *string
+}
+
 // Ipv6PrefixSpecification is the structure of that name in the API model.
 type Ipv6PrefixSpecification struct {
 	Ipv6Prefix *string
@@ -2159,6 +2368,12 @@ type KeyPairInfo struct {
 	CreateTime     *time.Time
 	KeyName        *string
 	KeyFingerprint *string
+}
+
+// LastError is the structure of that name in the API model.
+type LastError struct {
+	Message *string
+	Code    *string
 }
 
 // LaunchSpecification is the structure of that name in the API model.
@@ -2455,6 +2670,22 @@ type LockedSnapshotsInfo struct {
 	LockExpiresOn          *time.Time
 }
 
+// ManagedPrefixList is the structure of that name in the API model.
+type ManagedPrefixList struct {
+	PrefixListId                      *string
+	AddressFamily                     *string
+	State                             *string
+	StateMessage                      *string
+	PrefixListArn                     *string
+	PrefixListName                    *string
+	MaxEntries                        *int
+	Version                           *int64
+	Tags                              []Tag
+	OwnerId                           *string
+	IpamPrefixListResolverTargetId    *string
+	IpamPrefixListResolverSyncEnabled *bool
+}
+
 // MaxRulesUpdate is the structure of that name in the API model.
 type MaxRulesUpdate struct {
 	Value   *int
@@ -2550,6 +2781,11 @@ type ModifyLaunchTemplateResult struct {
 	LaunchTemplate *LaunchTemplate
 }
 
+// ModifyManagedPrefixListResult is the structure of that name in the API model.
+type ModifyManagedPrefixListResult struct {
+	PrefixList *ManagedPrefixList
+}
+
 // ModifyPrivateDnsNameOptionsResult is the structure of that name in the API model.
 type ModifyPrivateDnsNameOptionsResult struct {
 	Return *bool
@@ -2576,6 +2812,17 @@ type ModifyVolumeResult struct {
 	VolumeModification *VolumeModification
 }
 
+// ModifyVpcEndpointResult is the structure of that name in the API model.
+type ModifyVpcEndpointResult struct {
+	Return *bool
+}
+
+// ModifyVpcPeeringConnectionOptionsResult is the structure of that name in the API model.
+type ModifyVpcPeeringConnectionOptionsResult struct {
+	AccepterPeeringConnectionOptions  *PeeringConnectionOptions
+	RequesterPeeringConnectionOptions *PeeringConnectionOptions
+}
+
 // MonitorInstancesResult is the structure of that name in the API model.
 type MonitorInstancesResult struct {
 	InstanceMonitorings []InstanceMonitoring
@@ -2599,6 +2846,52 @@ type MultiAvailabilityZoneStatusDetails struct {
 type MultiAvailabilityZoneVolumeConfiguration struct {
 	ConfigurationType        *string
 	StandbyAvailabilityZones []StandbyVolumeAvailabilityZone
+}
+
+// NatGateway is the structure of that name in the API model.
+type NatGateway struct {
+	CreateTime           *time.Time
+	DeleteTime           *time.Time
+	FailureCode          *string
+	FailureMessage       *string
+	NatGatewayAddresses  []NatGatewayAddress
+	NatGatewayId         *string
+	ProvisionedBandwidth *ProvisionedBandwidth
+	State                *string
+	SubnetId             *string
+	VpcId                *string
+	Tags                 []Tag
+	ConnectivityType     *string
+	AvailabilityMode     *string
+	AutoScalingIps       *string
+	AutoProvisionZones   *string
+	AttachedAppliances   []NatGatewayAttachedAppliance
+	RouteTableId         *string
+}
+
+// NatGatewayAddress is the structure of that name in the API model.
+type NatGatewayAddress struct {
+	AllocationId       *string
+	NetworkInterfaceId *string
+	PrivateIp          *string
+	PublicIp           *string
+	AssociationId      *string
+	IsPrimary          *bool
+	FailureMessage     *string
+	Status             *string
+	AvailabilityZone   *string
+	AvailabilityZoneId *string
+}
+
+// NatGatewayAttachedAppliance is the structure of that name in the API model.
+type NatGatewayAttachedAppliance struct {
+	Type              *string
+	ApplianceArn      *string
+	VpcEndpointId     *string
+	AttachmentState   *string
+	ModificationState *string
+	FailureCode       *string
+	FailureMessage    *string
 }
 
 // NetworkAcl is the structure of that name in the API model.
@@ -2815,6 +3108,21 @@ type OwnerOrganizationPath struct {
 	Path *string
 }
 
+// PayerResponsibilityEntry is the structure of that name in the API model.
+type PayerResponsibilityEntry struct {
+	Scope                   *string
+	PayerResponsibilityType *string
+}
+
+// PeeringConnectionOptions is the structure of that name in the API model.
+type PeeringConnectionOptions struct {
+	AllowDnsResolutionFromRemoteVpc            *bool
+	AllowEgressFromLocalClassicLinkToRemoteVpc *bool
+	AllowEgressFromLocalVpcToRemoteClassicLink *bool
+	AllowMultipathResilience                   *bool
+	MultipathResilienceMode                    *string
+}
+
 // PerformanceFactorReference is the structure of that name in the API model.
 type PerformanceFactorReference struct {
 	InstanceFamily *string
@@ -2852,6 +3160,30 @@ type PlacementResponse struct {
 	GroupName *string
 }
 
+// PrefixList is the structure of that name in the API model.
+type PrefixList struct {
+	Cidrs          []string
+	PrefixListId   *string
+	PrefixListName *string
+}
+
+// PrefixListAssociation is the structure of that name in the API model.
+type PrefixListAssociation struct {
+	ResourceId    *string
+	ResourceOwner *string
+}
+
+// PrefixListEntry is the structure of that name in the API model.
+type PrefixListEntry struct {
+	Cidr        *string
+	Description *string
+}
+
+// PrivateDnsDetails is the structure of that name in the API model.
+type PrivateDnsDetails struct {
+	PrivateDnsName *string
+}
+
 // PrivateDnsNameOptionsOnLaunch is the structure of that name in the API model.
 type PrivateDnsNameOptionsOnLaunch struct {
 	HostnameType                    *string
@@ -2883,6 +3215,15 @@ type ProductCode struct {
 // PropagatingVgw is the structure of that name in the API model.
 type PropagatingVgw struct {
 	GatewayId *string
+}
+
+// ProvisionedBandwidth is the structure of that name in the API model.
+type ProvisionedBandwidth struct {
+	ProvisionTime *time.Time
+	Provisioned   *string
+	RequestTime   *time.Time
+	Requested     *string
+	Status        *string
 }
 
 // PtrUpdateStatus is the structure of that name in the API model.
@@ -2925,6 +3266,11 @@ type RegionGeography struct {
 // RegisterImageResult is the structure of that name in the API model.
 type RegisterImageResult struct {
 	ImageId *string
+}
+
+// RejectVpcPeeringConnectionResult is the structure of that name in the API model.
+type RejectVpcPeeringConnectionResult struct {
+	Return *bool
 }
 
 // ReplaceIamInstanceProfileAssociationResult is the structure of that name in the API model.
@@ -3026,6 +3372,11 @@ type ResponseLaunchTemplateData struct {
 // RestoreImageFromRecycleBinResult is the structure of that name in the API model.
 type RestoreImageFromRecycleBinResult struct {
 	Return *bool
+}
+
+// RestoreManagedPrefixListVersionResult is the structure of that name in the API model.
+type RestoreManagedPrefixListVersionResult struct {
+	PrefixList *ManagedPrefixList
 }
 
 // RestoreSnapshotFromRecycleBinResult is the structure of that name in the API model.
@@ -3167,6 +3518,20 @@ type SecurityGroup struct {
 	IpPermissions       []IpPermission
 }
 
+// SecurityGroupIdentifier is the structure of that name in the API model.
+type SecurityGroupIdentifier struct {
+	GroupId   *string
+	GroupName *string
+}
+
+// SecurityGroupReference is the structure of that name in the API model.
+type SecurityGroupReference struct {
+	GroupId                *string
+	ReferencingVpcId       *string
+	VpcPeeringConnectionId *string
+	TransitGatewayId       *string
+}
+
 // SecurityGroupRule is the structure of that name in the API model.
 type SecurityGroupRule struct {
 	SecurityGroupRuleId  *string
@@ -3183,6 +3548,32 @@ type SecurityGroupRule struct {
 	Description          *string
 	Tags                 []Tag
 	SecurityGroupRuleArn *string
+}
+
+// ServiceDetail is the structure of that name in the API model.
+type ServiceDetail struct {
+	ServiceName                     *string
+	ServiceId                       *string
+	ServiceType                     []ServiceTypeDetail
+	ServiceRegion                   *string
+	AvailabilityZoneIds             []string
+	AvailabilityZones               []string
+	Owner                           *string
+	BaseEndpointDnsNames            []string
+	PrivateDnsName                  *string
+	PrivateDnsNames                 []PrivateDnsDetails
+	VpcEndpointPolicySupported      *bool
+	AcceptanceRequired              *bool
+	ManagesVpcEndpoints             *bool
+	PayerResponsibility             *string
+	Tags                            []Tag
+	PrivateDnsNameVerificationState *string
+	SupportedIpAddressTypes         []string
+}
+
+// ServiceTypeDetail is the structure of that name in the API model.
+type ServiceTypeDetail struct {
+	ServiceType *string
 }
 
 // Snapshot is the structure of that name in the API model.
@@ -3353,6 +3744,26 @@ type SpotPrice struct {
 	Timestamp          *time.Time
 }
 
+// StaleIpPermission is the structure of that name in the API model.
+type StaleIpPermission struct {
+	FromPort         *int
+	IpProtocol       *string
+	IpRanges         []string
+	PrefixListIds    []string
+	ToPort           *int
+	UserIdGroupPairs []UserIdGroupPair
+}
+
+// StaleSecurityGroup is the structure of that name in the API model.
+type StaleSecurityGroup struct {
+	Description              *string
+	GroupId                  *string
+	GroupName                *string
+	StaleIpPermissions       []StaleIpPermission
+	StaleIpPermissionsEgress []StaleIpPermission
+	VpcId                    *string
+}
+
 // StandbyVolumeAvailabilityZone is the structure of that name in the API model.
 type StandbyVolumeAvailabilityZone struct {
 	AvailabilityZone   *string
@@ -3420,6 +3831,23 @@ type SubnetCidrBlockState struct {
 	StatusMessage *string
 }
 
+// SubnetCidrReservation is the structure of that name in the API model.
+type SubnetCidrReservation struct {
+	SubnetCidrReservationId *string
+	SubnetId                *string
+	Cidr                    *string
+	ReservationType         *string
+	OwnerId                 *string
+	Description             *string
+	Tags                    []Tag
+}
+
+// SubnetIpPrefixes is the structure of that name in the API model.
+type SubnetIpPrefixes struct {
+	SubnetId   *string
+	IpPrefixes []string
+}
+
 // SubnetIpv6CidrBlockAssociation is the structure of that name in the API model.
 type SubnetIpv6CidrBlockAssociation struct {
 	AssociationId        *string
@@ -3472,6 +3900,19 @@ type TotalLocalStorageGB struct {
 	Max *float64
 }
 
+// UnassignIpv6AddressesResult is the structure of that name in the API model.
+type UnassignIpv6AddressesResult struct {
+	NetworkInterfaceId      *string
+	UnassignedIpv6Addresses []string
+	UnassignedIpv6Prefixes  []string
+}
+
+// UnassignPrivateNatGatewayAddressResult is the structure of that name in the API model.
+type UnassignPrivateNatGatewayAddressResult struct {
+	NatGatewayId        *string
+	NatGatewayAddresses []NatGatewayAddress
+}
+
 // UnlockSnapshotResult is the structure of that name in the API model.
 type UnlockSnapshotResult struct {
 	SnapshotId *string
@@ -3490,6 +3931,18 @@ type UnsuccessfulInstanceCreditSpecificationItem struct {
 
 // UnsuccessfulInstanceCreditSpecificationItemError is the structure of that name in the API model.
 type UnsuccessfulInstanceCreditSpecificationItemError struct {
+	Code    *string
+	Message *string
+}
+
+// UnsuccessfulItem is the structure of that name in the API model.
+type UnsuccessfulItem struct {
+	Error      *UnsuccessfulItemError
+	ResourceId *string
+}
+
+// UnsuccessfulItemError is the structure of that name in the API model.
+type UnsuccessfulItemError struct {
 	Code    *string
 	Message *string
 }
@@ -3751,6 +4204,36 @@ type VpcEncryptionControlExclusions struct {
 	ApiGatewayV2              *VpcEncryptionControlExclusion
 }
 
+// VpcEndpoint is the structure of that name in the API model.
+type VpcEndpoint struct {
+	VpcEndpointId            *string
+	VpcEndpointType          *string
+	VpcId                    *string
+	ServiceName              *string
+	State                    *string
+	PolicyDocument           *string
+	RouteTableIds            []string
+	SubnetIds                []string
+	Groups                   []SecurityGroupIdentifier
+	IpAddressType            *string
+	DnsOptions               *DnsOptions
+	PrivateDnsEnabled        *bool
+	RequesterManaged         *bool
+	NetworkInterfaceIds      []string
+	DnsEntries               []DnsEntry
+	CreationTimestamp        *time.Time
+	Tags                     []Tag
+	OwnerId                  *string
+	LastError                *LastError
+	Ipv4Prefixes             []SubnetIpPrefixes
+	Ipv6Prefixes             []SubnetIpPrefixes
+	FailureReason            *string
+	ServiceNetworkArn        *string
+	ResourceConfigurationArn *string
+	ServiceRegion            *string
+	PayerResponsibilities    []PayerResponsibilityEntry
+}
+
 // VpcIpv6CidrBlockAssociation is the structure of that name in the API model.
 type VpcIpv6CidrBlockAssociation struct {
 	AssociationId        *string
@@ -3760,4 +4243,41 @@ type VpcIpv6CidrBlockAssociation struct {
 	Ipv6Pool             *string
 	Ipv6AddressAttribute *string
 	IpSource             *string
+}
+
+// VpcPeeringConnection is the structure of that name in the API model.
+type VpcPeeringConnection struct {
+	AccepterVpcInfo           *VpcPeeringConnectionVpcInfo
+	ExpirationTime            *time.Time
+	RequesterVpcInfo          *VpcPeeringConnectionVpcInfo
+	Status                    *VpcPeeringConnectionStateReason
+	Tags                      []Tag
+	VpcPeeringConnectionId    *string
+	MultipathResilienceStatus *string
+}
+
+// VpcPeeringConnectionOptionsDescription is the structure of that name in the API model.
+type VpcPeeringConnectionOptionsDescription struct {
+	AllowDnsResolutionFromRemoteVpc            *bool
+	AllowEgressFromLocalClassicLinkToRemoteVpc *bool
+	AllowEgressFromLocalVpcToRemoteClassicLink *bool
+	AllowMultipathResilience                   *bool
+	MultipathResilienceMode                    *string
+}
+
+// VpcPeeringConnectionStateReason is the structure of that name in the API model.
+type VpcPeeringConnectionStateReason struct {
+	Code    *string
+	Message *string
+}
+
+// VpcPeeringConnectionVpcInfo is the structure of that name in the API model.
+type VpcPeeringConnectionVpcInfo struct {
+	CidrBlock        *string
+	Ipv6CidrBlockSet []Ipv6CidrBlock
+	CidrBlockSet     []CidrBlock
+	OwnerId          *string
+	PeeringOptions   *VpcPeeringConnectionOptionsDescription
+	VpcId            *string
+	Region           *string
 }

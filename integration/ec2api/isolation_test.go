@@ -22,18 +22,23 @@ var (
 // in that account may change.
 func TestAccountsAreIsolated(t *testing.T) {
 	victim := newFixture(t)
+	victim.gateways()
 	victim.disks()
 	victim.storedImage()
 	victim.recycleBin()
 	victim.idleFleets()
 	f := &fixture{
-		t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory", ""), names: maps.Clone(victim.names),
+		t: t, s: victim.s, eve: victim.user("trent", ""), owner: victim.user("mallory", ""),
+		names: maps.Clone(victim.names),
 	}
 	f.names["account"] = accountOf(t, f.owner, f.s)
 	f.names["image"] = importEmpty(t, f.s, "--name", "public", "--public")
 	images, _ := f.ask(t, victim.owner, "Action=DescribeImages&Filter.1.Name=is-public&Filter.1.Value.1=true")
 	public := anyID.FindAllString(string(images.Body), -1) // the operator's image, and its snapshot
 	f.mine()
+	public = append(public, f.made(f.owner, "DescribeVpcEndpointServices", "serviceId"))
+	f.others()
+	f.gateways()
 	f.disks()
 	f.storedImage()
 	f.recycleBin()

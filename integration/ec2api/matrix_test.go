@@ -103,11 +103,7 @@ var idParameters = map[string]bool{
 var noID = map[string]string{
 	"DescribeImportSnapshotTasks ImportTaskId": "EC2 has one code for both",
 
-	"AssociateRouteTable GatewayId":   "edge associations are not built",
-	"CreateRoute InstanceId":          "routes to instances are not built",
-	"CreateRoute NetworkInterfaceId":  "routes to interfaces are not built",
-	"ReplaceRoute InstanceId":         "routes to instances are not built",
-	"ReplaceRoute NetworkInterfaceId": "routes to interfaces are not built",
+	"AssociateRouteTable GatewayId": "edge associations are not built",
 }
 
 // The error codes for an exceeded quota, for a resource in the wrong state or in use, and for contradictory parameters.
@@ -123,8 +119,13 @@ var (
 // other. The model does not say this.
 var (
 	limited = names(`RunInstances AllocateAddress CreateVpc CreateInternetGateway AuthorizeSecurityGroupIngress AuthorizeSecurityGroupEgress CreateNetworkInterface
+		CreateNatGateway AssignPrivateNatGatewayAddress CreateEgressOnlyInternetGateway ModifyManagedPrefixList
+		AssociateSubnetCidrBlock AssignIpv6Addresses
 		AssignPrivateIpAddresses CreateTags`)
 	stateful = names(`RunInstances StartInstances StopInstances RebootInstances TerminateInstances MonitorInstances UnmonitorInstances ModifyInstanceAttribute
+		CreateNatGateway AssociateNatGatewayAddress AcceptVpcPeeringConnection RejectVpcPeeringConnection
+		DeleteVpcPeeringConnection ModifyVpcPeeringConnectionOptions ModifyManagedPrefixList DeleteManagedPrefixList
+		DisassociateSubnetCidrBlock AssignIpv6Addresses DisassociateAddress CreateRoute
 		ModifyInstanceMetadataOptions DeleteVolume DeleteVpc DeleteSubnet DeleteSecurityGroup DeleteInternetGateway AttachInternetGateway DetachInternetGateway
 		AssociateIamInstanceProfile GetConsoleScreenshot ModifyInstancePlacement AttachNetworkInterface DetachNetworkInterface
 		ModifyInstanceMaintenanceOptions ModifyInstanceCpuOptions ModifyPrivateDnsNameOptions
@@ -132,6 +133,9 @@ var (
 		DeleteNetworkInterface CreateVolume AttachVolume DetachVolume CreateSnapshots CopySnapshot DeleteSnapshot ModifySnapshotAttribute
 		ModifySnapshotTier RestoreSnapshotTier`)
 	contradicted = names(`RunInstances DescribeInstances DescribeInstanceStatus DescribeVolumes DescribeAvailabilityZones CreateKeyPair ImportKeyPair DeleteKeyPair
+		CreateNatGateway AssociateNatGatewayAddress AssignPrivateNatGatewayAddress CreateVpcPeeringConnection
+		AcceptVpcPeeringConnection CreateVpcEndpoint ModifyVpcEndpoint ModifyManagedPrefixList
+		AssociateSubnetCidrBlock AssignIpv6Addresses AssociateVpcCidrBlock
 		CreateSecurityGroup AuthorizeSecurityGroupIngress AuthorizeSecurityGroupEgress RevokeSecurityGroupIngress ModifySecurityGroupRules ModifyInstanceAttribute
 		ModifyInstanceCreditSpecification RegisterImage ModifyVpcAttribute ModifySubnetAttribute ModifyNetworkInterfaceAttribute CreateNetworkInterface CreateSubnet
 		CreateLaunchTemplate DeleteLaunchTemplate CreateFleet RequestSpotInstances CreatePlacementGroup ModifyInstancePlacement

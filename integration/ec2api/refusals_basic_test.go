@@ -7,12 +7,14 @@ import (
 
 // noDryRun are actions whose requests have no DryRun.
 var noDryRun = names(`AssignPrivateIpAddresses AssociateVpcCidrBlock DisassociateVpcCidrBlock ModifySubnetAttribute ModifyVpcAttribute ModifyInstancePlacement
+	AssignIpv6Addresses UnassignIpv6Addresses AssociateSubnetCidrBlock DisassociateSubnetCidrBlock
 	AssociateIamInstanceProfile DescribeIamInstanceProfileAssociations DisassociateIamInstanceProfile ReplaceIamInstanceProfileAssociation
 	ModifySpotFleetRequest CancelExportTask UnassignPrivateIpAddresses`)
 
 // noFilters are Describe actions without filters. (Those of DescribeImportImageTasks are called Filters.)
 var noFilters = names(`DescribeFleetHistory DescribeSpotFleetInstances DescribeSpotFleetRequestHistory DescribeSpotFleetRequests
 	DescribeConversionTasks DescribeAccountAttributes DescribeAddressesAttribute DescribeImageAttribute DescribeImportImageTasks DescribeInstanceAttribute
+	DescribeSecurityGroupReferences DescribeStaleSecurityGroups
 	DescribeNetworkInterfaceAttribute DescribeImportSnapshotTasks DescribeSnapshotAttribute DescribeVolumeAttribute DescribeVpcAttribute`)
 
 func names(list string) map[string]bool {

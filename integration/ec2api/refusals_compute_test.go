@@ -143,7 +143,7 @@ var computeRefusals = map[string]refusals{
 		{"LaunchTemplate.LaunchTemplateId={eve.lt}", "InvalidLaunchTemplateId.NotFound", ""},
 		{"LaunchTemplate.Version=1", "MissingParameter", ""},
 		{"IamInstanceProfile.Name=a", "InvalidParameterValue", "Invalid IAM Instance Profile name"},
-		{"Ipv6AddressCount=1", "UnsupportedOperation", ""},
+		{"Ipv6AddressCount=1", "InvalidParameterValue", "IPv6"},
 		{"HibernationOptions.Configured=true", "UnsupportedHibernationConfiguration", "must be encrypted"},
 		{"CpuOptions.CoreCount=2&CpuOptions.ThreadsPerCore=1", "InvalidParameterValue", "CoreCount"},
 		{"CpuOptions.CoreCount=1&CpuOptions.ThreadsPerCore=0", "InvalidParameterValue", "ThreadsPerCore"},
@@ -276,7 +276,7 @@ var computeRefusals = map[string]refusals{
 		{"InstanceId={running}&PrivateDnsHostnameType=resource-name&EnableResourceNameDnsARecord=true",
 			"IncorrectInstanceState", ""},
 		{"InstanceId={stopped}&PrivateDnsHostnameType=colour", "InvalidParameterValue", ""},
-		{"InstanceId={stopped}&EnableResourceNameDnsAAAARecord=true", "UnsupportedOperation", ""},
+		{"InstanceId={stopped}&EnableResourceNameDnsAAAARecord=true", "InvalidParameterValue", "IPv6"},
 	}},
 
 	"EnableImageDeregistrationProtection":  {good: "ImageId={image}"},

@@ -61,6 +61,28 @@ func optional(permission string) string { return strings.ReplaceAll(permission, 
 // anyGateway: a route may go to gateways of several kinds, and EC2 has one code for their ids.
 var anyGateway = map[string]string{"GatewayId": "InvalidGatewayID.NotFound"}
 
+// badTargets returns routes that neither CreateRoute nor ReplaceRoute accepts.
+func badTargets() []bad {
+	const to, all = "RouteTableId={rtb}&DestinationCidrBlock=", "RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0&"
+	return []bad{
+		{all + "InstanceId=i-xyz", "InvalidInstanceID.Malformed", ""},
+		{all + "InstanceId={gone}", "InvalidInstanceID.NotFound", ""},
+		{all + "NetworkInterfaceId=eni-xyz", "InvalidNetworkInterfaceId.Malformed", ""},
+		{all + "NetworkInterfaceId={eve.eni}", "InvalidNetworkInterfaceID.NotFound", ""},
+		{all + "NatGatewayId={eve.nat}", "InvalidNatGatewayID.NotFound", ""},
+		{all + "VpcPeeringConnectionId={eve.pcx}", "InvalidVpcPeeringConnectionID.NotFound", ""},
+		{all + "VpcPeeringConnectionId={offered}", "InvalidParameterValue", "different networks"},
+		{all + "EgressOnlyInternetGatewayId={eigw}", "InvalidParameterValue", "IPv6 destination"},
+		{all + "TransitGatewayId=tgw-1", "UnsupportedOperation", "TransitGatewayId"},
+		{all + "VpcEndpointId={vpce}", "UnsupportedOperation", "ModifyVpcEndpoint"},
+		{to + "10.50.1.0/24&VpcPeeringConnectionId={pcx}", "InvalidParameterValue", "more specific"},
+		{to + "10.50.1.0/25&NetworkInterfaceId={eni}", "InvalidParameterValue", "subnet CIDR blocks"},
+		{to + "169.254.169.254/32&NetworkInterfaceId={eni}", "InvalidParameterValue", "reserved"},
+		{"RouteTableId={rtb}&DestinationPrefixListId={eve.pl}&GatewayId={igw}", "InvalidPrefixListID.NotFound", ""},
+		{"RouteTableId={rtb}&DestinationPrefixListId=pl-63a5400a&GatewayId={igw}", "InvalidParameterValue", "endpoint"},
+	}
+}
+
 var networkRefusals = map[string]refusals{
 	"DescribeVpcs": {good: "?VpcId.1={vpc}", rows: rows(badPages("4", "1001"))},
 	"CreateVpc": {dry: "VpcLimitExceeded", good: "?CidrBlock=10.9.0.0/16",
@@ -72,8 +94,8 @@ var networkRefusals = map[string]refusals{
 			{"CidrBlock=10.9.0.0", "InvalidParameterValue",
 				"Value (10.9.0.0) for parameter cidrBlock is invalid. This is not a valid CIDR block."},
 			{"CidrBlock=10.9.0.0/16&InstanceTenancy=host", "InvalidParameterValue", ""},
-			{"CidrBlock=10.9.0.0/16&AmazonProvidedIpv6CidrBlock=true", "UnsupportedOperation", ""},
-			{"Ipv4IpamPoolId=ipam-pool-0123456789abcdef0", "InvalidIpamPoolId.NotFound", ""},
+			{"CidrBlock=10.9.0.0/16&Ipv6Pool=mine", "UnsupportedOperation", "Ipv6Pool"},
+			{"Ipv4IpamPoolId=ipam-pool-0123456789abcdef0", "UnsupportedOperation", "Ipv4IpamPoolId"},
 		})},
 	"CreateDefaultVpc": {
 		dry: "DefaultVpcAlreadyExists", rows: []bad{
@@ -91,13 +113,14 @@ var networkRefusals = map[string]refusals{
 	},
 	"ModifyVpcAttribute": {good: "VpcId={vpc}&EnableDnsHostnames.Value=true", rows: []bad{
 		{"VpcId={vpc}&EnableDnsHostnames.Value=true&EnableDnsSupport.Value=false", "InvalidParameterCombination", ""},
+		{"VpcId={vpc}&EnableNetworkAddressUsageMetrics.Value=true", "UnsupportedOperation", "UsageMetrics"},
 		{"VpcId={vpc}&EnableDnsHostnames.Value=yes", "InvalidParameterValue", ""},
 	}},
 	"AssociateVpcCidrBlock": {good: "VpcId={vpc}&CidrBlock=10.62.0.0/16", rows: []bad{
 		{"VpcId={vpc}&CidrBlock=10.50.128.0/17", "InvalidParameterValue", "overlaps"},
 		{"VpcId={vpc}&CidrBlock=10.62.0.0/15", "InvalidVpc.Range", ""},
 		{"VpcId={vpc}&CidrBlock=ten", "InvalidParameterValue", ""},
-		{"VpcId={vpc}&AmazonProvidedIpv6CidrBlock=true", "UnsupportedOperation", ""},
+		{"VpcId={vpc}&CidrBlock=10.52.0.0/24", "CidrConflict", "peered"},
 	}},
 	"DisassociateVpcCidrBlock": {good: "AssociationId={cidrassoc}"},
 
@@ -116,7 +139,8 @@ var networkRefusals = map[string]refusals{
 					"for parameter availabilityZone is invalid. Subnets can currently only be created in the " +
 					"following " +
 					"availability zones: us-east-1a, us-east-1b, us-east-1c."},
-			{"VpcId={vpc}&CidrBlock=10.50.9.0/24&Ipv6CidrBlock=fd00::/64", "UnsupportedOperation", ""},
+			{"VpcId={vpc}&CidrBlock=10.50.9.0/24&Ipv6CidrBlock=fd00::/64", "InvalidSubnet.Range", ""},
+			{"VpcId={vpc}&Ipv6Native=true", "UnsupportedOperation", "Ipv6Native"},
 		})},
 	"CreateDefaultSubnet": {dry: "DefaultSubnetAlreadyExistsInAvailabilityZone", good: "AvailabilityZone=us-east-1a",
 		rows: []bad{
@@ -135,7 +159,8 @@ var networkRefusals = map[string]refusals{
 			"InvalidParameterCombination", ""},
 		{"SubnetId={subnet}&MapPublicIpOnLaunch.Value=perhaps", "InvalidParameterValue", ""},
 		{"SubnetId={subnet}&PrivateDnsHostnameTypeOnLaunch=colour", "InvalidParameterValue", ""},
-		{"SubnetId={subnet}&AssignIpv6AddressOnCreation.Value=true", "UnsupportedOperation", ""},
+		{"SubnetId={subnet}&AssignIpv6AddressOnCreation.Value=true", "InvalidParameterValue", "IPv6"},
+		{"SubnetId={dual}&EnableDns64.Value=true", "UnsupportedOperation", "enableDns64"},
 	}},
 
 	"DescribeSecurityGroups": {good: "?GroupId.1={sg}", rows: rows(badPages("4", "1001"), []bad{
@@ -238,11 +263,13 @@ var networkRefusals = map[string]refusals{
 			{"SubnetId={full}", "InsufficientFreeAddressesInSubnet",
 				"The specified subnet does not have enough free addresses to satisfy the request."},
 			{"SubnetId={subnet}&PrivateIpAddress=10.50.1.60&PrivateIpAddresses.1.PrivateIpAddress=10.50.1.61&PrivateIpAddresses.1.Primary=true", "InvalidParameterCombination", ""},
-			{"SubnetId={subnet}&Ipv6AddressCount=1", "UnsupportedOperation", ""},
+			{"SubnetId={subnet}&Ipv6AddressCount=1", "InvalidParameterValue", "IPv6"},
+			{"SubnetId={subnet}&ConnectionTrackingSpecification.UdpTimeout=40", "UnsupportedOperation", "Tracking"},
 			{"SubnetId={subnet}&Description=" + strings.Repeat("d", 256), "InvalidParameterValue", ""},
 			{"SubnetId={subnet}&ClientToken=" + strings.Repeat("c", 65), "InvalidParameterValue", ""},
 		})},
 	"DeleteNetworkInterface": {good: "NetworkInterfaceId={eni2}", rows: []bad{
+		{"NetworkInterfaceId={nateni}", "OperationNotPermitted", "NAT gateway"},
 		{"NetworkInterfaceId={attached}", "InvalidParameterValue", "is currently in use."},
 	}},
 	"ModifyNetworkInterfaceAttribute": {good: "NetworkInterfaceId={eni}&SourceDestCheck.Value=false", rows: []bad{
@@ -264,6 +291,7 @@ var networkRefusals = map[string]refusals{
 		{"NetworkInterfaceId={eni}&SecondaryPrivateIpAddressCount=1&PrivateIpAddress.1=10.50.1.70",
 			"InvalidParameterCombination", ""},
 		{"NetworkInterfaceId={eni}&PrivateIpAddress.1=10.59.1.70", "InvalidParameterValue", ""},
+		{"NetworkInterfaceId={eni6}&PrivateIpAddress.1=10.50.3.7&AllowReassignment=true", "InvalidIPAddress.InUse", ""},
 		// of another interface; AllowReassignment is not set
 		{"NetworkInterfaceId={eni}&PrivateIpAddress.1=10.50.1.20", "InvalidIPAddress.InUse", ""},
 		{"NetworkInterfaceId={eni}&SecondaryPrivateIpAddressCount=60", "PrivateIpAddressLimitExceeded", ""},
@@ -319,7 +347,7 @@ var networkRefusals = map[string]refusals{
 		},
 	},
 	"CreateRoute": {good: "RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&?GatewayId={igw}", malformed: anyGateway,
-		absent: anyGateway, rows: []bad{
+		absent: anyGateway, rows: rows(badTargets(), []bad{
 			{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0", "MissingParameter", ""},
 			{"RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw}", "RouteAlreadyExists",
 				"The route identified by 0.0.0.0/0 already exists."},
@@ -330,17 +358,20 @@ var networkRefusals = map[string]refusals{
 			{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw}&InstanceId={running}",
 				"InvalidParameterCombination", ""},
 			{"RouteTableId={rtb2}&DestinationCidrBlock=ten&GatewayId={igw}", "InvalidParameterValue", ""},
-			{"RouteTableId={rtb2}&DestinationIpv6CidrBlock=::/0&GatewayId={igw}", "UnsupportedOperation", ""},
-			{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&InstanceId={running}", "UnsupportedOperation", ""},
-		}},
+			{"RouteTableId={rtb2}&DestinationIpv6CidrBlock=::/0&NatGatewayId={nat}", "UnsupportedOperation", "NAT64"},
+			{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&NetworkInterfaceId={nateni}",
+				"OperationNotPermitted", ""},
+		})},
 	"ReplaceRoute": {good: "RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0&?GatewayId={igw}", malformed: anyGateway,
-		absent: anyGateway, rows: []bad{
+		absent: anyGateway, rows: rows(badTargets(), []bad{
 			{"RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0", "MissingParameter", ""},
 			{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw}", "InvalidParameterValue",
 				"There is no route defined for '0.0.0.0/0' in the route table."},
 			{"RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw3}", "InvalidParameterValue",
 				"belong to different networks"},
-		}},
+			{"RouteTableId={rtb}&DestinationCidrBlock=10.50.0.0/16&NetworkInterfaceId={eni}", "UnsupportedOperation",
+				"local route"},
+		})},
 	"DeleteRoute": {good: "RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0", rows: []bad{
 		{"RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0", "InvalidRoute.NotFound",
 			"no route with destination-cidr-block 0.0.0.0/0 in route table"},
@@ -430,6 +461,7 @@ var networkRefusals = map[string]refusals{
 		{"AllocationId={eipalloc2}&NetworkInterfaceId={eni2}&InstanceId={running}", "InvalidParameterCombination",
 			"You may specify instance id or network interface id, but not both in the same call"},
 		{"AllocationId={eipalloc2}&InstanceId=i-0123456789abcdef0", "InvalidInstanceID.NotFound", ""},
+		{"AllocationId={eipalloc3}&NetworkInterfaceId={eni2}", "OperationNotPermitted", "NAT gateway"},
 		{"AllocationId={eipalloc2}&InstanceId=i-1", "InvalidInstanceID.Malformed", ""},
 		{"AllocationId={eipalloc2}&NetworkInterfaceId={eni2}&PrivateIpAddress=10.50.1.99", "InvalidParameterValue", ""},
 		{"AllocationId={eipalloc1}&NetworkInterfaceId={eni2}&AllowReassociation=false", "Resource.AlreadyAssociated",
@@ -437,6 +469,7 @@ var networkRefusals = map[string]refusals{
 	}},
 	"DisassociateAddress": {good: "?AssociationId={eipassoc}", rows: []bad{
 		{"", "MissingParameter", ""},
+		{"AssociationId={natprimary}", "OperationNotPermitted", "NAT gateway"},
 		{"AssociationId={eipassoc}&PublicIp={public1}", "InvalidParameterCombination",
 			"You may specify public IP or association id, but not both in the same call"},
 		{"PublicIp={eve.public}", "InvalidAddress.NotFound", ""},

@@ -51,12 +51,20 @@ var kinds = map[string]struct{ malformed, absent string }{
 	"eipalloc":       {"InvalidAllocationID.Malformed", "InvalidAllocationID.NotFound"},
 	"eipassoc":       {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
 	"vpc-cidr-assoc": {"InvalidVpcCidrBlockAssociationId.Malformed", "InvalidVpcCidrBlockAssociationID.NotFound"},
-	"iip-assoc":      {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
-	"pg":             {"InvalidParameterValue", "InvalidPlacementGroup.Unknown"},
-	"sir":            {"InvalidSpotInstanceRequestID.Malformed", "InvalidSpotInstanceRequestID.NotFound"},
-	"lt":             {"InvalidLaunchTemplateId.Malformed", "InvalidLaunchTemplateId.NotFound"},
-	"key":            {"InvalidKeyPair.Malformed", "InvalidKeyPair.NotFound"},
-	"import-ami":     {"InvalidConversionTaskId.Malformed", "InvalidConversionTaskId.Malformed"},
+	"nat":            {"NatGatewayMalformed", "NatGatewayNotFound"},
+	"eigw":           {"InvalidEgressOnlyInternetGatewayId.Malformed", "InvalidGatewayID.NotFound"},
+	"pcx":            {"InvalidVpcPeeringConnectionId.Malformed", "InvalidVpcPeeringConnectionID.NotFound"},
+	"vpce":           {"InvalidVpcEndpointId.Malformed", "InvalidVpcEndpointId.NotFound"},
+	"pl":             {"InvalidPrefixListID.Malformed", "InvalidPrefixListID.NotFound"},
+	"scr":            {"InvalidSubnetCidrReservationID.Malformed", "InvalidSubnetCidrReservationID.NotFound"},
+	"subnet-cidr-assoc": {"InvalidSubnetCidrBlockAssociationId.Malformed",
+		"InvalidSubnetCidrBlockAssociationID.NotFound"},
+	"iip-assoc":  {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
+	"pg":         {"InvalidParameterValue", "InvalidPlacementGroup.Unknown"},
+	"lt":         {"InvalidLaunchTemplateId.Malformed", "InvalidLaunchTemplateId.NotFound"},
+	"key":        {"InvalidKeyPair.Malformed", "InvalidKeyPair.NotFound"},
+	"import-ami": {"InvalidConversionTaskId.Malformed", "InvalidConversionTaskId.Malformed"},
+	"sir":        {"InvalidSpotInstanceRequestID.Malformed", "InvalidSpotInstanceRequestID.NotFound"},
 }
 
 // kindOf is the prefix of an id that has 17 digits.
@@ -130,6 +138,7 @@ func allRefusals() map[string]refusals {
 	tables := map[string]refusals{}
 	for _, area := range []map[string]refusals{
 		basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals, fleetRefusals,
+		gatewayRefusals,
 	} {
 		maps.Copy(tables, area)
 	}

@@ -22,6 +22,7 @@ import (
 // missing permissions, and dry runs. An action without a table fails the test.
 func TestInvalidRequestsChangeNothing(t *testing.T) {
 	f := newFixture(t)
+	f.gateways()
 	f.disks()
 	f.storedImage()
 	f.recycleBin()

@@ -120,14 +120,9 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 
 		"DescribeVpcEndpointServiceConfigurations&ServiceId.1=vpce-svc-1": "InvalidVpcEndpointServiceId.NotFound",
 
-		"DescribeVpcEndpointServices&ServiceName.1=com.amazonaws.us-east-1.s3": "InvalidServiceName",
-
-		"DescribeVpcEndpoints&VpcEndpointId.1=vpce-1": "InvalidVpcEndpointId.NotFound",
-
 		"DescribeTransitGatewayRouteTables&TransitGatewayRouteTableIds.1=tgw-rtb-1": "InvalidRouteTableID.NotFound",
 
 		"DescribeTransitGateways&TransitGatewayIds.1=tgw-1":              "InvalidTransitGatewayID.NotFound",
-		"DescribeVpcPeeringConnections&VpcPeeringConnectionId.1=pcx-1":   "InvalidVpcPeeringConnectionID.NotFound",
 		"DescribeIpamPools&IpamPoolId.1=ipam-pool-1":                     "InvalidIpamPoolId.NotFound",
 		"DescribeHosts&HostId.1=h-1":                                     "InvalidHostID.NotFound",
 		"GetSubnetCidrReservations&SubnetId=subnet-0123456789abcdef0":    "InvalidSubnetID.NotFound",
@@ -137,7 +132,6 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 		"DescribeNatGateways&NextToken=x":                                "InvalidNextToken",
 		// its response would not be empty
 		"DescribeImageReferences&ImageId.1=ami-0123456789abcdef0": "UnsupportedOperation",
-		"CreateNatGateway&SubnetId=subnet-0123456789abcdef0":      "UnsupportedOperation",
 	} {
 		if _, a := f.ask(t, f.owner, "Action="+form); a.Code != code {
 			t.Errorf("%s: %s %s, want %s", form, a.Code, a.Message, code)

@@ -52,8 +52,8 @@ func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 			call(c.CreateVpc, ec2.CreateVpcInput{CidrBlock: str("10.0.0.0")})},
 		"CreateVpc large": {"InvalidVpc.Range",
 			call(c.CreateVpc, ec2.CreateVpcInput{CidrBlock: str("10.0.0.0/8")})},
-		"CreateVpc IPv6": {"UnsupportedOperation",
-			call(c.CreateVpc, ec2.CreateVpcInput{CidrBlock: str("10.0.0.0/16"), AmazonProvidedIpv6CidrBlock: yes})},
+		"CreateVpc IPv6 pool": {"UnsupportedOperation",
+			call(c.CreateVpc, ec2.CreateVpcInput{CidrBlock: str("10.0.0.0/16"), Ipv6Pool: str("mine")})},
 		"CreateVpc tags": {"InvalidParameterValue",
 			call(c.CreateVpc, ec2.CreateVpcInput{
 				CidrBlock: str("10.0.0.0/16"), TagSpecifications: []types.TagSpecification{
@@ -179,7 +179,7 @@ func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 			call(c.CreateRoute, ec2.CreateRouteInput{
 				RouteTableId: main.RouteTableId, DestinationCidrBlock: str("0.0.0.0/0"), GatewayId: igw,
 			})},
-		"CreateRoute instance": {"UnsupportedOperation",
+		"CreateRoute instance": {"InvalidInstanceID.NotFound",
 			call(c.CreateRoute, ec2.CreateRouteInput{
 				RouteTableId: main.RouteTableId, DestinationCidrBlock: str("10.0.0.0/8"), InstanceId: str("i-" + none),
 			})},

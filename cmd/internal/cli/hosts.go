@@ -36,12 +36,16 @@ func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 		switch {
 		case h.Problem != "":
 			state += ": " + h.Problem
-		case h.Draining && len(h.Instances)+h.Volumes == 0:
+		case h.Draining && len(h.Instances)+h.Volumes+h.NATGateways == 0:
 			state += ", drained"
 		case h.Draining:
 			state += ", draining"
 		case h.Cordoned:
 			state += ", cordoned"
+		}
+		if h.Draining && h.NATGateways > 0 {
+			notes = append(notes, fmt.Sprintf("%d NAT gateways stay on %s until another host of their zone serves them",
+				h.NATGateways, h.Name))
 		}
 		for _, i := range h.Instances {
 			if i.RecoversOn != "" {

@@ -26,6 +26,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 
@@ -71,6 +72,7 @@ type Config struct {
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 
 	PublicAddresses []string // ranges of the public addresses for instances
+	IPv6Addresses   string   // range of the IPv6 blocks of VPCs
 	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
 	GuestEndpoint   string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
@@ -184,6 +186,7 @@ func Default() Config {
 		RepairShare:       repair.DefaultConfig().BusyShare,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
+		IPv6Addresses:   "fda0:7e01:e600::/40",
 		GuestEndpoint:   "on",
 		ElectionTimeout: 500 * time.Millisecond,
 		HostLease:       20 * time.Second,
@@ -337,6 +340,12 @@ func checkRanges(setting string, ranges []string) error {
 	return nil
 }
 
+// IPv6Pool returns IPv6Addresses, or the zero value if that setting is malformed.
+func (c *Config) IPv6Pool() netip.Prefix {
+	p, _ := netip.ParsePrefix(c.IPv6Addresses)
+	return p
+}
+
 // validateInstances validates the settings for instances.
 func (c *Config) validateInstances() error {
 	for _, a := range c.PublicAddresses {
@@ -344,6 +353,9 @@ func (c *Config) validateInstances() error {
 		if err != nil || !p.Addr().Is4() || p.Masked() != p || p.Bits() > 30 {
 			return fmt.Errorf("public-addresses: %q is no range of IPv4 addresses such as 100.65.0.0/16", a)
 		}
+	}
+	if err := network.CheckIPv6Pool(c.IPv6Pool()); err != nil {
+		return fmt.Errorf("ipv6-addresses: %q: %w", c.IPv6Addresses, err)
 	}
 	if ok, _ := regexp.MatchString("^[a-z][a-z0-9]{1,2}$", c.HostPrefix); !ok {
 		return fmt.Errorf("host-prefix: %q is not two or three lower case letters or digits, a letter first",

@@ -23,6 +23,9 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		"route-tables-per-vpc": &l.RouteTablesPerVPC, "routes-per-table": &l.RoutesPerTable,
 		"network-acls-per-vpc":    &l.ACLsPerVPC,
 		"entries-per-network-acl": &l.EntriesPerACL, "dhcp-options": &l.DHCPOptions,
+		"nat-gateways-per-zone": &l.NATGatewaysPerZone, "peerings-per-vpc": &l.PeeringsPerVPC,
+		"peering-requests": &l.PeeringRequests, "vpc-endpoints": &l.Endpoints, "prefix-lists": &l.PrefixLists,
+		"cidr-reservations-per-subnet": &l.ReservationsPerSubnet,
 	}
 	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {

@@ -22,7 +22,7 @@ func endpointSettings() []string {
 // rememberedSettings returns the settings that a data directory remembers. None is a secret.
 func rememberedSettings() []string {
 	return append(endpointSettings(), strings.Fields("admin-listen region zones hypervisor libvirt-socket "+
-		"instance-dir host-prefix public-addresses public-routed")...)
+		"instance-dir host-prefix public-addresses ipv6-addresses public-routed")...)
 }
 
 // Memory is what a start takes from the last start, and what it leaves for the next.

@@ -137,6 +137,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.LibvirtSocket }},
 		{Name: "public-addresses", Usage: "`range` that public addresses of instances come from; repeatable",
 			field: func(c *Config) any { return &c.PublicAddresses }},
+		{Name: "ipv6-addresses", Usage: "`range` that the /56 blocks of VPCs come from",
+			field: func(c *Config) any { return &c.IPv6Addresses }},
 		{Name: "public-domain", Usage: "`domain` of the public DNS names of instances, ec2-A-B-C-D.DOMAIN, " +
 			"or off; if empty, the name is the public address",
 			field: func(c *Config) any { return &c.PublicDomain }},

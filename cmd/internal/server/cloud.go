@@ -36,7 +36,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		c.Zones = append(c.Zones, network.Zone{Name: name, ID: network.ZoneID(s.cfg.Region, i)})
 	}
 	c.PublicPool, c.PublicDomain = prefixes(s.cfg.PublicAddresses), s.publicNames().Domain
-	c.AddressAsName = s.cfg.PublicDomain == ""
+	c.AddressAsName, c.IPv6Pool = s.cfg.PublicDomain == "", s.cfg.IPv6Pool()
 	if s.networks, err = network.Open(ctx, c); err != nil {
 		return err
 	}

@@ -72,6 +72,9 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	s.background("client tokens", func(ctx context.Context) {
 		idempotency.RunSweeper(ctx, s.store, c.Logger, &s.controllers)
 	})
+	s.background("ended gateways and peerings", func(ctx context.Context) {
+		s.networks.RunSweeper(ctx, &s.controllers)
+	})
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store, s.sealer)
 	s.background("user data", func(ctx context.Context) { templates.RunSealer(ctx, c.Logger, &s.controllers) })
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")

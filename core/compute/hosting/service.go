@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/network"
 )
 
 // Config holds what a Service needs.
@@ -54,6 +55,15 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 			Name: "lost-volumes", Reconcile: controller.Job(s.RescueVolumes), Logger: s.log, Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{
 				controller.Every(rescueInterval), s.store.OnPut(records.HostPrefix),
+			},
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "nat-gateways", Logger: s.log, Metrics: metrics, MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
+			Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+				return s.PlaceNATGateways(ctx, time.Now())
+			},
+			Sources: []controller.Source[controller.Singleton]{
+				s.store.OnPut(records.HostPrefix), s.store.OnPut(network.NATRowPrefix),
 			},
 		}).Run,
 	}

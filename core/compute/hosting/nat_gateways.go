@@ -1,0 +1,91 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/network"
+)
+
+// How long a new NAT gateway may wait before it fails: for a host, which may still be starting, and for the report of
+// its host.
+const natHostTimeout, natReportTimeout = 15 * time.Second, 5 * time.Minute
+
+// PlaceNATGateways gives each NAT gateway a host of its zone, and moves the gateways of hosts that are draining, lost
+// or removed. A gateway that was never in force fails after a timeout; any other gateway waits for a host.
+func (s *Service) PlaceNATGateways(ctx context.Context, now time.Time) (result controller.Result, _ error) {
+	nets := s.store.Network()
+	if err := nets.CatchUp(ctx); err != nil {
+		return result, err
+	}
+	gateways := nets.NAT.Live()
+	if len(gateways) == 0 {
+		return result, nil
+	}
+	hosts, err := s.Hosts(ctx)
+	if err != nil {
+		return result, err
+	}
+	load := map[string]int{}
+	for _, g := range gateways {
+		load[g.Host]++
+	}
+	for _, g := range controller.InTurns(gateways, func(g *network.NATGateway) string { return g.Account }) {
+		host, isNew, age := natHost(g, hosts, load), g.ServedBy == "", now.Sub(g.Created)
+		switch {
+		case isNew && host == "" && age > natHostTimeout:
+			err = errors.Join(err, nets.NAT.Fail(ctx, g,
+				"No host in "+g.Zone+" can serve a NAT gateway. A gateway needs a host that can run instances."))
+		case host != g.Host:
+			load[host]++
+			err = errors.Join(err, nets.NAT.Place(ctx, g, host))
+		case isNew && age > natReportTimeout:
+			err = errors.Join(err, nets.NAT.Fail(ctx, g, "The host of the NAT gateway could not set it up."))
+		}
+		if isNew || host == "" {
+			result.AgainAfter = time.Second
+		}
+	}
+	return result, err
+}
+
+// natHost returns the host that should serve a gateway, or "". load is the number of gateways by host.
+func natHost(g *network.NATGateway, hosts []records.HostUsage, load map[string]int) string {
+	// A move breaks the gateway's connections, so a host keeps what it serves, even while its hypervisor is down.
+	const stay, open, stayDraining, cordoned, unusable = 0, 1, 2, 3, 4
+	best, bestRank := "", unusable
+	for i := range hosts {
+		h, rank := &hosts[i], unusable
+		up := h.State == records.HostUp
+		switch keeps := h.ID == g.Host && (up || h.ID == g.ServedBy); {
+		case h.Removed || h.Expired || h.State == records.HostLost || !slices.Contains(h.Zones, g.Zone):
+		case keeps && !h.Draining:
+			rank = stay
+		case keeps:
+			rank = stayDraining
+		case up && !h.Cordoned:
+			rank = open
+		case up && g.ServedBy != "": // better than an outage
+			rank = cordoned
+		}
+		if rank < bestRank || rank == bestRank && rank != unusable && load[h.ID] < load[best] {
+			best, bestRank = h.ID, rank
+		}
+	}
+	return best
+}
+
+// NATGatewaysOn returns how many NAT gateways a host serves or is about to serve. A gateway that moves counts until
+// its new host has reported it.
+func (s *Service) NATGatewaysOn(host string) (n int) {
+	for _, g := range s.store.Network().NAT.Live() {
+		if g.Host == host || g.Host != "" && g.ServedBy == host {
+			n++
+		}
+	}
+	return n
+}

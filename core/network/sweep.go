@@ -1,0 +1,58 @@
+package network
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// endedVisible is how long a NAT gateway or a peering is listed after its end.
+const endedVisible = time.Hour
+
+// sweepBatch bounds the number of rows in one commit of Sweep.
+const sweepBatch = 200
+
+// Sweep ends the requests for peerings that have expired or whose VPC is gone, and deletes the records of NAT gateways
+// and peerings that ended more than an hour before now.
+func (s *Service) Sweep(ctx context.Context, now time.Time) error {
+	old := func(ended time.Time) bool { return !ended.IsZero() && now.Sub(ended) > endedVisible }
+	for more := true; more; {
+		err := s.commit(ctx, "network.Sweep", "", nil, func(tx *Tx) error {
+			st := tx.state()
+			tx.now = now
+			for id, row := range st.nats.rows {
+				if old(row.v.Ended) && len(tx.rows) < sweepBatch {
+					drop(tx, st.nats, id)
+					tags.Delete(tx.b, row.v.Account, id)
+				}
+			}
+			for id, row := range st.peerings.rows {
+				switch state := st.stateAt(row.v, now); {
+				case len(tx.rows) >= sweepBatch:
+				case old(row.v.Ended):
+					tx.dropPeering(row.v)
+				case state != row.v.State:
+					tx.setPeeringState(*read(tx, st.peerings, id), state)
+				}
+			}
+			more = len(tx.rows) >= sweepBatch
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RunSweeper calls Sweep every minute until ctx is done. One node of a cluster does this for all.
+func (s *Service) RunSweeper(ctx context.Context, metrics *controller.Metrics) {
+	kv.Coordinate(ctx, s.store, controller.New(controller.Config[controller.Singleton]{
+		Name: "network-records", Logger: s.log, Metrics: metrics,
+		Sources:   []controller.Source[controller.Singleton]{controller.Every(time.Minute)},
+		Reconcile: controller.Job(func(ctx context.Context) error { return s.Sweep(ctx, time.Now()) }),
+	}).Run)
+}
