@@ -36,6 +36,7 @@ type cloud struct {
 	pool   string // of public addresses
 	image  string
 	virsh  string // the URI that virsh connects to
+	ownENI string // a network interface that the test has created, and that is no leak
 	killed string // the instance that the kill test works on
 	// tenants are the clients of further accounts, whose instances are terminated before leaks are looked for
 	tenants []*ec2.Client

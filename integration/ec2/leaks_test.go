@@ -174,7 +174,8 @@ func (c *cloud) leakedAddresses(ctx context.Context, exists map[string]bool) (le
 		return []string{err.Error()}
 	}
 	for _, e := range out.NetworkInterfaces {
-		if e.Attachment == nil || !exists[aws.ToString(e.Attachment.InstanceId)] {
+		if at := e.Attachment; at == nil && *e.NetworkInterfaceId != c.ownENI ||
+			at != nil && !exists[aws.ToString(at.InstanceId)] {
 			left = append(left, "interface "+*e.NetworkInterfaceId+" with "+aws.ToString(e.PrivateIpAddress))
 		}
 	}
