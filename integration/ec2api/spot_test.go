@@ -197,3 +197,13 @@ func TestKilledFleetNeitherLaunchesTwiceNorForgets(t *testing.T) {
 		f.returns(f.owner, terminate)
 	}
 }
+
+func TestFleetThatIsDeletedWhileItLaunchesLeavesNoInstance(t *testing.T) {
+	f := newLaunchFixture(t)
+	for range 15 {
+		f.names["fleet"] = f.made(f.owner, "CreateFleet&"+fleetOf+"5", "fleetId")
+		f.returns(f.owner, "DeleteFleets&TerminateInstances=true&FleetId={fleet}")
+		f.shows(f.owner, theFleet, "fleetState", "deleted")
+	}
+	same(t, "[]", f.every("DescribeNetworkInterfaces", "networkInterfaceId"))
+}
