@@ -75,7 +75,8 @@ func (n *Network) mtu() int {
 func (i *Interface) equal(o *Interface) bool {
 	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
 		i.Standby == o.Standby && i.Instance == o.Instance && i.NATGateway == o.NATGateway && i.FlowLog == o.FlowLog &&
-		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
+		i.Mbps == o.Mbps && slices.Equal(i.MAC, o.MAC) &&
+		slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 
 func (i *Interface) clone() Interface {

@@ -43,6 +43,7 @@ type network struct {
 	peeringsPruned bool                   // the namespace has no links of other peerings
 	gateways       map[string]*natGateway // by the id of the interface
 	logged         map[string]bool        // the interfaces that have had FlowLog since the last call of Flows
+	limiters       map[link.Limiter]bool  // that the namespace may have; nil if unknown
 	census         atomic.Pointer[census] // nil until the namespace has rules
 	services
 }
@@ -139,7 +140,7 @@ func (n *network) apply(want *Network) error {
 	}
 	addError("services", n.serve())
 	if !linksCurrent {
-		links := n.ensurePlugged(want)
+		links := errors.Join(n.ensurePlugged(want), n.pruneLimiters())
 		addError("links", links)
 		n.linksApplied = public == nil && links == nil
 	}

@@ -45,6 +45,9 @@ type Host struct {
 		cluster  *nft.Cluster // nil on a single host
 		networks map[string]*network
 	}
+	// noLimiters is set once the kernel has shown that it cannot limit bandwidth.
+	noLimiters atomic.Bool
+
 	cluster  cluster
 	underlay atomic.Pointer[link.Underlay] // nil until the host has joined a cluster
 	// namespaces is held while a namespace or the veth pair of a peering is made, which either side may do.

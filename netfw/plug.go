@@ -2,6 +2,7 @@ package netfw
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -144,7 +145,7 @@ func (n *network) setUp(l netlink.Link, i Interface, mtu int) error {
 	if i.Standby {
 		hosts = nil
 	}
-	if err := n.ns.EnsureTap(l, i.MAC, hosts, mtu); err != nil {
+	if err := errors.Join(n.limit(l, i), n.ns.EnsureTap(l, i.MAC, hosts, mtu)); err != nil {
 		return err
 	}
 	n.plugged[i.ID] = i

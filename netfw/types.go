@@ -90,6 +90,9 @@ type Interface struct {
 	// NATGateway says that the interface has no guest. Apply gives it a namespace that forwards the connections that
 	// routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
 	NATGateway bool
+	// Mbps is the bandwidth of the guest in each direction, in Mbit/s, up to 1,000,000. The guest's interfaces in the
+	// network share it, and must have the same value. 0 means no limit.
+	Mbps int
 	// FlowLog says that the packets of the interface are counted for Host.Flows.
 	FlowLog bool
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.

@@ -150,6 +150,9 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 				want = append(want, link.PathTo(name, a.IP)...)
 			}
 		}
+		if n.isLimited(i) {
+			want = append(want, i.limiter().Objects(name)...)
+		}
 		o, lost := inside.Lacks(want)
 		if !lost {
 			continue

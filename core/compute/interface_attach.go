@@ -24,6 +24,9 @@ func (s *Service) AttachInterface(
 	}
 	err := s.changeInterfaces(ctx, account, instance, func(tx *records.Tx, i *records.Instance) error {
 		at := network.Attach{Instance: i.ID, DeviceIndex: deviceIndex}
+		if primary := s.store.Network().Interface(i.Interface); primary != nil && primary.Attachment != nil {
+			at.Mbps = primary.Attachment.Mbps
+		}
 		if i.State == records.Running {
 			at.State = network.Attaching
 		}

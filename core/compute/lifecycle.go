@@ -1,6 +1,7 @@
 package compute
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/compute/placement"
@@ -33,7 +34,7 @@ func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([
 		if err := placement.PlaceStart(tx, i); err != nil {
 			return false, err
 		}
-		return true, tx.Network().StartInstance(i.ID)
+		return true, cmp.Or(tx.Network().StartInstance(i.ID), tx.Network().SetBandwidth(i.ID, s.bandwidthOf(i)))
 	})
 }
 

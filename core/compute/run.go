@@ -200,7 +200,7 @@ func (s *Service) run(
 			}
 			return nil, err
 		}
-		if err := attachInterfaces(tx, &i, in); err != nil {
+		if err := attachInterfaces(tx, &i, in, s.bandwidthOf(&i)); err != nil {
 			return nil, err
 		}
 		if err := s.addDisks(ctx, tx, who, &i, img, disks, in.VolumeTags); err != nil {
@@ -271,12 +271,12 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 }
 
 // attachInterfaces makes or attaches the interfaces of a new instance.
-func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput) error {
+func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput, mbps int) error {
 	for n := range in.Interfaces {
 		r := &in.Interfaces[n]
 		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard,
-			DeleteOnTermination: !r.Keep && r.Existing == "",
-			HostnameType:        in.HostnameType, ResourceNameA: in.ResourceNameA,
+			DeleteOnTermination: !r.Keep && r.Existing == "", Mbps: mbps,
+			HostnameType: in.HostnameType, ResourceNameA: in.ResourceNameA,
 			ResourceNameAAAA: in.ResourceNameAAAA}
 		var eni *network.Interface
 		var err error

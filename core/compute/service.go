@@ -74,6 +74,15 @@ type InstanceType struct {
 	MaxInterfaces int    // network interfaces of an instance; 0 means that only the limit of all types applies
 
 	ThreadsPerCore int // 0 means 1
+	Mbps           int // network bandwidth in each direction; 0 means no limit
+}
+
+// bandwidthOf returns the Mbit/s that an instance gets when it starts.
+func (s *Service) bandwidthOf(i *records.Instance) int {
+	if t, ok := s.cfg.Types(i.Type); ok && s.store.Reached(kv.SeventhVersion) {
+		return t.Mbps
+	}
+	return 0
 }
 
 // checkInterfaces returns an error if an instance of the type cannot have that many network interfaces.

@@ -273,6 +273,7 @@ func translateInterface(nets *network.Service, e *network.Interface, v *network.
 		i.NATGateway, i.Instance, i.Groups = true, e.NATGateway, []string{natGroup}
 	}
 	if e.Attachment != nil {
+		i.Mbps = e.Attachment.Mbps
 		if i.Instance = e.Attachment.Instance; e.Attachment.ResourceName {
 			i.Hostname = i.Instance
 		}

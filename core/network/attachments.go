@@ -36,3 +36,15 @@ func (tx *Tx) withAttachment(eni, attachment string, change func(*Interface)) er
 		return nil
 	})
 }
+
+// SetBandwidth sets the bandwidth of an instance in each direction, in Mbit/s. 0 means no limit.
+func (tx *Tx) SetBandwidth(instance string, mbps int) error {
+	return tx.locked(func() error {
+		for _, nic := range tx.ofInstance(instance) {
+			c := nic.edit()
+			c.Attachment.Mbps = mbps
+			update(tx, tx.state().interfaces, c.ID, c)
+		}
+		return nil
+	})
+}

@@ -193,7 +193,7 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 	nic.Attachment = &Attachment{
 		ID: ids.New(ids.InterfaceAttachment), Instance: a.Instance, InstanceAccount: tx.account,
 		DeviceIndex: a.DeviceIndex, NetworkCard: a.NetworkCard, DeleteOnTermination: a.DeleteOnTermination,
-		Time: tx.now, State: a.State,
+		Time: tx.now, State: a.State, Mbps: a.Mbps,
 	}
 	if sub := peek(tx, tx.state().subnets, nic.Subnet); sub != nil && a.DeviceIndex == 0 {
 		nic.Attachment.ResourceName = cmp.Or(a.HostnameType, sub.HostnameType) == ResourceName

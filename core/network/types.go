@@ -106,6 +106,7 @@ type Attachment struct {
 	ResourceNameA       bool      `msg:"r,omitempty"`  // the resolver resolves the name with the instance id
 	ResourceNameAAAA    bool      `msg:"r6,omitempty"` // the same for the first IPv6 address
 	State               string    `msg:"e,omitempty"`  // Attaching or Detaching; empty if it is attached
+	Mbps                int       `msg:"b,omitempty"`  // the bandwidth of the instance; 0 means no limit
 }
 
 // Group is a security group and its rules.

@@ -469,8 +469,8 @@ func (z *Address) Msgsize() (s int) {
 func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.NetworkCard == 0 {
 		zb0001Len--
@@ -495,6 +495,10 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.State == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.Mbps == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -545,6 +549,11 @@ func (z *Attachment) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendString(o, z.State)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendInt(o, z.Mbps)
 		}
 	}
 	return
@@ -638,6 +647,12 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "State")
 				return
 			}
+		case "b":
+			z.Mbps, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Mbps")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -652,7 +667,7 @@ func (z *Attachment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Attachment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.State)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Instance) + 2 + msgp.StringPrefixSize + len(z.InstanceAccount) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.TimeSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.IntSize
 	return
 }
 

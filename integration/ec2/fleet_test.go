@@ -22,7 +22,9 @@ func TestMaintainedFleetReplacesATerminatedGuest(t *testing.T) {
 	}))(t)
 	fleet := testutil.MustGet(m.CreateFleet(ctx, &ec2.CreateFleetInput{
 		LaunchTemplateConfigs: []types.FleetLaunchTemplateConfigRequest{{
-			LaunchTemplateSpecification: &types.FleetLaunchTemplateSpecificationRequest{LaunchTemplateName: new("fleet")},
+			LaunchTemplateSpecification: &types.FleetLaunchTemplateSpecificationRequest{
+				LaunchTemplateName: new("fleet"),
+			},
 		}},
 		TargetCapacitySpecification: &types.TargetCapacitySpecificationRequest{
 			TotalTargetCapacity: aws.Int32(1), DefaultTargetCapacityType: "spot",

@@ -83,7 +83,7 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 	c, ctx := &secondCard{testVM: &testVM{cloud: guests(t), between: func() {}}}, t.Context()
 	c.key, c.group = c.keyAndGroup(t, "cards")
 	i := c.run(t, func(in *ec2.RunInstancesInput) {
-		in.KeyName, in.SecurityGroupIds = new("cards"), []string{c.group}
+		in.InstanceType, in.KeyName, in.SecurityGroupIds = "t3.nano", new("cards"), []string{c.group}
 		in.HibernationOptions = &types.HibernationOptionsRequest{Configured: new(true)}
 		in.BlockDeviceMappings = []types.BlockDeviceMapping{
 			{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}},
@@ -139,4 +139,28 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 	c.remove(t, true)
 	c.awaitGone(t)
 	c.do(t, "true") // the first card still works
+
+	c.hasBandwidth(t, "5Gbit") // t3.nano has "Up to 5 Gigabit"
+	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
+	c.await(t, c.id, "stopped", 3*boot)
+	testutil.MustGet(c.ModifyInstanceAttribute(ctx, &ec2.ModifyInstanceAttributeInput{
+		InstanceId: &c.id, InstanceType: &types.AttributeValue{Value: new("t2.nano")},
+	}))(t)
+	c.add(t)
+	testutil.MustGet(c.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{c.id}}))(t)
+	c.await(t, c.id, "running", 3*boot)
+	c.hasBandwidth(t, "500Mbit")
+	if cards := fmt.Sprint(list("virsh", "-c", c.virsh, "domiflist", c.id)); !strings.Contains(cards,
+		*c.eni.MacAddress) {
+		t.Errorf("the VM has the cards %s, want the one that was attached while it was stopped", cards)
+	}
+	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
+}
+
+func (c *secondCard) hasBandwidth(t *testing.T, rate string) {
+	t.Helper()
+	qdiscs := fmt.Sprint(list("tc", "-n", c.prefix+strings.TrimPrefix(*c.eni.VpcId, "vpc"), "qdisc"))
+	if strings.Count(qdiscs, "rate "+rate) != 2 {
+		t.Errorf("the VPC has the qdiscs %s, want %s in both directions", qdiscs, rate)
+	}
 }

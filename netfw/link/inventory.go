@@ -28,6 +28,7 @@ const (
 	KindRoute     Kind = "route"
 	KindNeighbour Kind = "neighbour"
 	KindRule      Kind = "routing rule"
+	KindQdisc     Kind = "qdisc" // of a Limiter
 )
 
 func (o Object) String() string {
@@ -101,6 +102,12 @@ func TakeInventory(n *Namespace) (Inventory, error) {
 	for _, e := range neighbours {
 		if e.State&netlink.NUD_PERMANENT != 0 {
 			inv.objects[Object{KindNeighbour, names[e.LinkIndex], single(fromIP(e.IP))}] = true
+		}
+	}
+	qdiscs, _ := h.QdiscList(nil) // a kernel without traffic control has none
+	for _, q := range qdiscs {
+		if q.Type() == "tbf" || q.Type() == "clsact" {
+			inv.objects[Object{Kind: KindQdisc, Link: names[q.Attrs().LinkIndex]}] = true
 		}
 	}
 	for _, r := range rules {

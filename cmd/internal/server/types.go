@@ -17,6 +17,7 @@ func typesOf(catalogue *instancetype.Catalogue) func(string) (compute.InstanceTy
 		return compute.InstanceType{
 			Name: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB, Architectures: t.Architectures,
 			Credits: t.DefaultCredits(), MaxInterfaces: t.MaxInterfaces, ThreadsPerCore: t.ThreadsPerCore,
+			Mbps: t.Mbps(),
 		}, true
 	}
 }
