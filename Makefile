@@ -117,6 +117,14 @@ bench-console: console build ## the console's speed in Chromium, also with 1,000
 mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
+.PHONY: truth-table bench-network
+truth-table: setup-system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
+	$(GO) test -tags system,long -count=1 -timeout 1h -v ./integration/truthtable -table.networks 500
+	sh integration/truthtable/mutants.sh
+
+bench-network: setup-system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 30x ./integration/truthtable
+
 .PHONY: deaths
 deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s

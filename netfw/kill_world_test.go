@@ -39,7 +39,7 @@ const (
 
 func group(k int) string { return fmt.Sprintf("sg-%017x", 1+k) }
 
-// randomWorld returns a world of up to three networks. Private and public addresses move between interfaces from one
+// randomWorld returns a world of up to four networks. Private and public addresses move between interfaces from one
 // world to the next.
 func randomWorld(r *rand.Rand) world {
 	w := world{Plugged: map[string]bool{keptA: true, keptB: true}}
@@ -107,9 +107,47 @@ func randomWorld(r *rand.Rand) world {
 			w.Plugged[i.ID] = r.IntN(3) > 0
 			n.Interfaces = append(n.Interfaces, i)
 		}
+		if r.IntN(3) > 0 {
+			n.Interfaces = append(n.Interfaces, netfw.Interface{
+				ID: fmt.Sprintf("eni-%015xf%x", 0xb+v, r.IntN(2)), MAC: net.HardwareAddr{2, 0, 0, 0xf, 0, 0},
+				Subnet: "subnet-1", Groups: someGroups(r), AnySource: true, NATGateway: true,
+				Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(100 + r.IntN(2))})}},
+			})
+			w.Plugged[n.Interfaces[len(n.Interfaces)-1].ID] = true
+		}
+		table := netfw.RouteTable{routeTo(netfw.InternetGateway, "", "0.0.0.0/0")}
+		for k, i := range n.Interfaces {
+			if r.IntN(3) > 0 {
+				table = append(table, routeTo(netfw.NextHop, i.ID, fmt.Sprintf("192.0.2.%d/32", k)))
+			}
+		}
+		n.Routes = map[string]netfw.RouteTable{"subnet-1": table}
 		w.Networks = append(w.Networks, n)
 	}
+	if r.IntN(3) > 0 {
+		w.addPeer(r)
+	}
 	return w
+}
+
+// addPeer adds a network that is peered with some of the others.
+func (w *world) addPeer(r *rand.Rand) {
+	block := netip.MustParsePrefix("10.9.0.0/16")
+	peer := netfw.Network{ID: "vpc-000000000000000dd", CIDRs: []netip.Prefix{block}}
+	side := func(id, network, ip string) netfw.Peering {
+		return netfw.Peering{ID: id, Network: network, Interfaces: []netfw.Remote{
+			{ID: "eni-1", Addresses: []netfw.Address{{IP: netip.MustParseAddr(fmt.Sprint(ip, 10+r.IntN(2)))}}},
+		}}
+	}
+	for k := range w.Networks {
+		if n := &w.Networks[k]; r.IntN(3) > 0 {
+			id := "pcx" + strings.TrimPrefix(n.ID, "vpc")
+			n.Peerings = []netfw.Peering{side(id, peer.ID, "10.9.0.")}
+			n.Routes["subnet-1"] = append(n.Routes["subnet-1"], routeTo(netfw.PeeredNetwork, id, block.String()))
+			peer.Peerings = append(peer.Peerings, side(id, n.ID, "10.0.0."))
+		}
+	}
+	w.Networks = append(w.Networks, peer)
 }
 
 func someGroups(r *rand.Rand) []string {
@@ -264,7 +302,7 @@ func snapshot() (string, error) {
 			"ip -6 route show table all proto 174", "ip neigh show nud permanent", "ip -o -6 addr show to fe80::1",
 			"sysctl -a --pattern " +
 				"^net.ipv4.(ip_forward$|conf.(all|default|au.*|uplink).(forwarding|proxy_arp|rp_filter|send_redirects|accept_redirects)|neigh.au.*.proxy_delay)",
-			"nft -j list ruleset",
+			"nft -j list ruleset", "ip -4 rule", "ip -6 rule",
 		} {
 			args := append(slices.Clone(enter), strings.Fields(what)...)
 			out, err := exec.Command(args[0], args[1:]...).Output()

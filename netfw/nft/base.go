@@ -174,6 +174,8 @@ func senderChains(f Firewall, slots int) []chain {
 	for _, p := range f.Blocks {
 		sources = append(sources, verdict("a source in "+p.String(), jump(forged), within(p, true)))
 	}
+	// A peered network may also come by its internet gateway. The host has checked that source.
+	sources = append(sources, verdict("IPv6 from the uplink", returnVerdict(), ipv6(), iif(Uplink)))
 	for _, r := range memberRules(peered, true) {
 		sources = append(sources, verdict("a source in "+r.text, jump(forged), r.exprs))
 	}

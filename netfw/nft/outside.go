@@ -80,7 +80,12 @@ func compileOutside(o Outside) desiredObjects {
 			named(expr.MetaKeyIIFNAME, o.Uplinks), iifNot(o.Hosts), match{
 				&expr.Fib{Register: reg, FlagSADDR: true, FlagIIF: true, ResultOIF: true}, equal(native32(0)),
 				&expr.Counter{},
-			})}
+			}),
+		drops("IPv6 of a guest, not from uplinks "+o.Uplinks, ipv6(), match{
+			loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)),
+			&expr.Fib{Register: reg, FlagSADDR: true, ResultOIFNAME: true}, equal([]byte(o.Uplinks)),
+		}),
+	}
 	var u desiredObjects
 	if o.Cluster != nil {
 		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)

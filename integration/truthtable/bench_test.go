@@ -1,0 +1,169 @@
+//go:build system
+
+package truthtable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+func median(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
+
+// inTurns runs two measurements alternately, and reports the median of the second and that of their ratios.
+func inTurns(b *testing.B, unit, ratio string, measure func(k int) float64) {
+	var second, ratios []float64
+	for round := 0; b.Loop(); round++ {
+		var got [2]float64
+		for _, k := range []int{round % 2, 1 - round%2} {
+			got[k] = measure(k)
+		}
+		second, ratios = append(second, got[1]), append(ratios, got[1]/got[0])
+	}
+	b.ReportMetric(median(second), unit)
+	b.ReportMetric(median(ratios), ratio)
+}
+
+// sized adds a VPC whose interfaces and routes are divided between two subnets. Each of its peers has one interface.
+func (w *world) sized(interfaces, routes, peerings int) *vpc {
+	v := w.open(w.addVPC(account, 0))
+	for k := range interfaces {
+		w.guest(v.subnets[k%2], false)
+	}
+	for k := range peerings {
+		peer := w.open(w.addVPC(fmt.Sprintf("%012d", len(w.vpcs)), 1+k))
+		w.guest(peer.subnets[0], false)
+		w.addPeering(v, peer, true)
+		w.addRoute(v.subnets[0], route{blocks: peer.blocks[:1], target: v.peerings[k]})
+	}
+	for k, s := range v.subnets[:2] {
+		for n := 0; len(s.routes) < routes/2-k; n++ { // the benchmark adds the last route
+			w.addRoute(s, route{blocks: manyth(n), target: pick(w, v.peerings...)})
+		}
+	}
+	return v
+}
+
+// BenchmarkSize compares a VPC of 2,000 interfaces, 1,000 routes and 100 peerings with one of two interfaces and one
+// peering. A change is timed from the request, on a store in memory, until the kernel has it.
+func BenchmarkSize(b *testing.B) {
+	w := newWorld(b, rand.New(rand.NewPCG(1, 1)), 1)
+	vpcs := []*vpc{w.sized(2, 0, 1), w.sized(2000, 1000, 100)}
+	a, ports := startAgent(w), map[*nic]port{}
+	for n := range w.guests {
+		ports[n] = a.plug(n)
+	}
+	flows := 0
+	for name, target := range map[string]func(*vpc) *nic{
+		"subnet":  func(v *vpc) *nic { return v.nics[1] },
+		"peering": func(v *vpc) *nic { return pick(w, v.peerings...).other(v).nics[0] },
+	} {
+		b.Run("new flow to a "+name, func(b *testing.B) {
+			inTurns(b, "ns/flow", "of-small", func(k int) float64 {
+				from, to, frames := vpcs[k].nics[0], target(vpcs[k]), make([][]byte, 500)
+				for n := range frames {
+					flows++
+					frames[n] = frame(ports[from].mac,
+						packet{protocol: udp, dst: netip.AddrPortFrom(to.primary(), uint16(flows)),
+							src: netip.AddrPortFrom(from.primary(), uint16(5000+flows>>16))}, 0)
+				}
+				began := time.Now()
+				for _, f := range frames {
+					if _, err := ports[from].tap.Write(f); err != nil {
+						b.Fatal(err)
+					}
+				}
+				took := time.Since(began)
+				testutil.Must(b, ports[to].tap.SetDeadline(time.Now().Add(10*time.Second)))
+				for range frames {
+					testutil.MustGet(ports[to].tap.Read(make([]byte, 200)))(b)
+				}
+				return float64(took) / float64(len(frames))
+			})
+		})
+	}
+	change := func(name string, add, remove func(*vpc)) {
+		b.Run(name, func(b *testing.B) {
+			inTurns(b, "ms/change", "of-small", func(k int) float64 {
+				began := time.Now()
+				add(vpcs[k])
+				<-a.updated
+				took := time.Since(began)
+				remove(vpcs[k])
+				<-a.updated
+				return took.Seconds() * 1000
+			})
+		})
+	}
+	rules := []network.RuleSpec{{Protocol: "tcp", From: new(80), To: new(80), IPv4: internet4}}
+	change("rule",
+		func(v *vpc) {
+			testutil.MustGet(w.nets.Authorize(b.Context(), account, v.groups[0].id, false, rules, nil))(b)
+		},
+		func(v *vpc) {
+			testutil.MustGet(w.nets.Revoke(b.Context(), account, v.groups[0].id, false, rules, nil))(b)
+		})
+	edit := func(call func(context.Context, string, string, network.RouteSpec) error) func(*vpc) {
+		return func(v *vpc) {
+			spec := network.RouteSpec{Destination: internet(0), Peering: v.peerings[0].id}
+			testutil.Must(b, call(b.Context(), account, v.subnets[1].tableID, spec))
+		}
+	}
+	change("route", edit(w.nets.CreateRoute), edit(w.nets.DeleteRoute))
+	b.Run("NAT gateway", func(b *testing.B) {
+		inTurns(b, "ms/available", "of-small", func(k int) float64 {
+			began := time.Now()
+			n := a.addAvailableNAT(vpcs[k].subnets[0])
+			took, allocation := time.Since(began), w.nets.Interface(n.id).Addresses[0].Allocation
+			testutil.Must(b, errors.Join(w.nets.NAT.Delete(b.Context(), account, n.gateway),
+				w.nets.ReleaseAddress(b.Context(), account, allocation), a.network.Join(b.Context())))
+			return took.Seconds() * 1000
+		})
+	})
+}
+
+// BenchmarkNAT compares a TCP stream through a NAT gateway with one through a namespace that has nothing but a rule to
+// masquerade. Both clients are namespaces behind a veth pair.
+func BenchmarkNAT(b *testing.B) {
+	far, router, client := outside(b), namespace(b, "router"), namespace(b, "client")
+	_, guests := privateGuests(b, 1)
+	shell(b, router, `ip link add in0 up type veth peer name eth0 netns client; ip addr add 10.9.0.1/24 dev in0
+		ip link add out0 up type veth peer name eth1 netns outside; ip addr add 192.0.2.1/24 dev out0
+		ip route add default via 192.0.2.2
+		nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname out0 masquerade; }; }'`)
+	shell(b, client, "ip link set eth0 up; ip addr add 10.9.0.2/24 dev eth0; ip route add default via 10.9.0.1")
+	shell(b, far, "ip link set eth1 up; ip addr add 192.0.2.2/24 dev eth1")
+	var l net.Listener
+	testutil.Must(b, far.Do(func() (err error) { l, err = net.Listen("tcp4", ":80"); return err }))
+	defer l.Close()
+	inTurns(b, "Gbit/s", "of-bare", func(k int) float64 {
+		var out net.Conn
+		testutil.Must(b, []*link.Namespace{client, guests[0]}[k].Do(func() (err error) {
+			out, err = net.Dial("tcp4", server+":80")
+			return err
+		}))
+		in, began, bytes := testutil.MustGet(l.Accept())(b), time.Now(), 0
+		defer in.Close()
+		go func() {
+			defer out.Close()
+			for buf := make([]byte, 128<<10); time.Since(began) < 200*time.Millisecond; {
+				_, _ = out.Write(buf)
+			}
+		}()
+		buf := make([]byte, 128<<10)
+		for n, err := in.Read(buf); err == nil; n, err = in.Read(buf) {
+			bytes += n
+		}
+		return 8 * float64(bytes) / float64(time.Since(began))
+	})
+}
