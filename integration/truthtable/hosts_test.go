@@ -3,17 +3,24 @@
 package truthtable
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/rpc"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
 	"github.com/aureole-cloud/aureole/core/dataplane"
-	"github.com/aureole-cloud/aureole/core/idempotency"
-	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
-	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
-	"math/rand/v2"
 )
 
 // roleVar tells a child process what it is: "tests", or the name of a host.

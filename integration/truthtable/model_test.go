@@ -3,17 +3,10 @@
 package truthtable
 
 import (
-	"github.com/aureole-cloud/aureole/core/dataplane"
-	"github.com/aureole-cloud/aureole/core/idempotency"
-	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/netfw"
-	"github.com/aureole-cloud/aureole/netfw/link"
-	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
-	"math/rand/v2"
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
 )
 
 // This file is the model. It follows the Amazon VPC User Guide, and uses no code of the product. Comments that begin

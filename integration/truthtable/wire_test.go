@@ -3,17 +3,19 @@
 package truthtable
 
 import (
-	"github.com/aureole-cloud/aureole/core/dataplane"
-	"github.com/aureole-cloud/aureole/core/idempotency"
-	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/netfw"
-	"github.com/aureole-cloud/aureole/netfw/link"
-	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"encoding/binary"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+
 	"golang.org/x/sys/unix"
-	"math/rand/v2"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
 // wire plays the guests and the internet, by writing and reading the frames of their taps.

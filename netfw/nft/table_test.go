@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
@@ -308,5 +309,31 @@ func TestErrorsAreReportedByEveryApply(t *testing.T) {
 		}
 		mustApply(t, table, f)
 		same(t, table, f)
+	}
+}
+
+func TestRefusedACLAllowsNothingAndRoutesStillChange(t *testing.T) {
+	table := New("test", namespace(t).FD())
+	t.Cleanup(table.Close)
+	everywhere := netip.MustParsePrefix("0.0.0.0/0")
+	policy := func(allowed Rule, routes ...Route) Policy {
+		return Policy{
+			Subnets: map[string]Subnet{"subnet-1": {CIDR: netip.MustParsePrefix("10.0.0.0/16"), ACL: "acl",
+				Routes: "rtb"}},
+			ACLs: map[string]ACL{"acl": {Ingress: []ACLEntry{{allowed, true}}}}, Routes: map[string][]Route{"rtb": routes},
+		}
+	}
+	mustApply(t, table, Firewall{Policy: policy(Rule{Protocol: Any, CIDR: everywhere}, Route{Destination: everywhere})})
+	before := testutil.MustGet(table.read())(t).chains
+	// The kernel refuses to compare an address with nothing.
+	if err := table.Update(nil, policy(Rule{Protocol: Any})); err == nil || !strings.Contains(err.Error(), "ACL acl") {
+		t.Errorf("Update returned %v, want an error that names the ACL", err)
+	}
+	after, routes := testutil.MustGet(table.read())(t).chains, object{inet, "ro_rtb"}
+	if got := after[object{inet, "ai_acl"}]; !slices.Equal(got, []string{"all else"}) {
+		t.Errorf("the refused ACL has the rules %q, want only the final denial", got)
+	}
+	if slices.Equal(before[routes], after[routes]) {
+		t.Error("the default route is still in force, want it removed")
 	}
 }
