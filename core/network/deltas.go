@@ -14,7 +14,7 @@ type journal struct {
 }
 
 // maxJournal is how many versions a host may lag behind and still get deltas.
-const maxJournal = 256
+const maxJournal = 1024
 
 // note records the commit that has made a version.
 func (j *journal) note(version uint64, ev kv.Event) {

@@ -299,7 +299,7 @@ func (w *walk) fromInternet() {
 		gateway.ID = back.ID
 	}
 	switch {
-	case !w.reply && v.trusts(h.Src):
+	case !w.reply && v.trusts(h.Src) && (h.Src.Is4() || dataplane.Block(v.Network.CIDRs, h.Src).IsValid()):
 		w.drop(SpoofedAtInternet, gateway)
 	case gateway.ID == "" && !w.isReplyAt(n):
 		table.Egress = false

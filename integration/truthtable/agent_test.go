@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -86,10 +85,9 @@ const server = "198.51.100.2"
 // outside connects a namespace with the host.
 func outside(t testing.TB) *link.Namespace {
 	ns := namespace(t, "outside")
-	shell(t, ns, `ip link add eth0 up type veth peer name ext0 netns %d
-		ip addr add %s/24 dev eth0; ip route add default via 198.51.100.1
-		nsenter -n -t %[1]d sh -ec 'ip link set ext0 up; ip addr add 198.51.100.1/24 dev ext0; ip route add default via %[2]s'`,
-		os.Getpid(), server)
+	shell(t, nil, `ip link add ext0 up type veth peer name eth0 netns outside
+		ip addr add 198.51.100.1/24 dev ext0; ip route add default via %s`, server)
+	shell(t, ns, "ip link set eth0 up; ip addr add %s/24 dev eth0; ip route add default via 198.51.100.1", server)
 	t.Cleanup(func() { testutil.Must(t, link.DeleteLink(nil, "ext0")) })
 	return ns
 }

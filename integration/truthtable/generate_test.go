@@ -126,7 +126,7 @@ func (w *world) addVPC(account string, second int) *vpc {
 func (w *world) addInstance(s *subnet, last byte) {
 	private := s.blocks[0].Addr().As4()
 	private[3] = last
-	n := &nic{subnet: s, noCheck: w.chance(40), stopped: w.chance(8), host: w.r.IntN(w.hosts)}
+	n := &nic{subnet: s, noCheck: w.chance(60), stopped: w.chance(8), host: w.r.IntN(w.hosts)}
 	spec := network.InterfaceSpec{Private: netip.AddrFrom4(private), AutoPublic: new(w.chance(65))}
 	if spec.Extra.IPv6Count = new(1); w.chance(30) {
 		spec.Extra.IPv4PrefixCount, spec.Extra.IPv6PrefixCount = 1, 1
@@ -193,15 +193,15 @@ func (w *world) addPeering(a, b *vpc, accept bool) {
 	a.peerings, b.peerings = append(a.peerings, p), append(b.peerings, p)
 }
 
-// shuffle replaces all rules and routes. Sometimes a NAT gateway then moves, or a peering that they use ends.
-func (w *world) shuffle() {
+// shuffle replaces the rules and routes. Sometimes a NAT gateway then moves, or a peering that they use ends.
+func (w *world) shuffle(keepExits bool) {
 	for _, v := range w.vpcs {
 		for _, g := range v.groups {
 			w.replaceRules(g)
 		}
 		for _, s := range v.subnets {
 			w.replaceACL(s)
-			w.replaceRoutes(s)
+			w.replaceRoutes(s, keepExits)
 		}
 	}
 	v := pick(w, w.vpcs...)
@@ -326,13 +326,21 @@ func (w *world) setACL(s *subnet, entries []rule) {
 	}
 }
 
-func (w *world) replaceRoutes(s *subnet) {
+// replaceRoutes replaces the routes of a subnet, or with keepExits only those that a host can get as a delta.
+func (w *world) replaceRoutes(s *subnet, keepExits bool) {
 	v := s.vpc
-	for _, r := range s.routes {
-		testutil.Must(w.t, w.nets.DeleteRoute(w.t.Context(), v.account, s.tableID, s.routeSpec(r)))
+	kept := func(r route) bool { return keepExits && (r.blocks[0] == anywhere(0) || r.target == internetGateway{}) }
+	s.routes = slices.DeleteFunc(s.routes, func(r route) bool {
+		if !kept(r) {
+			testutil.Must(w.t, w.nets.DeleteRoute(w.t.Context(), v.account, s.tableID, s.routeSpec(r)))
+		}
+		return !kept(r)
+	})
+	add := func(to netip.Prefix, target any) {
+		if r := (route{blocks: []netip.Prefix{to}, target: target}); !kept(r) {
+			w.addRoute(s, r)
+		}
 	}
-	s.routes = nil
-	add := func(to netip.Prefix, target any) { w.addRoute(s, route{blocks: []netip.Prefix{to}, target: target}) }
 	for family := range 2 {
 		own := []any{pick(w, v.nics[6:]...), egressOnlyGateway{}}[family]
 		targets := []any{internetGateway{}, own, own, pick(w, v.nics[:6]...)}

@@ -133,11 +133,15 @@ func namespace(t testing.TB, name string) *link.Namespace {
 	return ns
 }
 
+// shell runs a script. A nil namespace means that of the process.
 func shell(t testing.TB, ns *link.Namespace, format string, args ...any) {
 	t.Helper()
 	script := fmt.Sprintf(format, args...)
-	if out, err := exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "sh", "-ec",
-		script).CombinedOutput(); err != nil {
+	cmd := exec.Command("sh", "-ec", script)
+	if ns != nil {
+		cmd = exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "sh", "-ec", script)
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 }

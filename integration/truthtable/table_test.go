@@ -30,7 +30,7 @@ var (
 )
 
 const (
-	// perLayout is the number of networks that have the same interfaces, and differ in all rules and routes.
+	// perLayout is the number of networks that have the same interfaces, and differ in their rules and routes.
 	perLayout = 10
 	// perVerdict is the number of allowed packets in each network, and that of the denied ones. Replies come on top.
 	perVerdict = 20
@@ -47,7 +47,7 @@ func TestTruthTable(t *testing.T) {
 					w.populate()
 					r.start(w)
 					for round := 0; round < perLayout && !t.Failed(); round++ {
-						w.shuffle()
+						w.shuffle(round%2 == 1)
 						r.apply(w)
 						r.check(w, fates)
 					}
