@@ -16,25 +16,32 @@ type journal struct {
 // maxJournal is how many versions a host may lag behind and still get deltas.
 const maxJournal = 1024
 
-// note records the commit that has made a version.
-func (j *journal) note(version uint64, ev kv.Event) {
-	var replaced []string
-	further := false
-	classify := func(key []byte, put bool) {
+// classify returns the groups, ACLs and route tables that a commit is about to replace, and whether it changes anything
+// further that hosts use.
+func (st *state) classify(ev kv.Event) (replaced []string, further bool) {
+	row := func(key, value []byte) {
 		switch tag, id, ok := splitRow(key); {
 		case !ok, tag == tagCounter, tag == tagRule:
-		case put && (tag == tagGroup || tag == tagACL || tag == tagTable):
+		case value != nil && (tag == tagGroup || tag == tagACL || tag == tagTable):
 			replaced = append(replaced, id)
+		case value != nil && tag == tagPrefixList: // written again by each rule and route that begins to use it
+			l, err := st.prefixLists.decode(value)
+			further = further || err != nil || !slices.Equal(l.Entries, st.prefixListEntries(id))
 		default:
 			further = true
 		}
 	}
 	for _, p := range ev.Puts {
-		classify(p.Key, true)
+		row(p.Key, p.Value)
 	}
 	for _, key := range ev.Deletes {
-		classify(key, false)
+		row(key, nil)
 	}
+	return replaced, further
+}
+
+// note records the result of classify for the commit that has made a version.
+func (j *journal) note(version uint64, replaced []string, further bool) {
 	if j.entries = append(j.entries, replaced); further {
 		*j = journal{base: version}
 	} else if len(j.entries) > maxJournal {

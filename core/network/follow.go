@@ -30,6 +30,7 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 func (s *Service) apply(ev kv.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	replaced, further := s.mu.state.classify(ev)
 	changed := false
 	// Apply deletions first: one commit may move an address from a deleted row to another row, but never the reverse.
 	for _, row := range ev.Deletes {
@@ -43,7 +44,7 @@ func (s *Service) apply(ev kv.Event) {
 		changed = ours || changed
 	}
 	if s.applied(ev.Index, changed); changed {
-		s.mu.journal.note(s.mu.version, ev)
+		s.mu.journal.note(s.mu.version, replaced, further)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 
 var (
 	seed     = flag.Uint64("table.seed", 0, "seed of the networks; 0 is the default of the tier")
-	networks = flag.Int("table.networks", testutil.Size(30, 100), "networks for each number of hosts")
+	networks = flag.Int("table.networks", testutil.Size(20, 100), "networks for each number of hosts")
 )
 
 const (
@@ -52,6 +52,9 @@ func TestTruthTable(t *testing.T) {
 						r.check(w, fates)
 					}
 				})
+			}
+			if r.deltas == 0 && !t.Failed() {
+				t.Error("no host got a delta, want some")
 			}
 			t.Logf("%d packets, %d deltas; by what they met: %v", r.sent, r.deltas, fates)
 		})

@@ -202,6 +202,8 @@ func gatewayChains(f Firewall) []chain {
 		// Only a packet from the uplink makes a connection whose destination is translated. The host may have sent it
 		// from one of the addresses below.
 		accepts("a reply to the outside", status(statusDNAT, true)),
+		// Only a packet that has passed the following rules makes a connection whose source is translated.
+		accepts("translated before", status(statusSNAT, true)),
 	}
 	for _, p := range HostOnlyBlocks() {
 		gateway = append(gateway, drops("only hosts may ask "+p.String(), within(p, false)))

@@ -166,6 +166,7 @@ func original() match {
 // Bits of the status of a tracked connection.
 const (
 	statusConfirmed = 0x08 // it is in the table
+	statusSNAT      = 0x10
 	statusDNAT      = 0x20
 )
 
