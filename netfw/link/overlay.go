@@ -245,13 +245,13 @@ func (o *Overlay) forwarding(host netip.Addr) *netlink.Neigh {
 
 // InterfaceWith returns the interface of the host that has an address.
 func InterfaceWith(a netip.Addr) (*net.Interface, error) {
-	addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	addrs, err := Subnets()
 	if err != nil {
 		return nil, err
 	}
 	for _, have := range addrs {
-		if fromIP(have.IP) == a {
-			return net.InterfaceByIndex(have.LinkIndex)
+		if have.Addr() == a {
+			return net.InterfaceByIndex(have.Index)
 		}
 	}
 	return nil, fmt.Errorf("no interface of this host has the address %s", a)

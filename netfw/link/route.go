@@ -104,15 +104,6 @@ func routeKey(r netlink.Route) string {
 
 // ensureAddr adds an address to a link, unless the link has it.
 func (n *Namespace) ensureAddr(l netlink.Link, a netip.Addr, ones int) error {
-	have, err := n.Handle.AddrList(l, netlink.FAMILY_ALL)
-	if err != nil {
-		return err
-	}
-	for _, h := range have {
-		if fromIP(h.IP) == a {
-			return nil
-		}
-	}
 	net := bits(a)
 	net.Mask = prefixMask(ones, a.BitLen())
 	addr := &netlink.Addr{IPNet: net}
@@ -125,21 +116,16 @@ func (n *Namespace) ensureAddr(l netlink.Link, a netip.Addr, ones int) error {
 	return nil
 }
 
-// dropAddr removes an address from a link, if the link has it.
+// dropAddr removes a link-local IPv6 address from a link, if the link has it. It lists no addresses, because the kernel
+// would send those of all links, and start again whenever one changes.
 func (n *Namespace) dropAddr(l netlink.Link, a netip.Addr) error {
-	have, err := n.Handle.AddrList(l, netlink.FAMILY_ALL)
-	if err != nil {
-		return err
+	err := n.Handle.AddrDel(l, &netlink.Addr{IPNet: &net.IPNet{IP: ip(a), Mask: prefixMask(64, 128)}})
+	// The last two errors mean that the link or the kernel has no IPv6.
+	if err == nil || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENXIO) ||
+		errors.Is(err, unix.EOPNOTSUPP) {
+		return nil
 	}
-	for _, h := range have {
-		if fromIP(h.IP) != a {
-			continue
-		}
-		if err := n.Handle.AddrDel(l, &h); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
-			return fmt.Errorf("remove address %s: %w", a, err)
-		}
-	}
-	return nil
+	return fmt.Errorf("remove address %s: %w", a, err)
 }
 
 // EnsureLocal makes the given addresses, and no others, those of the router itself.
@@ -148,7 +134,7 @@ func (n *Namespace) EnsureLocal(addrs []netip.Addr) error {
 	if err != nil {
 		return fmt.Errorf("loopback: %w", err)
 	}
-	have, err := n.Handle.AddrList(lo, netlink.FAMILY_ALL)
+	have, err := whole(func() ([]netlink.Addr, error) { return n.Handle.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
 		return err
 	}
