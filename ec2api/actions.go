@@ -262,6 +262,16 @@ func (s *Server) networkActions() []action {
 		handle("DescribeVpcEndpoints", s.describeVpcEndpoints),
 		handle("ModifyVpcEndpoint", s.modifyVpcEndpoint),
 
+		handle("CreateFlowLogs", s.createFlowLogs).partly("plain text to a bucket"),
+		handle("DeleteFlowLogs", s.deleteFlowLogs),
+		handle("DescribeFlowLogs", s.describeFlowLogs),
+		handle("CreateNetworkInsightsPath", s.createNetworkInsightsPath),
+		handle("DeleteNetworkInsightsPath", s.deleteNetworkInsightsPath),
+		handle("DescribeNetworkInsightsPaths", s.describeNetworkInsightsPaths),
+		handle("StartNetworkInsightsAnalysis", s.startNetworkInsightsAnalysis).partly("within one account"),
+		handle("DeleteNetworkInsightsAnalysis", s.deleteNetworkInsightsAnalysis),
+		handle("DescribeNetworkInsightsAnalyses", s.describeNetworkInsightsAnalyses),
+
 		handle("CreateManagedPrefixList", s.createManagedPrefixList),
 		handle("DeleteManagedPrefixList", s.deleteManagedPrefixList),
 		handle("DescribeManagedPrefixLists", s.describeManagedPrefixLists),
@@ -348,7 +358,6 @@ const emptyActionNames = `
 	DescribeClientVpnConnections DescribeClientVpnEndpoints DescribeClientVpnRoutes DescribeClientVpnTargetNetworks
 	DescribeCoipPools DescribeCustomerGateways DescribeDeclarativePoliciesReports
 	DescribeElasticGpus DescribeExportTasks
-	DescribeFlowLogs
 	DescribeFpgaImageAttribute DescribeFpgaImages DescribeHostReservationOfferings DescribeHostReservations DescribeHosts
 	DescribeImageUsageReportEntries DescribeImageUsageReports
 	DescribeInstanceConnectEndpoints DescribeInstanceEventWindows DescribeInstanceSqlHaHistoryStates DescribeInstanceSqlHaStates
@@ -360,8 +369,8 @@ const emptyActionNames = `
 	DescribeLocalGatewayRouteTableVpcAssociations DescribeLocalGatewayRouteTables DescribeLocalGatewayVirtualInterfaceGroups
 	DescribeLocalGatewayVirtualInterfaces DescribeLocalGateways DescribeMacHosts
 	DescribeMacModificationTasks DescribeMovingAddresses
-	DescribeNetworkInsightsAccessScopeAnalyses DescribeNetworkInsightsAccessScopes DescribeNetworkInsightsAnalyses
-	DescribeNetworkInsightsPaths DescribeNetworkInterfacePermissions DescribeNetworkingFlexCostAllocationPolicies
+	DescribeNetworkInsightsAccessScopeAnalyses DescribeNetworkInsightsAccessScopes
+	DescribeNetworkInterfacePermissions DescribeNetworkingFlexCostAllocationPolicies
 	DescribeNetworkingFlexCostAllocationPolicyAssociations DescribeOutpostLags
 	DescribePublicIpv4Pools DescribeReplaceRootVolumeTasks DescribeReservedInstances DescribeReservedInstancesListings
 	DescribeReservedInstancesModifications DescribeReservedInstancesOfferings DescribeRouteServerEndpoints

@@ -143,6 +143,9 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 		if c.Action == "CancelImportTask" && ids.Check(ids.ImportSnapshotTask, id) == nil {
 			kind = anyType
 		}
+		if c.Action == "CreateNetworkInsightsPath" { // takes ARNs as well
+			id = s.insights(c).id(id)
+		}
 		if kind, id = s.resolve(ctx, c, kind, id); !seen[[2]string{kind, id}] {
 			seen[[2]string{kind, id}] = true
 			out = append(out, ec2policy.Resource{Type: kind, ID: id})

@@ -11,20 +11,26 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/fleet"
+	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/reachability"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 // Config holds what a Server needs.
 type Config struct {
 	awshttp.Config
-	Policy  *ec2policy.Authorizer
-	Launch  *launch.Service
-	Fleets  *fleet.Service
+	Policy *ec2policy.Authorizer
+	Launch *launch.Service
+	Fleets *fleet.Service
+
+	FlowLogs     *flowlog.Service
+	Reachability *reachability.Service
+
 	Tags    *tags.Service
 	Network *network.Service
 

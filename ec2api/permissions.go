@@ -187,6 +187,14 @@ var aboutResources = map[string]string{
 	"ModifyVpcEndpoint":  "vpc-endpoint=VpcEndpointId route-table=AddRouteTableId.* route-table=RemoveRouteTableId.*",
 	"DeleteVpcEndpoints": "vpc-endpoint=VpcEndpointId.*",
 
+	"CreateFlowLogs": "+vpc-flow-log any=ResourceId.*",
+	"DeleteFlowLogs": "vpc-flow-log=FlowLogId.*",
+
+	"CreateNetworkInsightsPath":     "+network-insights-path any=Source any=Destination",
+	"DeleteNetworkInsightsPath":     "network-insights-path=NetworkInsightsPathId",
+	"StartNetworkInsightsAnalysis":  "+network-insights-analysis network-insights-path=NetworkInsightsPathId",
+	"DeleteNetworkInsightsAnalysis": "network-insights-analysis=NetworkInsightsAnalysisId",
+
 	"CreateManagedPrefixList":          "+prefix-list",
 	"DeleteManagedPrefixList":          "prefix-list=PrefixListId",
 	"GetManagedPrefixListAssociations": "prefix-list=PrefixListId",

@@ -49,7 +49,7 @@ func TestPermissionsMatchAWSReference(t *testing.T) {
 			}
 		}
 		for _, kind := range have {
-			if !slices.Contains(known, kind) {
+			if !slices.Contains(known, kind) && (kind != anyType || strings.Count(types, "?") < 2) {
 				t.Errorf("%s is not about a %s", action, kind)
 			}
 		}

@@ -193,6 +193,12 @@ func filterNames(action string) []string {
 		return slices.Concat(names, []string{"group-name"})
 	case "DescribeManagedPrefixLists":
 		return slices.Concat(names, []string{"tag", "tag-key"})
+	case "DescribeNetworkInsightsPaths":
+		return []string{"destination", "destination-port", "protocol", "source", "tag", "tag-key",
+			"filter-at-source.source-address", "filter-at-source.destination-address",
+			"filter-at-destination.source-address", "filter-at-destination.destination-address"}
+	case "DescribeNetworkInsightsAnalyses":
+		return []string{"path-found", "status", "tag", "tag-key"}
 	case "DescribeAddresses":
 		return slices.Concat(names, []string{"domain"})
 	case "DescribeRouteTables":

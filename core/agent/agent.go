@@ -61,6 +61,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	a.network = hostnet.New(a.life, driver, hostnet.Config{
 		Host: cfg.Host, Network: cfg.Network, Frozen: func(id string) bool { return frozen(cfg.Hypervisor, id) },
 		Unplugged: func(id string) { a.enqueueVM(id, false) }, Logger: a.log, Metrics: cfg.Controllers,
+		Region: cfg.Region, DeliverFlowLog: cfg.FlowLogs,
 	})
 	if err = a.compose(ctx); err == nil {
 		err = a.start(ctx)

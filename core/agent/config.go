@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/metadata"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -23,6 +24,7 @@ type Config struct {
 	IAM          *iam.Service      // for roles and user data
 	RoleRotation time.Duration     // after which an instance gets new credentials
 	Roles        metadata.Delegate // issues these credentials if the host has no master key
+	FlowLogs     flowlog.Deliver   // stores the files of flow logs
 
 	Host       string   // its id
 	Zones      []string // the availability zones of the host

@@ -78,6 +78,8 @@ func (p *Plan) addInterfaces(nets *network.Service, old *Plan) {
 		} else {
 			n.Interfaces[k] = translateInterface(nets, e, p.Desired.VPC)
 		}
+		n.Interfaces[k].FlowLog = slices.ContainsFunc(p.Desired.FlowLogs,
+			func(l *network.FlowLog) bool { return l.Covers(e) })
 		addResourceName(n, e)
 	}
 }

@@ -87,7 +87,7 @@ func (d *directory) withPresentNames(document string, ids map[string]string) str
 func (p *Principal) namedIn(ids map[string]string) policy.Principal {
 	q := policy.Principal{
 		Anonymous: p.Anonymous, AccountID: p.AccountID, CanonicalID: p.CanonicalID, ARN: p.ARN,
-		Root: p.Root && !p.Anonymous,
+		Root: p.Root && !p.Anonymous, Service: p.Service, ByName: p.Service != "",
 	}
 	e, own := p.entity, &q.ARN
 	if e == nil {

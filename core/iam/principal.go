@@ -24,6 +24,7 @@ type Principal struct {
 	AccessKeyID string    // the access key that signed the request
 	Root        bool      // the root of its account, which no identity policy limits
 	Anonymous   bool      // the request is not signed
+	Service     string    // a service that acts without an account; only statements that name it allow it anything
 	Tags        []Tag     // of the user or role, and of the session
 	Issued      time.Time // start of the session
 	Facts       Facts     // facts of the principal's request; nil for internal operations

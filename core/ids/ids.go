@@ -69,6 +69,9 @@ const (
 	Peering               Kind = "pcx"
 	VPCEndpoint           Kind = "vpce"
 	CIDRReservation       Kind = "scr"
+	FlowLog               Kind = "fl"
+	InsightsPath          Kind = "nip"
+	InsightsAnalysis      Kind = "nia"
 )
 
 // The number of digits after the dash.

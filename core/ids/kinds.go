@@ -80,6 +80,11 @@ var kinds = map[Kind]Names{
 	AddressAssociation: {"", "InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound", "association ID"},
 	PrefixList: {"prefix-list", "InvalidPrefixListID.Malformed", "InvalidPrefixListID.NotFound",
 		"prefix list ID"},
+	FlowLog: {"vpc-flow-log", "", "InvalidFlowLogId.NotFound", "flow log ID"},
+	InsightsPath: {"network-insights-path", "InvalidParameterValue", "InvalidNetworkInsightsPathId.NotFound",
+		"network insights path ID"},
+	InsightsAnalysis: {"network-insights-analysis", "InvalidParameterValue",
+		"InvalidNetworkInsightsAnalysisId.NotFound", "network insights analysis ID"},
 }
 
 // Names returns EC2's names for the kind.

@@ -29,6 +29,7 @@ type DesiredVPC struct {
 	VNI        int      // identifies the VPC between hosts; 0 without [Service.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
 	Peerings   []DesiredPeering
+	FlowLogs   []*FlowLog // that cover any of Interfaces
 }
 
 // DesiredPeering is an active peering, as one of its VPCs sees it.
@@ -98,6 +99,7 @@ func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 // Same reports whether d and o are equal: they were derived from the same records.
 func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI &&
+		slices.Equal(d.FlowLogs, o.FlowLogs) &&
 		slices.Equal(d.Remote, o.Remote) && slices.EqualFunc(d.Peerings, o.Peerings, DesiredPeering.Same) &&
 		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool {
 			return a.Group == b.Group && slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Members, b.Members)
@@ -131,7 +133,7 @@ func (s *Service) desired(interfaces []string) Desired {
 			})
 		}
 		v.Subnets, v.Peerings = st.desiredSubnets(vpc), st.desiredPeerings(vpc.ID, byVPC)
-		v.Groups = st.desiredGroups(&v)
+		v.Groups, v.FlowLogs = st.desiredGroups(&v), st.desiredFlowLogs(&v)
 		d.VPCs = append(d.VPCs, v)
 	}
 	return d

@@ -359,6 +359,7 @@ func (tx *Tx) deleteInterface(nic *Interface) {
 	}
 	tx.releaseExtra(c.Subnet, c.IPv6, c.Prefixes)
 	drop(tx, st.interfaces, c.ID)
+	tx.dropFlowLogsOf(c.ID)
 	tx.use(c.Subnet, -1)
 	for _, g := range c.Groups {
 		tx.use(g, -1)

@@ -72,10 +72,8 @@ func (s *Service) VPCAt(a netip.Addr) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
-	for id, v := range st.vpcs.rows {
-		if slices.ContainsFunc(v.v.IPv6, func(c CIDRAssociation) bool { return c.CIDR.Contains(a) }) {
-			return id
-		}
+	if a.Is6() {
+		return cmp.Or(st.ipv6Blocks.get(netip.PrefixFrom(a, vpcIPv6Bits).Masked().String()), &holderRecord{}).ID
 	}
 	holder := cmp.Or(st.public.get(a.String()), &holderRecord{}).ID
 	if e := st.elasticIPs.get(holder); e != nil {

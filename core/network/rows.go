@@ -29,6 +29,7 @@ const (
 	tagEndpoint    = 'E'
 	tagPrefixList  = 'L'
 	tagReservation = 'R'
+	tagFlowLog     = 'F'
 	tagListVersion = 'V' // prefix list, version -> the list as it was
 	tagIPv6Block   = 'x' // IPv6 block -> VPC
 	tagDefaults    = 'd' // account -> its default VPC

@@ -61,6 +61,8 @@ type Limits struct {
 	Endpoints             int
 	PrefixLists           int
 	ReservationsPerSubnet int
+	FlowLogs              int
+	FlowLogsPerResource   int
 }
 
 // DefaultLimits returns EC2's default quotas, except for interfaces, of which a private cloud may have more.
@@ -70,7 +72,7 @@ func DefaultLimits() Limits {
 		Interfaces: 10_000, AddressesPerNIC: 50, ElasticIPs: 5, Gateways: 5, RouteTablesPerVPC: 200,
 		RoutesPerTable: 500, ACLsPerVPC: 200, EntriesPerACL: 20, DHCPOptions: 100,
 		NATGatewaysPerZone: 5, PeeringsPerVPC: 50, PeeringRequests: 25, Endpoints: 20, PrefixLists: 100,
-		ReservationsPerSubnet: 100,
+		ReservationsPerSubnet: 100, FlowLogs: 1000, FlowLogsPerResource: 5,
 	}
 }
 
@@ -111,6 +113,7 @@ type Service struct {
 	Endpoints    EndpointService
 	Reservations ReservationService
 	IPv6         IPv6Service
+	FlowLogs     FlowLogService
 
 	store kv.Store
 	log   *slog.Logger
@@ -140,6 +143,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	}
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
 	s.NAT.net, s.Peerings.net, s.PrefixLists.net, s.Endpoints.net, s.Reservations.net, s.IPv6.net = s, s, s, s, s, s
+	s.FlowLogs.net = s
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{

@@ -31,6 +31,7 @@ type state struct {
 	prefixLists  *table[PrefixList]
 	oldLists     *table[PrefixList]
 	reservations *table[Reservation]
+	flowLogs     *table[FlowLog]
 	ipv6Blocks   *table[holderRecord]
 	defaults     *table[defaultsRecord]
 	private      *table[holderRecord]
@@ -61,6 +62,7 @@ type state struct {
 	peerReferrers    index                       // VPC, group of another VPC -> groups that refer to that group
 	usedIPv6         index                       // constraint.PrefixKey -> the rows of the addresses in that prefix
 	reservedIn       index                       // subnet -> reservations
+	loggedBy         index                       // VPC, subnet or interface -> flow logs
 	listUsers        index                       // prefix list -> groups and route tables
 	offeredTo        index                       // account -> peerings that other accounts have requested
 	endpointPolicies map[string]*policy.Document // nil for a policy that cannot be parsed, which allows nothing
@@ -122,6 +124,10 @@ func newState() *state {
 		func(r *Reservation) string { return r.Account },
 		func(r *Reservation, id string) { st.reservedIn.add(r.Subnet, id) },
 		func(r *Reservation, id string) { st.reservedIn.del(r.Subnet, id) })
+	st.loggedBy = index{}
+	st.flowLogs = newTable[FlowLog](st, ids.FlowLog, tagFlowLog, func(l *FlowLog) string { return l.Account },
+		func(l *FlowLog, id string) { st.loggedBy.add(l.Resource, id) },
+		func(l *FlowLog, id string) { st.loggedBy.del(l.Resource, id) })
 	st.ipv6Blocks = newTable[holderRecord](st, "", tagIPv6Block, nil, nil, nil)
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)
 	st.private = newTable[holderRecord](st, "", tagPrivate, nil, st.linkPrivate, st.unlinkPrivate)

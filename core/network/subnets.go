@@ -161,6 +161,7 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 		}
 		tx.unused(id)
 		drop(tx, st.subnets, id)
+		tx.dropFlowLogsOf(id)
 		if sub.IPv6 != nil {
 			tx.unused(sub.IPv6.ID)
 		}

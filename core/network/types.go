@@ -242,6 +242,26 @@ type Reservation struct {
 	Description string       `msg:"d,omitempty"`
 }
 
+// FlowLog records the packets of the interfaces of a resource.
+type FlowLog struct {
+	ID       string          `msg:"i"`
+	Account  string          `msg:"a"`
+	Resource string          `msg:"r"` // id of a VPC, a subnet or an interface
+	Settings FlowLogSettings `msg:"s"`
+	Failure  string          `msg:"f,omitempty"` // why the last file was not stored
+	Created  time.Time       `msg:"t"`
+}
+
+// FlowLogSettings says what a flow log records, and where.
+type FlowLogSettings struct {
+	Traffic     string `msg:"t"` // ACCEPT, REJECT or ALL
+	Destination string `msg:"d"` // the ARN of a bucket, with an optional prefix
+	Format      string `msg:"f"`
+	Interval    int    `msg:"n"`           // in seconds
+	Hive        bool   `msg:"v,omitempty"` // the parts of keys have the form name=value
+	Hourly      bool   `msg:"h,omitempty"` // keys have a part for the hour
+}
+
 // Gateway is an internet gateway or an egress-only internet gateway.
 type Gateway struct {
 	ID      string    `msg:"i"`

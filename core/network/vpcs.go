@@ -128,6 +128,7 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 		}
 		tx.unused(id)
 		drop(tx, st.vpcs, id)
+		tx.dropFlowLogsOf(id)
 		for _, block := range vpc.IPv6 {
 			drop(tx, st.ipv6Blocks, block.CIDR.String())
 		}

@@ -299,7 +299,7 @@ func (s *ConfigService) putBucketConfig(
 		return errs.New(errs.Invalid, InvalidArgument, "The configuration is larger than %d bytes", k.rule().limit)
 	}
 	if k == ConfigPolicy {
-		return s.putPolicy(ctx, b, data)
+		return s.putPolicy(ctx, b, data, false)
 	}
 	if err := new(bucketConfigs).parse(k, data); err != nil {
 		return errs.New(errs.Invalid, InvalidArgument, "The configuration is not valid")

@@ -1,11 +1,16 @@
 package object
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"slices"
+	"strings"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
@@ -55,8 +60,8 @@ func ownPolicy(who *iam.Principal, b *bucket, k BucketConfig) error {
 }
 
 // putPolicy stores a policy. It must be well-formed, must be about b, and must not be public if public policies are
-// blocked.
-func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte) error {
+// blocked. With ifUnchanged, it fails with errPolicyChanged unless the present policy is the one in b.
+func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, ifUnchanged bool) error {
 	d := s.dialect
 	doc, err := policy.ParseLeniently(data, policy.Resource,
 		policy.Lenience{Tenants: d.TenantPrincipals, NoResource: d.StatementsWithoutResource, SameSids: d.RepeatedSids})
@@ -74,11 +79,56 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte) e
 	}
 	data = slices.Concat(data, []byte{0}, ids) // no document has a NUL
 	return s.catalog.writeBucketConfig(ctx, b, ConfigPolicy, data, func(st *bucketConfigs) error {
+		if ifUnchanged && !bytes.Equal(st.docs[ConfigPolicy], b.settings.docs[ConfigPolicy]) {
+			return errPolicyChanged
+		}
 		if st.access.BlockPublicPolicy && doc.Public() {
 			return errs.New(errs.Denied, iam.AccessDenied, "Access Denied").On(b.Name)
 		}
 		return nil
 	})
+}
+
+var errPolicyChanged = errors.New("the policy of the bucket has changed")
+
+// AddPolicyStatement appends a statement, given as JSON, to the policy of a bucket, unless the policy has it. The
+// principal must be allowed to get and to put the policy. No concurrent change of the policy is undone.
+func (s *ConfigService) AddPolicyStatement(
+	ctx context.Context, who iam.Principal, bucket string, statement []byte,
+) error {
+	err := errPolicyChanged
+	for n := 0; n < controlstore.MaxAttempts && errors.Is(err, errPolicyChanged); n++ {
+		err = s.addPolicyStatement(ctx, &who, bucket, statement)
+	}
+	return failed("object.AddPolicyStatement", bucket, err)
+}
+
+func (s *ConfigService) addPolicyStatement(ctx context.Context, who *iam.Principal, name string, added []byte) error {
+	b, err := s.access.authorizeBucket(ctx, who, actPutPolicy, name, "")
+	if err != nil {
+		return err
+	}
+	text := cmp.Or(s.iam.WithPresentNames(string(b.settings.docs[ConfigPolicy]), b.settings.named),
+		`{"Version":"2012-10-17","Statement":[]}`)
+	var doc map[string]json.RawMessage
+	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""), ownPolicy(who, b, ConfigPolicy),
+		json.Unmarshal([]byte(text), &doc)); err != nil || strings.Contains(text, string(added)) {
+		return err
+	}
+	var statements []json.RawMessage
+	if json.Unmarshal(doc["Statement"], &statements) != nil { // a single statement needs no list
+		statements = append(statements, doc["Statement"])
+	}
+	if doc["Statement"], err = json.Marshal(append(statements, added)); err != nil {
+		return err
+	}
+	data, err := json.Marshal(doc)
+	if err != nil {
+		return err
+	} else if len(data) > ConfigPolicy.rule().limit {
+		return malformedPolicy("The policy would exceed its maximum size.")
+	}
+	return s.putPolicy(ctx, b, data, true)
 }
 
 // whichStatement matches the text that the parser puts in front of its messages. Amazon's messages do not have it.
@@ -101,7 +151,7 @@ func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	switch {
 	case own && who.Root && (action == actGetPolicy || action == actPutPolicy || action == actDeletePolicy):
 		return nil
-	case !own && st.public && st.access.RestrictPublicBuckets:
+	case !own && who.Service == "" && st.public && st.access.RestrictPublicBuckets:
 		return nil
 	}
 	return st.policy

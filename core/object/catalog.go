@@ -399,7 +399,7 @@ func (ct *catalog) changeBucketRecord(
 }
 
 // decisive lists the settings that other settings are validated against.
-var decisive = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership}
+var decisive = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership, ConfigPolicy}
 
 // revisions are the revisions of the rows that a change of settings is conditioned on; 0 means that there is no row.
 type revisions struct {

@@ -32,6 +32,8 @@ const (
 	SnapshotCopies
 	Fleets // of the types request and maintain
 	SpotRequests
+	InsightsPaths
+	InsightsAnalyses
 
 	RecordBytes     // enforced by package budget
 	CallRate        // per second on each node; enforced by package throttle
@@ -72,6 +74,8 @@ var definitions = [numNames]definition{
 	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
 	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
 	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
+	InsightsPaths:    {"network-insights-paths", UnitCount, 1000, "NetworkInsightsPath.LimitExceeded"},
+	InsightsAnalyses: {"network-insights-analyses", UnitCount, 1000, "NetworkInsightsAnalysis.LimitExceeded"},
 	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
 	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
 	ConcurrentCalls:  {"concurrent-calls", UnitCount, Unlimited, "RequestLimitExceeded"},

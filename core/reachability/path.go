@@ -1,4 +1,5 @@
-// Package reachability follows a packet through VPCs, and says where the packet ends and why.
+// Package reachability follows a packet through VPCs, and says where the packet ends and why. It also keeps the
+// paths and analyses of Reachability Analyzer.
 //
 // It guarantees to decide by the rules and routes that core/dataplane gives to the hosts. It needs the network's
 // records. It sends no packet, and may not know the kernel or on which hosts the instances run.
@@ -86,6 +87,8 @@ const LocalRoute = "local"
 const (
 	BadState            = "BAD_STATE"
 	BadRoute            = "BAD_STATE_ROUTE"
+	Filtered            = "COMPONENT_FILTER_RESTRICTION"
+	Disconnected        = "DISCONNECTED_VPCS"
 	NotItsAddress       = "ENI_ADDRESS_RESTRICTION"
 	GroupsMismatch      = "ENI_SG_RULES_MISMATCH"
 	SourceDestCheck     = "ENI_SOURCE_DEST_CHECK_RESTRICTION"

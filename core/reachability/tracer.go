@@ -38,10 +38,11 @@ type Config struct {
 type Tracer struct {
 	cfg  Config
 	vpcs map[string]*vpc
+	only string // unless empty, the one VPC that may be read
 }
 
 // New returns a Tracer.
-func New(cfg Config) *Tracer { return &Tracer{cfg, map[string]*vpc{}} }
+func New(cfg Config) *Tracer { return &Tracer{cfg: cfg, vpcs: map[string]*vpc{}} }
 
 // vpc is the plan of a host that has all interfaces of a VPC, with indexes.
 type vpc struct {
@@ -74,7 +75,7 @@ func (t *Tracer) vpc(id string) *vpc {
 }
 
 func (t *Tracer) mayRead(v *network.VPC) bool {
-	return v != nil && (t.cfg.Account == "" || v.Account == t.cfg.Account)
+	return v != nil && (t.cfg.Account == "" || v.Account == t.cfg.Account) && (t.only == "" || v.ID == t.only)
 }
 
 func indexVPC(p *dataplane.Plan) *vpc {

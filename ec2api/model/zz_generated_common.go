@@ -1251,3 +1251,48 @@ func (v *UnassignIpv6AddressesRequest) Common() Common {
 func (v *UnassignPrivateNatGatewayAddressRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateFlowLogsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, ClientToken: v.ClientToken, TagSpecifications: v.TagSpecifications}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteFlowLogsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeFlowLogsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filter, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *CreateNetworkInsightsPathRequest) Common() Common {
+	return Common{TagSpecifications: v.TagSpecifications, DryRun: v.DryRun, ClientToken: v.ClientToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteNetworkInsightsPathRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeNetworkInsightsPathsRequest) Common() Common {
+	return Common{Filters: v.Filters, MaxResults: v.MaxResults, DryRun: v.DryRun, NextToken: v.NextToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *StartNetworkInsightsAnalysisRequest) Common() Common {
+	return Common{DryRun: v.DryRun, TagSpecifications: v.TagSpecifications, ClientToken: v.ClientToken}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeleteNetworkInsightsAnalysisRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeNetworkInsightsAnalysesRequest) Common() Common {
+	return Common{Filters: v.Filters, MaxResults: v.MaxResults, DryRun: v.DryRun, NextToken: v.NextToken}
+}

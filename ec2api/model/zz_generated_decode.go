@@ -399,6 +399,27 @@ func (v *CreateFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreateFlowLogsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ClientToken = d.String(n, "ClientToken")
+	d.Unsupported(n, "DeliverLogsPermissionArn")
+	d.Unsupported(n, "DeliverCrossAccountRole")
+	d.Unsupported(n, "LogGroupName")
+	v.ResourceIds = d.Strings(n, "ResourceId")
+	d.Required(n, "ResourceId", v.ResourceIds != nil)
+	v.ResourceType = d.Enum(n, "ResourceType", isFlowLogsResourceType)
+	d.Required(n, "ResourceType", v.ResourceType != nil && *v.ResourceType != "")
+	v.TrafficType = d.Enum(n, "TrafficType", isTrafficType)
+	v.LogDestinationType = d.Enum(n, "LogDestinationType", isLogDestinationType)
+	v.LogDestination = d.String(n, "LogDestination")
+	v.LogFormat = d.String(n, "LogFormat")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.MaxAggregationInterval = d.Int(n, "MaxAggregationInterval")
+	v.DestinationOptions = query.Object[DestinationOptionsRequest](d, n, "DestinationOptions")
+	d.Unsupported(n, "TagFieldSpecification")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CreateImageRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	d.Unsupported(n, "SnapshotLocation", "regional")
@@ -513,6 +534,24 @@ func (v *CreateNetworkAclRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CreateNetworkInsightsPathRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.SourceIp = d.Sized(n, "SourceIp", 0, 15)
+	v.DestinationIp = d.Sized(n, "DestinationIp", 0, 15)
+	v.Source = d.String(n, "Source")
+	d.Required(n, "Source", v.Source != nil && *v.Source != "")
+	v.Destination = d.String(n, "Destination")
+	v.Protocol = d.Enum(n, "Protocol", isProtocol)
+	d.Required(n, "Protocol", v.Protocol != nil && *v.Protocol != "")
+	v.DestinationPort = d.IntIn(n, "DestinationPort", 0, 65535)
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ClientToken = d.String(n, "ClientToken")
+	d.Required(n, "ClientToken", v.ClientToken != nil && *v.ClientToken != "")
+	v.FilterAtSource = query.Object[PathRequestFilter](d, n, "FilterAtSource")
+	v.FilterAtDestination = query.Object[PathRequestFilter](d, n, "FilterAtDestination")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -795,6 +834,13 @@ func (v *DeleteFleetsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DeleteFlowLogsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.FlowLogIds = d.Strings(n, "FlowLogId")
+	d.Required(n, "FlowLogId", v.FlowLogIds != nil)
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DeleteInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.InternetGatewayId = d.String(n, "InternetGatewayId")
@@ -854,6 +900,20 @@ func (v *DeleteNetworkAclRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkAclId = d.String(n, "NetworkAclId")
 	d.Required(n, "NetworkAclId", v.NetworkAclId != nil && *v.NetworkAclId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteNetworkInsightsAnalysisRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NetworkInsightsAnalysisId = d.String(n, "NetworkInsightsAnalysisId")
+	d.Required(n, "NetworkInsightsAnalysisId", v.NetworkInsightsAnalysisId != nil && *v.NetworkInsightsAnalysisId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteNetworkInsightsPathRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NetworkInsightsPathId = d.String(n, "NetworkInsightsPathId")
+	d.Required(n, "NetworkInsightsPathId", v.NetworkInsightsPathId != nil && *v.NetworkInsightsPathId != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1080,6 +1140,15 @@ func (v *DescribeFleetsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeFlowLogsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.Filter = query.Objects[Filter](d, n, "Filter")
+	v.FlowLogIds = d.Strings(n, "FlowLogId")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DescribeIamInstanceProfileAssociationsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AssociationIds = d.Strings(n, "AssociationId")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
@@ -1264,6 +1333,27 @@ func (v *DescribeNetworkAclsRequest) DecodeQuery(d *query.Decoder, n *query.Node
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkAclIds = d.Strings(n, "NetworkAclId")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeNetworkInsightsAnalysesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NetworkInsightsAnalysisIds = d.Strings(n, "NetworkInsightsAnalysisId")
+	v.NetworkInsightsPathId = d.String(n, "NetworkInsightsPathId")
+	v.AnalysisStartTime = d.Time(n, "AnalysisStartTime")
+	v.AnalysisEndTime = d.Time(n, "AnalysisEndTime")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 100)
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeNetworkInsightsPathsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NetworkInsightsPathIds = d.Strings(n, "NetworkInsightsPathId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+	v.MaxResults = d.IntIn(n, "MaxResults", 1, 100)
+	v.DryRun = d.Bool(n, "DryRun")
+	v.NextToken = d.String(n, "NextToken")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1542,6 +1632,13 @@ func (v *DescribeVpcsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.NextToken = d.String(n, "NextToken")
 	v.MaxResults = d.IntIn(n, "MaxResults", 5, 1000)
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DestinationOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Unsupported(n, "FileFormat", "plain-text")
+	v.HiveCompatiblePartitions = d.Bool(n, "HiveCompatiblePartitions")
+	v.PerHourPartition = d.Bool(n, "PerHourPartition")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2785,6 +2882,14 @@ func (v *OperatorRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *PathRequestFilter) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.SourceAddress = d.Sized(n, "SourceAddress", 0, 15)
+	v.SourcePortRange = query.Object[RequestFilterPortRange](d, n, "SourcePortRange")
+	v.DestinationAddress = d.Sized(n, "DestinationAddress", 0, 15)
+	v.DestinationPortRange = query.Object[RequestFilterPortRange](d, n, "DestinationPortRange")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *PeeringConnectionOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AllowDnsResolutionFromRemoteVpc = d.Bool(n, "AllowDnsResolutionFromRemoteVpc")
 	d.Unsupported(n, "AllowEgressFromLocalClassicLinkToRemoteVpc", "false")
@@ -2947,6 +3052,12 @@ func (v *ReplaceRouteTableAssociationRequest) DecodeQuery(d *query.Decoder, n *q
 	d.Required(n, "AssociationId", v.AssociationId != nil && *v.AssociationId != "")
 	v.RouteTableId = d.String(n, "RouteTableId")
 	d.Required(n, "RouteTableId", v.RouteTableId != nil && *v.RouteTableId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RequestFilterPortRange) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.FromPort = d.IntIn(n, "FromPort", 0, 65535)
+	v.ToPort = d.IntIn(n, "ToPort", 0, 65535)
 }
 
 // DecodeQuery reads the structure from a form.
@@ -3369,6 +3480,19 @@ func (v *StartInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.InstanceIds = d.Strings(n, "InstanceId")
 	v.AdditionalInfo = d.String(n, "AdditionalInfo")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *StartNetworkInsightsAnalysisRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.NetworkInsightsPathId = d.String(n, "NetworkInsightsPathId")
+	d.Required(n, "NetworkInsightsPathId", v.NetworkInsightsPathId != nil && *v.NetworkInsightsPathId != "")
+	d.Unsupported(n, "AdditionalAccount")
+	v.FilterInArns = d.Strings(n, "FilterInArn")
+	v.FilterOutArns = d.Strings(n, "FilterOutArn")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.ClientToken = d.String(n, "ClientToken")
+	d.Required(n, "ClientToken", v.ClientToken != nil && *v.ClientToken != "")
 }
 
 // DecodeQuery reads the structure from a form.

@@ -47,6 +47,26 @@ func (v *ActiveInstance) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *AdditionalDetail) EncodeXML(w *queryxml.Writer) {
+	w.Str("additionalDetailType", v.AdditionalDetailType)
+	if v.Component != nil {
+		w.Open("component")
+		v.Component.EncodeXML(w)
+		w.Close("component")
+	}
+	if v.VpcEndpointService != nil {
+		w.Open("vpcEndpointService")
+		v.VpcEndpointService.EncodeXML(w)
+		w.Close("vpcEndpointService")
+	}
+	queryxml.List(w, "ruleOptionSet", "item", v.RuleOptions)
+	queryxml.List(w, "ruleGroupTypePairSet", "item", v.RuleGroupTypePairs)
+	queryxml.List(w, "ruleGroupRuleOptionsPairSet", "item", v.RuleGroupRuleOptionsPairs)
+	w.Str("serviceName", v.ServiceName)
+	queryxml.List(w, "loadBalancerSet", "item", v.LoadBalancers)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *Address) EncodeXML(w *queryxml.Writer) {
 	w.Str("allocationId", v.AllocationId)
 	w.Str("associationId", v.AssociationId)
@@ -88,6 +108,112 @@ func (v *AllocateAddressResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("customerOwnedIpv4Pool", v.CustomerOwnedIpv4Pool)
 	w.Str("carrierIp", v.CarrierIp)
 	w.Str("publicIp", v.PublicIp)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AlternatePathHint) EncodeXML(w *queryxml.Writer) {
+	w.Str("componentId", v.ComponentId)
+	w.Str("componentArn", v.ComponentArn)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisAclRule) EncodeXML(w *queryxml.Writer) {
+	w.Str("cidr", v.Cidr)
+	w.Bool("egress", v.Egress)
+	if v.PortRange != nil {
+		w.Open("portRange")
+		v.PortRange.EncodeXML(w)
+		w.Close("portRange")
+	}
+	w.Str("protocol", v.Protocol)
+	w.Str("ruleAction", v.RuleAction)
+	w.Int("ruleNumber", v.RuleNumber)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisComponent) EncodeXML(w *queryxml.Writer) {
+	w.Str("id", v.Id)
+	w.Str("arn", v.Arn)
+	w.Str("name", v.Name)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisLoadBalancerListener) EncodeXML(w *queryxml.Writer) {
+	w.Int("loadBalancerPort", v.LoadBalancerPort)
+	w.Int("instancePort", v.InstancePort)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisLoadBalancerTarget) EncodeXML(w *queryxml.Writer) {
+	w.Str("address", v.Address)
+	w.Str("availabilityZone", v.AvailabilityZone)
+	w.Str("availabilityZoneId", v.AvailabilityZoneId)
+	if v.Instance != nil {
+		w.Open("instance")
+		v.Instance.EncodeXML(w)
+		w.Close("instance")
+	}
+	w.Int("port", v.Port)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisPacketHeader) EncodeXML(w *queryxml.Writer) {
+	w.Strings("destinationAddressSet", "item", v.DestinationAddresses)
+	queryxml.List(w, "destinationPortRangeSet", "item", v.DestinationPortRanges)
+	w.Str("protocol", v.Protocol)
+	w.Strings("sourceAddressSet", "item", v.SourceAddresses)
+	queryxml.List(w, "sourcePortRangeSet", "item", v.SourcePortRanges)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisRouteTableRoute) EncodeXML(w *queryxml.Writer) {
+	w.Str("destinationCidr", v.DestinationCidr)
+	w.Str("destinationPrefixListId", v.DestinationPrefixListId)
+	w.Str("egressOnlyInternetGatewayId", v.EgressOnlyInternetGatewayId)
+	w.Str("gatewayId", v.GatewayId)
+	w.Str("instanceId", v.InstanceId)
+	w.Str("natGatewayId", v.NatGatewayId)
+	w.Str("networkInterfaceId", v.NetworkInterfaceId)
+	w.Str("origin", v.Origin)
+	w.Str("transitGatewayId", v.TransitGatewayId)
+	w.Str("vpcPeeringConnectionId", v.VpcPeeringConnectionId)
+	w.Str("state", v.State)
+	w.Str("carrierGatewayId", v.CarrierGatewayId)
+	w.Str("coreNetworkArn", v.CoreNetworkArn)
+	w.Str("localGatewayId", v.LocalGatewayId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisSecurityGroupRule) EncodeXML(w *queryxml.Writer) {
+	w.Str("cidr", v.Cidr)
+	w.Str("direction", v.Direction)
+	w.Str("securityGroupId", v.SecurityGroupId)
+	if v.PortRange != nil {
+		w.Open("portRange")
+		v.PortRange.EncodeXML(w)
+		w.Close("portRange")
+	}
+	w.Str("prefixListId", v.PrefixListId)
+	w.Str("protocol", v.Protocol)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *AnalysisTransitGatewayPolicyTableEntry) EncodeXML(w *queryxml.Writer) {
+	w.Int("ruleNumber", v.RuleNumber)
+	w.Str("protocol", v.Protocol)
+	w.Str("sourceCidr", v.SourceCidr)
+	w.Str("destinationCidr", v.DestinationCidr)
+	if v.SourcePortRange != nil {
+		w.Open("sourcePortRange")
+		v.SourcePortRange.EncodeXML(w)
+		w.Close("sourcePortRange")
+	}
+	if v.DestinationPortRange != nil {
+		w.Open("destinationPortRange")
+		v.DestinationPortRange.EncodeXML(w)
+		w.Close("destinationPortRange")
+	}
+	w.Str("targetRouteTableId", v.TargetRouteTableId)
 }
 
 // EncodeXML writes the members of the structure.
@@ -572,6 +698,13 @@ func (v *CreateFleetResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreateFlowLogsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("clientToken", v.ClientToken)
+	w.Strings("flowLogIdSet", "item", v.FlowLogIds)
+	queryxml.List(w, "unsuccessful", "item", v.Unsuccessful)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CreateImageResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("imageId", v.ImageId)
 }
@@ -640,6 +773,15 @@ func (v *CreateNetworkAclResult) EncodeXML(w *queryxml.Writer) {
 		w.Close("networkAcl")
 	}
 	w.Str("clientToken", v.ClientToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *CreateNetworkInsightsPathResult) EncodeXML(w *queryxml.Writer) {
+	if v.NetworkInsightsPath != nil {
+		w.Open("networkInsightsPath")
+		v.NetworkInsightsPath.EncodeXML(w)
+		w.Close("networkInsightsPath")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -798,6 +940,11 @@ func (v *DeleteFleetsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DeleteFlowLogsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "unsuccessful", "item", v.Unsuccessful)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DeleteKeyPairResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 	w.Str("keyPairId", v.KeyPairId)
@@ -849,6 +996,16 @@ func (v *DeleteManagedPrefixListResult) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *DeleteNatGatewayResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("natGatewayId", v.NatGatewayId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteNetworkInsightsAnalysisResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("networkInsightsAnalysisId", v.NetworkInsightsAnalysisId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteNetworkInsightsPathResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("networkInsightsPathId", v.NetworkInsightsPathId)
 }
 
 // EncodeXML writes the members of the structure.
@@ -1086,6 +1243,16 @@ func (v *DescribeFleetsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribeFlowLogsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.FlowLogs) == 0 {
+		w.Empty("flowLogSet")
+	} else {
+		queryxml.List(w, "flowLogSet", "item", v.FlowLogs)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeIamInstanceProfileAssociationsResult) EncodeXML(w *queryxml.Writer) {
 	if len(v.IamInstanceProfileAssociations) == 0 {
 		w.Empty("iamInstanceProfileAssociationSet")
@@ -1250,6 +1417,26 @@ func (v *DescribeNetworkAclsResult) EncodeXML(w *queryxml.Writer) {
 		w.Empty("networkAclSet")
 	} else {
 		queryxml.List(w, "networkAclSet", "item", v.NetworkAcls)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeNetworkInsightsAnalysesResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.NetworkInsightsAnalyses) == 0 {
+		w.Empty("networkInsightsAnalysisSet")
+	} else {
+		queryxml.List(w, "networkInsightsAnalysisSet", "item", v.NetworkInsightsAnalyses)
+	}
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeNetworkInsightsPathsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.NetworkInsightsPaths) == 0 {
+		w.Empty("networkInsightsPathSet")
+	} else {
+		queryxml.List(w, "networkInsightsPathSet", "item", v.NetworkInsightsPaths)
 	}
 	w.Str("nextToken", v.NextToken)
 }
@@ -1566,6 +1753,13 @@ func (v *DescribeVpcsResult) EncodeXML(w *queryxml.Writer) {
 	} else {
 		queryxml.List(w, "vpcSet", "item", v.Vpcs)
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DestinationOptionsResponse) EncodeXML(w *queryxml.Writer) {
+	w.Str("fileFormat", v.FileFormat)
+	w.Bool("hiveCompatiblePartitions", v.HiveCompatiblePartitions)
+	w.Bool("perHourPartition", v.PerHourPartition)
 }
 
 // EncodeXML writes the members of the structure.
@@ -2026,6 +2220,210 @@ func (v *EventInformation) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *Explanation) EncodeXML(w *queryxml.Writer) {
+	if v.Acl != nil {
+		w.Open("acl")
+		v.Acl.EncodeXML(w)
+		w.Close("acl")
+	}
+	if v.AclRule != nil {
+		w.Open("aclRule")
+		v.AclRule.EncodeXML(w)
+		w.Close("aclRule")
+	}
+	w.Str("address", v.Address)
+	w.Strings("addressSet", "item", v.Addresses)
+	if v.AttachedTo != nil {
+		w.Open("attachedTo")
+		v.AttachedTo.EncodeXML(w)
+		w.Close("attachedTo")
+	}
+	w.Strings("availabilityZoneSet", "item", v.AvailabilityZones)
+	w.Strings("availabilityZoneIdSet", "item", v.AvailabilityZoneIds)
+	w.Strings("cidrSet", "item", v.Cidrs)
+	if v.Component != nil {
+		w.Open("component")
+		v.Component.EncodeXML(w)
+		w.Close("component")
+	}
+	if v.CustomerGateway != nil {
+		w.Open("customerGateway")
+		v.CustomerGateway.EncodeXML(w)
+		w.Close("customerGateway")
+	}
+	if v.Destination != nil {
+		w.Open("destination")
+		v.Destination.EncodeXML(w)
+		w.Close("destination")
+	}
+	if v.DestinationVpc != nil {
+		w.Open("destinationVpc")
+		v.DestinationVpc.EncodeXML(w)
+		w.Close("destinationVpc")
+	}
+	w.Str("direction", v.Direction)
+	w.Str("explanationCode", v.ExplanationCode)
+	if v.IngressRouteTable != nil {
+		w.Open("ingressRouteTable")
+		v.IngressRouteTable.EncodeXML(w)
+		w.Close("ingressRouteTable")
+	}
+	if v.InternetGateway != nil {
+		w.Open("internetGateway")
+		v.InternetGateway.EncodeXML(w)
+		w.Close("internetGateway")
+	}
+	w.Str("loadBalancerArn", v.LoadBalancerArn)
+	if v.ClassicLoadBalancerListener != nil {
+		w.Open("classicLoadBalancerListener")
+		v.ClassicLoadBalancerListener.EncodeXML(w)
+		w.Close("classicLoadBalancerListener")
+	}
+	w.Int("loadBalancerListenerPort", v.LoadBalancerListenerPort)
+	if v.LoadBalancerTarget != nil {
+		w.Open("loadBalancerTarget")
+		v.LoadBalancerTarget.EncodeXML(w)
+		w.Close("loadBalancerTarget")
+	}
+	if v.LoadBalancerTargetGroup != nil {
+		w.Open("loadBalancerTargetGroup")
+		v.LoadBalancerTargetGroup.EncodeXML(w)
+		w.Close("loadBalancerTargetGroup")
+	}
+	queryxml.List(w, "loadBalancerTargetGroupSet", "item", v.LoadBalancerTargetGroups)
+	w.Int("loadBalancerTargetPort", v.LoadBalancerTargetPort)
+	if v.ElasticLoadBalancerListener != nil {
+		w.Open("elasticLoadBalancerListener")
+		v.ElasticLoadBalancerListener.EncodeXML(w)
+		w.Close("elasticLoadBalancerListener")
+	}
+	w.Str("missingComponent", v.MissingComponent)
+	if v.NatGateway != nil {
+		w.Open("natGateway")
+		v.NatGateway.EncodeXML(w)
+		w.Close("natGateway")
+	}
+	if v.NetworkInterface != nil {
+		w.Open("networkInterface")
+		v.NetworkInterface.EncodeXML(w)
+		w.Close("networkInterface")
+	}
+	w.Str("packetField", v.PacketField)
+	if v.VpcPeeringConnection != nil {
+		w.Open("vpcPeeringConnection")
+		v.VpcPeeringConnection.EncodeXML(w)
+		w.Close("vpcPeeringConnection")
+	}
+	w.Int("port", v.Port)
+	queryxml.List(w, "portRangeSet", "item", v.PortRanges)
+	if v.PrefixList != nil {
+		w.Open("prefixList")
+		v.PrefixList.EncodeXML(w)
+		w.Close("prefixList")
+	}
+	w.Strings("protocolSet", "item", v.Protocols)
+	if v.RouteTableRoute != nil {
+		w.Open("routeTableRoute")
+		v.RouteTableRoute.EncodeXML(w)
+		w.Close("routeTableRoute")
+	}
+	if v.RouteTable != nil {
+		w.Open("routeTable")
+		v.RouteTable.EncodeXML(w)
+		w.Close("routeTable")
+	}
+	if v.SecurityGroup != nil {
+		w.Open("securityGroup")
+		v.SecurityGroup.EncodeXML(w)
+		w.Close("securityGroup")
+	}
+	if v.SecurityGroupRule != nil {
+		w.Open("securityGroupRule")
+		v.SecurityGroupRule.EncodeXML(w)
+		w.Close("securityGroupRule")
+	}
+	queryxml.List(w, "securityGroupSet", "item", v.SecurityGroups)
+	if v.SourceVpc != nil {
+		w.Open("sourceVpc")
+		v.SourceVpc.EncodeXML(w)
+		w.Close("sourceVpc")
+	}
+	w.Str("state", v.State)
+	if v.Subnet != nil {
+		w.Open("subnet")
+		v.Subnet.EncodeXML(w)
+		w.Close("subnet")
+	}
+	if v.SubnetRouteTable != nil {
+		w.Open("subnetRouteTable")
+		v.SubnetRouteTable.EncodeXML(w)
+		w.Close("subnetRouteTable")
+	}
+	if v.Vpc != nil {
+		w.Open("vpc")
+		v.Vpc.EncodeXML(w)
+		w.Close("vpc")
+	}
+	if v.VpcEndpoint != nil {
+		w.Open("vpcEndpoint")
+		v.VpcEndpoint.EncodeXML(w)
+		w.Close("vpcEndpoint")
+	}
+	if v.VpnConnection != nil {
+		w.Open("vpnConnection")
+		v.VpnConnection.EncodeXML(w)
+		w.Close("vpnConnection")
+	}
+	if v.VpnGateway != nil {
+		w.Open("vpnGateway")
+		v.VpnGateway.EncodeXML(w)
+		w.Close("vpnGateway")
+	}
+	if v.TransitGateway != nil {
+		w.Open("transitGateway")
+		v.TransitGateway.EncodeXML(w)
+		w.Close("transitGateway")
+	}
+	if v.TransitGatewayRouteTable != nil {
+		w.Open("transitGatewayRouteTable")
+		v.TransitGatewayRouteTable.EncodeXML(w)
+		w.Close("transitGatewayRouteTable")
+	}
+	if v.TransitGatewayRouteTableRoute != nil {
+		w.Open("transitGatewayRouteTableRoute")
+		v.TransitGatewayRouteTableRoute.EncodeXML(w)
+		w.Close("transitGatewayRouteTableRoute")
+	}
+	if v.TransitGatewayPolicyTable != nil {
+		w.Open("transitGatewayPolicyTable")
+		v.TransitGatewayPolicyTable.EncodeXML(w)
+		w.Close("transitGatewayPolicyTable")
+	}
+	if v.TransitGatewayPolicyTableEntry != nil {
+		w.Open("transitGatewayPolicyTableEntry")
+		v.TransitGatewayPolicyTableEntry.EncodeXML(w)
+		w.Close("transitGatewayPolicyTableEntry")
+	}
+	if v.TransitGatewayAttachment != nil {
+		w.Open("transitGatewayAttachment")
+		v.TransitGatewayAttachment.EncodeXML(w)
+		w.Close("transitGatewayAttachment")
+	}
+	w.Str("componentAccount", v.ComponentAccount)
+	w.Str("componentRegion", v.ComponentRegion)
+	if v.FirewallStatelessRule != nil {
+		w.Open("firewallStatelessRule")
+		v.FirewallStatelessRule.EncodeXML(w)
+		w.Close("firewallStatelessRule")
+	}
+	if v.FirewallStatefulRule != nil {
+		w.Open("firewallStatefulRule")
+		v.FirewallStatefulRule.EncodeXML(w)
+		w.Close("firewallStatefulRule")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ExportImageResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("description", v.Description)
 	w.Str("diskImageFormat", v.DiskImageFormat)
@@ -2075,6 +2473,36 @@ func (v *FastLaunchLaunchTemplateSpecificationResponse) EncodeXML(w *queryxml.Wr
 // EncodeXML writes the members of the structure.
 func (v *FastLaunchSnapshotConfigurationResponse) EncodeXML(w *queryxml.Writer) {
 	w.Int("targetResourceCount", v.TargetResourceCount)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FilterPortRange) EncodeXML(w *queryxml.Writer) {
+	w.Int("fromPort", v.FromPort)
+	w.Int("toPort", v.ToPort)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FirewallStatefulRule) EncodeXML(w *queryxml.Writer) {
+	w.Str("ruleGroupArn", v.RuleGroupArn)
+	w.Strings("sourceSet", "item", v.Sources)
+	w.Strings("destinationSet", "item", v.Destinations)
+	queryxml.List(w, "sourcePortSet", "item", v.SourcePorts)
+	queryxml.List(w, "destinationPortSet", "item", v.DestinationPorts)
+	w.Str("protocol", v.Protocol)
+	w.Str("ruleAction", v.RuleAction)
+	w.Str("direction", v.Direction)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FirewallStatelessRule) EncodeXML(w *queryxml.Writer) {
+	w.Str("ruleGroupArn", v.RuleGroupArn)
+	w.Strings("sourceSet", "item", v.Sources)
+	w.Strings("destinationSet", "item", v.Destinations)
+	queryxml.List(w, "sourcePortSet", "item", v.SourcePorts)
+	queryxml.List(w, "destinationPortSet", "item", v.DestinationPorts)
+	w.Ints("protocolSet", "item", v.Protocols)
+	w.Str("ruleAction", v.RuleAction)
+	w.Int("priority", v.Priority)
 }
 
 // EncodeXML writes the members of the structure.
@@ -2172,6 +2600,31 @@ func (v *FleetSpotMaintenanceStrategies) EncodeXML(w *queryxml.Writer) {
 		v.CapacityRebalance.EncodeXML(w)
 		w.Close("capacityRebalance")
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FlowLog) EncodeXML(w *queryxml.Writer) {
+	w.Time("creationTime", v.CreationTime)
+	w.Str("deliverLogsErrorMessage", v.DeliverLogsErrorMessage)
+	w.Str("deliverLogsPermissionArn", v.DeliverLogsPermissionArn)
+	w.Str("deliverCrossAccountRole", v.DeliverCrossAccountRole)
+	w.Str("deliverLogsStatus", v.DeliverLogsStatus)
+	w.Str("flowLogId", v.FlowLogId)
+	w.Str("flowLogStatus", v.FlowLogStatus)
+	w.Str("logGroupName", v.LogGroupName)
+	w.Str("resourceId", v.ResourceId)
+	w.Str("trafficType", v.TrafficType)
+	w.Str("logDestinationType", v.LogDestinationType)
+	w.Str("logDestination", v.LogDestination)
+	w.Str("logFormat", v.LogFormat)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Int("maxAggregationInterval", v.MaxAggregationInterval)
+	if v.DestinationOptions != nil {
+		w.Open("destinationOptions")
+		v.DestinationOptions.EncodeXML(w)
+		w.Close("destinationOptions")
+	}
+	queryxml.List(w, "tagFieldSpecificationSet", "item", v.TagFieldSpecifications)
 }
 
 // EncodeXML writes the members of the structure.
@@ -4225,6 +4678,53 @@ func (v *NetworkInfo) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *NetworkInsightsAnalysis) EncodeXML(w *queryxml.Writer) {
+	w.Str("networkInsightsAnalysisId", v.NetworkInsightsAnalysisId)
+	w.Str("networkInsightsAnalysisArn", v.NetworkInsightsAnalysisArn)
+	w.Str("networkInsightsPathId", v.NetworkInsightsPathId)
+	w.Strings("additionalAccountSet", "item", v.AdditionalAccounts)
+	w.Strings("filterInArnSet", "item", v.FilterInArns)
+	w.Strings("filterOutArnSet", "item", v.FilterOutArns)
+	w.Time("startDate", v.StartDate)
+	w.Str("status", v.Status)
+	w.Str("statusMessage", v.StatusMessage)
+	w.Str("warningMessage", v.WarningMessage)
+	w.Bool("networkPathFound", v.NetworkPathFound)
+	queryxml.List(w, "forwardPathComponentSet", "item", v.ForwardPathComponents)
+	queryxml.List(w, "returnPathComponentSet", "item", v.ReturnPathComponents)
+	queryxml.List(w, "explanationSet", "item", v.Explanations)
+	queryxml.List(w, "alternatePathHintSet", "item", v.AlternatePathHints)
+	w.Strings("suggestedAccountSet", "item", v.SuggestedAccounts)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *NetworkInsightsPath) EncodeXML(w *queryxml.Writer) {
+	w.Str("networkInsightsPathId", v.NetworkInsightsPathId)
+	w.Str("networkInsightsPathArn", v.NetworkInsightsPathArn)
+	w.Time("createdDate", v.CreatedDate)
+	w.Str("source", v.Source)
+	w.Str("destination", v.Destination)
+	w.Str("sourceArn", v.SourceArn)
+	w.Str("destinationArn", v.DestinationArn)
+	w.Str("sourceIp", v.SourceIp)
+	w.Str("destinationIp", v.DestinationIp)
+	w.Str("protocol", v.Protocol)
+	w.Int("destinationPort", v.DestinationPort)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	if v.FilterAtSource != nil {
+		w.Open("filterAtSource")
+		v.FilterAtSource.EncodeXML(w)
+		w.Close("filterAtSource")
+	}
+	if v.FilterAtDestination != nil {
+		w.Open("filterAtDestination")
+		v.FilterAtDestination.EncodeXML(w)
+		w.Close("filterAtDestination")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *NetworkInterface) EncodeXML(w *queryxml.Writer) {
 	if v.Association != nil {
 		w.Open("association")
@@ -4396,6 +4896,115 @@ func (v *OperatorResponse) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *OwnerOrganizationPath) EncodeXML(w *queryxml.Writer) {
 	w.Str("path", v.Path)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PathComponent) EncodeXML(w *queryxml.Writer) {
+	w.Int("sequenceNumber", v.SequenceNumber)
+	if v.AclRule != nil {
+		w.Open("aclRule")
+		v.AclRule.EncodeXML(w)
+		w.Close("aclRule")
+	}
+	if v.AttachedTo != nil {
+		w.Open("attachedTo")
+		v.AttachedTo.EncodeXML(w)
+		w.Close("attachedTo")
+	}
+	if v.Component != nil {
+		w.Open("component")
+		v.Component.EncodeXML(w)
+		w.Close("component")
+	}
+	if v.DestinationVpc != nil {
+		w.Open("destinationVpc")
+		v.DestinationVpc.EncodeXML(w)
+		w.Close("destinationVpc")
+	}
+	if v.OutboundHeader != nil {
+		w.Open("outboundHeader")
+		v.OutboundHeader.EncodeXML(w)
+		w.Close("outboundHeader")
+	}
+	if v.InboundHeader != nil {
+		w.Open("inboundHeader")
+		v.InboundHeader.EncodeXML(w)
+		w.Close("inboundHeader")
+	}
+	if v.RouteTableRoute != nil {
+		w.Open("routeTableRoute")
+		v.RouteTableRoute.EncodeXML(w)
+		w.Close("routeTableRoute")
+	}
+	if v.SecurityGroupRule != nil {
+		w.Open("securityGroupRule")
+		v.SecurityGroupRule.EncodeXML(w)
+		w.Close("securityGroupRule")
+	}
+	if v.SourceVpc != nil {
+		w.Open("sourceVpc")
+		v.SourceVpc.EncodeXML(w)
+		w.Close("sourceVpc")
+	}
+	if v.Subnet != nil {
+		w.Open("subnet")
+		v.Subnet.EncodeXML(w)
+		w.Close("subnet")
+	}
+	if v.Vpc != nil {
+		w.Open("vpc")
+		v.Vpc.EncodeXML(w)
+		w.Close("vpc")
+	}
+	queryxml.List(w, "additionalDetailSet", "item", v.AdditionalDetails)
+	if v.TransitGateway != nil {
+		w.Open("transitGateway")
+		v.TransitGateway.EncodeXML(w)
+		w.Close("transitGateway")
+	}
+	if v.TransitGatewayRouteTableRoute != nil {
+		w.Open("transitGatewayRouteTableRoute")
+		v.TransitGatewayRouteTableRoute.EncodeXML(w)
+		w.Close("transitGatewayRouteTableRoute")
+	}
+	if v.TransitGatewayPolicyTableEntry != nil {
+		w.Open("transitGatewayPolicyTableEntry")
+		v.TransitGatewayPolicyTableEntry.EncodeXML(w)
+		w.Close("transitGatewayPolicyTableEntry")
+	}
+	queryxml.List(w, "explanationSet", "item", v.Explanations)
+	if v.ElasticLoadBalancerListener != nil {
+		w.Open("elasticLoadBalancerListener")
+		v.ElasticLoadBalancerListener.EncodeXML(w)
+		w.Close("elasticLoadBalancerListener")
+	}
+	if v.FirewallStatelessRule != nil {
+		w.Open("firewallStatelessRule")
+		v.FirewallStatelessRule.EncodeXML(w)
+		w.Close("firewallStatelessRule")
+	}
+	if v.FirewallStatefulRule != nil {
+		w.Open("firewallStatefulRule")
+		v.FirewallStatefulRule.EncodeXML(w)
+		w.Close("firewallStatefulRule")
+	}
+	w.Str("serviceName", v.ServiceName)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PathFilter) EncodeXML(w *queryxml.Writer) {
+	w.Str("sourceAddress", v.SourceAddress)
+	if v.SourcePortRange != nil {
+		w.Open("sourcePortRange")
+		v.SourcePortRange.EncodeXML(w)
+		w.Close("sourcePortRange")
+	}
+	w.Str("destinationAddress", v.DestinationAddress)
+	if v.DestinationPortRange != nil {
+		w.Open("destinationPortRange")
+		v.DestinationPortRange.EncodeXML(w)
+		w.Close("destinationPortRange")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -4898,6 +5507,24 @@ func (v *RouteTableAssociationState) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *RuleGroupRuleOptionsPair) EncodeXML(w *queryxml.Writer) {
+	w.Str("ruleGroupArn", v.RuleGroupArn)
+	queryxml.List(w, "ruleOptionSet", "item", v.RuleOptions)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *RuleGroupTypePair) EncodeXML(w *queryxml.Writer) {
+	w.Str("ruleGroupArn", v.RuleGroupArn)
+	w.Str("ruleGroupType", v.RuleGroupType)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *RuleOption) EncodeXML(w *queryxml.Writer) {
+	w.Str("keyword", v.Keyword)
+	w.Strings("settingSet", "item", v.Settings)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *RunInstancesMonitoringEnabled) EncodeXML(w *queryxml.Writer) {
 	w.Strings("MetricCategoryId", "item", v.MetricCategoryIds)
 	w.Bool("enabled", v.Enabled)
@@ -5348,6 +5975,15 @@ func (v *StartInstancesResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *StartNetworkInsightsAnalysisResult) EncodeXML(w *queryxml.Writer) {
+	if v.NetworkInsightsAnalysis != nil {
+		w.Open("networkInsightsAnalysis")
+		v.NetworkInsightsAnalysis.EncodeXML(w)
+		w.Close("networkInsightsAnalysis")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *StateReason) EncodeXML(w *queryxml.Writer) {
 	w.Str("code", v.Code)
 	w.Str("message", v.Message)
@@ -5470,6 +6106,12 @@ func (v *TagDescription) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *TagFieldSpecificationResponse) EncodeXML(w *queryxml.Writer) {
+	w.Str("resourceType", v.ResourceType)
+	w.Strings("tagKeySet", "item", v.TagKeys)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *TagSpecification) EncodeXML(w *queryxml.Writer) {
 	w.Str("resourceType", v.ResourceType)
 	queryxml.List(w, "Tag", "item", v.Tags)
@@ -5503,6 +6145,17 @@ func (v *TerminateInstancesResult) EncodeXML(w *queryxml.Writer) {
 func (v *TotalLocalStorageGB) EncodeXML(w *queryxml.Writer) {
 	w.Float("min", v.Min)
 	w.Float("max", v.Max)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TransitGatewayRouteTableRoute) EncodeXML(w *queryxml.Writer) {
+	w.Str("destinationCidr", v.DestinationCidr)
+	w.Str("state", v.State)
+	w.Str("routeOrigin", v.RouteOrigin)
+	w.Str("prefixListId", v.PrefixListId)
+	w.Str("attachmentId", v.AttachmentId)
+	w.Str("resourceId", v.ResourceId)
+	w.Str("resourceType", v.ResourceType)
 }
 
 // EncodeXML writes the members of the structure.

@@ -82,6 +82,13 @@ const (
 	AmdSevSnpSpecificationDisabled = "disabled"
 )
 
+// Values of AnalysisStatus.
+const (
+	AnalysisStatusRunning   = "running"
+	AnalysisStatusSucceeded = "succeeded"
+	AnalysisStatusFailed    = "failed"
+)
+
 // Values of ArchitectureType.
 const (
 	ArchitectureTypeI386     = "i386"
@@ -297,6 +304,12 @@ const (
 	DeleteFleetErrorCodeFleetIdMalformed         = "fleetIdMalformed"
 	DeleteFleetErrorCodeFleetNotInDeletableState = "fleetNotInDeletableState"
 	DeleteFleetErrorCodeUnexpectedError          = "unexpectedError"
+)
+
+// Values of DestinationFileFormat.
+const (
+	DestinationFileFormatPlainText = "plain-text"
+	DestinationFileFormatParquet   = "parquet"
 )
 
 // Values of DeviceType.
@@ -519,6 +532,19 @@ const (
 const (
 	FlexibleEnaQueuesSupportUnsupported = "unsupported"
 	FlexibleEnaQueuesSupportSupported   = "supported"
+)
+
+// Values of FlowLogsResourceType.
+const (
+	FlowLogsResourceTypeVPC                      = "VPC"
+	FlowLogsResourceTypeSubnet                   = "Subnet"
+	FlowLogsResourceTypeNetworkInterface         = "NetworkInterface"
+	FlowLogsResourceTypeTransitGateway           = "TransitGateway"
+	FlowLogsResourceTypeTransitGatewayAttachment = "TransitGatewayAttachment"
+	FlowLogsResourceTypeRegionalNatGateway       = "RegionalNatGateway"
+	FlowLogsResourceTypeCoreNetwork              = "CoreNetwork"
+	FlowLogsResourceTypeCoreNetworkEdge          = "CoreNetworkEdge"
+	FlowLogsResourceTypeCoreNetworkAttachment    = "CoreNetworkAttachment"
 )
 
 // Values of HostTenancy.
@@ -857,6 +883,13 @@ const (
 	LockStateExpired           = "expired"
 )
 
+// Values of LogDestinationType.
+const (
+	LogDestinationTypeCloudWatchLogs      = "cloud-watch-logs"
+	LogDestinationTypeS3                  = "s3"
+	LogDestinationTypeKinesisDataFirehose = "kinesis-data-firehose"
+)
+
 // Values of ManagedBy.
 const (
 	ManagedByAccount           = "account"
@@ -1123,6 +1156,12 @@ const (
 const (
 	ProductCodeValuesDevpay      = "devpay"
 	ProductCodeValuesMarketplace = "marketplace"
+)
+
+// Values of Protocol.
+const (
+	ProtocolTcp = "tcp"
+	ProtocolUdp = "udp"
 )
 
 // Values of RIProductDescription.
@@ -1406,6 +1445,13 @@ const (
 	SupportedAdditionalProcessorFeatureNestedVirtualization = "nested-virtualization"
 )
 
+// Values of TaggableResourceType.
+const (
+	TaggableResourceTypeNetworkInterface = "network-interface"
+	TaggableResourceTypeInstance         = "instance"
+	TaggableResourceTypeAutoScalingGroup = "auto-scaling-group"
+)
+
 // Values of TargetCapacityUnitType.
 const (
 	TargetCapacityUnitTypeVcpu      = "vcpu"
@@ -1441,6 +1487,13 @@ const (
 // Values of TpmSupportValues.
 const (
 	TpmSupportValuesV20 = "v2.0"
+)
+
+// Values of TrafficType.
+const (
+	TrafficTypeACCEPT = "ACCEPT"
+	TrafficTypeREJECT = "REJECT"
+	TrafficTypeALL    = "ALL"
 )
 
 // Values of TransferType.
@@ -1793,6 +1846,14 @@ func isFleetType(s string) bool {
 	return false
 }
 
+func isFlowLogsResourceType(s string) bool {
+	switch s {
+	case "VPC", "Subnet", "NetworkInterface", "TransitGateway", "TransitGatewayAttachment", "RegionalNatGateway", "CoreNetwork", "CoreNetworkEdge", "CoreNetworkAttachment":
+		return true
+	}
+	return false
+}
+
 func isHostTenancy(s string) bool {
 	switch s {
 	case "default", "dedicated", "host":
@@ -1969,6 +2030,14 @@ func isLockMode(s string) bool {
 	return false
 }
 
+func isLogDestinationType(s string) bool {
+	switch s {
+	case "cloud-watch-logs", "s3", "kinesis-data-firehose":
+		return true
+	}
+	return false
+}
+
 func isMarketType(s string) bool {
 	switch s {
 	case "spot", "capacity-block", "interruptible-capacity-reservation", "on-demand":
@@ -2036,6 +2105,14 @@ func isOperationType(s string) bool {
 func isPlacementStrategy(s string) bool {
 	switch s {
 	case "cluster", "spread", "partition", "precision-time":
+		return true
+	}
+	return false
+}
+
+func isProtocol(s string) bool {
+	switch s {
+	case "tcp", "udp":
 		return true
 	}
 	return false
@@ -2140,6 +2217,14 @@ func isTenancy(s string) bool {
 func isTpmSupportValues(s string) bool {
 	switch s {
 	case "v2.0":
+		return true
+	}
+	return false
+}
+
+func isTrafficType(s string) bool {
+	switch s {
+	case "ACCEPT", "REJECT", "ALL":
 		return true
 	}
 	return false

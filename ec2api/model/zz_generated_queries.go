@@ -69,8 +69,6 @@ func queryText(action string) string {
 		return "ElasticGpuId:[string] DryRun:boolean Filter:filters MaxResults:integer(10,1000) NextToken:string>elasticGpuSet"
 	case "DescribeExportTasks":
 		return "Filter:filters ExportTaskId:[string]>exportTaskSet"
-	case "DescribeFlowLogs":
-		return "DryRun:boolean Filter:filters FlowLogId:[string] MaxResults:integer NextToken:string>flowLogSet"
 	case "DescribeFpgaImageAttribute":
 		return "DryRun:boolean !FpgaImageId:string !Attribute:(description|name|loadPermission|productCodes)>"
 	case "DescribeFpgaImages":
@@ -155,10 +153,6 @@ func queryText(action string) string {
 		return "NetworkInsightsAccessScopeAnalysisId:[string] NetworkInsightsAccessScopeId:string AnalysisStartTimeBegin:timestamp AnalysisStartTimeEnd:timestamp Filter:filters MaxResults:integer(1,100) DryRun:boolean NextToken:string>networkInsightsAccessScopeAnalysisSet"
 	case "DescribeNetworkInsightsAccessScopes":
 		return "NetworkInsightsAccessScopeId:[string] Filter:filters MaxResults:integer(1,100) DryRun:boolean NextToken:string>networkInsightsAccessScopeSet"
-	case "DescribeNetworkInsightsAnalyses":
-		return "NetworkInsightsAnalysisId:[string] NetworkInsightsPathId:string AnalysisStartTime:timestamp AnalysisEndTime:timestamp Filter:filters MaxResults:integer(1,100) DryRun:boolean NextToken:string>networkInsightsAnalysisSet"
-	case "DescribeNetworkInsightsPaths":
-		return "NetworkInsightsPathId:[string] Filter:filters MaxResults:integer(1,100) DryRun:boolean NextToken:string>networkInsightsPathSet"
 	case "DescribeNetworkInterfacePermissions":
 		return "NetworkInterfacePermissionId:[string] Filter:filters NextToken:string MaxResults:integer(5,255)>networkInterfacePermissions"
 	case "DescribeNetworkingFlexCostAllocationPolicies":

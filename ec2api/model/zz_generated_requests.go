@@ -330,6 +330,21 @@ type CreateFleetRequest struct {
 	TagSpecifications                []TagSpecification
 }
 
+// CreateFlowLogsRequest is the structure of that name in the API model.
+type CreateFlowLogsRequest struct {
+	DryRun                 *bool
+	ClientToken            *string
+	ResourceIds            []string
+	ResourceType           *string
+	TrafficType            *string
+	LogDestinationType     *string
+	LogDestination         *string
+	LogFormat              *string
+	TagSpecifications      []TagSpecification
+	MaxAggregationInterval *int
+	DestinationOptions     *DestinationOptionsRequest
+}
+
 // CreateImageRequest is the structure of that name in the API model.
 type CreateImageRequest struct {
 	TagSpecifications   []TagSpecification
@@ -423,6 +438,21 @@ type CreateNetworkAclRequest struct {
 	ClientToken       *string
 	DryRun            *bool
 	VpcId             *string
+}
+
+// CreateNetworkInsightsPathRequest is the structure of that name in the API model.
+type CreateNetworkInsightsPathRequest struct {
+	SourceIp            *string
+	DestinationIp       *string
+	Source              *string
+	Destination         *string
+	Protocol            *string
+	DestinationPort     *int
+	TagSpecifications   []TagSpecification
+	DryRun              *bool
+	ClientToken         *string
+	FilterAtSource      *PathRequestFilter
+	FilterAtDestination *PathRequestFilter
 }
 
 // CreateNetworkInterfaceRequest is the structure of that name in the API model.
@@ -641,6 +671,12 @@ type DeleteFleetsRequest struct {
 	TerminateInstances *bool
 }
 
+// DeleteFlowLogsRequest is the structure of that name in the API model.
+type DeleteFlowLogsRequest struct {
+	DryRun     *bool
+	FlowLogIds []string
+}
+
 // DeleteInternetGatewayRequest is the structure of that name in the API model.
 type DeleteInternetGatewayRequest struct {
 	DryRun            *bool
@@ -693,6 +729,18 @@ type DeleteNetworkAclEntryRequest struct {
 type DeleteNetworkAclRequest struct {
 	DryRun       *bool
 	NetworkAclId *string
+}
+
+// DeleteNetworkInsightsAnalysisRequest is the structure of that name in the API model.
+type DeleteNetworkInsightsAnalysisRequest struct {
+	DryRun                    *bool
+	NetworkInsightsAnalysisId *string
+}
+
+// DeleteNetworkInsightsPathRequest is the structure of that name in the API model.
+type DeleteNetworkInsightsPathRequest struct {
+	DryRun                *bool
+	NetworkInsightsPathId *string
 }
 
 // DeleteNetworkInterfaceRequest is the structure of that name in the API model.
@@ -902,6 +950,15 @@ type DescribeFleetsRequest struct {
 	Filters    []Filter
 }
 
+// DescribeFlowLogsRequest is the structure of that name in the API model.
+type DescribeFlowLogsRequest struct {
+	DryRun     *bool
+	Filter     []Filter
+	FlowLogIds []string
+	MaxResults *int
+	NextToken  *string
+}
+
 // DescribeIamInstanceProfileAssociationsRequest is the structure of that name in the API model.
 type DescribeIamInstanceProfileAssociationsRequest struct {
 	AssociationIds []string
@@ -1077,6 +1134,27 @@ type DescribeNetworkAclsRequest struct {
 	DryRun        *bool
 	NetworkAclIds []string
 	Filters       []Filter
+}
+
+// DescribeNetworkInsightsAnalysesRequest is the structure of that name in the API model.
+type DescribeNetworkInsightsAnalysesRequest struct {
+	NetworkInsightsAnalysisIds []string
+	NetworkInsightsPathId      *string
+	AnalysisStartTime          *time.Time
+	AnalysisEndTime            *time.Time
+	Filters                    []Filter
+	MaxResults                 *int
+	DryRun                     *bool
+	NextToken                  *string
+}
+
+// DescribeNetworkInsightsPathsRequest is the structure of that name in the API model.
+type DescribeNetworkInsightsPathsRequest struct {
+	NetworkInsightsPathIds []string
+	Filters                []Filter
+	MaxResults             *int
+	DryRun                 *bool
+	NextToken              *string
 }
 
 // DescribeNetworkInterfaceAttributeRequest is the structure of that name in the API model.
@@ -1339,6 +1417,12 @@ type DescribeVpcsRequest struct {
 	NextToken  *string
 	MaxResults *int
 	DryRun     *bool
+}
+
+// DestinationOptionsRequest is the structure of that name in the API model.
+type DestinationOptionsRequest struct {
+	HiveCompatiblePartitions *bool
+	PerHourPartition         *bool
 }
 
 // DetachInternetGatewayRequest is the structure of that name in the API model.
@@ -2478,6 +2562,14 @@ type OperatorRequest struct {
 	Principal *string
 }
 
+// PathRequestFilter is the structure of that name in the API model.
+type PathRequestFilter struct {
+	SourceAddress        *string
+	SourcePortRange      *RequestFilterPortRange
+	DestinationAddress   *string
+	DestinationPortRange *RequestFilterPortRange
+}
+
 // PeeringConnectionOptionsRequest is the structure of that name in the API model.
 type PeeringConnectionOptionsRequest struct {
 	AllowDnsResolutionFromRemoteVpc *bool
@@ -2617,6 +2709,12 @@ type ReplaceRouteTableAssociationRequest struct {
 	DryRun        *bool
 	AssociationId *string
 	RouteTableId  *string
+}
+
+// RequestFilterPortRange is the structure of that name in the API model.
+type RequestFilterPortRange struct {
+	FromPort *int
+	ToPort   *int
 }
 
 // RequestLaunchTemplateData is the structure of that name in the API model.
@@ -3007,6 +3105,16 @@ type StartInstancesRequest struct {
 	InstanceIds    []string
 	AdditionalInfo *string
 	DryRun         *bool
+}
+
+// StartNetworkInsightsAnalysisRequest is the structure of that name in the API model.
+type StartNetworkInsightsAnalysisRequest struct {
+	NetworkInsightsPathId *string
+	FilterInArns          []string
+	FilterOutArns         []string
+	DryRun                *bool
+	TagSpecifications     []TagSpecification
+	ClientToken           *string
 }
 
 // StopInstancesRequest is the structure of that name in the API model.

@@ -42,6 +42,18 @@ type ActiveInstance struct {
 	InstanceHealth        *string
 }
 
+// AdditionalDetail is the structure of that name in the API model.
+type AdditionalDetail struct {
+	AdditionalDetailType      *string
+	Component                 *AnalysisComponent
+	VpcEndpointService        *AnalysisComponent
+	RuleOptions               []RuleOption
+	RuleGroupTypePairs        []RuleGroupTypePair
+	RuleGroupRuleOptionsPairs []RuleGroupRuleOptionsPair
+	ServiceName               *string
+	LoadBalancers             []AnalysisComponent
+}
+
 // Address is the structure of that name in the API model.
 type Address struct {
 	AllocationId            *string
@@ -80,6 +92,92 @@ type AllocateAddressResult struct {
 	CustomerOwnedIpv4Pool *string
 	CarrierIp             *string
 	PublicIp              *string
+}
+
+// AlternatePathHint is the structure of that name in the API model.
+type AlternatePathHint struct {
+	ComponentId  *string
+	ComponentArn *string
+}
+
+// AnalysisAclRule is the structure of that name in the API model.
+type AnalysisAclRule struct {
+	Cidr       *string
+	Egress     *bool
+	PortRange  *PortRange
+	Protocol   *string
+	RuleAction *string
+	RuleNumber *int
+}
+
+// AnalysisComponent is the structure of that name in the API model.
+type AnalysisComponent struct {
+	Id   *string
+	Arn  *string
+	Name *string
+}
+
+// AnalysisLoadBalancerListener is the structure of that name in the API model.
+type AnalysisLoadBalancerListener struct {
+	LoadBalancerPort *int
+	InstancePort     *int
+}
+
+// AnalysisLoadBalancerTarget is the structure of that name in the API model.
+type AnalysisLoadBalancerTarget struct {
+	Address            *string
+	AvailabilityZone   *string
+	AvailabilityZoneId *string
+	Instance           *AnalysisComponent
+	Port               *int
+}
+
+// AnalysisPacketHeader is the structure of that name in the API model.
+type AnalysisPacketHeader struct {
+	DestinationAddresses  []string
+	DestinationPortRanges []PortRange
+	Protocol              *string
+	SourceAddresses       []string
+	SourcePortRanges      []PortRange
+}
+
+// AnalysisRouteTableRoute is the structure of that name in the API model.
+type AnalysisRouteTableRoute struct {
+	DestinationCidr             *string
+	DestinationPrefixListId     *string
+	EgressOnlyInternetGatewayId *string
+	GatewayId                   *string
+	InstanceId                  *string
+	NatGatewayId                *string
+	NetworkInterfaceId          *string
+	Origin                      *string
+	TransitGatewayId            *string
+	VpcPeeringConnectionId      *string
+	State                       *string
+	CarrierGatewayId            *string
+	CoreNetworkArn              *string
+	LocalGatewayId              *string
+}
+
+// AnalysisSecurityGroupRule is the structure of that name in the API model.
+type AnalysisSecurityGroupRule struct {
+	Cidr            *string
+	Direction       *string
+	SecurityGroupId *string
+	PortRange       *PortRange
+	PrefixListId    *string
+	Protocol        *string
+}
+
+// AnalysisTransitGatewayPolicyTableEntry is the structure of that name in the API model.
+type AnalysisTransitGatewayPolicyTableEntry struct {
+	RuleNumber           *int
+	Protocol             *string
+	SourceCidr           *string
+	DestinationCidr      *string
+	SourcePortRange      *PortRange
+	DestinationPortRange *PortRange
+	TargetRouteTableId   *string
 }
 
 // ApplicationStatusSummary is the structure of that name in the API model.
@@ -446,6 +544,13 @@ type CreateFleetResult struct {
 	Instances []CreateFleetInstance
 }
 
+// CreateFlowLogsResult is the structure of that name in the API model.
+type CreateFlowLogsResult struct {
+	ClientToken  *string
+	FlowLogIds   []string
+	Unsuccessful []UnsuccessfulItem
+}
+
 // CreateImageResult is the structure of that name in the API model.
 type CreateImageResult struct {
 	ImageId *string
@@ -483,6 +588,11 @@ type CreateNatGatewayResult struct {
 type CreateNetworkAclResult struct {
 	NetworkAcl  *NetworkAcl
 	ClientToken *string
+}
+
+// CreateNetworkInsightsPathResult is the structure of that name in the API model.
+type CreateNetworkInsightsPathResult struct {
+	NetworkInsightsPath *NetworkInsightsPath
 }
 
 // CreateNetworkInterfaceResult is the structure of that name in the API model.
@@ -598,6 +708,11 @@ type DeleteFleetsResult struct {
 	UnsuccessfulFleetDeletions []DeleteFleetErrorItem
 }
 
+// DeleteFlowLogsResult is the structure of that name in the API model.
+type DeleteFlowLogsResult struct {
+	Unsuccessful []UnsuccessfulItem
+}
+
 // DeleteKeyPairResult is the structure of that name in the API model.
 type DeleteKeyPairResult struct {
 	Return    *bool
@@ -638,6 +753,16 @@ type DeleteManagedPrefixListResult struct {
 // DeleteNatGatewayResult is the structure of that name in the API model.
 type DeleteNatGatewayResult struct {
 	NatGatewayId *string
+}
+
+// DeleteNetworkInsightsAnalysisResult is the structure of that name in the API model.
+type DeleteNetworkInsightsAnalysisResult struct {
+	NetworkInsightsAnalysisId *string
+}
+
+// DeleteNetworkInsightsPathResult is the structure of that name in the API model.
+type DeleteNetworkInsightsPathResult struct {
+	NetworkInsightsPathId *string
 }
 
 // DeleteSecurityGroupResult is the structure of that name in the API model.
@@ -802,6 +927,12 @@ type DescribeFleetsResult struct {
 	Fleets    []FleetData
 }
 
+// DescribeFlowLogsResult is the structure of that name in the API model.
+type DescribeFlowLogsResult struct {
+	FlowLogs  []FlowLog
+	NextToken *string
+}
+
 // DescribeIamInstanceProfileAssociationsResult is the structure of that name in the API model.
 type DescribeIamInstanceProfileAssociationsResult struct {
 	IamInstanceProfileAssociations []IamInstanceProfileAssociation
@@ -901,6 +1032,18 @@ type DescribeNatGatewaysResult struct {
 type DescribeNetworkAclsResult struct {
 	NetworkAcls []NetworkAcl
 	NextToken   *string
+}
+
+// DescribeNetworkInsightsAnalysesResult is the structure of that name in the API model.
+type DescribeNetworkInsightsAnalysesResult struct {
+	NetworkInsightsAnalyses []NetworkInsightsAnalysis
+	NextToken               *string
+}
+
+// DescribeNetworkInsightsPathsResult is the structure of that name in the API model.
+type DescribeNetworkInsightsPathsResult struct {
+	NetworkInsightsPaths []NetworkInsightsPath
+	NextToken            *string
 }
 
 // DescribeNetworkInterfaceAttributeResult is the structure of that name in the API model.
@@ -1091,6 +1234,13 @@ type DescribeVpcPeeringConnectionsResult struct {
 type DescribeVpcsResult struct {
 	NextToken *string
 	Vpcs      []Vpc
+}
+
+// DestinationOptionsResponse is the structure of that name in the API model.
+type DestinationOptionsResponse struct {
+	FileFormat               *string
+	HiveCompatiblePartitions *bool
+	PerHourPartition         *bool
 }
 
 // DhcpConfiguration is the structure of that name in the API model.
@@ -1452,6 +1602,66 @@ type EventInformation struct {
 	InstanceId       *string
 }
 
+// Explanation is the structure of that name in the API model.
+type Explanation struct {
+	Acl                            *AnalysisComponent
+	AclRule                        *AnalysisAclRule
+	Address                        *string
+	Addresses                      []string
+	AttachedTo                     *AnalysisComponent
+	AvailabilityZones              []string
+	AvailabilityZoneIds            []string
+	Cidrs                          []string
+	Component                      *AnalysisComponent
+	CustomerGateway                *AnalysisComponent
+	Destination                    *AnalysisComponent
+	DestinationVpc                 *AnalysisComponent
+	Direction                      *string
+	ExplanationCode                *string
+	IngressRouteTable              *AnalysisComponent
+	InternetGateway                *AnalysisComponent
+	LoadBalancerArn                *string
+	ClassicLoadBalancerListener    *AnalysisLoadBalancerListener
+	LoadBalancerListenerPort       *int
+	LoadBalancerTarget             *AnalysisLoadBalancerTarget
+	LoadBalancerTargetGroup        *AnalysisComponent
+	LoadBalancerTargetGroups       []AnalysisComponent
+	LoadBalancerTargetPort         *int
+	ElasticLoadBalancerListener    *AnalysisComponent
+	MissingComponent               *string
+	NatGateway                     *AnalysisComponent
+	NetworkInterface               *AnalysisComponent
+	PacketField                    *string
+	VpcPeeringConnection           *AnalysisComponent
+	Port                           *int
+	PortRanges                     []PortRange
+	PrefixList                     *AnalysisComponent
+	Protocols                      []string
+	RouteTableRoute                *AnalysisRouteTableRoute
+	RouteTable                     *AnalysisComponent
+	SecurityGroup                  *AnalysisComponent
+	SecurityGroupRule              *AnalysisSecurityGroupRule
+	SecurityGroups                 []AnalysisComponent
+	SourceVpc                      *AnalysisComponent
+	State                          *string
+	Subnet                         *AnalysisComponent
+	SubnetRouteTable               *AnalysisComponent
+	Vpc                            *AnalysisComponent
+	VpcEndpoint                    *AnalysisComponent
+	VpnConnection                  *AnalysisComponent
+	VpnGateway                     *AnalysisComponent
+	TransitGateway                 *AnalysisComponent
+	TransitGatewayRouteTable       *AnalysisComponent
+	TransitGatewayRouteTableRoute  *TransitGatewayRouteTableRoute
+	TransitGatewayPolicyTable      *AnalysisComponent
+	TransitGatewayPolicyTableEntry *AnalysisTransitGatewayPolicyTableEntry
+	TransitGatewayAttachment       *AnalysisComponent
+	ComponentAccount               *string
+	ComponentRegion                *string
+	FirewallStatelessRule          *FirewallStatelessRule
+	FirewallStatefulRule           *FirewallStatefulRule
+}
+
 // ExportImageResult is the structure of that name in the API model.
 type ExportImageResult struct {
 	Description       *string
@@ -1494,6 +1704,36 @@ type FastLaunchLaunchTemplateSpecificationResponse struct {
 // FastLaunchSnapshotConfigurationResponse is the structure of that name in the API model.
 type FastLaunchSnapshotConfigurationResponse struct {
 	TargetResourceCount *int
+}
+
+// FilterPortRange is the structure of that name in the API model.
+type FilterPortRange struct {
+	FromPort *int
+	ToPort   *int
+}
+
+// FirewallStatefulRule is the structure of that name in the API model.
+type FirewallStatefulRule struct {
+	RuleGroupArn     *string
+	Sources          []string
+	Destinations     []string
+	SourcePorts      []PortRange
+	DestinationPorts []PortRange
+	Protocol         *string
+	RuleAction       *string
+	Direction        *string
+}
+
+// FirewallStatelessRule is the structure of that name in the API model.
+type FirewallStatelessRule struct {
+	RuleGroupArn     *string
+	Sources          []string
+	Destinations     []string
+	SourcePorts      []PortRange
+	DestinationPorts []PortRange
+	Protocols        []int
+	RuleAction       *string
+	Priority         *int
 }
 
 // FleetData is the structure of that name in the API model.
@@ -1552,6 +1792,27 @@ type FleetSpotCapacityRebalance struct {
 // FleetSpotMaintenanceStrategies is the structure of that name in the API model.
 type FleetSpotMaintenanceStrategies struct {
 	CapacityRebalance *FleetSpotCapacityRebalance
+}
+
+// FlowLog is the structure of that name in the API model.
+type FlowLog struct {
+	CreationTime             *time.Time
+	DeliverLogsErrorMessage  *string
+	DeliverLogsPermissionArn *string
+	DeliverCrossAccountRole  *string
+	DeliverLogsStatus        *string
+	FlowLogId                *string
+	FlowLogStatus            *string
+	LogGroupName             *string
+	ResourceId               *string
+	TrafficType              *string
+	LogDestinationType       *string
+	LogDestination           *string
+	LogFormat                *string
+	Tags                     []Tag
+	MaxAggregationInterval   *int
+	DestinationOptions       *DestinationOptionsResponse
+	TagFieldSpecifications   []TagFieldSpecificationResponse
 }
 
 // FpgaDeviceInfo is the structure of that name in the API model.
@@ -2974,6 +3235,45 @@ type NetworkInfo struct {
 	Ipv4AddressesPerSecondaryInterface *int
 }
 
+// NetworkInsightsAnalysis is the structure of that name in the API model.
+type NetworkInsightsAnalysis struct {
+	NetworkInsightsAnalysisId  *string
+	NetworkInsightsAnalysisArn *string
+	NetworkInsightsPathId      *string
+	AdditionalAccounts         []string
+	FilterInArns               []string
+	FilterOutArns              []string
+	StartDate                  *time.Time
+	Status                     *string
+	StatusMessage              *string
+	WarningMessage             *string
+	NetworkPathFound           *bool
+	ForwardPathComponents      []PathComponent
+	ReturnPathComponents       []PathComponent
+	Explanations               []Explanation
+	AlternatePathHints         []AlternatePathHint
+	SuggestedAccounts          []string
+	Tags                       []Tag
+}
+
+// NetworkInsightsPath is the structure of that name in the API model.
+type NetworkInsightsPath struct {
+	NetworkInsightsPathId  *string
+	NetworkInsightsPathArn *string
+	CreatedDate            *time.Time
+	Source                 *string
+	Destination            *string
+	SourceArn              *string
+	DestinationArn         *string
+	SourceIp               *string
+	DestinationIp          *string
+	Protocol               *string
+	DestinationPort        *int
+	Tags                   []Tag
+	FilterAtSource         *PathFilter
+	FilterAtDestination    *PathFilter
+}
+
 // NetworkInterface is the structure of that name in the API model.
 type NetworkInterface struct {
 	Association                     *NetworkInterfaceAssociation
@@ -3106,6 +3406,39 @@ type OperatorResponse struct {
 // OwnerOrganizationPath is the structure of that name in the API model.
 type OwnerOrganizationPath struct {
 	Path *string
+}
+
+// PathComponent is the structure of that name in the API model.
+type PathComponent struct {
+	SequenceNumber                 *int
+	AclRule                        *AnalysisAclRule
+	AttachedTo                     *AnalysisComponent
+	Component                      *AnalysisComponent
+	DestinationVpc                 *AnalysisComponent
+	OutboundHeader                 *AnalysisPacketHeader
+	InboundHeader                  *AnalysisPacketHeader
+	RouteTableRoute                *AnalysisRouteTableRoute
+	SecurityGroupRule              *AnalysisSecurityGroupRule
+	SourceVpc                      *AnalysisComponent
+	Subnet                         *AnalysisComponent
+	Vpc                            *AnalysisComponent
+	AdditionalDetails              []AdditionalDetail
+	TransitGateway                 *AnalysisComponent
+	TransitGatewayRouteTableRoute  *TransitGatewayRouteTableRoute
+	TransitGatewayPolicyTableEntry *AnalysisTransitGatewayPolicyTableEntry
+	Explanations                   []Explanation
+	ElasticLoadBalancerListener    *AnalysisComponent
+	FirewallStatelessRule          *FirewallStatelessRule
+	FirewallStatefulRule           *FirewallStatefulRule
+	ServiceName                    *string
+}
+
+// PathFilter is the structure of that name in the API model.
+type PathFilter struct {
+	SourceAddress        *string
+	SourcePortRange      *FilterPortRange
+	DestinationAddress   *string
+	DestinationPortRange *FilterPortRange
 }
 
 // PayerResponsibilityEntry is the structure of that name in the API model.
@@ -3487,6 +3820,24 @@ type RouteTableAssociationState struct {
 	StatusMessage *string
 }
 
+// RuleGroupRuleOptionsPair is the structure of that name in the API model.
+type RuleGroupRuleOptionsPair struct {
+	RuleGroupArn *string
+	RuleOptions  []RuleOption
+}
+
+// RuleGroupTypePair is the structure of that name in the API model.
+type RuleGroupTypePair struct {
+	RuleGroupArn  *string
+	RuleGroupType *string
+}
+
+// RuleOption is the structure of that name in the API model.
+type RuleOption struct {
+	Keyword  *string
+	Settings []string
+}
+
 // ScanResults is the structure of that name in the API model.
 type ScanResults struct {
 	HighestFindingSeverityLabel    *string
@@ -3775,6 +4126,11 @@ type StartInstancesResult struct {
 	StartingInstances []InstanceStateChange
 }
 
+// StartNetworkInsightsAnalysisResult is the structure of that name in the API model.
+type StartNetworkInsightsAnalysisResult struct {
+	NetworkInsightsAnalysis *NetworkInsightsAnalysis
+}
+
 // StateReason is the structure of that name in the API model.
 type StateReason struct {
 	Code    *string
@@ -3870,6 +4226,12 @@ type TagDescription struct {
 	Value        *string
 }
 
+// TagFieldSpecificationResponse is the structure of that name in the API model.
+type TagFieldSpecificationResponse struct {
+	ResourceType *string
+	TagKeys      []string
+}
+
 // TargetCapacitySpecification is the structure of that name in the API model.
 type TargetCapacitySpecification struct {
 	TotalTargetCapacity       *int
@@ -3898,6 +4260,17 @@ type TerminateInstancesResult struct {
 type TotalLocalStorageGB struct {
 	Min *float64
 	Max *float64
+}
+
+// TransitGatewayRouteTableRoute is the structure of that name in the API model.
+type TransitGatewayRouteTableRoute struct {
+	DestinationCidr *string
+	State           *string
+	RouteOrigin     *string
+	PrefixListId    *string
+	AttachmentId    *string
+	ResourceId      *string
+	ResourceType    *string
 }
 
 // UnassignIpv6AddressesResult is the structure of that name in the API model.

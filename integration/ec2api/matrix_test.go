@@ -133,6 +133,7 @@ var (
 		DeleteNetworkInterface CreateVolume AttachVolume DetachVolume CreateSnapshots CopySnapshot DeleteSnapshot ModifySnapshotAttribute
 		ModifySnapshotTier RestoreSnapshotTier`)
 	contradicted = names(`RunInstances DescribeInstances DescribeInstanceStatus DescribeVolumes DescribeAvailabilityZones CreateKeyPair ImportKeyPair DeleteKeyPair
+		CreateFlowLogs CreateNetworkInsightsPath
 		CreateNatGateway AssociateNatGatewayAddress AssignPrivateNatGatewayAddress CreateVpcPeeringConnection
 		AcceptVpcPeeringConnection CreateVpcEndpoint ModifyVpcEndpoint ModifyManagedPrefixList
 		AssociateSubnetCidrBlock AssignIpv6Addresses AssociateVpcCidrBlock

@@ -59,6 +59,7 @@ func (f *fixture) gateways() {
 	})
 	f.returns(f.owner, "AcceptVpcPeeringConnection&VpcPeeringConnectionId={pcx}", "code=active")
 	f.returns(f.owner, "CreateRoute&RouteTableId={rtb}&DestinationPrefixListId={routedpl}&GatewayId={igw}")
+	f.insights()
 }
 
 var gatewayRefusals = map[string]refusals{

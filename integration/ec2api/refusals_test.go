@@ -56,6 +56,9 @@ var kinds = map[string]struct{ malformed, absent string }{
 	"pcx":            {"InvalidVpcPeeringConnectionId.Malformed", "InvalidVpcPeeringConnectionID.NotFound"},
 	"vpce":           {"InvalidVpcEndpointId.Malformed", "InvalidVpcEndpointId.NotFound"},
 	"pl":             {"InvalidPrefixListID.Malformed", "InvalidPrefixListID.NotFound"},
+	"fl":             {"InvalidFlowLogId.NotFound", "InvalidFlowLogId.NotFound"},
+	"nip":            {"InvalidParameterValue", "InvalidNetworkInsightsPathId.NotFound"},
+	"nia":            {"InvalidParameterValue", "InvalidNetworkInsightsAnalysisId.NotFound"},
 	"scr":            {"InvalidSubnetCidrReservationID.Malformed", "InvalidSubnetCidrReservationID.NotFound"},
 	"subnet-cidr-assoc": {"InvalidSubnetCidrBlockAssociationId.Malformed",
 		"InvalidSubnetCidrBlockAssociationID.NotFound"},
@@ -139,6 +142,7 @@ func allRefusals() map[string]refusals {
 	for _, area := range []map[string]refusals{
 		basicRefusals, networkRefusals, computeRefusals, diskRefusals, launchRefusals, fleetRefusals,
 		gatewayRefusals,
+		insightRefusals,
 	} {
 		maps.Copy(tables, area)
 	}

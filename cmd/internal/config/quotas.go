@@ -25,7 +25,8 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		"entries-per-network-acl": &l.EntriesPerACL, "dhcp-options": &l.DHCPOptions,
 		"nat-gateways-per-zone": &l.NATGatewaysPerZone, "peerings-per-vpc": &l.PeeringsPerVPC,
 		"peering-requests": &l.PeeringRequests, "vpc-endpoints": &l.Endpoints, "prefix-lists": &l.PrefixLists,
-		"cidr-reservations-per-subnet": &l.ReservationsPerSubnet,
+		"cidr-reservations-per-subnet": &l.ReservationsPerSubnet, "flow-logs": &l.FlowLogs,
+		"flow-logs-per-resource": &l.FlowLogsPerResource,
 	}
 	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/diskimage"
 	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/systembucket"
@@ -41,6 +42,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("networks", func() error { s.networks.Close(); return nil })
+	s.flowLogs = &flowlog.Service{Region: s.cfg.Region, Network: s.networks, Objects: s.objects}
 	_, root := s.iam.Root()
 	return s.networks.Ensure(ctx, root.Principal.AccountID)
 }

@@ -31,6 +31,20 @@ func (s *Server) guestEndpointHost() string {
 	return s.cfg.GuestEndpoint
 }
 
+// guestEndpointPort returns the port of the endpoint for the guests of hosts with this node's settings, or 0.
+//
+// No public authority certifies a link-local address. So with the operator's certificate and without a name, guests
+// use plain HTTP. Their packets do not leave the host.
+func (s *Server) guestEndpointPort() uint16 {
+	switch {
+	case s.cfg.GuestEndpoint == "off":
+		return 0
+	case s.cfg.TLSSelfSigned || s.tls != nil && s.cfg.GuestEndpoint != "on":
+		return 443
+	}
+	return 80
+}
+
 // certificateNames returns the further names for a self-signed certificate.
 func (s *Server) certificateNames() []string {
 	if host := s.guestEndpointHost(); host != "" {
@@ -45,18 +59,15 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 	if host == "" {
 		return nil
 	}
-	c := netfw.EndpointConfig{Port: 80, Connections: max(s.limits.Connections/2, 1)}
-	named := host == s.cfg.GuestEndpoint
-	if named {
+	c := netfw.EndpointConfig{Port: s.guestEndpointPort(), Connections: max(s.limits.Connections/2, 1)}
+	if host == s.cfg.GuestEndpoint {
 		if c.Names = []string{host}; slices.Contains(s.cfg.Domains, host) {
 			c.Names = append(c.Names, "*."+host)
 		}
 	}
-	// No public authority certifies a link-local address. So with the operator's certificate and without a name, guests
-	// use plain HTTP. Their packets do not leave the host.
-	s.guests = guestEndpoint{url: "http://" + host, tls: s.cfg.TLSSelfSigned || s.tls != nil && named}
+	s.guests = guestEndpoint{url: "http://" + host, tls: c.Port == 443}
 	if s.guests.tls {
-		c.Port, s.guests.url = 443, "https://"+host
+		s.guests.url = "https://" + host
 		cert, err := s.tls.GetCertificate(nil)
 		if err == nil {
 			err = cert.Leaf.VerifyHostname(host)

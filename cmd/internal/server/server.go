@@ -40,6 +40,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/host"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/instancetype"
@@ -86,6 +87,7 @@ type Server struct {
 	publisher *delivery.Publisher
 	replicas  *delivery.Replicator
 	networks  *network.Service
+	flowLogs  *flowlog.Service
 	types     *instancetype.Catalogue
 	compute   *controlplane.Services
 	ec2Policy *ec2policy.Authorizer

@@ -27,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/reachability"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api"
 )
@@ -78,7 +79,11 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store, s.sealer)
 	s.background("user data", func(ctx context.Context) { templates.RunSealer(ctx, c.Logger, &s.controllers) })
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
-	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, fleet.TagOwner{}, templates)
+	analyzer := reachability.NewService(reachability.ServiceConfig{
+		Store: s.store, Quotas: s.quotas, Network: s.networks, Instance: s.compute.Instances.Instance,
+		EndpointPort: int(s.guestEndpointPort()),
+	})
+	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, fleet.TagOwner{}, templates, analyzer)
 	policy := ec2policy.New(ec2policy.Config{
 		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.networks, KeyPairs: pairs,
 		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
@@ -96,6 +101,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
 		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,
 		Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
-		CheckHypervisor: s.compute.Records.CheckHypervisor, Fleets: fleets,
+		CheckHypervisor: s.compute.Records.CheckHypervisor, Fleets: fleets, FlowLogs: s.flowLogs,
+		Reachability: analyzer,
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/dataplane"
+	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -23,6 +24,7 @@ import (
 
 // Driver configures the network of the host. *netfw.Host implements it and documents the methods.
 type Driver interface {
+	flowlog.Counters
 	Apply(ctx context.Context, n netfw.Network) error
 	Update(ctx context.Context, network string, d netfw.Delta) error
 	Remove(ctx context.Context, network string) error
@@ -47,8 +49,11 @@ type Config struct {
 	Frozen func(instance string) bool
 	// Unplugged is called for each instance on the network that lacks a tap; see Replug.
 	Unplugged func(instance string)
-	Logger    *slog.Logger
-	Metrics   *controller.Metrics
+	// Region and DeliverFlowLog are for the files of flow logs.
+	Region         string
+	DeliverFlowLog flowlog.Deliver
+	Logger         *slog.Logger
+	Metrics        *controller.Metrics
 }
 
 // Network records which instances are on the host's network, and what was applied for each VPC. It is safe for
@@ -60,6 +65,7 @@ type Network struct {
 	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
 	life      context.Context           // for batches, which several callers wait for
+	flowLogs  *flowlog.Collector
 	batches   sync.WaitGroup
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
 
@@ -81,6 +87,10 @@ type Network struct {
 func New(life context.Context, driver Driver, cfg Config) *Network {
 	return &Network{
 		cfg: cfg, log: cfg.Logger, driver: driver, life: life, on: map[string]bool{}, applied: map[string]*appliedVPC{},
+		flowLogs: flowlog.NewCollector(flowlog.Config{
+			Region: cfg.Region, ZoneID: cfg.Network.ZoneID, Counters: driver, Deliver: cfg.DeliverFlowLog,
+			Logger: cfg.Logger, Metrics: cfg.Metrics,
+		}),
 	}
 }
 
@@ -156,7 +166,7 @@ func (h *Network) Run(ctx context.Context) {
 		Sources:   []controller.Source[controller.Singleton]{controller.Every(repairInterval)},
 		Reconcile: controller.Job(h.repair),
 	})
-	controller.RunAll(ctx, changes.Run, repairs.Run)
+	controller.RunAll(ctx, changes.Run, repairs.Run, h.flowLogs.Run)
 }
 
 // followChanges applies the changes of the cloud's network.
@@ -189,6 +199,8 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 		// The error is dropped, because the batch that follows meets it again if it lasts.
 		if d, ok := v.plan.Update(delta); !ok || h.driver.Update(ctx, id, d) != nil {
 			v.plan, version = nil, 0
+		} else if len(d.Routes) > 0 {
+			h.flowLogs.Reroute(v.plan)
 		}
 	}
 	h.version = version
@@ -298,7 +310,8 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			continue
 		}
 		plan = dataplane.Translate(h.cfg.Network, d, plan)
-		if err := h.driver.Apply(ctx, plan.Network); err != nil {
+		err := h.driver.Apply(ctx, plan.Network)
+		if h.flowLogs.Watch(plan); err != nil {
 			failed[id] = err
 			h.applied[id] = h.failedVPC(d, old)
 			continue
@@ -309,6 +322,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		if present[id] {
 			continue
 		}
+		h.flowLogs.Drain(ctx, id)
 		if err := h.driver.Remove(ctx, id); err != nil {
 			failed[id] = err
 			continue
