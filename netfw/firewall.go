@@ -62,6 +62,9 @@ func (n *Network) resolvers() []netip.Addr {
 	if n.NoDNS {
 		return nil
 	}
+	if n.hasIPv6() {
+		return []netip.Addr{n.resolver(), linkLocalResolver, netip.MustParseAddr("fd00:ec2::253")}
+	}
 	return []netip.Addr{n.resolver(), linkLocalResolver}
 }
 

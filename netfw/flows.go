@@ -121,6 +121,9 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 // local returns the addresses of the router itself.
 func (n *network) local(want *Network) []netip.Addr {
 	local := append([]netip.Addr{nft.MetadataAddr, nft.TimeAddr}, want.resolvers()...)
+	if want.hasIPv6() {
+		local = append(local, nft.MetadataAddr6, nft.TimeAddr6)
+	}
 	if n.host.cfg.Endpoint != nil {
 		local = append(local, nft.EndpointAddr)
 	}

@@ -35,7 +35,7 @@ type guestKey struct{ account, instance, iface string }
 // own addresses.
 func (n *network) guestAt(from net.Addr) guestKey {
 	v := n.view.Load()
-	i := v.interfaces[v.byAddr[guestAddr(from)]]
+	i := v.interfaces[byAddress(v.byAddr, guestAddr(from))]
 	return guestKey{v.network.account(), i.instance(), i.ID}
 }
 

@@ -50,7 +50,8 @@ type network struct {
 
 func newNetwork(h *Host, id string) *network {
 	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{},
-		gateways: map[string]*natGateway{}, logged: map[string]bool{}}
+		gateways: map[string]*natGateway{}, logged: map[string]bool{},
+		services: services{viewChanged: make(chan struct{}, 1)}}
 }
 
 // Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
@@ -138,7 +139,7 @@ func (n *network) apply(want *Network) error {
 	if !same || moved || !n.published(want) {
 		n.publish(want)
 	}
-	addError("services", n.serve())
+	addError("services", n.serve(want))
 	if !linksCurrent {
 		links := errors.Join(n.ensurePlugged(want), n.pruneLimiters())
 		addError("links", links)

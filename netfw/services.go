@@ -1,6 +1,7 @@
 package netfw
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,38 +9,57 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/netfw/dhcp"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
+	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 	"github.com/aureole-cloud/aureole/netfw/ntp"
 )
 
 // serve starts the services of the network, unless they are running. It is called before any guest is plugged.
-func (n *network) serve() error {
-	if n.running != nil {
-		return nil
+func (n *network) serve(want *Network) (err error) {
+	if n.running == nil {
+		err = n.serveFamily(false)
 	}
+	if err == nil && want.hasIPv6() && !n.servesIPv6 {
+		err = n.serveFamily(true)
+		n.servesIPv6 = err == nil
+	}
+	return err
+}
+
+// serveFamily starts all services of IPv4 or IPv6, or none.
+func (n *network) serveFamily(ipv6 bool) error {
 	var (
 		leases, clock  net.PacketConn
 		names          dns.Sockets
 		meta, endpoint net.Listener
+		onLink         *link.GuestSocket
 	)
-	ctx := n.host.done
+	ctx, metadataAddr, timeAddr := n.host.done, nft.MetadataAddr, nft.TimeAddr
+	if ipv6 {
+		metadataAddr, timeAddr = nft.MetadataAddr6, nft.TimeAddr6
+	}
 	err := n.ns.Do(func() (err error) {
-		if leases, err = dhcp.Listen(ctx); err != nil {
-			return fmt.Errorf("DHCP: %w", err)
-		}
-		if names, err = dns.Listen(ctx); err != nil {
+		if names, err = dns.Listen(ctx, ipv6); err != nil {
 			return fmt.Errorf("DNS: %w", err)
 		}
 		if n.host.cfg.Metadata != nil {
-			if meta, err = imds.Listen(ctx); err != nil {
+			if meta, err = imds.Listen(ctx, metadataAddr); err != nil {
 				return fmt.Errorf("metadata: %w", err)
 			}
 		}
-		if clock, err = ntp.Listen(ctx, nft.TimeAddr); err != nil {
+		if clock, err = ntp.Listen(ctx, timeAddr); err != nil {
 			return fmt.Errorf("NTP: %w", err)
+		}
+		if ipv6 {
+			onLink, err = link.ListenToGuests(nft.GuestGroup)
+			return err
+		}
+		if leases, err = dhcp.Listen(ctx); err != nil {
+			return fmt.Errorf("DHCP: %w", err)
 		}
 		if e := n.host.cfg.Endpoint; e != nil {
 			if endpoint, err = new(net.ListenConfig).Listen(ctx, "tcp4", e.Addr().String()); err != nil {
@@ -61,7 +81,11 @@ func (n *network) serve() error {
 	}
 	mayAsk := func(guest net.Addr) bool { return n.host.guests.packet(n.guestAt(guest)) }
 	n.run("NTP", func() error { return ntp.Serve(clock, mayAsk) }, func() { _ = clock.Close() })
-	n.run("DHCP", func() error { return dhcp.Serve(leases, n.lease, n.host.log) }, func() { _ = leases.Close() })
+	if ipv6 {
+		n.serveAutoconfig(onLink)
+	} else {
+		n.run("DHCP", func() error { return dhcp.Serve(leases, n.lease, n.host.log) }, func() { _ = leases.Close() })
+	}
 	names.TCP = &guestListener{names.TCP, n.guestAt, n.host.guests}
 	resolver := dns.New(names, func() *dns.Zone { return n.view.Load().zone }, n.host.upstream, dns.Limits{
 		Packet: mayAsk,
@@ -97,34 +121,14 @@ func (n *network) stopServices() {
 		stop()
 	}
 	n.wait.Wait()
-	n.running = nil
-}
-
-// lease returns the DHCP lease of the interface whose tap has the given link index.
-func (n *network) lease(index int) (dhcp.Lease, bool) {
-	v := n.view.Load()
-	i, ok := v.interfaces[v.byIndex[index]]
-	if !ok || len(i.Addresses) == 0 {
-		return dhcp.Lease{}, false
-	}
-	s := v.subnets[i.Subnet]
-	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR),
-		Domain: v.network.domain(), Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr,
-		NTP: []netip.Addr{nft.TimeAddr}}
-	if !v.network.NoDNS {
-		l.DNS = []netip.Addr{v.network.resolver()}
-	}
-	if l.Hostname == "" {
-		l.Hostname = hostLabel(l.Addr)
-	}
-	return l, true
+	n.running, n.servesIPv6 = nil, false
 }
 
 // interfaceByAddress returns the id of the interface with an address, for the metadata service. The firewall ensures
 // that guests cannot forge addresses.
 func (n *network) interfaceByAddress(a netip.Addr) (string, bool) {
-	id, ok := n.view.Load().byAddr[a]
-	return id, ok
+	id := byAddress(n.view.Load().byAddr, a)
+	return id, id != ""
 }
 
 func (n *Network) domain() string {
@@ -136,7 +140,7 @@ func (n *Network) domain() string {
 
 // hostLabel returns the default host name of an address, such as ip-10-0-0-5.
 func hostLabel(a netip.Addr) string {
-	return "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(a.String())
+	return "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(a.StringExpanded())
 }
 
 // zone returns the names and addresses that the DNS resolver knows.
@@ -153,7 +157,9 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 	add("instance-data."+z.Domain, nft.MetadataAddr)
 	for _, r := range n.Records {
 		for _, a := range r.Addresses {
-			add(r.Name, a)
+			if name := add(r.Name, a); a.Is6() {
+				z.Addrs[a] = name
+			}
 		}
 	}
 	addAll := func(addresses []Address) {
@@ -162,7 +168,9 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 			if name == "" {
 				name = hostLabel(a.IP) + "." + z.Domain
 			}
-			z.Addrs[a.IP] = add(name, a.IP)
+			if constraint.Block(a.IP).IsSingleIP() {
+				z.Addrs[a.IP] = cmp.Or(z.Addrs[a.IP], add(name, a.IP))
+			}
 			if a.PublicName != "" {
 				add(a.PublicName, a.IP)
 			}

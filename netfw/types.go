@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/aureole-cloud/aureole/netfw/dhcp"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
@@ -30,6 +31,8 @@ type Network struct {
 	Domain string
 	// NoDNS turns off the DNS resolver, which has the network's base address plus two, and 169.254.169.253.
 	NoDNS bool
+	// DHCP holds the options for guests, and must not be changed after Apply. Nil means Domain and the DNS resolver.
+	DHCP *DHCPOptions
 	// Records are further names that the DNS resolver knows, besides those of the interfaces.
 	Records []Record
 	// MTU is the MTU of the taps. 0 means 1500.
@@ -43,6 +46,10 @@ type Network struct {
 	// Remote are the network interfaces on other hosts.
 	Remote []Remote
 }
+
+// DHCPOptions are the options of a network. Among the DNS servers, the zero value stands for the network's resolver.
+// Without DNS servers, guests get 169.254.169.253, and without NTP servers 169.254.169.123.
+type DHCPOptions = dhcp.Options
 
 // Remote is the network interface of a guest on another host. The other fields are those of Interface.
 type Remote struct {

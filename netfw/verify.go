@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
@@ -152,6 +153,10 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 		}
 		if n.isLimited(i) {
 			want = append(want, i.limiter().Objects(name)...)
+		}
+		if i.hasIPv6() && !i.Standby {
+			want = append(want, link.Object{Kind: link.KindAddress, Link: name,
+				Dst: constraint.Block(constraint.LinkLocalRouter())})
 		}
 		o, lost := inside.Lacks(want)
 		if !lost {

@@ -3,6 +3,7 @@ package netfw
 import (
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,8 @@ type services struct {
 	running  []func()       // functions that stop the running services; guarded by network.mu
 	wait     sync.WaitGroup
 
+	servesIPv6      bool          // guarded by network.mu
+	viewChanged     chan struct{} // wakes the sender of router advertisements
 	endpointClients endpointClients
 }
 
@@ -59,14 +62,23 @@ func (n *network) publish(want *Network) {
 			v.zone.Names[name] = []netip.Addr{EndpointAddr()}
 		}
 	}
-	n.view.Store(v)
+	n.setView(v)
 	n.cutEndpointClients(v)
+}
+
+func (n *network) setView(v *view) {
+	n.view.Store(v)
+	select {
+	case n.viewChanged <- struct{}{}:
+	default:
+	}
 }
 
 // published reports whether the view has the desired settings. It does not compare the interfaces.
 func (n *network) published(want *Network) bool {
 	v := n.view.Load()
 	return v != nil && v.network.Account == want.Account && v.network.MTU == want.MTU &&
+		reflect.DeepEqual(v.network.DHCP, want.DHCP) &&
 		v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain && maps.Equal(v.origins, n.routing.origins) &&
 		slices.Equal(v.network.CIDRs, want.CIDRs) && slices.Equal(v.network.Subnets, want.Subnets) &&
 		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool {
@@ -78,7 +90,7 @@ func (n *network) published(want *Network) bool {
 func (n *network) publishPlugged() {
 	v := *n.view.Load()
 	v.byIndex = n.indexes()
-	n.view.Store(&v)
+	n.setView(&v)
 }
 
 func (n *network) indexes() map[int]string {

@@ -1,6 +1,7 @@
 package compute
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -31,7 +32,7 @@ type InstanceChange struct {
 // Modify changes attributes of an instance. Attributes of the virtual hardware can change only while the instance is
 // stopped.
 func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChange) (*records.Instance, error) {
-	if err := c.check(); err != nil {
+	if err := cmp.Or(c.check(), s.checkMetadataVersion(c.Metadata)); err != nil {
 		return nil, err
 	}
 	var out *records.Instance
@@ -206,8 +207,13 @@ func checkMetadataOptions(m records.MetadataOptions) error {
 		return records.InvalidValuef("Value (%d) for parameter HttpPutResponseHopLimit is invalid. It must be "+
 			"between 1 and 64.", m.HopLimit)
 	}
-	if m.IPv6 == "enabled" {
-		return records.Unsupportedf("Metadata over IPv6 is not built.")
-	}
 	return nil
+}
+
+// checkMetadataVersion refuses metadata options that some hosts would ignore. m may be nil.
+func (s *Service) checkMetadataVersion(m *records.MetadataOptions) error {
+	if m == nil || m.IPv6 != "enabled" {
+		return nil
+	}
+	return s.store.RequireVersion(kv.SeventhVersion, "Metadata over IPv6")
 }

@@ -105,7 +105,7 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	if err := s.store.Network().Ensure(ctx, account); err != nil {
 		return nil, err
 	}
-	if err := in.check(); err != nil {
+	if err := cmp.Or(in.check(), s.checkMetadataVersion(&in.Metadata)); err != nil {
 		return nil, err
 	}
 	var res *Reservation

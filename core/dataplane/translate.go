@@ -10,7 +10,9 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -32,6 +34,7 @@ func Translate(nets *network.Service, d *network.DesiredVPC, old *Plan) *Plan {
 	p := &Plan{*d, netfw.Network{
 		ID: d.VPC.ID, Account: d.VPC.Account, Domain: nets.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, VNI: d.VNI,
 		CIDRs: d.VPC.Blocks(), ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{},
+		DHCP: translateDHCP(d.DHCP),
 	}}
 	for _, c := range d.VPC.IPv6 {
 		p.Network.CIDRs = append(p.Network.CIDRs, c.CIDR)
@@ -200,6 +203,32 @@ func (p *Plan) Update(d *network.Delta) (netfw.Delta, bool) {
 	maps.Copy(p.Network.ACLs, out.ACLs)
 	maps.Copy(p.Network.Routes, out.Routes)
 	return out, true
+}
+
+// translateDHCP converts a set of options, whose values core/network has checked. A nil set has no options.
+func translateDHCP(set *network.DHCPOptions) *netfw.DHCPOptions {
+	out := new(netfw.DHCPOptions)
+	for _, o := range cmp.Or(set, &network.DHCPOptions{}).Options {
+		for _, value := range o.Values {
+			server, _ := netip.ParseAddr(value) // the zero value for network.ProvidedDNS
+			number, _ := strconv.Atoi(value)
+			switch o.Key {
+			case "domain-name":
+				out.Domains = strings.Fields(value)
+			case "domain-name-servers":
+				out.DNS = append(out.DNS, server)
+			case "ntp-servers":
+				out.NTP = append(out.NTP, server)
+			case "netbios-name-servers":
+				out.NetBIOS = append(out.NetBIOS, server)
+			case "netbios-node-type":
+				out.NetBIOSNodeType = uint8(number)
+			case "ipv6-address-preferred-lease-time":
+				out.PreferredLifetime = time.Duration(number) * time.Second
+			}
+		}
+	}
+	return out
 }
 
 func translateRules(rules []network.Rule) (ingress, egress []netfw.Rule) {

@@ -68,3 +68,11 @@ func Block(a netip.Addr) netip.Prefix {
 	}
 	return netip.PrefixFrom(a, a.BitLen())
 }
+
+// LinkLocalRouter returns the router's IPv6 address on every tap.
+func LinkLocalRouter() netip.Addr { return netip.AddrFrom16([16]byte{0xfe, 0x80, 15: 1}) }
+
+// LinkLocal returns the link-local IPv6 address that follows from a MAC of 6 bytes (modified EUI-64).
+func LinkLocal(mac []byte) netip.Addr {
+	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]})
+}

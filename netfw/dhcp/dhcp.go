@@ -1,4 +1,4 @@
-// Package dhcp is the DHCP server of a network.
+// Package dhcp is the DHCP and DHCPv6 server of a network.
 //
 // A guest gets only the addresses of its own interface. The server identifies the guest by the interface that received
 // the packet, never by the content of the packet, so no guest can get the lease of another. The server stores nothing:
@@ -16,10 +16,13 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
+	"github.com/insomniacslk/dhcp/rfc1035label"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 )
@@ -30,13 +33,22 @@ type Lease struct {
 	Addr     netip.Addr
 	Subnet   netip.Prefix
 	Router   netip.Addr
-	DNS      []netip.Addr
-	NTP      []netip.Addr
-	Domain   string
+	IPv6     netip.Addr // the zero value means none
 	Hostname string
 	MTU      int
 	// Metadata is the address of the metadata service, for which the guest gets a route. The zero value means none.
 	Metadata netip.Addr
+	Options
+}
+
+// Options is the part of a lease that all guests of a network share. Empty fields are not sent. Servers with IPv4
+// addresses are sent by DHCP, and the others by DHCPv6.
+type Options struct {
+	Domains           []string // the guest's domain, and further domains to search
+	DNS, NTP, NetBIOS []netip.Addr
+	NetBIOSNodeType   uint8
+	// PreferredLifetime is that of the IPv6 address, up to 2^31-1 seconds. 0 means 140 seconds.
+	PreferredLifetime time.Duration
 }
 
 // leaseTime is how long a lease is valid.
@@ -174,14 +186,22 @@ func describe(r *dhcpv4.DHCPv4, lease Lease) {
 		})
 	}
 	r.UpdateOption(dhcpv4.OptClasslessStaticRoute(routes...))
-	if len(lease.DNS) > 0 {
-		r.UpdateOption(dhcpv4.OptDNS(ips(lease.DNS)...))
+	for code, all := range map[dhcpv4.OptionCode][]netip.Addr{
+		dhcpv4.OptionDomainNameServer: lease.DNS, dhcpv4.OptionNTPServers: lease.NTP,
+		dhcpv4.OptionNetBIOSOverTCPIPNameServer: lease.NetBIOS,
+	} {
+		if servers := ips(all, netip.Addr.Is4); len(servers) > 0 {
+			r.UpdateOption(dhcpv4.Option{Code: code, Value: dhcpv4.IPs(servers)})
+		}
 	}
-	if len(lease.NTP) > 0 {
-		r.UpdateOption(dhcpv4.OptNTPServers(ips(lease.NTP)...))
+	if lease.NetBIOSNodeType != 0 {
+		r.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionNetBIOSOverTCPIPNodeType, []byte{lease.NetBIOSNodeType}))
 	}
-	if lease.Domain != "" {
-		r.UpdateOption(dhcpv4.OptDomainName(lease.Domain))
+	if len(lease.Domains) > 0 {
+		r.UpdateOption(dhcpv4.OptDomainName(lease.Domains[0]))
+	}
+	if list := searchList(lease.Domains); len(list.Labels) > 1 {
+		r.UpdateOption(dhcpv4.OptDomainSearch(list))
 	}
 	if lease.Hostname != "" {
 		r.UpdateOption(dhcpv4.OptHostName(lease.Hostname))
@@ -191,10 +211,23 @@ func describe(r *dhcpv4.DHCPv4, lease Lease) {
 	}
 }
 
-func ips(addrs []netip.Addr) []net.IP {
-	out := make([]net.IP, len(addrs))
-	for i, a := range addrs {
-		out[i] = a.AsSlice()
+func ips(addrs []netip.Addr, ofFamily func(netip.Addr) bool) (out []net.IP) {
+	for _, a := range addrs {
+		if ofFamily(a) {
+			out = append(out, a.AsSlice())
+		}
 	}
 	return out
+}
+
+// searchList returns the domains that DNS can encode.
+func searchList(domains []string) *rfc1035label.Labels {
+	list := rfc1035label.NewLabels()
+	for _, d := range domains {
+		d = strings.TrimSuffix(d, ".")
+		if !slices.ContainsFunc(strings.Split(d, "."), func(l string) bool { return l == "" || len(l) > 63 }) {
+			list.Labels = append(list.Labels, d)
+		}
+	}
+	return list
 }

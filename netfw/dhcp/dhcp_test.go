@@ -12,8 +12,9 @@ var mac = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
 func lease() Lease {
 	return Lease{MAC: mac, Addr: netip.MustParseAddr("10.0.0.10"), Subnet: netip.MustParsePrefix("10.0.0.0/24"),
-		Router: netip.MustParseAddr("10.0.0.1"), DNS: []netip.Addr{netip.MustParseAddr("10.0.0.2")},
-		Domain: "ec2.internal", Hostname: "ip-10-0-0-10", MTU: 1450,
+		Router: netip.MustParseAddr("10.0.0.1"), IPv6: netip.MustParseAddr("fd00::a"),
+		Options:  Options{DNS: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Domains: []string{"ec2.internal"}},
+		Hostname: "ip-10-0-0-10", MTU: 1450,
 		Metadata: netip.MustParseAddr("169.254.169.254")}
 }
 

@@ -10,9 +10,11 @@ package dns
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,14 +50,18 @@ type Sockets struct {
 	TCP net.Listener
 }
 
-// Listen returns the sockets of a resolver. Call it inside the network's namespace.
-func Listen(ctx context.Context) (Sockets, error) {
+// Listen returns the sockets of a resolver, for IPv4 or IPv6. Call it inside the network's namespace.
+func Listen(ctx context.Context, ipv6 bool) (Sockets, error) {
+	family := "4"
+	if ipv6 {
+		family = "6"
+	}
 	var lc net.ListenConfig
-	udp, err := lc.ListenPacket(ctx, "udp4", ":53")
+	udp, err := lc.ListenPacket(ctx, "udp"+family, ":53")
 	if err != nil {
 		return Sockets{}, err
 	}
-	tcp, err := lc.Listen(ctx, "tcp4", ":53")
+	tcp, err := lc.Listen(ctx, "tcp"+family, ":53")
 	if err != nil {
 		return Sockets{}, errors.Join(err, udp.Close())
 	}
@@ -222,8 +228,15 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 	return nil
 }
 
-// reverse returns the address in a name such as 5.0.0.10.in-addr.arpa.
+// reverse returns the address in a name such as 5.0.0.10.in-addr.arpa, or in a name below ip6.arpa.
 func reverse(name string) (netip.Addr, bool) {
+	if rest, ok := strings.CutSuffix(name, ".ip6.arpa"); ok {
+		digits := strings.Split(rest, ".")
+		slices.Reverse(digits)
+		b, err := hex.DecodeString(strings.Join(digits, ""))
+		a, _ := netip.AddrFromSlice(b)
+		return a, err == nil && len(digits) == 32 && a.Is6()
+	}
 	rest, ok := strings.CutSuffix(name, ".in-addr.arpa")
 	if !ok {
 		return netip.Addr{}, false

@@ -68,6 +68,7 @@ type Instance struct {
 
 	// Metadata options of the instance.
 	Disabled      bool // HttpEndpoint=disabled
+	IPv6Enabled   bool // HttpProtocolIpv6=enabled
 	TokenRequired bool // HttpTokens=required
 	HopLimit      int  // HttpPutResponseHopLimit, 1 to 64; 0 means 1
 	TagsEnabled   bool // InstanceMetadataTags=enabled
@@ -88,6 +89,8 @@ type Interface struct {
 	OwnerID        string
 	LocalIPs       []netip.Addr
 	IPv6s          []netip.Addr
+	IPv4Prefixes   []netip.Prefix
+	IPv6Prefixes   []netip.Prefix
 	PublicIPs      map[netip.Addr]netip.Addr // public address -> private address
 	LocalHostname  string
 	PublicHostname string

@@ -17,9 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addr is the address and port of the service.
-const Addr = "169.254.169.254:80"
-
 // Config holds the settings of a Server.
 type Config struct {
 	Network string
@@ -74,9 +71,9 @@ func New(cfg Config) *Server {
 type connKey struct{}
 
 // Listen returns the socket of a server. Call it inside the network's namespace.
-func Listen(ctx context.Context) (net.Listener, error) {
+func Listen(ctx context.Context, at netip.Addr) (net.Listener, error) {
 	var lc net.ListenConfig
-	return lc.Listen(ctx, "tcp4", Addr)
+	return lc.Listen(ctx, "tcp", netip.AddrPortFrom(at, 80).String())
 }
 
 // Serve handles requests until Close is called. The listener must limit the number of connections of each guest.
@@ -104,8 +101,12 @@ func setTTL(ctx context.Context, hops int) error {
 	if err != nil {
 		return err
 	}
+	level, option := unix.IPPROTO_IP, unix.IP_TTL
+	if at, ok := ctx.Value(http.LocalAddrContextKey).(*net.TCPAddr); ok && at.IP.To4() == nil {
+		level, option = unix.IPPROTO_IPV6, unix.IPV6_UNICAST_HOPS
+	}
 	var serr error
-	err = raw.Control(func(fd uintptr) { serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_TTL, hops) })
+	err = raw.Control(func(fd uintptr) { serr = unix.SetsockoptInt(int(fd), level, option, hops) })
 	return errors.Join(err, serr)
 }
 
@@ -136,7 +137,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.cfg.Log.Warn("metadata not found out", "network", s.cfg.Network, "interface", iface, "err", err)
 		refuse(w, http.StatusServiceUnavailable)
 		return
-	case inst.Disabled:
+	case inst.Disabled, remote.Addr().Unmap().Is6() && !inst.IPv6Enabled:
 		refuse(w, http.StatusForbidden)
 		return
 	case len(r.URL.Path) > maxPath:

@@ -167,6 +167,8 @@ func (i *Instance) interfaces(t tree, m string) {
 		t.putOptional(d+"owner-id", n.OwnerID)
 		t.putOptional(d+"local-ipv4s", addrs(n.LocalIPs))
 		t.putOptional(d+"ipv6s", addrs(n.IPv6s))
+		t.putOptional(d+"ipv4-prefix", prefixes(n.IPv4Prefixes))
+		t.putOptional(d+"ipv6-prefix", prefixes(n.IPv6Prefixes))
 		t.putOptional(d+"local-hostname", n.LocalHostname)
 		t.putOptional(d+"security-group-ids", strings.Join(n.GroupIDs, "\n"))
 		t.putOptional(d+"security-groups", strings.Join(n.GroupNames, "\n"))

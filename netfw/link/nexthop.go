@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // Routing rules lead from the mark of a packet to the routing table with the same number. The kernel tries rules one
@@ -47,7 +49,7 @@ func isNextHopMAC(mac net.HardwareAddr) bool { return bytes.HasPrefix(mac, []byt
 func markAddr(mark uint32, family int) netip.Addr {
 	var b []byte
 	if family == netlink.FAMILY_V6 {
-		b = linkLocalRouter.AsSlice()[:12]
+		b = constraint.LinkLocalRouter().AsSlice()[:12]
 	}
 	return fromIP(binary.BigEndian.AppendUint32(b, mark))
 }

@@ -27,10 +27,11 @@ type Prober struct{ conn *socket.Conn }
 // probeBuffer is the size of the receive buffer, which holds the replies of some thousand guests.
 const probeBuffer = 8 << 20
 
-// arpProtocol returns ETH_P_ARP in network byte order.
-func arpProtocol() uint16 {
-	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))
+func networkOrder(etherType uint16) uint16 {
+	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, etherType))
 }
+
+func arpProtocol() uint16 { return networkOrder(unix.ETH_P_ARP) }
 
 // NewProber opens a packet socket in the namespace, which needs CAP_NET_RAW. The caller closes the Prober.
 func (n *Namespace) NewProber() (*Prober, error) {

@@ -66,13 +66,13 @@ func routeVia(index int, to netip.Prefix, via netip.Addr) netlink.Route {
 }
 
 // neighbourOf returns the address of the neighbour entry for an address: the address itself, or for the key of a
-// delegated prefix a link-local address with the last 64 bits of the prefix.
+// delegated prefix a link-local address that ends with the prefix.
 func neighbourOf(a netip.Addr) netip.Addr {
 	if constraint.Block(a).IsSingleIP() {
 		return a
 	}
 	const end = constraint.DelegatedBits / 8
-	return fromIP(append(linkLocalRouter.AsSlice()[:8], a.AsSlice()[end-8:end]...))
+	return fromIP(append(linkLocalPeer.AsSlice()[:net.IPv6len-end], a.AsSlice()[:end]...))
 }
 
 // directRoute returns the route to an address or a delegated prefix behind a link.

@@ -9,14 +9,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // RouterMAC is the router's MAC address on every tap. It is the same on all hosts, so that a guest's ARP cache stays
 // valid if the guest moves.
 var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
-
-// linkLocalRouter is the router's IPv6 address on every tap.
-var linkLocalRouter = netip.MustParseAddr("fe80::1")
 
 // linkLocalPeer selects the neighbour entry of the other end of a tap or an uplink, which does not have that address.
 var linkLocalPeer = netip.MustParseAddr("fe80::2")
@@ -161,8 +160,11 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 	if slices.ContainsFunc(hosts, func(h Host) bool { return h.Addr.Is6() }) {
 		ensure = func(l netlink.Link, a netip.Addr) error { return n.ensureAddr(l, a, 64) }
 		neighbours = append(neighbours, Host{Addr: linkLocalPeer})
+		if len(guest) == len(RouterMAC) {
+			neighbours = append(neighbours, Host{Addr: constraint.LinkLocal(guest)})
+		}
 	}
-	if err := ensure(l, linkLocalRouter); err != nil {
+	if err := ensure(l, constraint.LinkLocalRouter()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if err := n.ensureNeighbors(l, guest, neighbours); err != nil {

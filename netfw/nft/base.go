@@ -80,9 +80,12 @@ func ifUnbound(text string, then expr.Any, m ...match) []rule {
 // slots is the largest number of groups that a tap has.
 func compileBase(f Firewall, slots int) desiredObjects {
 	u := desiredObjects{sets: sets(slots), chains: slices.Concat([]chain{regular(format)}, guardChains(f),
-		forwardChains(slots), senderChains(f, slots), gatewayChains(f), []chain{localChain(f)})}
+		forwardChains(slots), senderChains(f, slots), gatewayChains(f), []chain{localChain(f), routerICMPChain()})}
 	if f.EndpointPort != 0 {
 		u.chains = append(u.chains, endpointChains(f.EndpointPort)...)
+	}
+	if f.hasIPv6() {
+		u.chains = append(u.chains, onLinkChains()...)
 	}
 	if f.Overlay {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
@@ -101,11 +104,9 @@ func guardChains(f Firewall) []chain {
 	guard := []rule{
 		verdict("bound", route, fromBound(true)), drops("our own broadcast", looped()), accepts("loopback", iif("lo")),
 	}
-	if slices.ContainsFunc(f.Blocks, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
-		guard = append(guard, verdict("bound IPv6", route, fromBound(false)),
-			verdict("bound IPv6 prefix", route, ipv6(), lookUpSource(false, true, false)),
-			accepts("link-local ICMP", within(netip.MustParsePrefix("fe80::/10"), true), protocol(ICMPv6), validMAC),
-			accepts("unspecified ICMP", within(netip.MustParsePrefix("::/128"), true), protocol(ICMPv6), validMAC))
+	if f.hasIPv6() {
+		guard = append(append(guard, onLinkRules()...), verdict("bound IPv6", route, fromBound(false)),
+			verdict("bound IPv6 prefix", route, ipv6(), lookUpSource(false, true, false)))
 	} else {
 		// Each link-local source would get an entry in the table of IPv6 neighbours, which all namespaces share.
 		guard = append(guard, drops("IPv6 in a network without", ipv6()))
@@ -249,11 +250,10 @@ func localChain(f Firewall) chain {
 		accepts("DNS by TCP, bound", fromBound(true), inSet(resolvers, true, false), toPort(TCP, 53)),
 		accepts("NTP, bound", fromBound(true), within(netip.PrefixFrom(TimeAddr, 32), false), toPort(UDP, 123)),
 		accepts("replies, bound", fromBound(true), established()),
-		accepts("ping", ipv4(), icmp(ICMP, 8, Any)),
-		accepts("ping 6", ipv6(), icmp(ICMPv6, 128, Any)),
-		accepts("router solicitation", ipv6(), icmp(ICMPv6, 133, Any)),
-		accepts("neighbour solicitation", ipv6(), icmp(ICMPv6, 135, Any)),
-		accepts("neighbour advertisement", ipv6(), icmp(ICMPv6, 136, Any)))
+		accepts("ping", ipv4(), icmp(ICMP, 8, Any)))
+	if f.hasIPv6() {
+		local = append(local, localIPv6(f)...)
+	}
 	if f.Metadata {
 		local = append(local, accepts("metadata, bound", fromBound(true),
 			within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))

@@ -2,10 +2,13 @@ package nft
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // desiredObjects are the chains, sets and elements that one unit needs in the kernel. A unit is a part that changes by
@@ -195,6 +198,9 @@ func compileTap(t Tap, n numbers) desiredObjects {
 	put(inet, deniedOut, name, "")
 	if t.AnySource {
 		put(inet, anySource, name+mac, "")
+	}
+	if slices.ContainsFunc(t.Addrs, func(a Translation) bool { return a.IP.Is6() }) {
+		put(inet, bound6, name+mac+string(constraint.LinkLocal(t.MAC).AsSlice()), "")
 	}
 	// An ARP probe asks whether an address is free. Its sender address is zero.
 	put(arp, bound, name+mac+mac+"\x00\x00\x00\x00", "")

@@ -30,7 +30,7 @@ const (
 
 // Listen returns the socket of a server. Call it inside the network's namespace.
 func Listen(ctx context.Context, at netip.Addr) (net.PacketConn, error) {
-	return new(net.ListenConfig).ListenPacket(ctx, "udp4", netip.AddrPortFrom(at, Port).String())
+	return new(net.ListenConfig).ListenPacket(ctx, "udp", netip.AddrPortFrom(at, Port).String())
 }
 
 // Serve handles requests until the socket is closed. allow reports whether a guest may send another packet.

@@ -74,7 +74,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required",
 		HopLimit: i.Metadata.HopLimit, TagsEnabled: i.Metadata.Tags == "enabled", Role: src.role(ctx, i),
 		CanHibernate: i.CanHibernate, PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
-		TemporaryKeys: src.cfg.Keys.Of(i.ID),
+		TemporaryKeys: src.cfg.Keys.Of(i.ID), IPv6Enabled: i.Metadata.IPv6 == "enabled",
 	}
 	m.Volumes = make(map[string]string, len(i.Disks))
 	for n := range i.Disks {
@@ -110,7 +110,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 
 func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 	out := imds.Interface{ID: e.ID, MAC: e.MAC, OwnerID: e.Account, SubnetID: e.Subnet, VPCID: e.VPC,
-		GroupIDs:  e.Groups,
+		GroupIDs: e.Groups, IPv6s: e.IPv6,
 		PublicIPs: map[netip.Addr]netip.Addr{}}
 	if at := e.Attachment; at != nil {
 		out.DeviceIndex, out.NetworkCard = at.DeviceIndex, at.NetworkCard
@@ -125,15 +125,27 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 			out.PublicHostname = src.cfg.Network.PublicName(src.cfg.Network.VPC(e.VPC), ad.Public)
 		}
 	}
+	for _, p := range e.Prefixes {
+		if p.Addr().Is4() {
+			out.IPv4Prefixes = append(out.IPv4Prefixes, p)
+		} else {
+			out.IPv6Prefixes = append(out.IPv6Prefixes, p)
+		}
+	}
 	for _, id := range e.Groups {
 		if g := src.cfg.Network.Group(id); g != nil {
 			out.GroupNames = append(out.GroupNames, g.Name)
 		}
 	}
 	if s := src.cfg.Network.Subnet(e.Subnet); s != nil {
-		out.SubnetCIDR = s.CIDR
+		if out.SubnetCIDR = s.CIDR; s.IPv6 != nil {
+			out.SubnetIPv6 = []netip.Prefix{s.IPv6.CIDR}
+		}
 	}
 	if v := src.cfg.Network.VPC(e.VPC); v != nil {
+		for _, c := range v.IPv6 {
+			out.VPCIPv6 = append(out.VPCIPv6, c.CIDR)
+		}
 		for _, c := range v.CIDRs {
 			out.VPCCIDRs = append(out.VPCCIDRs, c.CIDR)
 		}
