@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
@@ -80,10 +79,15 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 		}
 		c.hosts, c.closed = slices.Clone(want.Hosts), slices.Clone(want.Closed)
 	}
-	err := c.public.Route(want.Public)
+	public, ipv6 := maps.Clone(withoutTaken(h, want.Public)), false
+	maps.DeleteFunc(public, func(a, _ netip.Addr) bool {
+		ipv6 = ipv6 || a.Is6()
+		return a.Is6() && !h.hasIPv6
+	})
+	err := errors.Join(h.prepare(ipv6), c.public.Route(public))
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.elsewhere = maps.Clone(want.Public)
+	h.elsewhere = public
 	return errors.Join(err, h.announce())
 }
 
@@ -101,7 +105,7 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 	h.mu.Lock()
 	h.mu.cluster, h.mu.prepared = rules, false
 	h.mu.Unlock()
-	if err := h.prepare(); err != nil {
+	if err := h.prepare(false); err != nil {
 		return err
 	}
 	if h.cluster.public == nil {
@@ -145,26 +149,8 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	h.underlay.Store(&u)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.announcer = link.NewAnnouncer(ctx, nic.Index, func(a netip.Addr, claimed time.Time) bool {
-		mayHaveMoved := *c.mayHaveMoved.Load()
-		return mayHaveMoved != nil && mayHaveMoved(a, claimed)
-	})
+	h.clusterCard = nic.Index
 	return nil
-}
-
-// announce makes a host of a cluster reply to ARP requests for the public addresses of its networks. The caller holds
-// h.allocate.
-func (h *Host) announce() error {
-	if h.announcer == nil {
-		return nil
-	}
-	public := make(map[netip.Addr]bool, len(h.routed))
-	for a := range h.routed {
-		if a.Is4() {
-			public[a] = true
-		}
-	}
-	return h.announcer.Hold(public)
 }
 
 func (c *cluster) closeTunnel() {
@@ -180,8 +166,5 @@ func (h *Host) closeCluster() error {
 	h.cluster.Lock()
 	defer h.cluster.Unlock()
 	h.cluster.closeTunnel()
-	if h.announcer == nil {
-		return nil
-	}
 	return h.announcer.Close()
 }

@@ -169,7 +169,7 @@ func (h *Host) hold(of holder, public map[netip.Addr]bool) error {
 // endPublicFlows deletes the host's tracked connections of some addresses. An address that has moved to another host
 // keeps those with this host and its guests.
 func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
-	subnets, err := link.Subnets()
+	subnets, err := link.Addresses()
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ type Config struct {
 	// Resolvers are asked for names outside the network. Nil means the resolvers in /etc/resolv.conf.
 	Resolvers []netip.AddrPort
 	// Pool lists the ranges that public addresses come from. Addresses in them that no interface has are unreachable
-	// from the host.
+	// from the host. A range in a subnet of the host puts guests on that LAN: see LANs.
 	Pool []netip.Prefix
 	// Masquerade replaces public addresses with the host's own address in packets that leave the host. Set it unless
 	// the public addresses are routed to this host.

@@ -67,7 +67,7 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	if err := want.check(); err != nil {
 		return errors.Join(err, h.disconnect(&want))
 	}
-	if err := h.prepare(); err != nil {
+	if err := h.prepare(want.hasIPv6()); err != nil {
 		return errors.Join(err, h.disconnect(&want))
 	}
 	n, err := h.lockNetwork(want.ID)
@@ -76,6 +76,9 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	}
 	defer n.mu.Unlock()
 	invalid := want.dropInvalid()
+	if !h.hasIPv6 {
+		want.dropIPv6()
+	}
 	want.dropUnrouted()
 	return errors.Join(invalid, n.apply(&want))
 }
@@ -313,6 +316,7 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 			}
 		}
 	}
+	seen = withoutTaken(n.host, seen)
 	if n.public != nil && len(n.public) == len(seen) &&
 		!slices.ContainsFunc(n.public, func(a netip.Addr) bool { return !seen[a] || !n.host.routedTo(a, n.id) }) {
 		return nil

@@ -42,6 +42,7 @@ type Host struct {
 		sync.Mutex
 		closed   bool
 		prepared bool         // the host's own namespace is configured
+		ipv6     bool         // a network has needed the host to forward IPv6
 		cluster  *nft.Cluster // nil on a single host
 		networks map[string]*network
 	}
@@ -64,8 +65,11 @@ type Host struct {
 	inherited map[netip.Addr]string
 	// strayFlows says that the host may track connections of free addresses, after a crash or an error.
 	strayFlows atomic.Bool
-	// announcer is nil on a single host. It is set with both allocate and cluster locked.
-	announcer *link.Announcer
+	hasIPv6    bool                          // false if the kernel lacks IPv6
+	topology   atomic.Pointer[link.Topology] // empty until the host is prepared
+	announcer  *link.Announcer
+	// clusterCard is the index of the link with the cluster address, or 0 on a single host. allocate guards it.
+	clusterCard int
 }
 
 // Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a
@@ -106,6 +110,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
 	h.mu.networks, h.routed = map[string]*network{}, map[netip.Addr]string{}
 	h.holders = map[netip.Addr]holder{}
+	h.hasIPv6, h.announcer = link.HasIPv6(), link.NewAnnouncer(ctx, h.mayHaveMoved)
+	h.topology.Store(new(link.Topology))
 	h.strayFlows.Store(true)
 	h.watchers.Go(func() { h.watch(h.countAccounts) })
 	h.watchers.Go(func() { h.watch(h.countInstances) })

@@ -13,10 +13,15 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// prepare configures the host's own namespace, unless that is done already.
-func (h *Host) prepare() error {
+// prepare configures the host's own namespace, unless that is done already. ipv6 says that guests have IPv6.
+func (h *Host) prepare(ipv6 bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if ipv6 && !h.mu.ipv6 && !h.cfg.Isolated {
+		if h.mu.ipv6, h.mu.prepared = true, false; !h.hasIPv6 {
+			h.log.Warn("guests on this host get only IPv4, because its kernel lacks IPv6; boot without ipv6.disable=1")
+		}
+	}
 	if h.mu.prepared {
 		return nil
 	}
@@ -30,8 +35,14 @@ func (h *Host) prepare() error {
 // ensureOutside puts the host's table in force, and then lets the cards forward by which packets for guests arrive. The
 // caller holds h.mu.
 func (h *Host) ensureOutside() error {
-	cards, err := h.cards()
+	topology, err := h.followTopology()
 	if err != nil {
+		return err
+	}
+	lans := h.cfg.LANs(topology)
+	cards, cardsErr := h.cards(lans)
+	ipv6, err := link.ReadIPv6Forwarding()
+	if err := errors.Join(cardsErr, err); err != nil {
 		return err
 	}
 	o := nft.Outside{
@@ -40,6 +51,18 @@ func (h *Host) ensureOutside() error {
 	}
 	for _, c := range cards {
 		o.Cards = append(o.Cards, nft.Card{Name: c.Name, Bridge: c.Bridge})
+	}
+	for _, s := range lans {
+		o.LANs = append(o.LANs, nft.LAN{Card: s.Card, Subnet: s.Prefix})
+	}
+	// The rules on a router and those for borrowed forwarding do not wait for a network, so a restart keeps them.
+	if h.hasIPv6 && (h.mu.ipv6 || !ipv6.Off) {
+		o.IPv6 = &nft.OutsideIPv6{OnlyGuests: ipv6.Off || ipv6.Borrowed, Routers: ipv6.Forced, Bridges: ipv6.Bridges}
+		for _, s := range topology.Subnets {
+			if s.Addr().Is6() {
+				o.IPv6.Subnets = append(o.IPv6.Subnets, s.Prefix)
+			}
+		}
 	}
 	err = h.outside.ApplyOutside(o)
 	if errors.Is(err, unix.ENOENT) { // the kernel returns this if it lacks the module for an expression
@@ -57,18 +80,24 @@ func (h *Host) ensureOutside() error {
 		}
 		h.log.Info("a card of the host now forwards packets, only to guests", "card", c.Name)
 	}
+	if h.mu.ipv6 && ipv6.Off {
+		if err := link.BorrowIPv6Forwarding(); err != nil {
+			return err
+		}
+		h.log.Info("the host now forwards IPv6, only for guests")
+	}
 	return beginCensus(&h.census, nil, "account")
 }
 
 // cards returns the cards that forward for guests only. The caller holds h.mu.
-func (h *Host) cards() ([]link.Card, error) {
+func (h *Host) cards(lans []link.Subnet) ([]link.Card, error) {
 	switch c := h.mu.cluster; {
 	case h.cfg.Isolated:
 		return nil, nil
 	case c != nil: // the links on which public addresses are announced
-		return link.Cards(append(slices.Clone(h.cfg.Pool), netip.PrefixFrom(c.Self, 32)))
+		return link.Cards(append(slices.Clone(h.cfg.Pool), netip.PrefixFrom(c.Self, 32)), lans)
 	}
-	return link.Cards(nil)
+	return link.Cards(nil, lans)
 }
 
 // poolMetric returns the metric of the pool's routes. It is higher than usual metrics, so that a route of the
@@ -81,9 +110,10 @@ func (h *Host) poolMetric() int {
 // ownPool returns the ranges of the pool, except those that overlap a subnet of the host. Packets for those stay on
 // their link, where other machines may have addresses of the range.
 func (h *Host) ownPool() (blocks []netip.Prefix, _ error) {
-	subnets, err := link.Subnets()
+	subnets, err := link.Addresses()
 	for _, p := range h.cfg.Pool {
-		if p.Addr().Is4() && !slices.ContainsFunc(subnets, func(s link.Subnet) bool { return s.Overlaps(p) }) {
+		if (p.Addr().Is4() || h.hasIPv6) &&
+			!slices.ContainsFunc(subnets, func(s link.Address) bool { return s.Overlaps(p) }) {
 			blocks = append(blocks, p.Masked())
 		}
 	}

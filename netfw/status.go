@@ -176,7 +176,7 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 		case "table":
 			h.mu.Lock()
 			if len(h.mu.networks) == 0 && h.mu.cluster == nil {
-				h.mu.prepared = false
+				h.mu.prepared, h.mu.ipv6 = false, false
 				if err = link.ReturnForwarding(); err == nil { // the table restricts the forwarding
 					err = h.outside.Remove()
 				}
@@ -191,5 +191,5 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 		}
 		removed = append(removed, l)
 	}
-	return removed, errors.Join(append(errs, h.endStrayFlows())...)
+	return removed, errors.Join(append(errs, h.endStrayFlows(), h.announceAgain())...)
 }

@@ -93,9 +93,7 @@ func TestHostIsClosed(t *testing.T) {
 		i.Addresses = append(i.Addresses, routed("fd00::a"))
 	})
 	addAddr(t, named.ns, "eth0", "fd00::a/64")
-	eth, err := named.ns.Handle.LinkByName("eth0")
-	testutil.Must(t, err)
-	testutil.Must(t, named.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: net.ParseIP("fe80::1")}))
+	named.awaitRouter(true)
 
 	for _, g := range []*guest{named, shared} {
 		for _, addr := range []string{hostAddr + ":7010", hostAddr + ":7011", outsideAddr + ":8000"} {

@@ -87,6 +87,28 @@ func (n *Network) dropInvalid() error {
 	return errors.Join(errs...)
 }
 
+// dropIPv6 removes the IPv6 blocks and addresses from n. It does not write to the caller's slices.
+func (n *Network) dropIPv6() {
+	only4 := func(all []Address) []Address {
+		return slices.DeleteFunc(slices.Clone(all), func(a Address) bool { return a.IP.Is6() })
+	}
+	remote := func(r *Remote) { r.Addresses = only4(r.Addresses) }
+	n.CIDRs = slices.DeleteFunc(slices.Clone(n.CIDRs), func(p netip.Prefix) bool { return p.Addr().Is6() })
+	n.Subnets = edited(n.Subnets, func(s *Subnet) { s.IPv6 = netip.Prefix{} })
+	n.Interfaces = edited(n.Interfaces, func(i *Interface) { i.Addresses = only4(i.Addresses) })
+	n.Remote = edited(n.Remote, remote)
+	n.Peerings = edited(n.Peerings, func(p *Peering) { p.Interfaces = edited(p.Interfaces, remote) })
+}
+
+// edited returns a copy of a slice, after it has called edit with each element of the copy.
+func edited[T any](all []T, edit func(*T)) []T {
+	all = slices.Clone(all)
+	for k := range all {
+		edit(&all[k])
+	}
+	return all
+}
+
 func (n *Network) contains(a netip.Addr) bool {
 	return slices.ContainsFunc(n.CIDRs, func(p netip.Prefix) bool { return p.Contains(a) })
 }

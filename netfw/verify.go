@@ -38,7 +38,7 @@ func (h *Host) Verify(ctx context.Context) (Findings, error) {
 	if h.done.Err() != nil {
 		return f, ErrClosed
 	}
-	errs := []error{h.verifyOutside(&f), h.ensurePool()}
+	errs := []error{h.verifyOutside(&f), h.ensurePool(), h.announceAgain()}
 	outside, err := link.TakeInventory(nil)
 	if err != nil {
 		return f, errors.Join(append(errs, err)...)

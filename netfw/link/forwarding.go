@@ -34,9 +34,11 @@ const borrowed = "2"
 
 func forwardingPath(card string) string { return "ipv4/conf/" + card + "/forwarding" }
 
-// forwarding returns the setting of a card, or an empty string if the card has none.
-func forwarding(card string) (string, error) {
-	value, err := os.ReadFile("/proc/sys/net/" + forwardingPath(card))
+const settingsDir = "/proc/sys/net/"
+
+// setting returns the value of a Sysctl, or an empty string if there is none.
+func setting(path string) (string, error) {
+	value, err := os.ReadFile(settingsDir + path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -51,25 +53,28 @@ type Card struct {
 }
 
 // Cards returns the cards whose forwarding is borrowed, and those that do not forward and have to. These are the cards
-// with a default route, and those in a subnet that overlaps one of the given blocks.
-func Cards(blocks []netip.Prefix) ([]Card, error) {
+// with a default route, those of lans, and those in a subnet that overlaps one of the given blocks.
+func Cards(blocks []netip.Prefix, lans []Subnet) ([]Card, error) {
 	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
 	if err != nil {
 		return nil, fmt.Errorf("default routes: %w", err)
 	}
 	needed := map[int]bool{}
+	for _, s := range lans {
+		needed[s.Index] = true
+	}
 	for _, r := range routes {
 		needed[r.LinkIndex] = true
 		for _, hop := range r.MultiPath {
 			needed[hop.LinkIndex] = true
 		}
 	}
-	subnets, err := Subnets()
+	subnets, err := Addresses()
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range subnets {
-		needed[s.Index] = needed[s.Index] || slices.ContainsFunc(blocks, s.Overlaps)
+		needed[s.Index] = needed[s.Index] || s.Addr().Is4() && slices.ContainsFunc(blocks, s.Overlaps)
 	}
 	links, err := Links(nil)
 	if err != nil {
@@ -81,7 +86,7 @@ func Cards(blocks []netip.Prefix) ([]Card, error) {
 		if a.Group == UplinkGroup || a.Name == "lo" {
 			continue
 		}
-		value, err := forwarding(a.Name)
+		value, err := setting(forwardingPath(a.Name))
 		if err != nil {
 			return nil, err
 		}
@@ -101,36 +106,20 @@ func ReturnForwarding() error {
 	if err != nil || slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Group == UplinkGroup }) {
 		return err
 	}
-	cards, err := Cards(nil)
+	cards, err := Cards(nil, nil)
+	if value, _ := setting(ipv6Forwarding); value == borrowed {
+		err = errors.Join(err, setIPv6Forwarding("0"))
+	}
 	for _, c := range cards {
 		err = errors.Join(err, set([]Sysctl{{forwardingPath(c.Name), "0"}}))
 	}
 	return err
 }
 
-// Subnet is an IPv4 address of the host, with the length of its subnet and the index of its link.
-type Subnet struct {
-	netip.Prefix
-	Index int
-}
-
-// Subnets returns the IPv4 addresses of the host.
-func Subnets() ([]Subnet, error) {
-	addrs, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
-	if err != nil {
-		return nil, fmt.Errorf("addresses of the host: %w", err)
-	}
-	all := make([]Subnet, len(addrs))
-	for k, a := range addrs {
-		all[k] = Subnet{fromIPNet(a.IPNet), a.LinkIndex}
-	}
-	return all, nil
-}
-
 // EnsureUnreachable makes the given blocks, and no others, those with an unreachable route of a metric in the host's
 // namespace. It returns the blocks whose routes were missing.
 func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix, err error) {
-	have, err := netlink.RouteListFiltered(netlink.FAMILY_V4,
+	have, err := netlink.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{Protocol: protocol, Type: unix.RTN_UNREACHABLE},
 		netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TYPE)
 	if err != nil {
@@ -150,7 +139,7 @@ func EnsureUnreachable(blocks []netip.Prefix, metric int) (added []netip.Prefix,
 	}
 	for _, b := range added {
 		dst := bits(b.Addr())
-		dst.Mask = prefixMask(b.Bits(), 32)
+		dst.Mask = prefixMask(b.Bits(), b.Addr().BitLen())
 		r := &netlink.Route{Dst: dst, Type: unix.RTN_UNREACHABLE, Protocol: protocol, Priority: metric}
 		if err := netlink.RouteReplace(r); err != nil {
 			return nil, fmt.Errorf("unreachable route to %s: %w", b, err)

@@ -273,7 +273,7 @@ type Sysctl struct{ Path, Value string }
 // set writes the settings that differ, in the namespace of the calling thread.
 func set(settings []Sysctl) error {
 	for _, s := range settings {
-		file := filepath.Join("/proc/sys/net", s.Path)
+		file := filepath.Join(settingsDir, s.Path)
 		have, err := os.ReadFile(file)
 		if err == nil && strings.TrimSpace(string(have)) == s.Value {
 			continue

@@ -245,7 +245,7 @@ func (o *Overlay) forwarding(host netip.Addr) *netlink.Neigh {
 
 // InterfaceWith returns the interface of the host that has an address.
 func InterfaceWith(a netip.Addr) (*net.Interface, error) {
-	addrs, err := Subnets()
+	addrs, err := Addresses()
 	if err != nil {
 		return nil, err
 	}

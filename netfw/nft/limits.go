@@ -20,9 +20,11 @@ const (
 const serviceRate = 2048
 
 // tooFast returns a rule that drops the packets of an interface beyond serviceRate.
-func tooFast(what string, m ...match) rule {
+func tooFast(what string, m ...match) rule { return beyondRate(what, serviceRate, m...) }
+
+func beyondRate(what string, rate uint32, m ...match) rule {
 	limit := &expr.Limit{
-		Type: expr.LimitTypePkts, Rate: serviceRate, Burst: serviceRate, Unit: expr.LimitTimeSecond, Over: true,
+		Type: expr.LimitTypePkts, Rate: uint64(rate), Burst: rate, Unit: expr.LimitTimeSecond, Over: true,
 	}
 	return drops(what+" beyond the rate in @"+rates, append(m, match{loadMeta(expr.MetaKeyIIFNAME), &expr.Dynset{
 		SrcRegKey: reg, SetName: rates, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: time.Minute,

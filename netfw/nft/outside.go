@@ -20,8 +20,11 @@ type Outside struct {
 	Cards       []Card
 	UplinkGroup uint32
 	// Masquerade replaces the source address of packets from an uplink with the host's address, unless they leave by
-	// another uplink.
+	// another uplink, or by one of LANs with an address of that LAN. Unique local IPv6 addresses are always replaced.
 	Masquerade bool
+	LANs       []LAN
+	// IPv6 is nil unless the host forwards IPv6 for guests.
+	IPv6 *OutsideIPv6
 	// Services lists the ports of the host that packets from the uplinks may reach.
 	Services []Service
 	// Cluster is nil on a single host.
@@ -34,6 +37,12 @@ type Card struct {
 	// Bridge says that packets may leave by the same interface. With br_netfilter, the frames between the ports of a
 	// bridge pass the forward hook in that way.
 	Bridge bool
+}
+
+// LAN is a subnet of the host that has public addresses.
+type LAN struct {
+	Card   string
+	Subnet netip.Prefix
 }
 
 // Service is a port of the host.
@@ -101,7 +110,9 @@ func compileOutside(o Outside) desiredObjects {
 		chain{object{inet, "forward"}, &hook{
 			nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyAccept,
 		}, throughHost(o)})
-	if !o.Masquerade {
+	if o.IPv6 != nil {
+		o.compileIPv6(&u)
+	} else if !o.Masquerade {
 		return u
 	}
 	marked := match{
@@ -111,12 +122,18 @@ func compileOutside(o Outside) desiredObjects {
 		},
 		differs(make([]byte, 4)),
 	}
+	leave, text := []rule{o.toUplinks()}, "masquerade, with random ports"
+	for _, l := range o.LANs {
+		leave = append(leave, accepts("from "+l.Subnet.String()+" to "+l.Card, oif(l.Card), within(l.Subnet, true)))
+	}
+	if !o.Masquerade {
+		marked, text = join(marked, within(netip.MustParsePrefix("fc00::/7"), true)), "unique local: "+text
+	}
 	// The kernel tries only 128 neighbouring ports for a connection whose own port is taken. If guests kept their ports
 	// where possible, the taken ports would form runs that are longer than that.
 	u.chains = append(u.chains, chain{object{inet, "leave"}, &hook{
 		nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept,
-	}, []rule{o.toUplinks(),
-		{text: "masquerade, with random ports", exprs: join(marked, one(&expr.Masq{FullyRandom: true}))}}})
+	}, append(leave, verdict(text, &expr.Masq{FullyRandom: true}, marked))})
 	return u
 }
 
@@ -127,13 +144,16 @@ func (o Outside) toUplinks() rule {
 // throughHost returns the rules for the packets that the host forwards.
 func throughHost(o Outside) []rule {
 	rules := []rule{overLimit(expr.MetaKeyOIFNAME), o.toUplinks()}
-	if o.Masquerade {
+	if o.Masquerade || o.IPv6 != nil {
 		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
 			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),
 			&expr.Bitwise{
 				SourceRegister: reg, DestRegister: reg, Len: 4, Mask: native32(^uint32(masqueradeMark)),
 				Xor: native32(masqueradeMark),
 			}, storeMark())})
+	}
+	if o.IPv6 != nil {
+		rules = append(rules, verdict("IPv6", jump("forward6"), ipv6()))
 	}
 	for _, c := range o.Cards {
 		if c.Bridge {
