@@ -68,7 +68,7 @@ func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	return err
 }
 
-// furtherAddresses returns the IPv4 addresses of a node besides that of the cluster.
+// furtherAddresses returns the addresses of a node besides that of the cluster.
 func furtherAddresses(cfg *Config) (all []string) {
 	self := net.ParseIP(cfg.Address())
 	if !self.IsGlobalUnicast() {

@@ -161,7 +161,8 @@ func (tx *Tx) releasePublic(a netip.Addr) {
 func (tx *Tx) takePublic(holder string, blocks []netip.Prefix) (netip.Addr, error) {
 	st := tx.state()
 	unavailable := func(a netip.Addr) bool {
-		return constraint.PublicAddress(a, blocks) != nil || peek(tx, st.public, a.String()) != nil
+		return constraint.PublicAddress(a, blocks) != nil || peek(tx, st.public, a.String()) != nil ||
+			tx.s.Excluded.has(a)
 	}
 	for _, p := range tx.s.conf.PublicPool {
 		if a, ok := tx.s.public.pick(p, 1, 1, unavailable); ok {

@@ -96,7 +96,9 @@ func (tx *Tx) addIPv6Block(vpc *VPC) (*VPC, error) {
 		return nil, exceeded("CidrLimitExceeded", "This network '%s' has met its maximum number of allowed CIDRs: %d",
 			vpc.ID, tx.s.limit.CIDRsPerVPC)
 	}
-	block, ok := pickBlock(pool, vpcIPv6Bits, func(p netip.Prefix) bool { return st.ipv6Blocks.get(p.String()) == nil })
+	block, ok := pickBlock(pool, vpcIPv6Bits, func(p netip.Prefix) bool {
+		return st.ipv6Blocks.get(p.String()) == nil && !tx.s.Excluded.has(p.Addr())
+	})
 	if !ok {
 		return nil, errs.New(errs.Unavailable, NoPublicAddress, "The pool of IPv6 addresses has no free block.")
 	}

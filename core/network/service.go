@@ -107,6 +107,8 @@ const maxZones = 16
 
 // Service manages the networks of the cloud. It is safe for concurrent use. Close it before its store.
 type Service struct {
+	Excluded Exclusions
+
 	NAT          NATService
 	Peerings     PeeringService
 	PrefixLists  PrefixListService

@@ -33,6 +33,9 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 		all = append(all, finding{"network", problem, err.Error(),
 			`Run "modprobe tun". Give a container the device /dev/net/tun.`})
 	}
+	if cfg.Hypervisor == "libvirt" {
+		all = append(all, checkAddresses(cfg)...)
+	}
 	for n := range all {
 		if all[n].Result == problem && cfg.Hypervisor != "libvirt" {
 			all[n].Result = warning

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
 func TestDoctorJudgesDisks(t *testing.T) {
@@ -42,5 +45,17 @@ func TestDoctorFindsAFirewallThatDropsForwardedPackets(t *testing.T) {
 	f := judgeFirewall(strings.Replace(chains, "POLICY", "drop", 1), "xy")
 	if f.Result != warning || !strings.Contains(f.What, `"ip filter"`) || !strings.Contains(f.Fix, "xyu+") {
 		t.Errorf("with the policy drop: %+v, want a warning that names the table and the uplinks", f)
+	}
+}
+
+func TestDoctorSaysWhoReachesPublicAddresses(t *testing.T) {
+	host := &link.Topology{Routers: []netip.Addr{netip.MustParseAddr("192.168.1.1")},
+		Subnets: []link.Subnet{{Prefix: netip.MustParsePrefix("192.168.1.0/24"), Card: "eth1"}}}
+	for pool, want := range map[string]string{
+		"192.168.1.0/27": "include 192.168.1.1", "192.168.1.192/27": "of eth1", "100.65.0.0/16": "on no LAN",
+	} {
+		if f := judgePool(config.Config{PublicAddresses: []string{pool}}, host); !strings.Contains(f.What, want) {
+			t.Errorf("the pool %s: %+v, want %q", pool, f, want)
+		}
 	}
 }

@@ -170,7 +170,7 @@ func (s *Server) open(ctx context.Context) error {
 		s.openGuestEndpoint, s.openDNS, s.openStore, s.resumeNode, s.openIndex,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
-		s.activateNode, s.addSimulatedImage,
+		s.followMachines, s.activateNode, s.addSimulatedImage,
 	); err != nil {
 		return err
 	}

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+// followMachines keeps the addresses of this node, of its routers and of all hosts from being given to tenants.
+func (s *Server) followMachines(ctx context.Context) error {
+	_ = s.excludeMachines(ctx) // before the first request; the controller reports an error that lasts
+	s.background("addresses of machines", controller.New(controller.Config[controller.Singleton]{
+		Name: "machine-addresses", Logger: s.log, Metrics: &s.controllers,
+		Sources:   []controller.Source[controller.Singleton]{controller.Every(10 * time.Second)},
+		Reconcile: controller.Job(s.excludeMachines),
+	}).Run)
+	return nil
+}
+
+func (s *Server) excludeMachines(ctx context.Context) error {
+	hosts, err := s.compute.Hosting.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	var taken []netip.Addr
+	if t, err := link.ReadTopology(); err == nil {
+		taken = t.Taken()
+	} else if s.RunsVMs() { // any other server may be in a sandbox without netlink
+		return err
+	}
+	for _, h := range hosts {
+		for _, text := range append([]string{h.Address}, h.OtherAddresses...) {
+			if a, err := netip.ParseAddr(text); err == nil && !h.Removed {
+				taken = append(taken, a)
+			}
+		}
+	}
+	s.networks.Excluded.Set(taken)
+	return nil
+}

@@ -1,0 +1,26 @@
+package network
+
+import (
+	"net/netip"
+	"sync/atomic"
+)
+
+// Exclusions holds the addresses that machines of the operator have. Neither such an IPv4 address nor an IPv6 block
+// with such an address is given out. It is safe for concurrent use.
+type Exclusions struct {
+	first atomic.Pointer[map[netip.Addr]bool] // IPv4 addresses, and the first addresses of IPv6 blocks
+}
+
+// Set replaces the addresses. What was given out before stays with its owner.
+func (x *Exclusions) Set(addresses []netip.Addr) {
+	first := make(map[netip.Addr]bool, len(addresses))
+	for _, a := range addresses {
+		first[netip.PrefixFrom(a, min(a.BitLen(), vpcIPv6Bits)).Masked().Addr()] = true
+	}
+	x.first.Store(&first)
+}
+
+func (x *Exclusions) has(first netip.Addr) bool {
+	all := x.first.Load()
+	return all != nil && (*all)[first]
+}
