@@ -87,7 +87,8 @@ func startWithDebian(
 	return s, strings.TrimSpace(out), aws
 }
 
-// TestUnmodifiedCloudInitConfiguresDebian shows that the Ec2 datasource of an unmodified cloud-init works.
+// TestUnmodifiedCloudInitConfiguresDebian shows that the Ec2 datasource of an unmodified cloud-init works, with
+// IPv6 and DHCP options.
 func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 	_, ami, cli := startWithDebian(t, debianDisk(t, "debian", packages))
 	aws := func(args ...string) string { return cli("ec2", args...) }
@@ -96,9 +97,11 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 	if err := os.WriteFile(userData, []byte(script), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	subnet, ipv6 := dualStackSubnet(aws)
 	begin := time.Now()
 	id := aws("run-instances", "--image-id", ami, "--instance-type", "t3.micro", "--key-name", "theirs", "--user-data",
-		"file://"+userData,
+		"file://"+userData, "--metadata-options", "HttpProtocolIpv6=enabled", "--network-interfaces",
+		"DeviceIndex=0,Ipv4PrefixCount=1,Ipv6PrefixCount=1,SubnetId="+subnet+",Ipv6Addresses=[{Ipv6Address="+ipv6+"}]",
 		"--query", "Instances[0].InstanceId")
 	defer func() {
 		aws("terminate-instances", "--instance-ids", id)
@@ -128,6 +131,10 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 		"RESULT address=" + ip,
 		"RESULT keys=1 theirs",
 		"RESULT errors=0",
+		"inet6 " + ipv6 + "/128", "default via fe80::1", "RESULT ipv6s=" + ipv6, "::/80;", "/28;", "::/64;", "::/56;",
+		"search a.example. b.example.", "option domain-name-servers 172.31.0.2,192.0.2.53;",
+		"option ntp-servers 192.0.2.123;", "option netbios-name-servers 192.0.2.137;", "preferred-life 1000;",
+		"option netbios-node-type 2;",
 		"Datasource DataSourceEc2Local.",
 	} {
 		if !strings.Contains(console, want) {
@@ -139,8 +146,23 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 	}
 }
 
+// dualStackSubnet gives the default VPC all DHCP options and a subnet with IPv6. It returns the id of the subnet and a
+// free IPv6 address.
+func dualStackSubnet(aws func(...string) string) (id, address string) {
+	vpc := aws("describe-vpcs", "--query", "Vpcs[0].VpcId")
+	options := aws("create-dhcp-options", "--query", "DhcpOptions.DhcpOptionsId", "--dhcp-configurations",
+		"Key=domain-name,Values=a.example b.example", "Key=domain-name-servers,Values=AmazonProvidedDNS,192.0.2.53",
+		"Key=ntp-servers,Values=192.0.2.123", "Key=netbios-name-servers,Values=192.0.2.137",
+		"Key=netbios-node-type,Values=2", "Key=ipv6-address-preferred-lease-time,Values=1000")
+	aws("associate-dhcp-options", "--vpc-id", vpc, "--dhcp-options-id", options)
+	base := strings.TrimSuffix(aws("associate-vpc-cidr-block", "--vpc-id", vpc, "--amazon-provided-ipv6-cidr-block",
+		"--query", "Ipv6CidrBlockAssociation.Ipv6CidrBlock"), "/56")
+	return aws("create-subnet", "--vpc-id", vpc, "--cidr-block", "172.31.250.0/24", "--ipv6-cidr-block", base+"/64",
+		"--query", "Subnet.SubnetId"), base + "a"
+}
+
 // script is the user data. It prints what cloud-init knows to the console.
-const script = `#!/bin/sh
+const script = `#!/bin/bash
 {
 	echo "RESULT cloud=$(cat /run/cloud-init/cloud-id)"
 	echo "RESULT datasource=$(cut -d: -f1 /var/lib/cloud/instance/datasource)"
@@ -151,6 +173,11 @@ const script = `#!/bin/sh
 	# This small guest has no package locales, for which cloud-init's module of the name looks.
 	echo "RESULT errors=$(grep -e WARNING -e ERROR /var/log/cloud-init.log | grep -v -c locale)"
 	grep -e WARNING -e ERROR /var/log/cloud-init.log
+	{ ip -6 addr; ip -6 route; } | cat - /etc/resolv.conf /var/lib/dhcp/*.leases
+	for key in ipv6s ipv{4,6}-prefix {subnet,vpc}-ipv6-cidr-blocks; do
+		path=/latest/meta-data/network/interfaces/macs/$(</sys/class/net/eth0/address)/$key
+		{ printf "GET $path HTTP/1.0\r\n\r\n" >&3; echo "RESULT $key=$(tail -n 1 <&3);"; } 3<>/dev/tcp/fd00:ec2::254/80
+	done
 	echo "RESULT end"
 } >/dev/console 2>&1
 `

@@ -3,6 +3,7 @@
 package hosts_test
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"net"
@@ -22,6 +23,7 @@ import (
 type guest struct {
 	region                    *region
 	id, private, public, zone string
+	jump                      *ssh.Client // leads to the private address; nil for the public one
 }
 
 func (r *region) allowSSH(t testing.TB) {
@@ -111,8 +113,14 @@ func stateReason(i types.Instance) string {
 func (g *guest) dial(t testing.TB) (client *ssh.Client) {
 	t.Helper()
 	g.await(t, types.InstanceStateNameRunning)
+	dial, address := new(net.Dialer).DialContext, g.public
+	if g.jump != nil {
+		dial, address = g.jump.DialContext, g.private
+	}
 	eventually(t, "ssh to "+g.id, func() error {
-		c, err := net.DialTimeout("tcp", net.JoinHostPort(g.public, "22"), 2*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		defer cancel()
+		c, err := dial(ctx, "tcp", net.JoinHostPort(address, "22"))
 		if err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ func (r *region) clean(t testing.TB) {
 		h.awaitEmpty(t)
 		eventually(t, "ways to other hosts left on "+h.name, func() error {
 			if left := h.run(t, "sh", "-c",
-				"(ip route; ip neigh show nud permanent; bridge fdb) | grep auuhosts; true"); left != "" {
+				"(ip route; ip -6 route show proto 174; ip neigh show nud permanent; bridge fdb) | grep auuhosts; true"); left != "" {
 				return errors.New(left)
 			}
 			return nil
@@ -81,6 +81,7 @@ func (h *host) awaitEmpty(t testing.TB) {
 		if left := h.run(t, "sh", "-c",
 			`virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
 			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 type unicast | grep -v auuhosts
+			ip -6 route show proto 174 type unicast | grep -v auuhosts; ip neigh show proxy
 			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
 			find /etc/libvirt /var/lib/libvirt/qemu/nvram /run/libvirt -name 'i-*' -o -name '*-i-*' 2>/dev/null
 			for p in $(pgrep --ns $$ --nslist uts); do ls -l /proc/$p/fd; done 2>/dev/null | grep -E '/(i|vol)-'

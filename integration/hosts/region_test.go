@@ -63,6 +63,11 @@ func runInside(bin string) error {
 	if err != nil {
 		return err
 	}
+	if testutil.Long {
+		if out, err := exec.Command("sh", "nat-tools.sh", tiny).CombinedOutput(); err != nil {
+			fmt.Printf("the test of a NAT instance will fail: nat-tools.sh: %v: %s\n", err, out)
+		}
+	}
 	// The shell stays as the first process, which collects orphans.
 	cmd := exec.Command("unshare",
 		append([]string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", fmt.Sprintf(`ip link set lo up
@@ -222,7 +227,9 @@ func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
 	h.makeDisk(t)
 	h.powerOn(t)
 	h.syncDisk(t)
-	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool}, args...)
+	if args = append([]string{"--hypervisor", hypervisor}, args...); !slices.Contains(args, "--public-addresses") {
+		args = append(args, "--public-addresses", publicPool)
+	}
 	var err error
 	h.Server, err = harness.New(harness.Options{
 		Dir: h.dir, IP: h.ip, StartWait: *waitTimeout, Launcher: h.command().Args, Args: args,
