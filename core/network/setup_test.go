@@ -38,6 +38,7 @@ func config(st kv.Store) Config {
 		Store: st, Region: "us-east-1", Limits: DefaultLimits(),
 		Zones:      []Zone{{"us-east-1a", "use1-az1"}, {"us-east-1b", "use1-az2"}},
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/24")},
+		IPv6Pool:   netip.MustParsePrefix("fd00:1::/40"),
 	}
 }
 
@@ -138,7 +139,7 @@ func audit(t testing.TB, s *Service) {
 		}
 	}
 	for what, rows := range map[string]*table[holderRecord]{
-		"private": st.private, "public": st.public, "name": st.names, "rule": st.rules,
+		"private": st.private, "public": st.public, "name": st.names, "rule": st.rules, "block": st.ipv6Blocks,
 	} {
 		have := map[string]string{}
 		for id, r := range rows.rows {
@@ -159,7 +160,7 @@ func audit(t testing.TB, s *Service) {
 
 // recount counts users and quotas, and lists the holders of names and addresses.
 func recount(t testing.TB, st *state, want map[string]int64) map[string]map[string]string {
-	h := map[string]map[string]string{"private": {}, "public": {}, "name": {}, "rule": {}}
+	h := map[string]map[string]string{"private": {}, "public": {}, "name": {}, "rule": {}, "block": {}}
 	claim := func(what, key, id string) {
 		if other, taken := h[what][key]; taken {
 			t.Errorf("%s %s belongs to %s and to %s", what, key, other, id)
@@ -195,7 +196,7 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 		}
 		for _, rule := range r.v.Rules {
 			claim("rule", rule.ID, id)
-			if rule.Group == "" || rule.Group == id {
+			if rule.Group == "" || rule.Group == id || rule.GroupVPC != "" {
 				continue
 			}
 			want[usersOf(rule.Group)]++
@@ -260,6 +261,7 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 			want[quotaOf(r.v.Account, quotaDHCP)]++
 		}
 	}
+	recountConnections(t, st, want, claim)
 	return h
 }
 
