@@ -14,6 +14,14 @@ import (
 // The modules of Ansible's collection amazon.aws create a VPC with an instance, change nothing when they run again,
 // look up existing and missing resources, and delete everything.
 func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
+	playTwiceAndDelete(t, "lab.yml", "make", "ask")
+}
+
+// The same with IPv6, a NAT gateway, a peering and an endpoint.
+func TestAnsibleManagesAWholeNetwork(t *testing.T) { playTwiceAndDelete(t, "network.yml", "make") }
+
+// playTwiceAndDelete runs the tasks tagged make, then those that must change nothing, then those with the tag end.
+func playTwiceAndDelete(t *testing.T, playbook string, unchanging ...string) {
 	s := startTest(t, "--host-prefix", ownPrefix("a"))
 	importEmpty(t, s)
 	c := root(s)
@@ -23,7 +31,7 @@ func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 	play := func(tag, want string) {
 		t.Helper()
 		out := harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"),
-			Args:    []string{"--tags", tag, "testdata/ansible/lab.yml"},
+			Args:    []string{"--tags", tag, "testdata/ansible/" + playbook},
 			Env:     append(s.AWSEnv(), "ANSIBLE_LOCALHOST_WARNING=0", "ANSIBLE_INVENTORY_UNPARSED_WARNING=0"),
 			Timeout: 10 * time.Minute})
 		if !strings.Contains(out, want) {
@@ -31,8 +39,9 @@ func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 		}
 	}
 	play("make", " failed=0")
-	play("make", " changed=0 ")
-	play("ask", " changed=0 ")
+	for _, tag := range unchanging {
+		play(tag, " changed=0 ")
+	}
 	play("end", " failed=0")
 	if after := everything(t, c); !slices.Equal(before, after) {
 		t.Errorf("left: %q, before: %q", after, before)

@@ -42,6 +42,18 @@ func everything(t *testing.T, c *ec2.Client) []string {
 			}
 		}
 	}
+	for _, x := range ok[ec2.DescribeAddressesOutput](t)(c.DescribeAddresses(ctx, nil)).Addresses {
+		out = append(out, *x.AllocationId)
+	}
+	for _, x := range ok[ec2.DescribeManagedPrefixListsOutput](t)(c.DescribeManagedPrefixLists(ctx, nil)).PrefixLists {
+		out = append(out, *x.PrefixListId)
+	}
+	for _, x := range ok[ec2.DescribeFlowLogsOutput](t)(c.DescribeFlowLogs(ctx, nil)).FlowLogs {
+		out = append(out, *x.FlowLogId)
+	}
+	for _, x := range ok[ec2.DescribeInternetGatewaysOutput](t)(c.DescribeInternetGateways(ctx, nil)).InternetGateways {
+		out = append(out, *x.InternetGatewayId)
+	}
 	slices.Sort(out)
 	return out
 }

@@ -97,3 +97,19 @@ func TestTerraformChangesOptions(t *testing.T) {
 	tf.Apply("Apply complete!")
 	tf.Destroy()
 }
+
+// TestTerraformManagesAWholeNetwork applies, changes and destroys NAT gateways, IPv6, a peering, an endpoint, a prefix
+// list and flow logs.
+func TestTerraformManagesAWholeNetwork(t *testing.T) {
+	s := startTest(t, "--host-prefix", ownPrefix("n"))
+	before := everything(t, root(s))
+	tf := harness.NewTerraform(t, s, "testdata/terraform/network.tf")
+	tf.Vars["image"] = importEmpty(t, s)
+	tf.Apply("Apply complete! Resources: 26 added, 0 changed, 0 destroyed.")
+	tf.Vars["changed"] = true
+	tf.Apply("Apply complete! Resources: 0 added, 22 changed, 0 destroyed.")
+	tf.Destroy()
+	if after := everything(t, root(s)); !slices.Equal(before, after) {
+		t.Errorf("left after destroy: %q, before: %q", after, before)
+	}
+}
