@@ -120,6 +120,12 @@ func (r *Router) Expect(fctx *fasthttp.RequestCtx) int {
 // serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is
 // set.
 func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
+	if guest := httpd.OriginOf(fctx).VPCClient(); guest != nil && !guest.HasPublic {
+		httpd.WillClose(fctx)
+		s.Forbid(fctx, "The VPC endpoint "+guest.Endpoint+" leads only to S3. "+
+			"Other services need a public address or a NAT gateway.")
+		return
+	}
 	if r.keys.CheckKey(context.Background(), fctx, time.Now()) != nil {
 		httpd.WillClose(fctx)
 		s.Handle(fctx, nil, false) // refuses the unknown access key, so the body need not be read

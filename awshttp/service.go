@@ -51,6 +51,8 @@ type Service interface {
 	Handle(fctx *fasthttp.RequestCtx, body []byte, incomplete bool)
 	// Throttle writes the service's throttling error, for a request that the server has no memory to read now.
 	Throttle(fctx *fasthttp.RequestCtx)
+	// Forbid writes the service's error with the status 403, for a request that has not been read.
+	Forbid(fctx *fasthttp.RequestCtx, message string)
 	// Unavailable writes the service's error with the status 503.
 	Unavailable(fctx *fasthttp.RequestCtx, message string)
 }

@@ -94,7 +94,7 @@ func (r *request) beginRecord(to *object.Logging, operation, key string) *logLin
 		requester = r.who.ARN
 	}
 	b := beginLine(to, r.start)
-	b.word(r.origin.IP().String())
+	b.word(r.clientIP().String())
 	b.word(requester)
 	b.word(r.id)
 	b.word(operation)

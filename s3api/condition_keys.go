@@ -3,12 +3,14 @@ package s3api
 import (
 	"cmp"
 	"crypto/tls"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
@@ -19,7 +21,7 @@ var _ iam.Facts = conditionKeys{}
 
 // Origin returns the client address, the ID of the request and that of the server.
 func (f conditionKeys) Origin() (address, request, host string) {
-	return f.r.origin.IP().String(), f.r.id, f.r.srv.ids.hostID
+	return f.r.clientIP().String(), f.r.id, f.r.srv.ids.hostID
 }
 
 // Conditions returns the condition keys that follow from the request itself. A header without effect must not satisfy a
@@ -32,7 +34,13 @@ func (f conditionKeys) Conditions() map[string][]string {
 			c[key] = []string{value}
 		}
 	}
-	set("aws:sourceip", r.origin.IP().String())
+	if guest := r.origin.VPCClient(); guest != nil {
+		set("aws:sourcevpce", guest.Endpoint)
+		set("aws:sourcevpc", guest.VPC)
+		set("aws:vpcsourceip", guest.Private.String())
+	} else {
+		set("aws:sourceip", r.origin.IP().String())
+	}
 	set("aws:securetransport", strconv.FormatBool(r.origin.Secure))
 	set("aws:requestedregion", r.srv.cfg.Region)
 	set("aws:useragent", r.header("User-Agent"))
@@ -159,5 +167,16 @@ func (r *request) identify(who iam.Principal) {
 	who.MarkUsed("s3", r.start)
 	who.Facts = conditionKeys{r}
 	who.Owners, r.owners.Service = &r.owners, "s3"
+	if guest := r.origin.VPCClient(); guest != nil { // a deleted endpoint allows nothing
+		who.EndpointPolicy = cmp.Or(r.srv.cfg.EndpointPolicy(guest.Endpoint), &policy.Document{})
+	}
 	r.who = who
+}
+
+// clientIP returns the address that logs and events show, which is the private one behind a VPC endpoint.
+func (r *request) clientIP() netip.Addr {
+	if guest := r.origin.VPCClient(); guest != nil {
+		return guest.Private
+	}
+	return r.origin.IP()
 }

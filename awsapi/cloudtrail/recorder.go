@@ -166,8 +166,13 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 	if data {
 		r.Category = "Data"
 	}
-	if from, ok := e.Remote.(*net.TCPAddr); ok {
+	switch from := e.Remote.(type) {
+	case *net.TCPAddr:
 		r.SourceIP = from.IP.String()
+	case *iam.VPCClient:
+		if r.SourceIP = from.IP.String(); e.Service == "s3" {
+			r.SourceIP, r.VPCEndpoint = from.Private.String(), from.Endpoint
+		}
 	}
 	if strings.Contains(e.Resource, ":key/") {
 		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: e.Resource}}

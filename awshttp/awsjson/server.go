@@ -151,6 +151,11 @@ func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
 	s.refuse(fctx, &exception{status: 503, code: "ServiceUnavailable", message: message})
 }
 
+// Forbid implements awshttp.Service.
+func (s *Server) Forbid(fctx *fasthttp.RequestCtx, message string) {
+	s.refuse(fctx, &exception{status: 403, code: "AccessDeniedException", message: message})
+}
+
 func (s *Server) refuse(fctx *fasthttp.RequestCtx, x *exception) {
 	body := s.write(fctx, x)
 	s.respond(fctx, uuid.NewString(), x.status, body)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/aureole-cloud/aureole/core/iam"
 )
 
 // At most maxRefused connections beyond the limit stay open, for at most refusedWait, until their requests begin.
@@ -67,7 +69,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		if passed, ok := nc.(interface{ ClientTLS() *tls.ConnectionState }); ok {
 			c.passedTLS = passed.ClientTLS()
 		}
-		c.proxy = within(l.clients.proxies, peer)
+		_, hasEndpoint := nc.RemoteAddr().(*iam.VPCClient) // a header must not get a guest past its endpoint's policy
+		c.proxy = !hasEndpoint && within(l.clients.proxies, peer)
 		if l.clients.conns.Take(c.client, 1) {
 			l.remember(c)
 			return c, nil

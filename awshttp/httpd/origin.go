@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/core/iam"
 )
 
 // Origin says who sent a request, and how. For a request that a trusted proxy has forwarded, Origin describes the
@@ -53,7 +55,16 @@ func (o Origin) IP() netip.Addr { return ipOf(o.Addr) }
 
 func ipOf(a net.Addr) netip.Addr {
 	t, _ := a.(*net.TCPAddr)
+	if guest, ok := a.(*iam.VPCClient); ok {
+		t = guest.TCPAddr
+	}
 	return t.AddrPort().Addr().Unmap().WithZone("")
+}
+
+// VPCClient returns the client if it is a guest that has a gateway endpoint, and otherwise nil.
+func (o Origin) VPCClient() *iam.VPCClient {
+	guest, _ := o.Addr.(*iam.VPCClient)
+	return guest
 }
 
 // Scheme returns "https" or "http".

@@ -142,6 +142,15 @@ func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
 	s.refuse(fctx, failure(fasthttp.StatusServiceUnavailable, code, message, nil))
 }
 
+// Forbid implements awshttp.Service.
+func (s *Server) Forbid(fctx *fasthttp.RequestCtx, message string) {
+	code := "AccessDenied"
+	if s.isEC2() {
+		code = queryerr.UnauthorizedOperation
+	}
+	s.refuse(fctx, failure(fasthttp.StatusForbidden, code, message, nil))
+}
+
 // refuse writes an error for a request that has not been read.
 func (s *Server) refuse(fctx *fasthttp.RequestCtx, e *queryerr.Error) {
 	r := exchange{Server: s, Request: Request{RequestID: uuid.NewString()}}

@@ -48,6 +48,8 @@ type Record struct {
 	Category     string     `json:"eventCategory"`      // Management or Data
 	// SharedID is the same in the records that two accounts get of one call.
 	SharedID string `json:"sharedEventID,omitempty"`
+	// VPCEndpoint is the gateway endpoint that the call came through. SourceIP is then a private address.
+	VPCEndpoint string `json:"vpcEndpointId,omitempty"`
 
 	// Caller names whose share of the account's log the record uses. It is not stored.
 	Caller string `json:"-"`

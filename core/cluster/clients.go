@@ -7,9 +7,11 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/iam"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -18,7 +20,8 @@ import (
 // node that has the store, together with the client's address and its version of TLS.
 
 // methodClient begins with the name of an Endpoint, the client's address, and its version of TLS and cipher suite (0
-// without TLS). After an empty frame in response, the connection carries the client's bytes.
+// without TLS). For an iam.VPCClient, its other fields follow; VPC endpoints exist only once all nodes read them.
+// After an empty frame in response, the connection carries the client's bytes.
 const methodClient peer.Method = 22
 
 const (
@@ -44,6 +47,9 @@ type Clients struct {
 	TLS      *tls.Config // nil for plain HTTP
 	// Additional says that another call of ServeClients has the same Name, and takes the clients of other nodes.
 	Additional bool
+	// RunsGuest reports whether a node has the guest that it passes to this node. If nil, no node may pass an
+	// iam.VPCClient.
+	RunsGuest func(ctx context.Context, node string, guest *iam.VPCClient) bool
 
 	// A restricted node limits the connections that it passes with Limit, and sends Refusal if no node takes one.
 	Limit   func(net.Listener) net.Listener
@@ -61,7 +67,7 @@ func (n *Node) ServeClients(e Endpoint, c Clients) error {
 		return e.Serve(l)
 	}
 	if !c.Additional {
-		passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr()}
+		passed := &passedListener{conns: make(chan net.Conn), addr: c.Listener.Addr(), runsGuest: c.RunsGuest}
 		passed.life, passed.stop = context.WithCancel(context.Background())
 		n.passed.Store(c.Name, passed)
 		var serving sync.WaitGroup
@@ -146,6 +152,10 @@ func (l *passingListener) refuse(client net.Conn) {
 func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *peer.Conn {
 	request := peer.Message{}.Bytes([]byte(l.clients.Name)).Bytes([]byte(client.String())).
 		Uint(uint64(state.Version), uint64(state.CipherSuite))
+	if guest, ok := client.(*iam.VPCClient); ok {
+		request = request.Bytes([]byte(guest.VPC)).Bytes([]byte(guest.Endpoint)).Bytes([]byte(guest.Interface)).
+			Bytes(strconv.AppendBool(nil, guest.HasPublic)).Bytes(guest.Private.AsSlice())
+	}
 	for _, m := range l.node.Servers() {
 		call, err := l.node.Open(l.life, m.ID, methodClient, request)
 		if err != nil {
@@ -173,6 +183,8 @@ type passedListener struct {
 	addr  net.Addr
 	life  context.Context
 	stop  context.CancelFunc
+
+	runsGuest func(context.Context, string, *iam.VPCClient) bool
 }
 
 func (l *passedListener) Accept() (net.Conn, error) {
@@ -213,11 +225,23 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	if version, suite := d.Uint(), d.Uint(); version != 0 {
 		conn.tls = &tls.ConnectionState{Version: uint16(version), CipherSuite: uint16(suite)}
 	}
+	var guest *iam.VPCClient
+	if len(d.Rest) > 0 {
+		guest = &iam.VPCClient{
+			TCPAddr: net.TCPAddrFromAddrPort(client), VPC: string(d.Bytes()), Endpoint: string(d.Bytes()),
+			Interface: string(d.Bytes()), HasPublic: string(d.Bytes()) == "true",
+		}
+		guest.Private, _ = netip.AddrFromSlice(d.Bytes())
+		conn.client = guest
+	}
 	if err = errors.Join(err, d.Err); err != nil {
 		return nil, err
 	}
 	if !ok || found.(*passedListener).life.Err() != nil {
 		return nil, errors.New("this node does not serve that endpoint now")
+	}
+	if runs := found.(*passedListener).runsGuest; guest != nil && (runs == nil || !runs(ctx, c.NodeID(), guest)) {
+		return nil, errors.New("the calling node does not run that guest")
 	}
 	if err := c.Send(nil); err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ const AccessDenied errs.Reason = "AccessDenied"
 //     it only names its own account, the account must still allow the request to its users.
 //   - Across accounts, both the principal's side and the resource's side must allow it.
 //   - A permissions boundary and session policies limit what the principal's side allows.
+//   - The policy of a VPC endpoint limits every principal, including the root.
 //   - Everything else is denied.
 //
 // If a request has several values for a condition key that takes one, it must be allowed with each value alone.
@@ -34,7 +35,7 @@ func (s *Service) Authorize(_ context.Context, r Request) error {
 	p := &r.Principal
 	r.ResourceAccount = cmp.Or(r.ResourceAccount, p.AccountID)
 	if p.Root && !p.Anonymous && p.AccountID != "" && p.AccountID == r.ResourceAccount && r.Policy == nil &&
-		!r.PolicyRequired {
+		!r.PolicyRequired && p.EndpointPolicy == nil {
 		return nil // no policy applies
 	}
 	e := s.evaluate(&r)
@@ -81,7 +82,7 @@ func (e *evaluation) decide() error {
 	}
 	var refusal error // an explicit deny for a later value takes its place, because some callers accept an implicit one
 	for n, most := 1, spareDecisions; ; n++ {
-		decision, by := policy.DecideByType(&e.query, &e.docs)
+		decision, by := e.limitByEndpoint(policy.DecideByType(&e.query, &e.docs))
 		e.noteOwner(decision)
 		switch {
 		case e.err != nil:

@@ -89,7 +89,9 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 		PolicyAccount: cmp.Or(e.PolicyAccount, e.ResourceAccount), Foreign: foreign,
 	}
 	message := d.Error()
-	if foreign || by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
+	// The owner of an endpoint could otherwise test the tags of any object by conditions and anonymous requests.
+	hidden := foreign || q.Anonymous && by == policy.VPCEndpoint
+	if hidden || by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
 		if message = d.refusal(); strings.HasPrefix(e.Action, "s3:") {
 			message = "Access Denied"
 		}

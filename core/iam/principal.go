@@ -30,6 +30,9 @@ type Principal struct {
 	Facts       Facts     // facts of the principal's request; nil for internal operations
 	Owners      *Owners   // collects the other accounts that the request reaches; may be nil
 
+	// EndpointPolicy limits the actions of S3 if the request came through a VPC endpoint; otherwise it is nil.
+	EndpointPolicy *policy.Document
+
 	entity  *entityRecord // the user or role, as it was when the request began
 	session *session      // nil for an access key of a user
 	usage   [2]*usage     // of the entity and of the access key; may be nil

@@ -209,7 +209,8 @@ func (az *authorizer) mayList(ctx context.Context, who *iam.Principal, b *bucket
 func (az *authorizer) completeContext(
 	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
 ) error {
-	user := !who.Root && !who.Anonymous // policies of the user may look at tags, too
+	// The policies of a user or of a VPC endpoint may look at tags, too.
+	user := !who.Root && !who.Anonymous || who.EndpointPolicy != nil
 	if r.Policy != nil || user {
 		q.context = b.withBucketTags(q.context)
 		if q.version != "" {

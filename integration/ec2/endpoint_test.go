@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -96,6 +98,23 @@ func TestGuestReachesTheEndpointWithEachKindOfCertificate(t *testing.T) {
 		}
 	}
 	told("http://169.254.169.200", "")
+
+	// With a gateway endpoint for S3, the endpoint's policy applies and the request has no aws:SourceIp.
+	query := func(form, element string) string {
+		return tenant.Body(testutil.MustGet(root.Query("ec2", "Action="+form))(t).Body).Text(element)
+	}
+	vpce := query("CreateVpcEndpoint&ServiceName=com.amazonaws.us-east-1.s3&VpcId="+*c.describe(t, m.id).VpcId+
+		"&RouteTableId.1="+query("DescribeRouteTables", "routeTableId")+"&PolicyDocument="+
+		url.QueryEscape(`{"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*",
+			"Condition":{"Null":{"aws:SourceIp":"false"}}}}`), "vpcEndpointId")
+	awaitResponse := func(part string) {
+		testutil.Eventually(t, "the guest gets "+part, func() bool {
+			return strings.Contains(m.try("aws-call s3 / 2>&1"), part)
+		})
+	}
+	awaitResponse("403")
+	query("DeleteVpcEndpoints&VpcEndpointId.1="+vpce, "")
+	awaitResponse("<ListAllMyBucketsResult")
 
 	startHost("--tls-self-signed")
 	told("https://169.254.169.200", m.do(t, "imds meta-data/services/ca-bundle"))

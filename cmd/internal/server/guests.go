@@ -87,7 +87,7 @@ func (s *Server) serveGuests() (stop func()) {
 		return func() {}
 	}
 	c := cluster.Clients{
-		Name: "api", Additional: true, Listener: s.guests.listener, Limit: s.clients.Listener,
+		Name: "api", Additional: true, Listener: vpcListener{s.guests.listener}, Limit: s.clients.Listener,
 		Refusal: s.s3.Unreachable(),
 	}
 	if s.guests.tls {

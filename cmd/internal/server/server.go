@@ -237,6 +237,7 @@ func (s *Server) serveAll() error {
 	serve := func(name string, h *httpd.Server, ln net.Listener) {
 		ended <- s.node.ServeClients(h, cluster.Clients{
 			Name: name, Listener: ln, TLS: s.tls, Limit: s.clients.Listener, Refusal: s.s3.Unreachable(),
+			RunsGuest: s.runsGuest,
 		})
 	}
 	go serve("api", s.front, s.listener)

@@ -35,6 +35,7 @@ const (
 	ResourceBased Type = "resource-based policy"
 	Boundary      Type = "permissions boundary"
 	Session       Type = "session policy"
+	VPCEndpoint   Type = "VPC endpoint policy"
 )
 
 // Decide evaluates the documents d for the request r.

@@ -1,0 +1,60 @@
+package server
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// vpcListener gives the connections of guests that have a gateway endpoint an iam.VPCClient as their remote address,
+// which TLS and the limits of connections pass on.
+type vpcListener struct{ net.Listener }
+
+type vpcConn struct {
+	net.Conn
+	client *iam.VPCClient
+}
+
+func (c vpcConn) RemoteAddr() net.Addr { return c.client }
+
+func (l vpcListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	from := c.(interface{ Origin() netfw.Origin }).Origin()
+	if from.Endpoint == "" {
+		return c, nil
+	}
+	return vpcConn{c, &iam.VPCClient{
+		TCPAddr: c.RemoteAddr().(*net.TCPAddr), HasPublic: from.Public.IsValid(), VPC: from.Network,
+		Endpoint: from.Endpoint, Interface: from.Interface, Private: from.Private,
+	}}, nil
+}
+
+func (s *Server) endpointPolicy(id string) *policy.Document {
+	_, document := s.networks.Endpoints.Get(id)
+	return document
+}
+
+// runsGuest keeps a compute-only node from speaking for the VPC endpoints of guests that the node does not have.
+func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClient) bool {
+	if s.networks.CatchUp(ctx) != nil {
+		return false
+	}
+	endpoint, _ := s.networks.Endpoints.Get(guest.Endpoint)
+	nic := s.networks.Interface(guest.Interface)
+	if endpoint == nil || nic == nil || nic.Attachment == nil || endpoint.VPC != guest.VPC || nic.VPC != guest.VPC {
+		return false
+	}
+	owns := slices.ContainsFunc(nic.Addresses, func(a network.Address) bool { return a.Private == guest.Private }) ||
+		slices.ContainsFunc(nic.Prefixes, func(p netip.Prefix) bool { return p.Contains(guest.Private) })
+	i, err := s.compute.Instances.Instance(ctx, nic.Account, nic.Attachment.Instance)
+	return owns && err == nil && (i.Host == node || i.MoveTo == node)
+}
