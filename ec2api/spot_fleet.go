@@ -98,6 +98,10 @@ func encodeSpotFleet(f *fleet.Fleet) (out model.SpotFleetRequestConfig, _ error)
 	if err != nil {
 		return out, err
 	}
+	for n := range config.LaunchSpecifications { // Terraform's provider needs the empty price that it has sent
+		l := &config.LaunchSpecifications[n]
+		l.SpotPrice = cmp.Or(l.SpotPrice, new(""))
+	}
 	config.FulfilledCapacity = new(f.Fulfilled(false) + f.Fulfilled(true))
 	config.OnDemandFulfilledCapacity = new(f.Fulfilled(false))
 	out = model.SpotFleetRequestConfig{

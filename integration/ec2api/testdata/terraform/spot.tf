@@ -1,12 +1,20 @@
+# Spot Instances in each of their forms, and an interface that is attached to a running instance.
 terraform {
   required_providers {
     aws = { source = "hashicorp/aws" }
   }
 }
-# Spot Instances in each of their forms, and an interface that is attached to a running instance.
 
+variable "endpoint" {}
 variable "image" {}
 variable "capacity" { default = 1 }
+
+provider "aws" {
+  endpoints {
+    ec2 = var.endpoint
+    sts = var.endpoint
+  }
+}
 
 data "aws_caller_identity" "it" {}
 
