@@ -21,6 +21,10 @@ const spotProduct = "Linux/UNIX"
 func (s *Server) requestSpotInstances(
 	ctx context.Context, c *Call, in *model.RequestSpotInstancesRequest,
 ) (*model.RequestSpotInstancesResult, error) {
+	if in.LaunchSpecification == nil {
+		return nil, queryerr.New(queryerr.MissingParameter,
+			"The request must contain the parameter LaunchSpecification")
+	}
 	p := c.params()
 	p.Take("TagSpecification")
 	r := fleet.Request{
