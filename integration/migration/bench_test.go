@@ -20,7 +20,7 @@ import (
 
 var (
 	smallObjects = flag.Int("bench.small", 4000, "objects of 4 KiB")
-	largeObjects = flag.Int("bench.large", 6, "objects of 64 MiB")
+	largeObjects = flag.Int("bench.large", 16, "objects of 64 MiB")
 	manyObjects  = flag.Int("bench.many", 1_000_000, "objects for the measurement of memory")
 )
 
