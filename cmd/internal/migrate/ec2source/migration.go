@@ -287,10 +287,10 @@ func (m *migration) reportRest(ctx context.Context) {
 			"networkInterfaceId", again},
 		{m.from.ec2, "launch template", "DescribeLaunchTemplates", "launchTemplates", "launchTemplateId", again},
 		{m.from.ec2, "placement group", "DescribePlacementGroups", "placementGroupSet", "groupName", again},
-		{m.from.ec2, "NAT gateway", "DescribeNatGateways", "natGatewaySet", "natGatewayId", absent},
+		{m.from.ec2, "NAT gateway", "DescribeNatGateways", "natGatewaySet", "natGatewayId", again},
 		{m.from.ec2, "VPN connection", "DescribeVpnConnections", "vpnConnectionSet", "vpnConnectionId", absent},
 		{m.from.ec2, "peering connection", "DescribeVpcPeeringConnections", "vpcPeeringConnectionSet",
-			"vpcPeeringConnectionId", absent},
+			"vpcPeeringConnectionId", again},
 		{m.from.iam, "server certificate", "ListServerCertificates", "ServerCertificateMetadataList", "Arn", again},
 		{m.from.iam, "identity provider", "ListOpenIDConnectProviders", "OpenIDConnectProviderList", "Arn", again},
 	} {

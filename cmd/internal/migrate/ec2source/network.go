@@ -31,7 +31,7 @@ func (m *migration) vpcs(ctx context.Context) {
 			m.run.Note(vpc.noun, id, "its copy is not the default VPC, so launches must name a subnet")
 		}
 		if len(old.List("ipv6CidrBlockAssociationSet")) > 0 {
-			m.run.Skip("address block", id+" IPv6", "the target has no IPv6")
+			m.run.Skip("address block", id+" IPv6", "associate a block of the target")
 		}
 		to := params{"VpcId": have.Text("vpcId")}
 		for _, a := range old.List("cidrBlockAssociationSet") {
