@@ -44,9 +44,6 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	sent   int64 // bytes of the response that were copied to the socket
-	fitted bool  // fitBuffer was called, or is not needed
-
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing
 	closed atomic.Bool
 }
@@ -58,7 +55,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 		c.startBody()
 		return nil
 	}
-	c.inBody, c.sent = false, 0
+	c.inBody = false
 	c.bodyEnd = time.Time{}
 	c.unread.Store(false)
 	c.release()
@@ -199,14 +196,10 @@ func (c *conn) Write(p []byte) (int, error) {
 	if err := c.armWrite(); err != nil {
 		return 0, err
 	}
-	if !c.fitted && c.sent >= fitAfter {
-		c.fitBuffer()
-	}
 	written := 0
 	for {
 		n, err := c.Conn.Write(p[written:])
 		written += n
-		c.sent += int64(n)
 		if n == 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return written, err
 		}

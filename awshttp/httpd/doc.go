@@ -12,8 +12,6 @@
 //     connection is closed, and has no turn while it waits for the network;
 //   - the address and the scheme of a request ([OriginOf]) come from its socket, and from its headers only if the peer
 //     is a trusted proxy;
-//   - without TLS, connections to nearby clients have small send buffers, and others have as much as the kernel gives
-//     them;
 //   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front
 //     end;
 //   - Shutdown lets running requests finish, and closes their connections when its context is done.

@@ -25,7 +25,7 @@ type listener struct {
 	limits  *Limits
 	clients *Clients
 	busy    []byte
-	plain   bool // without TLS: send buffers are fitted
+	plain   bool // without TLS
 	log     *slog.Logger
 	stop    chan struct{}
 	once    sync.Once
@@ -65,7 +65,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		peer := ipOf(nc.RemoteAddr())
-		c := &conn{Conn: nc, l: l, client: l.clients.client(peer), fitted: !l.plain}
+		c := &conn{Conn: nc, l: l, client: l.clients.client(peer)}
 		if passed, ok := nc.(interface{ ClientTLS() *tls.ConnectionState }); ok {
 			c.passedTLS = passed.ClientTLS()
 		}
