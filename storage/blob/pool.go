@@ -24,8 +24,9 @@ const maxRuns = 64
 const maxWriters = 64
 
 type buffer struct {
-	p    []byte
-	wake chan bool // for group commit
+	p      []byte
+	wake   chan bool      // for group commit
+	blocks [maxRun][]byte // for readers: the data in p
 }
 
 // buffers has the buffers of a device, for reuse.

@@ -2,10 +2,8 @@ package blob
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"sync/atomic"
 
@@ -101,8 +99,10 @@ func (r *Reader) ReadAt(p []byte, off int64) (int, error) {
 	}
 	want := min(int64(len(p)), r.place.size-off)
 	n := 0
-	err := r.each(off, want, func(b []byte) error {
-		n += copy(p[n:], b)
+	err := r.each(off, want, func(blocks [][]byte) error {
+		for _, b := range blocks {
+			n += copy(p[n:], b)
+		}
 		return nil
 	})
 	if err == nil && n < len(p) {
@@ -134,24 +134,44 @@ func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int
 func (r *Reader) copyRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {
 	done := ctx.Done()
 	var sent int64
-	err := r.each(off, n, func(b []byte) error {
+	err := r.each(off, n, func(blocks [][]byte) error {
 		select {
 		case <-done:
 			return ctx.Err()
 		default:
 		}
-		k, err := w.Write(b)
+		k, err := writeBlocks(w, blocks)
 		sent += int64(k)
-		if err == nil && k < len(b) {
-			err = io.ErrShortWrite
-		}
 		return err
 	})
 	return sent, err
 }
 
+// VectorWriter is a writer that takes several slices at once, like writev(2). That saves a copy, because checksums lie
+// between the blocks of a blob.
+type VectorWriter interface {
+	// WriteVector is like a Write of the joined slices.
+	WriteVector(parts [][]byte) (int, error)
+}
+
+// writeBlocks writes blocks that follow each other in one buffer, which it may change.
+func writeBlocks(w io.Writer, blocks [][]byte) (int, error) {
+	if v, ok := w.(VectorWriter); ok {
+		return v.WriteVector(blocks)
+	}
+	joined := blocks[0] // one write of all blocks is faster than one for each
+	for _, b := range blocks[1:] {
+		joined = append(joined, b...)
+	}
+	n, err := w.Write(joined)
+	if err == nil && n < len(joined) {
+		err = io.ErrShortWrite
+	}
+	return n, err
+}
+
 // each calls fn with the verified data of a range, several blocks at a time. fn must not keep the data.
-func (r *Reader) each(off, n int64, fn func([]byte) error) error {
+func (r *Reader) each(off, n int64, fn func(blocks [][]byte) error) error {
 	if r.closed.Load() {
 		return ErrClosed
 	}
@@ -168,16 +188,24 @@ func (r *Reader) each(off, n int64, fn func([]byte) error) error {
 		count := min(bufferBlocks, last-block+1)
 		length := min(count*stride, blocksLen(size)-block*stride)
 		got, rerr := r.h.file.ReadAt(buf.p[:length], r.place.body()+block*stride)
-		good, bad := r.verify(buf.p[:got], block, count, rerr)
-		start := block * blockSize
-		from, to := max(off-start, 0), min(off+n-start, int64(len(good)))
-		if from < to {
-			if err := fn(good[from:to]); err != nil {
+		run, blocks := buf.p[:got], buf.blocks[:0]
+		if int64(got) < length {
+			run = run[:got/stride*stride]
+		}
+		good := intact(run, r.seed, block)
+		for i := range good {
+			start := (block + i) * blockSize
+			blocks = append(blocks, run[i*stride:][max(off-start, 0):min(off+n-start, blockSize)])
+		}
+		if good > 0 {
+			if err := fn(blocks); err != nil {
 				return err
 			}
 		}
-		if bad != nil {
-			return bad
+		if at := (block + good) * blockSize; good*stride < int64(len(run)) {
+			return r.d.damage(r.ref, at, "block does not verify", nil)
+		} else if good < count {
+			return r.d.damage(r.ref, at, shortReason(rerr), rerr)
 		}
 		block += count
 	}
@@ -189,33 +217,3 @@ const (
 	// number of blocks that are read at once; they fit into the cache of a CPU core until they are sent
 	maxRun = 8
 )
-
-// verify verifies up to count blocks in p, of which the first has the number block. It removes the checksums between
-// them, because one write of all blocks is faster than one for each. It returns the data before the first damage, and
-// the damage.
-func (r *Reader) verify(p []byte, block, count int64, rerr error) ([]byte, error) {
-	end := 0
-	for i := range count {
-		body, err := r.verifyBlock(p, i, block+i, rerr)
-		if err != nil {
-			return p[:end], err
-		}
-		end += copy(p[end:], body)
-	}
-	return p[:end], nil
-}
-
-// verifyBlock returns the data of a block, which is the i-th in p, or an error if it is damaged.
-func (r *Reader) verifyBlock(p []byte, i, block int64, rerr error) ([]byte, error) {
-	start := block * blockSize
-	b := int(min(blockSize, r.place.size-start))
-	at := int(i) * stride
-	if len(p)-at < b+crcSize {
-		return nil, r.d.damage(r.ref, start, shortReason(rerr), rerr)
-	}
-	body, sum := p[at:at+b], p[at+b:at+b+crcSize]
-	if crc32.Update(blockStart(r.seed, block), castagnoli, body) != binary.LittleEndian.Uint32(sum) {
-		return nil, r.d.damage(r.ref, start, "block does not verify", nil)
-	}
-	return body, nil
-}

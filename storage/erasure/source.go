@@ -44,6 +44,17 @@ func (y yielder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// WriteVector lets a source pass several cells without joining them.
+func (y yielder) WriteVector(parts [][]byte) (n int, _ error) {
+	for _, p := range parts {
+		if !y(p) {
+			return n, context.Canceled
+		}
+		n += len(p)
+	}
+	return n, nil
+}
+
 func (s *source) streamsAt(off int64) bool { return s.next != nil && s.pos == off && off < s.end }
 
 // cell returns the cell at offset off, or nil after an error. The result is valid until the next call, and may be in

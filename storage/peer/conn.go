@@ -135,18 +135,25 @@ func (c *Conn) ResponseBuffer(n int) Message {
 	return c.response.plain
 }
 
-func (c *Conn) write(kind byte, p []byte) error {
-	if len(p) > MaxFrame {
-		return fmt.Errorf("peer: frame of %d bytes", len(p))
+func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
+	size := len(p)
+	for _, part := range more {
+		size += len(part)
+	}
+	if size > MaxFrame {
+		return fmt.Errorf("peer: frame of %d bytes", size)
 	}
 	b := c.buffer()
 	defer c.buffers.Put(b)
 	first := min(len(p), recordLen-headerLen)
-	b.plain = append(binary.BigEndian.AppendUint32(append(b.plain[:0], kind), uint32(len(p))), p[:first]...)
+	b.plain = append(binary.BigEndian.AppendUint32(append(b.plain[:0], kind), uint32(size)), p[:first]...)
 	c.raw.pending = b.sealed[:0]
 	_, err := c.tls.Write(b.plain)
 	if err == nil && first < len(p) {
 		_, err = c.tls.Write(p[first:])
+	}
+	for ; err == nil && len(more) > 0; more = more[1:] {
+		_, err = c.tls.Write(more[0])
 	}
 	if err == nil {
 		err = c.raw.flush()
@@ -187,6 +194,9 @@ func (c *Conn) Expect(d time.Duration) (done func() bool) {
 
 // Send sends a frame.
 func (c *Conn) Send(p []byte) error { return c.write(frameData, p) }
+
+// SendJoined sends one frame that consists of several slices.
+func (c *Conn) SendJoined(p []byte, more ...[]byte) error { return c.write(frameData, p, more...) }
 
 // Receive returns the next frame, in the memory of buf if it fits. The error of a handler is a RemoteError.
 func (c *Conn) Receive(buf []byte) ([]byte, error) {

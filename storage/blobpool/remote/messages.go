@@ -51,6 +51,21 @@ func (f frames) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// WriteVector implements blob.VectorWriter.
+func (f frames) WriteVector(parts [][]byte) (done int, _ error) {
+	for len(parts) > 0 {
+		count, size := 1, len(parts[0])
+		for ; count < len(parts) && size+len(parts[count]) <= chunkLen; count++ {
+			size += len(parts[count])
+		}
+		if err := f.c.SendJoined(parts[0], parts[1:count]...); err != nil {
+			return done, err
+		}
+		done, parts = done+size, parts[count:]
+	}
+	return done, nil
+}
+
 // The statuses of a response. The errors that sentinels returns are numbered from statusSentinels.
 const (
 	statusOK = iota
