@@ -58,6 +58,9 @@ func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations,
 		}) // after an error, the fragment is rebuilt below
 		done = append(done, moved...)
 	}
+	if rest := to.Without(done...); len(rest) == 1 && !rest[0].Ref.Fragment.IsZero() {
+		done = append(done, p.rebuildFragment(ctx, v, owner, from, rest[0])...)
+	}
 	rest := to.Without(done...)
 	for _, code := range rest.Codes() {
 		rebuilt, failed := p.writeTo(ctx, from[0].Ref.Blob(), owner, rest.WithCode(code), func(w io.Writer) error {
@@ -66,6 +69,21 @@ func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations,
 		done, err = append(done, rebuilt...), errors.Join(err, failed)
 	}
 	return done, err
+}
+
+// rebuildFragment computes a single fragment from others of its code, which costs less than decoding and encoding the
+// blob. It returns nothing if that fails.
+func (p *Pool) rebuildFragment(
+	ctx context.Context, v *view, owner blobref.BackRef, from Locations, to Location,
+) (done Locations) {
+	if from = from.WithCode(to.Ref.Fragment.Code); from.Readable() {
+		done, _ = p.writeTo(ctx, to.Ref, owner, Locations{to}, func(w io.Writer) error {
+			decoder := (&Reader{p: p, ref: to.Ref.Blob()}).newDecoder(v, from)
+			defer decoder.Close()
+			return decoder.WriteFragment(ctx, w, int(to.Ref.Fragment.Index))
+		})
+	}
+	return done
 }
 
 // writeTo stores what body writes, which is the content of ref, at each of the locations. It waits for all of them.

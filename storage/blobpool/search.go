@@ -99,6 +99,13 @@ func (r *Reader) use(ctx context.Context, v *view, found Locations) bool {
 
 // decode makes the reader use fragments on attached devices.
 func (r *Reader) decode(v *view, fragments Locations) {
+	decoder := r.newDecoder(v, fragments)
+	decoder.Expect(r.off, r.n)
+	r.cur, r.d = decoder, nil
+}
+
+// newDecoder returns a decoder whose faults the reader records and reports.
+func (r *Reader) newDecoder(v *view, fragments Locations) *erasure.Decoder {
 	sources := make([]erasure.Source, len(fragments))
 	for i, l := range fragments {
 		d := v.device(l.Device)
@@ -114,9 +121,7 @@ func (r *Reader) decode(v *view, fragments Locations) {
 			return err
 		}}
 	}
-	decoder := r.p.codec.NewDecoder(sources)
-	decoder.Expect(r.off, r.n)
-	r.cur, r.d = decoder, nil
+	return r.p.codec.NewDecoder(sources)
 }
 
 // nowhere returns the error if the devices have neither a good replica nor enough good fragments.

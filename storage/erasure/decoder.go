@@ -83,6 +83,19 @@ func (d *Decoder) ReadAt(p []byte, off int64) (int, error) {
 	return int(n), err
 }
 
+// WriteFragment writes the fragment with an index to w. Errors are as for WriteRange.
+func (d *Decoder) WriteFragment(ctx context.Context, w io.Writer, index int) (err error) {
+	defer context.AfterFunc(ctx, d.cancel)()
+	defer clear(d.cells)
+	for d.start = 0; err == nil && d.start < d.fragment.Size; d.start += CellSize {
+		clear(d.cells)
+		if err = d.complete(index, index, d.fragment.Size); err == nil {
+			_, err = w.Write(d.cells[index])
+		}
+	}
+	return err
+}
+
 // load reads or reconstructs the cells of a stripe, from index first to the end of the expected range.
 func (d *Decoder) load(start int64, first int) error {
 	d.start = start
@@ -95,6 +108,11 @@ func (d *Decoder) load(start int64, first int) error {
 		end = start // no streams, because the next stripe needs other fragments
 		d.read(d.choose(first, last, last-first+1), end)
 	}
+	return d.complete(first, last, end)
+}
+
+// complete reads or reconstructs the missing cells of the current stripe with indexes from first to last.
+func (d *Decoder) complete(first, last int, end int64) error {
 	missing := func(cell []byte) bool { return cell == nil }
 	for slices.ContainsFunc(d.cells[first:last+1], missing) {
 		need := int(d.code.Data)
@@ -102,7 +120,7 @@ func (d *Decoder) load(start int64, first int) error {
 			need -= min(len(cell), 1)
 		}
 		if need == 0 {
-			return d.reconstruct()
+			return d.reconstruct(first, last)
 		}
 		chosen := d.choose(0, d.code.Width()-1, need)
 		if len(chosen) < need || d.ctx.Err() != nil {
@@ -144,17 +162,18 @@ func (d *Decoder) read(sources []*source, end int64) {
 	reading.Wait()
 }
 
-func (d *Decoder) reconstruct() error {
+func (d *Decoder) reconstruct(first, last int) error {
 	m, err := d.codec.matrix(d.code)
 	if err != nil {
 		return err
 	}
-	for i := range int(d.code.Data) {
+	required := make([]bool, len(d.cells))
+	for i := first; i <= last; i++ {
 		if d.cells[i] == nil {
-			d.cells[i] = d.buffer(i)
+			d.cells[i], required[i] = d.buffer(i), true
 		}
 	}
-	return m.ReconstructData(d.cells)
+	return m.ReconstructSome(d.cells, required)
 }
 
 // buffer returns an empty slice with capacity for the cell of a fragment.

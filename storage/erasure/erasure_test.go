@@ -103,6 +103,24 @@ func TestRangesAreRightOrFail(t *testing.T) {
 	}
 }
 
+func TestEveryFragmentIsComputedFromEverySufficientSet(t *testing.T) {
+	for _, code := range []blobref.Code{{Data: 2, Parity: 1}, {Data: 4, Parity: 2}, {Data: 3, Parity: 3}} {
+		c := encode(t, code, 9*cell+77)
+		for lost := range uint(1) << code.Width() {
+			for index, want := range c.fragments {
+				d := c.decoder(func(i int, _ int64) bool { return i == index || lost>>i&1 == 1 })
+				var got bytes.Buffer
+				err := d.WriteFragment(t.Context(), &got, index)
+				d.Close()
+				if enough := bits.OnesCount(lost|1<<index) <= int(code.Parity); enough != (err == nil) ||
+					enough && !bytes.Equal(got.Bytes(), want) {
+					t.Fatalf("%v without %b: fragment %d differs, or: %v", code, lost, index, err)
+				}
+			}
+		}
+	}
+}
+
 func TestDamageInDifferentStripesMayExceedTheParity(t *testing.T) {
 	c := encode(t, blobref.Code{Data: 2, Parity: 1}, 20*cell)
 	d := c.decoder(func(i int, stripe int64) bool { return stripe%3 == int64(i) })

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,9 @@ const (
 	// burst is the cost of the blobs that are repaired between two pauses, for each device of the node. A larger
 	// blob counts as that much.
 	burst = 2 << 20
+	// The repair of a blob of largeBlob bytes keeps a core or a disk busy. More such repairs than the node has cores or
+	// disks only evict each other's buffers from the processor's caches.
+	largeBlob = 4 << 20
 )
 
 // cost estimates the work for blobs, in bytes. The calls and syncs for a blob take about as long as 64 KiB.
@@ -36,7 +40,7 @@ func recent(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())).
 func (l *load) busyHere() bool { return recent(&l.here) }
 func (l *load) busy() bool     { return recent(&l.here) || recent(&l.elsewhere) }
 
-// CountRequest tells the repairer that this node has received a request of a client.
+// CountRequest tells the repairer that this node has served a request of a client.
 func (r *Repairer) CountRequest() { r.load.requests.Add(1) }
 
 // NoteBusyNode tells the repairer that another node reports Status.Busy. All nodes share the devices, so all yield.
@@ -73,13 +77,14 @@ func (r *Repairer) watch(ctx context.Context) {
 type pacer struct {
 	r       *Repairer
 	running errgroup.Group
-	cost    int64        // of the current burst
-	worked  atomic.Int64 // nanoseconds during which repairs of that burst were running
-	active  atomic.Int64 // repairs that are running
+	large   chan struct{} // holds a value for each running repair of a large blob
+	cost    int64         // of the current burst
+	worked  atomic.Int64  // nanoseconds during which repairs of that burst were running
+	active  atomic.Int64  // repairs that are running
 }
 
 func (r *Repairer) newPacer() *pacer {
-	p := &pacer{r: r}
+	p := &pacer{r: r, large: make(chan struct{}, max(2, runtime.GOMAXPROCS(0), len(r.pool.Local())))}
 	p.running.SetLimit(r.cfg.ReplicateParallel)
 	return p
 }
@@ -99,6 +104,10 @@ func (p *pacer) start(ctx context.Context, size int64, repair func()) {
 	}
 	p.cost += min(cost(1, size), burst)
 	p.running.Go(func() error {
+		if size >= largeBlob {
+			p.large <- struct{}{}
+			defer func() { <-p.large }()
+		}
 		began, others := time.Now(), p.active.Add(1)
 		repair()
 		// Concurrent repairs share their time.
