@@ -245,7 +245,7 @@ func (in *storedBody) add(w *blobpool.Writer) {
 func (bs *bodyStore) writeBlob(
 	ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte,
 ) (*blobpool.Writer, error) {
-	w, err := bs.blobs.Create(ctx, bs.partition(pl), size, pl.owner)
+	w, err := bs.blobs.Create(ctx, bs.partition(pl, size), size, pl.owner)
 	if err != nil {
 		return nil, err
 	}
@@ -330,7 +330,7 @@ func (bs *bodyStore) ingestUnknownSize(
 }
 
 func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
-	w, err := bs.blobs.Create(ctx, bs.partition(pl), int64(len(data)), pl.owner)
+	w, err := bs.blobs.Create(ctx, bs.partition(pl, int64(len(data))), int64(len(data)), pl.owner)
 	if err != nil {
 		return err
 	}
@@ -346,10 +346,10 @@ func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer
 }
 
 // partition returns the partition for the next blob.
-func (bs *bodyStore) partition(pl *blobPlacer) blobref.Partition {
+func (bs *bodyStore) partition(pl *blobPlacer, size int64) blobref.Partition {
 	row := rows.ChunkKey(pl.bucket, pl.key, pl.id, pl.n)
 	pl.n++
-	return bs.blobs.PartitionOf(row)
+	return bs.blobs.ChoosePartition(row, size)
 }
 
 // expectEnd checks that the body ends here. Readers of chunked bodies verify signatures and trailers when they reach

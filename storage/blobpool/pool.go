@@ -61,6 +61,7 @@ type Pool struct {
 	closed              atomic.Bool
 	clientBytes         atomic.Int64
 	codec               erasure.Codec
+	run                 run
 
 	mu         sync.Mutex     // serializes changes of view
 	background sync.WaitGroup // replicas of large blobs, commits after the quorum, and deletions of failed writes
