@@ -11,6 +11,7 @@ import (
 )
 
 func TestListingsOfOneAccountLeaveConnectionsToOthers(t *testing.T) {
+	suite.UseConnections(t, 9)
 	synctest.Test(t, func(t *testing.T) {
 		w, db := externalWorld(t, false)
 		buckets := []string{"one", "two"}

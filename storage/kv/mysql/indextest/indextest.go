@@ -20,6 +20,15 @@ import (
 type Suite struct {
 	M      *testing.M
 	server *mysqltest.Server
+
+	connections int
+}
+
+// UseConnections gives the stores of a test, which must not be parallel, n connections for views and n for all else.
+// Other tests get two, so that they hang if the code holds too many.
+func (s *Suite) UseConnections(t testing.TB, n int) {
+	s.connections = n
+	t.Cleanup(func() { s.connections = 0 })
 }
 
 // Run runs the tests, beside a MySQL server if the environment asks for one, and returns the exit code.
@@ -48,7 +57,7 @@ func (s *Suite) Store(t testing.TB, embedded kv.Store) kv.Store {
 		// No certificate is valid on the clock of synctest.
 		s.server.Exec(t, "", "ALTER USER aureole REQUIRE NONE")
 		u := testutil.MustGet(url.Parse(s.server.NewDatabase(t)))(t)
-		u.RawQuery = "tls=off&connections=2"
+		u.RawQuery = fmt.Sprint("tls=off&connections=", max(s.connections, 2))
 		stored.Data = []byte(u.String())
 		var b kv.Batch
 		b.Put(row, stored.Data)
@@ -84,6 +93,12 @@ func (s store) Get(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, e
 
 func (s store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
 	return s.of(shard).View(ctx, shard)
+}
+
+func (s store) Usage() kv.Usage {
+	u := s.Store.Usage()
+	u.Views += s.db.Usage().Views
+	return u
 }
 
 func (s store) Database() kv.Database { return s.db }
