@@ -102,6 +102,7 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 		{"is read-only", true, run("SET GLOBAL read_only = ON"), run("SET GLOBAL read_only = OFF")},
 		{"is empty", false, run("CREATE TABLE new LIKE kv; RENAME TABLE kv TO saved, new TO kv"),
 			run("DROP TABLE kv; RENAME TABLE saved TO kv")},
+		{"login was refused", false, use(strings.Replace(own, "//aureole", "//stranger", 1)), use(own)},
 		{"another cluster", false, use(foreign), use(own)},
 		{"is empty", false, use(empty), use(own)},
 		{"without --index-store", false, use(""), use(own)},

@@ -32,7 +32,7 @@ type Status struct {
 
 	Configured bool   `json:"configured,omitempty"` // the node was given a database
 	Failure    string `json:"failure,omitempty"`    // why the node cannot use all of the database
-	Wrong      bool   `json:"wrong,omitempty"`      // the Failure is a missing, empty or foreign database
+	Wrong      bool   `json:"wrong,omitempty"`      // the Failure is a missing, empty or foreign database, or the login
 	Older      bool   `json:"older,omitempty"`      // the Failure is ErrOlder
 }
 

@@ -51,7 +51,7 @@ type Config struct {
 	Embedded *cluster.Store
 	// Connect returns the database for a cluster, without I/O. It is nil if this node was given no database.
 	Connect func(id string) (Database, error)
-	Wrong   []error // errors of Database.Health for a database without the index of this cluster
+	Wrong   []error // errors of Database.Health that a wrong database or login causes
 	Older   error   // its error for a database that has lost commits
 	Logger  *slog.Logger
 }

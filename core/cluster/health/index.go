@@ -48,7 +48,8 @@ func indexFix(st index.Status) string {
 	case st.Older:
 		return "use the current database; if that is lost, restore a backup, or see aureole index accept-loss --help"
 	case st.Wrong:
-		return "restart with --index-store and the database of this cluster; if that is lost, restore a backup"
+		return "restart with --index-store, the database of this cluster and its password; " +
+			"if the database is lost, restore a backup"
 	}
-	return "check --index-store and its password, the database and the network; S3 responds with 503 meanwhile"
+	return "check --index-store, the database and the network; S3 responds with 503 meanwhile"
 }

@@ -43,7 +43,8 @@ const (
 	codeReadOnlyMode    = 1836
 )
 
-var errDenied = errors.New("the login was refused")
+// ErrDenied comes together with ErrUnreachable if the database has refused the user or the password.
+var ErrDenied = errors.New("the login was refused")
 
 // classify turns an error of the driver into an error with a reason.
 func classify(err error) error {
@@ -60,7 +61,7 @@ func classify(err error) error {
 		case codeOptionPrevents, codeReadOnlyMode:
 			why = ErrReadOnly
 		case codeAccessDenied, codeDatabaseDenied:
-			why = fmt.Errorf("%w: %w", ErrUnreachable, errDenied)
+			why = fmt.Errorf("%w: %w", ErrUnreachable, ErrDenied)
 		}
 	}
 	return fmt.Errorf("%w: %s", why, describe(err))
@@ -80,6 +81,6 @@ func describe(err error) string {
 
 // transient reports whether a failover could be the cause of a classified error.
 func transient(err error) bool {
-	return errors.Is(err, ErrUnreachable) && !errors.Is(err, errDenied) || errors.Is(err, ErrReadOnly) ||
+	return errors.Is(err, ErrUnreachable) && !errors.Is(err, ErrDenied) || errors.Is(err, ErrReadOnly) ||
 		errors.Is(err, ErrRolledBack)
 }
