@@ -20,17 +20,7 @@ import (
 // Each fault hits the shard of the bucket, and has a history of its own.
 func TestVitessFaultsThroughS3(t *testing.T) {
 	v := mysqltest.StartVitess(t)
-	var targets []wire.Target
-	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s"}
-	var first *harness.Server
-	for _, url := range v.URLs {
-		s := harness.Start(t, harness.Options{Alone: true, Env: append([]string{"AUREOLE_INDEX_STORE=" + url}, env...)})
-		if first == nil {
-			first, env = s, append(env, "AUREOLE_JOIN="+testutil.MustGet(s.Token())(t))
-		}
-		targets = append(targets,
-			wire.Target{Endpoint: s.Endpoint, Access: first.AccessKey, Secret: first.SecretKey, Region: s.Region})
-	}
+	_, targets := startOnVitess(t, v)
 	for _, path := range []string{"/" + bucket, "/" + bucket + "/marker"} {
 		if reply, err := targets[0].Do(&wire.Request{Method: "PUT", Path: path}); err != nil || reply.Status != 200 {
 			t.Fatalf("PUT %s: %v %v", path, reply, err)
@@ -73,6 +63,20 @@ func TestVitessFaultsThroughS3(t *testing.T) {
 	t.Run("reshard", func(t *testing.T) {
 		checkDuring(t, targets, func(progress func()) { v.Reshard(t, shard, progress) })
 	})
+}
+
+// startOnVitess starts a cluster with a node for each vtgate.
+func startOnVitess(t *testing.T, v *mysqltest.Vitess) (first *harness.Server, targets []wire.Target) {
+	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s"}
+	for _, url := range v.URLs {
+		s := harness.Start(t, harness.Options{Alone: true, Env: append([]string{"AUREOLE_INDEX_STORE=" + url}, env...)})
+		if first == nil {
+			first, env = s, append(env, "AUREOLE_JOIN="+testutil.MustGet(s.Token())(t))
+		}
+		targets = append(targets,
+			wire.Target{Endpoint: s.Endpoint, Access: first.AccessKey, Secret: first.SecretKey, Region: s.Region})
+	}
+	return first, targets
 }
 
 // checkDuring checks a history of new keys around a fault. progress waits for more responses from every target.

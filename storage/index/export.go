@@ -2,6 +2,7 @@ package index
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
+
+// An export may take hours, so each step outlasts a failover of the database. Cut waits less, because the caller can
+// hold the blobs of other nodes only for a minute.
+const exportPatience, cutPatience = 2 * time.Minute, 30 * time.Second
 
 // Fold returns the shard of an embedded store with n shards that gets the rows of an index shard of the database. A
 // shard that both have keeps its number.
@@ -35,15 +40,20 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 	} else if !e.store.External() {
 		return fmt.Errorf("%w: the index is not external", ErrRefused)
 	}
+	if failure := e.store.Check(ctx).Failure; failure != "" {
+		return unavailableError(failure)
+	}
 	caughtUp := time.Now()
 	for shard := kv.Control + 1; shard < Shards; shard++ {
-		if e.db, err = e.store.route(ctx, shard); err != nil {
+		e.db, err = outlast(ctx, exportPatience, func() (Database, error) { return e.store.route(ctx, shard) })
+		if err != nil {
 			return err
 		}
-		f := &follower{source: e.db, shard: shard, commit: func(ctx context.Context, b *kv.Batch, _ []kv.Index) error {
+		f := &follower{source: e.db, shard: shard, patience: exportPatience}
+		f.commit = func(ctx context.Context, b *kv.Batch, _ []kv.Index) error {
 			_, err := e.to.Commit(ctx, Fold(shard, e.to.Shards()), b)
 			return err
-		}}
+		}
 		if err := f.start(ctx); err != nil {
 			return err
 		}
@@ -63,8 +73,12 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 	return e.catchUp(ctx)
 }
 
+func (e *Export) awaitHeads(ctx context.Context, patience time.Duration) ([]kv.Index, error) {
+	return outlast(ctx, patience, func() ([]kv.Index, error) { return e.db.Heads(ctx) })
+}
+
 func (e *Export) catchUp(ctx context.Context) error {
-	heads, err := e.db.Heads(ctx)
+	heads, err := e.awaitHeads(ctx, exportPatience)
 	if err != nil {
 		return err
 	}
@@ -86,8 +100,14 @@ func (e *Export) replay(ctx context.Context, heads []kv.Index) error {
 // Commits of all nodes wait meanwhile. Correctness does not rely on that wait: Cut reads all heads before and after
 // checkpoint, and succeeds only if none has changed.
 func (e *Export) Cut(ctx context.Context, checkpoint func() error) error {
-	for range 4 {
-		if still, err := e.tryCut(ctx, checkpoint); still || err != nil {
+	const cutTries = 4
+	end := time.Now().Add(cutPatience)
+	for try := 1; try <= cutTries; try++ {
+		still, err := e.tryCut(ctx, checkpoint)
+		if errors.Is(err, kv.ErrUnavailable) && try < cutTries && time.Now().Before(end) {
+			_, err = e.awaitHeads(ctx, time.Until(end))
+		}
+		if still || err != nil {
 			return err
 		}
 		peer.Sleep(ctx, time.Second) // let the commits that had to wait proceed
@@ -102,7 +122,7 @@ func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still boo
 	for called := false; ; {
 		heads, err := e.db.Heads(ctx)
 		if still = slices.Equal(heads, e.cut); err != nil || still && called {
-			return still, err
+			return err == nil, err
 		}
 		if time.Now().After(end) {
 			return false, nil

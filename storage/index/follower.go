@@ -9,8 +9,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // A page ends with the row that reaches one of these limits.
@@ -59,14 +61,25 @@ func headOf(ctx context.Context, store kv.Store, shard kv.Shard) (kv.Index, erro
 	return index, view.Close()
 }
 
+// outlast repeats read while the error is kv.ErrUnavailable, for about as long as patience.
+func outlast[T any](ctx context.Context, patience time.Duration, read func() (T, error)) (T, error) {
+	for begun := time.Now(); ; {
+		result, err := read()
+		if !errors.Is(err, kv.ErrUnavailable) || time.Since(begun) >= patience || !peer.Sleep(ctx, time.Second/4) {
+			return result, err
+		}
+	}
+}
+
 // follower copies a shard that is being written. A view of a database lives only for seconds, so the follower reads
 // each page in a view of its own, and replays the commits in between. After each step, the copy has exactly the rows
 // before cursor as they were after the commit applied. After an error the follower must not be used again.
 type follower struct {
-	source  kv.Store
-	shard   kv.Shard
-	commit  func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
-	watcher kv.Watcher
+	source   kv.Store
+	shard    kv.Shard
+	commit   func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
+	watcher  kv.Watcher
+	patience time.Duration // with a source that is unavailable
 
 	cursor  string
 	applied kv.Index
@@ -76,10 +89,13 @@ type follower struct {
 func (f *follower) start(ctx context.Context) (err error) {
 	f.cursor = firstKey
 	for range 10 { // the first watch of a shard may be refused: see kv.Store
-		if f.applied, err = headOf(ctx, f.source, f.shard); err != nil {
-			return err
-		}
-		if f.watcher, err = f.source.Watch(ctx, f.shard, f.applied); !errors.Is(err, kv.ErrCompacted) {
+		f.watcher, err = outlast(ctx, f.patience, func() (_ kv.Watcher, err error) {
+			if f.applied, err = headOf(ctx, f.source, f.shard); err != nil {
+				return nil, err
+			}
+			return f.source.Watch(ctx, f.shard, f.applied)
+		})
+		if !errors.Is(err, kv.ErrCompacted) {
 			break
 		}
 	}
@@ -88,7 +104,9 @@ func (f *follower) start(ctx context.Context) (err error) {
 
 // nextPage returns the page at the cursor, which the caller must write.
 func (f *follower) nextPage(ctx context.Context) (page, error) {
-	p, err := readPage(ctx, f.source, f.shard, f.cursor, endKey)
+	p, err := outlast(ctx, f.patience, func() (page, error) {
+		return readPage(ctx, f.source, f.shard, f.cursor, endKey)
+	})
 	if err == nil {
 		err = f.replay(ctx, p.index)
 	}
@@ -109,7 +127,7 @@ func (f *follower) replay(ctx context.Context, to kv.Index) error {
 			}
 		}
 		for f.applied < to && len(changes) < pageRows && size < pageBytes {
-			e, err := f.watcher.Next(ctx)
+			e, err := outlast(ctx, f.patience, func() (kv.Event, error) { return f.watcher.Next(ctx) })
 			if err != nil {
 				return err
 			}

@@ -107,7 +107,8 @@ func statusOf(err error) int {
 // message returns the text of an error for the operator.
 func message(err error) string {
 	if errors.Is(err, kv.ErrUnavailable) {
-		return withCauses(err) + "; start the other nodes, or see aureole cluster recover --help"
+		return withCauses(err) + "; see aureole status; without a majority, start the other nodes, " +
+			"or see aureole cluster recover --help"
 	}
 	return withCauses(err)
 }
