@@ -39,10 +39,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
 		Observer: s.observers(requests, log), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
 	}
-	r, err := awshttp.NewRouter(c, s.s3, func(ctx context.Context) error {
-		s.repairer.CountRequest()
-		return s.store.CatchUp(ctx)
-	})
+	r, err := awshttp.NewRouter(c, s.s3, s.store.CatchUp)
 	if err != nil {
 		return nil, err
 	}
