@@ -101,3 +101,12 @@ func TestCountsNeedAPassOverEveryPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestKnownDamageLeavesNoRedundancy(t *testing.T) {
+	var damaged report
+	damaged.Ring, damaged.Unrepairable = 7, 1
+	reports := map[string]report{"a": {counts: counts{Ring: 7}}, "b": damaged}
+	if r := new(Service).redundancyIn(reports, new(ring.Ring)); r.Tolerates == nil || *r.Tolerates != -1 {
+		t.Errorf("with a fragment that cannot be repaired, the redundancy is %+v, want -1", r)
+	}
+}

@@ -137,5 +137,10 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 		}
 		r.Tolerates, r.Short = new(b.Tolerates(max(0, rg.Tolerates(works)))), b.Short
 	}
+	for _, node := range reports { // the replicator counts what exists, and does not know what is damaged
+		if node.Unrepairable > 0 || node.LostBodies > 0 {
+			r.Tolerates = new(-1)
+		}
+	}
 	return r
 }
