@@ -29,13 +29,14 @@ const (
 	blockSize   = 4 * kib
 )
 
-// startCeiling starts the ceiling as a process of its own, so that its CPU time can be told from that of the clients.
-func startCeiling(dir string) (t *target, stop func(), err error) {
+// startCeiling starts the server of ceilingFlag or relayFlag as a process of its own, so that its CPU time can be told
+// from that of the clients.
+func startCeiling(flag, dir string) (t *target, stop func(), err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, nil, err
 	}
-	cmd := exec.Command(self, "-"+ceilingFlag, dir)
+	cmd := exec.Command(self, "-"+flag, dir)
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -138,6 +138,14 @@ func runCluster(ctx context.Context, c config, opts harness.Options) error {
 		}
 		before.name, targets = "before", append(targets, &before)
 	}
+	if c.ceiling {
+		ceiling, stop, err := startCeiling(relayFlag, opts.Dir)
+		if err != nil {
+			return fmt.Errorf("ceiling: %w", err)
+		}
+		defer stop()
+		targets = append(targets, ceiling)
+	}
 	table, err := measureAll(ctx, c, targets)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
 //	go run ./integration/bench -nodes 3            a cluster; -minio and -before start other clusters beside it
+//	go run ./integration/bench -nodes 3 -ceiling   large downloads, also from a server that only relays half through TLS
 //	go run ./integration/bench -repair             erasure codes: space, degraded reads, the loss of one node of seven
 package main
 
@@ -93,8 +94,9 @@ func main() {
 	flag.BoolVar(&c.session, "session", false,
 		"compare a session of a role with the root's key, instead of our server with a peer")
 	flag.BoolVar(&c.ceiling, "ceiling", false,
-		"measure small uploads only, with one more peer that does nothing but hash and sync them")
+		"measure small uploads only, with one more peer that does nothing but hash and sync them; with -nodes, large downloads")
 	ceilingLog := flag.String(ceilingFlag, "", "be that peer, with a log in this directory (-ceiling starts it)")
+	relayDir := flag.String(relayFlag, "", "be the peer of -ceiling with -nodes, with files in this directory")
 	flag.BoolVar(&c.fill, "fill", false, "with -lifecycle and -dir: only make the versions, for a later run")
 	flag.IntVar(&c.million, "million", 1_000_000, "objects of the scale run")
 	flag.StringVar(&c.dir, "dir", "", "directory for the server's data (default: a temporary one)")
@@ -108,7 +110,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "ceiling:", serveCeiling(*ceilingLog))
 		os.Exit(1)
 	}
-	if c.ceiling {
+	if *relayDir != "" {
+		fmt.Fprintln(os.Stderr, "ceiling:", serveRelay(*relayDir))
+		os.Exit(1)
+	}
+	if c.ceiling && c.nodes > 1 {
+		only = "get-64m"
+	} else if c.ceiling {
 		only = "put-4k,put-100k"
 	}
 	if only != "" {
@@ -189,7 +197,7 @@ func run(ctx context.Context, c config) error {
 		}
 	}
 	if c.ceiling {
-		ceiling, stop, err := startCeiling(dir)
+		ceiling, stop, err := startCeiling(ceilingFlag, dir)
 		if err != nil {
 			return fmt.Errorf("ceiling: %w", err)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -142,6 +143,24 @@ func (e *env) sent() (bytes []float64) {
 	return bytes
 }
 
+// cacheSegments reads the bodies of all nodes, so that they are in the page cache like the files of plainCopy.
+func (e *env) cacheSegments() (err error) {
+	for _, n := range e.target.nodes() {
+		err = errors.Join(err, filepath.WalkDir(n.data[0], func(path string, _ fs.DirEntry, _ error) error {
+			if filepath.Ext(path) != ".seg" {
+				return nil
+			}
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			_, err = io.Copy(io.Discard, f)
+			return errors.Join(err, f.Close())
+		}))
+	}
+	return err
+}
+
 func repairWithoutClients(ctx context.Context, e *env) error {
 	r, err := e.server.Ring()
 	if err != nil {
@@ -150,7 +169,7 @@ func repairWithoutClients(ctx context.Context, e *env) error {
 	lost, device := e.split(1)[0], r.Devices[len(r.Devices)-1]
 	before, earlier := e.sent(), e.sumMetric("replicated_blobs_total")
 	killNodes(lost)
-	if err := e.failLast(); err != nil {
+	if err := errors.Join(e.cacheSegments(), e.failLast()); err != nil {
 		return err
 	}
 	begun := time.Now()
@@ -164,17 +183,21 @@ func repairWithoutClients(ctx context.Context, e *env) error {
 		sent[i] -= before[i]
 		total += sent[i]
 	}
-	plain, err := e.plainCopy(ctx, int(device.Bytes/device.Blobs), int(device.Blobs))
+	plain, err := e.plainCopy(ctx, int(device.Bytes/device.Blobs), int(device.Blobs), 1)
+	fourfold, failed := e.plainCopy(ctx, int(device.Bytes/device.Blobs), int(device.Blobs), 4)
 	rebuilt := float64(device.Bytes) / 1e6 / seconds
 	fmt.Printf("  rebuilt %d MiB at %.0f MB/s, %.2f of a plain copy (%.0f MB/s)\n", device.Bytes/mib, rebuilt,
 		rebuilt/plain.megabytes(), plain.megabytes())
 	fmt.Printf("  sent %.0f MiB at %.0f MB/s, %.2f of a plain copy; the busiest node sent %.2f times its share\n",
 		total/mib, total/1e6/seconds, total/1e6/seconds/plain.megabytes(), slices.Max(sent)*float64(len(sent))/total)
-	return err
+	fmt.Printf("  a copy that fetches four files for each that it writes, as 4+2 must: %.0f MB/s, %.2f of a plain copy\n",
+		fourfold.megabytes(), fourfold.megabytes()/plain.megabytes())
+	return errors.Join(err, failed)
 }
 
 // plainCopy sends files through TLS on loopback into new files, which it syncs, with one connection for each node.
-func (e *env) plainCopy(ctx context.Context, size, count int) (sample, error) {
+// It writes only the last of every fetches files.
+func (e *env) plainCopy(ctx context.Context, size, count, fetches int) (sample, error) {
 	for n := range count {
 		if err := os.WriteFile(fmt.Sprint(e.dir, "/from", n), make([]byte, size), 0o600); err != nil {
 			return sample{}, err
@@ -184,12 +207,22 @@ func (e *env) plainCopy(ctx context.Context, size, count int) (sample, error) {
 	server := httptest.NewTLSServer(http.FileServer(http.Dir(e.dir)))
 	defer server.Close()
 	return drive(ctx, e.target, e.workers(len(e.target.nodes()), func(_ *client, n int) (int64, error) {
+		for i := 1; i < fetches; i++ {
+			response, err := server.Client().Get(fmt.Sprint(server.URL, "/from", (n+i*count/fetches)%count))
+			if err != nil {
+				return 0, err
+			}
+			_, err = io.Copy(io.Discard, response.Body)
+			if err := errors.Join(err, response.Body.Close()); err != nil {
+				return 0, err
+			}
+		}
 		response, err := server.Client().Get(fmt.Sprint(server.URL, "/from", n))
 		if err != nil {
 			return 0, err
 		}
 		defer response.Body.Close()
-		f, err := os.Create(fmt.Sprint(e.dir, "/to", n))
+		f, err := os.Create(fmt.Sprint(e.dir, "/to", fetches, "-", n))
 		if err != nil {
 			return 0, err
 		}
