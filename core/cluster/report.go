@@ -57,6 +57,9 @@ func (s *Service) report() report {
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
 	r.Round, r.Repair = s.round.Load(), s.repairer.Status()
+	if r.Repair.Last != nil {
+		r.NeedSpace = r.Repair.Last.NeedSpace
+	}
 	switch e, counted := s.store.Engine(), s.counted.Load(); {
 	case r.Repair.Due:
 	case s.store.Alone() && r.Repair.Last != nil:

@@ -23,7 +23,7 @@ type Counters struct {
 	Quarantined      atomic.Int64
 	Repaired         atomic.Int64 // damaged replicas that were replaced
 	Unrepairable     atomic.Int64 // damaged replicas without a good replica on another device
-	Lost             atomic.Int64 // unrepairable replicas that the last full audit found
+	Lost             atomic.Int64 // unrepairable replicas that the last full audit found; at least 1 after a later find
 	CollectedEntries atomic.Int64
 	CollectedBlobs   atomic.Int64
 	CollectPostponed atomic.Int64 // entries whose blobs are pinned or on a device that is down

@@ -41,6 +41,9 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 			if errors.Is(err, ErrUnrepairable) {
 				r.giveUp(key)
 				r.counters.Unrepairable.Add(1)
+				if !newPlanner(r.pool).outage {
+					r.counters.Lost.CompareAndSwap(0, 1) // the next audit counts exactly
+				}
 				r.log.Error("damaged blob cannot be repaired", "blob", d.Ref.ID, "device", d.Device, "size", d.Ref.Size,
 					"err", bad)
 				err = fmt.Errorf("%w: %w", err, bad)

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math/bits"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -276,4 +278,60 @@ func TestUploadsBeyondTheLimitOfFragmentsAreEncodedLater(t *testing.T) {
 	}
 	mc.settle()
 	mc.checkPlaced(map[blobref.Ref][]byte{ref: data})
+}
+
+// sizedDisk is a disk of 100 GiB, of which a test chooses the free percentage.
+type sizedDisk struct {
+	vfs.FS
+	free *atomic.Uint64
+}
+
+func (d sizedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: d.free.Load() << 30, TotalBytes: 100 << 30}, nil
+}
+
+func TestConversionLeavesATenthOfEachDiskFree(t *testing.T) {
+	mc := newMachine(t, 3, 3)
+	var free atomic.Uint64
+	free.Store(9)
+	mc.stop()
+	mc.disks["disk0"] = sizedDisk{mc.disks["disk0"], &free}
+	mc.start()
+	want := mc.fillLarge(4)
+	mc.setCoding("auto") // saves space
+	mc.settle()
+	mc.checkPlaced(want)
+
+	wantWaiting := func(n int64, when string) {
+		if res := testutil.MustGet(mc.rep.ReplicateOnce(mc.ctx))(t); res.NeedSpace != n || res.Clean() {
+			t.Errorf("%s, a pass has the result %+v, want %d blobs that wait for space", when, res, n)
+		}
+	}
+	mc.setCoding("off")
+	wantWaiting(4, "with all fragments")
+	mc.without(3, func() { wantWaiting(4, "during an outage") })
+	mc.lose(mc.verified(slices.Collect(maps.Keys(want))[0])[0])
+	wantWaiting(3, "after the loss of a fragment")
+	free.Store(11)
+	mc.settle()
+	mc.checkPlaced(want)
+}
+
+func TestReadReportsDamageBeyondTheParity(t *testing.T) {
+	mc := newCodedMachine(t, 3, "auto")
+	for ref := range mc.fillLarge(1) {
+		for _, l := range mc.verified(ref)[:2] {
+			mc.damage(l)
+		}
+		if _, err := mc.get(ref); err == nil {
+			t.Fatal("a blob with two damaged fragments of three was read")
+		}
+	}
+	mc.rep.Start()
+	testutil.Must(t, testutil.Poll(time.Minute, func() error {
+		if mc.rep.Counters().Lost.Load() == 0 {
+			return errors.New("the blob does not count as lost")
+		}
+		return nil
+	}))
 }

@@ -18,14 +18,27 @@ import (
 type planner struct {
 	ring     *ring.Ring
 	writable map[blobref.DeviceID]bool
+	cramped  map[blobref.DeviceID]bool // see crampedDevices
+	outage   bool                      // a device does not work, and is not marked failed yet
 }
 
 func newPlanner(pool *blobpool.Pool) planner {
-	p := planner{pool.Ring(), make(map[blobref.DeviceID]bool)}
-	for _, u := range pool.Usage() {
+	usage := pool.Usage()
+	p := planner{ring: pool.Ring(), writable: make(map[blobref.DeviceID]bool), cramped: crampedDevices(usage)}
+	for _, u := range usage {
 		p.writable[u.Device.ID] = u.Works && (u.Blob.Total == 0 || u.Blob.Free > 0)
+		p.outage = p.outage || !u.Works && u.Device.State != ring.Failed
 	}
 	return p
+}
+
+// crampedDevices returns the devices of which less than a tenth is free. That space is kept for clients and rebuilds.
+func crampedDevices(usage []blobpool.DeviceUsage) map[blobref.DeviceID]bool {
+	cramped := make(map[blobref.DeviceID]bool)
+	for _, u := range usage {
+		cramped[u.Device.ID] = u.Blob.Free < u.Blob.Total/10
+	}
+	return cramped
 }
 
 // plan is the next step for a blob. There is a surplus only when there is nothing to write.
@@ -33,8 +46,9 @@ type plan struct {
 	write, surplus blobpool.Locations
 	blocked        int // replicas and fragments that are missing or misplaced, and have to wait for a device
 
-	tolerates int  // without the surplus; see blobpool.Locations.Tolerates
-	short     bool // the blob has neither all replicas nor all fragments of a code
+	tolerates  int  // without the surplus; see blobpool.Locations.Tolerates
+	short      bool // the blob has neither all replicas nor all fragments of a code
+	needsSpace bool // its conversion waits for free space
 }
 
 func (p plan) idle() bool { return len(p.write)+len(p.surplus) == 0 }
@@ -95,6 +109,10 @@ func (pl planner) plan(have blobpool.Locations) plan {
 			p.write, p.blocked = nil, p.blocked+len(p.write)
 		}
 	}
+	// The restart of a node makes all blobs short, and must not fill the disks.
+	if p.needsSpace = (!p.short || pl.outage) && pl.outgrows(have, p.write); p.needsSpace {
+		p.write, p.blocked = nil, p.blocked+len(p.write)
+	}
 	if len(p.write)+p.blocked > 0 {
 		return p
 	}
@@ -112,6 +130,16 @@ func (pl planner) plan(have blobpool.Locations) plan {
 		p.tolerates = kept.Tolerates(rg)
 	}
 	return p
+}
+
+// outgrows reports whether write begins a conversion to a form that takes more space, and includes a cramped device.
+func (pl planner) outgrows(have, write blobpool.Locations) bool {
+	space := func(l blobpool.Location) float64 {
+		c := l.Ref.Fragment.Code
+		return float64(cmp.Or(c.Width(), pl.ring.Width())) / float64(max(c.Data, 1))
+	}
+	return slices.ContainsFunc(write, func(l blobpool.Location) bool { return pl.cramped[l.Device] }) &&
+		!slices.ContainsFunc(have, func(l blobpool.Location) bool { return space(l) >= space(write[0]) })
 }
 
 // missing returns the locations of want that can be written now, and the number of those that cannot.

@@ -86,6 +86,13 @@ func (ps *pass) plan(have blobpool.Locations) plan {
 	return ps.planner.plan(have)
 }
 
+func (ps *pass) measureSpace() {
+	cramped := crampedDevices(ps.r.pool.Usage())
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.planner.cramped = cramped
+}
+
 // run does the work of one priority after the other. A partition is listed just before its work, once for each of its
 // priorities, and its blobs are counted the last time.
 func (ps *pass) run(ctx context.Context) {
@@ -113,6 +120,7 @@ func (ps *pass) run(ctx context.Context) {
 				}
 				if time.Since(ps.deleted) > time.Second { // so that a conversion needs little additional space
 					ps.deleteSurplus(ctx)
+					ps.measureSpace()
 				}
 			}
 		}

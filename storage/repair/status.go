@@ -50,6 +50,8 @@ type PassResult struct {
 	Tolerates int `json:"tolerates"`
 	// blobs of deleted objects, on devices that have missed the deletion, which a later pass will delete
 	Obsolete int64 `json:"-"`
+	// blobs whose conversion waits for free space
+	NeedSpace int64 `json:"-"`
 }
 
 // Clean reports whether all blobs are exactly on the working devices that the ring assigns to them.
@@ -58,7 +60,7 @@ func (p PassResult) Clean() bool { return p.Left == 0 }
 // Add adds the result for other blobs.
 func (p *PassResult) Add(o PassResult) {
 	p.Left, p.Short, p.Obsolete = p.Left+o.Left, p.Short+o.Short, p.Obsolete+o.Obsolete
-	p.Tolerates = min(p.Tolerates, o.Tolerates)
+	p.Tolerates, p.NeedSpace = min(p.Tolerates, o.Tolerates), p.NeedSpace+o.NeedSpace
 	for i, b := range o.Partitions {
 		if i == len(p.Partitions) {
 			p.Partitions = append(p.Partitions, 0)
@@ -72,6 +74,9 @@ func (p *PassResult) count(next plan, blobs int64) {
 	p.Left += blobs * int64(len(next.write)+next.blocked)
 	if p.Tolerates = min(p.Tolerates, next.tolerates); next.short {
 		p.Short += blobs
+	}
+	if next.needsSpace {
+		p.NeedSpace += blobs
 	}
 }
 

@@ -183,7 +183,7 @@ func repairFigures() []repairFigure {
 	return []repairFigure{
 		{gauge("repair_misplaced_copies", "Replicas missing or lying elsewhere at the end of the last pass."),
 			func(c *repair.Counters) int64 { return c.Misplaced.Load() }},
-		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub met."),
+		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub or a read met."),
 			func(c *repair.Counters) int64 { return c.Lost.Load() }},
 		{gauge("repair_remaining_blobs", "Blobs that the running pass of this node has yet to rebuild, move or convert."),
 			func(c *repair.Counters) int64 { return c.Progress().BlobsLeft }},

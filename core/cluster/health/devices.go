@@ -146,3 +146,15 @@ func (a *assessment) reads() (spare int) {
 	}
 	return a.Blobs.Tolerates(min(fewest-1, a.Ring.Tolerates(usable)))
 }
+
+// conversion reports the blobs that keep their erasure code for lack of space.
+func (a *assessment) conversion() {
+	var waiting int64
+	for _, r := range a.Reports {
+		waiting += r.NeedSpace
+	}
+	if waiting > 0 {
+		a.add(KindOther, "add disks or delete objects; aureole ring shows the devices",
+			"the conversion of %d blobs waits, because less than a tenth of a device is free", waiting)
+	}
+}

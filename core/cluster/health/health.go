@@ -59,6 +59,9 @@ type Report struct {
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
 
+	// NeedSpace is the number of blobs in its partitions whose conversion waits for free space.
+	NeedSpace int64 `json:"needSpace,omitempty"`
+
 	// What its last scrub has found.
 	DifferingShards int64 `json:"differingShards,omitempty"`
 	LostBodies      int64 `json:"lostBodies,omitempty"`
@@ -175,6 +178,7 @@ func Assess(o Observation) Verdict {
 			a.Tolerates = max(0, spare)
 		}
 	}
+	a.conversion()
 	a.indexes()
 	a.scrubs()
 	a.audits()
