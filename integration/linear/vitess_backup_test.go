@@ -79,7 +79,8 @@ func TestVitessBackupOutlastsAFailover(t *testing.T) {
 	from.Endpoint = restored.Endpoint
 	for i, count := range before {
 		for n := range count {
-			if reply, err := from.Do(&wire.Request{Method: "GET", Path: path(i, n)}); err != nil || reply.Status != 200 {
+			reply, err := from.Do(&wire.Request{Method: "GET", Path: path(i, n)})
+			if err != nil || reply.Status != 200 {
 				t.Fatalf("GET %s after the restore: %v %v", path(i, n), reply, err)
 			}
 		}

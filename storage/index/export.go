@@ -14,7 +14,7 @@ import (
 
 // An export may take hours, so each step outlasts a failover of the database. Cut waits less, because the caller can
 // hold the blobs of other nodes only for a minute.
-const exportPatience, cutPatience = 2 * time.Minute, 30 * time.Second
+const exportTimeout, cutTimeout = 2 * time.Minute, 30 * time.Second
 
 // Fold returns the shard of an embedded store with n shards that gets the rows of an index shard of the database. A
 // shard that both have keeps its number.
@@ -45,11 +45,11 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 	}
 	caughtUp := time.Now()
 	for shard := kv.Control + 1; shard < Shards; shard++ {
-		e.db, err = outlast(ctx, exportPatience, func() (Database, error) { return e.store.route(ctx, shard) })
+		e.db, err = outlast(ctx, exportTimeout, func() (Database, error) { return e.store.route(ctx, shard) })
 		if err != nil {
 			return err
 		}
-		f := &follower{source: e.db, shard: shard, patience: exportPatience}
+		f := &follower{source: e.db, shard: shard, timeout: exportTimeout}
 		f.commit = func(ctx context.Context, b *kv.Batch, _ []kv.Index) error {
 			_, err := e.to.Commit(ctx, Fold(shard, e.to.Shards()), b)
 			return err
@@ -73,12 +73,12 @@ func (e *Export) Copy(ctx context.Context) (err error) {
 	return e.catchUp(ctx)
 }
 
-func (e *Export) awaitHeads(ctx context.Context, patience time.Duration) ([]kv.Index, error) {
-	return outlast(ctx, patience, func() ([]kv.Index, error) { return e.db.Heads(ctx) })
+func (e *Export) awaitHeads(ctx context.Context, timeout time.Duration) ([]kv.Index, error) {
+	return outlast(ctx, timeout, func() ([]kv.Index, error) { return e.db.Heads(ctx) })
 }
 
 func (e *Export) catchUp(ctx context.Context) error {
-	heads, err := e.awaitHeads(ctx, exportPatience)
+	heads, err := e.awaitHeads(ctx, exportTimeout)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (e *Export) replay(ctx context.Context, heads []kv.Index) error {
 // checkpoint, and succeeds only if none has changed.
 func (e *Export) Cut(ctx context.Context, checkpoint func() error) error {
 	const cutTries = 4
-	end := time.Now().Add(cutPatience)
+	end := time.Now().Add(cutTimeout)
 	for try := 1; try <= cutTries; try++ {
 		still, err := e.tryCut(ctx, checkpoint)
 		if errors.Is(err, kv.ErrUnavailable) && try < cutTries && time.Now().Before(end) {

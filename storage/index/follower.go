@@ -61,11 +61,11 @@ func headOf(ctx context.Context, store kv.Store, shard kv.Shard) (kv.Index, erro
 	return index, view.Close()
 }
 
-// outlast repeats read while the error is kv.ErrUnavailable, for about as long as patience.
-func outlast[T any](ctx context.Context, patience time.Duration, read func() (T, error)) (T, error) {
+// outlast repeats read while the error is kv.ErrUnavailable, for about as long as timeout.
+func outlast[T any](ctx context.Context, timeout time.Duration, read func() (T, error)) (T, error) {
 	for begun := time.Now(); ; {
 		result, err := read()
-		if !errors.Is(err, kv.ErrUnavailable) || time.Since(begun) >= patience || !peer.Sleep(ctx, time.Second/4) {
+		if !errors.Is(err, kv.ErrUnavailable) || time.Since(begun) >= timeout || !peer.Sleep(ctx, time.Second/4) {
 			return result, err
 		}
 	}
@@ -75,11 +75,11 @@ func outlast[T any](ctx context.Context, patience time.Duration, read func() (T,
 // each page in a view of its own, and replays the commits in between. After each step, the copy has exactly the rows
 // before cursor as they were after the commit applied. After an error the follower must not be used again.
 type follower struct {
-	source   kv.Store
-	shard    kv.Shard
-	commit   func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
-	watcher  kv.Watcher
-	patience time.Duration // with a source that is unavailable
+	source  kv.Store
+	shard   kv.Shard
+	commit  func(ctx context.Context, b *kv.Batch, revisions []kv.Index) error // to the copy
+	watcher kv.Watcher
+	timeout time.Duration // for a source that is unavailable
 
 	cursor  string
 	applied kv.Index
@@ -89,7 +89,7 @@ type follower struct {
 func (f *follower) start(ctx context.Context) (err error) {
 	f.cursor = firstKey
 	for range 10 { // the first watch of a shard may be refused: see kv.Store
-		f.watcher, err = outlast(ctx, f.patience, func() (_ kv.Watcher, err error) {
+		f.watcher, err = outlast(ctx, f.timeout, func() (_ kv.Watcher, err error) {
 			if f.applied, err = headOf(ctx, f.source, f.shard); err != nil {
 				return nil, err
 			}
@@ -104,7 +104,7 @@ func (f *follower) start(ctx context.Context) (err error) {
 
 // nextPage returns the page at the cursor, which the caller must write.
 func (f *follower) nextPage(ctx context.Context) (page, error) {
-	p, err := outlast(ctx, f.patience, func() (page, error) {
+	p, err := outlast(ctx, f.timeout, func() (page, error) {
 		return readPage(ctx, f.source, f.shard, f.cursor, endKey)
 	})
 	if err == nil {
@@ -127,7 +127,7 @@ func (f *follower) replay(ctx context.Context, to kv.Index) error {
 			}
 		}
 		for f.applied < to && len(changes) < pageRows && size < pageBytes {
-			e, err := outlast(ctx, f.patience, func() (kv.Event, error) { return f.watcher.Next(ctx) })
+			e, err := outlast(ctx, f.timeout, func() (kv.Event, error) { return f.watcher.Next(ctx) })
 			if err != nil {
 				return err
 			}
