@@ -212,6 +212,9 @@ func (c *Collector) round(ctx context.Context, last bool) error {
 	c.mu.Unlock()
 	for _, s := range drained {
 		c.spool.write(s)
+		for id := range s.logs { // their files end, even if the VPC is back
+			delete(active, id)
+		}
 	}
 	for _, id := range due {
 		if s := c.read(ctx, id); s != nil {

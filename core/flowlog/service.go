@@ -59,8 +59,6 @@ func (s *Service) Create(
 		return s.Network.FlowLogs.Create(ctx, who.AccountID, spec)
 	case !isRefusal(err):
 		return nil, err
-	case errs.KindOf(err) == errs.NotFound:
-		return nil, errs.New(errs.Invalid, BadDestination, "LogDestination: %s does not exist", bucket)
 	}
 	return nil, errs.New(errs.Invalid, BadDestination,
 		"Access Denied for LogDestination: %s. Please check LogDestination permission", bucket)

@@ -21,6 +21,7 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 		t.Errorf("the metadata service gives the instance ID %q, want %s", got, m.id)
 	}
 
+	wantRecords := m.logFlows(t)
 	m.do(t, "httpd -p 7000")
 	web := net.JoinHostPort(*m.describe(t, m.id).PublicIpAddress, "7000")
 	if reaches(web, time.Second) {
@@ -55,5 +56,6 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 			t.Errorf("after a stop and a start, %s has the checksum %s, want %s", id, got, want)
 		}
 	}
+	wantRecords("ingress 7000 REJECT", "ingress 7000 ACCEPT") // delivered since the VPC left the host at the stop
 	// The cleanup of guests terminates the instance, and checks that nothing of it is left on the host.
 }
