@@ -2,6 +2,7 @@ package ec2api
 
 import (
 	"net/netip"
+	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -335,4 +336,30 @@ var gatewayRefusals = map[string]refusals{
 			{"SubnetId={dual}&NextToken=x", "InvalidNextToken", ""},
 		},
 	},
+}
+
+func TestRoutesAndPeeringsShowOnlyWhatIsTrue(t *testing.T) {
+	f := newFixture(t)
+	f.gateways()
+	f.shows(f.owner, "DescribeNatGateways&NatGatewayId.1={nat}", "state", "available")
+
+	const route = "Route&RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&"
+	f.returns(f.owner, "Create"+route+"GatewayId={igw}")
+	for target, blackholeIn := range map[string]string{
+		"InstanceId={running}": "", "InstanceId={stopped}": "{rtb2}", "NetworkInterfaceId={eni}": "{rtb2}",
+		"NatGatewayId={nat}": "", "VpcPeeringConnectionId={pcx}": "", "VpcPeeringConnectionId={requested}": "{rtb2}",
+	} {
+		f.returns(f.owner, "Replace"+route+target)
+		f.returns(f.owner, "DescribeRouteTables&Filter.1.Name=route.state&Filter.1.Value.1=blackhole",
+			"routeTableId="+blackholeIn)
+	}
+
+	const withBlock = "DescribeVpcPeeringConnections&Filter.1.Name=accepter-vpc-info.cidr-block&Filter.1.Value.1=*"
+	f.returns(f.eve, withBlock, "vpcPeeringConnectionId=")
+	f.policy(t, `{"Effect":"Allow","Action":"ec2:*","Resource":"ARN:vpc/*"}`, `{"Effect":"Allow","Action":"ec2:*",
+		"Resource":"*","Condition":{"ArnEquals":{"ec2:AccepterVpc":"ARN:vpc/<vpc4>"}}}`)
+	f.failsWith(f.nobody, "AcceptVpcPeeringConnection&VpcPeeringConnectionId={overlapping}", "UnauthorizedOperation")
+	f.returns(f.nobody, "AcceptVpcPeeringConnection&VpcPeeringConnectionId={offered}")
+	f.returns(f.owner, "CreateTags&ResourceId.1={offered}&Tag.1.Key=mine")
+	f.returns(f.eve, withBlock, "vpcPeeringConnectionId={offered}", "key=")
 }
