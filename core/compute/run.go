@@ -81,7 +81,6 @@ const DefaultType = "m1.small"
 type InterfaceRequest struct {
 	Existing    string // id of an existing interface; the other fields then only say how to attach it
 	DeviceIndex int
-	NetworkCard int
 	Keep        bool // keep the interface when the instance is terminated
 
 	network.InterfaceSpec // the launch sets Zone, Attach and Tags
@@ -274,7 +273,7 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput, mbps int) error {
 	for n := range in.Interfaces {
 		r := &in.Interfaces[n]
-		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard,
+		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex,
 			DeleteOnTermination: !r.Keep && r.Existing == "", Mbps: mbps,
 			HostnameType: in.HostnameType, ResourceNameA: in.ResourceNameA,
 			ResourceNameAAAA: in.ResourceNameAAAA}

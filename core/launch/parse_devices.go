@@ -91,8 +91,7 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 	deleteOnTermination := r.optionalBool("DeleteOnTermination")
 	n := compute.InterfaceRequest{
 		Existing: r.text("NetworkInterfaceId"), DeviceIndex: r.int("DeviceIndex"),
-		NetworkCard: r.int("NetworkCardIndex"),
-		Keep:        deleteOnTermination != nil && !*deleteOnTermination,
+		Keep: deleteOnTermination != nil && !*deleteOnTermination,
 		InterfaceSpec: network.InterfaceSpec{
 			Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), Description: r.text("Description"),
 			AutoPublic: r.optionalBool("AssociatePublicIpAddress"), SecondaryN: r.int("SecondaryPrivateIpAddressCount"),
@@ -149,6 +148,7 @@ func readExtraAddresses(r *reader, addresses string) network.ExtraAddresses {
 }
 
 func refuseUnsupportedInterface(r *reader) {
+	r.allow("NetworkCardIndex", "0")
 	carrier := r.bool("AssociateCarrierIpAddress")
 	if r.has("EnaSrdSpecification", "ConnectionTrackingSpecification") || carrier {
 		r.fail(unsupported("Carrier addresses, ENA Express and settings of connection tracking are not built."))
