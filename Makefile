@@ -119,11 +119,11 @@ mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mi
 
 .PHONY: truth-table bench-network
 truth-table: setup-system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
-	$(GO) test -tags system,long -count=1 -timeout 1h -v ./integration/truthtable -table.networks 500
-	sh integration/truthtable/mutants.sh
+	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/dataplane/truthtable -table.networks 500
+	sh core/dataplane/truthtable/mutants.sh
 
 bench-network: setup-system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
-	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 30x ./integration/truthtable
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 30x ./core/dataplane/truthtable
 
 .PHONY: deaths
 deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md

@@ -320,7 +320,8 @@ func TestRefusedACLAllowsNothingAndRoutesStillChange(t *testing.T) {
 		return Policy{
 			Subnets: map[string]Subnet{"subnet-1": {CIDR: netip.MustParsePrefix("10.0.0.0/16"), ACL: "acl",
 				Routes: "rtb"}},
-			ACLs: map[string]ACL{"acl": {Ingress: []ACLEntry{{allowed, true}}}}, Routes: map[string][]Route{"rtb": routes},
+			ACLs:   map[string]ACL{"acl": {Ingress: []ACLEntry{{allowed, true}}}},
+			Routes: map[string][]Route{"rtb": routes},
 		}
 	}
 	mustApply(t, table, Firewall{Policy: policy(Rule{Protocol: Any, CIDR: everywhere}, Route{Destination: everywhere})})

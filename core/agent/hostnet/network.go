@@ -283,10 +283,10 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
-	version, located := h.versions()
-	if same && h.version == version && h.located == located {
+	if same && h.applyDeltas(ctx) {
 		return nil
 	}
+	version, located := h.versions()
 	h.version = 0
 	defer func() { h.compared = time.Now() }()
 	failed := applyError{}

@@ -150,9 +150,9 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	ctx := t.Context()
 	apply := func(flip map[string]bool, calls int) {
 		t.Helper()
-		before := len(r.applied)
+		before := len(r.applied) + len(r.deltas)
 		testutil.Must(p, p.apply(ctx, flip))
-		if n := len(r.applied) - before; n != calls {
+		if n := len(r.applied) + len(r.deltas) - before; n != calls {
 			t.Errorf("applied %d times, want %d", n, calls)
 		}
 	}
@@ -166,7 +166,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	p.allow(p.group, 80)
 	apply(nil, 1)
 	apply(nil, 0)
-	if in := r.last().Groups[0].Ingress; len(in) != 1 || in[0].From != 80 {
+	if in := r.deltas[0].Groups[0].Ingress; len(in) != 1 || in[0].From != 80 {
 		t.Errorf("rules %v", in)
 	}
 	// An interface on another host is a remote member of its group, until it moves to this host.
@@ -426,13 +426,13 @@ func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 		CIDR: netip.MustParsePrefix("0.0.0.0/0")}
 	testutil.Must(p, p.nets.CreateACLEntry(ctx, account, acl, ping))
 	testutil.Must(p, p.apply(ctx, nil))
-	if got := r.last().ACLs[acl]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
+	if got := r.deltas[0].ACLs[acl]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
 		got.Egress[0].From != 8 || !got.Egress[1].Allow {
 		t.Errorf("ACL %+v", got)
 	}
 	testutil.Must(p, p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
 	testutil.Must(p, p.apply(ctx, nil))
-	if got := r.last().ACLs[acl]; len(got.Egress) != 1 {
+	if got := r.deltas[1].ACLs[acl]; len(got.Egress) != 1 {
 		t.Errorf("ACLs %+v", got)
 	}
 }

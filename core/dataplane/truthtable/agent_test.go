@@ -38,6 +38,14 @@ func (a *agent) Update(ctx context.Context, id string, d netfw.Delta) error {
 	return err
 }
 
+func (a *agent) awaitDelta(t testing.TB) {
+	select {
+	case <-a.updated:
+	case <-time.After(30 * time.Second):
+		t.Fatal("the change did not reach the host as a delta")
+	}
+}
+
 func startAgent(w *world) *agent {
 	t := w.t
 	a := &agent{world: w, updated: make(chan struct{}, 1),

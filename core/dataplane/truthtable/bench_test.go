@@ -97,10 +97,10 @@ func BenchmarkSize(b *testing.B) {
 			inTurns(b, "ms/change", "of-small", func(k int) float64 {
 				began := time.Now()
 				add(vpcs[k])
-				<-a.updated
+				a.awaitDelta(b)
 				took := time.Since(began)
 				remove(vpcs[k])
-				<-a.updated
+				a.awaitDelta(b)
 				return took.Seconds() * 1000
 			})
 		})

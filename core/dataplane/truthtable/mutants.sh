@@ -9,7 +9,7 @@ mutant() { # name, file, sed script, which witness must disagree with the model
 	echo "$1" | grep -Eq "$only" || return 0
 	sed "$3" "$2" >"$tmp/mutant.go"
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
-	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ./integration/truthtable \
+	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ./core/dataplane/truthtable \
 		-run TestTruthTable -table.networks 100 >"$tmp/log" 2>&1 || true
 	if grep -Eq " (${4:-wire|flow log}): " "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
 }
