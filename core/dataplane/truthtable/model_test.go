@@ -324,7 +324,11 @@ func (j *journey) crossInternet() {
 
 func (j *journey) enter(n *nic) {
 	p := &j.packet
-	if j.undefined = j.visited[n].IsValid() || p.reply && !j.request.visited[n].IsValid(); j.undefined {
+	if j.undefined = j.visited[n].IsValid(); p.reply {
+		client := j.request.visited[n].Addr()
+		j.undefined = j.undefined || !client.IsValid() || n.gateway == "" && client != p.dst.Addr()
+	}
+	if j.undefined {
 		return
 	}
 	if j.visited[n] = p.src; !j.filter(n, false) {
