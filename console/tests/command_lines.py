@@ -24,7 +24,10 @@ environment = {
     "AWS_ACCESS_KEY_ID": "none",
     "AWS_SECRET_ACCESS_KEY": "none",
     **dict.fromkeys(["PASSWORD", "OLD_PASSWORD", "NEW_PASSWORD"], "a-password"),
-    "key": "alias/result",  # set by an earlier line of the same dialog
+    # Set by an earlier line of the same dialog.
+    "key": "alias/result",
+    "allocation": "eipalloc-1",
+    "path_id": "nip-1",
 }
 
 

@@ -21,12 +21,15 @@ test('every list tells a user without rights what is not allowed', async ({ ui, 
 test('the page of every resource says when the resource has gone @long', async ({ ui, page }) => {
   const prefixes = `instances:i key-pairs:key launch-templates:lt templates:lt images:ami volumes:vol snapshots:snap
     security-groups:sg addresses:eipalloc vpcs:vpc subnets:subnet route-tables:rtb internet-gateways:igw
-    network-acls:acl network-interfaces:eni interfaces:eni`;
+    network-acls:acl network-interfaces:eni interfaces:eni egress-only-gateways:eigw nat-gateways:nat peerings:pcx
+    endpoints:vpce prefix-lists:pl dhcp-options:dopt flow-logs:fl reachability:nip spot-requests:sir fleets:fleet
+    spot-fleets:sfr`;
   await ui.open('/');
   for (const pattern of patterns.filter((p) => /^\/[^/]+\/[^/]+\/:\w+$/.test(p))) {
     const kind = pattern.split('/')[2];
     const prefix = prefixes.match(`(?:^|\\s)${kind}:(\\w+)`)?.[1];
-    const id = prefix ? `${prefix}-0123456789abcdef0` : '01234567-89ab-cdef-0123-456789abcdef';
+    const uuid = '01234567-89ab-cdef-0123-456789abcdef';
+    const id = prefix ? `${prefix}-${kind?.endsWith('fleets') ? uuid : '0123456789abcdef0'}` : uuid;
     await move(page, pattern.replace(/:\w+/, id));
     await expect(page.getByRole('main'), pattern).toContainText(/does not exist|no longer/);
   }

@@ -27,6 +27,21 @@ export class Console {
     return this.page.getByRole('dialog');
   }
 
+  /** The ID of the resource whose page is open. */
+  get id() {
+    return new URL(this.page.url()).pathname.split('/').at(-1) ?? '';
+  }
+
+  async tab(name: string) {
+    await this.page.getByRole('tab', { name }).click();
+  }
+
+  /** Starts an action and submits its dialog unchanged. */
+  async confirm(name: string, notice: string) {
+    await this.act(name);
+    await this.submit(name, notice);
+  }
+
   /** Returns a table or panel by its title. */
   region(name: string) {
     return this.page.getByRole('region', { name, exact: true }).first();

@@ -3,12 +3,14 @@ import type { Server } from './server';
 
 const name = (ResourceType: sdk.ResourceType, Value: string) => [{ ResourceType, Tags: [{ Key: 'Name', Value }] }];
 
+const often = { minDelay: 0.1, maxDelay: 0.2, maxWaitTime: 60 };
+
 /** Creates networks and instances for a flow, by the SDK. */
 export class Network {
   readonly ec2: sdk.EC2;
 
-  constructor(server: Server) {
-    this.ec2 = new sdk.EC2(server.config());
+  constructor(server: Server, keys = server.root) {
+    this.ec2 = new sdk.EC2(server.config(keys));
   }
 
   async vpc(label: string, CidrBlock = '10.0.0.0/16') {
@@ -20,6 +22,54 @@ export class Network {
     const InternetGatewayId = out.InternetGateway?.InternetGatewayId ?? '';
     await this.ec2.attachInternetGateway({ VpcId, InternetGatewayId });
     return InternetGatewayId;
+  }
+
+  /** Creates a public NAT gateway, and waits until it is available. */
+  async natGateway(SubnetId: string, label: string) {
+    const { AllocationId } = await this.ec2.allocateAddress();
+    const out = await this.ec2.createNatGateway({
+      SubnetId,
+      AllocationId,
+      TagSpecifications: name('natgateway', label),
+    });
+    const id = out.NatGateway?.NatGatewayId ?? '';
+    await sdk.waitUntilNatGatewayAvailable({ client: this.ec2, ...often }, { NatGatewayIds: [id] });
+    return id;
+  }
+
+  async egressGateway(VpcId: string, label: string) {
+    const out = await this.ec2.createEgressOnlyInternetGateway({
+      VpcId,
+      TagSpecifications: name('egress-only-internet-gateway', label),
+    });
+    return out.EgressOnlyInternetGateway?.EgressOnlyInternetGatewayId ?? '';
+  }
+
+  async peering(VpcId: string, PeerVpcId: string, label: string) {
+    const out = await this.ec2.createVpcPeeringConnection({
+      VpcId,
+      PeerVpcId,
+      TagSpecifications: name('vpc-peering-connection', label),
+    });
+    const VpcPeeringConnectionId = out.VpcPeeringConnection?.VpcPeeringConnectionId ?? '';
+    await this.ec2.acceptVpcPeeringConnection({ VpcPeeringConnectionId });
+    return VpcPeeringConnectionId;
+  }
+
+  async endpoint(VpcId: string, label: string, RouteTableIds?: string[]) {
+    const out = await this.ec2.createVpcEndpoint({
+      VpcId,
+      RouteTableIds,
+      ServiceName: 'com.amazonaws.us-east-1.s3',
+      TagSpecifications: name('vpc-endpoint', label),
+    });
+    return out.VpcEndpoint?.VpcEndpointId ?? '';
+  }
+
+  /** Returns the routes of a table other than the local ones. */
+  async routes(table: string) {
+    const { RouteTables } = await this.ec2.describeRouteTables({ RouteTableIds: [table] });
+    return RouteTables?.[0]?.Routes?.filter((route) => route.GatewayId !== 'local');
   }
 
   async table(VpcId: string, label: string, GatewayId?: string) {
@@ -36,11 +86,15 @@ export class Network {
     return SubnetId;
   }
 
+  async image() {
+    const { Images } = await this.ec2.describeImages({ Filters: [{ Name: 'name', Values: ['aureole-simulated'] }] });
+    return Images?.[0]?.ImageId;
+  }
+
   /** Launches instances of the simulated image, and returns the ID of the first. */
   async instance(label: string, more: Partial<sdk.RunInstancesRequest> = {}) {
-    const { Images } = await this.ec2.describeImages({ Filters: [{ Name: 'name', Values: ['aureole-simulated'] }] });
     const { Instances } = await this.ec2.runInstances({
-      ImageId: Images?.[0]?.ImageId,
+      ImageId: await this.image(),
       InstanceType: 't3.nano',
       MinCount: 1,
       MaxCount: 1,
@@ -51,7 +105,6 @@ export class Network {
   }
 
   async waitUntilRunning(...InstanceIds: string[]) {
-    const often = { client: this.ec2, minDelay: 0.1, maxDelay: 0.2, maxWaitTime: 60 };
-    await sdk.waitUntilInstanceRunning(often, { InstanceIds });
+    await sdk.waitUntilInstanceRunning({ client: this.ec2, ...often }, { InstanceIds });
   }
 }

@@ -90,7 +90,7 @@ test('the map of a large VPC is bounded, and a user with few rights sees a part 
   await expect(ui.region('Gateways')).toContainText('No internet gateway is attached');
   await expect(last).toHaveCount(0);
   await ui.inspect('vpc-map-large');
-  await ui.act('Show more subnets and route tables (3)');
+  await ui.act('Show more of the VPC (3)');
   await expect(last).toContainText('alone');
   await ui.act('More instances');
   await expect(ui.row(markup)).toHaveCount(25);
@@ -103,4 +103,150 @@ test('the map of a large VPC is bounded, and a user with few rights sees a part 
   await expect(page.getByRole('alert').filter({ hasText: 'ec2:DescribeRouteTables' })).toBeVisible();
   await expect(first).toContainText('10.0.0.0/24');
   await expect(ui.region('Map')).not.toContainText(/Private|No instances|No internet gateway/);
+});
+
+/** Builds a VPC whose private subnet has a route to each kind of gateway, and a peered VPC without a route back. */
+async function connected(net: Network) {
+  const [vpc, other] = [await net.vpc('production'), await net.vpc('analytics', '10.1.0.0/16')];
+  await net.ec2.associateVpcCidrBlock({ VpcId: vpc, AmazonProvidedIpv6CidrBlock: true });
+  const open = await net.table(vpc, 'public', await net.gateway(vpc, 'front-door'));
+  const [RouteTableId, far] = [await net.table(vpc, 'private'), await net.table(other, 'internal')];
+  const front = await net.subnet(vpc, 'public-a', '10.0.0.0/24', 'a', open);
+  const back = await net.subnet(vpc, 'private-a', '10.0.10.0/24', 'a', RouteTableId);
+  const data = await net.subnet(other, 'data-a', '10.1.0.0/24', 'a', far);
+  await net.ec2.modifySubnetAttribute({ SubnetId: front, MapPublicIpOnLaunch: { Value: true } });
+  const ids = [
+    await net.instance('web', { SubnetId: front }),
+    await net.instance('worker', { SubnetId: back }),
+    await net.instance('warehouse', { SubnetId: data }),
+  ];
+  const [NatGatewayId, peering] = [await net.natGateway(front, 'way-out'), await net.peering(vpc, other, 'bridge')];
+  for (const route of [
+    { DestinationCidrBlock: '0.0.0.0/0', NatGatewayId },
+    { DestinationCidrBlock: '10.1.0.0/16', VpcPeeringConnectionId: peering },
+    { DestinationIpv6CidrBlock: '::/0', EgressOnlyInternetGatewayId: await net.egressGateway(vpc, 'ipv6-out') },
+  ])
+    await net.ec2.createRoute({ RouteTableId, ...route });
+  await net.endpoint(vpc, 'storage', [RouteTableId]);
+  await net.waitUntilRunning(...ids);
+  return { vpc, other, far, peering, NatGatewayId };
+}
+
+const arrows = (page: Page) => expect.poll(() => drawn(page, '[data-traced]'));
+
+test('the map shows all gateways, the path of an analysis, and what blocks the path', async ({ ui, page, server }) => {
+  const net = new Network(server);
+  const { vpc, NatGatewayId } = await connected(net);
+  await ui.open(`/vpc/vpcs/${vpc}`);
+  const common = ['front-door > Internet', 'private > way-out', 'private-a > private', 'public > front-door'];
+  const others = [
+    'ipv6-out > Internet',
+    'private > bridge',
+    'private > ipv6-out',
+    'private > storage',
+    'public-a > public',
+    'way-out > front-door',
+  ];
+  await expect.poll(() => drawn(page)).toEqual([...common, ...others].sort());
+  await expect(node(page, 'bridge')).toContainText('with 10.1.0.0/16');
+
+  await ui.act('Analyze a path');
+  await ui.choose('Source', /worker/);
+  await ui.choose('Destination type', 'IPv4 address');
+  await ui.fill('Destination', '192.0.2.1');
+  await ui.fill('Port', '443');
+  await ui.submit('Analyze a path');
+  await expect(ui.region('Result')).toContainText('Reachable');
+  await arrows(page).toEqual([...common, 'way-out > public'].sort());
+  await expect(ui.region('Steps')).toContainText(`The route for 0.0.0.0/0 leads to ${NatGatewayId}.`);
+  await ui.inspect('analysis-reachable');
+
+  await net.ec2.deleteNatGateway({ NatGatewayId });
+  await ui.act('Analyze again');
+  await ui.submit('Analyze again');
+  await expect(node(page, 'private')).toContainText('Blocked here. The route for 0.0.0.0/0 is a blackhole');
+  await arrows(page).toEqual(['private-a > private']);
+});
+
+test('analyses lead from one obstacle to the next, across a peering and from the internet @long', async ({
+  ui,
+  page,
+  server,
+}) => {
+  const net = new Network(server);
+  const { vpc, other, far, peering } = await connected(net);
+  const again = async () => {
+    await ui.act('Analyze again');
+    await ui.submit('Analyze again');
+    await expect(ui.dialog).toHaveCount(0);
+  };
+  await ui.open(`/vpc/vpcs/${vpc}`);
+  await expect(node(page, 'way-out')).toContainText('in public-a');
+  await ui.inspect('vpc-map-gateways');
+  await ui.act('Analyze a path');
+  await ui.fill('Name', markup);
+  await ui.choose('Source', /worker/);
+  await ui.choose('Destination', /warehouse/);
+  await ui.fill('Port', '5432');
+  await ui.submit('Analyze a path');
+  await expect(node(page, 'data-a')).toContainText(
+    /Blocked here. No security group of i-\w+ allows TCP port 5432 from 10.0.10.\d+. Add an inbound rule/,
+  );
+  for (const width of [390, 1440]) {
+    await page.setViewportSize({ width, height: 900 });
+    await arrows(page).toEqual(['bridge > data-a', 'private > bridge', 'private-a > private']);
+  }
+  await ui.inspect('analysis-blocked');
+
+  const GroupId = await ui.region('Result').getByRole('link').innerText();
+  await net.ec2.authorizeSecurityGroupIngress({
+    GroupId,
+    IpProtocol: 'tcp',
+    FromPort: 5432,
+    ToPort: 5432,
+    CidrIp: '10.0.0.0/16',
+  });
+  await again();
+  await expect(ui.region('Result')).toContainText('the request arrives, but the reply is blocked');
+  await expect(node(page, 'internal')).toContainText('The route table has no route to 10.0.10.');
+  await ui.act('Request');
+  await expect(ui.row(GroupId)).toContainText('A rule allows TCP port 5432 from 10.0.0.0/16.');
+  await net.ec2.createRoute({
+    RouteTableId: far,
+    DestinationCidrBlock: '10.0.0.0/16',
+    VpcPeeringConnectionId: peering,
+  });
+  await again();
+  await expect(ui.region('Result')).toContainText('Reachable');
+  const { NetworkAcls } = await net.ec2.describeNetworkAcls({ Filters: [{ Name: 'vpc-id', Values: [other] }] });
+  await net.ec2.createNetworkAclEntry({
+    NetworkAclId: NetworkAcls?.[0]?.NetworkAclId,
+    Egress: false,
+    RuleNumber: 7,
+    Protocol: '-1',
+    RuleAction: 'deny',
+    CidrBlock: '10.0.0.0/8',
+  });
+  await again();
+  await expect(node(page, 'data-a')).toContainText('The inbound entry 7 of the network ACL denies TCP port 5432');
+
+  await ui.tab('All analyses');
+  await ui.row('has no route').getByRole('checkbox').check();
+  await ui.confirm('Delete analysis', 'Deleted: nia-');
+  await expect(ui.row('nia-')).toHaveCount(3);
+  await ui.row('No security group').getByRole('link').click();
+  await expect(ui.region('Result')).toContainText('ENI_SG_RULES_MISMATCH');
+  await ui.act('Delete');
+  await expect(ui.dialog).toContainText('delete-network-insights-analysis');
+  await ui.submit('Delete', `Deleted: ${markup}`);
+  expect((await net.ec2.describeNetworkInsightsPaths()).NetworkInsightsPaths ?? []).toEqual([]);
+
+  await ui.act('Analyze a path');
+  await ui.choose('Source type', 'Internet gateway');
+  await ui.choose('Source', /front-door/);
+  await ui.choose('Destination', /web/);
+  await ui.submit('Analyze a path');
+  await expect(node(page, 'public-a')).toContainText('Blocked here. No security group');
+  await arrows(page).toEqual(['Internet > front-door', 'front-door > public-a']);
+  await ui.inspect('analysis-inbound');
 });

@@ -1,16 +1,13 @@
 import { expect, markup, test } from './fixtures';
 import { Network } from './network';
 
-const idOf = (url: string) => new URL(url).pathname.split('/').at(-1) ?? '';
-
 test('a VPC with a public subnet is built and taken apart @long', async ({ ui, page, server }) => {
   const { ec2 } = new Network(server);
-  const tab = (name: string) => page.getByRole('tab', { name }).click();
   await ui.open('/vpc/vpcs');
   await ui.act('Create VPC');
   await ui.fill('Name', markup);
   await ui.submit('Create VPC', 'The VPC is created');
-  const vpc = idOf(page.url());
+  const vpc = ui.id;
   const Filters = [{ Name: 'vpc-id', Values: [vpc] }];
   await expect(ui.region('Map')).toContainText('The VPC has no subnets');
   for (const [name, block] of [
@@ -29,7 +26,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await ui.act('Attach internet gateway');
   await ui.choose('Internet gateway', 'door');
   await ui.submit('Attach internet gateway', 'The gateway is attached');
-  await tab('Details');
+  await ui.tab('Details');
   await ui.act('Edit DNS settings', ui.region('DNS'));
   await page.getByRole('checkbox', { name: 'DNS host names' }).check();
   await ui.submit('Save', 'The DNS settings are saved');
@@ -39,14 +36,14 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await ui.act('Create route table');
   await ui.fill('Name', 'outward');
   await ui.submit('Create route table', 'The route table is created');
-  const table = idOf(page.url());
+  const table = ui.id;
   const stored = async () => (await ec2.describeRouteTables({ RouteTableIds: [table] })).RouteTables?.[0];
   await ui.act('Add route', ui.region('Routes'));
   await ui.choose('Internet gateway', 'door');
   await ui.submit('Add route', 'The route is added');
   await expect(ui.row('0.0.0.0/0')).toContainText('active');
   await ui.inspect('route-table');
-  await tab('Subnets');
+  await ui.tab('Subnets');
   await ui.act('Associate subnets');
   await ui.choose('Subnets', 'front');
   await ui.choose('Subnets', 'back');
@@ -126,7 +123,7 @@ test('a network ACL gets entries and a subnet @long', async ({ ui, page, server 
   await ui.fill('Name', markup);
   await ui.choose('VPC', 'office');
   await ui.submit('Create network ACL', 'The network ACL is created');
-  const id = idOf(page.url());
+  const id = ui.id;
   const stored = async () => (await net.ec2.describeNetworkAcls({ NetworkAclIds: [id] })).NetworkAcls?.[0];
   const [inbound, outbound] = [ui.region('Inbound entries'), ui.region('Outbound entries')];
   await ui.act('Add entry', inbound);
@@ -233,6 +230,13 @@ test('the search finds networks, volumes and images by tag, name and ID @long', 
     (await ec2.allocateAddress()).AllocationId,
     (await ec2.createSnapshot({ VolumeId })).SnapshotId,
     (await ec2.describeImages()).Images?.[0]?.ImageId,
+    await net.natGateway(SubnetId, 'shop'),
+    await net.peering(VpcId, await net.vpc('other', '10.1.0.0/16'), 'shop'),
+    await net.egressGateway(VpcId, 'shop'),
+    await net.endpoint(VpcId, 'shop'),
+    (await ec2.describeDhcpOptions()).DhcpOptions?.[0]?.DhcpOptionsId,
+    (await ec2.createManagedPrefixList({ PrefixListName: 'shop', AddressFamily: 'IPv4', MaxEntries: 1 })).PrefixList
+      ?.PrefixListId,
   ].map(String);
   await ec2.createTags({ Resources, Tags: [{ Key: 'team', Value: 'payments' }] });
   const found = async (text: string) => {

@@ -11,10 +11,12 @@ import { State, time, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
 import { DetailPage, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
+import { attachInterface, detachInterface, isPlugging } from '../vpc/interface-actions';
 import { instances, securityGroups, where } from './calls';
 import { profileName } from './choices';
 import { Connect } from './connect';
 import { changeGroups, groupIds, instanceActions, statePeriod } from './instance-actions';
+import { only } from './kind';
 import { Screenshot, SystemLog } from './output';
 import { SerialConsole } from './serial-console';
 import { EC2Tags, nameOf } from './tags';
@@ -53,7 +55,12 @@ function ports({ IpProtocol, FromPort, ToPort }: IpPermission) {
 function Network({ instance: i }: { instance: Instance }) {
   if (groupIds(i).length === 0) return <Panel title="Network">The instance has no network interface.</Panel>;
   const inbound = (rule: IpPermission) => {
-    const sources = [rule.IpRanges?.map((r) => r.CidrIp), rule.UserIdGroupPairs?.map((pair) => pair.GroupId)];
+    const sources = [
+      rule.IpRanges?.map((r) => r.CidrIp),
+      rule.Ipv6Ranges?.map((r) => r.CidrIpv6),
+      rule.PrefixListIds?.map((list) => list.PrefixListId),
+      rule.UserIdGroupPairs?.map((pair) => pair.GroupId),
+    ];
     return `${ports(rule)} from ${sources.flat().filter(Boolean).join(', ')}`;
   };
   return (
@@ -85,11 +92,15 @@ function Network({ instance: i }: { instance: Instance }) {
         title="Network interfaces"
         rows={i.NetworkInterfaces ?? []}
         id={(n) => n.NetworkInterfaceId ?? ''}
+        href={(n) => `/ec2/network-interfaces/${n.NetworkInterfaceId}`}
+        actions={(rows) => [detachInterface(only(rows)), attachInterface(i)]}
         columns={{
           ID: (n) => n.NetworkInterfaceId,
           Index: (n) => n.Attachment?.DeviceIndex,
+          Status: (n) => <State value={n.Attachment?.Status} />,
           'Private addresses': (n) => n.PrivateIpAddresses?.map((a) => a.PrivateIpAddress).join(', '),
           'Public address': (n) => n.Association?.PublicIp,
+          'IPv6 addresses': (n) => n.Ipv6Addresses?.map((a) => a.Ipv6Address).join(', '),
           'MAC address': (n) => n.MacAddress,
           Subnet: (n) => link('/vpc/subnets', n.SubnetId),
         }}
@@ -131,7 +142,7 @@ export function InstancePage() {
     <DetailPage
       title={id}
       call={instances({ InstanceIds: [id] }).map(({ items }) => items[0])}
-      refresh={(i) => statePeriod(i && [i])}
+      refresh={(i) => (i?.NetworkInterfaces?.some(isPlugging) ? 1000 : statePeriod(i && [i]))}
       properties={(i) => ({
         Name: nameOf(i),
         State: (
@@ -147,6 +158,7 @@ export function InstancePage() {
         'Key pair': i.KeyName,
         'IAM instance profile': profileName(i.IamInstanceProfile),
         Launched: time(i.LaunchTime),
+        ...(i.SpotInstanceRequestId && { 'Spot request': link('/ec2/spot-requests', i.SpotInstanceRequestId) }),
       })}
       actions={(i) => instanceActions([i])}
       tabs={(i) => ({

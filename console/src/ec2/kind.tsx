@@ -23,9 +23,10 @@ interface Definition<T> {
   noun: string;
   /** The URL of the list. */
   path: string;
-  /** What an ID begins with, and the name of the filter for IDs. */
+  /** What an ID begins with. */
   prefix: string;
-  idFilter: string;
+  /** The filter for IDs. If EC2 has none, the search reads the whole list. */
+  idFilter?: string;
   /** The filter for names, if the resource has a name besides its tags. */
   nameFilter?: string;
   id: (row: T) => string | undefined;
@@ -52,6 +53,12 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
   label = (row: T) => this.name(row) || this.id(row);
   url = (id = '') => `${this.definition.path}/${encodeURIComponent(id)}`;
   href = (row: T) => this.url(this.id(row));
+  hasId = (id = '') => id.startsWith(`${this.definition.prefix}-`);
+
+  /** The noun as a label: "Route table". */
+  get title() {
+    return this.definition.noun.replace(/^./, (first) => first.toUpperCase());
+  }
 
   /** Returns links to the resources with the IDs, or undefined if there are none. */
   link(...ids: (string | undefined)[]) {
@@ -93,10 +100,15 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
 
   /** Finds resources by ID, name, or the key or value of a tag. */
   search(text: string): Call<Hit[]> {
+    const hit = (row: T) => ({ id: this.id(row), name: this.name(row), href: this.href(row) });
+    if (!this.definition.idFilter) {
+      const matches = (row: T) =>
+        (this.hasId(text) && this.id(row).startsWith(text)) ||
+        row.Tags?.some((tag) => tag.Key === text || tag.Value?.includes(text));
+      return this.all().map((all) => all.filter(matches).slice(0, 20).map(hit));
+    }
     const find = (Filters: Filter[]) =>
-      this.definition
-        .describe({ Filters, MaxResults: 20 })
-        .map(({ items }) => items.map((row) => ({ id: this.id(row), name: this.name(row), href: this.href(row) })));
+      this.definition.describe({ Filters, MaxResults: 20 }).map(({ items }) => items.map(hit));
     const others = filters({ 'tag-value': containing(text), ...this.matching(text) }) ?? [];
     return anyOf(find, { Name: 'tag-key', Values: [exactly(text)] }, ...others);
   }
@@ -123,7 +135,7 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
     const text = typed.trim();
     const [, key, value = ''] = text.match(/^([^=]+)=(.*)$/s) ?? [];
     if (!text) return {};
-    if (new RegExp(`^${prefix}-[0-9a-f]*$`).test(text)) return { [idFilter]: `${text}*` };
+    if (idFilter && new RegExp(`^${prefix}-[0-9a-f]*$`).test(text)) return { [idFilter]: `${text}*` };
     return key ? { [`tag:${key}`]: `${exactly(value)}*` } : { [nameFilter]: containing(text) };
   }
 }
@@ -141,4 +153,15 @@ export function required(value: string, sentence: string) {
 export function integer(text: string, what: string) {
   if (!/^\d{0,9}$/.test(text.trim())) throw new Error(`${what} must be a whole number.`);
   return text.trim() ? Number(text) : undefined;
+}
+
+/** Returns the items of a field in which commas or spaces separate them. */
+export const listed = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+export const unlessEmpty = <T,>(list: T[] | undefined) => (list?.length ? list : undefined);
+
+/** Throws the first of the failures that some actions report within a successful response. */
+export function throwFirst(failures: { Error?: { Code?: string; Message?: string } }[] | undefined) {
+  const error = failures?.[0]?.Error;
+  if (error) throw Object.assign(new Error(error.Message), { name: error.Code });
 }

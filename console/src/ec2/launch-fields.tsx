@@ -17,6 +17,7 @@ import { useCall } from '../parts/load';
 import { where } from './calls';
 import { GroupsField, none, profileName, RoleField, TypeField } from './choices';
 import { keyPairs } from './key-pairs';
+import { unlessEmpty } from './kind';
 import { fromBase64 } from './output';
 import { nameOf } from './tags';
 
@@ -28,8 +29,6 @@ export interface Props {
   /** The image that the data names. */
   image: Image | undefined;
 }
-
-const unlessEmpty = <T,>(list: T[] | undefined) => (list?.length ? list : undefined);
 
 export const instanceName = (data: Data) =>
   nameOf(data.TagSpecifications?.find((spec) => spec.ResourceType === 'instance') ?? {});

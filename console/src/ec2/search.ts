@@ -2,6 +2,7 @@ import { DescribeKeyPairsCommand, type Filter } from '@aws-sdk/client-ec2';
 import { ec2 } from '../aws/ec2';
 import type { Search } from '../section';
 import { anyOf, byInstanceId, containing, exactly, instances, templates, where } from './calls';
+import { fleets, spotFleets, spotRequests } from './fleet-kinds';
 import { nameOf } from './tags';
 
 const MaxResults = 20;
@@ -36,6 +37,9 @@ export const search: Search = (text) => {
           .optional('InvalidLaunchTemplateId.NotFound')
           .map((hits) => hits ?? [])
       : anyOf((Filters) => findTemplates({ Filters, MaxResults }), by('launch-template-name'), ...tag),
+    'Spot requests': spotRequests.search(text),
+    Fleets: fleets.search(text),
+    'Spot Fleets': spotFleets.search(text),
     'Key pairs': anyOf(findKeyPairs, by('key-name'), ...tag, where('key-pair-id', exactly(text))),
   };
 };

@@ -18,6 +18,9 @@ export const yesNo = (value: boolean | undefined) => (value ? 'Yes' : 'No');
 
 const states: [RegExp, StatusIndicatorProps.Type][] = [
   [/^(running|available|in-use|attached|completed|active|enabled|ok|passed|associated|healthy|ready)$/i, 'success'],
+  [/^(success|succeeded|fulfilled|reachable)$/i, 'success'],
+  [/^(pending[-_]\w+|open|submitted)$/, 'pending'],
+  [/^(deleted|cancelled)_running$/, 'stopped'],
   [/^(failed|error|impaired|blackhole|unreachable|broken)$/i, 'error'],
   [/^pending ?deletion$/i, 'warning'],
   [/ing$|ing-down$/i, 'in-progress'],

@@ -89,7 +89,11 @@ const putEntry = (NetworkAclId: string, verb: 'Add' | 'Edit', entry: NetworkAclE
         )}
         <SelectField label="Type" choices={types} value={values.type} onChange={(type) => set(ofType(type))} />
         {values.type in examples && <TextField label="Ports" placeholder={examples[values.type]} {...bind('ports')} />}
-        <TextField label={entry.Egress ? 'Destination' : 'Source'} description="A CIDR block." {...bind('block')} />
+        <TextField
+          label={entry.Egress ? 'Destination' : 'Source'}
+          description="A CIDR block of IPv4 or IPv6."
+          {...bind('block')}
+        />
         <SelectField label="Action" choices={['allow', 'deny']} {...bind('RuleAction')} />
       </>
     ),

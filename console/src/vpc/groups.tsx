@@ -17,7 +17,7 @@ import { useCall } from '../parts/load';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { InterfaceTable } from './interfaces';
-import { groups, page, vpcs } from './kinds';
+import { groups, linkTo, page, vpcs } from './kinds';
 import { RuleEditor } from './rule-editor';
 import { difference, peerOf, toDraft, trafficOf } from './rules';
 import { examples, portsText, protocolText, toText, traffic } from './traffic';
@@ -126,7 +126,7 @@ function Rules({ group, egress }: { group: SecurityGroup; egress: boolean }) {
         Type: (rule) => toText(trafficOf(rule)).type,
         Protocol: (rule) => protocolText(trafficOf(rule)),
         Ports: (rule) => portsText(trafficOf(rule)),
-        [egress ? 'Destination' : 'Source']: (rule) => groups.link(rule.ReferencedGroupInfo?.GroupId) ?? peerOf(rule),
+        [egress ? 'Destination' : 'Source']: (rule) => linkTo(peerOf(rule)),
         Description: (rule) => rule.Description,
         'Rule ID': (rule) => rule.SecurityGroupRuleId,
       }}

@@ -1,11 +1,14 @@
 import { DeleteNetworkInterfaceCommand, type NetworkInterface } from '@aws-sdk/client-ec2';
 import { useParams } from 'wouter';
 import { ec2 } from '../aws/ec2';
-import type { Where } from '../ec2/kind';
+import { only, type Where } from '../ec2/kind';
 import { EC2Tags } from '../ec2/tags';
 import { State, yesNo } from '../parts/format';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
+import { FlowLogTable } from './flow-logs';
+import { attachToInstance, createInterface, detachInterface, editInterface, isPlugging } from './interface-actions';
+import { InterfaceAddresses } from './interface-addresses';
 import { groups, instances, interfaces, subnets, vpcs } from './kinds';
 
 const deleteInterfaces = (rows: NetworkInterface[]) =>
@@ -15,6 +18,15 @@ const deleteInterfaces = (rows: NetworkInterface[]) =>
     'A network interface can be deleted when no instance has it.',
   );
 
+const actionsOf = (rows: NetworkInterface[]) => [
+  attachToInstance(only(rows)),
+  detachInterface(only(rows)),
+  editInterface(only(rows)),
+  deleteInterfaces(rows),
+];
+
+const status = (nic: NetworkInterface) => <State value={isPlugging(nic) ? nic.Attachment?.Status : nic.Status} />;
+
 /** Lists the network interfaces that match, or as a page all of them. */
 export function InterfaceTable({ where }: { where?: Where }) {
   return (
@@ -22,19 +34,20 @@ export function InterfaceTable({ where }: { where?: Where }) {
       page={!where}
       title="Network interfaces"
       rows={interfaces.pages(where)}
+      refresh={(rows) => (rows?.some(isPlugging) ? 1000 : 0)}
       filter={interfaces.hint}
       id={interfaces.id}
       href={interfaces.href}
       columns={{
         ID: interfaces.id,
         Name: interfaces.name,
-        Status: (nic) => <State value={nic.Status} />,
+        Status: status,
         Instance: (nic) => instances.link(nic.Attachment?.InstanceId),
         'Private address': (nic) => nic.PrivateIpAddress,
         'Public address': (nic) => nic.Association?.PublicIp,
         Subnet: (nic) => subnets.link(nic.SubnetId),
       }}
-      actions={where ? undefined : (rows) => [deleteInterfaces(rows)]}
+      actions={where ? undefined : (rows) => [...actionsOf(rows), createInterface]}
     />
   );
 }
@@ -47,9 +60,10 @@ export function InterfacePage() {
     <DetailPage
       title={id}
       call={interfaces.one(id)}
+      refresh={(nic) => (nic && isPlugging(nic) ? 1000 : 0)}
       properties={(nic) => ({
         Name: interfaces.name(nic),
-        Status: <State value={nic.Status} />,
+        Status: status(nic),
         Instance: instances.link(nic.Attachment?.InstanceId),
         'Private addresses': nic.PrivateIpAddresses?.map((address) => address.PrivateIpAddress).join(', '),
         'Public address': nic.Association?.PublicIp,
@@ -60,8 +74,12 @@ export function InterfacePage() {
         'Source/destination check': yesNo(nic.SourceDestCheck),
         Description: nic.Description,
       })}
-      actions={(nic) => [deleteInterfaces([nic])]}
-      tabs={(nic) => ({ Tags: <EC2Tags id={id} tags={nic.Tags} /> })}
+      actions={(nic) => actionsOf([nic])}
+      tabs={(nic) => ({
+        Addresses: <InterfaceAddresses nic={nic} />,
+        'Flow logs': <FlowLogTable of={{ type: 'NetworkInterface', id }} />,
+        Tags: <EC2Tags id={id} tags={nic.Tags} />,
+      })}
     />
   );
 }

@@ -2,22 +2,38 @@ import {
   type Address,
   DescribeAddressesCommand,
   DescribeAvailabilityZonesCommand,
+  DescribeDhcpOptionsCommand,
+  DescribeEgressOnlyInternetGatewaysCommand,
+  DescribeFlowLogsCommand,
   DescribeInternetGatewaysCommand,
+  DescribeManagedPrefixListsCommand,
+  DescribeNatGatewaysCommand,
   DescribeNetworkAclsCommand,
+  DescribeNetworkInsightsPathsCommand,
   DescribeNetworkInterfacesCommand,
   DescribeRouteTablesCommand,
   DescribeSecurityGroupsCommand,
   DescribeSubnetsCommand,
+  DescribeVpcEndpointsCommand,
+  DescribeVpcPeeringConnectionsCommand,
   DescribeVpcsCommand,
+  type DhcpOptions,
+  type EgressOnlyInternetGateway,
+  type FlowLog,
   type Instance,
   type InternetGateway,
+  type ManagedPrefixList,
+  type NatGateway,
   type NetworkAcl,
+  type NetworkInsightsPath,
   type NetworkInterface,
   type RouteTable,
   type SecurityGroup,
   type Subnet,
   type Tag,
   type Vpc,
+  type VpcEndpoint,
+  type VpcPeeringConnection,
 } from '@aws-sdk/client-ec2';
 import { ec2 } from '../aws/ec2';
 import { instances as describeInstances } from '../ec2/calls';
@@ -149,3 +165,140 @@ export const instances = new Kind<Instance>({
   summary: (instance) => [instance.State?.Name, instance.PrivateIpAddress],
   describe: (query, InstanceIds) => describeInstances({ ...query, InstanceIds }),
 });
+
+export const natGateways = new Kind<NatGateway>({
+  noun: 'NAT gateway',
+  path: '/vpc/nat-gateways',
+  prefix: 'nat',
+  idFilter: 'nat-gateway-id',
+  id: (gateway) => gateway.NatGatewayId,
+  summary: (gateway) => [gateway.ConnectivityType, gateway.SubnetId],
+  describe: ({ Filters: Filter, ...query }, NatGatewayIds) =>
+    ec2(DescribeNatGatewaysCommand, { ...query, Filter, NatGatewayIds }).map((out) =>
+      page(out.NatGateways, out.NextToken),
+    ),
+});
+
+/** The filter for the NAT gateways of a VPC that have not ended. */
+export const liveIn = (vpc: string) => ({ 'vpc-id': vpc, state: ['pending', 'available'] });
+
+export const egressGateways = new Kind<EgressOnlyInternetGateway>({
+  noun: 'egress-only gateway',
+  path: '/vpc/egress-only-gateways',
+  prefix: 'eigw',
+  id: (gateway) => gateway.EgressOnlyInternetGatewayId,
+  summary: (gateway) => [gateway.Attachments?.[0]?.VpcId],
+  describe: (query, EgressOnlyInternetGatewayIds) =>
+    ec2(DescribeEgressOnlyInternetGatewaysCommand, { ...query, EgressOnlyInternetGatewayIds }).map((out) =>
+      page(out.EgressOnlyInternetGateways, out.NextToken),
+    ),
+});
+
+export const egressGatewaysOf = (vpc: string) =>
+  egressGateways.all().map((all) => all.filter((gateway) => gateway.Attachments?.[0]?.VpcId === vpc));
+
+export const peerings = new Kind<VpcPeeringConnection>({
+  noun: 'peering connection',
+  path: '/vpc/peerings',
+  prefix: 'pcx',
+  idFilter: 'vpc-peering-connection-id',
+  id: (peering) => peering.VpcPeeringConnectionId,
+  summary: (peering) => [peering.RequesterVpcInfo?.VpcId, peering.AccepterVpcInfo?.VpcId],
+  describe: (query, VpcPeeringConnectionIds) =>
+    ec2(DescribeVpcPeeringConnectionsCommand, { ...query, VpcPeeringConnectionIds }).map((out) =>
+      page(out.VpcPeeringConnections, out.NextToken),
+    ),
+});
+
+/** Finds the peering connections that have a VPC on either side, and have not ended. */
+export const peeringsOf = (vpc: string) =>
+  peerings
+    .all({ 'status-code': ['pending-acceptance', 'active'] })
+    .map((all) => all.filter((p) => p.RequesterVpcInfo?.VpcId === vpc || p.AccepterVpcInfo?.VpcId === vpc));
+
+export const endpoints = new Kind<VpcEndpoint>({
+  noun: 'endpoint',
+  path: '/vpc/endpoints',
+  prefix: 'vpce',
+  idFilter: 'vpc-endpoint-id',
+  id: (endpoint) => endpoint.VpcEndpointId,
+  summary: (endpoint) => [endpoint.ServiceName, endpoint.VpcId],
+  describe: (query, VpcEndpointIds) =>
+    ec2(DescribeVpcEndpointsCommand, { ...query, VpcEndpointIds }).map((out) => page(out.VpcEndpoints, out.NextToken)),
+});
+
+export const prefixLists = new Kind<ManagedPrefixList>({
+  noun: 'prefix list',
+  path: '/vpc/prefix-lists',
+  prefix: 'pl',
+  idFilter: 'prefix-list-id',
+  id: (list) => list.PrefixListId,
+  nameFilter: 'prefix-list-name',
+  name: (list) => list.PrefixListName,
+  summary: (list) => [list.AddressFamily],
+  describe: (query, PrefixListIds) =>
+    ec2(DescribeManagedPrefixListsCommand, { ...query, PrefixListIds }).map((out) =>
+      page(out.PrefixLists, out.NextToken),
+    ),
+});
+
+export const dhcpOption = (set: DhcpOptions, key: string) =>
+  set.DhcpConfigurations?.find((option) => option.Key === key)
+    ?.Values?.map((v) => v.Value)
+    .join(', ');
+
+export const dhcpSets = new Kind<DhcpOptions>({
+  noun: 'DHCP option set',
+  path: '/vpc/dhcp-options',
+  prefix: 'dopt',
+  idFilter: 'dhcp-options-id',
+  id: (set) => set.DhcpOptionsId,
+  summary: (set) => [dhcpOption(set, 'domain-name'), dhcpOption(set, 'domain-name-servers')],
+  describe: (query, DhcpOptionsIds) =>
+    ec2(DescribeDhcpOptionsCommand, { ...query, DhcpOptionsIds }).map((out) => page(out.DhcpOptions, out.NextToken)),
+});
+
+export const flowLogs = new Kind<FlowLog>({
+  noun: 'flow log',
+  path: '/vpc/flow-logs',
+  prefix: 'fl',
+  idFilter: 'flow-log-id',
+  id: (log) => log.FlowLogId,
+  summary: (log) => [log.ResourceId],
+  describe: ({ Filters: Filter, ...query }, FlowLogIds) =>
+    ec2(DescribeFlowLogsCommand, { ...query, Filter, FlowLogIds }).map((out) => page(out.FlowLogs, out.NextToken)),
+});
+
+export const paths = new Kind<NetworkInsightsPath>({
+  noun: 'path',
+  path: '/vpc/reachability',
+  prefix: 'nip',
+  id: (path) => path.NetworkInsightsPathId,
+  summary: (path) => [path.Source, path.Destination],
+  describe: (query, NetworkInsightsPathIds) =>
+    ec2(DescribeNetworkInsightsPathsCommand, { ...query, NetworkInsightsPathIds }).map((out) =>
+      page(out.NetworkInsightsPaths, out.NextToken),
+    ),
+});
+
+const kinds = [
+  vpcs,
+  subnets,
+  routeTables,
+  gateways,
+  acls,
+  groups,
+  interfaces,
+  instances,
+  natGateways,
+  egressGateways,
+  peerings,
+  endpoints,
+  prefixLists,
+  dhcpSets,
+];
+
+export const kindOf = (id: string | undefined) => kinds.find((kind) => kind.hasId(id));
+
+/** Returns a link for the ID of any part of a network, and other text unchanged. */
+export const linkTo = (id: string | undefined) => kindOf(id)?.link(id) ?? id;

@@ -1,12 +1,14 @@
-import type { Instance, InternetGateway, RouteTable, Subnet } from '@aws-sdk/client-ec2';
+import type { Instance, RouteTable, Subnet } from '@aws-sdk/client-ec2';
 import Icon from '@cloudscape-design/components/icon';
 import Link from '@cloudscape-design/components/link';
+import { createContext, type ReactNode, useContext } from 'react';
 import type { Page } from '../aws/call';
 import { Failure } from '../parts/failure';
 import { Loading, useCall } from '../parts/load';
-import { usableAddresses } from './cidr';
-import { gateways, instances, isMain, isPublic, routeTables, subnets } from './kinds';
-import { destinationOf } from './routes';
+import { ipv6Blocks, usableAddresses } from './cidr';
+import { endpoints, instances, isMain, isPublic, routeTables, subnets } from './kinds';
+import { destinationOf, targetOf } from './routes';
+import type { Step } from './steps';
 
 /** A subnet shows this many instances, and a route table this many routes. */
 const maxInstances = 8;
@@ -24,14 +26,71 @@ export const byLabel =
   (a: T, b: T) =>
     label(a).localeCompare(label(b), undefined, { numeric: true });
 
+/** The steps of the path that the map shows. There are none on the page of a VPC. */
+export const StepsContext = createContext<Step[]>([]);
+
+const fateOf = (steps: Step[]) => (steps.some((step) => step.blocks) ? 'blocked' : steps[0] && 'passed');
+
+/** Joins numbers, and shortens those that follow each other: "1–4, 9". */
+const ranges = (all: number[]) =>
+  all
+    .filter((n) => !all.includes(n - 1))
+    .map((first) => {
+      const last = all.find((n) => n >= first && !all.includes(n + 1));
+      return last === first ? first : `${first}–${last}`;
+    })
+    .join(', ');
+
+interface NodeProps {
+  id: string;
+  label: string;
+  className: string;
+  access?: string | undefined;
+  children: ReactNode;
+}
+
+/** A box of the map, with the steps of the path that happen there. */
+export function MapNode({ id, label, className, access, children }: NodeProps) {
+  const steps = useContext(StepsContext).filter((step) => step.node === id);
+  const blocking = steps.find((step) => step.blocks);
+  return (
+    <li
+      className={`map-node ${className}`}
+      data-node={id}
+      data-access={access}
+      data-fate={fateOf(steps)}
+      aria-label={label}
+    >
+      {steps.length > 0 && (
+        <b className="map-steps">
+          {steps.length > 1 ? 'Steps' : 'Step'} {ranges(steps.map((step) => step.number))}
+        </b>
+      )}
+      {children}
+      {blocking && (
+        <p className="map-blocked">
+          <Icon name="status-negative" /> <b>Blocked here.</b> {blocking.text}
+        </p>
+      )}
+    </li>
+  );
+}
+
 function InstanceNode({ instance }: { instance: Instance }) {
   const { State, PrivateIpAddress, PublicIpAddress } = instance;
   const label = instances.label(instance);
+  const fate = fateOf(useContext(StepsContext).filter((step) => step.owner === instance.InstanceId));
   const running = State?.Name === 'running';
   const title = [label, State?.Name, PrivateIpAddress, PublicIpAddress].filter(Boolean).join(', ');
   return (
     <li>
-      <a className="map-instance" href={instances.href(instance)} data-state={State?.Name} title={title}>
+      <a
+        className="map-instance"
+        href={instances.href(instance)}
+        data-state={State?.Name}
+        data-fate={fate}
+        title={title}
+      >
         <b>{label}</b> <small>{running ? PrivateIpAddress : State?.Name}</small>
         {PublicIpAddress && <Icon name="globe" variant="success" ariaLabel={`public address ${PublicIpAddress}`} />}
       </a>
@@ -56,14 +115,19 @@ export function SubnetNode({ subnet, table, ofVpc }: SubnetProps) {
   );
   const found = asks ? own.data?.items : ofVpc?.items.filter((instance) => instance.SubnetId === id);
   const access = table && (isPublic(table) ? 'Public' : 'Private');
+  const steps = useContext(StepsContext);
+  const onPath = (instance: Instance) => +steps.some((step) => step.owner === instance.InstanceId);
   const hidden = (found?.length ?? 0) - maxInstances;
   return (
-    <li className="map-node map-subnet" data-node={id} data-access={access} aria-label={subnets.label(subnet)}>
+    <MapNode className="map-subnet" id={id} access={access} label={subnets.label(subnet)}>
       <div className="map-title">
         <Link href={subnets.href(subnet)}>
           <b>{subnets.label(subnet)}</b>
         </Link>
         <code>{subnet.CidrBlock}</code>
+        {ipv6Blocks(subnet).map((block) => (
+          <code key={block}>{block}</code>
+        ))}
         {access && (
           <span className="map-badge">
             <Icon name={access === 'Public' ? 'globe' : 'lock-private'} size="small" /> {access}
@@ -78,6 +142,7 @@ export function SubnetNode({ subnet, table, ofVpc }: SubnetProps) {
         <ul className="map-instances" aria-label="Instances">
           {found
             .toSorted(byLabel(instances.label))
+            .sort((a, b) => onPath(b) - onPath(a))
             .slice(0, maxInstances)
             .map((instance) => (
               <InstanceNode key={instance.InstanceId} instance={instance} />
@@ -89,7 +154,7 @@ export function SubnetNode({ subnet, table, ofVpc }: SubnetProps) {
           {hidden > 0 ? `All ${found?.length} instances` : 'More instances'}
         </Link>
       )}
-    </li>
+    </MapNode>
   );
 }
 
@@ -97,7 +162,7 @@ export function SubnetNode({ subnet, table, ofVpc }: SubnetProps) {
 export function TableNode({ table, names }: { table: RouteTable; names: Map<string, string> }) {
   const routes = table.Routes ?? [];
   return (
-    <li className="map-node map-table" data-node={table.RouteTableId} aria-label={routeTables.label(table)}>
+    <MapNode className="map-table" id={routeTables.id(table)} label={routeTables.label(table)}>
       <div className="map-title">
         <Link href={routeTables.href(table)}>
           <b>{routeTables.label(table)}</b>
@@ -107,25 +172,12 @@ export function TableNode({ table, names }: { table: RouteTable; names: Map<stri
       <ul className="map-routes" aria-label="Routes">
         {routes.slice(0, maxRoutes).map((route) => (
           <li key={destinationOf(route)} data-state={route.State}>
-            <code>{destinationOf(route)}</code> →{' '}
-            <span>
-              {route.State === 'active' ? (names.get(route.GatewayId ?? '') ?? route.GatewayId) : route.State}
-            </span>
+            <code title={destinationOf(route)}>{endpoints.hasId(route.GatewayId) ? 'S3' : destinationOf(route)}</code> →{' '}
+            <span>{route.State === 'active' ? (names.get(targetOf(route)) ?? targetOf(route)) : route.State}</span>
           </li>
         ))}
       </ul>
       {routes.length > maxRoutes && <small>and {routes.length - maxRoutes} more</small>}
-    </li>
-  );
-}
-
-export function GatewayNode({ gateway }: { gateway: InternetGateway }) {
-  return (
-    <li className="map-node map-gateway" data-node={gateway.InternetGatewayId} aria-label={gateways.label(gateway)}>
-      <Link href={gateways.href(gateway)}>
-        <b>{gateways.label(gateway)}</b>
-      </Link>
-      <small>Internet gateway</small>
-    </li>
+    </MapNode>
   );
 }

@@ -6,7 +6,8 @@ import Select from '@cloudscape-design/components/select';
 import { useState } from 'react';
 import type { Binding } from '../parts/fields';
 import { useCall } from '../parts/load';
-import { groups, vpcs } from './kinds';
+import { ipv6Blocks } from './cidr';
+import { groups, prefixLists, vpcs } from './kinds';
 import type { Draft } from './rules';
 import { examples, ofType, types } from './traffic';
 
@@ -17,20 +18,26 @@ const typeOptions = types.map((value) => ({ value }));
 /** Types of services that should not be open to everybody. */
 const sensitive = ['SSH', 'RDP', 'PostgreSQL', 'MySQL', 'NFS', 'All TCP', 'All traffic'];
 
-/** Takes a CIDR block or a group, and suggests the usual blocks and the groups of the VPC. */
+/** Takes a CIDR block, a group or a prefix list, and suggests the usual blocks, the VPC's groups and the lists. */
 function PeerInput({ vpc, value, onChange }: Binding<string> & { vpc: string }) {
   const [typed, setTyped] = useState<string>();
   // Without the right to list them there are fewer suggestions, and the field works all the same.
-  const block = useCall(typed === undefined ? undefined : vpcs.one(vpc)).data?.CidrBlock;
+  const own = useCall(typed === undefined ? undefined : vpcs.one(vpc)).data ?? {};
+  const lists = useCall(typed === undefined ? undefined : prefixLists.choices()(typed)).data ?? [];
   const found = useCall(typed === undefined ? undefined : groups.choices({ 'vpc-id': vpc })(typed)).data ?? [];
-  const blocks = [{ value: anywhere, label: 'Anywhere' }, ...(block ? [{ value: block, label: 'This VPC' }] : [])]
+  const blocks = [
+    { value: anywhere, label: 'Anywhere' },
+    ...(own.CidrBlock ? [{ value: own.CidrBlock, label: 'This VPC' }] : []),
+    { value: '::/0', label: 'All of IPv6' },
+    ...ipv6Blocks(own).map((value) => ({ value, label: 'IPv6 block of the VPC' })),
+  ]
     .filter((o) => `${o.label} ${o.value}`.toLowerCase().includes(typed?.toLowerCase() ?? ''))
     .map((o) => ({ ...o, description: o.value }));
   return (
     <Autosuggest
       value={value}
-      placeholder="CIDR block or group"
-      options={[...blocks, ...found]}
+      placeholder="CIDR block, group or prefix list"
+      options={[...blocks, ...found, ...lists]}
       filteringType="manual"
       hideEnteredTextOption
       expandToViewport

@@ -37,7 +37,8 @@ function readPeer(typed: string) {
   const peer = typed.trim();
   if (/^(sg|pl)-[0-9a-f]+$|^[0-9a-f.:]+\/\d+$/i.test(peer)) return peer;
   if (/^\d+(\.\d+){3}$/.test(peer)) return `${peer}/32`;
-  throw new Error('Enter an address or a CIDR block, or choose a security group.');
+  if (/^[0-9a-f]*(:[0-9a-f]*){2,7}$/i.test(peer)) return `${peer}/128`;
+  throw new Error('Enter an address or a CIDR block, or choose a security group or a prefix list.');
 }
 
 function read({ id, peer, description, ...text }: Draft, index: number): Rule {

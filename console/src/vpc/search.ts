@@ -1,5 +1,22 @@
 import type { Search } from '../section';
-import { acls, addresses, gateways, groups, interfaces, routeTables, subnets, vpcs } from './kinds';
+import {
+  acls,
+  addresses,
+  dhcpSets,
+  egressGateways,
+  endpoints,
+  flowLogs,
+  gateways,
+  groups,
+  interfaces,
+  natGateways,
+  paths,
+  peerings,
+  prefixLists,
+  routeTables,
+  subnets,
+  vpcs,
+} from './kinds';
 
 export const search: Search = (text) => ({
   VPCs: vpcs.search(text),
@@ -10,4 +27,12 @@ export const search: Search = (text) => ({
   'Network ACLs': acls.search(text),
   'Elastic IP addresses': addresses.search(text),
   'Network interfaces': interfaces.search(text),
+  'Egress-only gateways': egressGateways.search(text),
+  'NAT gateways': natGateways.search(text),
+  'Peering connections': peerings.search(text),
+  Endpoints: endpoints.search(text),
+  'Prefix lists': prefixLists.search(text),
+  'DHCP option sets': dhcpSets.search(text),
+  'Flow logs': flowLogs.search(text),
+  'Reachability Analyzer': paths.search(text),
 });

@@ -21,7 +21,9 @@ import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { settings } from '../settings';
 import { EntryTables } from './acls';
-import { usableAddresses } from './cidr';
+import { changeIPv6Block, IPv6BlockField, Reservations } from './blocks';
+import { ipv6Blocks, usableAddresses } from './cidr';
+import { FlowLogTable } from './flow-logs';
 import { InterfaceTable } from './interfaces';
 import { acls, instances, isPublic, routeTables, subnets, tableOf, vpcs, zones } from './kinds';
 import { Routes } from './routes';
@@ -31,11 +33,18 @@ export const createSubnet = (vpc = '', block = '') =>
   action({
     label: 'Create subnet',
     primary: true,
-    initial: { name: '', vpc, zone: `${settings.region}a`, block },
+    initial: { name: '', vpc, zone: `${settings.region}a`, block, ipv6: '' },
     fields: (form) => (
       <>
         <TextField label="Name" {...form.bind('name')} />
-        {!vpc && <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />}
+        {!vpc && (
+          <SelectField
+            label="VPC"
+            choices={vpcs.choices()}
+            value={form.values.vpc}
+            onChange={(id) => form.set({ vpc: id, ipv6: '' })}
+          />
+        )}
         <SelectField label="Availability Zone" choices={zones} {...form.bind('zone')} />
         <TextField
           label="IPv4 CIDR block"
@@ -43,6 +52,7 @@ export const createSubnet = (vpc = '', block = '') =>
           placeholder="10.0.1.0/24"
           {...form.bind('block')}
         />
+        {form.values.vpc && <IPv6BlockField vpc={form.values.vpc} {...form.bind('ipv6')} />}
       </>
     ),
     calls: (values) =>
@@ -50,6 +60,7 @@ export const createSubnet = (vpc = '', block = '') =>
         VpcId: required(values.vpc, 'Choose a VPC.'),
         AvailabilityZone: values.zone,
         CidrBlock: required(values.block, 'Enter a CIDR block.'),
+        Ipv6CidrBlock: values.ipv6 || undefined,
         TagSpecifications: named('subnet', values.name),
       }),
     done: (out) => `The subnet ${out.Subnet?.CidrBlock} is created.`,
@@ -104,20 +115,38 @@ const changeAcl = (subnet: Subnet, old: NetworkAcl | undefined) =>
     done: 'The network ACL is changed.',
   });
 
-const editSettings = ({ SubnetId, MapPublicIpOnLaunch }: Subnet) =>
-  action({
+function editSettings(subnet: Subnet) {
+  const old = {
+    MapPublicIpOnLaunch: !!subnet.MapPublicIpOnLaunch,
+    AssignIpv6AddressOnCreation: !!subnet.AssignIpv6AddressOnCreation,
+  };
+  return action({
     label: 'Edit settings',
-    initial: { Value: !!MapPublicIpOnLaunch },
+    initial: old,
     fields: (form) => (
-      <CheckField
-        label="Assign public addresses at launch"
-        description="An instance needs a public address to reach the outside, or to be reached from there."
-        {...form.bind('Value')}
-      />
+      <>
+        <CheckField
+          label="Assign public addresses at launch"
+          description="An instance needs a public address to use an internet gateway with IPv4."
+          {...form.bind('MapPublicIpOnLaunch')}
+        />
+        {ipv6Blocks(subnet).length > 0 && (
+          <CheckField label="Assign IPv6 addresses at launch" {...form.bind('AssignIpv6AddressOnCreation')} />
+        )}
+      </>
     ),
-    calls: (value) => ec2(ModifySubnetAttributeCommand, { SubnetId, MapPublicIpOnLaunch: value }),
+    calls: (values) => {
+      const changed = (['MapPublicIpOnLaunch', 'AssignIpv6AddressOnCreation'] as const).filter(
+        (n) => values[n] !== old[n],
+      );
+      if (changed.length === 0) throw new Error('Nothing has changed yet.');
+      return changed.map((name) =>
+        ec2(ModifySubnetAttributeCommand, { SubnetId: subnet.SubnetId, [name]: { Value: values[name] } }),
+      );
+    },
     done: 'The settings are saved.',
   });
+}
 
 const access = (table: RouteTable | undefined) => table && (isPublic(table) ? 'Public' : 'Private');
 
@@ -139,6 +168,7 @@ export function SubnetTable({ vpc }: { vpc?: string }) {
         ID: subnets.id,
         Name: subnets.name,
         'CIDR block': (subnet) => subnet.CidrBlock,
+        'IPv6 block': (subnet) => ipv6Blocks(subnet)[0],
         Zone: (subnet) => subnet.AvailabilityZone,
         Access: (subnet) => access(tableOf(subnet, tables)),
         'Free addresses': freeAddresses,
@@ -164,16 +194,19 @@ export function SubnetPage() {
       properties={(subnet) => ({
         Name: subnets.name(subnet),
         'CIDR block': subnet.CidrBlock,
+        'IPv6 block': ipv6Blocks(subnet)[0],
         'Availability Zone': subnet.AvailabilityZone,
         VPC: vpcs.link(subnet.VpcId),
         'Route table': routeTables.link(tableOf(subnet, tables)?.RouteTableId),
         'Network ACL': acls.link(acl?.NetworkAclId),
         Access: access(tableOf(subnet, tables)),
         'Public addresses at launch': yesNo(subnet.MapPublicIpOnLaunch),
+        'IPv6 addresses at launch': yesNo(subnet.AssignIpv6AddressOnCreation),
         'Free addresses': freeAddresses(subnet),
       })}
       actions={(subnet) => [
         editSettings(subnet),
+        changeIPv6Block(subnet),
         changeRouteTable(subnet, tables),
         changeAcl(subnet, acl),
         deleteSubnets([subnet]),
@@ -202,6 +235,8 @@ export function SubnetPage() {
         ),
         'Network ACL': <Load call={aclCall}>{(found) => found && <EntryTables acl={found} readOnly />}</Load>,
         'Network interfaces': <InterfaceTable where={{ 'subnet-id': id }} />,
+        'CIDR reservations': <Reservations SubnetId={id} />,
+        'Flow logs': <FlowLogTable of={{ type: 'Subnet', id }} />,
         Tags: <EC2Tags id={id} tags={subnet.Tags} />,
       })}
     />

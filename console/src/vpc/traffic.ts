@@ -25,6 +25,7 @@ const presets: Record<string, Traffic> = {
   'All TCP': { protocol: 'tcp', from: 0, to: 65535 },
   'All UDP': { protocol: 'udp', from: 0, to: 65535 },
   'All ICMP': { protocol: 'icmp', from: -1, to: -1 },
+  'All ICMPv6': { protocol: 'icmpv6', from: -1, to: -1 },
   'All traffic': { protocol: '-1', from: -1, to: -1 },
 };
 

@@ -17,32 +17,46 @@ import { State, yesNo } from '../parts/format';
 import { Load, Loading, useCall } from '../parts/load';
 import { Page, PageTabs, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
+import { associationsOf, VpcBlocks } from './blocks';
 import { freeBlock } from './cidr';
+import { changeDhcpSet } from './dhcp-options';
+import { createEgressGateway } from './egress-gateways';
+import { createEndpoint } from './endpoints';
+import { FlowLogTable } from './flow-logs';
 import { attachGateway, createGateway } from './gateways';
 import { GroupTable } from './groups';
-import { subnets, vpcs } from './kinds';
+import { linkTo, subnets, vpcs } from './kinds';
 import { VpcMap } from './map';
+import { createNatGateway } from './nat-gateways';
+import { analyzePath } from './paths';
+import { createPeering } from './peerings';
 import { createRouteTable } from './route-tables';
 import { createSubnet, SubnetTable } from './subnets';
 
 const blocksOf = (vpc: Vpc) =>
-  vpc.CidrBlockAssociationSet?.filter((a) => a.CidrBlockState?.State === 'associated')
-    .map((a) => a.CidrBlock)
+  associationsOf(vpc)
+    .map((a) => a.block)
     .join(', ');
 
 const createVpc = action({
   label: 'Create VPC',
   primary: true,
-  initial: { name: '', block: '10.0.0.0/16' },
+  initial: { name: '', block: '10.0.0.0/16', ipv6: false },
   fields: (form) => (
     <>
       <TextField label="Name" {...form.bind('name')} />
       <TextField label="IPv4 CIDR block" description="From /16 to /28." {...form.bind('block')} />
+      <CheckField
+        label="IPv6"
+        description="The VPC also gets a /56 block from the operator's pool."
+        {...form.bind('ipv6')}
+      />
     </>
   ),
-  calls: ({ name, block }) =>
+  calls: ({ name, block, ipv6 }) =>
     ec2(CreateVpcCommand, {
       CidrBlock: required(block, 'Enter a CIDR block.'),
+      AmazonProvidedIpv6CidrBlock: ipv6 || undefined,
       TagSpecifications: named('vpc', name),
     }),
   done: 'The VPC is created. Give it subnets, and an internet gateway if it is to be reached from outside.',
@@ -147,7 +161,7 @@ export function VpcPage() {
     State: <State value={vpc.State} />,
     'CIDR blocks': blocksOf(vpc),
     Default: yesNo(vpc.IsDefault),
-    'DHCP options': vpc.DhcpOptionsId,
+    'DHCP options': linkTo(vpc.DhcpOptionsId),
   };
   return (
     <Page
@@ -157,6 +171,12 @@ export function VpcPage() {
         createRouteTable(id),
         createGateway(id),
         attachGateway({ vpc: id }),
+        createNatGateway(id),
+        createEgressGateway(id),
+        createPeering(id),
+        createEndpoint(id),
+        changeDhcpSet(vpc),
+        analyzePath(id),
         deleteVpcs([vpc]),
         createSubnet(id, used && freeBlock(vpc.CidrBlock ?? '', used)),
       ]}
@@ -169,11 +189,13 @@ export function VpcPage() {
               <Panel title="Details">
                 <Properties of={details} />
               </Panel>
+              <VpcBlocks vpc={vpc} />
               <Dns VpcId={id} />
             </Stack>
           ),
           Subnets: <SubnetTable vpc={id} />,
           'Security groups': <GroupTable vpc={id} />,
+          'Flow logs': <FlowLogTable of={{ type: 'VPC', id }} />,
           Tags: <EC2Tags id={id} tags={vpc.Tags} />,
         }}
       />
