@@ -173,6 +173,7 @@ const script = `#!/bin/bash
 	# This small guest has no package locales, for which cloud-init's module of the name looks.
 	echo "RESULT errors=$(grep -e WARNING -e ERROR /var/log/cloud-init.log | grep -v -c locale)"
 	grep -e WARNING -e ERROR /var/log/cloud-init.log
+	while ip addr | grep -v dadfailed | grep -q tentative; do sleep 1; done
 	{ ip -6 addr; ip -6 route; } | cat - /etc/resolv.conf /var/lib/dhcp/*.leases
 	for key in ipv6s ipv{4,6}-prefix {subnet,vpc}-ipv6-cidr-blocks; do
 		path=/latest/meta-data/network/interfaces/macs/$(</sys/class/net/eth0/address)/$key
