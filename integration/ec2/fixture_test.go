@@ -140,7 +140,8 @@ func (c *cloud) tiny() error {
 	if err != nil {
 		return err
 	}
-	out, err := c.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny"), "--cmdline", harness.QuickBoot)
+	out, err := c.CLI("image", "tiny", "--force",
+		"--dir", filepath.Join(cache, "tiny"), "--cmdline", harness.QuickBoot)
 	c.image = strings.TrimSpace(out)
 	return err
 }
