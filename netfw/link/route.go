@@ -22,6 +22,10 @@ func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
 	if err != nil {
 		return err
 	}
+	return replaceRoutes(h, have, want)
+}
+
+func replaceRoutes(h *netlink.Handle, have, want []netlink.Route) error {
 	existing := map[string]bool{}
 	for _, r := range have {
 		existing[routeKey(r)] = true

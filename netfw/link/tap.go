@@ -197,11 +197,18 @@ func fromIPNet(n *net.IPNet) netip.Prefix {
 	return netip.PrefixFrom(fromIP(n.IP), ones)
 }
 
+// wasDown reports whether a link was down when it was read. It then has neither neighbours nor routes, which saves
+// listing those of all links.
+func wasDown(l netlink.Link) bool { return l.Attrs().Flags&unix.IFF_UP == 0 }
+
 func (n *Namespace) ensureNeighbors(l netlink.Link, guest net.HardwareAddr, hosts []Host) error {
 	index := l.Attrs().Index
-	have, err := n.Handle.NeighList(index, netlink.FAMILY_ALL)
-	if err != nil {
-		return err
+	var have []netlink.Neigh
+	if !wasDown(l) {
+		var err error
+		if have, err = n.Handle.NeighList(index, netlink.FAMILY_ALL); err != nil {
+			return err
+		}
 	}
 	right := map[netip.Addr]bool{}
 	for _, h := range hosts {
@@ -242,6 +249,9 @@ func (n *Namespace) ensureHostRoutes(l netlink.Link, hosts []Host) error {
 		r := directRoute(l.Attrs().Index, h.Addr)
 		r.Src = ip(h.Gateway)
 		want = append(want, r)
+	}
+	if wasDown(l) {
+		return replaceRoutes(n.Handle, nil, want)
 	}
 	return ensureRoutes(n.Handle, l.Attrs().Index, want)
 }

@@ -38,6 +38,9 @@ func (a *agent) Update(ctx context.Context, id string, d netfw.Delta) error {
 	return err
 }
 
+// Verify does nothing, so that the periodic comparison with the kernel does not fall into measurements.
+func (a *agent) Verify(context.Context) (netfw.Findings, error) { return netfw.Findings{}, nil }
+
 func (a *agent) awaitDelta(t testing.TB) {
 	select {
 	case <-a.updated:

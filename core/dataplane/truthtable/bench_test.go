@@ -120,6 +120,11 @@ func BenchmarkSize(b *testing.B) {
 		}
 	}
 	change("route", edit(w.nets.CreateRoute), edit(w.nets.DeleteRoute))
+	b.Run("periodic comparison", func(b *testing.B) {
+		began := time.Now()
+		testutil.MustGet(a.Host.Verify(b.Context()))(b)
+		b.ReportMetric(time.Since(began).Seconds(), "s/comparison")
+	})
 	b.Run("NAT gateway", func(b *testing.B) {
 		inTurns(b, "ms/available", "of-small", func(k int) float64 {
 			began := time.Now()
