@@ -151,8 +151,10 @@ func (f *Fleet) end(why End) {
 
 // fail reports a problem, and begins a backoff unless one is running.
 func (f *Fleet) fail(p Problem) {
-	f.Problem = &p
-	f.log(Event{Type: Failure, SubType: p.Code, Message: p.Message})
+	// No action shows the history of a Spot request, of which an account may have very many.
+	if f.Problem, f.dirty = &p, true; f.kind() != ids.SpotRequest {
+		f.log(Event{Type: Failure, SubType: p.Code, Message: p.Message})
+	}
 	switch since := time.Since(f.NotBefore); {
 	case since < 0:
 		return

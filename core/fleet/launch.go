@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/budget"
@@ -18,6 +19,10 @@ import (
 
 // maxLaunch is how many instances a fleet launches in one commit, before other accounts get their turn.
 const maxLaunch = 100
+
+// maxTries bounds the work for a fleet whose launches fail. A round tries that many choices in the order of preference,
+// and as many of the others at random.
+const maxTries = 16
 
 // errChanged means that a fleet was written after its launch was decided.
 var errChanged = errors.New("fleet: changed since it was read")
@@ -57,7 +62,11 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 				inPool[m.Pool] += m.Weight
 			}
 		}
-		for left := slices.Clone(choices); len(left) > 0 && missing > 0; {
+		for left, tried := slices.Clone(choices), 0; len(left) > 0 && missing > 0; tried++ {
+			if tried == maxTries && len(left) > maxTries {
+				rand.Shuffle(len(left), func(a, b int) { left[a], left[b] = left[b], left[a] })
+				left = left[:maxTries]
+			}
 			choice, count := f.Target(spot).Next(left, inPool, missing)
 			for count = min(count, maxLaunch); count > 0; count /= 2 { // a quota refuses a launch as a whole
 				_, err = s.cfg.Launch.Run(ctx, s.request(f, caller, choice, spot, count))

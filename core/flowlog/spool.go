@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/dataplane"
@@ -102,9 +103,12 @@ func (p *spool) writeInterface(
 		subnet = from.network.Subnets[k]
 	}
 	r.Status = ""
+	withPath := strings.Contains(s.format.Header, "traffic-path")
 	for _, r.Flow = range counts.Flows {
 		if s.log.Settings.Traffic != either(r.Flow.Rejected, "ACCEPT", "REJECT") {
-			r.TrafficPath = trafficPath(&from.network, &subnet, &r.Flow)
+			if withPath && !p.isFull(s) { // the lookup reads the whole route table
+				r.TrafficPath = trafficPath(&from.network, &subnet, &r.Flow)
+			}
 			p.add(s, &r)
 		}
 	}

@@ -112,6 +112,20 @@ func TestAStrangersRequestCostsItsTargetNothing(t *testing.T) {
 	audit(t, s)
 }
 
+func TestPeerCannotTakeTheAddressesOfOthers(t *testing.T) {
+	s, ctx := open(t), t.Context()
+	victim, _ := dualStack(t, s, alice, 0)
+	trusted, _ := dualStack(t, s, alice, 1)
+	hostile, _ := dualStack(t, s, bob, 2)
+	for _, v := range []*VPC{trusted, hostile} {
+		testutil.MustGet(s.Peerings.Accept(ctx, alice, request(t, s, v, victim).ID))(t)
+	}
+	for _, block := range []netip.Prefix{trusted.CIDRs[0].CIDR, netip.MustParsePrefix("192.0.2.0/24")} {
+		refused(t, errOf(s.AssociateCIDR(ctx, bob, hostile.ID, block)), "CidrConflict")
+	}
+	testutil.MustGet(s.AssociateCIDR(ctx, bob, hostile.ID, netip.MustParsePrefix("10.9.0.0/16")))(t)
+}
+
 func TestRulesAcrossAPeeringGoStale(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	a, _ := dualStack(t, s, alice, 0)

@@ -121,8 +121,8 @@ func (tx *Tx) takePrivate(sub *Subnet, nic string, a netip.Addr) (netip.Addr, er
 	taken := func(a netip.Addr) bool { return tx.isTaken(sub, a) }
 	switch {
 	case !a.IsValid():
-		reservations := st.reservationsOf(sub.ID)
-		unavailable := func(a netip.Addr) bool { return taken(a) || reservations.contain(a) }
+		isReserved := st.reservationsOf(sub.ID).lookupIn(sub.CIDR)
+		unavailable := func(a netip.Addr) bool { return isReserved(a) || taken(a) }
 		var ok bool
 		if a, ok = tx.s.private.pick(sub.CIDR, reservedLow, reservedHigh, unavailable); !ok {
 			return a, exceeded(NoFreeAddress,

@@ -47,13 +47,17 @@ func ParseIPv6CIDR(param, text string) (netip.Prefix, error) {
 }
 
 // pickBlock returns a block of a prefix length inside r for which free returns true. It begins at a random block, and
-// tries at most 65,536.
+// tries all if there are at most 4,096, and otherwise 256, because the caller holds the lock of all networks.
 func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Prefix, bool) {
 	if bits < r.Bits() {
 		return netip.Prefix{}, false
 	}
 	width, n, stride := min(bits-r.Bits(), 64), rand.Uint64(), rand.Uint64()|1
-	for range 1 << min(width, 16) {
+	tries := 256
+	if width <= 12 {
+		tries = 1 << width
+	}
+	for range tries {
 		n += stride
 		raw := r.Addr().AsSlice()
 		for k := range width {

@@ -108,12 +108,22 @@ func (v *VPC) overlaps(block netip.Prefix) bool {
 	return slices.ContainsFunc(v.Blocks(), block.Overlaps)
 }
 
-// checkPeersAvoid refuses a new block of a VPC that overlaps a block of a peered VPC.
+// checkPeersAvoid refuses a new block of a VPC that overlaps a block of a peered VPC. A peer in another account has
+// accepted certain addresses, so it also refuses a block by which the VPC could pass there for somebody else: for a
+// further peer, or for a machine on the internet.
 func (tx *Tx) checkPeersAvoid(vpc string, block netip.Prefix) error {
 	st := tx.state()
 	for _, p := range st.acceptedPeerings(vpc) {
 		if read(tx, st.vpcs, p.OtherVPC(vpc)).overlaps(block) {
 			return fail("CidrConflict", "The CIDR '%s' overlaps a CIDR of the VPC that is peered by %s.", block, p.ID)
+		}
+		peer := st.vpcs.get(p.OtherVPC(vpc))
+		public := !block.Addr().IsPrivate() && !covers(netip.MustParsePrefix("100.64.0.0/10"), block)
+		if peer.Account != tx.account &&
+			(public || slices.ContainsFunc(st.acceptedPeerings(peer.ID), func(q *Peering) bool {
+				return q.ID != p.ID && read(tx, st.vpcs, q.OtherVPC(peer.ID)).overlaps(block)
+			})) {
+			return fail("CidrConflict", "The CIDR '%s' cannot be added while the peering %s exists.", block, p.ID)
 		}
 	}
 	return nil

@@ -24,6 +24,21 @@ func (all reservations) contain(a netip.Addr) bool {
 	return slices.ContainsFunc(all, func(r *Reservation) bool { return r.CIDR.Contains(a) })
 }
 
+// lookupIn returns a function like contain for the addresses of an IPv4 block, at a cost that does not depend on the
+// number of reservations. A search for a free address may try the whole block.
+func (all reservations) lookupIn(block netip.Prefix) func(netip.Addr) bool {
+	if len(all) == 0 {
+		return all.contain
+	}
+	reserved := make([]bool, 1<<(32-block.Bits()))
+	for _, r := range all {
+		if covers(block, r.CIDR) {
+			copy(reserved[offset(block, r.CIDR.Addr()):], slices.Repeat([]bool{true}, 1<<(32-r.CIDR.Bits())))
+		}
+	}
+	return func(a netip.Addr) bool { return reserved[offset(block, a)] }
+}
+
 func (all reservations) overlap(p netip.Prefix) bool {
 	return slices.ContainsFunc(all, func(r *Reservation) bool { return r.CIDR.Overlaps(p) })
 }
