@@ -29,9 +29,10 @@ type Peering struct {
 // network on other hosts. Both put their routes into the table of the peering's mark.
 type peering struct {
 	Peering
-	peers  []nft.Peer
-	routes [2]map[netip.Addr]netip.Addr // address -> host, for each of the links
-	routed bool
+	peers   []nft.Peer
+	routes  [2]map[netip.Addr]netip.Addr // address -> host, for each of the links
+	devices [2]*link.Overlay             // nil if they are to be read from the kernel
+	routed  bool
 }
 
 // peeringLinks returns the names of the veth pair and of the VXLAN device.
@@ -44,9 +45,11 @@ func (n *network) setPeerings(want []Peering) (changed bool) {
 	next := make(map[string]*peering, len(want))
 	for _, w := range want {
 		p := n.peerings[w.ID]
-		if p == nil || p.Network != w.Network || p.VNI != w.VNI || p.PeerVNI != w.PeerVNI ||
-			!slices.EqualFunc(p.Interfaces, w.Interfaces, Remote.equal) {
+		if p == nil || p.Network != w.Network || p.VNI != w.VNI || p.PeerVNI != w.PeerVNI {
 			p, changed = newPeering(w), true
+		} else if !slices.EqualFunc(p.Interfaces, w.Interfaces, Remote.equal) {
+			p, changed = newPeering(w), true
+			p.devices = n.peerings[w.ID].devices
 		}
 		next[w.ID] = p
 	}
@@ -91,6 +94,7 @@ func (n *network) ensurePeerings() (err error) {
 		}
 		failed := errors.Join(n.routeLocalPeer(p), n.routeRemotePeer(p))
 		if p.routed = failed == nil; failed != nil {
+			clear(p.devices[:])
 			err = errors.Join(err, fmt.Errorf("%s: %w", p.ID, failed))
 		}
 	}
@@ -117,14 +121,17 @@ func (n *network) routeLocalPeer(p *peering) error {
 	name := peeringLinks(p.ID)[0]
 	n.host.namespaces.Lock()
 	defer n.host.namespaces.Unlock()
-	if l, err := link.Find(n.ns, name); err != nil || l == nil && len(p.routes[0]) == 0 {
+	l, err := link.Find(n.ns, name)
+	if err != nil || l == nil && len(p.routes[0]) == 0 {
 		return err
 	}
-	device, err := n.ns.EnsureLocalPeering(NamespaceName(n.host.cfg.Prefix, p.Network), name, n.routing.marks[p.ID])
-	if err != nil {
-		return err
+	if l == nil || p.devices[0] == nil || p.devices[0].Index() != l.Attrs().Index { // the other side may be new
+		other := NamespaceName(n.host.cfg.Prefix, p.Network)
+		if p.devices[0], err = n.ns.EnsureLocalPeering(other, name, n.routing.marks[p.ID]); err != nil {
+			return err
+		}
 	}
-	return device.Route(p.routes[0])
+	return p.devices[0].Route(p.routes[0])
 }
 
 func (n *network) routeRemotePeer(p *peering) error {
@@ -132,12 +139,15 @@ func (n *network) routeRemotePeer(p *peering) error {
 	if p.VNI == 0 || u == nil {
 		return nil
 	}
-	segment := link.Segment{VNI: p.VNI, PeerVNI: p.PeerVNI, Table: n.routing.marks[p.ID]}
-	device, err := link.EnsureOverlay(n.ns, peeringLinks(p.ID)[1], "", segment, *u)
-	if err != nil {
-		return err
+	if p.devices[1] == nil {
+		segment := link.Segment{VNI: p.VNI, PeerVNI: p.PeerVNI, Table: n.routing.marks[p.ID]}
+		device, err := link.EnsureOverlay(n.ns, peeringLinks(p.ID)[1], "", segment, *u)
+		if err != nil {
+			return err
+		}
+		p.devices[1] = device
 	}
-	return device.Route(p.routes[1])
+	return p.devices[1].Route(p.routes[1])
 }
 
 // objects returns what the peering has in the network's namespace.

@@ -110,7 +110,7 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false
 		n.routing.hops = nil
 		for _, p := range n.peerings {
-			p.routed = false
+			p.routed, p.devices = false, [2]*link.Overlay{}
 		}
 		for _, g := range n.gateways {
 			g.applied = link.NATGateway{}
