@@ -138,10 +138,13 @@ func BenchmarkSize(b *testing.B) {
 }
 
 // BenchmarkNAT compares a TCP stream through a NAT gateway with one through a namespace that has nothing but a rule to
-// masquerade. Both clients are namespaces behind a veth pair.
+// masquerade. Both clients are namespaces behind a veth pair. A guest with a public address shows the cost
+// of the VPC and the host without the gateway.
 func BenchmarkNAT(b *testing.B) {
 	far, router, client := outside(b), namespace(b, "router"), namespace(b, "client")
-	_, guests := privateGuests(b, 1)
+	a, guests := privateGuests(b, 1)
+	public := a.guest(a.vpcs[0].subnets[0], true)
+	testutil.Must(b, a.network.Join(b.Context(), public.instance))
 	shell(b, router, `ip link add in0 up type veth peer name eth0 netns client; ip addr add 10.9.0.1/24 dev in0
 		ip link add out0 up type veth peer name eth1 netns outside; ip addr add 192.0.2.1/24 dev out0
 		ip route add default via 192.0.2.2
@@ -151,24 +154,32 @@ func BenchmarkNAT(b *testing.B) {
 	var l net.Listener
 	testutil.Must(b, far.Do(func() (err error) { l, err = net.Listen("tcp4", ":80"); return err }))
 	defer l.Close()
-	inTurns(b, "Gbit/s", "of-bare", func(k int) float64 {
-		var out net.Conn
-		testutil.Must(b, []*link.Namespace{client, guests[0]}[k].Do(func() (err error) {
-			out, err = net.Dial("tcp4", server+":80")
-			return err
-		}))
-		in, began, bytes := testutil.MustGet(l.Accept())(b), time.Now(), 0
-		defer in.Close()
-		go func() {
-			defer out.Close()
-			for buf := make([]byte, 128<<10); time.Since(began) < 200*time.Millisecond; {
-				_, _ = out.Write(buf)
-			}
-		}()
-		buf := make([]byte, 128<<10)
-		for n, err := in.Read(buf); err == nil; n, err = in.Read(buf) {
-			bytes += n
+	for name, guest := range map[string]*link.Namespace{"gateway": guests[0], "public address": a.boot(public)} {
+		b.Run(name, func(b *testing.B) {
+			inTurns(b, "Gbit/s", "of-bare",
+				func(k int) float64 { return stream(b, []*link.Namespace{client, guest}[k], l) })
+		})
+	}
+}
+
+// stream returns the speed of one TCP connection, in Gbit/s.
+func stream(b *testing.B, from *link.Namespace, l net.Listener) float64 {
+	var out net.Conn
+	testutil.Must(b, from.Do(func() (err error) {
+		out, err = net.Dial("tcp4", server+":80")
+		return err
+	}))
+	in, began, bytes := testutil.MustGet(l.Accept())(b), time.Now(), 0
+	defer in.Close()
+	go func() {
+		defer out.Close()
+		for buf := make([]byte, 128<<10); time.Since(began) < 200*time.Millisecond; {
+			_, _ = out.Write(buf)
 		}
-		return 8 * float64(bytes) / float64(time.Since(began))
-	})
+	}()
+	buf := make([]byte, 128<<10)
+	for n, err := in.Read(buf); err == nil; n, err = in.Read(buf) {
+		bytes += n
+	}
+	return 8 * float64(bytes) / float64(time.Since(began))
 }
