@@ -79,7 +79,8 @@ func (c *tally) wantUndisturbed(t *testing.T, who string) {
 	}
 }
 
-const work = 37 * time.Millisecond // does not keep step with the gate's intervals
+// work is such that no call ends at the instant when the gate reads the load, which would then depend on the scheduler.
+const work = 37*time.Millisecond + time.Microsecond
 
 func TestLoneTenantIsNeverThrottled(t *testing.T) {
 	simulate(t, 4, nil, func(t *testing.T, m *machine) {
