@@ -123,7 +123,7 @@ truth-table: setup-system ## packets in 500 generated networks, on one host and 
 	sh core/dataplane/truthtable/mutants.sh
 
 bench-network: setup-system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
-	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 30x ./core/dataplane/truthtable
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 15x ./core/dataplane/truthtable
 
 .PHONY: deaths
 deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md

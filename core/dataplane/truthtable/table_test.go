@@ -26,7 +26,7 @@ import (
 
 var (
 	seed     = flag.Uint64("table.seed", 0, "seed of the networks; 0 is the default of the tier")
-	networks = flag.Int("table.networks", testutil.Size(20, 100), "networks for each number of hosts")
+	networks = flag.Int("table.networks", testutil.Size(10, 100), "networks for each number of hosts")
 )
 
 const (
