@@ -53,7 +53,7 @@ func TestTruthTable(t *testing.T) {
 					}
 				})
 			}
-			if r.deltas == 0 && !t.Failed() {
+			if r.deltas == 0 && *networks >= 100 && !t.Failed() { // a few networks may have none by chance
 				t.Error("no host got a delta, want some")
 			}
 			t.Logf("%d packets, %d deltas; by what they met: %v", r.sent, r.deltas, fates)
