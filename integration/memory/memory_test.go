@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -45,7 +48,21 @@ func do(t testing.TB, c *wire.Client, r *wire.Request, want int) *wire.Reply {
 	return reply
 }
 
+// useSmallPages makes the test run a copy of the server that was written page by page. The kernel may cache a file in
+// large folios, and then maps all of a folio at once. That adds up to 17 MiB that the server has never read to its
+// resident memory, depending on which program has last read or written the file.
+func useSmallPages(t *testing.T) {
+	program, name := testutil.MustGet(harness.Build())(t), filepath.Join(t.TempDir(), "aureole")
+	f := testutil.MustGet(os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o700))(t)
+	for page := range slices.Chunk(testutil.MustGet(os.ReadFile(program))(t), os.Getpagesize()) {
+		testutil.MustGet(f.Write(page))(t)
+	}
+	testutil.Must(t, f.Close())
+	t.Setenv("AUREOLE_TEST_BINARY", name)
+}
+
 func TestIdleServerUsesBoundedMemory(t *testing.T) {
+	useSmallPages(t)
 	begin := time.Now()
 	s, target := start(t, harness.Options{})
 	t.Logf("built and started in %v", time.Since(begin))
