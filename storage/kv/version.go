@@ -23,9 +23,12 @@ const (
 	SixthVersion Version = 6
 	// SeventhVersion has NAT gateways, peerings, IPv6 and the rest of what the changelog marks with "version 7".
 	SeventhVersion Version = 7
+	// EighthVersion has load balancers, Auto Scaling, metrics and the rest of what the changelog marks with
+	// "version 8".
+	EighthVersion Version = 8
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = SeventhVersion
+	ProgramVersion = EighthVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
