@@ -1,0 +1,14 @@
+// Package balancer holds the load balancers of all accounts, with their listeners, rules, target groups and targets.
+// ELBv2 and the classic API share this model: a classic load balancer is a balancer with one target group of its own.
+//
+// # Guarantees
+//
+//   - Every change is one commit, which includes the balancer's network interfaces. The whole record is checked before.
+//   - A target is in the VPC of its group, and a group in the VPC of its balancer.
+//   - A target group or a certificate cannot be deleted while a listener uses it, even if requests race.
+//   - The package keeps nothing in memory, and a call reads only the rows of its account.
+//
+// # What it does not know
+//
+// The package moves no packets and checks no permissions.
+package balancer
