@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -47,6 +48,16 @@ func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.Network
 	}
 	out.Ipv6Address = primaryIPv6
 	encodePrefixes(n.Prefixes, &out.Ipv4Prefixes, &out.Ipv6Prefixes)
+	if n.Balancer != "" {
+		out.Status, out.Attachment = new("in-use"), encodeAttachment(&network.Attachment{
+			ID: "ela-attach" + strings.TrimPrefix(n.ID, "eni"), InstanceAccount: n.Requester, DeviceIndex: 1,
+			Time: n.Created,
+		})
+		out.Attachment.InstanceId = nil
+	}
+	if n.OfNetworkBalancer() {
+		out.InterfaceType, out.Attachment.InstanceOwnerId = new("network_load_balancer"), new("amazon-aws")
+	}
 	if n.NATGateway != "" {
 		out.Status, out.InterfaceType = new("in-use"), new("nat_gateway")
 	}

@@ -44,6 +44,7 @@ func (h *hosts) called(call string) bool {
 
 func (*hosts) Hosts(context.Context) ([]records.HostUsage, error)               { return nil, nil }
 func (*hosts) InstancesOn(context.Context, string) ([]*records.Instance, error) { return nil, nil }
+func (*hosts) BalancersOn(string) int                                           { return 0 }
 func (*hosts) NATGatewaysOn(string) int                                         { return 0 }
 
 func (*hosts) VolumesOn(context.Context, string) (map[string]*records.Volume, error) { return nil, nil }

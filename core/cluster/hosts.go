@@ -51,7 +51,7 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,
 		Hypervisor: h.Hypervisor, State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining,
 		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes),
-		Instances: []HostInstance{}, NATGateways: s.hosts.NATGatewaysOn(h.ID),
+		Instances: []HostInstance{}, NATGateways: s.hosts.NATGatewaysOn(h.ID), Balancers: s.hosts.BalancersOn(h.ID),
 	}
 	if h.State == records.HostUp {
 		// a host is not empty until it has removed the files of volumes that have moved to other hosts

@@ -21,6 +21,7 @@ type Hosts interface {
 	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
 	RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error)
 	NATGatewaysOn(host string) int
+	BalancersOn(host string) int
 	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	CordonHost(ctx context.Context, id string, cordoned bool) error

@@ -73,6 +73,7 @@ type HostStatus struct {
 	UsedMiB      int64          `json:"usedMiB"`
 	Volumes      int            `json:"volumes"`
 	NATGateways  int            `json:"natGateways"`
+	Balancers    int            `json:"loadBalancers"`
 	Instances    []HostInstance `json:"instances"`
 }
 

@@ -31,9 +31,9 @@ const claimsPerCommit = 100
 // releaseWait is how long an allocation from an exhausted pool waits for hosts to drop their claims.
 const releaseWait = 5 * time.Second
 
-// DesiredFor returns the network that a host needs for its NAT gateways and the given endpoints, and claims their
-// public addresses for the host. An endpoint is the id of an instance, or of an interface without an instance. The
-// result is valid even with an error: it lacks the addresses that could not be claimed.
+// DesiredFor returns the network that a host needs for its NAT gateways, its load balancers and the given endpoints,
+// and claims their public addresses for the host. An endpoint is the id of an instance, or of an interface without an
+// instance. The result is valid even with an error: it lacks the addresses that could not be claimed.
 func (s *Service) DesiredFor(ctx context.Context, host string, endpoints iter.Seq[string]) (Desired, error) {
 	d, unclaimed := s.desiredFor(host, endpoints)
 	if len(unclaimed) == 0 {
@@ -62,6 +62,9 @@ func (s *Service) desiredFor(host string, endpoints iter.Seq[string]) (d Desired
 		if g.v.Host == host {
 			interfaces = append(interfaces, g.v.Interface)
 		}
+	}
+	for id := range st.frontendsOn.ids(host) {
+		interfaces = append(interfaces, st.frontends.get(id).Interfaces...)
 	}
 	d = s.desired(interfaces)
 	for _, v := range d.VPCs {

@@ -143,15 +143,24 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 // checkMappable returns an error if the VPC of an interface cannot have an Elastic IP.
 func (tx *Tx) checkMappable(e *ElasticIP, nic *Interface) error {
 	st := tx.state()
-	for gateway := range st.inVPC.gateways.ids(nic.VPC) {
-		read(tx, st.gateways, gateway) // may be detached meanwhile
-	}
-	if st.inVPC.gateways.count(nic.VPC) == 0 {
-		return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", nic.VPC).On(nic.VPC)
+	if err := tx.requireGateway(nic.VPC); err != nil {
+		return err
 	}
 	if constraint.PublicAddress(e.Public, peek(tx, st.vpcs, nic.VPC).Blocks()) != nil {
 		return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public,
 			nic.VPC)
+	}
+	return nil
+}
+
+// requireGateway returns an error unless a VPC has an internet gateway.
+func (tx *Tx) requireGateway(vpc string) error {
+	st := tx.state()
+	for gateway := range st.inVPC.gateways.ids(vpc) {
+		read(tx, st.gateways, gateway) // may be detached meanwhile
+	}
+	if st.inVPC.gateways.count(vpc) == 0 {
+		return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", vpc).On(vpc)
 	}
 	return nil
 }

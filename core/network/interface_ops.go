@@ -84,18 +84,8 @@ func (s *Service) ModifyInterface(ctx context.Context, account, id string, ch In
 		}
 		c := nic.edit()
 		if ch.Groups != nil {
-			sub := peek(tx, tx.state().subnets, nic.Subnet)
-			if sub == nil {
-				return ids.NotFound(ids.Subnet, nic.Subnet)
-			}
-			if c.Groups, err = tx.groupsFor(sub, ch.Groups, nil); err != nil {
+			if err := tx.setGroups(c, ch.Groups); err != nil {
 				return err
-			}
-			for _, g := range nic.Groups {
-				tx.use(g, -1)
-			}
-			for _, g := range c.Groups {
-				tx.use(g, 1)
 			}
 		}
 		if ch.Description != nil {
@@ -120,6 +110,22 @@ func (s *Service) ModifyInterface(ctx context.Context, account, id string, ch In
 		update(tx, tx.state().interfaces, id, c)
 		return nil
 	})
+}
+
+// setGroups replaces the security groups of an interface. The caller writes the interface.
+func (tx *Tx) setGroups(nic *Interface, groups []string) (err error) {
+	sub := peek(tx, tx.state().subnets, nic.Subnet)
+	if sub == nil {
+		return ids.NotFound(ids.Subnet, nic.Subnet)
+	}
+	for _, g := range nic.Groups {
+		tx.use(g, -1)
+	}
+	nic.Groups, err = tx.groupsFor(sub, groups, nil)
+	for _, g := range nic.Groups {
+		tx.use(g, 1)
+	}
+	return err
 }
 
 // AssignAddresses adds secondary private addresses to an interface: those in named, and n free ones. If move is true,
@@ -170,7 +176,7 @@ func (s *Service) AssignAddresses(
 func (tx *Tx) moveAddressFrom(id string, a netip.Addr) error {
 	st := tx.state()
 	nic := read(tx, st.interfaces, id)
-	if nic == nil || nic.Account != tx.account || nic.NATGateway != "" || nic.Addresses[0].Private == a {
+	if nic == nil || nic.Account != tx.account || nic.RequesterManaged || nic.Addresses[0].Private == a {
 		return fail(AddressInUse, "Address %s is in use.", a)
 	}
 	c := nic.edit()

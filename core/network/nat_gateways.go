@@ -71,6 +71,9 @@ func (g *NATGateway) State() string {
 }
 
 func (n *Interface) checkUnmanaged() error {
+	if n.Balancer != "" {
+		return fail(OperationDenied, "The network interface '%s' is managed by a load balancer.", n.ID)
+	}
 	if n.NATGateway != "" {
 		return fail(OperationDenied, "The network interface '%s' is managed by the NAT gateway %s.", n.ID, n.NATGateway)
 	}

@@ -100,6 +100,13 @@ func (s *Service) AddRemote(d *Desired, elsewhere, hosts map[string]netip.Addr) 
 			add(g.v.Interface, host)
 		}
 	}
+	for host, addr := range hosts {
+		for id := range st.frontendsOn.ids(host) {
+			for _, nic := range st.frontends.get(id).Interfaces {
+				add(nic, addr)
+			}
+		}
+	}
 	// An interface that moves is on two hosts, and the first entry stays: that of the host which the store names.
 	merge := func(lists ...[]Remote) []Remote {
 		all := slices.Concat(lists...)

@@ -24,6 +24,7 @@ const (
 	tagDHCP        = 'o'
 	tagElasticIP   = 'a'
 	tagNAT         = 'N'
+	tagFrontend    = 'B'
 	tagEgressOnly  = 'W'
 	tagPeering     = 'P'
 	tagEndpoint    = 'E'

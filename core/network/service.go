@@ -110,6 +110,7 @@ type Service struct {
 	Excluded Exclusions
 
 	NAT          NATService
+	Frontends    FrontendService
 	Peerings     PeeringService
 	PrefixLists  PrefixListService
 	Endpoints    EndpointService
@@ -145,7 +146,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	}
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
 	s.NAT.net, s.Peerings.net, s.PrefixLists.net, s.Endpoints.net, s.Reservations.net, s.IPv6.net = s, s, s, s, s, s
-	s.FlowLogs.net = s
+	s.FlowLogs.net, s.Frontends.net = s, s
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{

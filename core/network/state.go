@@ -25,6 +25,7 @@ type state struct {
 	dhcps        *table[DHCPOptions]
 	elasticIPs   *table[ElasticIP]
 	nats         *table[NATGateway]
+	frontends    *table[Frontend]
 	egressOnly   *table[Gateway]
 	peerings     *table[Peering]
 	endpoints    *table[Endpoint]
@@ -62,6 +63,8 @@ type state struct {
 	peerReferrers    index                       // VPC, group of another VPC -> groups that refer to that group
 	usedIPv6         index                       // constraint.PrefixKey -> the rows of the addresses in that prefix
 	reservedIn       index                       // subnet -> reservations
+	frontendsOn      index                       // host -> frontends
+	frontendNames    index                       // first label of a DNS name -> frontends
 	loggedBy         index                       // VPC, subnet or interface -> flow logs
 	listUsers        index                       // prefix list -> groups and route tables
 	offeredTo        index                       // account -> peerings that other accounts have requested
@@ -109,6 +112,10 @@ func newState() *state {
 		func(e *ElasticIP, _ string) { delete(st.associations, e.Association) })
 	st.nats = newTable[NATGateway](st, ids.NATGateway, tagNAT, func(g *NATGateway) string { return g.Account },
 		nil, nil)
+	st.frontendsOn, st.frontendNames = index{}, index{}
+	st.frontends = newTable[Frontend](st, "", tagFrontend, nil,
+		func(f *Frontend, _ string) { st.indexFrontend(f, index.add) },
+		func(f *Frontend, _ string) { st.indexFrontend(f, index.del) })
 	st.egressOnly = newTable[Gateway](st, ids.EgressOnlyGateway, tagEgressOnly, st.gateways.owner, nil, nil)
 	in.peerings = index{}
 	st.peerings = newTable[Peering](st, ids.Peering, tagPeering, func(p *Peering) string { return p.Account },

@@ -74,6 +74,7 @@ type Interface struct {
 	IPv6             []netip.Addr   `msg:"p6,omitempty"` // DHCPv6 gives out the first
 	Prefixes         []netip.Prefix `msg:"px,omitempty"` // delegated: /28 of IPv4, /80 of IPv6
 	NATGateway       string         `msg:"ng,omitempty"` // the gateway that the interface belongs to
+	Balancer         string         `msg:"lb,omitempty"` // the ID of the load balancer that it belongs to
 	Groups           []string       `msg:"g"`            // security group ids
 	SourceDestCheck  bool           `msg:"c,omitempty"`
 	AutoPublic       bool           `msg:"u,omitempty"` // gets a public address whenever its instance starts
@@ -179,6 +180,21 @@ type NATGateway struct {
 	Ended         time.Time `msg:"x,omitzero"`  // when the gateway was deleted or failed
 	Failure       string    `msg:"f,omitempty"` // why the gateway has failed
 	LastAddresses []Address `msg:"l,omitempty"` // of a gateway that has ended
+}
+
+// Frontend is the part of a load balancer that is in the network: an interface in each subnet, and the host of all
+// these interfaces.
+type Frontend struct {
+	ID         string    `msg:"i"` // of the balancer
+	Account    string    `msg:"a"`
+	VPC        string    `msg:"v"`
+	Interfaces []string  `msg:"e"` // the oldest first
+	Zones      []string  `msg:"z"` // of Interfaces
+	Internal   bool      `msg:"p,omitempty"`
+	Host       string    `msg:"h,omitempty"` // that is to serve the balancer; empty if there is none
+	ServedBy   string    `msg:"b,omitempty"` // the last host that has reported the balancer to be in force
+	Failure    string    `msg:"f,omitempty"` // why Host does not serve the balancer as it is configured
+	Created    time.Time `msg:"t"`
 }
 
 // Peering is a VPC peering connection.

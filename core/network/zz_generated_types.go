@@ -1537,6 +1537,224 @@ func (z *FlowLogSettings) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *Frontend) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
+	_ = zb0001Mask
+	if z.Internal == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Host == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.ServedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Failure == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendString(o, z.ID)
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendString(o, z.Account)
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		o = msgp.AppendString(o, z.VPC)
+		// string "e"
+		o = append(o, 0xa1, 0x65)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.Interfaces)))
+		for za0001 := range z.Interfaces {
+			o = msgp.AppendString(o, z.Interfaces[za0001])
+		}
+		// string "z"
+		o = append(o, 0xa1, 0x7a)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.Zones)))
+		for za0002 := range z.Zones {
+			o = msgp.AppendString(o, z.Zones[za0002])
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Internal)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendString(o, z.Host)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendString(o, z.ServedBy)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendString(o, z.Failure)
+		}
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendTime(o, z.Created)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Frontend) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "i":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "a":
+			z.Account, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Account")
+				return
+			}
+		case "v":
+			z.VPC, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "VPC")
+				return
+			}
+		case "e":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Interfaces")
+				return
+			}
+			if zb0002 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Interfaces) >= int(zb0002) {
+				z.Interfaces = (z.Interfaces)[:zb0002]
+			} else {
+				z.Interfaces = make([]string, zb0002)
+			}
+			for za0001 := range z.Interfaces {
+				z.Interfaces[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Interfaces", za0001)
+					return
+				}
+			}
+		case "z":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Zones")
+				return
+			}
+			if zb0003 > zd897306dlimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Zones) >= int(zb0003) {
+				z.Zones = (z.Zones)[:zb0003]
+			} else {
+				z.Zones = make([]string, zb0003)
+			}
+			for za0002 := range z.Zones {
+				z.Zones[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Zones", za0002)
+					return
+				}
+			}
+		case "p":
+			z.Internal, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Internal")
+				return
+			}
+		case "h":
+			z.Host, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Host")
+				return
+			}
+		case "b":
+			z.ServedBy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ServedBy")
+				return
+			}
+		case "f":
+			z.Failure, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Failure")
+				return
+			}
+		case "t":
+			z.Created, bts, err = msgp.ReadTimeBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Created")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Frontend) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.StringPrefixSize + len(z.VPC) + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Interfaces {
+		s += msgp.StringPrefixSize + len(z.Interfaces[za0001])
+	}
+	s += 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.Zones {
+		s += msgp.StringPrefixSize + len(z.Zones[za0002])
+	}
+	s += 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.StringPrefixSize + len(z.ServedBy) + 2 + msgp.StringPrefixSize + len(z.Failure) + 2 + msgp.TimeSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Gateway) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1776,8 +1994,8 @@ func (z *Group) Msgsize() (s int) {
 func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1795,25 +2013,29 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.SourceDestCheck == false {
+	if z.Balancer == "" {
 		zb0001Len--
-		zb0001Mask |= 0x1000
+		zb0001Mask |= 0x800
 	}
-	if z.AutoPublic == false {
+	if z.SourceDestCheck == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.RequesterManaged == false {
+	if z.AutoPublic == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Requester == "" {
+	if z.RequesterManaged == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
+	if z.Requester == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
 	if z.PrimaryIPv6 == false {
 		zb0001Len--
-		zb0001Mask |= 0x40000
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1886,28 +2108,33 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x6e, 0x67)
 			o = msgp.AppendString(o, z.NATGateway)
 		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "lb"
+			o = append(o, 0xa2, 0x6c, 0x62)
+			o = msgp.AppendString(o, z.Balancer)
+		}
 		// string "g"
 		o = append(o, 0xa1, 0x67)
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Groups)))
 		for za0004 := range z.Groups {
 			o = msgp.AppendString(o, z.Groups[za0004])
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			o = msgp.AppendBool(o, z.SourceDestCheck)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendBool(o, z.AutoPublic)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.RequesterManaged)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "rq"
 			o = append(o, 0xa2, 0x72, 0x71)
 			o = msgp.AppendString(o, z.Requester)
@@ -1926,7 +2153,7 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendTime(o, z.Created)
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "k6"
 			o = append(o, 0xa2, 0x6b, 0x36)
 			o = msgp.AppendBool(o, z.PrimaryIPv6)
@@ -2092,6 +2319,12 @@ func (z *Interface) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "NATGateway")
 				return
 			}
+		case "lb":
+			z.Balancer, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Balancer")
+				return
+			}
 		case "g":
 			var zb0007 uint32
 			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -2198,7 +2431,7 @@ func (z *Interface) Msgsize() (s int) {
 		_ = z.Prefixes[za0003]
 		s += msgp.StringPrefixSize + len(zb0002)
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.NATGateway) + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.StringPrefixSize + len(z.NATGateway) + 3 + msgp.StringPrefixSize + len(z.Balancer) + 2 + msgp.ArrayHeaderSize
 	for za0004 := range z.Groups {
 		s += msgp.StringPrefixSize + len(z.Groups[za0004])
 	}

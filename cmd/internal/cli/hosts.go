@@ -36,12 +36,16 @@ func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 		switch {
 		case h.Problem != "":
 			state += ": " + h.Problem
-		case h.Draining && len(h.Instances)+h.Volumes+h.NATGateways == 0:
+		case h.Draining && len(h.Instances)+h.Volumes+h.NATGateways+h.Balancers == 0:
 			state += ", drained"
 		case h.Draining:
 			state += ", draining"
 		case h.Cordoned:
 			state += ", cordoned"
+		}
+		if h.Draining && h.Balancers > 0 {
+			notes = append(notes, fmt.Sprintf("%d load balancers stay on %s until their zones have another host",
+				h.Balancers, h.Name))
 		}
 		if h.Draining && h.NATGateways > 0 {
 			notes = append(notes, fmt.Sprintf("%d NAT gateways stay on %s until another host of their zone serves them",

@@ -35,7 +35,8 @@ func (s *Service) PlaceNATGateways(ctx context.Context, now time.Time) (result c
 		load[g.Host]++
 	}
 	for _, g := range controller.InTurns(gateways, func(g *network.NATGateway) string { return g.Account }) {
-		host, isNew, age := natHost(g, hosts, load), g.ServedBy == "", now.Sub(g.Created)
+		host := chooseHost(served{[]string{g.Zone}, g.Host, g.ServedBy}, hosts, load)
+		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:
 			err = errors.Join(err, nets.NAT.Fail(ctx, g,
@@ -53,16 +54,23 @@ func (s *Service) PlaceNATGateways(ctx context.Context, now time.Time) (result c
 	return result, err
 }
 
-// natHost returns the host that should serve a gateway, or "". load is the number of gateways by host.
-func natHost(g *network.NATGateway, hosts []records.HostUsage, load map[string]int) string {
-	// A move breaks the gateway's connections, so a host keeps what it serves, even while its hypervisor is down.
+// served is a NAT gateway or a load balancer.
+type served struct {
+	Zones          []string
+	Host, ServedBy string
+}
+
+// chooseHost returns the host that should serve g, or "". load is the number of such resources by host.
+func chooseHost(g served, hosts []records.HostUsage, load map[string]int) string {
+	// A move breaks connections, so a host keeps what it serves, even while its hypervisor is down.
 	const stay, open, stayDraining, cordoned, unusable = 0, 1, 2, 3, 4
 	best, bestRank := "", unusable
 	for i := range hosts {
 		h, rank := &hosts[i], unusable
+		inZone := slices.ContainsFunc(g.Zones, func(zone string) bool { return slices.Contains(h.Zones, zone) })
 		up := h.State == records.HostUp
 		switch keeps := h.ID == g.Host && (up || h.ID == g.ServedBy); {
-		case h.Removed || h.Expired || h.State == records.HostLost || !slices.Contains(h.Zones, g.Zone):
+		case h.Removed || h.Expired || h.State == records.HostLost || !inZone:
 		case keeps && !h.Draining:
 			rank = stay
 		case keeps:

@@ -66,5 +66,12 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 				s.store.OnPut(records.HostPrefix), s.store.OnPut(network.NATRowPrefix),
 			},
 		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "balancer-hosts", Reconcile: controller.Job(s.PlaceBalancers), Logger: s.log, Metrics: metrics,
+			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
+			Sources: []controller.Source[controller.Singleton]{
+				s.store.OnPut(records.HostPrefix), s.store.OnPut(network.FrontendRowPrefix),
+			},
+		}).Run,
 	}
 }

@@ -1,0 +1,40 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/network"
+)
+
+// PlaceBalancers gives each load balancer a host in one of its zones, and moves the balancers of hosts that are
+// draining, lost or removed.
+func (s *Service) PlaceBalancers(ctx context.Context) error {
+	nets := s.store.Network()
+	if err := nets.CatchUp(ctx); err != nil {
+		return err
+	}
+	all := nets.Frontends.All()
+	if len(all) == 0 {
+		return nil
+	}
+	hosts, err := s.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	load := map[string]int{}
+	for _, f := range all {
+		load[f.Host]++
+	}
+	for _, f := range controller.InTurns(all, func(f *network.Frontend) string { return f.Account }) {
+		if host := chooseHost(served{f.Zones, f.Host, f.ServedBy}, hosts, load); host != f.Host {
+			load[host]++
+			err = errors.Join(err, nets.Frontends.Place(ctx, f, host))
+		}
+	}
+	return err
+}
+
+// BalancersOn returns how many load balancers a host is to serve.
+func (s *Service) BalancersOn(host string) int { return len(s.store.Network().Frontends.On(host)) }
