@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/flowlog"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/netfw/imds"
@@ -25,6 +26,7 @@ type Config struct {
 	RoleRotation time.Duration     // after which an instance gets new credentials
 	Roles        metadata.Delegate // issues these credentials if the host has no master key
 	FlowLogs     flowlog.Deliver   // stores the files of flow logs
+	Figures      *metric.Recorder  // for CloudWatch; may be nil
 
 	Host       string   // its id
 	Zones      []string // the availability zones of the host

@@ -30,6 +30,8 @@ const (
 	ImportTasks
 	ExportTasks
 	SnapshotCopies
+	MetricSeries // of custom metrics
+	Alarms
 	Fleets // of the types request and maintain
 	SpotRequests
 	InsightsPaths
@@ -72,6 +74,8 @@ var definitions = [numNames]definition{
 	ImportTasks:      {"import-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	ExportTasks:      {"export-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
+	MetricSeries:     {"metric-series", UnitCount, 10_000, "LimitExceeded"},
+	Alarms:           {"alarms", UnitCount, 5000, "LimitExceeded"},
 	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
 	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
 	InsightsPaths:    {"network-insights-paths", UnitCount, 1000, "NetworkInsightsPath.LimitExceeded"},

@@ -115,7 +115,7 @@ var layers = map[string][]string{
 
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent": {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network",
-		"core/connect", "core/errs", "core/flowlog",
+		"core/connect", "core/errs", "core/flowlog", "core/metric",
 		"core/diskspace", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
 	"core/cluster/health": {"storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv",
 		"storage/index", "storage/kv/replicated", "storage/ring"},
@@ -123,7 +123,7 @@ var layers = map[string][]string{
 		"core/errs", "core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref",
 		"core/delivery", "core/hostsecrets", "core/iam", "core/kms", "storage/cluster", "storage/datadir",
 		"storage/kv/...", "storage/peer", "storage/repair", "storage/ring", "storage/index", "core/connect",
-		"core/flowlog"},
+		"core/metric", "core/flowlog"},
 	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
 	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",
 		"storage/peer", "core/connect"},
@@ -153,6 +153,11 @@ var layers = map[string][]string{
 
 	"core/balancer": {"core/certificate", "core/compute/records", "core/controlstore", "core/errs", "core/iam",
 		"core/ids", "core/network", "core/quota", "storage/keys", "storage/kv"},
+
+	"core/metric": {"core/controller", "core/controlstore", "core/errs", "core/quota", "storage/keys", "storage/kv"},
+	"core/alarm": {"core/controller", "core/controlstore", "core/errs", "core/iam", "core/metric", "core/quota",
+		"storage/keys", "storage/kv"},
+	"core/alarm/ec2action": {"core/alarm", "core/compute", "core/ec2policy", "core/errs", "core/iam"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 

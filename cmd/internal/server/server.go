@@ -34,6 +34,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/console"
+	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
@@ -46,6 +47,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/quota"
@@ -82,6 +84,9 @@ type Server struct {
 	objects    *object.Service
 	quotas     *quota.Service
 	repairer   *repair.Repairer
+	series     *metric.Store
+	figures    *metric.Recorder
+	alarms     *alarm.Service
 
 	targets   *delivery.Targets
 	publisher *delivery.Publisher
@@ -168,7 +173,7 @@ func (s *Server) open(ctx context.Context) error {
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
 		s.openGuestEndpoint, s.openDNS, s.openStore, s.resumeNode, s.openIndex,
-		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
+		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair, s.openSeries,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.followMachines, s.activateNode, s.addSimulatedImage,
 	); err != nil {

@@ -86,6 +86,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
 	})
 	s.ec2Policy = policy
+	s.openAlarms()
 	launcher := launch.NewService(launch.Config{
 		Policy: policy, Templates: templates, Network: s.networks, Types: s.types,
 		Compute: s.compute.Instances, Images: s.compute.Images,

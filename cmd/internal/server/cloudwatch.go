@@ -1,0 +1,31 @@
+package server
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/alarm"
+	"github.com/aureole-cloud/aureole/core/alarm/ec2action"
+	"github.com/aureole-cloud/aureole/core/metric"
+)
+
+// openSeries opens the store of CloudWatch's metrics, and the recorder of this node.
+func (s *Server) openSeries(context.Context) error {
+	log := s.log.With("part", "metric")
+	s.series = metric.NewStore(metric.Config{Store: s.index, Shards: s.store.Shards(), Quotas: s.quotas})
+	s.figures = metric.NewRecorder(metric.RecorderConfig{
+		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept), Logger: log,
+	})
+	s.background("recorder of metrics", s.figures.Run)
+	s.background("retention of metrics", func(ctx context.Context) { s.series.RunSweeper(ctx, log, &s.controllers) })
+	return nil
+}
+
+// openAlarms needs EC2's authorizer.
+func (s *Server) openAlarms() {
+	s.alarms = alarm.NewService(alarm.Config{
+		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.publisher,
+		Instances: ec2action.Instances{IAM: s.iam, Policy: s.ec2Policy, Compute: s.compute.Instances},
+		Account:   s.iam.Account,
+	})
+	s.background("alarms", func(ctx context.Context) { s.alarms.Run(ctx, s.log.With("part", "alarm"), &s.controllers) })
+}

@@ -1,0 +1,84 @@
+package metric
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// sweepRows is how many rows one step of the sweeper reads.
+const sweepRows = 2000
+
+// RunSweeper deletes what has expired, once an hour on the coordinator, until ctx is done.
+func (s *Store) RunSweeper(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	controller.Sleep(ctx, 10*time.Minute) // a server that starts has more urgent work
+	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[controller.Singleton]{
+		Name: "metric-retention", Logger: log, Metrics: metrics, Reconcile: controller.Job(s.sweep),
+		Sources:    []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
+		MinBackoff: time.Minute, MaxBackoff: time.Hour,
+	}).Run)
+}
+
+func (s *Store) sweep(ctx context.Context) (err error) {
+	for shard := kv.Control + 1; int(shard) < s.cfg.Shards; shard++ {
+		for _, f := range []family{secondRows, minuteRows, blockRows} {
+			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldest())}
+			err = cmp.Or(err, s.sweepRange(ctx, shard, expired, func(it kv.Iterator, b *kv.Batch) error {
+				b.Delete(bytes.Clone(it.Key()))
+				return nil
+			}))
+		}
+		// Listings are not sorted by time, so the shards take turns.
+		if time.Now().Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
+			err = cmp.Or(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), planExpiry))
+		}
+	}
+	return err
+}
+
+// planExpiry deletes a listing that has no data any more.
+func planExpiry(it kv.Iterator, b *kv.Batch) error {
+	if listedUntil(it.Value()) > minuteRows.oldest() {
+		return nil
+	}
+	key := bytes.Clone(it.Key())
+	b.IfRevision(key, it.Revision())
+	b.Delete(key)
+	l, err := decodeListing(it.Value())
+	if !Reserved(l.Namespace) {
+		b.Add(counterKey(l.Account), -1)
+	}
+	return err
+}
+
+// sweepRange calls plan for each row within the bounds, and commits in steps.
+func (s *Store) sweepRange(
+	ctx context.Context, shard kv.Shard, bounds kv.ScanOptions, plan func(kv.Iterator, *kv.Batch) error,
+) error {
+	for {
+		var next []byte
+		began := time.Now()
+		err := s.update(ctx, shard, func(v kv.View, b *kv.Batch) (err error) {
+			it := v.Scan(bounds)
+			ok := it.First()
+			for n := 0; ok && n < sweepRows && err == nil; n, ok = n+1, it.Next() {
+				err = plan(it, b)
+			}
+			if next = nil; ok {
+				next = bytes.Clone(it.Key())
+			}
+			return errors.Join(err, it.Close())
+		})
+		if err != nil || next == nil {
+			return err
+		}
+		bounds.Lower = next
+		controller.Sleep(ctx, 4*time.Since(began)) // objects share the shard
+	}
+}
