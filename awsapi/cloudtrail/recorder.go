@@ -130,6 +130,8 @@ func aboutObjects(e *awshttp.Event) bool {
 	switch e.Operation {
 	case "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "HeadBucket", "DeleteObjects",
 		"PostObject",
+		"cloudwatch:PutMetricData", "cloudwatch:GetMetricData", "cloudwatch:GetMetricStatistics",
+		"cloudwatch:ListMetrics",
 		"ebs:PutSnapshotBlock", "ebs:GetSnapshotBlock", "ebs:ListSnapshotBlocks", "ebs:ListChangedBlocks":
 		return true
 	}

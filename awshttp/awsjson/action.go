@@ -46,7 +46,7 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 		invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
 		in := new(In)
 		if !r.data {
-			if err := decodeJSON(cmp.Or(r.body, "{}"), in, invalid); err != nil {
+			if err := r.decode(in, invalid); err != nil {
 				return nil, err
 			}
 		}

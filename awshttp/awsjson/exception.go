@@ -9,6 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
@@ -28,7 +29,10 @@ type exception struct {
 func (x *exception) Error() string { return x.code + ": " + x.message }
 
 // write gives x the service's form: it sets the status of x and the header of the response, and returns the body.
-func (s *Server) write(fctx *fasthttp.RequestCtx, x *exception) []byte {
+func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
+	if s.api.Compatible != nil {
+		return s.writeCompatible(fctx, id, x)
+	}
 	fctx.Response.Header.Set("x-amzn-ErrorType", x.code)
 	code := "__type"
 	if s.api.Own != "" {
@@ -45,6 +49,12 @@ func throttled() *exception {
 	return &exception{status: 400, code: "ThrottlingException", message: "Rate exceeded"}
 }
 
+func bodyTooLarge() *exception {
+	return &exception{
+		status: 413, code: "RequestEntityTooLargeException", message: "The request is larger than this server takes.",
+	}
+}
+
 // quotaException returns the name of the service's exception for an exceeded quota.
 func (m *Model) quotaException() string {
 	if m.Target == "" { // the services of the REST protocol are newer
@@ -57,6 +67,9 @@ func (m *Model) quotaException() string {
 func exceptionOf(err error) *exception {
 	if x, ok := errors.AsType[*exception](err); ok {
 		return x
+	}
+	if e, ok := errors.AsType[*queryerr.Error](err); ok {
+		return &exception{status: 400, code: e.Code, message: e.Message}
 	}
 	switch e, _ := errors.AsType[*errs.E](err); errs.KindOf(err) {
 	case errs.Internal, errs.Corrupt:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -37,6 +38,10 @@ type Request struct {
 	signed   func(header string) bool
 	input    awshttp.Input
 	resource string // ARN of what the request was allowed to act on
+
+	protocol   protocol
+	compressed bool        // body has yet to be decompressed
+	form       *query.Form // in the Query protocol
 }
 
 // Conditions implements iam.Facts.
@@ -88,15 +93,19 @@ func (t Time) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (t *Time) UnmarshalJSON(data []byte) error {
-	const year10000 = 253402300800
 	var seconds *float64
 	if err := json.Unmarshal(data, &seconds); err != nil || seconds == nil {
 		return err
 	}
-	if math.Abs(*seconds) >= year10000 {
+	return t.setSeconds(*seconds)
+}
+
+func (t *Time) setSeconds(seconds float64) error {
+	const year10000 = 253402300800
+	if math.Abs(seconds) >= year10000 {
 		return &json.UnmarshalTypeError{Value: "number", Type: reflect.TypeFor[Time]()} // the decoder adds the member
 	}
-	t.Time = time.UnixMilli(int64(math.Round(*seconds * 1e3))).UTC()
+	t.Time = time.UnixMilli(int64(math.Round(seconds * 1e3))).UTC()
 	return nil
 }
 

@@ -1,5 +1,6 @@
 // Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1), where the header X-Amz-Target of a signed POST
-// names the action, and the REST JSON protocol, where the method and the path name the action.
+// names the action, and the REST JSON protocol, where the method and the path name the action. A [Compatible] service
+// also has the Query protocol and CBOR.
 //
 // The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is one
 // function from its input to its output. The function is called only if the signature is valid and the input meets the
@@ -14,7 +15,6 @@ package awsjson
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,6 +28,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/core/budget"
@@ -64,6 +65,8 @@ type API struct {
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
 	// and its errors have the members "code" and "message".
 	Own string
+
+	Compatible *Compatible // nil for most services
 }
 
 // Server handles the requests of a service. It implements awshttp.Service.
@@ -71,6 +74,8 @@ type Server struct {
 	cfg  awshttp.Config
 	api  API
 	auth *queryauth.Authenticator
+	// formAuth is for the Query protocol, where SigV2 covers all parameters.
+	formAuth *queryauth.Authenticator
 }
 
 // New returns the server of a service. It returns an error if the actions are not those of the model.
@@ -85,7 +90,12 @@ func New(c awshttp.Config, api API) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("awsjson: %w", err)
 	}
-	return &Server{c.WithDefaults(), api, auth}, nil
+	s := &Server{cfg: c.WithDefaults(), api: api, auth: auth}
+	if api.Compatible != nil {
+		s.formAuth, err = queryauth.New(c.IAM,
+			sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2}, api.SigningName)
+	}
+	return s, err
 }
 
 // NewFallback returns a server without actions for the services that Aureole lacks, so that their clients get an error
@@ -96,7 +106,19 @@ func NewFallback(c awshttp.Config) (*Server, error) {
 
 // Route implements awshttp.Service.
 func (s *Server) Route() awshttp.Route {
-	return awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target, UnsignedPaths: s.api.Paths}
+	route := awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target, UnsignedPaths: s.api.Paths}
+	if c := s.api.Compatible; c != nil {
+		route.Version, route.Paths = c.Version, c.Paths
+	}
+	return route
+}
+
+// policyName returns the name of the service in policies.
+func (s *Server) policyName() string {
+	if s.api.Compatible != nil {
+		return s.api.Compatible.Name
+	}
+	return s.api.SigningName
 }
 
 // Handle implements awshttp.Service.
@@ -115,7 +137,7 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if err == nil && out == nil && s.api.Own != "" {
 		e.Status = fasthttp.StatusNoContent
 	} else if err == nil {
-		e.Output, err = json.Marshal(out)
+		e.Output, err = r.encode(out)
 	}
 	if err != nil {
 		x := exceptionOf(err)
@@ -123,14 +145,16 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 			x.code = s.api.quotaException()
 		}
 		x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
-		e.Output = s.write(fctx, x)
+		e.Output = s.write(fctx, r.ID, x)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
 	}
 	s.respond(fctx, r.ID, e.Status, e.Output)
 	if ok && err == nil {
 		reply.write(fctx)
 	}
-	e.Input = r.input
+	if e.Input = r.input; r.protocol == cborProtocol {
+		e.Output = nil // observers read only XML and JSON
+	}
 	awshttp.DelayResponse(fctx, r.Start)
 	e.RequestID, e.Method, e.UserAgent, e.Remote =
 		r.ID, string(fctx.Method()), string(fctx.UserAgent()), httpd.OriginOf(fctx).Addr
@@ -157,13 +181,24 @@ func (s *Server) Forbid(fctx *fasthttp.RequestCtx, message string) {
 }
 
 func (s *Server) refuse(fctx *fasthttp.RequestCtx, x *exception) {
-	body := s.write(fctx, x)
-	s.respond(fctx, uuid.NewString(), x.status, body)
+	id := uuid.NewString()
+	body := s.write(fctx, id, x)
+	s.respond(fctx, id, x.status, body)
 }
 
 func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body []byte) {
 	fctx.SetStatusCode(status)
-	if fctx.SetContentType("application/x-amz-json-1.1"); s.api.Own != "" {
+	switch protocol := s.protocolOf(fctx); {
+	case protocol == queryProtocol:
+		fctx.SetContentType("text/xml")
+	case protocol == cborProtocol:
+		fctx.SetContentType("application/cbor")
+		fctx.Response.Header.Set("smithy-protocol", "rpc-v2-cbor")
+	case s.api.Compatible != nil:
+		fctx.SetContentType("application/x-amz-json-1.0")
+	case s.api.Own == "":
+		fctx.SetContentType("application/x-amz-json-1.1")
+	default:
 		fctx.SetContentType("application/json")
 		fctx.Response.Header.Set("Cache-Control", "no-store")
 	}
@@ -179,19 +214,15 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 			err = errors.New("awsjson: panic")
 		}
 	}()
-	target := string(r.fctx.Request.Header.Peek("X-Amz-Target"))
-	name := s.actionName(r.fctx, target)
-	action, op := s.api.Actions[name], s.api.Operations[name]
-	if action != nil {
-		r.Action = s.api.SigningName + ":" + name
-		e.Operation, e.Status = s.api.SigningName+":"+cmp.Or(op.Event, name), cmp.Or(op.Status, fasthttp.StatusOK)
-	}
+	r.protocol = s.protocolOf(r.fctx)
+	r.compressed = s.api.Compatible != nil && string(r.fctx.Request.Header.ContentEncoding()) == "gzip"
+	name, err := s.identify(r, e)
 	if tooLarge {
-		return nil, &exception{
-			status: 413, code: "RequestEntityTooLargeException",
-			message: "The request is larger than this server takes.",
-		}
+		return nil, bodyTooLarge()
+	} else if err != nil {
+		return nil, err
 	}
+	action, op := s.api.Actions[name], s.api.Operations[name]
 	ctx := context.Background() // a change is committed even if the client disconnects
 	body := queryauth.Body{Text: r.body}
 	r.routed = op.Route != ""
@@ -204,7 +235,11 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		}
 		return action(ctx, r)
 	}
-	caller, err := s.auth.Who(ctx, r.fctx, body, r.Start)
+	auth := s.auth
+	if r.form != nil {
+		auth, body.Kind = s.formAuth, queryauth.Form
+	}
+	caller, err := auth.Who(ctx, r.fctx, body, r.Start)
 	r.Who, e.Scheme, r.signed = caller.Principal, caller.Scheme, caller.Signed
 	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) {
 		return nil, throttled()
@@ -213,16 +248,47 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); err != nil && !(ok && m.OtherService && action == nil) {
 		return nil, unauthenticated(err)
 	}
+	if err == nil && r.compressed {
+		if err = r.inflate(); err == nil {
+			name, err = s.identify(r, e)
+		}
+		if action = s.api.Actions[name]; err != nil {
+			return nil, err
+		}
+	}
 	if action == nil {
+		target := cmp.Or(string(r.fctx.Request.Header.Peek("X-Amz-Target")), name)
 		if s.api.Own != "" {
 			target = string(r.fctx.Method()) + " " + string(r.fctx.Path())
 		}
 		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.",
 			errs.Clip(target))
 	}
-	r.Who.Facts, r.Who.Owners = r, &iam.Owners{Service: s.api.SigningName}
-	r.Who.MarkUsed(s.api.SigningName, r.Start)
+	r.Who.Facts, r.Who.Owners = r, &iam.Owners{Service: s.policyName()}
+	r.Who.MarkUsed(s.policyName(), r.Start)
 	return action(budget.For(ctx, name), r)
+}
+
+// identify returns the name of the action that a request asks for. If the service has that action, identify notes the
+// action in r and e.
+func (s *Server) identify(r *Request, e *awshttp.Event) (name string, err error) {
+	switch {
+	case r.protocol == jsonProtocol:
+		name = s.actionName(r.fctx, string(r.fctx.Request.Header.Peek("X-Amz-Target")))
+	case r.protocol == cborProtocol:
+		_, name, _ = strings.Cut(string(r.fctx.Path()), s.cborPath())
+	case !r.compressed:
+		_, rawQuery := queryauth.Parts(r.fctx)
+		if r.form, err = query.AWS.Parse(rawQuery, r.body); err != nil {
+			return "", err
+		}
+		name = r.form.Action
+	}
+	if op, ok := s.api.Operations[name]; ok {
+		r.Action = s.policyName() + ":" + name
+		e.Operation, e.Status = s.policyName()+":"+cmp.Or(op.Event, name), cmp.Or(op.Status, fasthttp.StatusOK)
+	}
+	return name, nil
 }
 
 // actionName returns the name of the action that a request asks for, or an empty string.

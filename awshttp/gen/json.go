@@ -82,6 +82,8 @@ func (g *generator) jsonType(structure string, m *member) string {
 	switch {
 	case s.Type == "timestamp":
 		return "*awsjson.Time"
+	case s.Type == "list" && g.Shapes[s.Member.Shape].Type == "timestamp":
+		return "[]awsjson.Time"
 	case s.Type == "string" && g.in[structure] && (m.Location != "" || s.Enum != nil || s.Min != nil && *s.Min > 0):
 		return "string"
 	}

@@ -145,6 +145,9 @@ func download(service string) (*apiModel, error) {
 	}
 	version, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(wheels[0]), "botocore-"), "-")
 	m.Source = "botocore " + version
+	if m.Metadata.Protocol == "smithy-rpc-v2-cbor" { // package awsjson serves CBOR with the types of JSON
+		m.Metadata.Protocol = "json"
+	}
 	for name, op := range m.Operations {
 		if m.Metadata.Protocol != "rest-json" { // always POST /
 			op.HTTP = route{}

@@ -121,3 +121,6 @@ func (n *Node) unread() *Node {
 	}
 	return nil
 }
+
+// Place returns the arguments by which a [Decoder] reads the node itself, such as a member of a list.
+func (n *Node) Place() (parent *Node, name string) { return n.up, n.name }

@@ -123,14 +123,15 @@ func invalid(message string, args ...any) error {
 }
 
 const (
-	maxQueries = 20
-	maxTags    = 50
-	hour, day  = 3600, 86400 // seconds
+	maxNameBytes = 1024
+	maxQueries   = 20
+	maxTags      = 50
+	hour, day    = 3600, 86400 // seconds
 )
 
 func (d *Definition) check() error {
 	switch {
-	case strings.TrimSpace(d.Name) == "" || len(d.Name) > 1024 || !utf8.ValidString(d.Name) ||
+	case strings.TrimSpace(d.Name) == "" || len(d.Name) > maxNameBytes || !utf8.ValidString(d.Name) ||
 		strings.ContainsFunc(d.Name, unicode.IsControl):
 		return invalid("The alarm name must not be blank or contain control characters.")
 	case comparisonText(d.Comparison) == "":

@@ -63,6 +63,9 @@ func (s *Service) change(
 ) error {
 	return controlstore.UpdateView(ctx, s.cfg.Store, "alarm.Change", func(v kv.View, b *kv.Batch) error {
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+			if len(name) > maxNameBytes {
+				return invalid("The alarm name %s is too long.", errs.Clip(name))
+			}
 			a, err := load[*Alarm](v, b, id(account+name).row(alarmPrefix))
 			if err == nil {
 				err = may(name, a)

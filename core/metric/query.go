@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// MaxPoints is how many datapoints the results of one evaluation may have together, as at AWS.
+	// MaxPoints is how many datapoints a page of results may have, as at AWS.
 	MaxPoints = 100_800
 	// maxSteps is how many datapoints one evaluation may read and compute on the way.
-	maxSteps = 20 * MaxPoints
+	maxSteps = 10 * MaxPoints
 )
 
 // Query is a metric, or an expression of metric math that refers to other queries by their IDs.

@@ -144,7 +144,7 @@ func (r reply) code() string {
 	if r.Status < 400 {
 		return ""
 	}
-	return cmp.Or(r.Header.Get("X-Amzn-Errortype"), r.field("Code"))
+	return cmp.Or(r.Header.Get("X-Amzn-Errortype"), r.Header.Get("X-Amzn-Query-Error"), r.field("Code"))
 }
 
 func (f *fixture) disconnect() {
@@ -169,9 +169,17 @@ func (f *fixture) send(r *wire.Request) reply {
 	return reply{response}
 }
 
+// signingName returns the name that a service has in signatures and in the audit.
+func signingName(service string) string {
+	if service == "cloudwatch" {
+		return "monitoring"
+	}
+	return service
+}
+
 // sign signs a request for a service.
 func (f *fixture) sign(who wire.Signer, service string, r *wire.Request) *wire.Request {
-	who.Service, r.Host = service, f.server.Host
+	who.Service, r.Host = signingName(service), f.server.Host
 	path := r.Path
 	r.Path = wire.Escape(path, true) // all services but S3 encode the path once more, which matters for an ARN
 	who.SignV4(r, time.Now())

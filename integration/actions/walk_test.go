@@ -135,7 +135,7 @@ func TestSignatureHoldsForOneServiceAndItsBody(t *testing.T) {
 	f := newFixture(t)
 	presign := func(service string, r *wire.Request) *wire.Request {
 		who := f.user
-		who.Service, r.Host = service, f.server.Host
+		who.Service, r.Host = signingName(service), f.server.Host
 		who.PresignV4(r, time.Now(), time.Minute)
 		return r
 	}
@@ -179,7 +179,8 @@ func TestSignatureHoldsForOneServiceAndItsBody(t *testing.T) {
 	recordOf := f.records()
 	for _, at := range attempts {
 		r := recordOf(at.id)
-		taken := r.EventSource == at.action.service.name+".amazonaws.com" && r.UserIdentity.AccessKeyID != ""
+		taken := r.EventSource == signingName(at.action.service.name)+".amazonaws.com" &&
+			r.UserIdentity.AccessKeyID != ""
 		if taken != (at.what == "") {
 			t.Errorf("%s with %q is recorded as %s; want the signer only for a proper signature", at.action, at.what, r)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
+	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
 	"github.com/aureole-cloud/aureole/awsapi/ebs"
 	"github.com/aureole-cloud/aureole/awsapi/iam"
 	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
@@ -53,6 +54,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(s.newEC2(c)),
 		r.Add(ec2api.NewBootstrap(c, s.compute.Images)),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
+		r.Add(cloudwatch.New(c, s.series, s.alarms)),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
 		r.Add(kms.New(c, s.keys)),

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
+	cloudwatch "github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
@@ -139,7 +140,9 @@ func readingCalls() (all []tenant.Call) {
 			}
 		}
 	}
-	for _, m := range []awsjson.Model{cloudtrail.Service(), kms.Service(), organizations.Service(), ssm.Service()} {
+	for _, m := range []awsjson.Model{
+		cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(), ssm.Service(),
+	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {
 				all = append(all, tenant.JSON(m.SigningName, m.Target+"."+action, "{}"))

@@ -1,0 +1,116 @@
+package cloudwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/metric"
+)
+
+func decodeQueries(account string, list []model.MetricDataQuery) (queries []metric.Query, _ error) {
+	for _, in := range list {
+		if cmp.Or(in.AccountId, account) != account {
+			return nil, invalid(metric.ValidationError, "This server supports only the caller's account as AccountId.")
+		}
+		q := metric.Query{
+			ID: in.Id, Expression: in.Expression, Period: awsjson.Value(in.Period), Label: awsjson.Value(in.Label),
+			Hidden: !awsjson.Or(in.ReturnData, true),
+		}
+		if stat := in.MetricStat; stat != nil {
+			q.Stat = &metric.Stat{
+				Namespace: stat.Metric.Namespace, Name: stat.Metric.MetricName, Unit: stat.Unit, Statistic: *stat.Stat,
+				Dimensions: decodeDimensions(stat.Metric.Dimensions), Period: *stat.Period,
+			}
+		}
+		queries = append(queries, q)
+	}
+	return queries, nil
+}
+
+func encodeQuery(q metric.Query) model.MetricDataQuery {
+	out := model.MetricDataQuery{
+		Id: q.ID, Expression: q.Expression, Period: awsjson.Optional(q.Period), Label: awsjson.Optional(q.Label),
+		ReturnData: new(!q.Hidden),
+	}
+	if stat := q.Stat; stat != nil {
+		out.MetricStat = &model.MetricStat{Period: &stat.Period, Stat: &stat.Statistic, Unit: stat.Unit}
+		out.MetricStat.Metric = &model.Metric{
+			Namespace: stat.Namespace, MetricName: stat.Name, Dimensions: encodeDimensions(stat.Dimensions),
+		}
+	}
+	return out
+}
+
+// datapoint names one value of the results. A token has the first datapoint of its page.
+type datapoint struct {
+	time   int64
+	series int
+}
+
+const tokenFormat = "%d/%d"
+
+// getMetricData evaluates the whole range for each page, so that pages do not change the results of metric math.
+func (s *service) getMetricData(
+	ctx context.Context, account string, in *model.GetMetricDataInput,
+) (*model.GetMetricDataOutput, error) {
+	queries, err := decodeQueries(account, in.MetricDataQueries)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(queries, func(q metric.Query) bool { return strings.Contains(q.Label, "${") }) {
+		return nil, invalid(metric.ValidationError,
+			"This server does not support dynamic values in the parameter Label.")
+	}
+	var first *datapoint
+	if token := awsjson.Value(in.NextToken); token != "" {
+		first = new(datapoint)
+		if _, err := fmt.Sscanf(token, tokenFormat, &first.time, &first.series); err != nil {
+			return nil, invalid(metric.InvalidToken, "The next token is not valid.")
+		}
+	}
+	start, end, err := rangeOf(metric.ValidationError, in.StartTime, in.EndTime, cmp.Or(metric.PeriodOf(queries), 60))
+	if err != nil {
+		return nil, err
+	}
+	results, err := s.metrics.Evaluate(ctx, account, queries, start, end)
+	return encodeResults(in, results, first), err
+}
+
+func encodeResults(in *model.GetMetricDataInput, results []metric.Series, first *datapoint) *model.GetMetricDataOutput {
+	order := func(a, b datapoint) int {
+		if in.ScanBy != "TimestampAscending" {
+			a.time, b.time = b.time, a.time
+		}
+		return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.series, b.series))
+	}
+	var points []datapoint
+	for i, series := range results {
+		for at := range series.Values {
+			if p := (datapoint{at, i}); first == nil || order(p, *first) >= 0 {
+				points = append(points, p)
+			}
+		}
+	}
+	slices.SortFunc(points, order)
+	out := &model.GetMetricDataOutput{Messages: []model.MessageData{}}
+	out.MetricDataResults = convert(results, func(s metric.Series) model.MetricDataResult {
+		return model.MetricDataResult{
+			Id: &s.ID, Label: &s.Label, StatusCode: new("Complete"), Timestamps: []awsjson.Time{}, Values: []float64{},
+		}
+	})
+	limit := min(awsjson.Or(in.MaxDatapoints, metric.MaxPoints), metric.MaxPoints)
+	for n, p := range points {
+		if to := &out.MetricDataResults[p.series]; n < limit {
+			to.Timestamps = append(to.Timestamps, timeOf(p.time))
+			to.Values = append(to.Values, results[p.series].Values[p.time])
+		} else if *to.StatusCode = "PartialData"; n == limit {
+			out.NextToken = new(fmt.Sprintf(tokenFormat, p.time, p.series))
+		}
+	}
+	return out
+}

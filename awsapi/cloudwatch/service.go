@@ -1,0 +1,107 @@
+// Package cloudwatch implements CloudWatch's actions for metrics and alarms, in the protocols Query, JSON and CBOR. It
+// asks for permission and translates types. The rules are in core/metric and core/alarm.
+package cloudwatch
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/alarm"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/metric"
+)
+
+type service struct {
+	metrics *metric.Store
+	alarms  *alarm.Service
+}
+
+type (
+	request = awsjson.Request
+	none    = awsjson.None
+)
+
+// The codes of errors that only the front end reports.
+const (
+	missingParameter errs.Reason = "MissingParameter"
+	noSuchResource   errs.Reason = "ResourceNotFoundException" // of the actions for tags
+)
+
+// New returns the server of CloudWatch.
+func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshttp.Service, error) {
+	s, m := &service{metrics, alarms}, model.Service()
+	m.Status = map[errs.Reason]int{alarm.NotFound: 404, noSuchResource: 404}
+	return awsjson.New(c, awsjson.API{
+		Model: m, Invalid: string(metric.ValidationError),
+		Compatible: &awsjson.Compatible{
+			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"}, // of Eucalyptus
+			Shapes: map[errs.Reason]string{
+				metric.InvalidValue:       "InvalidParameterValueException",
+				metric.InvalidCombination: "InvalidParameterCombinationException",
+				metric.ValidationError:    "ValidationException",
+				missingParameter:          "MissingRequiredParameterException",
+				"InvalidFormat":           "InvalidFormatFault",
+				"LimitExceeded":           "LimitExceededFault",
+			},
+		},
+		Actions: map[string]awsjson.Action{
+			"DeleteAlarms":            awsjson.Do(s.deleteAlarms),
+			"DescribeAlarmHistory":    awsjson.Do(s.describeAlarmHistory),
+			"DescribeAlarms":          awsjson.Do(s.describeAlarms),
+			"DescribeAlarmsForMetric": awsjson.Do(s.describeAlarmsForMetric),
+			"DisableAlarmActions":     awsjson.Do(s.disableAlarmActions),
+			"EnableAlarmActions":      awsjson.Do(s.enableAlarmActions),
+			"GetMetricData":           reading(s.getMetricData),
+			"GetMetricStatistics":     reading(s.getMetricStatistics),
+			"ListMetrics":             reading(s.listMetrics),
+			"ListTagsForResource":     awsjson.Do(s.listTagsForResource),
+			"PutMetricAlarm":          awsjson.Do(s.putMetricAlarm),
+			"PutMetricData":           awsjson.Do(s.putMetricData),
+			"SetAlarmState":           awsjson.Do(s.setAlarmState),
+			"TagResource":             awsjson.Do(s.tagResource),
+			"UntagResource":           awsjson.Do(s.untagResource),
+		},
+	})
+}
+
+// readTimeout is how long a call may read metrics.
+const readTimeout = 30 * time.Second
+
+// reading makes an action that reads metrics, for which policies have no resource.
+func reading[In, Out any](read func(ctx context.Context, account string, in *In) (*Out, error)) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *request, in *In) (*Out, error) {
+		if err := r.Authorize(ctx, iam.Request{}); err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+		return read(ctx, r.Who.AccountID, in)
+	})
+}
+
+func invalid(code errs.Reason, message string, args ...any) error {
+	return errs.New(errs.Invalid, code, message, args...)
+}
+
+// convert returns a list that is not nil, so that an output has the member even if it is empty.
+func convert[From, To any](from []From, f func(From) To) []To {
+	to := make([]To, len(from))
+	for i := range from {
+		to[i] = f(from[i])
+	}
+	return to
+}
+
+func decodeDimensions(list []model.Dimension) []metric.Dimension {
+	return convert(list, func(d model.Dimension) metric.Dimension { return metric.Dimension(d) })
+}
+
+func encodeDimensions(list []metric.Dimension) []model.Dimension {
+	return convert(list, func(d metric.Dimension) model.Dimension { return model.Dimension(d) })
+}
+
+func timeOf(seconds int64) awsjson.Time { return awsjson.Time{Time: time.Unix(seconds, 0).UTC()} }

@@ -1,0 +1,135 @@
+package awsjson
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"io"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// Compatible describes a service that began with the Query protocol, and now has JSON 1.0 and Smithy's RPC v2 CBOR too.
+// All three decode into the same types, and a body may be compressed with gzip. The reason of an *errs.E is the code
+// of the Query protocol, which the clients of the other two get in a header.
+type Compatible struct {
+	Name    string   // in policies, and in the IDs of shapes: "cloudwatch"
+	Version string   // "2010-08-01"
+	Paths   []string // see awshttp.Route
+	// Shapes has the names of the exceptions that differ from their codes.
+	Shapes map[errs.Reason]string
+}
+
+type protocol uint8
+
+const (
+	jsonProtocol protocol = iota
+	cborProtocol
+	queryProtocol
+)
+
+func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/operation/" }
+
+// protocolOf prefers the parts of a request that every signature covers.
+func (s *Server) protocolOf(fctx *fasthttp.RequestCtx) protocol {
+	switch {
+	case s.api.Compatible == nil:
+		return jsonProtocol
+	case !fctx.IsPost() || fctx.QueryArgs().Has("Action"):
+		return queryProtocol
+	case bytes.Contains(fctx.Path(), []byte(s.cborPath())):
+		return cborProtocol
+	case len(fctx.Request.Header.Peek("X-Amz-Target")) > 0:
+		return jsonProtocol
+	}
+	return queryProtocol
+}
+
+// maxInflated is the size in bytes that a compressed body may have after decompression.
+const maxInflated = 2 << 20
+
+// inflate decompresses the body. The signature covers the compressed bytes, so only known callers cause this work.
+func (r *Request) inflate() error {
+	var body strings.Builder
+	z, err := gzip.NewReader(strings.NewReader(r.body))
+	if err == nil {
+		_, err = io.Copy(&body, io.LimitReader(z, maxInflated+1))
+	}
+	switch {
+	case err != nil:
+		return errs.New(errs.Invalid, "SerializationException", "The body of the request is not valid gzip.")
+	case body.Len() > maxInflated:
+		return bodyTooLarge()
+	}
+	r.body, r.compressed = body.String(), false
+	return nil
+}
+
+// writeCompatible is Server.write for a Compatible service.
+func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
+	shape := cmp.Or(s.api.Compatible.Shapes[errs.Reason(x.code)], x.code)
+	switch x.code {
+	case string(AccessDenied), string(iam.AccessDenied):
+		shape, x.code, x.status = string(AccessDenied), "AccessDenied", 403
+	case "UnrecognizedClientException":
+		x.code, x.status = "InvalidClientTokenId", 403
+	case "InvalidSignatureException":
+		x.code, x.status = "SignatureDoesNotMatch", 403
+	case "MissingAuthenticationTokenException", "ExpiredTokenException":
+		x.code, x.status = strings.TrimSuffix(x.code, "Exception"), 403
+	case "ThrottlingException", "IncompleteSignatureException", "RequestEntityTooLargeException":
+		x.code = strings.TrimSuffix(x.code, "Exception")
+	case "UnknownOperationException":
+		x.code = "InvalidAction"
+	}
+	fault, marshal := "Sender", json.Marshal
+	if x.status >= 500 {
+		fault = "Receiver"
+	}
+	switch s.protocolOf(fctx) {
+	case queryProtocol:
+		return s.xmlDocument("ErrorResponse", map[string]any{
+			"Error": map[string]any{"Type": fault, "Code": x.code, "Message": x.message}, "RequestId": id,
+		})
+	case cborProtocol:
+		marshal = cbor.Marshal
+	}
+	fctx.Response.Header.Set("x-amzn-query-error", x.code+";"+fault)
+	body, _ := marshal(map[string]string{ // strings cannot fail
+		"__type":  "com.amazonaws." + s.api.Compatible.Name + "#" + shape,
+		"message": strings.ToValidUTF8(x.message, "?"),
+	})
+	return body
+}
+
+// encode returns the body of a successful response.
+func (r *Request) encode(out any) ([]byte, error) {
+	switch r.protocol {
+	case cborProtocol:
+		return cbor.Marshal(out)
+	case queryProtocol:
+		members := map[string]any{"ResponseMetadata": map[string]any{"RequestId": r.ID}}
+		if _, none := out.(None); !none {
+			members[r.form.Action+"Result"] = out
+		}
+		return r.server.xmlDocument(r.form.Action+"Response", members), nil
+	}
+	return json.Marshal(out)
+}
+
+// decode sets the structure that in points to. invalid is the exception for a member that the structure lacks.
+func (r *Request) decode(in any, invalid errs.Reason) error {
+	switch r.protocol {
+	case cborProtocol:
+		return decodeCBOR(r.body, in, invalid)
+	case queryProtocol:
+		return decodeForm(r.form, in, invalid)
+	}
+	return decodeJSON(cmp.Or(r.body, "{}"), in, invalid)
+}
