@@ -2,6 +2,7 @@ package awshttp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Router struct {
 	keys    *queryauth.Authenticator
 
 	bySigningName, byPath, byTarget, byVersion map[string]Service
+
+	versioned map[Service]bool // shares its signing name with a service of another version
 }
 
 // NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
@@ -39,14 +42,15 @@ func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, e
 		return nil, fmt.Errorf("awshttp: %w", err)
 	}
 	return &Router{
-		s3: s3, catchUp: catchUp, keys: keys,
+		s3: s3, catchUp: catchUp, keys: keys, versioned: map[Service]bool{},
 		bySigningName: map[string]Service{}, byPath: map[string]Service{},
 		byTarget: map[string]Service{}, byVersion: map[string]Service{},
 	}, nil
 }
 
 // Add adds a service. It takes both results of the service's constructor, and returns err if err is not nil. It also
-// returns an error if another service has a part of the same route. Call Add only before the first request.
+// returns an error if another service has a part of the same route, except that Query services of
+// different versions may share a signing name. Call Add only before the first request.
 func (r *Router) Add(s Service, err error) error {
 	if err != nil {
 		return err
@@ -59,7 +63,11 @@ func (r *Router) Add(s Service, err error) error {
 		}
 	}
 	route := s.Route()
-	claim(r.bySigningName, route.SigningName)
+	if first := r.bySigningName[route.SigningName]; first != nil && first.Route().Version != "" && route.Version != "" {
+		r.versioned[first] = true
+	} else {
+		claim(r.bySigningName, route.SigningName)
+	}
 	claim(r.byTarget, route.Target)
 	claim(r.byVersion, route.Version)
 	for _, path := range slices.Concat(route.Paths, route.UnsignedPaths) {
@@ -142,6 +150,11 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	}
 	if byForm {
 		s = lookUp(r.byVersion, formVersion(body))
+	} else if r.versioned[s] {
+		other := r.byVersion[cmp.Or(string(fctx.QueryArgs().Peek("Version")), formVersion(body))]
+		if other != nil && other.Route().SigningName == s.Route().SigningName {
+			s = other
+		}
 	}
 	s.Handle(fctx, body, incomplete)
 }
@@ -154,6 +167,9 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 		return nil, false
 	}
 	if s := r.bySigningName[name]; s != nil {
+		return s, false
+	}
+	if s := absentService(fctx, name); s != nil {
 		return s, false
 	}
 	// The request has no SigV4 signature, or comes from an old tool with a signing name of its own.

@@ -25,7 +25,7 @@ func (g *generator) decoders() string {
 	for _, name := range sortedKeys(g.constraints) {
 		fmt.Fprintf(&b, "var %s = &query.Constraint{%s}\n", name, g.constraints[name])
 	}
-	return withImports(b.String(), "github.com/aureole-cloud/aureole/awshttp/query")
+	return withImports(b.String(), "math", "github.com/aureole-cloud/aureole/awshttp/query")
 }
 
 // constraint returns the name of the variable that holds the constraints of a shape.

@@ -94,3 +94,14 @@ func actionError(err error) *queryerr.Error {
 	}
 	return failure(500, "ServiceFailure", "The request processing has failed because of an unknown error.", err)
 }
+
+// asBadRequest converts an error of actionError for a service with [Service.BadRequest].
+func asBadRequest(e queryerr.Error) *queryerr.Error {
+	if e.Status == 404 || e.Status == 409 {
+		e.Status = 400
+	}
+	if e.Code == "InvalidInput" {
+		e.Code = queryerr.ValidationError
+	}
+	return &e
+}

@@ -28,7 +28,9 @@ func (r *exchange) respond(out Result, err error) {
 		failure = queryerr.From(err)
 		res.SetBodyRaw(failure.AppendXML(nil, r.RequestID))
 	default:
-		failure = actionError(err)
+		if failure = actionError(err); r.service.BadRequest {
+			failure = asBadRequest(*failure)
+		}
 		res.SetBodyRaw(r.errorDocument(failure))
 	}
 	res.SetStatusCode(failure.Status)
@@ -93,6 +95,9 @@ func faultOf(e *queryerr.Error) string {
 
 // namespace returns the XML namespace of responses. EC2's contains the API version of the request.
 func (r *exchange) namespace() string {
+	if r.service.Namespace != "" {
+		return r.service.Namespace
+	}
 	if !r.isEC2() {
 		return "https://" + strings.ToLower(r.service.Name) + ".amazonaws.com/doc/" + r.service.Version + "/"
 	}

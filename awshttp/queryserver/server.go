@@ -43,6 +43,11 @@ type Service struct {
 	Run      func(context.Context, *Request) (Result, error) // must call Request.Decode
 
 	HideValues bool // see query.Decoder
+
+	Namespace string // of responses; "" means the form that IAM has
+	// BadRequest gives the caller's faults the status 400 instead of IAM's 404 and 409, and invalid parameters the code
+	// ValidationError instead of InvalidInput.
+	BadRequest bool
 }
 
 // Result is the content of a successful response. It is nil if the action has none.
