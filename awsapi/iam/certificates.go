@@ -165,7 +165,7 @@ func (s *server) updateServerCertificate(
 func (s *server) deleteServerCertificate(
 	ctx context.Context, c *call, _ *model.DeleteServerCertificateRequest,
 ) (*done, error) {
-	return nil, s.iam.Delete(ctx, c.on)
+	return nil, s.iam.Certificates.DeleteServerCertificate(ctx, c.entity)
 }
 
 func encodeServerCertificate(c iam.ServerCertificate) model.ServerCertificateMetadata {

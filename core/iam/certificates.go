@@ -8,13 +8,17 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Certificates stores what IAM keeps for other services and never uses to authenticate a request: the SSH keys and
@@ -201,4 +205,56 @@ func (cs *Certificates) ListServerCertificates(_ context.Context, account string
 
 func serverCertificate(_ *directory, r *certificateRecord) ServerCertificate {
 	return ServerCertificate{r.entity(), r.Body, r.Chain, unixTime(r.Expires)}
+}
+
+// CertificateUsersRow returns the key of a row that exists while load balancers use the certificate with an ID. Package
+// balancer writes the row.
+func CertificateUsersRow(account, id string) []byte { return []byte("elb.u" + account + id) }
+
+// DeleteServerCertificate deletes a server certificate. If a load balancer uses it, the reason is DeleteConflict.
+func (cs *Certificates) DeleteServerCertificate(ctx context.Context, e Entity) error {
+	checkUnused := func() error {
+		_, err := cs.iam.store.Get(ctx, kv.Control, CertificateUsersRow(e.AccountID, e.ID))
+		if errors.Is(err, kv.ErrNotFound) {
+			return nil
+		}
+		return cmp.Or[error](controlstore.Failed("iam.DeleteServerCertificate", err), errs.New(errs.Conflict,
+			DeleteConflict, "Certificate: %s is currently in use by a load balancer. Please remove it first before "+
+				"deleting it from IAM.", e.ID))
+	}
+	if err := checkUnused(); err != nil {
+		return err
+	}
+	err := change(ctx, cs.iam, e.Holder(), func(d *directory, b *kv.Batch, r *certificateRecord) error {
+		b.IfAbsent(CertificateUsersRow(r.Account, r.ID))
+		d.planDelete(b, r.common())
+		return nil
+	})
+	if err != nil {
+		return cmp.Or(checkUnused(), err) // a listener may have taken the certificate meanwhile
+	}
+	return nil
+}
+
+// StoredCertificate is the row of a server certificate.
+type StoredCertificate struct {
+	ServerCertificate
+	Row         []byte
+	Revision    kv.Index
+	SealContext string
+	SealedKey   []byte
+}
+
+// ReadServerCertificates returns the server certificates of an account from a snapshot of the control shard.
+func ReadServerCertificates(v kv.View, account string) (all []StoredCertificate, err error) {
+	prefix := kinds[KindCertificate].row + account
+	it := v.Scan(kv.ScanOptions{Lower: []byte(prefix), Upper: keys.PrefixEnd([]byte(prefix))})
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		r := new(certificateRecord)
+		err = schema.Decode(it.Value(), r)
+		r.kind = KindCertificate
+		setARN(r)
+		all = append(all, StoredCertificate{serverCertificate(nil, r), r.row(), it.Revision(), prefix, r.Sealed})
+	}
+	return all, errors.Join(err, it.Close())
 }

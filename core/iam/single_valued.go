@@ -24,7 +24,9 @@ type pick struct {
 func isSet(key, action string) bool {
 	switch key {
 	case "aws:tagkeys", "kms:encryptioncontextkeys", "kms:grantoperations", "kms:resourcealiases",
-		"s3:requestobjecttagkeys", "sts:transitivetagkeys":
+		"s3:requestobjecttagkeys", "sts:transitivetagkeys", "elasticloadbalancing:subnet",
+		"elasticloadbalancing:securitygroup", "elasticloadbalancing:listenerprotocol",
+		"elasticloadbalancing:securitypolicy":
 		return true
 	}
 	prefix, name, _ := strings.Cut(key, ":")
