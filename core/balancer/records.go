@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Type is the type of a load balancer.
@@ -48,17 +46,15 @@ type Balancer struct {
 	VPC        string
 	Subnets    []Subnet // one for each zone
 	Groups     []string // security groups; a network load balancer without any admits everybody
-	DNSName    string
 	Created    time.Time
 	Listeners  []*Listener
 	Attributes Attributes
-	Tags       map[string]string `json:",omitempty"`
+	Reimports  int  `json:",omitempty"` // grows when a certificate of a listener gets new content
+	Tags       Tags `json:",omitempty"`
 
 	// The policies of a classic load balancer. Their effects are copied to the listeners.
 	Policies        []Policy         `json:",omitempty"`
 	BackendPolicies map[int][]string `json:",omitempty"` // names, by the port of the instances
-
-	revision kv.Index
 }
 
 // Name returns the name that the owner chose.
@@ -128,20 +124,20 @@ type AccessLog struct {
 // Listener accepts connections on a port.
 type Listener struct {
 	ID string // 16 hex digits
-	// Protocol is HTTP or HTTPS for the application type, TCP, UDP or TCPUDP for the network type, and HTTP, HTTPS, TCP
-	// or TLS for the classic type.
+	// Protocol is HTTP or HTTPS for the application type, TCP, TLS, UDP or TCPUDP for the network type, and HTTP,
+	// HTTPS, TCP or TLS for the classic type.
 	Protocol Protocol
 	Port     int
 	// Rules is ordered by priority. The last rule is the default rule, which always exists and has no conditions.
 	Rules []*Rule
 
-	// For secure protocols. Certificates are named by references: see [Service.KeyPair].
+	// For secure protocols. Certificates are named by references: see [KeyPair].
 	Certificate     string    `json:",omitempty"` // the default
 	SNICertificates []string  `json:",omitempty"`
 	TLS             TLSPolicy `json:",omitzero"`
 
-	Backend *Backend          `json:",omitempty"` // only for the classic type
-	Tags    map[string]string `json:",omitempty"`
+	Backend *Backend `json:",omitempty"` // only for the classic type
+	Tags    Tags     `json:",omitempty"`
 }
 
 // TLSPolicy says what a listener negotiates, in the numbers of crypto/tls.
@@ -175,7 +171,7 @@ type Rule struct {
 	Priority   int    // 1 to 50,000, or 0 for the default rule
 	Conditions []Condition
 	Action     Action
-	Tags       map[string]string `json:",omitempty"`
+	Tags       Tags `json:",omitempty"`
 }
 
 // The fields of conditions. In the values for hosts, paths, headers and queries, * stands for any text and ? for any
@@ -204,6 +200,8 @@ type Action struct {
 	Redirect      *Redirect       `json:",omitempty"`
 	Response      *FixedResponse  `json:",omitempty"`
 	Order         int             `json:",omitempty"` // as the owner gave it
+
+	UnusedStickySeconds int `json:",omitempty"` // what the owner gave with stickiness turned off
 }
 
 // WeightedGroup is a target group with its share of the requests.
@@ -242,11 +240,11 @@ type TargetGroup struct {
 	DrainSeconds     int  // the deregistration delay
 	SkipDraining     bool // a classic load balancer has draining turned off
 	CloseAfterDrain  bool // network type: the flows to a target end with its draining
+	ProxyProtocol    bool // version 2, for TCP and TLS
+	HideClient       bool // for TCP and TLS: the targets see the address of the balancer
 	LeastOutstanding bool // the target with the fewest open requests is chosen, instead of each in turn
 	Stickiness       Stickiness
-	Tags             map[string]string `json:",omitempty"`
-
-	revision kv.Index
+	Tags             Tags `json:",omitempty"`
 }
 
 // Name returns the name that the owner chose.

@@ -34,6 +34,14 @@ func BalancerRow(account, id string) []byte { return row(BalancerRowPrefix, acco
 // GroupRow returns the key of a target group's row.
 func GroupRow(account, id string) []byte { return row(GroupRowPrefix, account, id) }
 
+func decode(value []byte, record any) error {
+	text, err := schema.Open(value)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, record)
+}
+
 // read decodes a row into record. The revision is 0 if the row does not exist.
 func read(v kv.View, key []byte, record any) (kv.Index, error) {
 	value, err := v.Get(key)
@@ -42,11 +50,7 @@ func read(v kv.View, key []byte, record any) (kv.Index, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	text, err := schema.Open(value.Data)
-	if err == nil {
-		err = json.Unmarshal(text, record)
-	}
-	if err != nil {
+	if err := decode(value.Data, record); err != nil {
 		return 0, fmt.Errorf("row %s: %w", key, err)
 	}
 	return value.Revision, nil
@@ -58,7 +62,7 @@ func matches(ref, id string) bool { return ref == id || strings.Count(ref, "/") 
 // ReadBalancer returns a balancer, or nil if it does not exist.
 func ReadBalancer(v kv.View, account, id string) (b *Balancer, err error) {
 	b = new(Balancer)
-	if b.revision, err = read(v, BalancerRow(account, id), b); b.revision == 0 || !matches(id, b.ID) {
+	if revision, err := read(v, BalancerRow(account, id), b); revision == 0 || !matches(id, b.ID) {
 		return nil, err
 	}
 	return b, nil
@@ -67,7 +71,7 @@ func ReadBalancer(v kv.View, account, id string) (b *Balancer, err error) {
 // ReadGroup returns a target group, or nil if it does not exist.
 func ReadGroup(v kv.View, account, id string) (g *TargetGroup, err error) {
 	g = new(TargetGroup)
-	if g.revision, err = read(v, GroupRow(account, id), g); g.revision == 0 || !matches(id, g.ID) {
+	if revision, err := read(v, GroupRow(account, id), g); revision == 0 || !matches(id, g.ID) {
 		return nil, err
 	}
 	return g, nil

@@ -6,6 +6,7 @@
 // A [Server] returns only these, and never a key that opens another secret:
 //
 //   - the user data and the role credentials of an instance that the store assigns to the calling host;
+//   - the private key of a certificate that a load balancer on the calling host uses;
 //   - the data key of a volume or a snapshot;
 //   - data keys under kms.ManagedKey, because images and snapshots are objects, which may be encrypted with that key.
 //
@@ -37,7 +38,7 @@ const timeout = 30 * time.Second
 
 // The operations.
 const (
-	opUserData    = "user data"
+	opOpenSecret  = "user data"
 	opCredentials = "credentials"
 	opOpenKey     = "open key"
 	opGenerateKey = "generate key"
@@ -67,6 +68,8 @@ type Server struct {
 	IAM       *iam.Service
 	KMS       *kms.Service
 	Instances metadata.Instances
+	// NeedsKey reports whether a sealed secret is the private key of a load balancer on a host. nil means never.
+	NeedsKey func(ctx context.Context, host, sealContext string, sealed []byte) (bool, error)
 	// CatchUp returns once IAM and KMS have applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
 }
@@ -102,13 +105,20 @@ func (s Server) perform(ctx context.Context, host string, r *request) (out respo
 			Host: host, Region: s.Region, Instances: s.Instances, IAM: s.IAM,
 		}).IssueCredentials(ctx, r.Role)
 		return out, err
-	case r.Op == opUserData && isUserData:
+	case r.Op == opOpenSecret && isUserData:
 		i, err := s.Instances.InstanceOn(ctx, host, instance)
 		if err != nil {
 			return out, err
 		} else if i != nil {
 			data, err := s.IAM.Sealer().Open(context, r.Sealed)
 			return response{Plain: []byte(data.Reveal())}, err
+		}
+	case r.Op == opOpenSecret && s.NeedsKey != nil:
+		if needs, err := s.NeedsKey(ctx, host, context, r.Sealed); err != nil {
+			return out, err
+		} else if needs {
+			private, err := s.IAM.Sealer().Open(context, r.Sealed)
+			return response{Plain: []byte(private.Reveal())}, err
 		}
 	case r.Op == opOpenKey &&
 		(r.KeyID == kms.ManagedKey || strings.HasPrefix(context, "vol-") || strings.HasPrefix(context, "snap-")):
@@ -145,9 +155,9 @@ func (c Client) call(ctx context.Context, r request) (out response, err error) {
 	return out, nil
 }
 
-// OpenSecret is Sealer.Open for the user data of an instance.
+// OpenSecret is Sealer.Open for the user data of an instance, and for the private key of a load balancer.
 func (c Client) OpenSecret(sealContext string, sealed []byte) (iam.Secret, error) {
-	out, err := c.call(context.Background(), request{Op: opUserData, Context: []byte(sealContext), Sealed: sealed})
+	out, err := c.call(context.Background(), request{Op: opOpenSecret, Context: []byte(sealContext), Sealed: sealed})
 	return iam.NewSecret(string(out.Plain)), err
 }
 

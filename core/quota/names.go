@@ -36,6 +36,9 @@ const (
 	SpotRequests
 	InsightsPaths
 	InsightsAnalyses
+	LoadBalancers
+	TargetGroups // with one for each classic load balancer
+	Certificates // imported by ACM
 
 	RecordBytes     // enforced by package budget
 	CallRate        // per second on each node; enforced by package throttle
@@ -80,6 +83,9 @@ var definitions = [numNames]definition{
 	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
 	InsightsPaths:    {"network-insights-paths", UnitCount, 1000, "NetworkInsightsPath.LimitExceeded"},
 	InsightsAnalyses: {"network-insights-analyses", UnitCount, 1000, "NetworkInsightsAnalysis.LimitExceeded"},
+	LoadBalancers:    {"load-balancers", UnitCount, 50, "TooManyLoadBalancers"},
+	TargetGroups:     {"target-groups", UnitCount, 3000, "TooManyTargetGroups"},
+	Certificates:     {"certificates", UnitCount, 1000, "LimitExceeded"},
 	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
 	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
 	ConcurrentCalls:  {"concurrent-calls", UnitCount, Unlimited, "RequestLimitExceeded"},

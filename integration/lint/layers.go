@@ -151,7 +151,7 @@ var layers = map[string][]string{
 		"core/quota", "core/tags", "storage/keys", "storage/kv",
 		"core/dataplane", "core/network", "netfw", "netfw/constraint", "netfw/nft"},
 
-	"core/balancer": {"core/certificate", "core/compute/records", "core/controlstore", "core/errs", "core/iam",
+	"core/balancer": {"core/compute/records", "core/controlstore", "core/errs", "core/iam",
 		"core/ids", "core/network", "core/quota", "storage/keys", "storage/kv"},
 
 	"core/metric": {"core/controller", "core/controlstore", "core/errs", "core/quota", "storage/keys", "storage/kv"},

@@ -1,0 +1,237 @@
+package balancer
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+)
+
+const (
+	maxName      = 32
+	alphanumeric = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+)
+
+// consistsOf reports whether text has 1 to most characters, which are letters, digits or in others.
+func consistsOf(text string, most int, others string) bool {
+	return text != "" && len(text) <= most && strings.Trim(text, alphanumeric+others) == ""
+}
+
+func checkName(what, name string) error {
+	if !consistsOf(name, maxName, "-") || strings.Trim(name, "-") != name {
+		return Invalid("The %s name '%s' must have 1 to %d letters, digits and hyphens, and cannot begin or end with "+
+			"a hyphen", what, name, maxName)
+	}
+	return nil
+}
+
+// Prefix returns what the IDs of the type's balancers begin with: app/, net/ or classic/.
+func (t Type) Prefix() string {
+	if t == Classic {
+		return "classic/"
+	}
+	return string(t[:3]) + "/"
+}
+
+// balancer returns the balancer with an ID, or nil.
+func (tx *Tx) balancer(id string) (*Balancer, error) {
+	b, err := load(tx, tx.balancers, BalancerRow(tx.account, id))
+	if b == nil || !matches(id, b.ID) {
+		return nil, err
+	}
+	return b, nil
+}
+
+// BalancerNamed returns an application or network load balancer. If there is none, the reason is BalancerNotFound.
+func (tx *Tx) BalancerNamed(name string) (*Balancer, error) {
+	if err := checkName("load balancer", name); err != nil {
+		return nil, err
+	}
+	b, err := tx.balancer(Application.Prefix() + name)
+	if b == nil && err == nil {
+		err = notFound(BalancerNotFound, "Load balancers '[%s]' not found", name)
+	}
+	return b, err
+}
+
+// Classic returns a classic load balancer with its group. If there is none, the reason is BalancerNotFound.
+func (tx *Tx) Classic(name string) (r Resource, err error) {
+	if checkName("", name) == nil {
+		r.Balancer, err = tx.balancer(Classic.Prefix() + name)
+	}
+	if r.Balancer == nil {
+		return r, cmp.Or(err, notFound(BalancerNotFound, "There is no ACTIVE Load Balancer named '%s'", name))
+	}
+	r.Group, err = tx.Group(r.Balancer.ID)
+	return r, err
+}
+
+// Balancers returns, only for reading, at most limit application and network load balancers whose names sort after a
+// name. next is the value of after for the next page, or "".
+func (tx *Tx) Balancers(after string, limit int) (page []*Balancer, next string, err error) {
+	return list[Balancer](tx, string(BalancerRow(tx.account, Application.Prefix())), after, limit)
+}
+
+// ClassicBalancers is like Balancers, for the classic type.
+func (tx *Tx) ClassicBalancers(after string, limit int) (page []*Balancer, next string, err error) {
+	return list[Balancer](tx, string(BalancerRow(tx.account, Classic.Prefix())), after, limit)
+}
+
+// NewBalancer returns a balancer with the defaults of its type, for [Tx.CreateBalancer].
+func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error) {
+	if err := cmp.Or(checkOneOf("The type", t, Application, Network, Classic),
+		checkName("load balancer", name)); err != nil {
+		return nil, err
+	}
+	if t != Classic && strings.HasPrefix(name, "internal-") {
+		return nil, Invalid("The load balancer name '%s' cannot begin with 'internal-'", name)
+	}
+	b := &Balancer{
+		ID: t.Prefix() + name + "/" + randomID(), Account: tx.account, Type: t, Internal: internal, Created: tx.now,
+		Attributes: Attributes{
+			CrossZone: t == Application, HTTP2: t == Application, PreserveHost: t == Classic, IdleSeconds: 60,
+			ForwardedFor: "append", AccessLog: AccessLog{Minutes: 5},
+		},
+	}
+	if t == Classic {
+		b.Attributes.AccessLog.Minutes = 60
+	}
+	return b, nil
+}
+
+// CreateBalancer adds a balancer that has its subnets, and returns it. If the account has a balancer with the same name
+// and settings, CreateBalancer returns that balancer instead.
+func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
+	if vpc := tx.cfg.Network.VPC(b.VPC); len(b.Groups) == 0 && b.Type != Network && vpc != nil {
+		b.Groups = []string{vpc.DefaultGroup}
+	}
+	key := BalancerRow(tx.account, b.ID)
+	old, err := load(tx, tx.balancers, key)
+	switch {
+	case err != nil:
+		return nil, err
+	case old != nil && equal(old.creationSettings(), b.creationSettings()):
+		return old, nil
+	case old != nil:
+		return nil, Refuse("DuplicateLoadBalancerName",
+			"A load balancer with the same name '%s' exists, but with different settings", b.Name())
+	case b.Type == Classic && len(b.Listeners) == 0:
+		return nil, Invalid("Listeners cannot be empty")
+	case b.Type == Classic:
+		tx.groups[string(GroupRow(tx.account, b.ID))] = &TargetGroup{
+			ID: b.ID, Account: b.Account, VPC: b.VPC, DrainSeconds: 300, SkipDraining: true,
+			Check: HealthCheck{
+				Protocol: TCP, Port: b.Listeners[0].Backend.Port, IntervalSeconds: 30, TimeoutSeconds: 5, Healthy: 10,
+				Unhealthy: 2,
+			},
+		}
+	}
+	tx.balancers[string(key)] = b
+	return b, nil
+}
+
+func (b *Balancer) creationSettings() []any {
+	all := []any{b.Type, b.Internal, b.Subnets, b.Groups}
+	if b.Type == Classic {
+		for _, l := range b.Listeners {
+			all = append(all, l.creationSettings())
+		}
+	}
+	return all
+}
+
+// DeleteBalancer deletes a balancer with its listeners and interfaces, unless it has deletion protection.
+func (tx *Tx) DeleteBalancer(b *Balancer) error {
+	if b.Attributes.DeletionProtection {
+		return Refuse(NotPermitted, "Load balancer '%s' cannot be deleted because deletion protection is enabled", b.ID)
+	}
+	tx.balancers[string(BalancerRow(tx.account, b.ID))] = nil
+	if b.Type == Classic {
+		tx.groups[string(GroupRow(tx.account, b.ID))] = nil
+	}
+	return nil
+}
+
+// State returns what [network.Frontend.State] does.
+func (tx *Tx) State(b *Balancer) (code, reason string) {
+	if f := tx.cfg.Network.Frontends.Get(b.ID); f != nil {
+		return f.State(tx.now)
+	}
+	return "provisioning", ""
+}
+
+// DNSName returns the DNS name of a balancer. A new balancer has a name only after the commit.
+func (tx *Tx) DNSName(b *Balancer) string { return tx.cfg.Network.Frontends.DNSName(b.ID) }
+
+// hostOf returns the host that is to serve a balancer, or "".
+func (tx *Tx) hostOf(id string) string {
+	if f := tx.cfg.Network.Frontends.Get(id); f != nil {
+		return f.Host
+	}
+	return ""
+}
+
+// planBalancer checks the change of a balancer, and changes what the balancer uses. old or b may be nil.
+func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
+	before, after := cmp.Or(old, new(Balancer)), cmp.Or(b, new(Balancer))
+	if b != nil {
+		if err := cmp.Or(b.Attributes.check(), b.checkListeners(), b.applyPolicies()); err != nil {
+			return err
+		}
+	}
+	if err := cmp.Or(tx.linkGroups(before, after), tx.linkCertificates(before, after),
+		tx.planInterfaces(before, after)); err != nil {
+		return err
+	}
+	log := after.Attributes.AccessLog
+	if !log.Enabled || log == before.Attributes.AccessLog {
+		return nil
+	}
+	if tx.cfg.CheckLogBucket == nil {
+		return Refuse(InvalidConfiguration, "This server cannot deliver access logs")
+	}
+	return tx.cfg.CheckLogBucket(ctx, b)
+}
+
+func (a *Attributes) check() error {
+	switch log := a.AccessLog; {
+	case (log.Enabled || log.Bucket != "") && !consistsOf(log.Bucket, 63, ".-"):
+		return Invalid("The bucket name '%s' for access logs is not valid", log.Bucket)
+	case len(log.Prefix) > 512 || strings.Trim(log.Prefix, "/") != log.Prefix ||
+		strings.Contains(log.Prefix, "AWSLogs"):
+		return Invalid("The prefix for access logs cannot begin or end with '/', contain 'AWSLogs', or exceed 512 bytes")
+	case log.Minutes != 5 && log.Minutes != 60:
+		return Invalid("The interval for access logs must be 5 or 60 minutes")
+	}
+	return cmp.Or(checkRange("The idle timeout", a.IdleSeconds, 1, 4000),
+		checkOneOf("The mode for X-Forwarded-For", a.ForwardedFor, "append", "preserve", "remove"))
+}
+
+// linkGroups records in target groups whether a balancer uses them.
+func (tx *Tx) linkGroups(old, b *Balancer) error {
+	used := b.TargetGroups()
+	for _, id := range slices.Concat(old.TargetGroups(), used) {
+		switch g, err := tx.group(id); {
+		case err != nil:
+			return err
+		case g == nil: // deleted with its classic load balancer
+		case !slices.Contains(used, id):
+			g.Balancer = ""
+		case g.VPC != b.VPC:
+			return Refuse(InvalidConfiguration,
+				"The following target groups are in a different VPC than load balancer '%s': %s", b.ID, id)
+		case g.Balancer != "" && g.Balancer != b.ID:
+			return Refuse("TargetGroupAssociationLimit",
+				"The following target groups cannot be associated with more than one load balancer: %s", id)
+		default:
+			g.Balancer = b.ID
+		}
+	}
+	for _, l := range b.Listeners {
+		if err := tx.checkGroupsOf(l); err != nil {
+			return err
+		}
+	}
+	return checkCount("TooManyUniqueTargetGroupsPerLoadBalancer", "target groups of a load balancer", len(used),
+		MaxGroups)
+}

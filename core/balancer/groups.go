@@ -1,0 +1,182 @@
+package balancer
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+const groupPrefix = "targetgroup/"
+
+// group returns the target group with an ID, or nil.
+func (tx *Tx) group(id string) (*TargetGroup, error) {
+	g, err := load(tx, tx.groups, GroupRow(tx.account, id))
+	if g == nil || !matches(id, g.ID) {
+		return nil, err
+	}
+	return g, nil
+}
+
+// Group returns the target group with an ID. If there is none, the reason is GroupNotFound.
+func (tx *Tx) Group(id string) (*TargetGroup, error) {
+	g, err := tx.group(id)
+	if g == nil && err == nil {
+		err = notFound(GroupNotFound, "One or more target groups not found")
+	}
+	return g, err
+}
+
+// GroupNamed is like Group, for a name.
+func (tx *Tx) GroupNamed(name string) (*TargetGroup, error) {
+	if err := checkName("target group", name); err != nil {
+		return nil, err
+	}
+	return tx.Group(groupPrefix + name)
+}
+
+// Groups is like [Tx.Balancers], for the target groups of ELBv2.
+func (tx *Tx) Groups(after string, limit int) (page []*TargetGroup, next string, err error) {
+	return list[TargetGroup](tx, string(GroupRow(tx.account, groupPrefix)), after, limit)
+}
+
+// NewGroup returns a target group with the defaults of its protocol, for [Tx.CreateGroup].
+func (tx *Tx) NewGroup(name, vpc string, protocol Protocol, port int) (*TargetGroup, error) {
+	if err := cmp.Or(checkName("target group", name), checkRange("The port", port, 1, 65535),
+		checkOneOf("The protocol", protocol, HTTP, HTTPS, TCP, TLS, UDP, TCPUDP)); err != nil {
+		return nil, err
+	}
+	if v := tx.cfg.Network.VPC(vpc); v == nil || v.Account != tx.account {
+		return nil, Invalid("The VPC ID '%s' is not found", vpc)
+	}
+	g := &TargetGroup{
+		ID: groupPrefix + name + "/" + randomID(), Account: tx.account, VPC: vpc, Protocol: protocol, Port: port,
+		Check:        HealthCheck{Protocol: TCP, IntervalSeconds: 30, TimeoutSeconds: 10, Healthy: 5, Unhealthy: 2},
+		DrainSeconds: 300, CloseAfterDrain: protocol == UDP || protocol == TCPUDP,
+		Stickiness: Stickiness{Type: SourceIP},
+	}
+	if protocol.IsHTTP() {
+		g.Check.TimeoutSeconds, g.Stickiness = 5, Stickiness{Type: BalancerCookie, Seconds: 86400, AppSeconds: 86400}
+		g.SetCheckProtocol(protocol)
+	}
+	return g, nil
+}
+
+// SetCheckProtocol sets the protocol of the health check, and gives the path and the codes values that suit it.
+func (g *TargetGroup) SetCheckProtocol(p Protocol) {
+	c := &g.Check
+	switch c.Protocol = p; {
+	case !p.IsHTTP():
+		c.Path, c.Codes = "", ""
+	case c.Path != "":
+	case g.Protocol.IsHTTP() || isClassic(g.ID):
+		c.Path, c.Codes = "/", "200"
+	default:
+		c.Path, c.Codes = "/", "200-399"
+	}
+}
+
+// CreateGroup adds a target group and returns it. If the account has a group with the same name and settings,
+// CreateGroup returns that group instead.
+func (tx *Tx) CreateGroup(g *TargetGroup) (*TargetGroup, error) {
+	settings := func(g *TargetGroup) [6]any { return [...]any{g.VPC, g.Protocol, g.Port, g.HTTP2, g.ByIP, g.Check} }
+	key := GroupRow(tx.account, g.ID)
+	old, err := load(tx, tx.groups, key)
+	if old != nil && settings(old) != settings(g) {
+		return nil, Refuse("DuplicateTargetGroupName",
+			"A target group with the same name '%s' exists, but with different settings", g.Name())
+	}
+	g = cmp.Or(old, g)
+	tx.groups[string(key)] = g
+	return g, err
+}
+
+// DeleteGroup deletes a target group, unless a balancer uses it.
+func (tx *Tx) DeleteGroup(g *TargetGroup) error {
+	if g.Balancer != "" {
+		return Refuse("ResourceInUse", "Target group '%s' is currently in use by a listener or a rule", g.ID)
+	}
+	tx.groups[string(GroupRow(tx.account, g.ID))] = nil
+	return nil
+}
+
+func (tx *Tx) planGroup(old, g *TargetGroup) error {
+	if old != nil && (g == nil || g.Balancer != old.Balancer) {
+		tx.batch.Delete(ObservedRow(tx.account, old.ID))
+	}
+	if g == nil {
+		return nil
+	}
+	err := cmp.Or(g.Check.check(), checkRange("The deregistration delay", g.DrainSeconds, 0, 3600))
+	const protocol, stickiness = "The health check protocol", "The stickiness type"
+	s := g.Stickiness
+	switch {
+	case isClassic(g.ID):
+		return cmp.Or(err, checkOneOf(protocol, g.Check.Protocol, HTTP, HTTPS, TCP, TLS))
+	case (g.ProxyProtocol || g.HideClient) && g.Protocol != TCP && g.Protocol != TLS:
+		return Refuse(InvalidConfiguration,
+			"Only TCP and TLS target groups can use the proxy protocol or turn off client IP preservation")
+	case !g.Protocol.IsHTTP():
+		return cmp.Or(err, checkOneOf(protocol, g.Check.Protocol, HTTP, HTTPS, TCP),
+			checkOneOf(stickiness, s.Type, SourceIP))
+	case s.Cookie != "" || s.Enabled && s.Type == AppCookie:
+		err = cmp.Or(err, checkCookie(s.Cookie))
+	}
+	if g.Check.TimeoutSeconds == g.Check.IntervalSeconds {
+		return g.Check.timeoutTooLong()
+	}
+	return cmp.Or(err, checkOneOf(protocol, g.Check.Protocol, HTTP, HTTPS),
+		checkOneOf(stickiness, s.Type, BalancerCookie, AppCookie),
+		checkRange("The cookie duration", s.Seconds, 1, week), checkRange("The cookie duration", s.AppSeconds, 1, week))
+}
+
+func checkCookie(name string) error {
+	if !consistsOf(name, 256, tokenCharacters) || strings.HasPrefix(name, "AWSALB") || name == "AWSELB" {
+		return Invalid("The cookie name '%s' is not valid, or is reserved", name)
+	}
+	return nil
+}
+
+func (c *HealthCheck) timeoutTooLong() error {
+	return Invalid("Health check timeout '%d' must be smaller than the interval '%d'", c.TimeoutSeconds,
+		c.IntervalSeconds)
+}
+
+func (c *HealthCheck) check() error {
+	switch _, err := url.ParseRequestURI(c.Path); {
+	case c.TimeoutSeconds > c.IntervalSeconds:
+		return c.timeoutTooLong()
+	case !c.Protocol.IsHTTP() && c.Path+c.Codes != "":
+		return Invalid("Health check paths and matchers are not supported for %s health checks", string(c.Protocol))
+	case !c.Protocol.IsHTTP():
+	case err != nil || !consistsOf(c.Path, 1024, urlCharacters) || c.Path[0] != '/':
+		return Invalid("Health check path '%s' must begin with a '/' character and can only contain printable ASCII "+
+			"characters, without spaces", c.Path)
+	case !validCodes(c.Codes):
+		return Invalid("Health check matcher HTTP code '%s' must be within '200-599' inclusive", c.Codes)
+	}
+	return nil
+}
+
+func validCodes(codes string) bool {
+	for item := range strings.SplitSeq(codes, ",") {
+		least := uint64(200)
+		for _, bound := range strings.SplitN(item, "-", 2) {
+			code, _ := strconv.ParseUint(bound, 10, 16)
+			if code < least || code > 599 {
+				return false
+			}
+			least = code
+		}
+	}
+	return len(codes) <= maxValue
+}
+
+// ParsePort returns the port of a health check, or a ValidationError.
+func ParsePort(text string) (int, error) {
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || port == 0 {
+		return 0, Invalid("Health check port '%s' must be between '1' and '65535' inclusive", text)
+	}
+	return int(port), nil
+}
