@@ -154,7 +154,7 @@ func (a action) encodeForm(in object, noisy bool) *wire.Request {
 		}
 	}
 	version := map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[a.service.name]
-	params = append(params, param{"Action", a.name}, param{"Version", cmp.Or(version, "2016-11-15")})
+	params = append(params, param{"Action", a.name}, param{"Version", cmp.Or(a.version, version, "2016-11-15")})
 	r := &wire.Request{Method: "POST", Path: "/", Body: []byte(encodeParams(params)), NoHash: true}
 	r.Set("Content-Type", "application/x-www-form-urlencoded")
 	return r

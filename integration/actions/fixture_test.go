@@ -69,6 +69,7 @@ func newFixture(t *testing.T) *fixture {
 		"iam.PolicySourceArn": iam + "user/sample", "iam.Arn": iam + "user/sample",
 		"iam.OpenIDConnectProviderArn": iam + "oidc-provider/sample",
 		"iam.AuthenticationCode1":      "123456", "iam.AuthenticationCode2": "123456",
+		"elasticloadbalancing.StatusCode": "200", "elasticloadbalancing.Protocol": "HTTP",
 		"sts.RoleArn": iam + "role/target", "sts.TokenCode": "123456",
 		"kms.KeyId": key, "kms.TargetKeyId": key, "kms.DestinationKeyId": key, "kms.SourceKeyId": key,
 		"kms.CiphertextBlob": testutil.MustGet(base64.StdEncoding.DecodeString(blob))(t),

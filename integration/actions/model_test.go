@@ -25,6 +25,7 @@ type service struct {
 	Shapes map[string]*shape
 
 	name               string   // in signatures and policies
+	version            string   // of the API, if two services have the name
 	built, unsupported []string // actions; members, as Structure.Member
 	ownConstraints     []string // members whose constraints are not those of the model
 }
@@ -57,6 +58,9 @@ func readServices(t *testing.T) (all []*service) {
 		s := new(service)
 		testutil.Must(t, json.Unmarshal(testutil.MustGet(os.ReadFile(file))(t), s))
 		s.name = cmp.Or(s.Metadata.SigningName, strings.TrimSuffix(filepath.Base(file), ".json"))
+		if version, ok := map[string]string{"elb": "2012-06-01", "elbv2": "2015-12-01"}[s.name]; ok {
+			s.name, s.version = "elasticloadbalancing", version
+		}
 		s.built = firstWords(filepath.Join(filepath.Dir(file), "actions.txt"))
 		s.unsupported = firstWords(filepath.Join(filepath.Dir(file), "unsupported.txt"))
 		s.ownConstraints = firstWords(filepath.Join(filepath.Dir(file), "constraints.txt"))

@@ -265,7 +265,7 @@ func TestEveryValueHasABound(t *testing.T) {
 			switch size := int(min(s.Max, 1<<20)) + 1; s.Type {
 			case "structure":
 				for _, m := range a.members(shapeName) {
-					if key := a.service.name + shapeName + "." + m; !checked[key] {
+					if key := a.service.name + a.version + shapeName + "." + m; !checked[key] {
 						checked[key] = true
 						if shown = m; a.isQuery() {
 							shown = a.queryName(shapeName, m)

@@ -39,6 +39,7 @@ func (p *program) writeEucalyptus(ctx context.Context, dir string, keys credenti
 	for _, setting := range []struct{ variables, option, value string }{
 		{"EC2_URL", "ec2-url", s.Endpoint + "/services/compute"},
 		{"S3_URL", "s3-url", s.Endpoint + "/services/objectstorage"},
+		{"AWS_ELB_URL", "elasticloadbalancing-url", s.Endpoint + "/services/LoadBalancing"},
 		{"AWS_IAM_URL EUARE_URL", "iam-url", s.Endpoint + "/services/Euare"},
 		{"TOKEN_URL", "sts-url", s.Endpoint + "/services/Tokens"},
 		{"EUCA_BOOTSTRAP_URL", "bootstrap-url", s.Endpoint + "/services/Empyrean"},

@@ -48,6 +48,7 @@ func (s *Server) activateNode(ctx context.Context) error {
 	s.node.ServeFlowLogs(s.flowLogs.Deliver)
 	s.node.ServeSecrets(hostsecrets.Server{
 		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,
+		NeedsKey: s.balancers.HostNeedsKey,
 	})
 	s.cluster.Start(ctx)
 	s.onClose("coordinator", func() error { s.cluster.Stop(); return nil })

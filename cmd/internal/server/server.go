@@ -36,6 +36,7 @@ import (
 	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -93,6 +94,7 @@ type Server struct {
 	replicas  *delivery.Replicator
 	networks  *network.Service
 	flowLogs  *flowlog.Service
+	balancers *balancer.Service
 	types     *instancetype.Catalogue
 	compute   *controlplane.Services
 	ec2Policy *ec2policy.Authorizer

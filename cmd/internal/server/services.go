@@ -5,9 +5,12 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi/acm"
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
 	"github.com/aureole-cloud/aureole/awsapi/ebs"
+	"github.com/aureole-cloud/aureole/awsapi/elb"
+	"github.com/aureole-cloud/aureole/awsapi/elbv2"
 	"github.com/aureole-cloud/aureole/awsapi/iam"
 	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
 	"github.com/aureole-cloud/aureole/awsapi/kms"
@@ -56,6 +59,9 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(cloudwatch.New(c, s.series, s.alarms)),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
+		r.Add(elbv2.New(c, s.balancers)),
+		r.Add(elb.New(c, s.balancers)),
+		r.Add(acm.New(c, s.balancers)),
 		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),

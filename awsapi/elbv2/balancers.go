@@ -1,0 +1,123 @@
+package elbv2
+
+import (
+	"cmp"
+	"net/netip"
+
+	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
+	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/balancer"
+)
+
+const ipv4 = "ipv4"
+
+func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.CreateLoadBalancerOutput) error {
+	b, err := c.NewBalancer(balancer.Type(awsjson.Or(in.Type, "application")), *in.Name,
+		awsjson.Value(in.Scheme) == "internal")
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(applySubnets(c, b, in.Subnets, in.SubnetMappings), c.SetSecurityGroups(b, in.SecurityGroups),
+		b.Tags.Add(c.RequestTags())); err != nil {
+		return err
+	}
+	b, err = c.CreateBalancer(b)
+	c.AfterCommit = func() { out.LoadBalancers = []model.LoadBalancer{encodeBalancer(c, b)} }
+	return err
+}
+
+func applySubnets(c *call, b *balancer.Balancer, ids []string, mappings []model.SubnetMapping) (err error) {
+	subnets := elbserver.Subnets(ids)
+	for _, m := range mappings {
+		s := balancer.Subnet{ID: awsjson.Value(m.SubnetId), Allocation: awsjson.Value(m.AllocationId)}
+		if text := awsjson.Value(m.PrivateIPv4Address); text != "" {
+			if s.Address, err = netip.ParseAddr(text); err != nil || !s.Address.Is4() {
+				return balancer.Invalid("'%s' is not a valid IPv4 address", text)
+			}
+		}
+		subnets = append(subnets, s)
+	}
+	return cmp.Or(checkSelection(c, 1, "Subnets", "SubnetMappings"), c.SetSubnets(b, subnets))
+}
+
+func deleteLoadBalancer(c *call, _ *model.DeleteLoadBalancerInput, _ *model.DeleteLoadBalancerOutput) error {
+	return c.DeleteBalancer(c.Resource.Balancer)
+}
+
+func describeLoadBalancers(
+	c *call, in *model.DescribeLoadBalancersInput, out *model.DescribeLoadBalancersOutput,
+) error {
+	if err := checkSelection(c, 0, "LoadBalancerArns", "Names"); err != nil {
+		return err
+	}
+	all, err := elbserver.Try(in.Names, c.BalancerNamed)
+	found, err2 := findAll(c, balancer.KindBalancer, in.LoadBalancerArns)
+	if err := cmp.Or(err, err2); err != nil {
+		return err
+	}
+	for _, r := range found {
+		all = append(all, r.Balancer)
+	}
+	if len(all) > 0 {
+		all, out.NextMarker, err = elbserver.Page(c, all, (*balancer.Balancer).Name)
+	} else {
+		all, out.NextMarker, err = elbserver.List(c, c.Balancers)
+	}
+	out.LoadBalancers = elbserver.Each(all,
+		func(b *balancer.Balancer) model.LoadBalancer { return encodeBalancer(c, b) })
+	return err
+}
+
+func encodeBalancer(c *call, b *balancer.Balancer) model.LoadBalancer {
+	state, reason := c.State(b)
+	return model.LoadBalancer{
+		LoadBalancerArn: new(c.BalancerARN(b.ID)), LoadBalancerName: new(b.Name()), DNSName: new(c.DNSName(b)),
+		CanonicalHostedZoneId: new(elbserver.HostedZone), CreatedTime: &b.Created, VpcId: &b.VPC,
+		Scheme: new(elbserver.Scheme(b.Internal)), Type: new(string(b.Type)), IpAddressType: new(ipv4),
+		State:             &model.LoadBalancerState{Code: &state, Reason: awsjson.Optional(reason)},
+		AvailabilityZones: encodeZones(c, b), SecurityGroups: b.Groups,
+	}
+}
+
+func encodeZones(c *call, b *balancer.Balancer) []model.AvailabilityZone {
+	return elbserver.Each(b.Subnets, func(s balancer.Subnet) model.AvailabilityZone {
+		chosen := []model.LoadBalancerAddress{}
+		if s.Allocation != "" {
+			chosen = []model.LoadBalancerAddress{{AllocationId: &s.Allocation, IpAddress: new(c.ElasticIP(s))}}
+		} else if s.Address.IsValid() {
+			chosen = []model.LoadBalancerAddress{{PrivateIPv4Address: new(s.Address.String())}}
+		}
+		return model.AvailabilityZone{ZoneName: &s.Zone, SubnetId: &s.ID, LoadBalancerAddresses: chosen}
+	})
+}
+
+func setSubnets(c *call, in *model.SetSubnetsInput, out *model.SetSubnetsOutput) error {
+	err := applySubnets(c, c.Resource.Balancer, in.Subnets, in.SubnetMappings)
+	out.AvailabilityZones, out.IpAddressType = encodeZones(c, c.Resource.Balancer), new(ipv4)
+	return err
+}
+
+func setSecurityGroups(c *call, in *model.SetSecurityGroupsInput, out *model.SetSecurityGroupsOutput) error {
+	out.SecurityGroupIds = in.SecurityGroups
+	return c.SetSecurityGroups(c.Resource.Balancer, in.SecurityGroups)
+}
+
+func setIPAddressType(_ *call, in *model.SetIpAddressTypeInput, out *model.SetIpAddressTypeOutput) error {
+	if out.IpAddressType = in.IpAddressType; *in.IpAddressType != ipv4 {
+		return unsupported("IpAddressType", *in.IpAddressType)
+	}
+	return nil
+}
+
+func unsupported(name, value string) error {
+	return balancer.Invalid("The value '%s' of %s is not supported by this server", value, name)
+}
+
+// describeCapacityReservation describes a balancer without a reservation, since no action makes one.
+func describeCapacityReservation(
+	_ *call, _ *model.DescribeCapacityReservationInput, out *model.DescribeCapacityReservationOutput,
+) error {
+	out.CapacityReservationState = []model.ZonalCapacityReservationState{}
+	return nil
+}

@@ -1,0 +1,111 @@
+// Package elbv2 implements version 2015-12-01 of Elastic Load Balancing, for application and network load balancers.
+// An action is a function that translates between the API model and the records of core/balancer, which checks the
+// records. Package elbserver authorizes the call and finds its resource.
+package elbv2
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
+	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/quota"
+)
+
+type call = elbserver.Call
+
+// New returns the server of ELBv2.
+func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, error) {
+	actions := map[string]elbserver.Action{
+		"AddListenerCertificates":        elbserver.Do(addListenerCertificates),
+		"AddTags":                        elbserver.Do(addTags),
+		"CreateListener":                 elbserver.Do(createListener),
+		"CreateLoadBalancer":             elbserver.Do(createLoadBalancer),
+		"CreateRule":                     elbserver.Do(createRule),
+		"CreateTargetGroup":              elbserver.Do(createTargetGroup),
+		"DeleteListener":                 elbserver.Do(deleteListener),
+		"DeleteLoadBalancer":             elbserver.Do(deleteLoadBalancer),
+		"DeleteRule":                     elbserver.Do(deleteRule),
+		"DeleteTargetGroup":              elbserver.Do(deleteTargetGroup),
+		"DeregisterTargets":              elbserver.Do(deregisterTargets),
+		"DescribeAccountLimits":          elbserver.Do(describeAccountLimits),
+		"DescribeCapacityReservation":    elbserver.Do(describeCapacityReservation),
+		"DescribeListenerAttributes":     elbserver.Do(describeListenerAttributes),
+		"DescribeListenerCertificates":   elbserver.Do(describeListenerCertificates),
+		"DescribeListeners":              elbserver.Do(describeListeners),
+		"DescribeLoadBalancerAttributes": elbserver.Do(describeLoadBalancerAttributes),
+		"DescribeLoadBalancers":          elbserver.Do(describeLoadBalancers),
+		"DescribeRules":                  elbserver.Do(describeRules),
+		"DescribeSSLPolicies":            elbserver.Do(describeSSLPolicies),
+		"DescribeTags":                   elbserver.Do(describeTags),
+		"DescribeTargetGroupAttributes":  elbserver.Do(describeTargetGroupAttributes),
+		"DescribeTargetGroups":           elbserver.Do(describeTargetGroups),
+		"DescribeTargetHealth":           elbserver.Do(describeTargetHealth),
+		"ModifyListener":                 elbserver.Do(modifyListener),
+		"ModifyListenerAttributes":       elbserver.Do(modifyListenerAttributes),
+		"ModifyLoadBalancerAttributes":   elbserver.Do(modifyLoadBalancerAttributes),
+		"ModifyRule":                     elbserver.Do(modifyRule),
+		"ModifyTargetGroup":              elbserver.Do(modifyTargetGroup),
+		"ModifyTargetGroupAttributes":    elbserver.Do(modifyTargetGroupAttributes),
+		"RegisterTargets":                elbserver.Do(registerTargets),
+		"RemoveListenerCertificates":     elbserver.Do(removeListenerCertificates),
+		"RemoveTags":                     elbserver.Do(removeTags),
+		"SetIpAddressType":               elbserver.Do(setIPAddressType),
+		"SetRulePriorities":              elbserver.Do(setRulePriorities),
+		"SetSecurityGroups":              elbserver.Do(setSecurityGroups),
+		"SetSubnets":                     elbserver.Do(setSubnets),
+	}
+	return elbserver.New(cfg, balancers, elbserver.API{Version: "2015-12-01", Names: model.Actions(), Actions: actions})
+}
+
+// maxNamed limits the names or ARNs in a request.
+const maxNamed = 20
+
+// findAll returns the resources with some ARNs.
+func findAll(c *call, kind balancer.Kind, arns []string) ([]balancer.Resource, error) {
+	if len(arns) > maxNamed {
+		return nil, balancer.Invalid("At most %d ARNs can be specified", maxNamed)
+	}
+	return elbserver.Try(arns, func(arn string) (balancer.Resource, error) { return c.Find(kind, arn) })
+}
+
+// checkSelection returns an error if a request has more than one of some members, or fewer than least.
+func checkSelection(c *call, least int, members ...string) error {
+	given := slices.DeleteFunc(c.Input().Names(), func(name string) bool { return !slices.Contains(members, name) })
+	switch {
+	case len(given) > 1:
+		return balancer.Invalid("%s cannot be specified at the same time", strings.Join(given, " and "))
+	case len(given) < least:
+		return balancer.Invalid("You must specify either %s", strings.Join(members, " or "))
+	case len(c.Input().Values("Names.member.*")) > maxNamed:
+		return balancer.Invalid("At most %d names can be specified", maxNamed)
+	}
+	return nil
+}
+
+func describeAccountLimits(
+	c *call, _ *model.DescribeAccountLimitsInput, out *model.DescribeAccountLimitsOutput,
+) (err error) {
+	limit := func(name string, n int64) model.Limit { return model.Limit{Name: &name, Max: new(fmt.Sprint(n))} }
+	out.Limits, out.NextMarker, err = elbserver.Page(c, []model.Limit{
+		limit("application-load-balancers", c.Limit(quota.LoadBalancers)),
+		limit("network-load-balancers", c.Limit(quota.LoadBalancers)),
+		limit("target-groups", c.Limit(quota.TargetGroups)),
+		limit("targets-per-target-group", balancer.MaxTargets),
+		limit("listeners-per-application-load-balancer", balancer.MaxListeners),
+		limit("listeners-per-network-load-balancer", balancer.MaxListeners),
+		limit("rules-per-application-load-balancer", balancer.MaxRules),
+		limit("certificates-per-application-load-balancer", balancer.MaxSNICertificates),
+		limit("certificates-per-network-load-balancer", balancer.MaxSNICertificates),
+		limit("condition-values-per-alb-rule", balancer.MaxConditionValues),
+		limit("condition-wildcards-per-alb-rule", balancer.MaxWildcards),
+		limit("target-groups-per-application-load-balancer", balancer.MaxGroups),
+		limit("target-groups-per-action-on-application-load-balancer", balancer.MaxGroupsPerAction),
+		limit("target-groups-per-action-on-network-load-balancer", 1),
+	}, func(l model.Limit) string { return *l.Name })
+	return err
+}
