@@ -100,6 +100,9 @@ func ownerOf(f link.Flow, owner func(netip.Addr) string) string {
 	if sender := owner(f.Src); sender != "" || !f.Assured {
 		return sender
 	}
+	if f.Balancer.IsValid() && owner(f.Balancer) != "" {
+		return owner(f.Balancer)
+	}
 	return owner(f.ReplySrc)
 }
 

@@ -20,7 +20,7 @@ func (n *network) firewall(want *Network) nft.Firewall {
 		Policy:   n.routing.policy,
 		Taps:     n.taps,
 	}
-	f.EndpointPort = n.host.cfg.Endpoint.port()
+	f.EndpointPort, f.Balancers = n.host.cfg.Endpoint.port(), n.firewallBalancers()
 	for _, p := range n.peerings {
 		f.Peers = append(f.Peers, p.peers...)
 	}
@@ -78,7 +78,7 @@ func (n *Network) mtu() int {
 func (i *Interface) equal(o *Interface) bool {
 	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
 		i.Standby == o.Standby && i.Instance == o.Instance && i.NATGateway == o.NATGateway && i.FlowLog == o.FlowLog &&
-		i.Mbps == o.Mbps && slices.Equal(i.MAC, o.MAC) &&
+		i.Mbps == o.Mbps && i.Balancer == o.Balancer && slices.Equal(i.MAC, o.MAC) &&
 		slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

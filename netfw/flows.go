@@ -90,6 +90,8 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 	}
 	ends := func(f link.Flow) bool {
 		switch {
+		case f.Balancer.IsValid():
+			return slices.ContainsFunc(lost, f.Has) || !n.balancing.has(f.Balancer) || unassigned(f.ReplySrc)
 		case slices.ContainsFunc(lost, f.Has),
 			now[f.Src].remote && now[f.ReplySrc].remote && len(n.routing.policy.NextHops) == 0:
 			return true

@@ -46,12 +46,15 @@ type network struct {
 	limiters       map[link.Limiter]bool  // that the namespace may have; nil if unknown
 	census         atomic.Pointer[census] // nil until the namespace has rules
 	services
+
+	balancers map[string]*balancerGuest // by Interface.Balancer
+	balancing balancing
 }
 
 func newNetwork(h *Host, id string) *network {
 	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{},
 		gateways: map[string]*natGateway{}, logged: map[string]bool{},
-		services: services{viewChanged: make(chan struct{}, 1)}}
+		services: services{viewChanged: make(chan struct{}, 1)}, balancers: map[string]*balancerGuest{}}
 }
 
 // Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
@@ -130,6 +133,7 @@ func (n *network) apply(want *Network) error {
 	// If the interfaces have not changed, their links need no update.
 	linksCurrent := same && n.linksApplied && n.mtu == want.mtu()
 	n.desired = desired
+	addError("listeners", n.setListeners(want))
 	n.setPolicy(want)
 	addError("next hops", n.addRoutingRules(want.hasIPv6()))
 	addError("firewall", n.table.Apply(n.firewall(want)))
@@ -153,7 +157,9 @@ func (n *network) apply(want *Network) error {
 		addError("NAT gateways", gateways)
 		n.linksApplied = n.linksApplied && gateways == nil
 	}
+	addError("balancers", n.ensureBalancers(want))
 	addError("next hops", n.ensureNextHops())
+	addError("flows of balancers", n.endBalancedFlows())
 	addError("flows", n.endFlows(want, previous, adopts, moved))
 	return errors.Join(errs...)
 }
@@ -389,6 +395,9 @@ func (n *network) close() {
 		for _, g := range n.gateways {
 			g.close()
 		}
+		for _, g := range n.balancers {
+			g.close()
+		}
 		n.table.Close()
 		n.ns.Close()
 		n.ns = nil
@@ -414,6 +423,9 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	}
 	var errs []error
 	if n != nil {
+		for _, g := range n.balancers {
+			errs = append(errs, h.removeNamespace(g.ns.Name))
+		}
 		for i := range n.desired {
 			errs = append(errs, link.DeleteLink(nil, TapName(h.cfg.Prefix, i)))
 		}
@@ -440,6 +452,9 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 func (h *Host) removeNamespace(name string) error {
 	if ns, err := link.OpenNamespace(name); err == nil {
 		links, err := link.Links(ns)
+		if strings.HasPrefix(name, h.cfg.Prefix+"-lb") {
+			err = errors.Join(err, ns.KillUnprivileged())
+		}
 		for _, l := range links {
 			if l.Attrs().Name != "lo" {
 				err = errors.Join(err, link.DeleteLink(ns, l.Attrs().Name))

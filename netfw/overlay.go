@@ -36,7 +36,7 @@ func (o *overlay) setRemote(want []Remote) bool {
 
 func (r Remote) equal(o Remote) bool {
 	return r.ID == o.ID && r.Host == o.Host && r.AnySource == o.AnySource && r.NATGateway == o.NATGateway &&
-		slices.Equal(r.Addresses, o.Addresses)
+		r.Balancer == o.Balancer && slices.Equal(r.Addresses, o.Addresses)
 }
 
 func cloneRemote(all []Remote) []Remote {

@@ -87,6 +87,9 @@ func (n *network) setTargets() {
 	for id := range n.peerings {
 		targets[id] = true
 	}
+	for id := range n.balancing.hops {
+		targets[id] = true
+	}
 	for _, table := range r.tables {
 		for _, route := range table {
 			if id := route.Target.ID; route.Target.Kind == NextHop && !targets[id] {
@@ -149,7 +152,10 @@ func (n *network) setRoutes(id string, blocks []netip.Prefix, before []nft.Route
 func (n *network) nextHops() map[uint32]link.NextHop {
 	all := make(map[uint32]link.NextHop, len(n.routing.marks))
 	for id, mark := range n.routing.marks {
-		var out link.NextHop
+		out, ofBalancer := n.balancing.hops[id]
+		if ofBalancer && n.overlay.device != nil {
+			out.Link = n.overlay.device.Index()
+		}
 		if hop, ok := n.nextHop(id); ok {
 			out = link.NextHop{Addr: hop.Addresses[0].IP, Host: hop.Host,
 				IPv6: slices.ContainsFunc(hop.Addresses, func(a Address) bool { return a.IP.Is6() })}

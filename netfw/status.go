@@ -101,6 +101,9 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		for id := range n.desired {
 			owned[TapName(h.cfg.Prefix, id)] = true
 		}
+		for _, g := range n.balancers {
+			owned[g.ns.Name] = true
+		}
 		for _, g := range n.gateways {
 			owned[g.ns.Name] = true
 		}

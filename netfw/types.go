@@ -45,6 +45,8 @@ type Network struct {
 	VNI int
 	// Remote are the network interfaces on other hosts.
 	Remote []Remote
+	// Listeners are those of the network load balancers on this host. They must not be changed after Apply.
+	Listeners []Listener
 }
 
 // DHCPOptions are the options of a network. Among the DNS servers, the zero value stands for the network's resolver.
@@ -59,6 +61,7 @@ type Remote struct {
 	Addresses  []Address
 	AnySource  bool
 	NATGateway bool
+	Balancer   bool // the interface may have listeners
 }
 
 // Subnet is a subnet of a network. The router has its first address.
@@ -97,6 +100,9 @@ type Interface struct {
 	// NATGateway says that the interface has no guest. Apply gives it a namespace that forwards the connections that
 	// routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
 	NATGateway bool
+	// Balancer is the id of the load balancer that the interface belongs to, which ends in a slash and hex digits.
+	// Apply gives the balancer a namespace with the primary addresses of all its interfaces: see Host.InBalancer.
+	Balancer string
 	// Mbps is the bandwidth of the guest in each direction, in Mbit/s, up to 1,000,000. The guest's interfaces in the
 	// network share it, and must have the same value. 0 means no limit.
 	Mbps int

@@ -109,6 +109,9 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 		f.Losses = append(f.Losses, Loss{n.id, what})
 		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false
 		n.routing.hops = nil
+		for _, g := range n.balancers {
+			g.cards = nil
+		}
 		for _, p := range n.peerings {
 			p.routed, p.devices = false, [2]*link.Overlay{}
 		}
@@ -125,6 +128,12 @@ func (n *network) verify(f *Findings, outside link.Inventory) error {
 		changed, err := g.verify()
 		if tableErr = errors.Join(tableErr, err); changed {
 			lose("NAT gateway of " + id)
+		}
+	}
+	for id, g := range n.balancers {
+		changed, err := g.verify()
+		if tableErr = errors.Join(tableErr, err); changed {
+			lose("namespace of " + id)
 		}
 	}
 	if n.routing.hops != nil && n.routing.hops.Lost() {

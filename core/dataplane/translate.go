@@ -25,7 +25,8 @@ type Plan struct {
 	Network netfw.Network
 }
 
-// natGroup is the group of NAT gateways, which have no security groups. It follows the groups of the VPC.
+// natGroup is the group of NAT gateways, and of network load balancers without security groups. It allows everything,
+// and follows the groups of the VPC.
 const natGroup = "nat-gateways"
 
 // Translate converts the desired network of a VPC. For unchanged records it uses the results in old again, which may be
@@ -102,6 +103,7 @@ func (p *Plan) addRemote(nets *network.Service, old *Plan) {
 		}
 		n.Remote = append(n.Remote, netfw.Remote{
 			ID: e.ID, Host: r.Host, Addresses: known[e], AnySource: !e.SourceDestCheck, NATGateway: e.NATGateway != "",
+			Balancer: e.OfNetworkBalancer(),
 		})
 		if k, local := slices.BinarySearchFunc(p.Desired.Interfaces, e.ID, func(i *network.Interface, id string) int {
 			return strings.Compare(i.ID, id)
@@ -137,7 +139,7 @@ func (p *Plan) addGroups(old *Plan) {
 	n := &p.Network
 	local, gateways := make(map[netip.Addr]bool, len(n.Interfaces)), false
 	for _, i := range n.Interfaces {
-		gateways = gateways || i.NATGateway
+		gateways = gateways || slices.Contains(i.Groups, natGroup)
 		for _, a := range i.Addresses {
 			local[a.IP] = true
 		}
@@ -302,6 +304,11 @@ func translateInterface(nets *network.Service, e *network.Interface, v *network.
 		Addresses: translateAddresses(nets, e, v)}
 	if e.NATGateway != "" {
 		i.NATGateway, i.Instance, i.Groups = true, e.NATGateway, []string{natGroup}
+	}
+	if e.Balancer != "" {
+		if i.Balancer, i.Instance = e.Balancer, e.Balancer; len(e.Groups) == 0 {
+			i.Groups = []string{natGroup}
+		}
 	}
 	if e.Attachment != nil {
 		i.Mbps = e.Attachment.Mbps

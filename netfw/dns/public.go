@@ -3,6 +3,7 @@ package dns
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -16,6 +17,8 @@ import (
 type PublicNames struct {
 	Domain string // in lower case, without a final dot; empty means no names
 	Pool   []netip.Prefix
+	// Balancers returns the addresses of the load balancer with a name, if there is one. It may be nil.
+	Balancers func(name string) []netip.Addr
 }
 
 // address returns the address of a name.
@@ -36,6 +39,15 @@ func (z *Zone) addresses(name string) ([]netip.Addr, bool) {
 	}
 	if a, ok := z.Public.address(name); ok {
 		return []netip.Addr{a}, true
+	}
+	if z.Public.Balancers != nil {
+		if addrs := z.Public.Balancers(name); len(addrs) > 0 {
+			rand.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
+			return addrs, true
+		}
+		if z.Domain != "" && name == "elb."+z.Domain { // NXDOMAIN would deny the names below too (RFC 8020)
+			return nil, true
+		}
 	}
 	_, parent, _ := strings.Cut(name, ".")
 	addrs, ok := z.Names["*."+parent]

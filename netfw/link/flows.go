@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/netfw/constraint"
@@ -44,6 +45,12 @@ type Flow struct {
 	Src, Dst, ReplySrc, ReplyDst netip.Addr
 	// Assured says that both ends have taken part. When its table is full, the kernel evicts only other flows.
 	Assured bool
+	// Balancer is the address of the network load balancer that the flow passes, if any. In the host's namespace, it
+	// has no meaning.
+	Balancer        netip.Addr
+	Protocol        uint8
+	Port, ReplyPort uint16 // of Dst and of ReplySrc
+	Closed          bool   // a TCP connection has had a FIN or a reset
 }
 
 // Has reports whether an address or delegated prefix is an end of the flow, before or after translation.
@@ -265,13 +272,38 @@ func parseFlow(attrs []byte) (f Flow) {
 		switch value := a[unix.NLA_HDRLEN:]; {
 		case kind == ctaOrig:
 			f.Src, f.Dst = ends(value)
+			f.Protocol = field(value, 1, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)[0]
+			f.Port = binary.BigEndian.Uint16(field(value, 2, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT))
 		case kind == ctaReply:
 			f.ReplySrc, f.ReplyDst = ends(value)
+			f.ReplyPort = binary.BigEndian.Uint16(field(value, 2, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_SRC_PORT))
+		case kind == nl.CTA_PROTOINFO:
+			f.Closed = field(value, 1, nl.CTA_PROTOINFO_TCP,
+				nl.CTA_PROTOINFO_TCP_STATE)[0] > nl.TCP_CONNTRACK_ESTABLISHED
+		case kind == nl.CTA_MARK && len(value) == 4 && binary.BigEndian.Uint32(value) != 0:
+			var mark [4]byte
+			binary.NativeEndian.PutUint32(mark[:], binary.BigEndian.Uint32(value))
+			f.Balancer = netip.AddrFrom4(mark)
 		case kind == ctaStatus && len(value) == 4:
 			f.Assured = binary.BigEndian.Uint32(value)&ctAssured != 0
 		}
 	}
 	return f
+}
+
+// field returns the value of an attribute within another, or zeros unless there is such a value of the given size.
+func field(attrs []byte, size int, outer, inner uint16) []byte {
+	for kind, part := range attributes(attrs) {
+		if kind != outer {
+			continue
+		}
+		for kind, a := range attributes(part[unix.NLA_HDRLEN:]) {
+			if kind == inner && len(a) == unix.NLA_HDRLEN+size {
+				return a[unix.NLA_HDRLEN:]
+			}
+		}
+	}
+	return make([]byte, size)
 }
 
 // nameOfFlow returns the attributes that identify a flow for deletion: its original tuple, its id and its zone. With

@@ -2,6 +2,7 @@ package link
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -37,13 +38,17 @@ type NextHop struct {
 	Addr netip.Addr // the primary address of the interface that gets the packets
 	Host netip.Addr // the host of that interface, if Link is the overlay
 	IPv6 bool       // the interface takes IPv6 too
+	MAC  [6]byte    // of the frames to Host; zero means NextHopMAC
 }
 
 // NextHopMAC returns the destination MAC of the frames that other hosts send to a next hop with an IPv4 address. It is
 // a multicast address, because the kernel drops frames for an unknown unicast address before the firewall sees them.
 func NextHopMAC(a netip.Addr) [6]byte { return [6]byte(append([]byte{0x0b, 0xfe}, a.AsSlice()...)) }
 
-func isNextHopMAC(mac net.HardwareAddr) bool { return bytes.HasPrefix(mac, []byte{0x0b, 0xfe}) }
+// isNextHopMAC reports whether a MAC may come from NextHopMAC or BalancerMAC.
+func isNextHopMAC(mac net.HardwareAddr) bool {
+	return bytes.HasPrefix(mac, []byte{0x0b, 0xfe}) || len(mac) == 6 && mac[0]&0x0f == 0x0f && mac[2] != 0xff
+}
 
 // markAddr returns an address that selects the neighbour entry of a next hop on the overlay.
 func markAddr(mark uint32, family int) netip.Addr {
@@ -175,7 +180,7 @@ func entriesOf(hops map[uint32]NextHop) (routes []netlink.Route, entries []netli
 		if h.Link == 0 {
 			continue
 		}
-		mac := NextHopMAC(h.Addr)
+		mac := cmp.Or(h.MAC, NextHopMAC(h.Addr))
 		entry := netlink.Neigh{LinkIndex: h.Link, State: netlink.NUD_PERMANENT, HardwareAddr: mac[:]}
 		for _, family := range families(h.IPv6) {
 			via := h.Addr

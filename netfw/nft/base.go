@@ -87,6 +87,9 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	if f.hasIPv6() {
 		u.chains = append(u.chains, onLinkChains()...)
 	}
+	if len(f.Balancers) > 0 {
+		u.addBalancing(slots)
+	}
 	if f.Overlay {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
 	}

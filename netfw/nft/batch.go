@@ -224,7 +224,7 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 
 // kindOf returns the name of a set without the number or generation at its end, if it has one.
 func kindOf(set string) string {
-	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets} {
+	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets, balancerMaps} {
 		if strings.HasPrefix(set, kind) {
 			return kind
 		}
@@ -238,6 +238,10 @@ func shape(o object) *nftables.Set {
 	switch kindOf(o.name) {
 	case outgoing, incoming, subnetOut, subnetIn, subnetRoutes:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeMark, nftables.TypeVerdict
+	case balancerMaps:
+		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIPAddr, nftables.TypeVerdict
+	case lbPackets, lbFlows:
+		s.KeyType, s.Counter = nftables.TypeIPAddr, true
 	case nextHops:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeEtherAddr, nftables.TypeMark
 	case endpointSubnets:

@@ -60,6 +60,9 @@ type Firewall struct {
 	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
 	Overlay bool
 	Peers   []Peer
+	// Balancers holds the interfaces of network load balancers, by any valid name. They must not be changed after
+	// Apply.
+	Balancers map[string]Balancer
 }
 
 // Uplink is the name of the interface that connects the namespace with the host.

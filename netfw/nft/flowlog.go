@@ -75,6 +75,7 @@ func (t *Table) flowLogChange(generation string) change {
 	if generation != "" {
 		u.sets = slices.Concat(u.sets, generationSets("a"), generationSets("b"))
 		u.chains = append(u.chains, filter("forwarded", nftables.ChainHookForward, 10, nftables.ChainPolicyAccept,
+			accepts("counted after the translation by its balancer", balanced(), reply()),
 			verdict("count for the receiver", jump(acceptIn))))
 	}
 	return change{flowSets, &u, func() { t.mu.flowGeneration = generation }}

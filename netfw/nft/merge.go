@@ -213,7 +213,11 @@ func compileRules(rules []Rule, ingress bool) []rule {
 	}
 	for group, theirs := range byGroup {
 		for _, s := range services(theirs) {
-			for _, r := range memberRules(group, ingress) {
+			members := memberRules(group, ingress)
+			if ingress {
+				members = append(members, throughBalancer(group))
+			}
+			for _, r := range members {
 				r.text = s.text + direction + r.text
 				r.service(s, allow...)
 				out = append(out, r)

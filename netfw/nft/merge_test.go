@@ -76,7 +76,8 @@ func TestMerge(t *testing.T) {
 			}},
 		{[]Rule{
 			{Protocol: TCP, From: 1, To: 2, Group: "sg-1"}, {Protocol: TCP, From: 3, To: 4, Group: "sg-1"},
-		}, []string{"tcp 1-4 from @m4_sg-1", "tcp 1-4 from @m6_sg-1", "tcp 1-4 from @m6_sg-1, by prefix"}},
+		}, []string{"tcp 1-4 from @m4_sg-1", "tcp 1-4 from @m4_sg-1, by its balancer",
+			"tcp 1-4 from @m6_sg-1", "tcp 1-4 from @m6_sg-1, by prefix"}},
 	} {
 		var got []string
 		for _, r := range compileRules(test.rules, true) {

@@ -87,6 +87,8 @@ func elementValue(o object, e nftables.SetElement) string {
 	switch kindOf(o.name) {
 	case incoming, subnetIn:
 		return "i_" + e.Comment
+	case balancerMaps:
+		return balancerChain(o.name, e.Comment)
 	case subnetRoutes:
 		return "r_" + e.Comment
 	case outgoing, subnetOut:

@@ -39,6 +39,7 @@ type Table struct {
 		generation uint32
 
 		policy         Policy
+		balancers      map[string]Balancer
 		members        map[string]Group // the groups that have Remote
 		flowGeneration string           // of the sets that count flows; empty if none do
 		logs           bool             // a tap has FlowLog
@@ -103,6 +104,7 @@ func (t *Table) ensureLoaded() error {
 	t.mu.policy = Policy{Subnets: map[string]Subnet{}, ACLs: map[string]ACL{}, Routes: map[string][]Route{}}
 	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{},
 		map[string]desiredObjects{}
+	t.mu.balancers = map[string]Balancer{}
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
 }
@@ -144,12 +146,12 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	t.flowLogChanges(p, f.Taps)
 	slots := slots(f.Taps)
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
-		b.EndpointPort != f.EndpointPort ||
+		b.EndpointPort != f.EndpointPort || (len(b.Balancers) > 0) != (len(f.Balancers) > 0) ||
 		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots {
 		u := compileBase(f, slots)
 		base := Firewall{
 			Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS),
-			Blocks: slices.Clone(f.Blocks), EndpointPort: f.EndpointPort,
+			Blocks: slices.Clone(f.Blocks), EndpointPort: f.EndpointPort, Balancers: f.Balancers,
 		}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
 	}
@@ -157,6 +159,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
 	t.peerChanges(p, f.Peers)
+	t.balancerChanges(p, f.Balancers)
 	// Delete taps before groups, because their elements refer to the groups' chains.
 	for name, previous := range t.mu.taps {
 		if p.keptTaps == len(t.mu.taps) {
