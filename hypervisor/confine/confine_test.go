@@ -30,6 +30,15 @@ func TestMain(m *testing.M) {
 	switch args := append(os.Args[1:], ""); args[0] {
 	case "probe":
 		probe(args[1], args[2], args[3])
+	case "self":
+		fmt.Println(confine.ToTCP(100, 256<<20), os.Getuid() != 0)
+		for _, protocol := range []int{0, unix.IPPROTO_MPTCP} {
+			_, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, protocol)
+			fmt.Println(err == nil)
+		}
+		_, err := unix.Mmap(-1, 0, 512<<20, unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+		fmt.Println(err == nil)
+		probe("/dev/null", "/dev/null", "/")
 	case "wait":
 		fmt.Println(os.Getpid())
 		io.Copy(io.Discard, os.Stdin)
@@ -227,5 +236,14 @@ func TestListenerIsClosedIfTheProgramIsMissing(t *testing.T) {
 	}
 	if err := l.Close(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("closing the listener after the run returned %v, want net.ErrClosed", err)
+	}
+}
+
+func TestProcessThatConfinesItselfKeepsOnlyTCP(t *testing.T) {
+	cmd := exec.Command("/proc/self/exe", "self")
+	cmd.Env = []string{}
+	const want = "<nil> true\ntrue\nfalse\nfalse\nenvironment: []\n"
+	if got, err := cmd.CombinedOutput(); string(got) != want {
+		t.Errorf("the probe printed %q (%v), want %q", got, err, want)
 	}
 }

@@ -11,6 +11,8 @@
 //     environment, and it is killed when its context is done or the caller's process ends.
 //   - If any of this cannot be enforced, the program is not started and the error wraps [ErrUnavailable].
 //
+// [ToTCP] confines the calling process instead, to its network namespace and to no file at all.
+//
 // # How it works
 //
 // Go runs no code between fork and exec, so [Command.Run] starts the caller's own executable again, as a launcher. The

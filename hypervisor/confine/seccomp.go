@@ -5,6 +5,7 @@ package confine
 import (
 	"fmt"
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -12,15 +13,20 @@ import (
 
 // allowedSyscalls returns the system calls that are allowed with any arguments.
 func allowedSyscalls() []uint32 {
-	return append(legacySyscalls(),
+	return append(slices.Concat(pathlessSyscalls(), legacySyscalls()),
+		// Paths. Landlock checks execve.
+		unix.SYS_NEWFSTATAT, unix.SYS_STATX, unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_READLINKAT,
+		unix.SYS_GETCWD, unix.SYS_CHDIR, unix.SYS_EXECVE)
+}
+
+// pathlessSyscalls returns those of allowedSyscalls that name no file.
+func pathlessSyscalls() []uint32 {
+	return []uint32{
 		// Open files.
 		unix.SYS_READ, unix.SYS_READV, unix.SYS_PREAD64, unix.SYS_PREADV, unix.SYS_PREADV2, unix.SYS_LSEEK,
 		unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_PWRITE64, unix.SYS_PWRITEV, unix.SYS_PWRITEV2,
 		unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE, unix.SYS_FADVISE64,
 		unix.SYS_FSTAT, unix.SYS_FSTATFS, unix.SYS_CLOSE, unix.SYS_DUP, unix.SYS_DUP3, unix.SYS_PIPE2,
-		// Paths. Landlock checks execve.
-		unix.SYS_NEWFSTATAT, unix.SYS_STATX, unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_READLINKAT,
-		unix.SYS_GETCWD, unix.SYS_CHDIR, unix.SYS_EXECVE,
 		// Inherited sockets.
 		unix.SYS_ACCEPT, unix.SYS_ACCEPT4, unix.SYS_SENDMSG, unix.SYS_RECVMSG, unix.SYS_SHUTDOWN,
 		unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME, unix.SYS_GETSOCKOPT, unix.SYS_SETSOCKOPT,
@@ -38,16 +44,16 @@ func allowedSyscalls() []uint32 {
 		unix.SYS_GETPID, unix.SYS_GETPPID, unix.SYS_GETTID, unix.SYS_GETUID, unix.SYS_GETEUID, unix.SYS_GETGID,
 		unix.SYS_GETEGID, unix.SYS_GETRUSAGE, unix.SYS_CLOCK_GETTIME, unix.SYS_CLOCK_GETRES, unix.SYS_GETTIMEOFDAY,
 		unix.SYS_GETRANDOM, unix.SYS_UNAME, unix.SYS_SYSINFO,
-	)
+	}
 }
 
 // condition allows a system call if the low half of an argument, masked, has a value.
 type condition struct{ syscall, arg, mask, value uint32 }
 
+const all = 0xffffffff
+
 func conditions() []condition {
-	const all = 0xffffffff
 	list := []condition{
-		{unix.SYS_OPENAT, 2, unix.O_TRUNC, 0}, // before Linux 6.2, Landlock lets a reader truncate a file
 		{unix.SYS_CLONE, 0, unix.CLONE_THREAD | unix.CLONE_NEWNET | unix.CLONE_NEWNS, unix.CLONE_THREAD},
 		{unix.SYS_TGKILL, 0, all, uint32(os.Getpid())},
 		{unix.SYS_PRLIMIT64, 0, all, 0},
@@ -63,9 +69,27 @@ func conditions() []condition {
 	return list
 }
 
-// restrictSyscalls installs the seccomp filter on the calling thread. A system call that is not allowed fails with
-// ENOSYS, so that libraries fall back from new calls, such as clone3 and io_uring_setup, to older ones.
+// restrictSyscalls installs the seccomp filter of a program on the calling thread.
 func restrictSyscalls() error {
+	// Before Linux 6.2, Landlock lets a reader truncate a file.
+	return installFilter(0, allowedSyscalls(), append(conditions(), condition{unix.SYS_OPENAT, 2, unix.O_TRUNC, 0}),
+		nil)
+}
+
+// restrictToTCP installs the seccomp filter of ToTCP on all threads.
+func restrictToTCP() error {
+	return installFilter(unix.SECCOMP_FILTER_FLAG_TSYNC|unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH,
+		append(pathlessSyscalls(), unix.SYS_SOCKET, unix.SYS_BIND, unix.SYS_LISTEN, unix.SYS_CONNECT), conditions(),
+		[]condition{
+			{unix.SYS_SOCKET, 0, all, unix.AF_INET}, {unix.SYS_SOCKET, 1, 0xf, unix.SOCK_STREAM},
+			{unix.SYS_SOCKET, 2, all, 0},
+		})
+}
+
+// installFilter allows some system calls, and those that meet any of conditional, unless they fail one of required. A
+// system call that is not allowed fails with ENOSYS, so that libraries fall back from new calls, such as clone3 and
+// io_uring_setup, to older ones.
+func installFilter(flags uintptr, allowed []uint32, conditional, required []condition) error {
 	const numberOffset, archOffset, argsOffset = 0, 4, 16 // in struct seccomp_data
 	load := func(offset uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
@@ -78,12 +102,17 @@ func restrictSyscalls() error {
 
 	filter := []unix.SockFilter{
 		load(archOffset), {Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: auditArch, Jt: 1}, refuse,
-		load(numberOffset),
 	}
-	for _, number := range allowedSyscalls() {
+	for _, c := range required {
+		and := unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}
+		filter = append(filter, load(numberOffset), skipUnless(c.syscall, 4), load(argsOffset+8*c.arg), and,
+			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: c.value, Jt: 1}, refuse)
+	}
+	filter = append(filter, load(numberOffset))
+	for _, number := range allowed {
 		filter = append(filter, skipUnless(number, 1), allow)
 	}
-	for _, c := range conditions() {
+	for _, c := range conditional {
 		and := unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}
 		filter = append(filter,
 			load(numberOffset), skipUnless(c.syscall, 4), load(argsOffset+8*c.arg), and, skipUnless(c.value, 1), allow)
@@ -91,7 +120,8 @@ func restrictSyscalls() error {
 	filter = append(filter, refuse)
 
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program)))
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags,
+		uintptr(unsafe.Pointer(&program)))
 	if errno != 0 {
 		return fmt.Errorf("the kernel refuses a seccomp filter (%w); use a kernel with CONFIG_SECCOMP_FILTER", errno)
 	}
