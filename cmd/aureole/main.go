@@ -8,10 +8,12 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/cli"
+	"github.com/aureole-cloud/aureole/core/balancer/proxy"
 	"github.com/aureole-cloud/aureole/hypervisor/confine"
 )
 
 func main() {
 	confine.Main()
+	proxy.Main()
 	os.Exit(cli.Main(os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
 }

@@ -1,0 +1,152 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+)
+
+const (
+	callTimeout = 30 * time.Second
+	maxResponse = 4 << 20
+)
+
+// ErrNotRunning means that the namespace has no proxy.
+var ErrNotRunning = errors.New("the proxy does not run")
+
+// Client starts and controls the proxy of a balancer. A call to a proxy that hangs fails with os.ErrDeadlineExceeded.
+type Client struct {
+	// Enter calls a function in the network namespace of the balancer.
+	Enter  func(func() error) error
+	Logger *slog.Logger
+}
+
+// open makes a call and leaves its connection open, if there is no error.
+func (c Client) open(ctx context.Context, r request) (conn net.Conn, out response, err error) {
+	if err = c.Enter(func() error {
+		conn, err = new(net.Dialer).DialContext(ctx, "unix", controlSocket)
+		return either(errors.Is(err, syscall.ECONNREFUSED), ErrNotRunning, err)
+	}); err != nil {
+		return nil, out, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if r.Op != opAwait {
+		_ = conn.SetDeadline(time.Now().Add(callTimeout))
+	}
+	err = cmp.Or(json.NewEncoder(conn).Encode(r), json.NewDecoder(io.LimitReader(conn, maxResponse)).Decode(&out))
+	if err == nil && out.Error != "" {
+		err = fmt.Errorf("%.500s", out.Error)
+	}
+	if err != nil {
+		_ = conn.Close()
+		return conn, response{}, fmt.Errorf("proxy: %s: %w", r.Op, err)
+	}
+	return conn, out, nil
+}
+
+func (c Client) call(ctx context.Context, r request) (response, error) {
+	conn, out, err := c.open(ctx, r)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return out, err
+}
+
+// Configure puts a Config in force, and starts a proxy if none runs. A proxy of another executable is replaced without
+// losing a connection; lastCall is called before, to collect what that proxy holds.
+func (c Client) Configure(ctx context.Context, cfg *Config, lastCall func()) error {
+	running, err := c.call(ctx, request{Op: opBuild})
+	if err == nil && running.Build != build() {
+		lastCall()
+		former, _, failed := c.open(ctx, request{Op: opRetire})
+		if failed != nil {
+			return failed
+		}
+		defer former.Close()
+		err = ErrNotRunning
+	}
+	if errors.Is(err, ErrNotRunning) {
+		err = c.Enter(func() error { return c.start(cfg.Balancer.ID) })
+	}
+	if err == nil {
+		_, err = c.call(ctx, request{Op: opConfigure, Config: cfg})
+	}
+	return err
+}
+
+// start starts a proxy in the namespace of the calling thread. The proxy inherits its socket, so calls can follow at
+// once, and two proxies cannot start together.
+func (c Client) start(id string) error {
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: controlSocket})
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	socket, err := l.File()
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{"aureole", processFlag, id}, Env: []string{}, Dir: "/",
+		ExtraFiles: []*os.File{socket}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	stderr, err := cmd.StderrPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return fmt.Errorf("start the proxy: %w", err)
+	}
+	go func() { // ends with the proxy, which may outlive this process
+		message, _ := io.ReadAll(io.LimitReader(stderr, 2<<10))
+		_ = stderr.Close()
+		if err := cmd.Wait(); len(message) > 0 {
+			c.Logger.Error("the proxy of a load balancer has ended", "balancer", id, "err", err, "output",
+				string(message))
+		}
+	}()
+	return nil
+}
+
+// Status returns what the proxy has observed.
+func (c Client) Status(ctx context.Context) (Status, error) {
+	out, err := c.call(ctx, request{Op: opStatus})
+	return out.Status, err
+}
+
+// Await returns nil once the status has changed since the last call of Await, and an error when the proxy ends.
+func (c Client) Await(ctx context.Context) error {
+	_, err := c.call(ctx, request{Op: opAwait})
+	return err
+}
+
+// Collect calls [Proxy.Collect].
+func (c Client) Collect(ctx context.Context) (map[string]*Figures, error) {
+	out, err := c.call(ctx, request{Op: opCollect})
+	return out.Figures, err
+}
+
+// TakeLogs calls deliver for the finished files of the access log, the oldest first. The proxy keeps a file until
+// deliver has returned nil. flush finishes the open file.
+func (c Client) TakeLogs(ctx context.Context, flush bool, deliver func(*LogFile) error) error {
+	r := request{Op: opLog, Flush: flush}
+	for range MaxFiles + 1 {
+		out, err := c.call(ctx, r)
+		if out.File == nil {
+			return err
+		}
+		if err := deliver(out.File); err != nil {
+			return err
+		}
+		r = request{Op: opLog, Delivered: out.File.ID}
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"runtime"
+	"runtime/metrics"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The limits of one balancer. Those of headers, streams and connecting are AWS's.
+const (
+	maxConnections    = 20_000 // of clients
+	maxRequests       = 20_000 // at a time
+	maxStreams        = 128    // of an HTTP/2 connection
+	maxRequestHeader  = 64 << 10
+	maxResponseHeader = 32 << 10
+	maxURL            = 16 << 10
+	maxForwardedFor   = 30 // addresses; ends loops between balancers
+	headerTimeout     = time.Minute
+	connectTimeout    = 10 * time.Second
+	maxProcessors     = 8
+	maxDescriptors    = 65_536
+
+	// With busyMemory bytes in use, the proxy refuses new connections and requests. At maxMemory the process ends.
+	busyMemory, maxMemory = 1 << 30, 2 << 30
+)
+
+// conn is a connection to a client or a target.
+type conn struct {
+	net.Conn
+	set   *connSet
+	owner any          // a *socket or a *target
+	idle  atomic.Int32 // seconds
+}
+
+func (c *conn) Read(p []byte) (int, error) { return c.moved(c.Conn.Read(p)) }
+
+func (c *conn) Write(p []byte) (int, error) { return c.moved(c.Conn.Write(p)) }
+
+func (c *conn) moved(n int, err error) (int, error) {
+	if n > 0 {
+		c.idle.Store(0)
+		c.set.bytes.Add(int64(n))
+	}
+	return n, err
+}
+
+// CloseWrite ends the direction to the peer.
+func (c *conn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
+
+func (c *conn) Close() error {
+	if _, open := c.set.conns.LoadAndDelete(c); open {
+		c.set.open.Add(-1)
+	}
+	return c.Conn.Close()
+}
+
+// connSet holds the connections to clients, or those to targets.
+type connSet struct {
+	conns               sync.Map // of *conn
+	open, opened, bytes atomic.Int64
+}
+
+func (s *connSet) add(raw net.Conn, owner any) *conn {
+	c := &conn{Conn: raw, set: s, owner: owner}
+	s.conns.Store(c, nil)
+	s.open.Add(1)
+	s.opened.Add(1)
+	return c
+}
+
+func (s *connSet) closeIf(ends func(*conn) bool) {
+	for c := range s.conns.Range {
+		if c := c.(*conn); ends(c) {
+			_ = c.Close()
+		}
+	}
+}
+
+// enforceLimits closes idle connections and watches the memory, until ctx is done. Deadlines would not do: a connection
+// is idle only if neither direction moves, and the timeout can change while the connection is open.
+func (p *Proxy) enforceLimits(ctx context.Context) {
+	used := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		if t := p.table.Load(); t != nil {
+			// The further second lets a client hear that its target has timed out.
+			expired := func(c *conn) bool { return time.Duration(c.idle.Add(1)-1)*time.Second > t.idle }
+			p.clients.closeIf(expired)
+			p.upstream.closeIf(expired)
+		}
+		if p.busy.Load() { // a proxy that refuses all work would not collect by itself
+			runtime.GC()
+		}
+		metrics.Read(used)
+		p.busy.Store(used[0].Value.Uint64()+used[1].Value.Uint64() > busyMemory)
+		p.log.rotate(false)
+	}
+}
+
+// bufferPool is an httputil.BufferPool.
+type bufferPool struct{ pool sync.Pool }
+
+type buffer = [32 << 10]byte
+
+// Get returns a buffer.
+func (b *bufferPool) Get() []byte {
+	if free, ok := b.pool.Get().(*buffer); ok {
+		return free[:]
+	}
+	return new(buffer)[:]
+}
+
+// Put takes back a buffer.
+func (b *bufferPool) Put(free []byte) { b.pool.Put((*buffer)(free)) }

@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"math"
+	"sync"
+)
+
+// Counter is something that a proxy counts.
+type Counter int
+
+// The counters. New ones go at the end, because a server also reads the proxy of an earlier version.
+const (
+	Requests Counter = iota // for which a target was chosen
+	Target2XX
+	Target3XX
+	Target4XX
+	Target5XX
+	Own3XX // responses of the balancer itself
+	Own4XX
+	Own5XX
+	Own502
+	Own503
+	Own504
+	Redirects
+	FixedResponses
+	ConnectErrors
+	HandshakeErrors
+	RejectedConnections
+	NewClients // connections
+	OpenClients
+	NewUpstream // connections to targets
+	OpenUpstream
+	ClientBytes // in both directions
+	counters
+)
+
+// Figures holds what has happened since the last collection.
+type Figures struct {
+	Counts [counters]int64
+	// Latency holds the times until targets have sent their headers, in buckets that are 2 % wide.
+	Latency map[int16]Bucket
+}
+
+// Add adds other figures. f.Latency must not be nil.
+func (f *Figures) Add(other *Figures) {
+	for k, n := range other.Counts {
+		f.Counts[k] += n
+	}
+	for k, b := range other.Latency {
+		f.Latency[k] = Bucket{f.Latency[k].Count + b.Count, f.Latency[k].Seconds + b.Seconds}
+	}
+}
+
+// Bucket counts similar durations.
+type Bucket struct{ Count, Seconds float64 }
+
+// meter holds the figures by the ID of the group. The empty ID has those that belong to no group.
+type meter struct {
+	mu      sync.Mutex
+	byGroup map[string]*Figures
+}
+
+// of returns the figures of a group. The caller holds m.mu.
+func (m *meter) of(group string) *Figures {
+	if m.byGroup == nil {
+		m.byGroup = map[string]*Figures{}
+	}
+	if m.byGroup[group] == nil {
+		m.byGroup[group] = &Figures{Latency: map[int16]Bucket{}}
+	}
+	return m.byGroup[group]
+}
+
+func (m *meter) add(group string, c Counter) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.of(group).Counts[c]++
+}
+
+func (m *meter) count(x *exchange) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if x.target != nil {
+		f := m.of(x.pool.ID)
+		if f.Counts[Requests]++; !x.responded.IsZero() {
+			seconds := max(x.responded.Sub(x.forwarded).Seconds(), 1e-6)
+			k := int16(math.Log(seconds) * 50)
+			f.Latency[k] = Bucket{f.Latency[k].Count + 1, f.Latency[k].Seconds + seconds}
+		}
+		if class := Counter(x.targetStatus / 100); class >= 2 && class <= 5 {
+			f.Counts[Target2XX+class-2]++
+			return
+		}
+	}
+	own := &m.of("").Counts
+	if class := Counter(x.status / 100); class >= 3 && class <= 5 {
+		own[Own3XX+class-3]++
+	}
+	if x.status >= 502 && x.status <= 504 {
+		own[Own502+Counter(x.status-502)]++
+	}
+	if x.rule != nil && x.rule.Action.Redirect != nil {
+		own[Redirects]++
+	} else if x.rule != nil && x.rule.Action.Response != nil {
+		own[FixedResponses]++
+	}
+}
+
+// Collect returns the figures since the last call, by the ID of the group. The empty ID has those of no group.
+func (p *Proxy) Collect() map[string]*Figures {
+	p.meter.mu.Lock()
+	defer p.meter.mu.Unlock()
+	own := &p.meter.of("").Counts
+	own[NewClients], own[OpenClients] = p.clients.opened.Swap(0), p.clients.open.Load()
+	own[NewUpstream], own[OpenUpstream] = p.upstream.opened.Swap(0), p.upstream.open.Load()
+	own[ClientBytes] = p.clients.bytes.Swap(0)
+	all := p.meter.byGroup
+	p.meter.byGroup = nil
+	return all
+}

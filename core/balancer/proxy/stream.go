@@ -1,0 +1,69 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// relay serves a connection to a TCP or TLS listener.
+func (x *exchange) relay(client net.Conn) {
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(x.proxy.life, headerTimeout)
+	defer cancel()
+	if c, ok := client.(*tls.Conn); ok {
+		if c.HandshakeContext(ctx) != nil {
+			x.proxy.meter.add("", HandshakeErrors)
+			return
+		}
+		x.tls = new(c.ConnectionState())
+	}
+	defer x.end()
+	if x.rule = x.listener.Rules[len(x.listener.Rules)-1]; !x.route() {
+		return
+	}
+	var server net.Conn
+	if x.try(func() (err error) {
+		server, err = x.proxy.connect(ctx, x.target, x.target.address(x.backend.Port))
+		return err
+	}) != nil {
+		return
+	}
+	defer server.Close()
+	if x.responded = time.Now(); x.backend.ProxyProtocol {
+		// A failure shows at the next use of the connection.
+		_, _ = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", x.client.Addr(), x.node.Addr(), x.client.Port(),
+			x.node.Port())
+	} else if x.pool.ProxyProtocol {
+		_, _ = server.Write(proxyHeader(x.client, x.node))
+	}
+	if x.backend.Protocol.IsSecure() {
+		server = tls.Client(server, targetTLS())
+	}
+	var upload sync.WaitGroup
+	upload.Go(func() { x.received.Store(pipe(server, client)) })
+	x.sent = pipe(client, server)
+	upload.Wait()
+}
+
+// proxyHeader returns the header of version 2 of the PROXY protocol, for TCP over IPv4.
+func proxyHeader(from, to netip.AddrPort) []byte {
+	h := slices.Concat([]byte("\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c"), from.Addr().AsSlice(), to.Addr().AsSlice())
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(h, from.Port()), to.Port())
+}
+
+// pipe copies one direction of a connection, and passes on its end. An error ends both directions.
+func pipe(to, from net.Conn) int64 {
+	n, err := io.CopyBuffer(to, from, make([]byte, 16<<10))
+	if err != nil || to.(interface{ CloseWrite() error }).CloseWrite() != nil {
+		_, _ = to.Close(), from.Close()
+	}
+	return n
+}
