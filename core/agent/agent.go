@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/aureole-cloud/aureole/core/agent/balancing"
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/instance"
@@ -34,6 +35,7 @@ type Agent struct {
 	volumes   *volume.Controller
 	images    *imagecache.Controller
 	network   *hostnet.Network
+	balancers *balancing.Controller
 	lease     *hostLease
 	checks    *statuscheck.Monitor
 	sessions  connect.Limiter
@@ -62,6 +64,12 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 		Host: cfg.Host, Network: cfg.Network, Frozen: func(id string) bool { return frozen(cfg.Hypervisor, id) },
 		Unplugged: func(id string) { a.enqueueVM(id, false) }, Logger: a.log, Metrics: cfg.Controllers,
 		Region: cfg.Region, DeliverFlowLog: cfg.FlowLogs,
+		Leaving: func(ctx context.Context) { a.balancers.Leaving(ctx) },
+	})
+	a.balancers = balancing.New(a.life, balancing.Config{
+		Host: cfg.Host, Region: cfg.Region, Store: cfg.Store, Network: cfg.Network, IAM: cfg.IAM,
+		HostNetwork: a.network, Driver: driver, Deliver: cfg.FlowLogs, Figures: cfg.Figures, Logger: a.log,
+		Metrics: cfg.Controllers,
 	})
 	if err = a.compose(ctx); err == nil {
 		err = a.start(ctx)
@@ -209,7 +217,7 @@ func (a *Agent) start(ctx context.Context) error {
 	sub.List = func(ctx context.Context) error { return a.enqueueAll(ctx, true) } // VMs are adopted only once
 	a.work.Go(func() {
 		controller.RunAll(a.life,
-			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.checks.Run,
+			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.checks.Run, a.balancers.Run,
 			a.newSweeper().Run, sub.Run, a.followVMs)
 	})
 	return nil

@@ -17,6 +17,7 @@ import (
 
 // enqueueChanged passes each row of a commit to the controller that the row concerns.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
+	a.balancers.Changed(ev)
 	for _, row := range ev.Deletes {
 		// it may have gone to another host
 		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok && a.lease.held.Load() {
@@ -49,6 +50,7 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 	a.lease.fence.recordsChanged()
 	a.checks.RecordsChanged()
+	a.balancers.EnqueueAll(urgent)
 	otherVMs, err := a.instances.EnqueueAll(ctx, urgent)
 	if err != nil {
 		return err

@@ -9,6 +9,9 @@ import (
 
 // adopt restores the network of the running VMs where necessary, and removes what no instance needs.
 func (a *Agent) adopt(ctx context.Context) error {
+	if err := a.balancers.Adopt(ctx); err != nil {
+		return err
+	}
 	if err := a.instances.Adopt(ctx); err != nil {
 		return err
 	}

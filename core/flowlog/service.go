@@ -142,8 +142,10 @@ func key(l *network.FlowLog, region string, at time.Time) string {
 // File is a compressed file of a flow log, which may have been deleted since.
 type File struct {
 	FlowLog, Account string
-	Bucket, Key      string
-	Body             []byte
+	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the balancer's ARN.
+	Balancer    string `json:",omitempty"`
+	Bucket, Key string
+	Body        []byte
 }
 
 // Deliver stores a file. It returns false without an error if the bucket refuses the file, and an error if the caller
@@ -157,6 +159,9 @@ func isRefusal(err error) bool {
 
 // Deliver stores a file with the rights of the delivery service, and records the outcome in the flow log.
 func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
+	if f.Balancer != "" {
+		return s.deliverAccessLog(ctx, f)
+	}
 	_, err := s.Objects.Put(ctx, s.principal(f.Account), &object.PutInput{
 		Bucket: f.Bucket, Key: f.Key, Body: bytes.NewReader(f.Body), Size: int64(len(f.Body)),
 		Headers: object.Headers{ContentType: "text/plain", ContentEncoding: "gzip"},

@@ -154,7 +154,8 @@ func (p *spool) finish(s *stream) {
 	_ = w.Close()
 	bucket, _ := location(s.log)
 	s.files = append(s.files, finished{
-		File{s.log.ID, s.log.Account, bucket, key(s.log, p.cfg.Region, s.end), bytes.Clone(body.Bytes())}, s.start})
+		File{FlowLog: s.log.ID, Account: s.log.Account, Bucket: bucket, Key: key(s.log, p.cfg.Region, s.end),
+			Body: bytes.Clone(body.Bytes())}, s.start})
 	p.charge(s, body.Len()+fileOverhead-len(s.text))
 	s.text = nil
 }

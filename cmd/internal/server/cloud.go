@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/agent/balancing"
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/diskimage"
@@ -46,6 +47,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	s.flowLogs = &flowlog.Service{Region: s.cfg.Region, Network: s.networks, Objects: s.objects}
 	s.balancers = balancer.NewService(balancer.Config{
 		Store: s.store, Region: s.cfg.Region, Network: s.networks, Quotas: s.quotas, Sealer: s.sealer,
+		CheckLogBucket: balancing.CheckLogBucket(s.flowLogs),
 	})
 	_, root := s.iam.Root()
 	return s.networks.Ensure(ctx, root.Principal.AccountID)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"os"
 	"slices"
 	"sync"
@@ -114,10 +115,11 @@ func (s *Server) withEndpoint(source imds.Source) imds.Source {
 
 // publicNames returns the settings for the names of public addresses.
 func (s *Server) publicNames() dns.PublicNames {
-	if s.cfg.PublicDomain == "off" {
-		return dns.PublicNames{}
+	names := dns.PublicNames{Balancers: func(name string) []netip.Addr { return s.networks.Frontends.Resolve(name) }}
+	if s.cfg.PublicDomain != "off" {
+		names.Domain, names.Pool = s.cfg.PublicDomain, prefixes(s.cfg.PublicAddresses)
 	}
-	return dns.PublicNames{Domain: s.cfg.PublicDomain, Pool: prefixes(s.cfg.PublicAddresses)}
+	return names
 }
 
 // openDNS starts the name server for the names of public addresses, if the settings ask for it.

@@ -38,6 +38,9 @@ type Driver interface {
 	Verify(ctx context.Context) (netfw.Findings, error)
 	Connected(ctx context.Context, network, iface string) (bool, error)
 	Sweep(ctx context.Context) ([]netfw.Leftover, error)
+	InBalancer(network, balancer string, f func() error) error
+	KillProxies(network, balancer string) error
+	Balanced(network string) (map[string]netfw.Balanced, error)
 	Close() error
 }
 
@@ -49,6 +52,9 @@ type Config struct {
 	Frozen func(instance string) bool
 	// Unplugged is called for each instance on the network that lacks a tap; see Replug.
 	Unplugged func(instance string)
+	// Leaving is called before load balancers may be removed from the host, and must not call the Network. It may be
+	// nil.
+	Leaving func(context.Context)
 	// Region and DeliverFlowLog are for the files of flow logs.
 	Region         string
 	DeliverFlowLog flowlog.Deliver
@@ -77,6 +83,8 @@ type Network struct {
 	compared time.Time // when the whole network was last compared
 	swept    bool      // the networks that an earlier process left have been removed
 
+	listeners map[string]map[string][]netfw.Listener // by VPC and load balancer; guarded by mu
+
 	next struct {
 		sync.Mutex
 		batch *applyBatch // the batch that is applied next; nil if nobody waits for one
@@ -87,6 +95,7 @@ type Network struct {
 func New(life context.Context, driver Driver, cfg Config) *Network {
 	return &Network{
 		cfg: cfg, log: cfg.Logger, driver: driver, life: life, on: map[string]bool{}, applied: map[string]*appliedVPC{},
+		listeners: map[string]map[string][]netfw.Listener{},
 		flowLogs: flowlog.NewCollector(flowlog.Config{
 			Region: cfg.Region, ZoneID: cfg.Network.ZoneID, Counters: driver, Deliver: cfg.DeliverFlowLog,
 			Logger: cfg.Logger, Metrics: cfg.Metrics,
@@ -299,6 +308,9 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 	if err := h.applyCluster(ctx, &desired); err != nil {
 		failed["hosts"] = err
 	}
+	if h.cfg.Leaving != nil {
+		h.cfg.Leaving(ctx)
+	}
 	present := map[string]bool{}
 	for i := range desired.VPCs {
 		d := &desired.VPCs[i]
@@ -310,6 +322,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			continue
 		}
 		plan = dataplane.Translate(h.cfg.Network, d, plan)
+		plan.Network.Listeners = h.listenersOf(id)
 		err := h.driver.Apply(ctx, plan.Network)
 		if h.flowLogs.Watch(plan); err != nil {
 			failed[id] = err
