@@ -117,13 +117,17 @@ bench-console: console build ## the console's speed in Chromium, also with 1,000
 mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
-.PHONY: truth-table bench-network
+.PHONY: truth-table bench-network bench-balancer
 truth-table: setup-system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
 	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/dataplane/truthtable -table.networks 500
 	sh core/dataplane/truthtable/mutants.sh
 
 bench-network: setup-system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
-	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -benchtime 15x ./core/dataplane/truthtable
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -skip Balancer -benchtime 15x ./core/dataplane/truthtable
+
+bench-balancer: setup-system ## load balancers against plain routing and HAProxy; as root, 2 minutes
+	command -v haproxy && command -v wrk || apt-get install -y --no-install-recommends haproxy wrk
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/dataplane/truthtable
 
 .PHONY: deaths
 deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md

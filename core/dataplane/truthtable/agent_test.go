@@ -82,11 +82,17 @@ func (a *agent) plug(n *nic) port {
 
 // boot makes a namespace the guest of an interface. A veth pair takes the place of the tap.
 func (a *agent) boot(n *nic) *link.Namespace {
-	ns := namespace(a.t, n.id)
-	shell(a.t, ns, `ip link add eth0 address %s up type veth peer name %s netns %s
-		ip addr add %s/20 dev eth0; ip route add default via %s`, a.nets.Interface(n.id).MAC, netfw.TapName("au", n.id),
-		netfw.NamespaceName("au", n.subnet.vpc.id), n.primary(), n.subnet.blocks[0].Addr().Next())
+	ns := a.guestNamespace(n, "au")
 	testutil.Must(a.t, a.Plug(a.t.Context(), n.subnet.vpc.id, n.id))
+	return ns
+}
+
+func (w *world) guestNamespace(n *nic, prefix string) *link.Namespace {
+	ns := namespace(w.t, n.id)
+	shell(w.t, ns, `ip link add eth0 address %s up type veth peer name %s netns %s
+		ip addr add %s/20 dev eth0; ip route add default via %s`, w.nets.Interface(n.id).MAC,
+		netfw.TapName(prefix, n.id), netfw.NamespaceName(prefix, n.subnet.vpc.id), n.primary(),
+		n.subnet.blocks[0].Addr().Next())
 	return ns
 }
 

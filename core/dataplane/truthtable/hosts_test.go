@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/core/balancer/proxy"
 	"github.com/aureole-cloud/aureole/core/dataplane"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -28,6 +29,7 @@ const roleVar = "TRUTHTABLE_ROLE"
 
 // TestMain runs the tests in namespaces of their own, so that nothing is left when the process ends.
 func TestMain(m *testing.M) {
+	proxy.Main()
 	var err error
 	switch role := os.Getenv(roleVar); role {
 	case "":
@@ -116,9 +118,10 @@ func (h *host) do(t testing.TB, c Call) (out Call) {
 // region is some hosts on a bridge. Their router sends the pools to the first host, and all else to a tap: the
 // internet.
 type region struct {
-	hosts   []*host
-	version uint64 // of the network service, as last applied
-	deltas  int    // how often a host got a delta
+	hosts     []*host
+	version   uint64 // of the network service, as last applied
+	deltas    int    // how often a host got a delta
+	listeners []netfw.Listener
 	wire
 }
 
@@ -231,6 +234,7 @@ func (r *region) apply(w *world) {
 			for k := range v.Interfaces {
 				h.plans[id].Network.Interfaces[k].FlowLog = true
 			}
+			h.plans[id].Network.Listeners = r.listeners
 			h.do(w.t, Call{Method: "Apply", Network: h.plans[id].Network})
 		}
 		for id := range before {
@@ -245,18 +249,7 @@ func (r *region) apply(w *world) {
 // start puts a world on the hosts until its test ends.
 func (r *region) start(w *world) {
 	r.version = 0
-	w.t.Cleanup(func() {
-		for _, h := range r.hosts {
-			h.do(w.t, Call{Method: "Verify"})
-			for id := range h.plans {
-				h.do(w.t, Call{Method: "Remove", VPC: id})
-			}
-			clear(h.plans)
-			if left := testutil.MustGet(link.Namespaces(h.ns.Name + "-"))(w.t); len(left) > 0 {
-				w.t.Errorf("the namespaces %v are left", left)
-			}
-		}
-	})
+	w.t.Cleanup(func() { r.stop(w) })
 	r.apply(w)
 	for n := range w.guests {
 		h, c := r.hosts[n.host], Call{Method: "PrepareTap", VPC: n.subnet.vpc.id, Interface: n.id}
@@ -265,5 +258,19 @@ func (r *region) start(w *world) {
 		r.connect(w.t, n, openTap(w.t, h.ns, netfw.TapName(h.ns.Name, n.id)), mac)
 		c.Method = "Plug"
 		h.do(w.t, c)
+	}
+}
+
+// stop removes a world from the hosts.
+func (r *region) stop(w *world) {
+	for _, h := range r.hosts {
+		h.do(w.t, Call{Method: "Verify"})
+		for id := range h.plans {
+			h.do(w.t, Call{Method: "Remove", VPC: id})
+		}
+		clear(h.plans)
+		if left := testutil.MustGet(link.Namespaces(h.ns.Name + "-"))(w.t); len(left) > 0 {
+			w.t.Errorf("the namespaces %v are left", left)
+		}
 	}
 }
