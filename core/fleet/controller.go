@@ -62,7 +62,7 @@ func changedKeys(commit kv.Event, add func(string)) {
 			continue
 		}
 		for _, id := range []string{i.Fleet, i.SpotRequest} {
-			if id != "" {
+			if _, ok := ids.KindOf(id); ok { // not for the members of Auto Scaling groups
 				add(i.Account + id)
 			}
 		}

@@ -2,14 +2,11 @@ package fleet
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launch"
@@ -20,10 +17,6 @@ import (
 const (
 	// maxEvents is the length of a fleet's history.
 	maxEvents = 200
-	// The wait after a failure doubles from minBackoff to maxBackoff, and begins again after backoffMemory without one.
-	minBackoff    = time.Second
-	maxBackoff    = 2 * time.Minute
-	backoffMemory = 10 * time.Minute
 )
 
 // Spec is what the owner of a fleet has asked for.
@@ -59,9 +52,8 @@ type Fleet struct {
 	Former           []Member // the terminated instances of a fleet that does not replace them
 	History          []Event  // the latest events, the oldest first
 
-	Problem   *Problem // why the fleet is not at its target; nil if nothing has failed
-	Backoff   time.Duration
-	NotBefore time.Time // the end of the backoff
+	Problem *Problem // why the fleet is not at its target; nil if nothing has failed
+	launch.Retry
 
 	revision kv.Index
 	reviewed time.Time // when the controller read it
@@ -155,29 +147,10 @@ func (f *Fleet) fail(p Problem) {
 	if f.Problem, f.dirty = &p, true; f.kind() != ids.SpotRequest {
 		f.log(Event{Type: Failure, SubType: p.Code, Message: p.Message})
 	}
-	switch since := time.Since(f.NotBefore); {
-	case since < 0:
-		return
-	case since > backoffMemory:
-		f.Backoff = 0
-	}
-	f.Backoff = min(max(minBackoff, 2*f.Backoff), maxBackoff)
-	f.NotBefore = time.Now().Add(f.Backoff)
+	f.BackOff()
 }
 
-// problemOf returns what the owner of a fleet may know about an error.
 func problemOf(err error) Problem {
-	const denied, who = "UnauthorizedOperation", "The user or role that last configured the request"
-	if d, ok := errors.AsType[*ec2policy.Denial](err); ok {
-		return Problem{denied,
-			fmt.Sprintf("%s is not authorized to perform: %s on resource: %.300s", who, d.Action, d.ARN)}
-	}
-	switch e, ok := errors.AsType[*errs.E](err); {
-	case !ok || e.Kind == errs.Internal:
-		return Problem{"InternalError", "An internal error has occurred."}
-	case e.Reason == iam.AccessDenied:
-		return Problem{denied, who + " has lost its access, or does not exist any more."}
-	default:
-		return Problem{cmp.Or(string(e.Reason), "InvalidParameterValue"), fmt.Sprintf("%.500s", e.Msg)}
-	}
+	code, message := launch.Explain(err, "request")
+	return Problem{code, message}
 }

@@ -102,20 +102,12 @@ func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec
 	}
 	for _, spot := range []bool{false, true} {
 		for n := 0; n < len(choices) && spec.Target(spot).Capacity > 0; n++ {
-			_, err := s.cfg.Launch.Run(controlstore.WithDryRun(ctx), choices[n].Request(caller, spot, 1, 1))
-			if !controlstore.IsDryRun(err) && !isShortage(err) {
+			if err := s.cfg.Launch.Check(ctx, choices[n].Request(caller, spot, 1, 1)); err != nil {
 				return err
 			}
 		}
 	}
 	return spec.checkPeriod()
-}
-
-// isShortage reports whether a launch has failed for a lack of capacity, addresses or quota.
-func isShortage(err error) bool {
-	reason := errs.ReasonOf(err)
-	return errs.KindOf(err) == errs.Limit && reason != records.AttachmentLimit ||
-		reason == records.NoCapacity || reason == records.NoVolumeCapacity
 }
 
 // Modify replaces the Spec of an active fleet that is maintained by the result of change, with the checks of Create.

@@ -47,7 +47,7 @@ type Request struct {
 	SystemTags []tags.Tag
 	// Market, unless nil, replaces the InstanceMarketOptions of the parameters and of the template.
 	Market Parameters
-	// Owner is the ID of the stored fleet or Spot request that the launch is for, if any.
+	// Owner is the ID of the stored fleet, Spot request or Auto Scaling group that the launch is for, if any.
 	Owner string
 	// Record is required for a launch that may ask for Spot Instances.
 	Record Recorder
