@@ -34,6 +34,8 @@ const (
 	Alarms
 	Fleets // of the types request and maintain
 	SpotRequests
+	ScalingGroups
+	LaunchConfigs
 	InsightsPaths
 	InsightsAnalyses
 	LoadBalancers
@@ -81,6 +83,8 @@ var definitions = [numNames]definition{
 	Alarms:           {"alarms", UnitCount, 5000, "LimitExceeded"},
 	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
 	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
+	ScalingGroups:    {"auto-scaling-groups", UnitCount, 500, "LimitExceeded"},
+	LaunchConfigs:    {"launch-configurations", UnitCount, 200, "LimitExceeded"},
 	InsightsPaths:    {"network-insights-paths", UnitCount, 1000, "NetworkInsightsPath.LimitExceeded"},
 	InsightsAnalyses: {"network-insights-analyses", UnitCount, 1000, "NetworkInsightsAnalysis.LimitExceeded"},
 	LoadBalancers:    {"load-balancers", UnitCount, 50, "TooManyLoadBalancers"},

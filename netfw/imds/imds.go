@@ -37,6 +37,7 @@ type Instance struct {
 	LaunchIndex    int
 	Launched       time.Time // pendingTime in the identity document
 	LifeCycle      string    // empty means on-demand
+	TargetState    string    // the lifecycle state that its Auto Scaling group moves it to; empty without a group
 	Hostname       string    // private DNS name
 	PublicHostname string
 	PublicIP       netip.Addr

@@ -71,6 +71,7 @@ func (i *Instance) metadata(id *Identity, withToken bool) tree {
 	t.put(m+"ami-id", i.ImageID)
 	t.put(m+"ami-launch-index", strconv.Itoa(i.LaunchIndex))
 	t.put(m+"ami-manifest-path", "(unknown)")
+	t.putOptional(m+"autoscaling/target-lifecycle-state", i.TargetState)
 	t.put(m+"instance-action", "none")
 	t.put(m+"instance-id", i.ID)
 	t.put(m+"instance-life-cycle", or(i.LifeCycle, "on-demand"))

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -85,6 +86,9 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	}
 	if i.SpotRequest != "" {
 		m.LifeCycle = "spot"
+	}
+	if m.TargetState, err = membership.TargetState(ctx, src.cfg.Store, i); err != nil {
+		return nil, err
 	}
 	if i.PublicKey != "" {
 		m.Keys = []imds.Key{{Name: i.KeyName, OpenSSH: i.PublicKey}}

@@ -1,0 +1,149 @@
+package autoscaling
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// maxMembers also counts the members in standby, and those that a refresh adds or that terminate.
+	maxMembers = 2 * MaxCapacity
+	// extraTimeout is how long after its warmup a member that balances the zones may take to become ready.
+	extraTimeout = 15 * time.Minute
+)
+
+// TerminationPolicies returns the names of the rules that choose which member a group terminates.
+func TerminationPolicies() []string {
+	return []string{"ClosestToNextInstanceHour", "Default", "NewestInstance", "OldestInstance",
+		"OldestLaunchConfiguration", "OldestLaunchTemplate"}
+}
+
+// scale terminates the members that the group has too many, or decides on a launch.
+func (r *review) scale() {
+	const difference = "an instance was %s in response to a difference between desired and actual capacity, %s the " +
+		"capacity from %d to %d"
+	target := r.Desired + r.advanceRefresh()
+	extra := r.awaitExtra()
+	switch have := r.count((*Member).active); {
+	case have < target:
+		if r.runs(processLaunch) && r.due(r.Retry.NotBefore) {
+			r.growth = growth{count: min(target-have, maxMembers-len(r.Members)),
+				cause: r.Cause + "  " + r.because(difference, "started", "increasing", have, target)}
+		}
+	case have-extra > target:
+		if r.runs(processTerminate) {
+			cause := r.Cause + "  " + r.because(difference, "taken out of service", "shrinking", have, target)
+			for _, m := range r.choose(r.members((*Member).expendable), have-extra-target) {
+				r.terminate(m, cause)
+			}
+		}
+	case extra == 0 && r.refresh() == nil:
+		r.Cause = ""
+		r.rebalance()
+	}
+}
+
+func (m *Member) expendable() bool { return m.active() && !m.Protected && !m.Extra }
+
+// replacementWarmup returns the seconds for which a new member must be in service before it replaces another.
+func (g *Group) replacementWarmup() int { return *cmp.Or(g.DefaultWarmup, &g.GracePeriod) }
+
+// awaitExtra returns how many members were launched to balance the zones and are not ready yet.
+func (r *review) awaitExtra() (n int) {
+	warmup := r.replacementWarmup()
+	for _, m := range r.members(func(m *Member) bool { return m.Extra }) {
+		switch {
+		case r.Desired == 0:
+			m.Extra = false
+		case r.ready(m, warmup):
+			m.Extra, r.Cause = false, r.because("the instance %s, which balances the group's zones, was ready", m.ID)
+		case m.inService() && r.due(m.Since.Add(seconds(warmup)+extraTimeout)):
+			r.abandon(m, failed, "")
+			r.RebalanceAfter = r.now.Add(rebalancePause)
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+// rebalance decides on a launch in the emptiest zone, if the next termination would then improve the balance.
+func (r *review) rebalance() {
+	if !r.runs(processRebalance, processLaunch, processTerminate) || r.count(r.serving) != r.Desired {
+		return
+	}
+	zones, counts := r.Zones(), r.perZone()
+	emptiest := slices.MinFunc(zones, func(a, b string) int { return counts[a] - counts[b] })
+	misplaced := r.count(func(m *Member) bool {
+		return m.expendable() && (counts[m.Zone] > counts[emptiest]+1 || !slices.Contains(zones, m.Zone))
+	})
+	if misplaced > 0 && r.due(r.RebalanceAfter) && r.due(r.Retry.NotBefore) {
+		r.growth = growth{1, emptiest, r.because("an instance was launched to aid in balancing the group's zones")}
+	}
+}
+
+// choose returns up to n of the candidates, in the order in which they are to be terminated: those that do not serve,
+// those that a refresh would replace, those of former zones, those of the fullest zone, and by termination policy.
+func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
+	zones, counts, serving := r.Zones(), r.perZone(), map[*Member]bool{}
+	policies := append(slices.Clone(r.TerminationPolicies), "Default")
+	order := func(a, b *Member) int {
+		order := cmp.Or(first(!serving[a], !serving[b]), first(a.Outdated, b.Outdated),
+			first(!slices.Contains(zones, a.Zone), !slices.Contains(zones, b.Zone)), counts[b.Zone]-counts[a.Zone])
+		for k := 0; order == 0 && k < len(policies); k++ {
+			order = r.compare(policies[k], a, b)
+		}
+		return order
+	}
+	for _, m := range candidates {
+		serving[m] = r.serving(m)
+	}
+	queues := map[string][]*Member{} // by zone, because the order within a zone does not depend on counts
+	for _, m := range slices.SortedStableFunc(slices.Values(candidates), order) {
+		queues[m.Zone] = append(queues[m.Zone], m)
+	}
+	for range min(n, len(candidates)) {
+		var next *Member
+		for _, queue := range queues {
+			if len(queue) > 0 && (next == nil || order(queue[0], next) < 0) {
+				next = queue[0]
+			}
+		}
+		chosen, queues[next.Zone] = append(chosen, next), queues[next.Zone][1:]
+		counts[next.Zone]--
+	}
+	return chosen
+}
+
+// first sorts true before false.
+func first(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// compare is negative if a termination policy prefers to terminate a.
+func (r *review) compare(policy string, a, b *Member) int {
+	switch policy {
+	case "OldestInstance":
+		return a.Launched.Compare(b.Launched)
+	case "NewestInstance":
+		return b.Launched.Compare(a.Launched)
+	case "ClosestToNextInstanceHour":
+		return cmp.Compare(r.now.Sub(b.Launched)%time.Hour, r.now.Sub(a.Launched)%time.Hour)
+	case "OldestLaunchConfiguration":
+		return first(a.Configuration != r.current.Configuration, b.Configuration != r.current.Configuration)
+	case "OldestLaunchTemplate":
+		return cmp.Or(first(a.TemplateID != r.current.TemplateID, b.TemplateID != r.current.TemplateID),
+			first(a.Source != r.current, b.Source != r.current), len(a.Version)-len(b.Version),
+			strings.Compare(a.Version, b.Version))
+	}
+	return cmp.Or(r.compare("OldestLaunchConfiguration", a, b), r.compare("OldestLaunchTemplate", a, b),
+		r.compare("ClosestToNextInstanceHour", a, b))
+}
