@@ -34,9 +34,14 @@ func (g *generator) constraint(name string) string {
 	switch name {
 	case "accessKeyIdType": // the operator may choose ids that AWS has not
 		s.Min, s.Pattern = new(3.0), `[\w.-]+`
+	case "PolicyIncrement": // the model has no minimum for these
+		s.Min = new(float64(math.MinInt32))
+	case "DefaultInstanceWarmup":
+		s.Min = new(-1.0)
 	case "accountAliasType": // Go's expressions cannot look ahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
 	}
+	s.Pattern = strings.ReplaceAll(s.Pattern, `\uD800\uDC00-\uDBFF\uDFFF`, `\x{10000}-\x{10FFFF}`) // from UTF-16
 	most := fmt.Sprint(math.MaxInt32)
 	switch {
 	case s.Max != nil:
@@ -92,7 +97,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		case e.Type == "structure":
 			fmt.Fprintf(b, "%s = query.Objects[%s](d, n, %q)\n", field, t.Member.Shape, q)
 		case e.Type == "integer":
-			fmt.Fprintf(b, "%s = d.Ints(n, %q, math.MinInt32, math.MaxInt32)\n", field, q)
+			fmt.Fprintf(b, "%s = d.Ints(n, %q, -1<<31, 1<<31-1)\n", field, q)
 		case len(e.Enum) > 0 && !openEnums[t.Member.Shape] && g.isEC2():
 			fmt.Fprintf(b, "%s = d.Enums(n, %q, is%s)\n", field, q, t.Member.Shape)
 		default:

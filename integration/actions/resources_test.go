@@ -202,6 +202,26 @@ func (c *cloud) input(action, when string) object {
 			return object{"SpotFleetRequestId": id}
 		}
 		return object{"SpotFleetRequestIds": []any{id}, "TerminateInstances": true}
+	case "autoscaling:CreateLaunchConfiguration":
+		return object{"LaunchConfigurationName": c.name(), "ImageId": c.image(), "InstanceType": "t3.nano",
+			"IamInstanceProfile": "passed"}
+	case "autoscaling:CreateAutoScalingGroup":
+		name := c.name()
+		c.must(c.root, "ec2:CreateLaunchTemplate", object{"LaunchTemplateName": name,
+			"LaunchTemplateData": object{"ImageId": c.image(), "IamInstanceProfile": profile}})
+		return object{"AutoScalingGroupName": name, "LaunchTemplate": object{"LaunchTemplateName": name},
+			"MinSize": 0, "MaxSize": 1, "AvailabilityZones": []any{c.zone}}
+	case "autoscaling:UpdateAutoScalingGroup":
+		in := c.input("autoscaling:CreateAutoScalingGroup", when)
+		c.must(c.root, "autoscaling:CreateAutoScalingGroup", in)
+		return in
+	case "autoscaling:StartInstanceRefresh":
+		group := c.input("autoscaling:UpdateAutoScalingGroup", when)
+		return object{"AutoScalingGroupName": group["AutoScalingGroupName"],
+			"DesiredConfiguration": object{"LaunchTemplate": group["LaunchTemplate"]}}
+	case "autoscaling:AttachInstances":
+		group := c.input("autoscaling:UpdateAutoScalingGroup", when)
+		return object{"AutoScalingGroupName": group["AutoScalingGroupName"], "InstanceIds": []any{c.instance(false)}}
 	case "ec2:EnableFastLaunch":
 		return object{"ImageId": c.image()}
 	case "ec2:DeregisterImage":

@@ -41,6 +41,7 @@ func (p *program) writeEucalyptus(ctx context.Context, dir string, keys credenti
 		{"S3_URL", "s3-url", s.Endpoint + "/services/objectstorage"},
 		{"AWS_ELB_URL", "elasticloadbalancing-url", s.Endpoint + "/services/LoadBalancing"},
 		{"AWS_IAM_URL EUARE_URL", "iam-url", s.Endpoint + "/services/Euare"},
+		{"AWS_AUTO_SCALING_URL", "autoscaling-url", s.Endpoint + "/services/AutoScaling"},
 		{"TOKEN_URL", "sts-url", s.Endpoint + "/services/Tokens"},
 		{"EUCA_BOOTSTRAP_URL", "bootstrap-url", s.Endpoint + "/services/Empyrean"},
 		{"EUCALYPTUS_CERT", "certificate", certificateFile},

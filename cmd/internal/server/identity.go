@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/autoscaling"
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
@@ -45,7 +46,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 	s.masterKey = &masterkey.Rotator{
 		Keyring: s.node.Keyring(),
 		Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(),
-			launchtemplate.Sealed(), image.Sealed(), fleet.Sealed(), balancer.Sealed()),
+			launchtemplate.Sealed(), image.Sealed(), fleet.Sealed(), balancer.Sealed(), autoscaling.Sealed()),
 	}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil

@@ -36,6 +36,7 @@ import (
 	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
@@ -88,6 +89,7 @@ type Server struct {
 	series     *metric.Store
 	figures    *metric.Recorder
 	alarms     *alarm.Service
+	groups     *autoscaling.Service
 
 	targets   *delivery.Targets
 	publisher *delivery.Publisher

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/acm"
+	scalingapi "github.com/aureole-cloud/aureole/awsapi/autoscaling"
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
 	"github.com/aureole-cloud/aureole/awsapi/ebs"
@@ -24,6 +25,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
 	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/fleet"
@@ -56,6 +58,9 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
 		r.Add(ec2api.NewBootstrap(c, s.compute.Images)),
+		r.Add(scalingapi.New(scalingapi.Config{
+			Config: c, Groups: s.groups, Alarms: s.alarms, Network: s.networks, Quotas: s.quotas,
+		})),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(cloudwatch.New(c, s.series, s.alarms)),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
@@ -103,6 +108,11 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Launch: launcher,
 	})
 	s.background("fleets", func(ctx context.Context) { fleets.Run(ctx, c.Logger, &s.controllers) })
+	s.groups = autoscaling.NewService(autoscaling.Config{
+		Region: c.Region, Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Templates: templates,
+		Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.balancers, Alarms: s.alarms, Figures: s.figures,
+	})
+	s.background("Auto Scaling", func(ctx context.Context) { s.groups.Run(ctx, c.Logger, &s.controllers) })
 	return ec2api.New(ec2api.Config{
 		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
 		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,

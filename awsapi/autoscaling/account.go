@@ -1,0 +1,80 @@
+package autoscaling
+
+import (
+	"context"
+	"math"
+
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/quota"
+)
+
+func describeAccountLimits(
+	ctx context.Context, c *call, _ *model.DescribeAccountLimitsRequest,
+) (*model.DescribeAccountLimitsAnswer, error) {
+	groups, err := c.Quotas.Used(ctx, c.Account(), quota.ScalingGroups)
+	if err != nil {
+		return nil, err
+	}
+	configurations, err := c.Quotas.Used(ctx, c.Account(), quota.LaunchConfigs)
+	limit := func(name quota.Name) *int { return new(int(min(c.Quotas.Limit(c.Account(), name), math.MaxInt32))) }
+	return &model.DescribeAccountLimitsAnswer{
+		MaxNumberOfAutoScalingGroups:    limit(quota.ScalingGroups),
+		MaxNumberOfLaunchConfigurations: limit(quota.LaunchConfigs),
+		NumberOfAutoScalingGroups:       new(int(groups)),
+		NumberOfLaunchConfigurations:    new(int(configurations)),
+	}, err
+}
+
+func describeAdjustmentTypes(
+	_ context.Context, _ *call, _ *model.DescribeAdjustmentTypesRequest,
+) (*model.DescribeAdjustmentTypesAnswer, error) {
+	encode := func(name string) model.AdjustmentType { return model.AdjustmentType{AdjustmentType: &name} }
+	return &model.DescribeAdjustmentTypesAnswer{AdjustmentTypes: convert(autoscaling.AdjustmentTypes(), encode)}, nil
+}
+
+func describeLifecycleHookTypes(
+	_ context.Context, _ *call, _ *model.DescribeLifecycleHookTypesRequest,
+) (*model.DescribeLifecycleHookTypesAnswer, error) {
+	types := []string{autoscaling.OnLaunch, autoscaling.OnTerminate}
+	return &model.DescribeLifecycleHookTypesAnswer{LifecycleHookTypes: types}, nil
+}
+
+func describeMetricCollectionTypes(
+	_ context.Context, _ *call, _ *model.DescribeMetricCollectionTypesRequest,
+) (*model.DescribeMetricCollectionTypesAnswer, error) {
+	encode := func(name string) model.MetricCollectionType { return model.MetricCollectionType{Metric: &name} }
+	return &model.DescribeMetricCollectionTypesAnswer{
+		Metrics:       convert(autoscaling.MetricNames(), encode),
+		Granularities: []model.MetricGranularityType{{Granularity: new(granularity)}},
+	}, nil
+}
+
+func describeScalingProcessTypes(
+	_ context.Context, _ *call, _ *model.DescribeScalingProcessTypesRequest,
+) (*model.ProcessesType, error) {
+	encode := func(name string) model.ProcessType { return model.ProcessType{ProcessName: &name} }
+	return &model.ProcessesType{Processes: convert(autoscaling.Processes(), encode)}, nil
+}
+
+func describeTerminationPolicyTypes(
+	_ context.Context, _ *call, _ *model.DescribeTerminationPolicyTypesRequest,
+) (*model.DescribeTerminationPolicyTypesAnswer, error) {
+	return &model.DescribeTerminationPolicyTypesAnswer{TerminationPolicyTypes: autoscaling.TerminationPolicies()}, nil
+}
+
+// describeNotificationConfigurations finds none, because none can be created.
+func describeNotificationConfigurations(
+	_ context.Context, _ *call, _ *model.DescribeNotificationConfigurationsType,
+) (*model.DescribeNotificationConfigurationsAnswer, error) {
+	empty := []model.NotificationConfiguration{}
+	return &model.DescribeNotificationConfigurationsAnswer{NotificationConfigurations: empty}, nil
+}
+
+// describeWarmPool finds none, because none can be created.
+func describeWarmPool(
+	ctx context.Context, c *call, in *model.DescribeWarmPoolType,
+) (*model.DescribeWarmPoolAnswer, error) {
+	_, err := c.find(ctx, *in.AutoScalingGroupName)
+	return &model.DescribeWarmPoolAnswer{Instances: []model.Instance{}}, err
+}

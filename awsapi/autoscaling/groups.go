@@ -1,0 +1,225 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/launch"
+)
+
+func (c *call) linkedRole() string {
+	path, name := iam.LinkedRoleName("autoscaling.amazonaws.com", "")
+	return iam.KindRole.ARN(c.Account(), path, name)
+}
+
+func decodeSource(configuration *string, t *model.LaunchTemplateSpecification) (s autoscaling.Source, _ error) {
+	switch {
+	case t == nil:
+		return autoscaling.Source{Configuration: value(configuration)}, nil
+	case configuration != nil:
+		return s, autoscaling.Invalid("Valid requests must contain either LaunchTemplate or LaunchConfigurationName.")
+	case (t.LaunchTemplateId == nil) == (t.LaunchTemplateName == nil):
+		return s, autoscaling.Invalid("Valid requests must contain either launchTemplateId or LaunchTemplateName")
+	}
+	s.TemplateID, s.TemplateName, s.Version = value(t.LaunchTemplateId), value(t.LaunchTemplateName), value(t.Version)
+	return s, nil
+}
+
+func encodeTemplate(s autoscaling.Source) *model.LaunchTemplateSpecification {
+	return optional(model.LaunchTemplateSpecification{
+		LaunchTemplateId: optional(s.TemplateID), LaunchTemplateName: optional(s.TemplateName),
+		Version: optional(s.Version),
+	})
+}
+
+func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling.Update, err error) {
+	if role := in.ServiceLinkedRoleARN; role != nil && *role != c.linkedRole() {
+		return u, autoscaling.Invalid("The value %s of the parameter ServiceLinkedRoleARN is not supported. A group "+
+			"launches with the rights of whoever configured it.", errs.Clip(*role))
+	}
+	u.Sizes = autoscaling.Sizes{Min: in.MinSize, Max: in.MaxSize, Desired: in.DesiredCapacity}
+	u.Zones, u.Subnets, u.PlacementGroup = in.AvailabilityZones, splitList(value(in.VPCZoneIdentifier)),
+		in.PlacementGroup
+	for _, id := range in.AvailabilityZoneIds {
+		zone, err := launch.ZoneName(c.Network.Zones(), "", id)
+		if err != nil || in.AvailabilityZones != nil {
+			return u, autoscaling.Invalid("AvailabilityZoneIds must be valid, and cannot be used with AvailabilityZones.")
+		}
+		u.Zones = append(u.Zones, zone)
+	}
+	u.Set = func(s *autoscaling.Settings) {
+		assign(&s.DefaultCooldown, in.DefaultCooldown)
+		assign(&s.HealthCheckType, in.HealthCheckType)
+		assign(&s.GracePeriod, in.HealthCheckGracePeriod)
+		assign(&s.ProtectNew, in.NewInstancesProtectedFromScaleIn)
+		assign(&s.DeletionProtection, in.DeletionProtection)
+		if s.DefaultWarmup = cmp.Or(in.DefaultInstanceWarmup, s.DefaultWarmup); value(s.DefaultWarmup) < 0 {
+			s.DefaultWarmup = nil
+		}
+		if in.TerminationPolicies != nil {
+			s.TerminationPolicies = in.TerminationPolicies
+		}
+	}
+	u.Source, err = decodeSource(in.LaunchConfigurationName, in.LaunchTemplate)
+	return u, err
+}
+
+func createAutoScalingGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupType) (*none, error) {
+	u, err := c.decodeUpdate(&model.UpdateAutoScalingGroupType{
+		LaunchConfigurationName: in.LaunchConfigurationName, LaunchTemplate: in.LaunchTemplate,
+		MinSize: in.MinSize, MaxSize: in.MaxSize, DesiredCapacity: in.DesiredCapacity,
+		AvailabilityZones: in.AvailabilityZones, AvailabilityZoneIds: in.AvailabilityZoneIds,
+		VPCZoneIdentifier: in.VPCZoneIdentifier, PlacementGroup: in.PlacementGroup,
+		HealthCheckType: in.HealthCheckType, HealthCheckGracePeriod: in.HealthCheckGracePeriod,
+		DefaultCooldown: in.DefaultCooldown, DefaultInstanceWarmup: in.DefaultInstanceWarmup,
+		TerminationPolicies: in.TerminationPolicies, ServiceLinkedRoleARN: in.ServiceLinkedRoleARN,
+		NewInstancesProtectedFromScaleIn: in.NewInstancesProtectedFromScaleIn,
+		DeletionProtection:               in.DeletionProtection,
+	})
+	for _, t := range in.Tags {
+		err = cmp.Or(err, checkTag(t, c.group.Name))
+	}
+	if err := cmp.Or(err, checkBalancers(in.LoadBalancerNames, in.TargetGroupARNs, in.TrafficSources)); err != nil {
+		return nil, err
+	}
+	return nil, c.Groups.Create(ctx, c.caller(), autoscaling.Creation{
+		Update: u, Name: c.group.Name, Tags: convert(in.Tags, decodeTag), Balancers: c.balancers(),
+		Hooks: convert(in.LifecycleHookSpecificationList, decodeHook),
+	})
+}
+
+func updateAutoScalingGroup(ctx context.Context, c *call, in *model.UpdateAutoScalingGroupType) (*none, error) {
+	u, err := c.decodeUpdate(in)
+	if err != nil {
+		return nil, err
+	}
+	return nil, c.Groups.Update(ctx, c.caller(), c.group, u)
+}
+
+func deleteAutoScalingGroup(ctx context.Context, c *call, in *model.DeleteAutoScalingGroupType) (*none, error) {
+	return nil, c.Groups.Delete(ctx, c.group, value(in.ForceDelete))
+}
+
+func setDesiredCapacity(ctx context.Context, c *call, in *model.SetDesiredCapacityType) (*none, error) {
+	return nil, c.Groups.SetDesired(ctx, c.group, *in.DesiredCapacity, value(in.HonorCooldown))
+}
+
+func suspendProcesses(ctx context.Context, c *call, in *model.ScalingProcessQuery) (*none, error) {
+	return nil, c.Groups.Suspend(ctx, c.group, in.ScalingProcesses, true)
+}
+
+func resumeProcesses(ctx context.Context, c *call, in *model.ScalingProcessQuery) (*none, error) {
+	return nil, c.Groups.Suspend(ctx, c.group, in.ScalingProcesses, false)
+}
+
+const granularity = "1Minute"
+
+func enableMetricsCollection(ctx context.Context, c *call, in *model.EnableMetricsCollectionQuery) (*none, error) {
+	if *in.Granularity != granularity {
+		return nil, autoscaling.Invalid("Valid metrics granularity type is: [%s].", granularity)
+	}
+	return nil, c.Groups.EnableMetrics(ctx, c.group, in.Metrics, true)
+}
+
+func disableMetricsCollection(ctx context.Context, c *call, in *model.DisableMetricsCollectionQuery) (*none, error) {
+	return nil, c.Groups.EnableMetrics(ctx, c.group, in.Metrics, false)
+}
+
+func describeAutoScalingGroups(
+	ctx context.Context, c *call, in *model.AutoScalingGroupNamesType,
+) (*model.AutoScalingGroupsType, error) {
+	if err := checkFilters(in.Filters, isGroupFilter); err != nil {
+		return nil, err
+	}
+	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.AutoScalingGroup]) error {
+		return p.eachGroup(ctx, c, in.AutoScalingGroupNames, func(g *autoscaling.Group) {
+			if in.IncludeInstances != nil && !*in.IncludeInstances {
+				g.Members = nil
+			}
+			if !slices.ContainsFunc(in.Filters, func(f model.Filter) bool { return !hasTag(g, f) }) {
+				p.add(c.encodeGroup(g), g.Name)
+			}
+		})
+	})
+	return &model.AutoScalingGroupsType{AutoScalingGroups: items, NextToken: next}, err
+}
+
+func (c *call) encodeGroup(g *autoscaling.Group) model.AutoScalingGroup {
+	subnets := convert(g.Subnets, func(s autoscaling.Subnet) string { return s.ID })
+	out := model.AutoScalingGroup{
+		AutoScalingGroupName: &g.Name, AutoScalingGroupARN: new(c.groupARN(g.Ref)), CreatedTime: &g.Created,
+		LaunchConfigurationName: optional(g.Launcher.Configuration), LaunchTemplate: encodeTemplate(g.Launcher.Source),
+		MinSize: &g.Min, MaxSize: &g.Max, DesiredCapacity: &g.Desired, PlacementGroup: optional(g.PlacementGroup),
+		AvailabilityZones: g.Zones(), AvailabilityZoneIds: convert(g.Zones(), c.Network.ZoneID),
+		VPCZoneIdentifier:    new(strings.Trim(strings.Join(subnets, ","), ",")),
+		ServiceLinkedRoleARN: new(c.linkedRole()),
+		HealthCheckType:      &g.HealthCheckType, HealthCheckGracePeriod: &g.GracePeriod,
+		DefaultCooldown: &g.DefaultCooldown, DefaultInstanceWarmup: g.DefaultWarmup,
+		TerminationPolicies: g.TerminationPolicies, NewInstancesProtectedFromScaleIn: &g.ProtectNew,
+		DeletionProtection: &g.DeletionProtection, Instances: convert(g.Members, c.encodeMember), Tags: encodeTags(g),
+		LoadBalancerNames: []string{}, TargetGroupARNs: []string{}, TrafficSources: []model.TrafficSourceIdentifier{},
+		AvailabilityZoneDistribution: &model.AvailabilityZoneDistribution{
+			CapacityDistributionStrategy: new("balanced-best-effort"),
+		},
+		CapacityReservationSpecification: &model.CapacityReservationSpecification{
+			CapacityReservationPreference: new("default"),
+		},
+		EnabledMetrics: convert(g.Metrics, func(name string) model.EnabledMetric {
+			return model.EnabledMetric{Metric: &name, Granularity: new(granularity)}
+		}),
+		SuspendedProcesses: convert(slices.Sorted(maps.Keys(g.Suspended)), func(name string) model.SuspendedProcess {
+			reason := "User suspended at " + g.Suspended[name].Format(time.RFC3339)
+			return model.SuspendedProcess{ProcessName: &name, SuspensionReason: &reason}
+		}),
+	}
+	for _, a := range slices.DeleteFunc(g.Balancers, autoscaling.Attachment.IsLeaving) {
+		out.TrafficSources = append(out.TrafficSources,
+			model.TrafficSourceIdentifier{Identifier: &a.Name, Type: new(trafficType(a.Name))})
+		if a.IsClassic() {
+			out.LoadBalancerNames = append(out.LoadBalancerNames, a.Name)
+		} else {
+			out.TargetGroupARNs = append(out.TargetGroupARNs, a.Name)
+		}
+	}
+	if g.Deleting {
+		out.Status = new("Delete in progress")
+	}
+	return out
+}
+
+func describeScalingActivities(
+	ctx context.Context, c *call, in *model.DescribeScalingActivitiesType,
+) (*model.ActivitiesType, error) {
+	items, next, err := paged(c, in.NextToken, cmp.Or(in.MaxRecords, new(maxRecords)),
+		func(p *page[model.Activity]) error {
+			return c.Groups.EachActivity(ctx, c.Account(), value(in.AutoScalingGroupName), p.from,
+				func(position string, a *autoscaling.Activity) bool {
+					return !selects(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
+				})
+		})
+	return &model.ActivitiesType{Activities: items, NextToken: next}, err
+}
+
+func (c *call) encodeActivity(a *autoscaling.Activity) model.Activity {
+	out := model.Activity{
+		ActivityId: &a.ID, AutoScalingGroupName: &a.Group.Name, AutoScalingGroupARN: new(c.groupARN(a.Group)),
+		Description: &a.Description, Cause: &a.Cause, StatusCode: &a.Status, StatusMessage: optional(a.Message),
+		StartTime: &a.Start, EndTime: optionalTime(a.End), Progress: new(0), Details: new("{}"),
+	}
+	if a.Zone != "" {
+		out.Details = new(fmt.Sprintf(`{"Availability Zone":%q}`, a.Zone))
+	}
+	if out.EndTime != nil {
+		out.Progress = new(100)
+	}
+	return out
+}

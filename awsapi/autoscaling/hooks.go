@@ -1,0 +1,73 @@
+package autoscaling
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/errs"
+)
+
+func decodeHook(h model.LifecycleHookSpecification) autoscaling.Hook {
+	return autoscaling.Hook{Name: *h.LifecycleHookName, Transition: value(h.LifecycleTransition),
+		Metadata: value(h.NotificationMetadata), Timeout: h.HeartbeatTimeout, DefaultResult: value(h.DefaultResult)}
+}
+
+func putLifecycleHook(
+	ctx context.Context, c *call, in *model.PutLifecycleHookType,
+) (*model.PutLifecycleHookAnswer, error) {
+	h := autoscaling.Hook{Name: *in.LifecycleHookName, Transition: value(in.LifecycleTransition),
+		Metadata: value(in.NotificationMetadata), Timeout: in.HeartbeatTimeout, DefaultResult: value(in.DefaultResult)}
+	return &model.PutLifecycleHookAnswer{}, c.Groups.PutHook(ctx, c.group, h)
+}
+
+func deleteLifecycleHook(
+	ctx context.Context, c *call, in *model.DeleteLifecycleHookType,
+) (*model.DeleteLifecycleHookAnswer, error) {
+	return &model.DeleteLifecycleHookAnswer{}, c.Groups.DeleteHook(ctx, c.group, *in.LifecycleHookName)
+}
+
+func describeLifecycleHooks(
+	ctx context.Context, c *call, in *model.DescribeLifecycleHooksType,
+) (*model.DescribeLifecycleHooksAnswer, error) {
+	g, err := c.find(ctx, *in.AutoScalingGroupName)
+	if err != nil {
+		return nil, err
+	}
+	hooks := slices.DeleteFunc(g.Hooks,
+		func(h autoscaling.Hook) bool { return !selects(in.LifecycleHookNames, h.Name) })
+	encode := func(h autoscaling.Hook) model.LifecycleHook {
+		return model.LifecycleHook{
+			AutoScalingGroupName: &g.Name, LifecycleHookName: &h.Name, LifecycleTransition: &h.Transition,
+			NotificationMetadata: optional(h.Metadata), DefaultResult: &h.DefaultResult,
+			HeartbeatTimeout: h.Timeout, GlobalTimeout: new(h.GlobalTimeout()),
+		}
+	}
+	return &model.DescribeLifecycleHooksAnswer{LifecycleHooks: convert(hooks, encode)}, nil
+}
+
+// unknownToken is the error for any token, because only notifications have tokens.
+func unknownToken(token string) error {
+	return autoscaling.Invalid("No active Lifecycle Action found with token %s", errs.Clip(token))
+}
+
+func completeLifecycleAction(
+	ctx context.Context, c *call, in *model.CompleteLifecycleActionType,
+) (*model.CompleteLifecycleActionAnswer, error) {
+	if in.LifecycleActionToken != nil {
+		return nil, unknownToken(*in.LifecycleActionToken)
+	}
+	err := c.Groups.CompleteAction(ctx, c.group, *in.LifecycleHookName, value(in.InstanceId), *in.LifecycleActionResult)
+	return &model.CompleteLifecycleActionAnswer{}, err
+}
+
+func recordLifecycleActionHeartbeat(
+	ctx context.Context, c *call, in *model.RecordLifecycleActionHeartbeatType,
+) (*model.RecordLifecycleActionHeartbeatAnswer, error) {
+	if in.LifecycleActionToken != nil {
+		return nil, unknownToken(*in.LifecycleActionToken)
+	}
+	err := c.Groups.Heartbeat(ctx, c.group, *in.LifecycleHookName, value(in.InstanceId))
+	return &model.RecordLifecycleActionHeartbeatAnswer{}, err
+}

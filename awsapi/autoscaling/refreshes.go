@@ -1,0 +1,84 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/autoscaling"
+)
+
+func startInstanceRefresh(
+	ctx context.Context, c *call, in *model.StartInstanceRefreshType,
+) (*model.StartInstanceRefreshAnswer, error) {
+	desired, err := decodeSource(nil, value(in.DesiredConfiguration).LaunchTemplate)
+	if err != nil {
+		return nil, err
+	}
+	p := value(in.Preferences)
+	id, err := c.Groups.StartRefresh(ctx, c.caller(), c.group, desired, autoscaling.Preferences{
+		MinHealthy: *cmp.Or(p.MinHealthyPercentage, new(90)), MaxHealthy: *cmp.Or(p.MaxHealthyPercentage, new(100)),
+		Checkpoints: p.CheckpointPercentages, CheckpointDelay: *cmp.Or(p.CheckpointDelay, new(3600)),
+		Warmup: p.InstanceWarmup, BakeTime: value(p.BakeTime), Alarms: value(p.AlarmSpecification).Alarms,
+		SkipMatching: value(p.SkipMatching), AutoRollback: value(p.AutoRollback),
+		Protected: cmp.Or(value(p.ScaleInProtectedInstances), "Wait"),
+		Standby:   cmp.Or(value(p.StandbyInstances), "Wait"),
+	})
+	return &model.StartInstanceRefreshAnswer{InstanceRefreshId: &id}, err
+}
+
+func cancelInstanceRefresh(
+	ctx context.Context, c *call, in *model.CancelInstanceRefreshType,
+) (*model.CancelInstanceRefreshAnswer, error) {
+	id, err := c.Groups.CancelRefresh(ctx, c.group, *cmp.Or(in.WaitForTransitioningInstances, new(true)))
+	return &model.CancelInstanceRefreshAnswer{InstanceRefreshId: &id}, err
+}
+
+func rollbackInstanceRefresh(
+	ctx context.Context, c *call, _ *model.RollbackInstanceRefreshType,
+) (*model.RollbackInstanceRefreshAnswer, error) {
+	id, err := c.Groups.RollBackRefresh(ctx, c.group)
+	return &model.RollbackInstanceRefreshAnswer{InstanceRefreshId: &id}, err
+}
+
+func describeInstanceRefreshes(
+	ctx context.Context, c *call, in *model.DescribeInstanceRefreshesType,
+) (*model.DescribeInstanceRefreshesAnswer, error) {
+	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.InstanceRefresh]) error {
+		return p.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
+			for _, r := range g.Refreshes {
+				if selects(in.InstanceRefreshIds, r.ID) {
+					p.add(encodeRefresh(g.Name, r), fmt.Sprintf("%016x", ^uint64(r.Start.UnixMilli())))
+				}
+			}
+		})
+	})
+	return &model.DescribeInstanceRefreshesAnswer{InstanceRefreshes: items, NextToken: next}, err
+}
+
+func encodeRefresh(group string, r *autoscaling.Refresh) model.InstanceRefresh {
+	out := model.InstanceRefresh{
+		InstanceRefreshId: &r.ID, AutoScalingGroupName: &group, Status: &r.Status, StatusReason: optional(r.Reason),
+		StartTime: &r.Start, EndTime: optionalTime(r.End), Strategy: new("Rolling"),
+		PercentageComplete: &r.Percent, InstancesToUpdate: &r.Remaining,
+		Preferences: &model.RefreshPreferences{
+			MinHealthyPercentage: &r.MinHealthy, MaxHealthyPercentage: &r.MaxHealthy, InstanceWarmup: r.Warmup,
+			SkipMatching: &r.SkipMatching, AutoRollback: &r.AutoRollback, BakeTime: &r.BakeTime,
+			ScaleInProtectedInstances: &r.Protected, StandbyInstances: &r.Standby,
+			AlarmSpecification: &model.AlarmSpecification{Alarms: r.Alarms},
+		},
+	}
+	if r.Checkpoints != nil {
+		out.Preferences.CheckpointPercentages, out.Preferences.CheckpointDelay = r.Checkpoints, &r.CheckpointDelay
+	}
+	if r.Desired != nil {
+		out.DesiredConfiguration = &model.DesiredConfiguration{LaunchTemplate: encodeTemplate(r.Desired.Source)}
+	}
+	if b := r.Rollback; b != nil {
+		out.PercentageComplete = new(b.Percent * (100 - r.Percent) / 100) // goes back to zero
+		out.RollbackDetails = &model.RollbackDetails{RollbackReason: &b.Reason, RollbackStartTime: &b.Start,
+			PercentageCompleteOnRollback: &b.Percent, InstancesToUpdateOnRollback: &b.Remaining}
+	}
+	return out
+}
