@@ -1,0 +1,306 @@
+package autoscaling
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestGroupSpreadsReplacesAndShrinks(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do(create + " DesiredCapacity=4 Tags#1.Key=team Tags#1.Value=blue Tags#2.Key=own Tags#2.PropagateAtLaunch=false")
+	f.settles(4)
+	f.has(group, "AvailabilityZone", "us-east-1a us-east-1a us-east-1b us-east-1b")
+	f.has("ec2:DescribeTags Filter.Name=resource-id Filter.Value={i}", "key", `(aws:\S+ ){3}team`)
+	for _, end := range []string{"ec2:StopInstances InstanceId={i}", "ec2:TerminateInstances InstanceId={i}",
+		"SetInstanceHealth InstanceId={i} HealthStatus=Unhealthy"} {
+		id := f.names["i"]
+		if f.do(end); slices.Contains(f.settles(4), id) {
+			t.Errorf("after %s the instance is still a member", end)
+		}
+		f.has("ec2:DescribeInstances InstanceId="+id, "name", "terminated")
+	}
+	f.has(history, "StatusCode", "(Successful ?){10}")
+	f.has(history, "Cause", ".*EC2 health check.*user health-check.*")
+	f.do(resize + "2")
+	f.settles(2)
+	f.has(group, "AvailabilityZone", "us-east-1a us-east-1b")
+	f.do(update + " VPCZoneIdentifier={b}")
+	f.await(group, "AvailabilityZone", "us-east-1b us-east-1b")
+	f.do(update + inSubnets)
+	f.await(group, "AvailabilityZone", "us-east-1a us-east-1b")
+	f.has(launched, "instanceId", `(i-\w+ ?){9}`)
+
+	f.refuses("DeleteAutoScalingGroup"+web, "ResourceInUse", "instances")
+	f.do("DeleteAutoScalingGroup ForceDelete=true" + web)
+	f.await(group, "AutoScalingGroupName", "")
+	f.has("ec2:DescribeNetworkInterfaces", "networkInterfaceId", "")
+	f.has(history, "ActivityId", "")
+	f.has("DescribeAccountLimits", "NumberOfAutoScalingGroups", "0")
+}
+
+func TestProtectionStandbySuspensionAndAttachment(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const member = web + " InstanceIds#1={i}"
+	f.do(create + " DesiredCapacity=3")
+	f.settles(3)
+	f.do("SetInstanceProtection ProtectedFromScaleIn=true"+member, resize+"0")
+	f.await(group, "InstanceId", "{i}")
+	f.do(resize+"1", "EnterStandby ShouldDecrementDesiredCapacity=false"+member)
+	f.await(group, "LifecycleState", "InService Standby")
+	f.do("ExitStandby" + member)
+	f.settles(2)
+	f.names["free"] = f.names["i"]
+	f.do("DetachInstances ShouldDecrementDesiredCapacity=true" + member)
+	f.settles(1)
+	f.has("ec2:DescribeInstances InstanceId={free}", "name", "running")
+	attach := "AttachInstances InstanceIds#1={free}" + web
+	f.user("scaler", allow("autoscaling:*")).refuses(attach, "AccessDenied", "ec2:TerminateInstances")
+	f.do("SuspendProcesses ScalingProcesses#1=AZRebalance ScalingProcesses#2=ReplaceUnhealthy"+web, attach)
+	f.settles(2)
+	f.refuses(attach, "ValidationError", "already part")
+
+	f.do("SuspendProcesses ScalingProcesses#1=Launch"+web, resize+"3", "ec2:StopInstances InstanceId={free}")
+	f.await(group, "HealthStatus", "Healthy Unhealthy")
+	f.has(group, "LifecycleState", "InService InService")
+	f.do("ResumeProcesses" + web)
+	f.settles(3)
+}
+
+func TestMemberWaitsForHooksAndDrains(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const complete = "CompleteLifecycleAction InstanceId={i} LifecycleActionResult=CONTINUE" + web +
+		" LifecycleHookName="
+	const classic = "elb:DescribeInstanceHealth LoadBalancerName=old"
+	f.addBalancer("3600")
+	f.do(create+" TargetGroupARNs#1={targets}", putHook+"LAUNCHING LifecycleHookName=up", resize+"1")
+	f.await(group, "LifecycleState", "Pending:Wait")
+	f.keep("i", group, "InstanceId")
+	f.has(targets, "Id", "")
+	f.do("RecordLifecycleActionHeartbeat InstanceId={i} LifecycleHookName=up"+web,
+		complete+"up LifecycleActionResult=ABANDON")
+	f.await(history, "StatusCode", "Cancelled MidLifecycleAction Successful")
+	f.keep("i", group, "InstanceId")
+	f.do(complete+"up", putHook+"TERMINATING LifecycleHookName=down")
+	f.settles(1)
+	f.has(targets, "Id", "{i}")
+	f.refuses(complete+"up", "ValidationError", "No active Lifecycle Action")
+
+	f.do("elb:CreateLoadBalancer LoadBalancerName=old Scheme=internal Subnets#1={a} Listeners#1.Protocol=TCP "+
+		"Listeners#1.LoadBalancerPort=80 Listeners#1.InstancePort=80",
+		"AttachLoadBalancers LoadBalancerNames#1=old"+web)
+	f.await(classic, "InstanceId", "{i}")
+	f.do(resize + "0")
+	f.await(targets, "State", "draining")
+	f.await(classic, "InstanceId", "")
+	f.do("DetachLoadBalancers LoadBalancerNames#1=old" + web)
+	f.await("DescribeTrafficSources"+web, "Type", "elbv2")
+	f.has(group, "LifecycleState", "Terminating")
+	f.setDraining("0")
+	f.do("elbv2:RegisterTargets TargetGroupArn={targets} Targets#1.Id={i}") // so that the draining begins again
+	f.await(group, "LifecycleState", "Terminating:Wait")
+	f.has(running, "instanceId", "{i}")
+	f.do(complete + "down")
+	f.settles(0)
+
+	f.do("DeleteLifecycleHook LifecycleHookName=up"+web, "elbv2:DeleteLoadBalancer LoadBalancerArn={balancer}",
+		"elbv2:DeleteTargetGroup TargetGroupArn={targets}", resize+"1")
+	f.await(history, "StatusMessage", ".*Registering the instance.*not found.*")
+}
+
+func TestRefreshPausesRollsBackAndSucceeds(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const start = "StartInstanceRefresh DesiredConfiguration.LaunchTemplate.LaunchTemplateName=web " +
+		"DesiredConfiguration.LaunchTemplate.Version=2" + web
+	const halfway = " Preferences.CheckpointPercentages#1=50 Preferences.CheckpointPercentages#2=100"
+	f.do(create+" DesiredCapacity=4 LaunchTemplate.Version=1", putAlarm+"errors")
+	f.settles(4)
+	f.do(start + halfway + " Preferences.AutoRollback=true Preferences.AlarmSpecification.Alarms#1=errors")
+	f.await(refreshes, "StatusReason", ".*checkpoint.*")
+	f.await(group, "InstanceType", "t3.micro t3.micro t3.nano t3.nano")
+	f.refuses(start, "InstanceRefreshInProgress", "")
+	f.do(raise+"errors", update+" MaxSize=8")
+	f.await(refreshes, "Status", "RollbackSuccessful")
+	f.settles(4)
+	f.has(group, "Version", "(1 ?){5}")
+
+	f.do("SetInstanceProtection ProtectedFromScaleIn=true InstanceIds#1={i}"+web, start)
+	f.await(refreshes, "StatusReason", ".*protected.*")
+	f.do("CancelInstanceRefresh" + web)
+	f.await(refreshes, "Status", "Cancelled")
+	f.settles(4)
+	f.do(start + " Preferences.SkipMatching=true Preferences.ScaleInProtectedInstances=Refresh")
+	f.await(refreshes, "Status", "Successful")
+	f.settles(4)
+	f.has(group, "Version", "(2 ?){5}")
+	f.has(refreshes, "PercentageComplete", "100")
+}
+
+func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const policy = "PutScalingPolicy AdjustmentType=ChangeInCapacity" + web + " PolicyName="
+	f.do(create, "PutScalingPolicy PolicyName=track PolicyType=TargetTrackingScaling"+web+
+		" TargetTrackingConfiguration.TargetValue=40"+
+		" TargetTrackingConfiguration.PredefinedMetricSpecification.PredefinedMetricType=ASGAverageCPUUtilization")
+	f.keep("high", "DescribePolicies"+web, "AlarmName")
+	f.do(raise + `{high} StateReasonData={"recentDatapoints":[70]}`)
+	f.settles(2)
+	f.keep("step", policy+"step PolicyType=StepScaling EstimatedInstanceWarmup=0 StepAdjustments#1.ScalingAdjustment=3 "+
+		"StepAdjustments#1.MetricIntervalLowerBound=0", "PolicyARN")
+	f.do("ExecutePolicy PolicyName={step} MetricValue=60 BreachThreshold=50")
+	f.settles(5)
+	f.keep("simple", policy+"simple ScalingAdjustment=-2", "PolicyARN")
+	f.do(putAlarm+"idle AlarmActions#1={simple}", raise+"idle")
+	f.settles(3)
+	f.has(history+" MaxRecords=1", "Cause", ".*alarm idle in state ALARM triggered policy simple.* from 5 to 3.*")
+	f.refuses("ExecutePolicy PolicyName={simple} HonorCooldown=true", "ScalingActivityInProgress", "cooldown")
+
+	f.names["yearly"] = "0 0 1 1 *" // with a recurrence, a start time that has just passed is no error
+	testutil.Eventually(t, "a start time that the server has seen in the future", func() bool {
+		start := time.Now().Add(500 * time.Millisecond)
+		f.do("PutScheduledUpdateGroupAction ScheduledActionName=night MaxSize=0 Recurrence={yearly}" + web +
+			" StartTime=" + start.Format(time.RFC3339Nano))
+		return time.Now().Before(start)
+	})
+	f.settles(0)
+	f.has("DescribeScheduledActions", "StartTime", `\d+-01-01T00:00.*`)
+	f.do("DeleteAutoScalingGroup" + web)
+	f.has("monitoring:DescribeAlarms", "AlarmName", "idle")
+}
+
+func TestGroupLaunchesWithTheRightsOfItsConfigurer(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	onlyNano := statement("Deny", "ec2:RunInstances", "*", `"StringEquals":{"ec2:InstanceType":"t3.micro"}`)
+	owner, scaler := f.user("owner", allow("autoscaling:* ec2:*"), onlyNano), f.user("scaler", allow("autoscaling:*"))
+	const configure = "CreateLaunchConfiguration LaunchConfigurationName=c ImageId={image} InstanceType=t3.micro"
+	f.do(`iam:CreateRole RoleName=r AssumeRolePolicyDocument={"Statement":{"Effect":"Allow","Action":"sts:AssumeRole",`+
+		`"Principal":{"Service":"ec2.amazonaws.com"}}}`, "iam:CreateInstanceProfile InstanceProfileName=p",
+		"iam:AddRoleToInstanceProfile InstanceProfileName=p RoleName=r")
+	owner.refuses(configure+" IamInstanceProfile=p", "AccessDenied", "iam:PassRole")
+	owner.refuses(create+" LaunchTemplate.Version=2", "AccessDenied", "ec2:RunInstances")
+	owner.do(configure, create)
+	owner.refuses(update+" LaunchConfigurationName=c", "AccessDenied", "ec2:RunInstances")
+	for _, call := range []string{update + template, update + inSubnets,
+		"CreateOrUpdateTags Tags#1.ResourceId=web Tags#1.Key=k",
+		"StartInstanceRefresh DesiredConfiguration.LaunchTemplate.LaunchTemplateName=web" + web} {
+		scaler.refuses(call, "AccessDenied", "ec2:")
+	}
+	scaler.do(update + " MinSize=1")
+	f.settles(1)
+
+	f.do("ec2:ModifyLaunchTemplate LaunchTemplateName=web SetDefaultVersion=2", update+" MinSize=2")
+	f.await(history, "StatusMessage", ".*not authorized to perform: ec2:RunInstances.*")
+	f.setPolicy("owner", allow("ec2:*"))
+	f.settles(2)
+	f.do("iam:DeleteUserPolicy UserName=owner PolicyName=p",
+		"iam:DeleteAccessKey UserName=owner AccessKeyId="+owner.client.Target.Access, "iam:DeleteUser UserName=owner",
+		resize+"3")
+	f.await(history, "StatusMessage", ".*does not exist any more.*")
+	f.do(update + " LaunchConfigurationName=c")
+	f.settles(3)
+	f.refuses("DeleteLaunchConfiguration LaunchConfigurationName=c", "ResourceInUse", "web")
+}
+
+func TestPoliciesSeeTheRequestAndAccountsStayApart(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do(create + " MinSize=1 Tags#1.Key=team Tags#1.Value=blue")
+	f.settles(1)
+	u := f.user("u", allow("*"))
+	const terminate = "TerminateInstanceInAutoScalingGroup InstanceId={i} ShouldDecrementDesiredCapacity=false"
+	for _, c := range [][3]string{
+		{"autoscaling:ResourceTag/team", "blue", terminate},
+		{"aws:ResourceTag/team", "blue", "DeleteTags Tags#1.ResourceId=web Tags#1.Key=team"},
+		{"aws:RequestTag/k", "v", "CreateOrUpdateTags Tags#7.ResourceId=web Tags#7.Key=k Tags#7.Value=v"},
+		{"autoscaling:MaxSize", "7", update + " MaxSize=07"},
+		{"autoscaling:MaxSize", "7", "BatchPutScheduledUpdateGroupAction ScheduledUpdateGroupActions#1.MaxSize=7 " +
+			"ScheduledUpdateGroupActions#1.ScheduledActionName=s" + web},
+		{"autoscaling:VPCZoneIdentifiers", "{b}", update + inSubnets},
+		{"autoscaling:LoadBalancerNames", "old", "AttachTrafficSources TrafficSources#1.Identifier=old" + web},
+		{"autoscaling:LaunchTemplateVersionSpecified", "false", update + template},
+	} {
+		f.setPolicy("u", allow("*"), statement("Deny", "*", "*", fmt.Sprintf(`"StringEquals":{%q:%q}`, c[0], c[1])))
+		u.refuses(c[2], "AccessDenied", "autoScalingGroupName/web")
+	}
+	var keys struct{ AccessKey, SecretKey string }
+	testutil.Must(t, json.Unmarshal([]byte(testutil.MustGet(f.s.CLI("admin", "account", "create", "other"))(t)), &keys))
+	other := f.as(keys.AccessKey, keys.SecretKey)
+	other.has(group, "AutoScalingGroupName", "")
+	other.has(history, "ActivityId", "")
+	other.refuses(terminate, "ValidationError", "No managed instance")
+	other.refuses(create, "ValidationError", "subnet")
+}
+
+func TestBadInputChangesNothing(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const (
+		second    = create + " AutoScalingGroupName=web2"
+		configure = "CreateLaunchConfiguration LaunchConfigurationName=c ImageId={image} InstanceType=t3.nano"
+		schedule  = "PutScheduledUpdateGroupAction ScheduledActionName=s MinSize=1" + web
+		policy    = "PutScalingPolicy PolicyName=p AdjustmentType=ExactCapacity" + web
+		step      = policy + " PolicyType=StepScaling StepAdjustments#1.ScalingAdjustment=1"
+	)
+	f.do(create + " MinSize=1 DeletionProtection=prevent-force-deletion")
+	f.settles(1)
+	state := func() (all string) {
+		for kind := range strings.FieldsSeq("AutoScalingGroups ScalingActivities Policies ScheduledActions AccountLimits") {
+			result, _, _ := strings.Cut(string(f.do("Describe"+kind)), "<ResponseMetadata>")
+			all += result
+		}
+		return all
+	}
+	before := state()
+	f.names["never"] = "0 0 30 2 *"
+	for _, c := range [][2]string{
+		{second + ":x", "colon"}, {second + " MinSize=10", "Max bound"}, {second + " MaxSize=5001", "5000"},
+		{second + " VPCZoneIdentifier=subnet-1", "does not exist"}, {second + " Tags#1.Key=aws:x", "reserved"},
+		{second + " AvailabilityZones#1=us-east-1c", "do not match"},
+		{second + " LaunchTemplate.Version=3", "template"},
+		{second + " LoadBalancerNames#1=none", "may not be valid"}, {second + " PlacementGroup=none", "none"},
+		{update + " MaxInstanceLifetime=86400", "MaxInstanceLifetime"},
+		{update + " HealthCheckType=X", "HealthCheckType"},
+		{update + " MaxSize=3 TerminationPolicies#1=X", "TerminationPolicies"}, {resize + "10", "above max"},
+		{update + " LaunchConfigurationName=none", "not found"}, {update + "2", "not found"},
+		{configure + " InstanceType=x", "InstanceType"}, {configure + " UserData=!", "BASE64"},
+		{configure + " SecurityGroups#1=none", "none"}, {configure + " ImageId=ami-01234567", "ami-01234567"},
+		{schedule, "start time"}, {schedule + " StartTime=2001-01-01", "past"},
+		{schedule + " Recurrence=TZ=x", "invalid"},
+		{schedule + " Recurrence={never}", "never"}, {schedule + " TimeZone=../x", "time zone"},
+		{policy, "ScalingAdjustment"}, {policy + " ScalingAdjustment=-1", "negative"}, {step, "bounds"},
+		{step + " StepAdjustments#1.MetricIntervalUpperBound=5", "upper bound"},
+		{policy + " PolicyType=PredictiveScaling", "PolicyType"},
+		{putHook + "LAUNCHING LifecycleHookName=h NotificationTargetARN=arn:aws:sqs:::q", "NotificationTargetARN"},
+		{putHook + "LAUNCHING LifecycleHookName=h HeartbeatTimeout=1", "HeartbeatTimeout"},
+		{"SuspendProcesses ScalingProcesses#1=Launch ScalingProcesses#2=X" + web, "ScalingProcesses"},
+		{"EnterStandby InstanceIds#1={i} ShouldDecrementDesiredCapacity=true" + web, "min size"},
+		{"SetInstanceProtection ProtectedFromScaleIn=true InstanceIds#1={i} InstanceIds#2=i-x" + web, "not part"},
+		{"StartInstanceRefresh Preferences.AutoRollback=true" + web, "desired configuration"},
+		{"DeleteAutoScalingGroup ForceDelete=true" + web, "protection"}, {"DescribeTags Filters#1.Name=x", "Filter"},
+	} {
+		f.refuses(c[0], "ValidationError", c[1])
+	}
+	f.refuses(create, "AlreadyExists", "web")
+	f.refuses("CancelInstanceRefresh"+web, "ActiveInstanceRefreshNotFound", "web")
+	f.refuses("DescribeTags NextToken=x", "InvalidNextToken", "")
+	if after := state(); after != before {
+		t.Errorf("the refused calls have changed\n%s\ninto\n%s", before, after)
+	}
+	testutil.MustGet(f.s.CLI("admin", "quota", "set", "--account", f.names["account"], "auto-scaling-groups=1",
+		"instances=3"))(t)
+	f.refuses(second, "LimitExceeded", "")
+	f.do(resize + "9")
+	f.await(history, "StatusMessage", ".*instance limit.*")
+	f.settles(3)
+}
