@@ -110,7 +110,7 @@ func (r *request) respond(resp *response, err error) {
 		r.fctx.Response.SetBodyStream(&tracked{r: r, slow: resp.slow}, -1)
 		return // the stream calls finish when it ends
 	case resp.body != nil:
-		r.fctx.Response.SetBodyStream(&tracked{r: r, body: resp.body}, int(resp.length))
+		r.fctx.Response.SetBodyStream(&tracked{r: r, body: resp.body, size: resp.length}, int(resp.length))
 		return
 	case r.method == http.MethodHead:
 		h.SetContentLength(int(resp.length))
@@ -229,6 +229,7 @@ func (r *request) resourceType() string {
 type tracked struct {
 	r    *request
 	body object.Body
+	size int64 // of body
 	to   clientWriter
 	slow io.ReadCloser
 	err  error
@@ -250,7 +251,7 @@ func (t *tracked) Read(p []byte) (int, error) {
 }
 
 // WriteTo passes the connection to the body, which can then write its blocks without an additional copy.
-func (t *tracked) WriteTo(w io.Writer) (int64, error) {
+func (t *tracked) WriteTo(w io.Writer) (n int64, err error) {
 	if t.body == nil {
 		// fasthttp sends this body with chunked encoding and calls Read. This code is only a fallback in case fasthttp
 		// changes.
@@ -260,8 +261,11 @@ func (t *tracked) WriteTo(w io.Writer) (int64, error) {
 	if from, ok := w.(io.ReaderFrom); ok && httpd.TakesPipes(t.r.fctx) {
 		t.to.pipes = from
 	}
-	n, err := t.body.WriteTo(&t.to)
+	flushErr := httpd.Coalesce(t.r.fctx, t.size, func() { n, err = t.body.WriteTo(&t.to) })
 	t.r.bytesOut += n
+	if err == nil && flushErr != nil {
+		err, t.to.err = flushErr, flushErr
+	}
 	if t.to.err != nil {
 		t.r.left = t.to.err
 	} else {

@@ -44,6 +44,8 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
+	gathered []byte // what was written and not sent; nil outside Coalesce
+
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing
 	closed atomic.Bool
 }
@@ -190,7 +192,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-func (c *conn) Write(p []byte) (int, error) {
+func (c *conn) write(p []byte) (int, error) {
 	c.call.Pause()
 	defer c.call.Resume()
 	if err := c.armWrite(); err != nil {

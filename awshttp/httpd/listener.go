@@ -29,6 +29,7 @@ type listener struct {
 	log     *slog.Logger
 	stop    chan struct{}
 	once    sync.Once
+	records sync.Pool // see Coalesce
 
 	refusing sync.WaitGroup // Accept waits for these goroutines before it reports the end
 	waiting  atomic.Int32   // their number
