@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"testing"
@@ -108,5 +109,30 @@ func TestKnownDamageLeavesNoRedundancy(t *testing.T) {
 	reports := map[string]report{"a": {counts: counts{Ring: 7}}, "b": damaged}
 	if r := new(Service).redundancyIn(reports, new(ring.Ring)); r.Tolerates == nil || *r.Tolerates != -1 {
 		t.Errorf("with a fragment that cannot be repaired, the redundancy is %+v, want -1", r)
+	}
+}
+
+func TestMonitorStartsAPassForPartitionsThatNoNodeHasChecked(t *testing.T) {
+	b := testutil.MustGet(ring.New(ring.DefaultConfig()))(t)
+	testutil.MustGet(b.Add(ring.Device{Node: "a", Weight: 1}))(t)
+	rg, _, err := b.Build(time.Now(), 1)
+	testutil.Must(t, err)
+	checked := func(bits byte, due bool) report {
+		return report{Repair: repair.Status{Due: due,
+			Last: &repair.PassResult{Version: rg.Version(), Partitions: bytes.Repeat([]byte{bits}, rg.Partitions()/8)}}}
+	}
+	for name, c := range map[string]struct {
+		second report
+		passes int
+	}{
+		"the rest":                 {checked(0xf0, false), 0},
+		"too few":                  {checked(0x70, false), 1},
+		"too few, and looks again": {checked(0x70, true), 0},
+	} {
+		reports, passes := map[string]report{"a": checked(0x0f, false), "b": c.second}, 0
+		m := replicaMonitor{latest: reports, observed: reports, wake: func() { passes++ }}
+		if m.coverAll(rg); passes != c.passes {
+			t.Errorf("the second node has checked %s: %d passes, want %d", name, passes, c.passes)
+		}
 	}
 }

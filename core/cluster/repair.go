@@ -59,6 +59,20 @@ func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) 
 	return sum, sum.Partitions.Len() == rg.Partitions()
 }
 
+// coverAll starts another round if all passes have ended, and no node has taken some partitions for its own. That
+// happens if the nodes have disagreed for a moment about which devices work.
+func (m *replicaMonitor) coverAll(rg *ring.Ring) {
+	_, covered := sumPasses(m.latest, rg, func(report) bool { return true })
+	running := slices.ContainsFunc(m.storing(), func(id string) bool {
+		r := m.latest[id].Repair
+		return r.Due || r.Progress.BlobsLeft > 0
+	})
+	if !covered && !running && time.Since(m.woken) > repairPause {
+		m.woken = time.Now()
+		m.wake()
+	}
+}
+
 // followRepair returns the coordinator's job that polls the nodes.
 func (s *Service) followRepair() func(context.Context) error {
 	var order repairOrder
@@ -83,6 +97,7 @@ func (s *Service) followRepair() func(context.Context) error {
 			sum, complete := sumPasses(m.latest, rg, func(r report) bool {
 				return r.Round == order.Round && !r.Repair.Due
 			})
+			m.coverAll(rg)
 			var counted *counts
 			if current && complete {
 				counted = new(countsOf(sum, m.storing()))
