@@ -189,11 +189,11 @@ const few = 4
 
 // EndFlowsOf is like EndFlows, but considers only the flows from or to the given addresses. The kernel selects them.
 func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
+	if len(addrs) == 0 || n.hasNoFlows() {
+		return nil
+	}
 	if len(addrs) > few || slices.ContainsFunc(addrs, netip.Addr.Is6) { // which may stand for a prefix
 		return n.EndFlows(f)
-	}
-	if len(addrs) == 0 {
-		return nil
 	}
 	t, err := OpenFlows(n)
 	if err != nil {
@@ -214,6 +214,18 @@ func (n *Namespace) EndFlowsOf(addrs []netip.Addr, f func(Flow) bool) error {
 		}
 	}
 	return nil
+}
+
+// hasNoFlows reports whether the namespace is known to track nothing. That saves a search of the kernel's table, which
+// all namespaces share.
+func (n *Namespace) hasNoFlows() bool {
+	counter, err := CountFlows(n)
+	if err != nil {
+		return false
+	}
+	defer counter.Close()
+	count, err := counter.Value()
+	return err == nil && count == 0
 }
 
 func ctMessage(kind uint16, flags netlink.HeaderFlags, family byte, attrs []byte) netlink.Message {
