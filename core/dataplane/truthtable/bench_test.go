@@ -3,7 +3,6 @@
 package truthtable
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -59,6 +58,10 @@ func (w *world) sized(interfaces, routes, peerings int) *vpc {
 func BenchmarkSize(b *testing.B) {
 	w := newWorld(b, rand.New(rand.NewPCG(1, 1)), 1)
 	vpcs := []*vpc{w.sized(2, 0, 1), w.sized(2000, 1000, 100)}
+	gateways := map[*vpc]*nic{}
+	for _, v := range vpcs {
+		gateways[v] = w.addNAT(v.subnets[0], false)
+	}
 	a, ports := startAgent(w), map[*nic]port{}
 	for n := range w.guests {
 		ports[n] = a.plug(n)
@@ -113,13 +116,21 @@ func BenchmarkSize(b *testing.B) {
 		func(v *vpc) {
 			testutil.MustGet(w.nets.Revoke(b.Context(), account, v.groups[0].id, false, rules, nil))(b)
 		})
-	edit := func(call func(context.Context, string, string, network.RouteSpec) error) func(*vpc) {
-		return func(v *vpc) {
-			spec := network.RouteSpec{Destination: internet(0), Peering: v.peerings[0].id}
-			testutil.Must(b, call(b.Context(), account, v.subnets[1].tableID, spec))
-		}
+	changeRoute := func(name string, spec func(*vpc) network.RouteSpec) {
+		change(name,
+			func(v *vpc) {
+				testutil.Must(b, w.nets.CreateRoute(b.Context(), account, v.subnets[1].tableID, spec(v)))
+			},
+			func(v *vpc) {
+				testutil.Must(b, w.nets.DeleteRoute(b.Context(), account, v.subnets[1].tableID, spec(v)))
+			})
 	}
-	change("route", edit(w.nets.CreateRoute), edit(w.nets.DeleteRoute))
+	changeRoute("route", func(v *vpc) network.RouteSpec {
+		return network.RouteSpec{Destination: internet(0), Peering: v.peerings[0].id}
+	})
+	changeRoute("default route", func(v *vpc) network.RouteSpec {
+		return network.RouteSpec{Destination: anywhere(0), NATGateway: gateways[v].gateway}
+	})
 	b.Run("periodic comparison", func(b *testing.B) {
 		began := time.Now()
 		testutil.MustGet(a.Host.Verify(b.Context()))(b)
@@ -137,29 +148,48 @@ func BenchmarkSize(b *testing.B) {
 	})
 }
 
-// BenchmarkNAT compares a TCP stream through a NAT gateway with one through a namespace that has nothing but a rule to
-// masquerade. Both clients are namespaces behind a veth pair. A guest with a public address shows the cost
-// of the VPC and the host without the gateway.
+// bareRouters returns a client whose packets reach far through a row of namespaces without a firewall. Each rule is the
+// only one of its namespace.
+func bareRouters(b *testing.B, far *link.Namespace, rules ...string) *link.Namespace {
+	var row []*link.Namespace
+	for k := range len(rules) + 1 {
+		row = append(row, namespace(b, fmt.Sprintf("bare%d-%d", len(rules), k)))
+	}
+	row = append(row, far)
+	for k, next := range row[1:] {
+		subnet, in := fmt.Sprintf("10.%d.%d", 100+len(rules), k), fmt.Sprint("in", len(rules))
+		shell(b, row[k], `ip link add out0 up type veth peer name %s netns %s; ip addr add %s.2/24 dev out0
+			ip route add default via %[3]s.1`, in, next.Name, subnet)
+		shell(b, next, `ip link set %s up; ip addr add %s.1/24 dev %[1]s; ip route add 10.%[3]d.0.0/16 via %[2]s.2`,
+			in, subnet, 100+len(rules))
+		if k < len(rules) && rules[k] != "" {
+			shell(b, next, "nft 'table ip t { chain c { type nat hook postrouting priority 100; %s; }; }'", rules[k])
+		}
+	}
+	return row[0]
+}
+
+// BenchmarkNAT compares a TCP stream through a NAT gateway with one through bare namespaces: a single one that
+// masquerades, and four that take the steps of the gateway's packets (VPC, gateway, internet gateway, host). All
+// clients are namespaces behind a veth pair.
 func BenchmarkNAT(b *testing.B) {
-	far, router, client := outside(b), namespace(b, "router"), namespace(b, "client")
+	far := outside(b)
+	one, four := bareRouters(b, far, "masquerade"), bareRouters(b, far, "", "masquerade", "masquerade", "")
 	a, guests := privateGuests(b, 1)
 	public := a.guest(a.vpcs[0].subnets[0], true)
 	testutil.Must(b, a.network.Join(b.Context(), public.instance))
-	shell(b, router, `ip link add in0 up type veth peer name eth0 netns client; ip addr add 10.9.0.1/24 dev in0
-		ip link add out0 up type veth peer name eth1 netns outside; ip addr add 192.0.2.1/24 dev out0
-		ip route add default via 192.0.2.2
-		nft 'table ip nat { chain out { type nat hook postrouting priority 100; oifname out0 masquerade; }; }'`)
-	shell(b, client, "ip link set eth0 up; ip addr add 10.9.0.2/24 dev eth0; ip route add default via 10.9.0.1")
-	shell(b, far, "ip link set eth1 up; ip addr add 192.0.2.2/24 dev eth1")
 	var l net.Listener
 	testutil.Must(b, far.Do(func() (err error) { l, err = net.Listen("tcp4", ":80"); return err }))
 	defer l.Close()
-	for name, guest := range map[string]*link.Namespace{"gateway": guests[0], "public address": a.boot(public)} {
+	compare := func(name string, clients ...*link.Namespace) {
 		b.Run(name, func(b *testing.B) {
-			inTurns(b, "Gbit/s", "of-bare",
-				func(k int) float64 { return stream(b, []*link.Namespace{client, guest}[k], l) })
+			inTurns(b, "Gbit/s", "of-bare", func(k int) float64 { return stream(b, clients[k], l) })
 		})
 	}
+	compare("gateway against one step", one, guests[0])
+	compare("gateway against four steps", four, guests[0])
+	compare("four bare steps against one", one, four)
+	compare("public address against one step", one, a.boot(public))
 }
 
 // stream returns the speed of one TCP connection, in Gbit/s.
