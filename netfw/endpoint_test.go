@@ -90,6 +90,23 @@ func TestEndpointIsReachedLikeTheOutside(t *testing.T) {
 	n.Routes = map[string]netfw.RouteTable{"subnet-1": {}}
 	c.apply(n)
 	noConnection("without a route to an internet gateway", g)
+
+	route := func(table ...netfw.Route) {
+		delta := netfw.Delta{Routes: map[string]netfw.RouteTable{"subnet-1": table}}
+		testutil.Must(t, c.host.Update(t.Context(), n.ID, delta))
+	}
+	route(netfw.Route{Destination: netip.PrefixFrom(netfw.EndpointAddr(), 32),
+		Target: netfw.Target{Kind: netfw.GatewayEndpoint, ID: "vpce-1"}})
+	open = testutil.MustGet(g.dial(endpointAt))(t)
+	defer open.Close()
+	if _, ok := ask(open); !ok {
+		t.Fatal("no response after a delta has added a route to a gateway endpoint")
+	}
+	route()
+	if _, ok := ask(open); ok {
+		t.Error("a connection goes on after a delta has removed its route")
+	}
+	noConnection("after a delta has removed the route to the gateway endpoint", g)
 }
 
 func TestAccountCannotTakeAllConnectionsOfTheEndpoint(t *testing.T) {

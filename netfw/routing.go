@@ -38,7 +38,7 @@ func (n *network) nextHop(id string) (Remote, bool) {
 // setPolicy derives the routing from a desired network, whose interfaces are in n.desired and n.overlay.
 func (n *network) setPolicy(want *Network) {
 	r, before := &n.routing, n.routing.policy.Routes
-	r.tables, r.origins = make(map[string]RouteTable, len(want.Routes)), map[string]Origin{}
+	r.tables = make(map[string]RouteTable, len(want.Routes))
 	for id, table := range want.Routes {
 		r.tables[id] = slices.Clone(table)
 	}
@@ -56,14 +56,24 @@ func (n *network) setPolicy(want *Network) {
 		if acl, ok := want.ACLs[s.acl()]; ok {
 			out.ACL, r.policy.ACLs[s.acl()] = s.acl(), cloneACL(acl)
 		}
-		if table, ok := r.tables[s.table()]; ok {
+		if _, ok := r.tables[s.table()]; ok {
 			if out.Routes = s.table(); r.policy.Routes[out.Routes] == nil {
 				n.setRoutes(out.Routes, want.CIDRs, before[out.Routes])
 			}
-			r.origins[s.ID] = n.originBy(table.Exits())
-			out.Endpoint = r.origins[s.ID].connects()
 		}
 		r.policy.Subnets[s.ID] = out
+	}
+	n.setOrigins()
+}
+
+// setOrigins derives from the route tables how the subnets of the policy reach the endpoint.
+func (n *network) setOrigins() {
+	r := &n.routing
+	r.origins = map[string]Origin{}
+	for id, s := range r.policy.Subnets {
+		r.origins[id] = n.originBy(r.tables[s.Routes].Exits())
+		s.Endpoint = r.origins[id].connects()
+		r.policy.Subnets[id] = s
 	}
 }
 
@@ -191,7 +201,7 @@ func (n *Network) hasIPv6() bool {
 
 // Delta holds new rules and routes for groups, ACLs and route tables that an applied network has.
 type Delta struct {
-	Groups []Group // their members stay as they are
+	Groups []Group // their members stay as they are; a new group has only Remote members
 	ACLs   map[string]ACL
 	Routes map[string]RouteTable
 }
@@ -223,7 +233,8 @@ func (n *network) update(d Delta) error {
 		}
 	}
 	for id, table := range d.Routes {
-		if have, ok := r.tables[id]; !ok || table.validate() != nil || have.Exits() != table.Exits() {
+		have, ok := r.tables[id]
+		if !ok || table.validate() != nil || have.Exits().Internet != table.Exits().Internet {
 			return ErrNeedsApply
 		}
 		r.tables[id] = slices.Clone(table)
@@ -236,6 +247,12 @@ func (n *network) update(d Delta) error {
 		if before, used := r.policy.Routes[id]; used {
 			n.setRoutes(id, n.router.CIDRs, before)
 		}
+	}
+	n.setOrigins()
+	if v := *n.view.Load(); !maps.Equal(v.origins, r.origins) {
+		v.origins = r.origins
+		n.setView(&v)
+		n.cutEndpointClients(&v)
 	}
 	return errors.Join(n.addRoutingRules(n.router.hasIPv6()), n.table.Update(d.Groups, r.policy), n.ensureNextHops())
 }

@@ -31,15 +31,16 @@ type Loss struct {
 }
 
 // Verify compares the kernel with what was applied: tables, names of namespaces, links, addresses, routes and
-// neighbours. It also follows changes of the host's cards. After an error the findings are incomplete, but valid. A
-// concurrent Apply or ApplyCluster may cause a Loss that is none.
+// neighbours. It also follows changes of the host's cards. After an error the findings are incomplete, but valid.
+// Changes wait only while their own network is compared. Sweep must not run at the same time.
 func (h *Host) Verify(ctx context.Context) (Findings, error) {
 	var f Findings
 	if h.done.Err() != nil {
 		return f, ErrClosed
 	}
 	errs := []error{h.verifyOutside(&f), h.ensurePool(), h.announceAgain()}
-	outside, err := link.TakeInventory(nil)
+	inventory, err := link.TakeInventory(nil)
+	outside := &hostInventory{inventory}
 	if err != nil {
 		return f, errors.Join(append(errs, err)...)
 	}
@@ -53,6 +54,20 @@ func (h *Host) Verify(ctx context.Context) (Findings, error) {
 		}
 	}
 	return f, errors.Join(errs...)
+}
+
+// hostInventory is the content of the host's namespace, which may be older than the latest changes.
+type hostInventory struct{ link.Inventory }
+
+// Lacks reads the namespace again before it reports a loss. The caller holds the lock of the objects' owner.
+func (h *hostInventory) Lacks(want []link.Object) (link.Object, bool) {
+	if o, lacks := h.Inventory.Lacks(want); !lacks {
+		return o, false
+	}
+	if now, err := link.TakeInventory(nil); err == nil {
+		h.Inventory = now
+	}
+	return h.Inventory.Lacks(want)
 }
 
 func (h *Host) verifyOutside(f *Findings) error {
@@ -69,7 +84,7 @@ func (h *Host) verifyOutside(f *Findings) error {
 }
 
 // verifyCluster checks and repairs the paths to other hosts that all networks share.
-func (h *Host) verifyCluster(f *Findings, outside link.Inventory) error {
+func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	c, name, mark := &h.cluster, publicOverlayName(h.cfg.Prefix), alias(h.cfg.Prefix, "hosts")
 	c.Lock()
 	defer c.Unlock()
@@ -77,7 +92,11 @@ func (h *Host) verifyCluster(f *Findings, outside link.Inventory) error {
 		return nil
 	}
 	var tunnelErr error
-	if o, lost := outside.Lacks(link.TunnelObjects(tunnelName(h.cfg.Prefix))); lost && c.tunnel != nil {
+	var tunnel []link.Object
+	if c.tunnel != nil {
+		tunnel = link.TunnelObjects(tunnelName(h.cfg.Prefix))
+	}
+	if o, lost := outside.Lacks(tunnel); lost {
 		f.Losses = append(f.Losses, Loss{What: o.String()})
 		tunnelErr = link.EnsureTunnel(tunnelName(h.cfg.Prefix), mark, OverlayPort)
 	}
@@ -101,7 +120,7 @@ func (h *Host) verifyCluster(f *Findings, outside link.Inventory) error {
 }
 
 // verify checks a network, and makes its next Apply configure again what is lost.
-func (n *network) verify(f *Findings, outside link.Inventory) error {
+func (n *network) verify(f *Findings, outside *hostInventory) error {
 	if n.router == nil {
 		return nil
 	}

@@ -170,25 +170,40 @@ func (p *Plan) findGroup(id string) (int, bool) {
 	})
 }
 
-// Update takes the parts of a Delta that the plan uses into the plan, and returns them for netfw. It returns false, and
-// leaves the plan unusable, if a rule names a group whose members the plan lacks.
-func (p *Plan) Update(d *network.Delta) (netfw.Delta, bool) {
+// addNamedGroups adds the groups that some rules name and that the plan lacks, and returns them. Such a group has no
+// member on this host.
+func (p *Plan) addNamedGroups(d *network.Delta, rules []network.Rule) (added []netfw.Group) {
+	for _, r := range rules {
+		k, found := p.findGroup(r.Group)
+		if r.Group == "" || found {
+			continue
+		}
+		if g, ok := d.NamedGroup(&p.Desired, r.Group); ok {
+			out := netfw.Group{ID: r.Group, Peered: g.Group.VPC != p.Network.ID, Remote: g.Members}
+			out.Ingress, out.Egress = translateRules(g.Rules)
+			p.Desired.Groups = slices.Insert(p.Desired.Groups, k, g)
+			p.Network.Groups, added = slices.Insert(p.Network.Groups, k, out), append(added, out)
+		}
+	}
+	return added
+}
+
+// Update takes the parts of a Delta that the plan uses into the plan, and returns them for netfw.
+func (p *Plan) Update(d *network.Delta) netfw.Delta {
 	out := netfw.Delta{ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{}}
+	var rules []network.Rule
 	for _, g := range d.Groups {
 		k, ok := p.findGroup(g.Group.ID)
 		if !ok {
 			continue
 		}
-		for _, r := range g.Rules {
-			if _, ok := p.findGroup(r.Group); r.Group != "" && !ok {
-				return out, false
-			}
-		}
+		rules = append(rules, g.Rules...)
 		have, translated := &p.Desired.Groups[k], &p.Network.Groups[k]
 		have.Group, have.Rules = g.Group, g.Rules
 		translated.Ingress, translated.Egress = translateRules(g.Rules)
 		out.Groups = append(out.Groups, *translated)
 	}
+	out.Groups = append(p.addNamedGroups(d, rules), out.Groups...)
 	for k := range p.Desired.Subnets {
 		s := &p.Desired.Subnets[k]
 		if routes, ok := d.Routes[s.Table]; ok {
@@ -204,7 +219,7 @@ func (p *Plan) Update(d *network.Delta) (netfw.Delta, bool) {
 	}
 	maps.Copy(p.Network.ACLs, out.ACLs)
 	maps.Copy(p.Network.Routes, out.Routes)
-	return out, true
+	return out
 }
 
 // translateDHCP converts a set of options, whose values core/network has checked. A nil set has no options.

@@ -54,6 +54,20 @@ type Delta struct {
 	Groups []DesiredGroup // without members
 	ACLs   []*ACL
 	Routes map[string][]DesiredRoute // by route table
+
+	nets *Service
+}
+
+// NamedGroup returns a group that a rule of the Delta names, with the members that v has of it. It returns false if
+// there is no such group.
+func (d *Delta) NamedGroup(v *DesiredVPC, id string) (DesiredGroup, bool) {
+	d.nets.mu.RLock()
+	defer d.nets.mu.RUnlock()
+	st := d.nets.mu.state
+	if g := st.groups.get(id); g != nil {
+		return st.desiredGroup(v, g), true
+	}
+	return DesiredGroup{}, false
 }
 
 // DeltasSince returns, by VPC, what has changed after a [Service.Version]. It returns false if anything else has
@@ -68,7 +82,7 @@ func (s *Service) DeltasSince(version uint64) (map[string]*Delta, bool) {
 	all := map[string]*Delta{}
 	of := func(vpc string) *Delta {
 		if all[vpc] == nil {
-			all[vpc] = &Delta{Routes: map[string][]DesiredRoute{}}
+			all[vpc] = &Delta{Routes: map[string][]DesiredRoute{}, nets: s}
 		}
 		return all[vpc]
 	}

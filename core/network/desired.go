@@ -268,15 +268,16 @@ func (st *state) desiredGroups(v *DesiredVPC) []DesiredGroup {
 	}
 	var out []DesiredGroup
 	for _, g := range st.groups.pick(maps.Keys(want)) {
-		d := DesiredGroup{Group: g}
-		if g.VPC == v.VPC.ID {
-			d.Rules, d.Members = st.desiredRules(g), st.memberAddresses(g.ID)
-		} else {
-			d.Members = st.peeredMembers(v.Peerings, g)
-		}
-		out = append(out, d)
+		out = append(out, st.desiredGroup(v, g))
 	}
 	return out
+}
+
+func (st *state) desiredGroup(v *DesiredVPC, g *Group) DesiredGroup {
+	if g.VPC != v.VPC.ID {
+		return DesiredGroup{Group: g, Members: st.peeredMembers(v.Peerings, g)}
+	}
+	return DesiredGroup{g, st.desiredRules(g), st.memberAddresses(g.ID)}
 }
 
 // peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It leaves out the addresses

@@ -132,22 +132,28 @@ func compileSubnet(id, number string, s Subnet) (u desiredObjects) {
 	return u
 }
 
-// Update replaces the rules of some applied groups, and the Policy, whose subnets must be those of the last Apply. Its
-// cost does not depend on the number of taps or members. It fails closed like Apply, and returns ErrNeedsApply if the
-// last change has failed or a group is unknown or invalid.
+// Update replaces the rules of some groups, and the Policy, whose subnets must be those of the last Apply. Only a new
+// group gets its Remote members. The cost does not depend on the number of taps. Update fails closed like Apply, and
+// returns ErrNeedsApply if the last change has failed or a group is invalid.
 func (t *Table) Update(groups []Group, policy Policy) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.kernel == nil || !t.mu.clean {
 		return ErrNeedsApply
 	}
-	p := &plan{}
+	p, members := &plan{}, map[string]Group{}
 	for _, g := range groups {
-		if g.Remote = nil; t.mu.groups[g.ID] == nil || g.validate() != nil {
+		if t.mu.groups[g.ID] != nil {
+			g.Remote = nil
+		}
+		if g = g.clone(); g.validate() != nil {
 			return ErrNeedsApply
 		}
-		t.changeGroup(p, g.clone())
+		if t.changeGroup(p, g); len(g.Remote) > 0 {
+			members[g.ID] = g
+		}
 	}
+	unitKind[Group]{"members", t.mu.members, sameMembers, compileMembers}.changes(p, members) // removes none
 	removals := t.policyChanges(p, policy)
 	p.changes = append(p.changes, removals...)
 	err := t.commit(p)

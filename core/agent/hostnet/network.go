@@ -85,6 +85,8 @@ type Network struct {
 
 	listeners map[string]map[string][]netfw.Listener // by VPC and load balancer; guarded by mu
 
+	sweeping sync.Mutex // keeps the driver's Verify from restoring what its Sweep removes; taken after mu
+
 	next struct {
 		sync.Mutex
 		batch *applyBatch // the batch that is applied next; nil if nobody waits for one
@@ -206,7 +208,7 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 			continue
 		}
 		// The error is dropped, because the batch that follows meets it again if it lasts.
-		if d, ok := v.plan.Update(delta); !ok || h.driver.Update(ctx, id, d) != nil {
+		if d := v.plan.Update(delta); h.driver.Update(ctx, id, d) != nil {
 			v.plan, version = nil, 0
 		} else if len(d.Routes) > 0 {
 			h.flowLogs.Reroute(v.plan)
@@ -312,8 +314,11 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		h.cfg.Leaving(ctx)
 	}
 	present := map[string]bool{}
-	for i := range desired.VPCs {
-		d := &desired.VPCs[i]
+	vpcs, changed := h.changedFirst(desired.VPCs)
+	for k, d := range vpcs {
+		if k == changed && k > 0 && len(failed) == 0 { // a new gateway does not wait for the peers of its VPC
+			_ = h.reportGateways(ctx) // repeated below
+		}
 		id := d.VPC.ID
 		present[id] = true
 		old := h.applied[id]
@@ -342,7 +347,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		}
 		delete(h.applied, id)
 		if len(h.applied) == 0 { // remove what all networks share along with the last one
-			if _, err := h.driver.Sweep(ctx); err != nil {
+			if _, err := h.sweep(ctx); err != nil {
 				failed[""] = err
 			}
 		}
@@ -357,6 +362,27 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 	return nil
 }
 
+func (h *Network) sweep(ctx context.Context) ([]netfw.Leftover, error) {
+	h.sweeping.Lock()
+	defer h.sweeping.Unlock()
+	return h.driver.Sweep(ctx)
+}
+
+// changedFirst returns the VPCs whose own interfaces on this host have changed, then all others, and the number of the
+// former. The caller holds h.mu.
+func (h *Network) changedFirst(vpcs []network.DesiredVPC) (_ []*network.DesiredVPC, changed int) {
+	var first, rest []*network.DesiredVPC
+	for k, d := range vpcs {
+		v := h.applied[d.VPC.ID]
+		if v != nil && v.plan != nil && slices.Equal(v.plan.Desired.Interfaces, d.Interfaces) {
+			rest = append(rest, &vpcs[k])
+		} else {
+			first = append(first, &vpcs[k])
+		}
+	}
+	return append(first, rest...), len(first)
+}
+
 // Sweep removes the namespaces, devices and rules that no instance needs.
 func (h *Network) Sweep(ctx context.Context) error {
 	if h.driver == nil {
@@ -364,7 +390,7 @@ func (h *Network) Sweep(ctx context.Context) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	removed, err := h.driver.Sweep(ctx)
+	removed, err := h.sweep(ctx)
 	if err == nil && !h.swept {
 		h.swept, h.version = true, 0 // the next batch drops the claims of the earlier process
 	}

@@ -219,15 +219,15 @@ func TestRulesReachTheHostAsDeltas(t *testing.T) {
 	}
 	testutil.MustGet(p.nets.Authorize(ctx, account, p.group, false,
 		[]network.RuleSpec{{Protocol: "-1", GroupName: "default"}}, nil))(t)
-	expect("a rule that names a further group", 1, 2)
+	expect("a rule that names a further group", 2, 1)
 	p.allow(p.group, 82)
 	p.launch(1, "", p.group)
-	expect("a rule and a member", 1, 3)
+	expect("a rule and a member", 2, 2)
 	r.fail = errors.New("refused")
 	p.allow(p.group, 83)
-	expect("a refusal", 2, 3)
+	expect("a refusal", 3, 2)
 	r.fail = nil
-	expect("the end of the refusals", 2, 4)
+	expect("the end of the refusals", 3, 3)
 }
 
 // Callers that arrive during an Apply are all served by the next one.

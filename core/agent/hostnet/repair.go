@@ -12,8 +12,10 @@ const repairInterval = 10 * time.Second
 
 // repair restores and logs what another program has removed from the kernel, and reports the instances without a tap.
 func (h *Network) repair(ctx context.Context) error {
-	h.mu.Lock()
+	h.sweeping.Lock()
 	found, err := h.driver.Verify(ctx)
+	h.sweeping.Unlock()
+	h.mu.Lock()
 	for _, l := range found.Losses {
 		h.log.Warn("a part of the network was lost and is being restored", "vpc", l.Network, "what", l.What)
 		if v := h.applied[l.Network]; v != nil {

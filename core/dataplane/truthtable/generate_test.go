@@ -329,7 +329,7 @@ func (w *world) setACL(s *subnet, entries []rule) {
 // replaceRoutes replaces the routes of a subnet, or with keepExits only those that a host can get as a delta.
 func (w *world) replaceRoutes(s *subnet, keepExits bool) {
 	v := s.vpc
-	kept := func(r route) bool { return keepExits && (r.blocks[0] == anywhere(0) || r.target == internetGateway{}) }
+	kept := func(r route) bool { return keepExits && r.target == internetGateway{} }
 	s.routes = slices.DeleteFunc(s.routes, func(r route) bool {
 		if !kept(r) {
 			testutil.Must(w.t, w.nets.DeleteRoute(w.t.Context(), v.account, s.tableID, s.routeSpec(r)))

@@ -224,8 +224,8 @@ func (r *region) apply(w *world) {
 		for _, v := range d.VPCs {
 			id := v.VPC.ID
 			if plan := before[id]; onlyRules && deltas[id] != nil {
-				delta, ok := plan.Update(deltas[id])
-				if ok && h.client.Call("Host.Do", Call{Method: "Update", VPC: id, Delta: delta}, &Call{}) == nil {
+				delta := plan.Update(deltas[id])
+				if h.client.Call("Host.Do", Call{Method: "Update", VPC: id, Delta: delta}, &Call{}) == nil {
 					h.plans[id], r.deltas = plan, r.deltas+1
 					continue
 				}

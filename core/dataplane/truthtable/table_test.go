@@ -299,3 +299,27 @@ func TestNoForbiddenPacketPassesDuringChanges(t *testing.T) {
 	}
 	t.Logf("%d forbidden packets", allowed-1)
 }
+
+func TestRuleThatNamesAGroupOfAnotherHostIsADelta(t *testing.T) {
+	r, w := newRegion(t, 2), newWorld(t, rand.New(rand.NewPCG(1, 1)), 2)
+	v := w.open(w.addVPC(account, 1))
+	receiver := &nic{subnet: v.subnets[0], groups: v.groups[1:2]}
+	member := &nic{subnet: v.subnets[0], groups: v.groups[2:], host: 1}
+	stranger := &nic{subnet: v.subnets[0], groups: v.groups[:1], host: 1}
+	for _, n := range []*nic{receiver, member, stranger} {
+		w.launch(n, network.InterfaceSpec{})
+	}
+	r.start(w)
+	w.authorize(v.groups[1], rule{protocol: all, group: v.groups[2]})
+	r.apply(w)
+	r.send(t, stranger, datagram(stranger, receiver.primary().String()+":80"))
+	allowed := r.send(t, member, datagram(member, receiver.primary().String()+":80"))
+	select {
+	case a := <-r.arrivals:
+		if a.number != allowed || r.deltas != 2 {
+			t.Errorf("after %d deltas, %s arrived first; want 2 deltas, and the member's packet", r.deltas, a.packet)
+		}
+	case <-time.After(30 * time.Second):
+		t.Error("the packet of the group's member did not arrive")
+	}
+}
