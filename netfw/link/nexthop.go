@@ -154,10 +154,12 @@ func (x *NextHops) AddRules(want map[uint32]NextHop, ipv6 bool) error {
 // Set makes the next hops in want, by their marks, the only ones. It follows AddRules.
 func (x *NextHops) Set(want map[uint32]NextHop, ipv6 bool) error {
 	if len(x.rules) > 0 && (x.hops == nil || !maps.Equal(x.hops, want)) {
-		x.hops = nil
-		routes, entries := entriesOf(want)
-		if err := errors.Join(x.setEntries(entries), x.setRoutes(routes)); err != nil {
-			return fmt.Errorf("next hops: %w", err)
+		// Reading the kernel takes longer the more guests the host has, so what was last set is tried first.
+		if routes, entries := entriesOf(x.hops); x.hops == nil || x.replace(routes, entries, want) != nil {
+			x.hops = nil
+			if err := x.readAndReplace(want); err != nil {
+				return fmt.Errorf("next hops: %w", err)
+			}
 		}
 		x.hops = want
 	}
@@ -211,24 +213,27 @@ func (x *NextHops) defaultRoutes() ([]netlink.Route, error) {
 	}), err
 }
 
-func (x *NextHops) setRoutes(want []netlink.Route) error {
-	have, err := x.defaultRoutes()
-	if err != nil {
+func (x *NextHops) readAndReplace(want map[uint32]NextHop) error {
+	routes, routesErr := x.defaultRoutes()
+	neighbours, neighboursErr := x.handle.NeighList(0, netlink.FAMILY_ALL)
+	forwarding, forwardingErr := x.handle.NeighList(0, unix.AF_BRIDGE)
+	if err := errors.Join(routesErr, neighboursErr, forwardingErr); err != nil {
 		return err
 	}
-	return reconcile(have, want, func(r netlink.Route) string { return fmt.Sprint(r.Table, r.LinkIndex, r.Gw) },
-		func(r *netlink.Route) error { return deleteRoute(x.handle, *r) }, x.handle.RouteReplace)
+	return x.replace(routes, slices.DeleteFunc(append(neighbours, forwarding...), func(e netlink.Neigh) bool {
+		return !isNextHopMAC(e.HardwareAddr)
+	}), want)
 }
 
-func (x *NextHops) setEntries(want []netlink.Neigh) error {
-	neighbours, err := x.handle.NeighList(0, netlink.FAMILY_ALL)
-	forwarding, forwardingErr := x.handle.NeighList(0, unix.AF_BRIDGE)
-	if err := errors.Join(err, forwardingErr); err != nil {
-		return err
-	}
-	have := slices.DeleteFunc(append(neighbours, forwarding...), func(e netlink.Neigh) bool {
-		return !isNextHopMAC(e.HardwareAddr)
-	})
+// replace replaces the routes and entries that the kernel has with those of want.
+func (x *NextHops) replace(routes []netlink.Route, entries []netlink.Neigh, want map[uint32]NextHop) error {
+	wantRoutes, wantEntries := entriesOf(want)
+	return errors.Join(x.replaceEntries(entries, wantEntries),
+		reconcile(routes, wantRoutes, func(r netlink.Route) string { return fmt.Sprint(r.Table, r.LinkIndex, r.Gw) },
+			func(r *netlink.Route) error { return deleteRoute(x.handle, *r) }, x.handle.RouteReplace))
+}
+
+func (x *NextHops) replaceEntries(have, want []netlink.Neigh) error {
 	return reconcile(have, want, func(e netlink.Neigh) string { return fmt.Sprint(e.LinkIndex, e.IP, e.HardwareAddr) },
 		x.handle.NeighDel, func(e *netlink.Neigh) error {
 			if e.Family == unix.AF_BRIDGE {
