@@ -1,3 +1,4 @@
+import { cloudwatch } from './cloudwatch';
 import { ebs } from './ebs';
 import { ec2 } from './ec2';
 import { iam } from './iam';
@@ -7,4 +8,6 @@ import { s3 } from './s3';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
-export const sections = [s3, ec2, ebs, vpc, iam, kms, operator].filter((section) => section.views.length > 0);
+export const sections = [s3, ec2, ebs, vpc, cloudwatch, iam, kms, operator].filter(
+  (section) => section.views.length > 0,
+);

@@ -9,6 +9,7 @@ import {
 } from '@aws-sdk/client-ec2';
 import { useParams } from 'wouter';
 import { ec2 } from '../aws/ec2';
+import { VolumeCharts } from '../cloudwatch/resources';
 import { only, required } from '../ec2/kind';
 import { EC2Tags } from '../ec2/tags';
 import { action } from '../parts/action';
@@ -221,6 +222,7 @@ export function VolumePage() {
         ),
         Snapshots: <SnapshotTable where={{ 'volume-id': id }} />,
         'Status checks': <Status id={id} />,
+        Monitoring: <VolumeCharts id={id} />,
         Tags: <EC2Tags id={id} tags={volume.Tags} />,
       })}
     />

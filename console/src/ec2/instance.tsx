@@ -17,6 +17,7 @@ import { profileName } from './choices';
 import { Connect } from './connect';
 import { changeGroups, groupIds, instanceActions, statePeriod } from './instance-actions';
 import { only } from './kind';
+import { InstanceMonitoring } from './monitoring';
 import { Screenshot, SystemLog } from './output';
 import { SerialConsole } from './serial-console';
 import { EC2Tags, nameOf } from './tags';
@@ -169,6 +170,7 @@ export function InstancePage() {
         Storage: <Storage instance={i} />,
         Network: <Network instance={i} />,
         'Status checks': <StatusChecks id={id} />,
+        Monitoring: <InstanceMonitoring instance={i} />,
         Tags: <EC2Tags id={id} tags={i.Tags} />,
       })}
     />

@@ -3,15 +3,18 @@ import { Failure } from './failure';
 import { Loading, readTimeout } from './load';
 
 /** A component whose code is loaded when it is first shown, or earlier by preload. */
-export type Lazy = ComponentType & { preload: () => Promise<void> };
+export type Lazy<Props = object> = ComponentType<Props> & { preload: () => Promise<void> };
 
 /** Like React's lazy, whose Suspense would delay each page by 300 ms. `name` is an export of the module. */
-export function lazy<Name extends string>(load: () => Promise<Record<Name, ComponentType>>, name: Name): Lazy {
-  let Loaded: ComponentType | undefined;
+export function lazy<Name extends string, Props extends object = object>(
+  load: () => Promise<Record<Name, ComponentType<NoInfer<Props>>>>,
+  name: Name,
+): Lazy<Props> {
+  let Loaded: ComponentType<Props> | undefined;
   const preload = async () => {
     Loaded = (await load())[name];
   };
-  function Placeholder() {
+  function Placeholder(props: Props) {
     const [outcome, setOutcome] = useState<Error | 'loaded' | undefined>(Loaded && 'loaded');
     useEffect(() => {
       if (outcome) return;
@@ -19,7 +22,7 @@ export function lazy<Name extends string>(load: () => Promise<Record<Name, Compo
       const timer = setTimeout(() => Loaded || setOutcome(new DOMException('', 'TimeoutError')), readTimeout);
       return () => clearTimeout(timer);
     }, [outcome]);
-    if (Loaded) return <Loaded />;
+    if (Loaded) return <Loaded {...props} />;
     // After an upgrade of the server, the files have other names.
     return outcome instanceof Error ? <Failure error={outcome} retry={() => location.reload()} /> : <Loading />;
   }

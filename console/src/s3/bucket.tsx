@@ -1,4 +1,5 @@
 import { useParams } from 'wouter';
+import { BucketCharts } from '../cloudwatch/resources';
 import { Page, PageTabs } from '../parts/page';
 import { useParameter } from '../parts/url';
 import { deleteBuckets } from './buckets';
@@ -17,6 +18,7 @@ export function Bucket() {
   const tabs = {
     Objects: <Objects bucket={name} />,
     ...settingsTabs,
+    Monitoring: <BucketCharts name={name} />,
     'Unfinished uploads': <UnfinishedUploads bucket={name} />,
   };
   return (

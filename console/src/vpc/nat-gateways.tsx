@@ -14,6 +14,7 @@ import {
 import { useParams } from 'wouter';
 import { Call } from '../aws/call';
 import { ec2 } from '../aws/ec2';
+import { NatGatewayCharts } from '../cloudwatch/resources';
 import { withId } from '../ec2/calls';
 import { none } from '../ec2/choices';
 import { required } from '../ec2/kind';
@@ -200,6 +201,7 @@ export function NatGatewayPage() {
       actions={(gateway) => [deleteGateways([gateway])]}
       tabs={(gateway) => ({
         Addresses: <GatewayAddresses gateway={gateway} />,
+        Monitoring: <NatGatewayCharts id={id} />,
         Tags: <EC2Tags id={id} tags={gateway.Tags} />,
       })}
     />
