@@ -47,7 +47,7 @@ func (s *Server) computeActions() []action {
 		handle("StopInstances", s.stopInstances),
 		handle("RebootInstances", s.rebootInstances),
 		handle("TerminateInstances", s.terminateInstances),
-		handle("MonitorInstances", s.monitorInstances).partly("the state is kept; no metrics are made"),
+		handle("MonitorInstances", s.monitorInstances),
 		handle("UnmonitorInstances", s.unmonitorInstances),
 		handle("AssociateIamInstanceProfile", s.associateIamInstanceProfile),
 		handle("ReplaceIamInstanceProfileAssociation", s.replaceIamInstanceProfileAssociation),

@@ -265,10 +265,25 @@ const (
 
 // Stats is the resource usage of a VM since it was started.
 type Stats struct {
-	CPUTime    time.Duration
-	MemoryRSS  int64 // resident memory of the emulator in bytes
-	DiskReads  uint64
-	DiskWrites uint64
-	ReadBytes  uint64
-	WriteBytes uint64
+	CPUTime   time.Duration
+	MemoryRSS int64 // resident memory of the emulator in bytes
+	Disks     []DiskStats
+}
+
+// Disk returns the figures of the disk with a serial.
+func (s *Stats) Disk(serial string) (_ DiskStats, found bool) {
+	for _, d := range s.Disks {
+		if d.Serial == serial {
+			return d, true
+		}
+	}
+	return DiskStats{}, false
+}
+
+// DiskStats counts the requests of a guest to a disk, since the VM was started or the disk was attached.
+type DiskStats struct {
+	Serial                string
+	Reads, Writes         uint64
+	ReadBytes, WriteBytes uint64
+	ReadTime, WriteTime   time.Duration // of all requests together
 }

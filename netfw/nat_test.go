@@ -83,6 +83,27 @@ func TestNATGatewayOutlivesRestartsAndDamage(t *testing.T) {
 	g.mustNotReach(outsideAddr + ":8000")
 }
 
+func TestTrafficIsCountedForGuestsAndNATGateways(t *testing.T) {
+	listenIn(t, outside(t), 8000)
+	c := newCloud(t, netfw.Config{})
+	n := c.network("vpc-b9", "10.0.0.0/16")
+	n.Groups = []netfw.Group{openGroup("sg-1")}
+	g := c.behindNAT(n)
+	g.flow(outsideAddr + ":8000")
+	for range 10 {
+		g.send(udp(g.iface.MAC, routerMAC(), g.ip(), netip.MustParseAddr(outsideAddr), 7, 9, strings.Repeat("x", 1000)))
+	}
+	g.flow(outsideAddr + ":8000")
+	all := testutil.MustGet(c.host.Traffic(t.Context(), n.ID))(t)
+	if got := all[g.iface.ID]; got.BytesOut < 10_000 || got.BytesIn == 0 || got.BytesIn > 10_000 {
+		t.Errorf("after sending 10,000 bytes the guest has %+v, want these out and fewer in", got)
+	}
+	if got := all[natInterface]; got.NAT.Attempts != 3 || got.Connections != 3 || got.NAT.Bytes < 10_000 ||
+		got.NAT.Bytes > 12_000 || got.NAT.ReplyBytes == 0 || got.NAT.ReplyBytes > 10_000 || got.NAT.Dropped != 0 {
+		t.Errorf("the gateway has %+v, want 3 connections, 10,000 bytes with their headers, and fewer in reply", got)
+	}
+}
+
 func TestFlowsAreCountedOnceAcrossRestarts(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-b4", "10.0.0.0/16")

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/balancing"
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
@@ -17,11 +18,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/metadata"
 	"github.com/aureole-cloud/aureole/core/agent/space"
 	"github.com/aureole-cloud/aureole/core/agent/statuscheck"
+	"github.com/aureole-cloud/aureole/core/agent/usage"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -77,7 +80,27 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("agent: %w", err), a.Close())
 	}
+	counters, _ := driver.(usage.Counters)
+	context.AfterFunc(a.life, cfg.Figures.Collect(a.whileOpen(usage.New(usage.Config{
+		Host: cfg.Host, InstancesOn: cfg.Compute.Hosting.InstancesOn, Stats: cfg.Hypervisor.Stats, Counters: counters,
+		InterfacesOf: cfg.Network.InterfacesOf, Gateways: cfg.Network.NAT.Live, Record: cfg.Figures.Record,
+		Logger: a.log,
+	}).Collect)))
 	return a, nil
+}
+
+// whileOpen returns a collector that Close cancels and waits for.
+func (a *Agent) whileOpen(collect metric.Collector) metric.Collector {
+	return func(ctx context.Context, minute time.Time) {
+		a.serving.RLock()
+		defer a.serving.RUnlock()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(a.life, cancel)()
+		if a.life.Err() == nil {
+			collect(ctx, minute)
+		}
+	}
 }
 
 // openNetworkDriver returns nil if VMs have no network.

@@ -69,8 +69,7 @@ func (s *Service) terminateAll(ctx context.Context, account string, ids []string
 	})
 }
 
-// Monitor turns detailed monitoring on or off. This changes only what DescribeInstances shows; the metrics are the
-// same.
+// Monitor turns detailed monitoring on or off. With it, the host records metrics every minute instead of every five.
 func (s *Service) Monitor(ctx context.Context, account string, ids []string, on bool) error {
 	_, err := s.changeAll(ctx, "compute.Monitor", account, ids, func(_ *records.Tx, i *records.Instance) (bool, error) {
 		if i.State == records.Terminated || i.State == records.ShuttingDown {

@@ -39,6 +39,11 @@ type Source struct {
 	Dimensions []Dimension
 }
 
+// SourceOf returns a source with one dimension.
+func SourceOf(account, namespace, dimension, value string) Source {
+	return Source{account, namespace, []Dimension{{dimension, value}}}
+}
+
 // Value is what was measured for one metric of a source.
 type Value struct {
 	Name string // "CPUUtilization"

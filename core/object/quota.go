@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -195,6 +196,34 @@ func (s *QuotaService) UsageOf(ctx context.Context, who iam.Principal, bucket st
 	}
 	u, err := s.usage(ctx, b.shards.Home(), b.ID)
 	return u, failed("object.UsageOf", bucket, err)
+}
+
+// EachUsage calls found for up to limit buckets of all tenants, in the order of their names, beginning at the name
+// from. next is the name to go on with, also after an error, or empty at the end. It does not authorize.
+func (s *QuotaService) EachUsage(
+	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
+) (next string, _ error) {
+	names, err := s.catalog.bucketNames(ctx, []byte(rows.CtlName))
+	if err != nil {
+		return from, err
+	}
+	first, _ := slices.BinarySearch(names, from)
+	for n, name := range names[first:] {
+		if n == limit {
+			return name, nil
+		}
+		var u Usage
+		b, err := s.catalog.loadBucket(ctx, name)
+		if err == nil {
+			u, err = s.usage(ctx, b.shards.Home(), b.ID)
+		}
+		if err == nil && b.Owner.AccountID != quota.SystemAccount {
+			found(&b.Bucket, u)
+		} else if err != nil && errs.KindOf(err) != errs.NotFound { // the bucket may be being created or deleted
+			return name, err
+		}
+	}
+	return "", nil
 }
 
 // usage returns the sum of what some buckets hold. All of them must have their counters in the given shard.

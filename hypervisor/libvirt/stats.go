@@ -15,11 +15,11 @@ import (
 func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, error) {
 	var s hypervisor.Stats
 	err := d.on(ctx, "stats", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := readVM(l, dom)
+		x, err := live(l, dom)
 		if err != nil {
 			return err
 		}
-		if !m.State.On() {
+		if x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a VM that is on has an id
 			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		kinds := lv.DomainStatsCPUTotal | lv.DomainStatsBalloon | lv.DomainStatsBlock
@@ -27,31 +27,29 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 		if err != nil {
 			return err
 		}
-		var got hypervisor.Stats
+		numbers, blocks := map[string]uint64{}, map[any]string{} // "vda" has the fields that begin with "block.0."
 		for _, r := range records {
 			for _, p := range r.Params {
-				n, ok := number(p.Value.I)
-				if !ok {
-					continue
-				}
-				switch f := p.Field; {
-				case f == "cpu.time":
-					got.CPUTime = time.Duration(n)
-				case f == "balloon.rss":
-					got.MemoryRSS = int64(n) << 10
-				case !strings.HasPrefix(f, "block."):
-				case strings.HasSuffix(f, ".rd.reqs"):
-					got.DiskReads += n
-				case strings.HasSuffix(f, ".wr.reqs"):
-					got.DiskWrites += n
-				case strings.HasSuffix(f, ".rd.bytes"):
-					got.ReadBytes += n
-				case strings.HasSuffix(f, ".wr.bytes"):
-					got.WriteBytes += n
+				if n, ok := number(p.Value.I); ok {
+					numbers[p.Field] = n
+				} else if prefix, ok := strings.CutSuffix(p.Field, "name"); ok {
+					blocks[p.Value.I] = prefix
 				}
 			}
 		}
-		s = got
+		s = hypervisor.Stats{CPUTime: time.Duration(numbers["cpu.time"]),
+			MemoryRSS: int64(numbers["balloon.rss"]) << 10}
+		for _, disk := range x.Devices.Disks {
+			at := blocks[disk.Target.Dev]
+			if _, counted := numbers[at+"rd.reqs"]; !counted { // libvirt leaves out what a busy emulator has not told
+				return fmt.Errorf("%w: the disk %s has no statistics now", hypervisor.ErrState, disk.Target.Dev)
+			}
+			s.Disks = append(s.Disks, hypervisor.DiskStats{
+				Serial: disk.Serial, Reads: numbers[at+"rd.reqs"], Writes: numbers[at+"wr.reqs"],
+				ReadBytes: numbers[at+"rd.bytes"], WriteBytes: numbers[at+"wr.bytes"],
+				ReadTime: time.Duration(numbers[at+"rd.times"]), WriteTime: time.Duration(numbers[at+"wr.times"]),
+			})
+		}
 		return nil
 	})
 	if err != nil {

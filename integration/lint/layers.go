@@ -165,6 +165,9 @@ var layers = map[string][]string{
 	"core/metric": {"core/controller", "core/controlstore", "core/errs", "core/quota", "storage/keys", "storage/kv"},
 	"core/alarm": {"core/controller", "core/controlstore", "core/errs", "core/iam", "core/metric", "core/quota",
 		"storage/keys", "storage/kv"},
+	"core/metric/survey": {"core/compute/...", "core/metric", "core/object", "storage/kv"},
+	"core/agent/usage": {"core/agent/internal/vm", "core/compute/records", "core/metric", "core/network", "hypervisor",
+		"netfw"},
 	"core/alarm/ec2action": {"core/alarm", "core/compute", "core/ec2policy", "core/errs", "core/iam"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},

@@ -24,15 +24,68 @@ func (t *Table) ApplyNAT(addrs []netip.Addr) error {
 			&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2,
 				RegProtoMax: 3, FullyRandom: true})})
 	}
-	forward := []rule{accepts("replies", established())}
-	for _, p := range []int{TCP, UDP, ICMP} {
-		forward = append(forward, accepts("new, of protocol "+strconv.Itoa(p), ipv4(), protocol(p),
-			tracked(expr.CtStateBitNEW)))
+	count := one(&expr.Counter{})
+	forward := []rule{
+		accepts("counted, from the source", established(), original(), count),
+		accepts(natReplies, established(), count),
+		{text: natAttempts, exprs: join(status(statusConfirmed, false), count)},
 	}
+	for _, p := range []int{TCP, UDP, ICMP} {
+		forward = append(forward, accepts("counted, new, of protocol "+strconv.Itoa(p), ipv4(), protocol(p),
+			tracked(expr.CtStateBitNEW), count))
+	}
+	forward = append(forward, drops(natDrops, count))
 	return t.applyWhole(desiredObjects{chains: []chain{
 		regular(format),
 		filter("local", nftables.ChainHookInput, 0, nftables.ChainPolicyDrop),
 		filter("forward", nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, forward...),
 		translation("translate", nftables.ChainHookPostrouting, 100, translate...),
 	}})
+}
+
+// The texts of the rules whose counters are not about forwarded packets from the source.
+const (
+	natReplies  = "counted, replies"
+	natAttempts = "counted, first packets"
+	natDrops    = "counted, all else"
+)
+
+// NATCounters counts what a NAT gateway has done. Bytes include the headers of IP.
+type NATCounters struct {
+	Packets, Bytes           uint64 // forwarded from the side that began the connection
+	ReplyPackets, ReplyBytes uint64 // forwarded to that side
+	Attempts                 uint64 // to begin a connection
+	Dropped                  uint64 // packets
+}
+
+// NATCounters reads the counters of the rules of ApplyNAT.
+func (t *Table) NATCounters() (sum NATCounters, _ error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	conn, err := t.dial()
+	if err != nil {
+		return sum, err
+	}
+	rules, err := conn.GetRules(&nftables.Table{Family: inet, Name: t.name}, &nftables.Chain{Name: "forward"})
+	if err != nil {
+		t.closeConn()
+		return sum, fmt.Errorf("read counters of a NAT gateway: %w", err)
+	}
+	for _, r := range rules {
+		for _, e := range r.Exprs {
+			c, ok := e.(*expr.Counter)
+			switch text := comment(r.UserData); {
+			case !ok:
+			case text == natReplies:
+				sum.ReplyPackets, sum.ReplyBytes = c.Packets, c.Bytes
+			case text == natAttempts:
+				sum.Attempts = c.Packets
+			case text == natDrops:
+				sum.Dropped = c.Packets
+			default:
+				sum.Packets, sum.Bytes = sum.Packets+c.Packets, sum.Bytes+c.Bytes
+			}
+		}
+	}
+	return sum, nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/alarm/ec2action"
 	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/metric/survey"
 )
 
 // openSeries opens the store of CloudWatch's metrics, and the recorder of this node.
@@ -15,13 +16,20 @@ func (s *Server) openSeries(context.Context) error {
 	s.figures = metric.NewRecorder(metric.RecorderConfig{
 		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept), Logger: log,
 	})
-	s.background("recorder of metrics", s.figures.Run)
 	s.background("retention of metrics", func(ctx context.Context) { s.series.RunSweeper(ctx, log, &s.controllers) })
 	return nil
 }
 
-// openAlarms needs EC2's authorizer.
+// openAlarms also starts the recorder, which must stop before the services that its collectors read. It needs
+// EC2's authorizer.
 func (s *Server) openAlarms() {
+	if !s.node.ComputeOnly() {
+		s.figures.Collect((&survey.Survey{
+			Store: s.store, Buckets: s.objects.Quotas, Hosts: s.compute.Hosting, Recorder: s.figures,
+			Logger: s.log.With("part", "metric"),
+		}).Collect)
+	}
+	s.background("recorder of metrics", s.figures.Run)
 	s.alarms = alarm.NewService(alarm.Config{
 		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.publisher,
 		Instances: ec2action.Instances{IAM: s.iam, Policy: s.ec2Policy, Compute: s.compute.Instances},

@@ -1,0 +1,64 @@
+package netfw
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// Traffic counts what the guest of an interface has received and sent since its device was made. Bytes include the
+// headers of Ethernet. A packet that is segmented later counts once.
+type Traffic struct {
+	BytesIn, BytesOut, PacketsIn, PacketsOut uint64
+
+	// Only for a NAT gateway.
+	NAT         nft.NATCounters
+	Connections int // that are tracked now
+}
+
+// Traffic returns the counters of a network's plugged interfaces by their ids. After an error, the result has the
+// interfaces that could be read.
+func (h *Host) Traffic(_ context.Context, networkID string) (map[string]Traffic, error) {
+	n, err := h.network(networkID, false)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	v := n.view.Load()
+	if n.ns == nil || v == nil {
+		return nil, fmt.Errorf("%w: %s", ErrNotFound, n.id)
+	}
+	links, err := link.Links(n.ns)
+	all := make(map[string]Traffic, len(v.byIndex))
+	for _, l := range links {
+		id, s := v.byIndex[l.Attrs().Index], l.Attrs().Statistics
+		if id == "" || s == nil {
+			continue
+		}
+		t := Traffic{BytesIn: s.TxBytes, BytesOut: s.RxBytes, PacketsIn: s.TxPackets, PacketsOut: s.RxPackets}
+		if g := n.gateways[id]; g != nil {
+			if failed := g.count(&t); failed != nil {
+				err = errors.Join(err, fmt.Errorf("%s: %w", id, failed))
+				continue
+			}
+		}
+		all[id] = t
+	}
+	return all, err
+}
+
+func (g *natGateway) count(t *Traffic) (err error) {
+	if t.NAT, err = g.table.NATCounters(); err != nil {
+		return err
+	}
+	flows, err := link.CountFlows(g.ns)
+	if err != nil {
+		return err
+	}
+	t.Connections, err = flows.Value()
+	return errors.Join(err, flows.Close())
+}
