@@ -111,6 +111,10 @@ test-console-long: console build setup ## the console's long flows, a real guest
 	COMMAND_LINES=$(CURDIR)/bin/command-lines TAGS='^(?!.*@bench)' sh console/make.sh test $(ARGS)
 	python3 console/tests/command_lines.py bin/command-lines
 
+.PHONY: bench-metrics
+bench-metrics: ## the CPU that 10,000 simulated instances take for their metrics and 2,000 alarms; ten minutes
+	$(GO) test -timeout 30m -run '^$$' -bench IdleRegion -benchtime 1x ./integration/cloudwatch
+
 bench-console: console build ## the console's speed in Chromium, also with 1,000,000 objects and 5,000 instances
 	TAGS=@bench sh console/make.sh test $(ARGS)
 
@@ -142,7 +146,7 @@ damage: ## damage the files of a store and of a data directory at thousands of p
 
 terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
-	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
+	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi ./integration/cloudwatch
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
 test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory

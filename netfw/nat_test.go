@@ -91,7 +91,7 @@ func TestTrafficIsCountedForGuestsAndNATGateways(t *testing.T) {
 	g := c.behindNAT(n)
 	g.flow(outsideAddr + ":8000")
 	for range 10 {
-		g.send(udp(g.iface.MAC, routerMAC(), g.ip(), netip.MustParseAddr(outsideAddr), 7, 9, strings.Repeat("x", 1000)))
+		g.send(udp(g.iface.MAC, routerMAC(), g.ip(), outsideAddr, 7, 9, strings.Repeat("x", 1000)))
 	}
 	g.flow(outsideAddr + ":8000")
 	all := testutil.MustGet(c.host.Traffic(t.Context(), n.ID))(t)

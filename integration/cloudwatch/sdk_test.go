@@ -1,0 +1,160 @@
+package cloudwatch
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/cloudwatch"
+	"github.com/aws/aws-sdk-go-v2/service/cloudwatch/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestCustomMetricsSurviveAKill(t *testing.T) {
+	c, ctx, began := start(t), t.Context(), time.Now().Truncate(time.Minute).Add(-time.Hour)
+	a, b := dimension("A", "1"), dimension("B", "2")
+	put := &cloudwatch.PutMetricDataInput{Namespace: new("App")}
+	for n := range 1000 { // each of ten minutes has the samples 1 to 100, multiplied by its number
+		put.MetricData = append(put.MetricData, types.MetricDatum{
+			MetricName: new("Latency"), Dimensions: slices.Concat(b, a), Unit: "Seconds",
+			Value:     new(float64((n%100 + 1) * (n/100 + 1))),
+			Timestamp: new(began.Add(time.Duration(n) * time.Minute / 100)),
+		})
+	}
+	testutil.MustGet(c.PutMetricData(ctx, put))(t)
+	c.server.Kill()
+	testutil.Must(t, c.server.Start())
+	for message, bad := range map[string]types.MetricDatum{
+		"NaN": {Value: new(math.NaN())}, "2^360": {Value: new(1e200)},
+		"member.2.Timestamp": {Value: new(1.0), Timestamp: new(began.AddDate(0, 0, -15))},
+		"same size":          {Values: []float64{1}, Counts: []float64{1, 2}},
+		"twice":              {Value: new(1.0), Dimensions: slices.Concat(a, a)},
+	} {
+		bad.MetricName = new("Bad")
+		put.MetricData = append(put.MetricData[:1], bad)
+		_, err := c.PutMetricData(ctx, put)
+		wantError(t, err, "InvalidParameterValue", message)
+		if _, typed := errors.AsType[*types.InvalidParameterValueException](err); !typed {
+			t.Errorf("got %v, want the SDK's type of the error", err)
+		}
+	}
+
+	p := testutil.MustGet(c.GetMetricStatistics(ctx, &cloudwatch.GetMetricStatisticsInput{
+		Namespace: new("App"), MetricName: new("Latency"), Dimensions: slices.Concat(a, b), Period: aws.Int32(60),
+		StartTime: &began, EndTime: new(time.Now()), Statistics: types.StatisticSum.Values(),
+		ExtendedStatistics: []string{"p90"},
+	}))(t).Datapoints[0]
+	got := fmt.Sprintln(p.Timestamp.Sub(began), *p.SampleCount, *p.Sum, *p.Average, *p.Minimum, *p.Maximum,
+		p.ExtendedStatistics, p.Unit)
+	if want := "0s 100 5050 50.5 1 100 map[p90:90] Seconds\n"; got != want {
+		t.Errorf("the first minute has %q, want %q", got, want)
+	}
+	listed := testutil.MustGet(c.ListMetrics(ctx, &cloudwatch.ListMetricsInput{Namespace: new("App")}))(t).Metrics
+	stat := &types.MetricStat{Metric: &listed[0], Period: aws.Int32(120), Stat: new("Maximum")}
+	pages := cloudwatch.NewGetMetricDataPaginator(c, &cloudwatch.GetMetricDataInput{
+		StartTime: &began, EndTime: new(time.Now()), MaxDatapoints: aws.Int32(3),
+		MetricDataQueries: []types.MetricDataQuery{
+			{Id: new("m"), MetricStat: stat},
+			{Id: new("e"), Expression: new("RUNNING_SUM(m) / 100")},
+		},
+	})
+	values, count := map[string][]float64{}, 0
+	for ; pages.HasMorePages(); count++ {
+		for _, r := range testutil.MustGet(pages.NextPage(ctx))(t).MetricDataResults {
+			values[*r.Label] = append(values[*r.Label], r.Values...)
+		}
+	}
+	if got, want := fmt.Sprint(len(listed), count, values),
+		"1 4 map[Latency:[1000 800 600 400 200] e:[30 20 12 6 2]]"; got != want {
+		t.Errorf("metrics, pages and values: got %s, want %s", got, want)
+	}
+}
+
+func TestBadAlarmsAreRefusedByName(t *testing.T) {
+	type input = cloudwatch.PutMetricAlarmInput
+	c := start(t)
+	cases := map[string]func(*input){
+		"ThresholdMetricId":      func(in *input) { in.ThresholdMetricId = new("band") },
+		"LessThanLowerThreshold": func(in *input) { in.ComparisonOperator = "LessThanLowerThreshold" },
+		"DatapointsToAlarm":      func(in *input) { in.DatapointsToAlarm = aws.Int32(4) },
+		"tm99":                   func(in *input) { in.Statistic, in.ExtendedStatistic = "", new("tm99") },
+		"AWS/":                   func(in *input) { in.Period = aws.Int32(10) },
+		"multiple of 60":         func(in *input) { in.Period = aws.Int32(90) },
+		"86400":                  func(in *input) { in.EvaluationPeriods = aws.Int32(1441) },
+	}
+	for message, action := range map[string]string{
+		"no target": "arn:aws:sns:us-east-1:111122223333:topic", "recover": "arn:aws:automate:us-east-1:ec2:recover",
+		"this account": "arn:aws:autoscaling:us-east-1:111122223333:scalingPolicy:x", "http": "http://127.0.0.1/",
+	} {
+		cases[message] = func(in *input) { in.OKActions = []string{action} }
+	}
+	for message, change := range cases {
+		in := cpuAlarm("a", "i-1")
+		change(in)
+		_, err := c.PutMetricAlarm(t.Context(), in)
+		wantError(t, err, "ValidationError", message)
+	}
+	_, err := c.SetAlarmState(t.Context(),
+		&cloudwatch.SetAlarmStateInput{AlarmName: new("a"), StateValue: "OK", StateReason: new("r")})
+	wantError(t, err, "ResourceNotFound", "does not exist")
+	_, err = c.ListDashboards(t.Context(), nil)
+	wantError(t, err, "InvalidAction", "ListDashboards")
+}
+
+func TestAlarmActsWithTheRightsOfItsAuthor(t *testing.T) {
+	c, ctx := start(t), t.Context()
+	var message atomic.Pointer[[]byte]
+	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // checked below
+		message.Store(&body)
+	}))
+	defer hook.Close()
+	testutil.MustGet(c.server.CLI("admin", "target", "put", "pager", "--kind", "webhook", "--url", hook.URL))(t)
+	id := c.launch(1, nil)[0]
+	account := testutil.MustGet(c.compute.DescribeVpcs(ctx, nil))(t).Vpcs[0].OwnerId
+	access, secret := "AKIAALARMAUTHOR00001", strings.Repeat("s", 40)
+	testutil.MustGet(c.server.CreateUser(*account, "author", access, secret))(t)
+	allow := func(action string) {
+		testutil.MustGet(c.server.IAM("PutUserPolicy", "UserName", "author", "PolicyName", "p", "PolicyDocument",
+			`{"Version":"2012-10-17","Statement":[
+			{"Effect":"Allow","Action":["cloudwatch:*","`+action+`"],"Resource":"*",
+				"Condition":{"IpAddress":{"aws:SourceIp":"127.0.0.0/8"}}},
+			{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:ResourceTag/kept":"yes"}}},
+			{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringEquals":{"cloudwatch:namespace":"No"}}}
+			]}`))(t)
+	}
+	user := connect(t, c.server, access, secret)
+	in := cpuAlarm("busy", id, "arn:aws:automate:us-east-1:ec2:stop", "arn:aureole:webhook:::pager")
+	in.Tags = []types.Tag{{Key: new("kept"), Value: new("yes")}}
+	allow("ec2:RebootInstances")
+	_, err := user.PutMetricAlarm(ctx, in)
+	wantError(t, err, "AccessDenied", "ec2:StopInstances")
+	allow("ec2:StopInstances")
+	testutil.MustGet(user.PutMetricAlarm(ctx, in))(t)
+	_, err = user.DeleteAlarms(ctx, &cloudwatch.DeleteAlarmsInput{AlarmNames: []string{"absent", "busy"}})
+	wantError(t, err, "AccessDenied", "alarm:busy")
+	_, err = user.PutMetricData(ctx, &cloudwatch.PutMetricDataInput{Namespace: new("No")})
+	wantError(t, err, "AccessDenied", "PutMetricData")
+
+	allow("ec2:RebootInstances")
+	c.raise("busy")
+	c.awaitHistory("busy", "not authorized to perform: ec2:StopInstances")
+	c.awaitInstance(id, "running")
+	c.awaitHistory("busy", "Successfully executed action arn:aureole:webhook")
+	if got := string(*message.Load()); !strings.Contains(got, `"NewStateValue":"ALARM"`) || !strings.Contains(got, id) {
+		t.Errorf("the webhook got %s, want the state and the instance", got)
+	}
+	allow("ec2:StopInstances")
+	c.raise("busy")
+	c.awaitInstance(id, "stopped")
+}
