@@ -167,7 +167,7 @@ var layers = map[string][]string{
 		"storage/keys", "storage/kv"},
 	"core/metric/survey": {"core/compute/...", "core/metric", "core/object", "storage/kv"},
 	"core/agent/usage": {"core/agent/internal/vm", "core/compute/records", "core/metric", "core/network", "hypervisor",
-		"netfw"},
+		"core/autoscaling/membership", "netfw"},
 	"core/alarm/ec2action": {"core/alarm", "core/compute", "core/ec2policy", "core/errs", "core/iam"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},

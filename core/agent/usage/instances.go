@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -111,7 +111,7 @@ func (r *round) read(ctx context.Context, readings []reading) {
 // record records values of an instance, and adds them to those of its group.
 func (r *round) record(i *records.Instance, at time.Time, values ...metric.Value) {
 	r.cfg.Record(metric.SourceOf(i.Account, "AWS/EC2", "InstanceId", i.ID), at, values...)
-	name, member := strings.CutPrefix(i.Fleet, "asg:")
+	name, member := membership.Group(i.Fleet)
 	if !member {
 		return
 	}
