@@ -140,7 +140,7 @@ func (tx *Tx) admit(name quota.Name) error {
 	if used >= tx.Limit(name) {
 		return tx.cfg.Quotas.Exceeded(tx.account, name)
 	}
-	tx.batch.IfCounterAtMost(key, tx.Limit(name)-1)
+	tx.batch.IfCounterAtMost(key, tx.Limit(name))
 	tx.batch.Add(key, 1)
 	return err
 }
