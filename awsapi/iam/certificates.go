@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"slices"
+	"strings"
 
 	"golang.org/x/crypto/ssh"
 
@@ -141,6 +142,8 @@ func (s *server) getServerCertificate(
 	ctx context.Context, c *call, _ *model.GetServerCertificateRequest,
 ) (*model.GetServerCertificateResponse, error) {
 	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
+	// As at AWS. With a final line break, Terraform would replace the certificate in every plan.
+	cert.Body, cert.Chain = strings.TrimSpace(cert.Body), strings.TrimSpace(cert.Chain)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
 		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body,
 		CertificateChain: optional(cert.Chain), Tags: convert(cert.Tags, encodeTag),

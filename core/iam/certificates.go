@@ -218,9 +218,10 @@ func (cs *Certificates) DeleteServerCertificate(ctx context.Context, e Entity) e
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil
 		}
+		// Terraform retries if the message has "in use by arn".
 		return cmp.Or[error](controlstore.Failed("iam.DeleteServerCertificate", err), errs.New(errs.Conflict,
-			DeleteConflict, "Certificate: %s is currently in use by a load balancer. Please remove it first before "+
-				"deleting it from IAM.", e.ID))
+			DeleteConflict, "Certificate: %s is currently in use by arn:aws:elasticloadbalancing:*:%s:loadbalancer/*. "+
+				"Please remove it first before deleting it from IAM.", e.ID, e.AccountID))
 	}
 	if err := checkUnused(); err != nil {
 		return err

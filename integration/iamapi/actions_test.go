@@ -70,6 +70,7 @@ func (c *script) makeCertificates() {
 		cert := &x509.Certificate{NotAfter: time.Date(2099, 1, 2, 0, 0, 0, 0, time.UTC)}
 		c.vars["cert"+n] = text("CERTIFICATE",
 			testutil.MustGet(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t))
+		c.vars["trimmed"+n] = strings.TrimSpace(c.vars["cert"+n])
 		c.vars["private"+n] = text("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key))
 		c.vars["public"+n] = text("PUBLIC KEY", testutil.MustGet(x509.MarshalPKIXPublicKey(key.Public()))(t))
 		c.vars["thumb"+n] = strings.Repeat(n, 40)
