@@ -19,7 +19,7 @@ const (
 	CookieName      = "CookieName"
 	CookieLifetime  = "CookieExpirationPeriod"
 	proxyProtocol   = "ProxyProtocol"
-	referencePolicy = "Reference-Security-Policy"
+	ReferencePolicy = "Reference-Security-Policy"
 	cipherOrder     = "Server-Defined-Cipher-Order"
 )
 
@@ -32,7 +32,7 @@ type PolicyType struct {
 
 // PolicyTypes returns the types of policies.
 func PolicyTypes() []PolicyType {
-	negotiation := []Pair{{referencePolicy, "String"}, {cipherOrder, "Boolean"}}
+	negotiation := []Pair{{ReferencePolicy, "String"}, {cipherOrder, "Boolean"}}
 	for _, version := range versionNames {
 		negotiation = append(negotiation, Pair{"Protocol-" + version, "Boolean"})
 	}
@@ -66,7 +66,7 @@ func (p Policy) isOn(name string) bool { return strings.EqualFold(p.Value(name),
 
 // Classic returns a predefined policy as the classic API shows it.
 func (p TLSPolicy) Classic() Policy {
-	attributes := []Pair{{referencePolicy, p.Name}, {cipherOrder, "true"}}
+	attributes := []Pair{{ReferencePolicy, p.Name}, {cipherOrder, "true"}}
 	for _, version := range p.Versions() {
 		attributes = append(attributes, Pair{"Protocol-" + version, "true"})
 	}
@@ -157,8 +157,8 @@ func (p Policy) check() error {
 	switch {
 	case p.Type == AppCookiePolicy:
 		err = checkCookie(p.Value(CookieName))
-	case p.Value(referencePolicy) != "" && len(p.Attributes) > 1:
-		err = Refuse(InvalidConfiguration, "%s cannot be combined with other attributes", referencePolicy)
+	case p.Value(ReferencePolicy) != "" && len(p.Attributes) > 1:
+		err = Refuse(InvalidConfiguration, "%s cannot be combined with other attributes", ReferencePolicy)
 	case p.Type == NegotiationPolicy:
 		_, err = p.negotiation()
 	}
@@ -166,7 +166,7 @@ func (p Policy) check() error {
 }
 
 func (p Policy) negotiation() (t TLSPolicy, err error) {
-	if name := p.Value(referencePolicy); name != "" || len(p.Attributes) == 0 {
+	if name := p.Value(ReferencePolicy); name != "" || len(p.Attributes) == 0 {
 		if t, err = TLSPolicyNamed(cmp.Or(name, DefaultTLSPolicy)); err != nil {
 			err = Refuse(InvalidConfiguration, "The security policy '%s' is not supported", name)
 		}

@@ -133,6 +133,19 @@ func (c *Call) conditionKeys() map[string][]string {
 		if add(prefix+"listenerprotocol", string(protocol)); protocol.IsSecure() {
 			add(prefix+"securitypolicy", cmp.Or(in.Get("SslPolicy"), old.TLS.Name, balancer.DefaultTLSPolicy))
 		}
+	case "CreateLoadBalancerPolicy":
+		for _, value := range in.Values("PolicyAttributes.member.*.AttributeValue") {
+			if strings.HasPrefix(value, "ELBSecurityPolicy-") {
+				add(prefix+"securitypolicy", value)
+			}
+		}
+	case "SetLoadBalancerPoliciesOfListener":
+		for _, name := range in.Values("PolicyNames.member.*") {
+			p, _ := cmp.Or(r.Balancer, new(balancer.Balancer)).Policy(name) // the action reports the error
+			if predefined := p.Value(balancer.ReferencePolicy); predefined != "" {
+				add(prefix+"securitypolicy", predefined)
+			}
+		}
 	}
 	return keys
 }
