@@ -146,7 +146,7 @@ damage: ## damage the files of a store and of a data directory at thousands of p
 
 terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
-	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi ./integration/cloudwatch
+	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/cloudwatch
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
 test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory

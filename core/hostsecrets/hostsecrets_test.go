@@ -36,6 +36,9 @@ func open(t *testing.T, on instances) (server, host node, client hostsecrets.Cli
 	client.Call = func(ctx context.Context, _ peer.Method, request []byte) ([]byte, error) {
 		return hostsecrets.Server{
 			IAM: server.iam, KMS: server.kms, Instances: on, CatchUp: func(context.Context) error { return nil },
+			NeedsKey: func(_ context.Context, _, sealContext string, _ []byte) (bool, error) {
+				return sealContext == "key of its balancer", nil
+			},
 		}.Serve(ctx, new(peer.Conn), request)
 	}
 	with := func(sealer *iam.Sealer) (n node) {
@@ -48,7 +51,7 @@ func open(t *testing.T, on instances) (server, host node, client hostsecrets.Cli
 	return server, with(iam.NewKeylessSealer(client.OpenSecret)), client
 }
 
-func TestHostOpensOnlyTheUserDataOfItsInstances(t *testing.T) {
+func TestHostOpensOnlyTheSecretsOfItsInstancesAndBalancers(t *testing.T) {
 	server, host, _ := open(t, instances{"i-own": {}})
 	id, root := host.iam.Root()
 	if _, err := host.iam.Secret(t.Context(), id); err == nil || !root.Secret.IsZero() || id == "" {
@@ -56,7 +59,7 @@ func TestHostOpensOnlyTheUserDataOfItsInstances(t *testing.T) {
 	}
 	for context, want := range map[string]string{
 		records.UserDataContext("i-own"): "secret", records.UserDataContext("i-other"): "", "iam.k" + id: "",
-		"i-own": "",
+		"i-own": "", "key of its balancer": "secret",
 	} {
 		got, err := host.iam.Sealer().Open(context, server.iam.Sealer().Seal(context, iam.NewSecret("secret")))
 		if got.Reveal() != want || (err == nil) != (want != "") {

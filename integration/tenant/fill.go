@@ -69,6 +69,7 @@ func (c *Client) Fill(ctx context.Context, count func(quota int) int) (h Holding
 			h.Image)},
 		{500, numbered("ec2", "CreatePlacementGroup", "GroupName=g%d&Strategy=cluster")},
 		{2499, numbered("ec2", "CreateSecurityGroup", "GroupName=g%d&GroupDescription=d&VpcId=%s", vpc)},
+		{3000, numbered("elbv2", "CreateTargetGroup", "Name=g%d&Protocol=TCP&Port=1&VpcId=%s", vpc)},
 		{99_900, same(emptySnapshot)}, // imports need the rest
 		{49_999, func(n int) Call { return register(fmt.Sprint("image", n)) }},
 		{10_000, same(Query("ec2", "CreateVolume", "Size=1&AvailabilityZone=%s", zone))},

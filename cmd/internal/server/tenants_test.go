@@ -14,8 +14,11 @@ import (
 	"strings"
 	"testing"
 
+	acm "github.com/aureole-cloud/aureole/awsapi/acm/model"
 	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	cloudwatch "github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
+	elb "github.com/aureole-cloud/aureole/awsapi/elb/model"
+	elbv2 "github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
@@ -133,7 +136,9 @@ func readingCalls() (all []tenant.Call) {
 		return strings.HasPrefix(action, "Describe") || strings.HasPrefix(action, "List") ||
 			strings.HasPrefix(action, "Get")
 	}
-	for service, actions := range map[string][]string{"ec2": ec2.Actions(), "iam": iam.Actions()} {
+	for service, actions := range map[string][]string{
+		"ec2": ec2.Actions(), "iam": iam.Actions(), "elb": elb.Actions(), "elbv2": elbv2.Actions(),
+	} {
 		for _, action := range actions {
 			if reads(action) {
 				all = append(all, tenant.Query(service, action, ""))
@@ -141,7 +146,8 @@ func readingCalls() (all []tenant.Call) {
 		}
 	}
 	for _, m := range []awsjson.Model{
-		cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(), ssm.Service(),
+		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
+		ssm.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {

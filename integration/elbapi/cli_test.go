@@ -1,0 +1,32 @@
+//go:build long
+
+package elbapi
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestHowToWorksWithTheAWSCLI(t *testing.T) {
+	page := string(testutil.MustGet(os.ReadFile("../../docs/how-to/load-balancer.md"))(t))
+	script := `aws() { "$CLI" --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }` + "\n"
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
+		script += block[1]
+	}
+	for _, cli := range harness.AWSCLIs() {
+		c := start(t)
+		out := harness.Run(t, harness.Command{
+			Path: "/bin/bash", Args: []string{"-euc", script}, Dir: t.TempDir(),
+			Env: append(c.AWSEnv(), "CLI="+harness.Tool(t, cli)),
+		})
+		if !strings.Contains(out, "198.51.100.") {
+			t.Errorf("with %s the how-to printed %s, want the balancer's address", cli, out)
+		}
+		c.run("ec2 DescribeNetworkInterfaces => ^ELB")
+	}
+}
