@@ -5,9 +5,9 @@ export const cloudwatch: Section = {
   title: 'CloudWatch',
   views: [
     { path: '/cloudwatch/alarms', label: 'Alarms', page: lazy(() => import('./alarms'), 'Alarms') },
-    { path: '/cloudwatch/alarm', page: lazy(() => import('./alarms'), 'AlarmPage') },
+    { path: '/cloudwatch/alarms/details', page: lazy(() => import('./alarms'), 'AlarmPage') },
     { path: '/cloudwatch/metrics', label: 'Metrics', page: lazy(() => import('./metrics'), 'Metrics') },
-    { path: '/cloudwatch/metric', page: lazy(() => import('./metrics'), 'MetricPage') },
+    { path: '/cloudwatch/metrics/details', page: lazy(() => import('./metrics'), 'MetricPage') },
   ],
   search: () => import('./search'),
 };

@@ -1,12 +1,12 @@
 import type { Metric } from '@aws-sdk/client-cloudwatch';
 import { url } from '../parts/url';
 
-export const alarmURL = (name: string | undefined) => url('/cloudwatch/alarm', { name });
+export const alarmURL = (name: string | undefined) => url('/cloudwatch/alarms/details', { name });
 
 const dimensionPrefix = 'dimension.';
 
 export const metricURL = ({ Namespace, MetricName, Dimensions = [] }: Metric, statistic?: string) =>
-  url('/cloudwatch/metric', {
+  url('/cloudwatch/metrics/details', {
     namespace: Namespace,
     name: MetricName,
     ...Object.fromEntries(Dimensions.map((d) => [dimensionPrefix + d.Name, d.Value])),
