@@ -17,10 +17,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// cpuSamples returns the times of an instance's datapoints in the last hour, once for each sample.
-func (c *cloud) cpuSamples(id string) (times []int64, _ error) {
+// samples returns the times of an instance's datapoints in the last hour, once for each sample.
+func (c *cloud) samples(id, metric string) (times []int64, _ error) {
 	out, err := c.GetMetricStatistics(c.t.Context(), &cloudwatch.GetMetricStatisticsInput{
-		Namespace: new("AWS/EC2"), MetricName: new("CPUUtilization"), Dimensions: dimension("InstanceId", id),
+		Namespace: new("AWS/EC2"), MetricName: &metric, Dimensions: dimension("InstanceId", id),
 		StartTime: new(time.Now().Add(-time.Hour)), EndTime: new(time.Now()), Period: aws.Int32(60),
 		Statistics: []types.Statistic{"SampleCount"},
 	})
@@ -49,17 +49,17 @@ func TestMetricsAndAlarmsOutliveHostsAndTheCoordinator(t *testing.T) {
 	testutil.MustGet(a.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled))(t)
 	testutil.MustGet(a.server.CLI("cluster", "cordon", "a"))(t)
 	id := a.launch(1, nil)[0]
-	awaitSample := func(c *cloud, after int64) (times []int64) {
+	awaitSample := func(c *cloud, metric string, after int64) (times []int64) {
 		testutil.Must(t, testutil.Poll(4*time.Minute, func() (err error) {
 			time.Sleep(time.Second)
-			if times, err = c.cpuSamples(id); len(times) == 0 || slices.Max(times) <= after {
+			if times, err = c.samples(id, metric); len(times) == 0 || slices.Max(times) <= after {
 				return errors.Join(err, fmt.Errorf("the samples are of %v, want one after %d", times, after))
 			}
 			return nil
 		}))
 		return times
 	}
-	before := awaitSample(a, 0)
+	before := awaitSample(a, "CPUUtilization", 0)
 	join("second", "--compute-only")
 	testutil.MustGet(a.server.CLI("cluster", "drain", "first"))(t)
 	a.awaitInstance(id, "running")
@@ -88,7 +88,7 @@ func TestMetricsAndAlarmsOutliveHostsAndTheCoordinator(t *testing.T) {
 			continue
 		}
 		c := connect(t, n.server, a.server.AccessKey, a.server.SecretKey)
-		got := awaitSample(c, killed)
+		got := awaitSample(c, "CPUUtilization", killed)
 		if want == nil {
 			want = slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, got))))
 		}
@@ -97,4 +97,13 @@ func TestMetricsAndAlarmsOutliveHostsAndTheCoordinator(t *testing.T) {
 		}
 		c.awaitHistory("load", "to ALARM")
 	}
+
+	nodes["second"].server.Kill() // no host is left for the instance
+	testutil.Must(t, coordinator.server.Start())
+	in = cpuAlarm("lost", id)
+	in.MetricName, in.Threshold, in.EvaluationPeriods = new("StatusCheckFailed_System"), new(0.0), aws.Int32(1)
+	testutil.MustGet(a.PutMetricAlarm(t.Context(), in))(t)
+	awaitSample(a, "StatusCheckFailed_System", time.Now().Truncate(time.Minute).Unix())
+	a.awaitHistory("lost", "to ALARM")
+	testutil.Must(t, errors.Join(nodes["first"].server.Start(), nodes["second"].server.Start()))
 }
