@@ -17,6 +17,7 @@ func TestCLIManagesAGroup(t *testing.T) {
 		aws := func(line string) string {
 			t.Helper()
 			args := strings.Fields("autoscaling " + f.expand(line) + " --auto-scaling-group-name web --output text")
+			args = append(args, "--endpoint-url", f.s.Endpoint) // older versions ignore AWS_ENDPOINT_URL
 			command := harness.Command{Path: harness.Tool(t, tool), Env: f.s.AWSEnv(), Args: args}
 			return strings.TrimSpace(harness.Run(t, command))
 		}

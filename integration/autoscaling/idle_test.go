@@ -17,7 +17,7 @@ var idleGroups = flag.Int("groups", 1000, "groups of BenchmarkIdleGroups, each w
 // BenchmarkIdleGroups measures a server whose groups do not change. Each group records all its metrics, and tracks the
 // processor load of its instances by two alarms. One iteration is a minute.
 func BenchmarkIdleGroups(b *testing.B) {
-	f := newFixture(b)
+	f := newFixture(b, "AUREOLE_PPROF=true")
 	testutil.MustGet(f.s.CLI("admin", "quota", "set", "--account", f.names["account"], "auto-scaling-groups=1000"))(b)
 	began := time.Now()
 	for n := range *idleGroups {
