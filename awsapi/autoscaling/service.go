@@ -7,7 +7,9 @@ package autoscaling
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/quota"
 )
@@ -29,6 +32,7 @@ type Config struct {
 	Groups  *autoscaling.Service
 	Alarms  *alarm.Service
 	Network *network.Service
+	Images  *image.Service
 	Quotas  *quota.Service
 }
 
@@ -63,11 +67,34 @@ func New(cfg Config) (*queryserver.Server, error) {
 		Paths:     []string{"/services/AutoScaling"}, // of Eucalyptus
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := table()[r.Action]; ok {
-				return run(ctx, &call{Request: r, Config: &cfg})
+				c := &call{Request: r, Config: &cfg}
+				if err := c.translate(ctx); err != nil {
+					return nil, err
+				}
+				return run(ctx, c)
 			}
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
 		},
 	})
+}
+
+// translate replaces the spellings of Eucalyptus and its tools before the request is decoded.
+func (c *call) translate(ctx context.Context) (err error) {
+	var aliases image.Aliases
+	euca2ools := strings.HasPrefix(c.UserAgent, "euca2ools/")
+	malformed := c.Translate(func(name, value string) (string, string) {
+		if name == "ImageId" && image.IsEucalyptusID(value) {
+			if aliases == nil {
+				aliases, err = c.Images.Aliases(ctx, c.Account())
+			}
+			value = aliases.Resolve(value)
+		} else if p := strings.Split(name, "."); euca2ools && len(p) > 4 && p[0] == "Filters" && p[3] != "Values" {
+			// The tools nest the lists: Filters.member.N.K.Values.M.
+			name = fmt.Sprintf("Filters.member.%s%02s.%s", p[2], p[3], strings.Join(p[4:], ".member."))
+		}
+		return name, value
+	})
+	return cmp.Or(err, malformed)
 }
 
 func actions() map[string]action {

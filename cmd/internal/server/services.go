@@ -60,6 +60,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(ec2api.NewBootstrap(c, s.compute.Images)),
 		r.Add(scalingapi.New(scalingapi.Config{
 			Config: c, Groups: s.groups, Alarms: s.alarms, Network: s.networks, Quotas: s.quotas,
+			Images: s.compute.Images,
 		})),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(cloudwatch.New(c, s.series, s.alarms)),
