@@ -46,8 +46,7 @@ type Trigger struct {
 	Account, Alarm string
 	Action         string // the ARN of the policy, which names Account
 	State          State
-	Value          float64 // the newest datapoint, if HasValue is set
-	HasValue       bool
+	Datapoints     []float64 // of the evaluation, the oldest first; a state that was set by hand may have none
 	Threshold      float64
 	At             time.Time // of the evaluation
 }
@@ -244,8 +243,8 @@ func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, st
 	}
 	t := Trigger{Account: a.Account, Alarm: a.Name, Action: policy, State: status.State, Threshold: a.Threshold, At: at}
 	var data struct{ RecentDatapoints []float64 }
-	if json.Unmarshal([]byte(status.ReasonData), &data) == nil && len(data.RecentDatapoints) > 0 {
-		t.Value, t.HasValue = data.RecentDatapoints[len(data.RecentDatapoints)-1], true
+	if json.Unmarshal([]byte(status.ReasonData), &data) == nil {
+		t.Datapoints = data.RecentDatapoints
 	}
 	return (*execute)(ctx, t)
 }

@@ -50,7 +50,10 @@ func newFixture(t *testing.T) *fixture {
 		Store: store, Region: "r", Quotas: quotas, Targets: f,
 		Metrics: metric.NewStore(metric.Config{Store: store, Shards: 2}),
 	})
-	f.OnScale(func(_ context.Context, t Trigger) error { return f.receive(fmt.Sprint("scale:", t.Value)) })
+	f.OnScale(func(_ context.Context, t Trigger) error {
+		newest := append([]float64{0}, t.Datapoints...)[len(t.Datapoints)]
+		return f.receive(fmt.Sprint("scale:", newest))
+	})
 	f.start()
 	t.Cleanup(func() { f.stop(); quotas.Close() })
 	return f

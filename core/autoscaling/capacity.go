@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-const (
-	// maxMembers also counts the members in standby, and those that a refresh adds or that terminate.
-	maxMembers = 2 * MaxCapacity
-	// extraTimeout is how long after its warmup a member that balances the zones may take to become ready.
-	extraTimeout = 15 * time.Minute
-)
+// extraTimeout is how long after its warmup a member that balances the zones may take to become ready.
+const extraTimeout = 15 * time.Minute
+
+// maxMembers also counts the members in standby, and those that a refresh adds or that terminate.
+func (g *Group) maxMembers() int { return 2 * min(MaxCapacity, maxWaits/max(1, len(g.Hooks))) }
 
 // TerminationPolicies returns the names of the rules that choose which member a group terminates.
 func TerminationPolicies() []string {
@@ -29,7 +28,7 @@ func (r *review) scale() {
 	switch have := r.count((*Member).active); {
 	case have < target:
 		if r.runs(processLaunch) && r.due(r.Retry.NotBefore) {
-			r.growth = growth{count: min(target-have, maxMembers-len(r.Members)),
+			r.growth = growth{count: min(target-have, r.maxMembers()-len(r.Members)),
 				cause: r.Cause + "  " + r.because(difference, "started", "increasing", have, target)}
 		}
 	case have-extra > target:

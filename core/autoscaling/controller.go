@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/balancer"
@@ -32,6 +33,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 		}},
 	})
 	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
+		s.began = time.Now()
 		groups.Run(ctx)
 		s.gauges.clear()
 	})

@@ -8,9 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/core/alarm"
+	"github.com/aureole-cloud/aureole/core/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
 // inService returns a group whose n members have been in service for a day.
@@ -183,4 +189,29 @@ func TestTerminationPoliciesChoose(t *testing.T) {
 			t.Errorf("%s chooses member %s, want %d", policy, got.ID, want)
 		}
 	}
+}
+
+func TestGuestLearnsOfItsTerminationAfterDraining(t *testing.T) {
+	g, store := inService(1).Group, localtest.Open(t, vfs.NewMem())
+	i := &records.Instance{ID: g.Members[0].ID, Fleet: membership.Owner(g.Name)}
+	for _, c := range [][2]State{
+		{Standby, "Standby"}, {PendingWait, "InService"}, {Terminating, "InService"}, {TerminatingWait, "Terminated"},
+	} {
+		e := begin(&records.Tx{Batch: new(kv.Batch)}, g)
+		e.enter(g.Members[0], c[0])
+		testutil.Must(t, e.save())
+		g.stored.Revision = testutil.MustGet(store.Commit(t.Context(), kv.Control, e.tx.Batch))(t).Index
+		if got, err := membership.TargetState(t.Context(), store, i); got != string(c[1]) || err != nil {
+			t.Errorf("in the state %s the guest reads %q, %v; want %s", c[0], got, err, c[1])
+		}
+	}
+}
+
+func TestActionThatAnAlarmRepeatsAfterACrashCountsOnce(t *testing.T) {
+	r := inService(1)
+	r.Policies = []Policy{{Type: SimpleScaling, Adjustment: new(1), Cooldown: new(0)}}
+	for _, at := range []time.Time{r.now, r.now, r.now.Add(time.Minute)} {
+		testutil.Must(t, new(Service).trigger(r.edit, &r.Policies[0], alarm.Trigger{At: at}))
+	}
+	r.wantDesired(t, "after two evaluations", 3)
 }

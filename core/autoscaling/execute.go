@@ -53,25 +53,44 @@ func (s *Service) Execute(ctx context.Context, ref Ref, name string, honorCooldo
 // onAlarm runs the policy that is the action of an alarm. The alarm repeats the action while its state lasts.
 func (s *Service) onAlarm(ctx context.Context, t alarm.Trigger) error {
 	ref := Ref{Account: t.Account, Name: GroupInARN(t.Action)}
-	return s.changePolicy(ctx, ref, t.Action, func(e *edit, p *Policy) error {
-		what := fmt.Sprintf("a monitor alarm %s in state %s triggered policy %s", t.Alarm, t.State, p.Name)
-		switch {
-		case p.Disabled || !e.runs(processAlarms):
-		case p.Type == SimpleScaling:
-			if !e.coolingDown() {
-				e.scaleSimply(p, what)
-			}
-		case !t.HasValue:
-			return Invalid("The policy %s needs a datapoint of the alarm's metric.", p.Name)
-		case p.Type == StepScaling:
-			return e.scaleByStep(p, t.Value-t.Threshold, what)
-		case !slices.Contains(p.Tracking.Alarms, t.Alarm):
-			return Invalid("Only its own alarms can trigger the target tracking policy %s.", p.Name)
-		default:
-			e.track(p, t.Value, t.Alarm == p.Tracking.Alarms[0], &s.proposals, what)
+	return s.changePolicy(ctx, ref, t.Action, func(e *edit, p *Policy) error { return s.trigger(e, p, t) })
+}
+
+func (s *Service) trigger(e *edit, p *Policy, t alarm.Trigger) (err error) {
+	what := fmt.Sprintf("a monitor alarm %s in state %s triggered policy %s", t.Alarm, t.State, p.Name)
+	before := e.Desired
+	switch {
+	case p.Disabled || !e.runs(processAlarms) || !t.At.After(p.Triggered):
+	case p.Type == SimpleScaling:
+		if !e.coolingDown() {
+			e.scaleSimply(p, what)
 		}
-		return nil
-	})
+	case len(t.Datapoints) == 0:
+		return Invalid("The policy %s needs a datapoint of the alarm's metric.", p.Name)
+	case p.Type == StepScaling:
+		err = e.scaleByStep(p, p.aggregate(t.Datapoints)-t.Threshold, what)
+	case !slices.Contains(p.Tracking.Alarms, t.Alarm):
+		return Invalid("Only its own alarms can trigger the target tracking policy %s.", p.Name)
+	default:
+		e.track(p, t.Datapoints[len(t.Datapoints)-1], t.Alarm == p.Tracking.Alarms[0], &s.proposals, what)
+	}
+	if e.Desired != before {
+		find(e.Policies, p.Name).Triggered = t.At
+	}
+	return err
+}
+
+func (p *Policy) aggregate(values []float64) (average float64) {
+	switch p.Aggregation {
+	case "Minimum":
+		return slices.Min(values)
+	case "Maximum":
+		return slices.Max(values)
+	}
+	for n, v := range values {
+		average += (v - average) / float64(n+1)
+	}
+	return average
 }
 
 func (g *Group) clamp(n int) int { return min(max(n, g.Min), g.Max) }

@@ -18,6 +18,8 @@ const (
 	resultContinue = "CONTINUE"
 	resultAbandon  = "ABANDON"
 	maxHooks       = 50
+	// maxWaits limits the size of a group times its hooks, because the group's row may have a deadline for each pair.
+	maxWaits = 10_000
 )
 
 // Hook is a lifecycle hook. Zero fields get their defaults, or keep their values.
@@ -46,7 +48,15 @@ func (e *edit) putHook(h Hook) error {
 	e.Hooks = put(e.Hooks, h)
 	return cmp.Or(checkAmong("LifecycleTransition", []string{OnLaunch, OnTerminate}, h.Transition),
 		checkAmong("DefaultResult", []string{resultContinue, resultAbandon}, h.DefaultResult),
-		checkCount("lifecycle hooks", len(e.Hooks), maxHooks))
+		checkCount("lifecycle hooks", len(e.Hooks), maxHooks), e.checkWaits(max(e.Max, len(e.Members))))
+}
+
+func (g *Group) checkWaits(size int) error {
+	if size*len(g.Hooks) > maxWaits {
+		return errs.New(errs.Limit, "LimitExceeded",
+			"The size of a group times the number of its lifecycle hooks may be at most %d.", maxWaits)
+	}
+	return nil
 }
 
 // DeleteHook deletes a hook. Launches that wait for the hook are abandoned, and terminations continue.

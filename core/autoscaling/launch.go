@@ -27,6 +27,9 @@ const (
 	maxLaunch = 100
 	// rebalancePause is how long a group stays out of balance after a zone has refused a launch.
 	rebalancePause = 10 * time.Minute
+	// startupTime is how long a new coordinator does not report that no host is up. Clients give up on a group that
+	// has a failed activity.
+	startupTime = 30 * time.Second
 
 	groupTag  = "aws:autoscaling:groupName"
 	launching = "Launching a new EC2 instance"
@@ -125,7 +128,8 @@ func editUnchanged(tx *records.Tx, g *Group, f func(*edit) error) error {
 // grow makes one launch, or records why no launch succeeds.
 func (s *Service) grow(ctx context.Context, g *Group, want growth) error {
 	failure := s.trySubnets(budget.For(ctx, "RunInstances"), g, want)
-	if failure == nil || isInterruption(failure) {
+	hostsStarting := errs.ReasonOf(failure) == records.Unavailable && time.Since(s.began) < startupTime
+	if failure == nil || isInterruption(failure) || hostsStarting {
 		return failure
 	}
 	err := s.update(ctx, g.Account, func(tx *records.Tx) error {

@@ -166,7 +166,7 @@ func (s *Service) AttachInstances(ctx context.Context, caller ec2policy.Caller, 
 				err = e.tx.UpdateInstance(id, func(i *records.Instance) error { return e.adopt(i, s.vpcOf(e.Group)) })
 			}
 		}
-		return cmp.Or(asInvalid("", err), checkCount("instances", len(e.Members), maxMembers))
+		return cmp.Or(asInvalid("", err), checkCount("instances", len(e.Members), e.maxMembers()))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -51,6 +52,10 @@ type Policy struct {
 	Aggregation    string // step scaling
 	Warmup         *int   // step scaling and target tracking
 	Tracking       *Tracking
+
+	// Triggered is the time of the last evaluation of an alarm that has changed the capacity. An alarm may repeat an
+	// action after a crash.
+	Triggered time.Time `json:",omitzero"`
 }
 
 // Step is the adjustment for a range of differences between a metric and the threshold of its alarm.

@@ -41,7 +41,8 @@ func (r *review) due(t time.Time) bool {
 	return wait <= 0
 }
 
-func (r *review) poll() { r.due(r.now.Add(pollInterval)) }
+// poll asks for another review soon. A large group waits longer, because its reviews cost more.
+func (r *review) poll() { r.due(r.now.Add(pollInterval * time.Duration(1+len(r.Members)/100))) }
 
 func (r *review) run() error {
 	r.hosts = map[string]*records.Host{}

@@ -49,6 +49,7 @@ type Service struct {
 	gauges    gauges
 	proposals proposals
 	listeners listeners
+	began     time.Time // when this node became the coordinator
 }
 
 // NewService returns a Service that receives the actions of alarms. Groups change only while [Service.Run] runs.
@@ -236,6 +237,9 @@ func (z Sizes) resolve(g *Group) (least, most, desired int, err error) {
 
 func (e *edit) resize(z Sizes, what string) error {
 	least, most, desired, err := z.resolve(e.Group)
+	if err == nil {
+		err = e.checkWaits(most)
+	}
 	if err == nil {
 		e.Min, e.Max = least, most
 		e.setDesired(desired, 0, what)
