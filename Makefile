@@ -146,7 +146,7 @@ damage: ## damage the files of a store and of a data directory at thousands of p
 
 terraform: setup ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
-	$(GO) test -tags system,long,terraform -count=1 -timeout 30m -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/cloudwatch
+	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/cloudwatch
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
 test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory
@@ -234,6 +234,10 @@ bench-minio: build ## "make bench" with three nodes beside three of MinIO, in a 
 bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
+
+.PHONY: bench-groups
+bench-groups: ## the processor time of 1,000 idle Auto Scaling groups with 10,000 simulated instances; takes 25 minutes
+	$(GO) test -tags system,long -timeout 1h -run '^$$' -bench IdleGroups -benchtime 5x ./integration/autoscaling $(ARGS)
 
 .PHONY: bench-growth
 bench-growth: build ## the index in MySQL: 3 and 9 nodes, 100,000 and 10 million objects; after "make setup-system"; needs 8 GB

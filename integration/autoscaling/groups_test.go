@@ -155,10 +155,14 @@ func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
 	f.keep("high", "DescribePolicies"+web, "AlarmName")
 	f.do(raise + `{high} StateReasonData={"recentDatapoints":[70]}`)
 	f.settles(2)
-	f.keep("step", policy+"step PolicyType=StepScaling EstimatedInstanceWarmup=0 StepAdjustments#1.ScalingAdjustment=3 "+
-		"StepAdjustments#1.MetricIntervalLowerBound=0", "PolicyARN")
+	f.keep("step", policy+"step PolicyType=StepScaling EstimatedInstanceWarmup=0 StepAdjustments#1.ScalingAdjustment=1 "+
+		"StepAdjustments#1.MetricIntervalLowerBound=0 StepAdjustments#1.MetricIntervalUpperBound=20 "+
+		"StepAdjustments#2.MetricIntervalLowerBound=20 StepAdjustments#2.ScalingAdjustment=2", "PolicyARN")
 	f.do("ExecutePolicy PolicyName={step} MetricValue=60 BreachThreshold=50")
+	f.settles(3)
+	f.do(putAlarm+"busy AlarmActions#1={step}", raise+`busy StateReasonData={"recentDatapoints":[95,55]}`)
 	f.settles(5)
+	f.do("monitoring:DeleteAlarms AlarmNames#1=busy")
 	f.keep("simple", policy+"simple ScalingAdjustment=-2", "PolicyARN")
 	f.do(putAlarm+"idle AlarmActions#1={simple}", raise+"idle")
 	f.settles(3)
@@ -303,4 +307,14 @@ func TestBadInputChangesNothing(t *testing.T) {
 	f.do(resize + "9")
 	f.await(history, "StatusMessage", ".*instance limit.*")
 	f.settles(3)
+}
+
+func TestLaunchConfigurationOutlivesTheMasterKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do("CreateLaunchConfiguration LaunchConfigurationName=c InstanceType=t3.nano UserData=c2VjcmV0 ImageId=e" +
+		f.names["image"][1:]) // as Eucalyptus names an image
+	testutil.MustGet(f.s.CLI("admin", "master-key", "rotate"))(t)
+	f.has("DescribeLaunchConfigurations", "UserData", "c2VjcmV0")
+	f.has("DescribeLaunchConfigurations", "ImageId", "{image}")
 }

@@ -31,6 +31,7 @@ func (f *fixture) scaleThroughKills(random *rand.Rand, prepare func() (kill func
 		f.t.Helper()
 		f.await(targets, "Id", strings.Join(f.settles(n), " "))
 		f.has("ec2:DescribeInstances", "name", fmt.Sprintf("(running ?){%d}(terminated ?){%d}", n, total-n))
+		f.has(history, "StatusMessage", "")
 		f.has(history, "StatusCode", "(Successful ?)*")
 	}
 	stage(1, create+" TargetGroupARNs#1={targets} HealthCheckType=ELB HealthCheckGracePeriod=600 DefaultInstanceWarmup=0",

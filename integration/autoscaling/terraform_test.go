@@ -18,6 +18,7 @@ func TestTerraformManagesGroups(t *testing.T) {
 	f.await(refreshes, "Status", "Successful")
 	f.await(group, "InstanceType", "t3.micro t3.micro")
 	tf.Destroy()
+	f.client.Close() // the server has closed the idle connections
 	f.has("ec2:DescribeNetworkInterfaces", "networkInterfaceId", "")
 	f.has("monitoring:DescribeAlarms", "AlarmName", "")
 }

@@ -99,7 +99,12 @@ func TestTerraformExampleHealsScalesAndRefreshes(t *testing.T) {
 	defer func() {
 		if t.Failed() {
 			t.Log(ofGroup("DescribeScalingActivities", ""))
-			t.Log(ofGroup("DeleteAutoScalingGroup", "&ForceDelete=true")) // or it would replace what the cleanup ends
+			t.Log(ofGroup("DeleteAutoScalingGroup",
+				"&ForceDelete=true")) // or it would replace what the cleanup ends
+			found, _ := api.Do(tenant.Query("elbv2", "DescribeLoadBalancers", "")) // its proxy would outlive the server
+			_, err := api.Do(tenant.Query("elbv2", "DeleteLoadBalancer", "LoadBalancerArn=%s",
+				found.Text("LoadBalancerArn")))
+			t.Log(err)
 		}
 	}()
 	const example = "../../examples/auto-scaling/"
@@ -156,6 +161,17 @@ func TestTerraformExampleHealsScalesAndRefreshes(t *testing.T) {
 			t.Errorf("the page %s is %q, %v; want %s", path, got, err, want)
 		}
 	}
+
+	// A check that fails reaches the idle group. Replacements would only cost boots.
+	testutil.MustGet(ofGroup("SuspendProcesses", "&ScalingProcesses.member.1=ReplaceUnhealthy"))(t)
+	testutil.MustGet(ofGroup("UpdateAutoScalingGroup", "&HealthCheckGracePeriod=0"))(t)
+	arn := testutil.MustGet(api.Do(tenant.Query("elbv2", "DescribeTargetGroups", "")))(t).Text("TargetGroupArn")
+	testutil.MustGet(api.Do(tenant.Query("elbv2", "ModifyTargetGroup", "TargetGroupArn=%s&HealthCheckPath=/no",
+		arn)))(t)
+	testutil.Eventually(t, "an unhealthy member", func() bool {
+		members := testutil.MustGet(api.Do(tenant.Query("autoscaling", "DescribeAutoScalingInstances", "")))(t)
+		return members.Text("HealthStatus") == "UNHEALTHY"
+	})
 
 	tf.Destroy()
 	c.noLeaks(t)

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	acm "github.com/aureole-cloud/aureole/awsapi/acm/model"
+	autoscaling "github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	cloudwatch "github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	elb "github.com/aureole-cloud/aureole/awsapi/elb/model"
@@ -138,6 +139,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for service, actions := range map[string][]string{
 		"ec2": ec2.Actions(), "iam": iam.Actions(), "elb": elb.Actions(), "elbv2": elbv2.Actions(),
+		"autoscaling": autoscaling.Actions(),
 	} {
 		for _, action := range actions {
 			if reads(action) {
