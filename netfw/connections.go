@@ -1,9 +1,11 @@
 package netfw
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/netfw/constraint"
@@ -24,7 +26,26 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return n.ns.Connections(i.owns)
+	all, err := n.ns.Connections(func(c Connection) bool { return i.owns(i.ownHalf(c)) })
+	for k, c := range all {
+		all[k] = i.ownHalf(c)
+	}
+	return all, err
+}
+
+// ownHalf returns a connection through a network load balancer as the interface's host tracks it if the balancer is on
+// another host. Other connections stay as they are.
+func (i *Interface) ownHalf(c Connection) Connection {
+	switch {
+	case !c.Balancer.IsValid():
+	case slices.ContainsFunc(i.Addresses, func(a Address) bool { return a.IP == c.ReplySrc.Addr() }):
+		c.Src, c.Dst = c.ReplyDst, c.ReplySrc
+	case c.Dst == c.ReplySrc: // the half of the target
+		return Connection{}
+	default:
+		c.ReplySrc, c.ReplyDst, c.Balancer = c.Dst, c.Src, netip.Addr{}
+	}
+	return c
 }
 
 // Track continues the connections that an applied interface had on another host: their packets pass as established,
@@ -51,6 +72,9 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 		v4 := c.Src.Addr().Is4() && c.Dst.Addr().Is4() && c.ReplySrc.Addr().Is4() && c.ReplyDst.Addr().Is4()
 		if !v4 && (!c.Src.Addr().Is6() || !c.Dst.Addr().Is6() || c.ReplySrc != c.Dst || c.ReplyDst != c.Src) {
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
+		}
+		if n.balancing.listeners[cmp.Or(c.Balancer, c.Dst.Addr())] != nil {
+			continue // the host of a balancer has the whole connection
 		}
 		toPublic := c.Dst != c.ReplySrc || !v4 && !n.view.Load().network.contains(c.Src.Addr())
 		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {

@@ -28,6 +28,7 @@ type Connection struct {
 	Src, Dst, ReplySrc, ReplyDst netip.AddrPort // as in Flow
 	State                        uint8          // of TCP, as the kernel numbers it
 	Timeout                      uint32         // seconds until it ends if it stays idle
+	Balancer                     netip.Addr     `json:",omitzero"` // as in Flow
 }
 
 // Connections returns the tracked connections of TCP and UDP that satisfy want. It leaves out those that are
@@ -64,6 +65,7 @@ func parseConnection(attrs []byte) (c Connection, replied bool) {
 		ReplySrc: end(f.ReplySrc, ctaReply, nl.CTA_PROTO_SRC_PORT),
 		ReplyDst: end(f.ReplyDst, ctaReply, nl.CTA_PROTO_DST_PORT),
 		State:    uint8(number(attrs, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)),
+		Balancer: f.Balancer,
 		Timeout:  number(attrs, nl.CTA_TIMEOUT),
 	}, number(attrs, ctaStatus)&ctSeenReply != 0
 }
@@ -125,6 +127,9 @@ func (c Connection) encode() ([]byte, error) {
 		ae.Nested(ctaNATSrc, encodeNAT(c.ReplyDst))
 	}
 	ae.Uint32(nl.CTA_TIMEOUT, c.Timeout)
+	if c.Balancer.Is4() {
+		ae.Uint32(nl.CTA_MARK, binary.NativeEndian.Uint32(c.Balancer.AsSlice()))
+	}
 	status := uint32(ctConfirmed | ctSeenReply)
 	// The kernel never evicts an assured entry. It assures the others itself, when further packets come.
 	if c.Protocol == unix.IPPROTO_TCP && c.State >= nl.TCP_CONNTRACK_ESTABLISHED {

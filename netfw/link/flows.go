@@ -284,14 +284,13 @@ func parseFlow(attrs []byte) (f Flow) {
 		switch value := a[unix.NLA_HDRLEN:]; {
 		case kind == ctaOrig:
 			f.Src, f.Dst = ends(value)
-			f.Protocol = field(value, 1, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM)[0]
-			f.Port = binary.BigEndian.Uint16(field(value, 2, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT))
+			f.Protocol = uint8(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_NUM))
+			f.Port = uint16(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_DST_PORT))
 		case kind == ctaReply:
 			f.ReplySrc, f.ReplyDst = ends(value)
-			f.ReplyPort = binary.BigEndian.Uint16(field(value, 2, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_SRC_PORT))
+			f.ReplyPort = uint16(number(value, nl.CTA_TUPLE_PROTO, nl.CTA_PROTO_SRC_PORT))
 		case kind == nl.CTA_PROTOINFO:
-			f.Closed = field(value, 1, nl.CTA_PROTOINFO_TCP,
-				nl.CTA_PROTOINFO_TCP_STATE)[0] > nl.TCP_CONNTRACK_ESTABLISHED
+			f.Closed = number(value, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE) > nl.TCP_CONNTRACK_ESTABLISHED
 		case kind == nl.CTA_MARK && len(value) == 4 && binary.BigEndian.Uint32(value) != 0:
 			var mark [4]byte
 			binary.NativeEndian.PutUint32(mark[:], binary.BigEndian.Uint32(value))
@@ -301,21 +300,6 @@ func parseFlow(attrs []byte) (f Flow) {
 		}
 	}
 	return f
-}
-
-// field returns the value of an attribute within another, or zeros unless there is such a value of the given size.
-func field(attrs []byte, size int, outer, inner uint16) []byte {
-	for kind, part := range attributes(attrs) {
-		if kind != outer {
-			continue
-		}
-		for kind, a := range attributes(part[unix.NLA_HDRLEN:]) {
-			if kind == inner && len(a) == unix.NLA_HDRLEN+size {
-				return a[unix.NLA_HDRLEN:]
-			}
-		}
-	}
-	return make([]byte, size)
 }
 
 // nameOfFlow returns the attributes that identify a flow for deletion: its original tuple, its id and its zone. With

@@ -59,6 +59,8 @@ type Call struct {
 	Network netfw.Network
 	Delta   netfw.Delta
 	Flows   map[string]netfw.InterfaceFlows
+
+	Connections []netfw.Connection
 }
 
 func serveHost(name string) error {
@@ -86,6 +88,10 @@ func (h *Host) Do(c Call, out *Call) (err error) {
 		return h.host.Plug(ctx, c.VPC, c.Interface)
 	case "PrepareTap":
 		_, err = h.host.PrepareTap(ctx, c.VPC, c.Interface)
+	case "Connections":
+		out.Connections, err = h.host.Connections(ctx, c.VPC, c.Interface)
+	case "Track":
+		return h.host.Track(ctx, c.VPC, c.Interface, c.Connections)
 	case "Flows":
 		out.Flows, err = h.host.Flows(ctx, c.VPC)
 	case "Verify":

@@ -30,6 +30,20 @@ func (r *region) boot(w *world, n *nic) *link.Namespace {
 	return ns
 }
 
+// migrate moves a guest to another host, with its connections.
+func (r *region) migrate(w *world, n *nic, to int) {
+	c, from := Call{Method: "Connections", VPC: n.subnet.vpc.id, Interface: n.id}, hostName(n.host)
+	c.Connections = r.hosts[n.host].do(w.t, c).Connections
+	shell(w.t, nil, "ip -n %s link set %s netns %s name %s", netfw.NamespaceName(from, c.VPC),
+		netfw.TapName(from, n.id),
+		netfw.NamespaceName(hostName(to), c.VPC), netfw.TapName(hostName(to), n.id))
+	n.host, r.version = to, 0
+	r.apply(w)
+	for _, c.Method = range []string{"Track", "Plug"} {
+		r.hosts[to].do(w.t, c)
+	}
+}
+
 // serveNames responds to each byte at port 8080, by TCP and UDP, with a name and the client's address. The byte '+'
 // turns a connection into an echo.
 func serveNames(t testing.TB, ns *link.Namespace, name string) {
@@ -123,11 +137,11 @@ func TestNetworkBalancerAcrossHosts(t *testing.T) {
 			}
 		}
 	}
-	in, out := rule{from: 80, to: 80, blocks: everywhere}, rule{egress: true, from: 8080, to: 8080, group: ofTargets}
+	in, out := rule{from: 80, to: 80, blocks: everywhere}, rule{egress: true, from: 8080, to: 8081, group: ofTargets}
 	restore := func() {
 		setRules(ofClients, rule{egress: true, from: 80, to: 80, group: ofBalancer})
 		setRules(ofBalancer, in, out)
-		setRules(ofTargets, rule{from: 8080, to: 8080, group: ofBalancer})
+		setRules(ofTargets, rule{from: 8080, to: 8081, group: ofBalancer})
 	}
 	forwardTo := func(keep bool, to ...*nic) {
 		l := netfw.Listener{Interface: e.ID, Port: 80, KeepOthers: keep}
@@ -182,7 +196,7 @@ func TestNetworkBalancerAcrossHosts(t *testing.T) {
 		"the balancer's group, out": func() { setRules(ofBalancer, in) },
 		"the group of the targets": func() {
 			setRules(ofTargets,
-				rule{from: 8080, to: 8080, blocks: v.subnets[0].blocks[:1]})
+				rule{from: 8080, to: 8081, blocks: v.subnets[0].blocks[:1]})
 		},
 	} {
 		change()
@@ -201,6 +215,20 @@ func TestNetworkBalancerAcrossHosts(t *testing.T) {
 	w.authorize(ofClients, open[1])
 	forwardTo(true, targets[1])
 	expectName(t, "past the balancer", dial(t, from[0], "udp", targets[1].primary(), 8080), "")
+
+	guest := testutil.MustGet(link.OpenNamespace(targets[1].id))(t)
+	defer guest.Close()
+	r.listeners[0].Targets, r.version = []netip.AddrPort{netip.AddrPortFrom(targets[1].primary(), 8081)}, 0
+	r.apply(w)
+	l := listenTCP(t, guest, 8081)
+	near, _ := connect(2, "tcp")
+	far := testutil.MustGet(l.Accept())(t)
+	go io.Copy(near, near)
+	for k, host := range []int{2, 0, 1, 0, 2} {
+		r.migrate(w, []*nic{targets[1], clients[2]}[k/3], host)
+		expectName(t, fmt.Sprint("the target sends first after migration ", k), far, "\x00")
+	}
+	forwardTo(true, targets[1])
 
 	stream, seenAs := connect(3, "tcp")
 	flow, _ := connect(3, "udp")

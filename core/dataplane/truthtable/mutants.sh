@@ -1,5 +1,5 @@
 #!/bin/sh
-# Breaks each kind of rule, and checks that TestTruthTable says so. The files of the repository are not changed.
+# Breaks each kind of rule, and checks that a test says so. The files of the repository are not changed.
 # Usage, as root and in its root: mutants.sh [PATTERN of the names]
 set -eu
 tmp=$(mktemp -d) only=${1:-.} missed=0
@@ -10,7 +10,7 @@ mutant() { # name, file, sed script, which witness must disagree with the model
 	sed "$3" "$2" >"$tmp/mutant.go"
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
 	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ./core/dataplane/truthtable \
-		-run TestTruthTable -table.networks 100 >"$tmp/log" 2>&1 || true
+		-run "${test:-TestTruthTable}" -table.networks 100 >"$tmp/log" 2>&1 || true
 	if grep -Eq " (${4:-wire|flow log}): " "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
 }
 
@@ -33,4 +33,8 @@ mutant 'the source is not checked' $nft/compile.go 's/if t.AnySource {/if true {
 mutant 'a peering needs no acceptance' core/network/desired.go 's/p.State == PeeringActive && //'
 mutant 'a delegated prefix is no source' $nft/expr.go 's/CIDRMask(constraint.DelegatedBits,/CIDRMask(128,/'
 mutant 'flow logs call everything accepted' $nft/flowlog.go 's/Rejected: tail.6.&flowRejected != 0/Rejected: false/' 'flow log'
+test=TestNetworkBalancer
+mutant 'a balancer skips the groups of its client' $nft/balancer.go '/"the sender first"/d' "the client's group"
+mutant 'a balancer admits its own group' $nft/balancer.go 's/, match{loadMeta(expr.MetaKeyOIF), differs(native32(0))}//' 'group, in'
+mutant 'the replies of a balancer skip its ACL' $nft/balancer.go '/"replies into "/d' 'egress false'
 exit $missed
