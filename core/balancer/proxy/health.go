@@ -51,8 +51,8 @@ func (c checker) changes(known, r Result, inARow int) bool {
 	switch {
 	case r == known:
 		return false
-	case r.Healthy: // ELBv2 needs only one success of a new target
-		return inARow >= c.Healthy || known == Result{} && !c.classic
+	case r.Healthy: // a new target needs only one success
+		return inARow >= c.Healthy || known == Result{}
 	}
 	return inARow%max(c.Unhealthy, 1) == 0
 }

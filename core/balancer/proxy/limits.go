@@ -2,7 +2,9 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
+	"net/http"
 	"runtime"
 	"runtime/metrics"
 	"sync"
@@ -24,6 +26,10 @@ const (
 	maxProcessors     = 8
 	maxDescriptors    = 65_536
 
+	// A header can take 17 times its size in memory, so only maxLongHeaders connections at a time may be in the middle
+	// of a header of more than shortHeader bytes.
+	shortHeader, maxLongHeaders = 4 << 10, 256
+
 	// With busyMemory bytes in use, the proxy refuses new connections and requests. At maxMemory the process ends.
 	busyMemory, maxMemory = 1 << 30, 2 << 30
 )
@@ -34,9 +40,37 @@ type conn struct {
 	set   *connSet
 	owner any          // a *socket or a *target
 	idle  atomic.Int32 // seconds
+	// header is 1 plus the bytes that have come while HTTP/1 waits for the end of a header, and 0 at other times.
+	header atomic.Int64
+	long   atomic.Bool // the connection counts for connSet.long
 }
 
-func (c *conn) Read(p []byte) (int, error) { return c.moved(c.Conn.Read(p)) }
+func (c *conn) Read(p []byte) (int, error) {
+	if c.header.Load() > shortHeader && !c.long.Swap(true) && c.set.long.Add(1) > maxLongHeaders {
+		_ = c.Close()
+	}
+	n, err := c.moved(c.Conn.Read(p))
+	if c.header.Load() > 0 {
+		c.header.Add(int64(n))
+	}
+	return n, err
+}
+
+// followState is the ConnState of an http.Server.
+func (p *Proxy) followState(client net.Conn, state http.ConnState) {
+	waits := state == http.StateNew || state == http.StateIdle
+	if secure, ok := client.(*tls.Conn); ok {
+		s := secure.ConnectionState()
+		if state == http.StateClosed && !s.HandshakeComplete {
+			p.meter.add("", HandshakeErrors)
+		}
+		client, waits = secure.NetConn(), waits && s.NegotiatedProtocol != "h2"
+	}
+	c := client.(*conn)
+	if c.header.Store(either[int64](waits, 1, 0)); c.long.Swap(false) {
+		c.set.long.Add(-1)
+	}
+}
 
 func (c *conn) Write(p []byte) (int, error) { return c.moved(c.Conn.Write(p)) }
 
@@ -62,6 +96,7 @@ func (c *conn) Close() error {
 type connSet struct {
 	conns               sync.Map // of *conn
 	open, opened, bytes atomic.Int64
+	long                atomic.Int64 // connections with an unfinished header of more than shortHeader bytes
 }
 
 func (s *connSet) add(raw net.Conn, owner any) *conn {

@@ -102,11 +102,7 @@ func (p *Proxy) listen(at netip.AddrPort) error {
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10},
 		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		BaseContext: func(net.Listener) context.Context { return p.life },
-		ConnState: func(c net.Conn, state http.ConnState) {
-			if c, ok := c.(*tls.Conn); ok && state == http.StateClosed && !c.ConnectionState().HandshakeComplete {
-				p.meter.add("", HandshakeErrors)
-			}
-		},
+		ConnState:   p.followState,
 	}
 	p.sockets[at] = s
 	p.work.Go(func() { _ = server.Serve(s) })

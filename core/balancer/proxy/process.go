@@ -85,7 +85,7 @@ func run() error {
 		_ = l.Close()
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte("aureole-proxy"), 0)
-	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxProcessors))
+	runtime.GOMAXPROCS(min((runtime.GOMAXPROCS(0)+1)/2, maxProcessors)) // a flood leaves half of the host to others
 	debug.SetMemoryLimit((busyMemory + maxMemory) / 2)
 	c := controller{build: build(), listener: control, replaced: make(chan struct{}, 1)}
 	if err := confine.ToTCP(maxDescriptors, maxMemory); err != nil {

@@ -427,6 +427,13 @@ func TestBadRequestsReachNoTarget(t *testing.T) {
 		}
 	})
 	r.apply()
+	r.listener.Rules[0].Action.Response = &balancer.FixedResponse{Status: 200, Body: "fixed"}
+	r.apply()
+	for range maxLongHeaders + 1 { // a finished header frees its place
+		r.expect("fixed", "/", "Cookie", strings.Repeat("a", 10<<10), "Connection", "close")
+	}
+	r.listener.Rules[0].Action.Response = nil
+	r.apply()
 	const get = "GET / HTTP/1.1\r\n"
 	for request, want := range map[string]int{
 		"\x00\x01": 400, "CONNECT a:1 HTTP/1.1": 400, "GET a:b HTTP/1.1": 400, "TRACE / HTTP/1.1": 405,

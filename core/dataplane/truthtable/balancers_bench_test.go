@@ -27,7 +27,7 @@ func haproxy(b *testing.B, ns *link.Namespace, format string, args ...any) {
 	b.Cleanup(func() { shell(b, nil, "kill $(cat %s/pid)", dir) })
 }
 
-func number(b *testing.B, text []byte, label string) float64 {
+func number(b testing.TB, text []byte, label string) float64 {
 	found := regexp.MustCompile(label + `:\s*([\d.]+)`).FindSubmatch(text)
 	if found == nil {
 		b.Fatalf("no %s in %s", label, text)
