@@ -89,6 +89,9 @@ func (tx *Tx) flush(ctx context.Context) error {
 	err := flushAll(tx, tx.balancers, quota.LoadBalancers, func(old, b *Balancer) error {
 		return tx.planBalancer(ctx, old, b)
 	})
+	if err == nil {
+		err = tx.hideClients()
+	}
 	if err != nil {
 		return err
 	}

@@ -265,3 +265,24 @@ func TestBalancersOutliveTheServer(t *testing.T) {
 		t.Errorf("a log has the key %s, want %s", key, want)
 	}
 }
+
+func TestGroupSaysThatTheProxyHidesTheClient(t *testing.T) {
+	s := newSite(t, 1)
+	go acceptAll(listenTCP(t, s.targets[0], 80), func(c net.Conn) {
+		fmt.Fprint(c, c.RemoteAddr().(*net.TCPAddr).IP)
+		io.Copy(io.Discard, c)
+	})
+	b := s.create("raw", balancer.TCP, 80, s.nics...)
+	both := func(tx *balancer.Tx) error {
+		g, err := tx.GroupNamed("raw")
+		g.ProxyProtocol, g.HideClient = true, false
+		return err
+	}
+	s.update(both)
+	testutil.Eventually(t, "the target sees the balancer", func() bool {
+		return ask(dial(t, s.client, "tcp", b.private, 80), 10*time.Second) == b.private.String()
+	})
+	if s.records.Update(t.Context(), account, both) == nil {
+		t.Error("the group claims to keep the client's address")
+	}
+}
