@@ -240,6 +240,9 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	}
 	s.node.CompareAndSwap(nil, &want.Nodes[0].Addr)
 	err := errors.Join(c.serve(ctx, s, f, want), r.keyErr)
+	if c.frontend(id) == nil { // gone meanwhile, and so enqueued again
+		return result, nil
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = errors.Join(err, c.cfg.Driver.KillProxies(s.vpc, id))
 	}
@@ -251,7 +254,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 		err = errors.Join(err, c.cfg.Network.Frontends.Report(ctx, f,
 			"The host could not set up all of the load balancer. The log of the host has the cause."))
 	}
-	if s.inForce.Load() == want && c.frontend(id) != nil {
+	if s.inForce.Load() == want {
 		err = errors.Join(err, c.report(ctx, s, r, want, unusable))
 	}
 	return controller.Result{AgainAfter: want.nextDrain()}, errors.Join(loadErr, err)
