@@ -80,7 +80,8 @@ func (h *host) awaitEmpty(t testing.TB) {
 		}
 		if left := h.run(t, "sh", "-c",
 			`virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
-			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 type unicast | grep -v auuhosts
+			pgrep --ns $$ --nslist uts -l 'qemu|e-proxy'
+			ip netns list; ip route show proto 174 type unicast | grep -v auuhosts
 			ip -6 route show proto 174 type unicast | grep -v auuhosts; ip neigh show proxy
 			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
 			find /etc/libvirt /var/lib/libvirt/qemu/nvram /run/libvirt -name 'i-*' -o -name '*-i-*' 2>/dev/null

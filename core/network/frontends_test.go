@@ -1,0 +1,36 @@
+package network
+
+import (
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestFrontendKeepsItsInterfacesAndLeavesNothing(t *testing.T) {
+	const owner, id = "111111111111", "app/Web/0123"
+	c, ctx := config(openStore(t, newFS())), t.Context()
+	c.PublicDomain = "cloud.test"
+	s := openWith(t, c)
+	testutil.Must(t, s.Ensure(ctx, owner))
+	put := func(zones ...int) (all []*Interface) {
+		spec := FrontendSpec{ID: id}
+		for _, k := range zones {
+			sub := testutil.MustGet(s.DefaultSubnet(owner, c.Zones[k].Name))(t)
+			spec.Subnets = append(spec.Subnets, FrontendSubnet{ID: sub.ID})
+		}
+		testutil.Must(t, s.inTx(ctx, owner, func(tx *Tx) (err error) { all, err = tx.PutFrontend(spec); return err }))
+		audit(t, s)
+		return all
+	}
+	before, after := put(0, 1), put(1)
+	name := s.Frontends.DNSName(id)
+	if got := s.Frontends.Resolve(name); name != "web-0123.elb.cloud.test" || len(got) != 1 ||
+		got[0] != before[1].Addresses[0].Public || s.Interface(before[0].ID) != nil {
+		t.Errorf("after the loss of a subnet, %s resolves to %v, want only the other subnet's address", name, got)
+	}
+	refused(t, s.DeleteInterface(ctx, owner, after[0].ID), OperationDenied)
+	testutil.Must(t, s.inTx(ctx, owner, func(tx *Tx) error { return tx.DeleteFrontend(id) }))
+	if audit(t, s); s.Frontends.Resolve(name) != nil || s.Interface(after[0].ID) != nil {
+		t.Error("the name or an interface has outlived the frontend")
+	}
+}
