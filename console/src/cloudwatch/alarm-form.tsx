@@ -3,6 +3,7 @@ import ColumnLayout from '@cloudscape-design/components/column-layout';
 import { cloudwatch } from '../aws/cloudwatch';
 import { action } from '../parts/action';
 import { SelectField, TextField } from '../parts/fields';
+import { unlessExists } from '../parts/named';
 import { settings } from '../settings';
 import { alarmURL } from './urls';
 
@@ -90,14 +91,7 @@ export const putAlarm = (old: MetricAlarm, statistic = 'Average') =>
         OKActions: lines(v.onOK),
         InsufficientDataActions: old.InsufficientDataActions,
       });
-      if (old.AlarmName) return put;
-      // The API would replace an alarm of the same name.
-      return findAlarm(v.name)
-        .chain(put.key, async (existing, signal) => {
-          if (existing) throw new Error(`The alarm ${v.name} already exists.`);
-          return put.run(signal);
-        })
-        .shownAs(put.cli);
+      return old.AlarmName ? put : unlessExists(`The alarm ${v.name}`, findAlarm(v.name), put);
     },
     done: (_, v) => `The alarm ${v.name} is saved.`,
     next: (_, v) => alarmURL(v.name),

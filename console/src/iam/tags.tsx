@@ -1,6 +1,6 @@
 import type { Tag } from '@aws-sdk/client-iam';
 import type { Call } from '../aws/call';
-import { TagsPanel, toTags } from '../parts/tags';
+import { TagsPanel, tagCalls, toTags } from '../parts/tags';
 
 interface Props {
   tags: Tag[] | undefined;
@@ -8,15 +8,7 @@ interface Props {
   untag: (TagKeys: string[]) => Call<unknown>;
 }
 
-/** Shows and edits the tags of a resource of IAM. Removal comes first, because some keys ignore case. */
+/** Shows and edits the tags of a resource of IAM. */
 export function IAMTags({ tags, tag, untag }: Props) {
-  return (
-    <TagsPanel
-      tags={toTags(tags)}
-      save={({ changed, removed }) => [
-        ...(removed.length ? [untag(removed)] : []),
-        ...(changed.length ? [tag(changed)] : []),
-      ]}
-    />
-  );
+  return <TagsPanel tags={toTags(tags)} save={tagCalls(tag, untag)} />;
 }

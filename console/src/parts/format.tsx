@@ -22,6 +22,13 @@ const states: [RegExp, StatusIndicatorProps.Type][] = [
   [/^(pending[-_]\w+|open|submitted)$/, 'pending'],
   [/^(deleted|cancelled)_running$/, 'stopped'],
   [/^(failed|error|impaired|blackhole|unreachable|broken)$/i, 'error'],
+  [/^(InService|Successful|ISSUED)$/, 'success'],
+  [/^([Uu]nhealthy|OutOfService|RollbackFailed|EXPIRED)$/, 'error'],
+  [/^(active_impaired|RollbackSuccessful)$/, 'warning'],
+  [
+    /^(initial|PreInService|EnteringStandby|WaitingFor\w+)$|(InProgress|LifecycleAction|:Wait|:Proceed)$/,
+    'in-progress',
+  ],
   [/^pending ?deletion$/i, 'warning'],
   [/ing$|ing-down$/i, 'in-progress'],
 ];
@@ -36,6 +43,11 @@ export function State({ value }: { value: string | undefined }) {
     </StatusIndicator>
   );
 }
+
+/** Lets the sentences in a cell of a table take several lines. */
+export const Wrapped = ({ children }: { children: string | undefined }) => (
+  <div style={{ whiteSpace: 'pre-line', overflowWrap: 'anywhere', minWidth: 240 }}>{children}</div>
+);
 
 /** A button that copies text. `name` says what the text is. */
 export function Copy({ name, text }: { name: string; text: string }) {

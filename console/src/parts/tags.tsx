@@ -40,6 +40,11 @@ interface Props {
   save: (change: { all: Tag[]; changed: Tag[]; removed: string[] }) => Call<unknown>[];
 }
 
+/** Returns `save` for an API that adds and removes tags by two calls. Removal comes first: some keys ignore case. */
+export const tagCalls =
+  (tag: (tags: Tag[]) => Call<unknown>, untag: (keys: string[]) => Call<unknown>): Props['save'] =>
+  ({ changed, removed }) => [...(removed.length ? [untag(removed)] : []), ...(changed.length ? [tag(changed)] : [])];
+
 /** Shows and edits the tags of a resource. */
 export function TagsPanel({ tags, save }: Props) {
   const { data } = useCall(tags instanceof Call ? tags : undefined);
