@@ -1,6 +1,7 @@
 import { cloudwatch } from './cloudwatch';
 import { ebs } from './ebs';
 import { ec2 } from './ec2';
+import { elb } from './elb';
 import { iam } from './iam';
 import { kms } from './kms';
 import { operator } from './operator';
@@ -8,6 +9,6 @@ import { s3 } from './s3';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
-export const sections = [s3, ec2, ebs, vpc, cloudwatch, iam, kms, operator].filter(
+export const sections = [s3, ec2, ebs, vpc, elb, cloudwatch, iam, kms, operator].filter(
   (section) => section.views.length > 0,
 );

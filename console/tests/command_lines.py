@@ -38,6 +38,8 @@ def refusal(command):
             upload = Path(directory, source + "file" if source.endswith("/") else source)
             upload.parent.mkdir(parents=True, exist_ok=True)
             upload.touch()
+        for name in re.findall(r" fileb?://(\w+\.pem)", command):
+            Path(directory, name).write_text("PEM", encoding="ascii")
         script = f'aws() {{ "{cache}/bin/aws-current" "$@"; }}\n{command}'
         env = {**environment, "HOME": directory}
         run = subprocess.run(["bash", "-c", script], env=env, cwd=directory, capture_output=True, text=True, check=False)

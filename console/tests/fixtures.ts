@@ -82,6 +82,22 @@ export class Console {
     await this.page.getByRole('option', { name: option }).first().click();
   }
 
+  /** Adds a tag to the resource whose page is open, checks the stored tags, and removes the tag again. */
+  async tagAndUntag(stored: () => Promise<unknown>) {
+    await this.tab('Tags');
+    await this.act('Edit tags', this.region('Tags'));
+    await this.act('Add tag', this.dialog);
+    await this.fill('Tag key', 'team');
+    await this.fill('Tag value', 'blue');
+    await this.submit('Save', 'The tags are saved');
+    await expect(this.row('team')).toContainText('blue');
+    expect(await stored()).toMatchObject([{ Key: 'team', Value: 'blue' }]);
+    await this.act('Edit tags');
+    await this.dialog.getByRole('button', { name: 'Remove' }).click();
+    await this.submit('Save', 'The tags are saved');
+    expect((await stored()) ?? []).toEqual([]);
+  }
+
   /** Submits the open dialog, and waits for the notice of success if one is given. */
   async submit(name: string, notice?: string | RegExp) {
     if (process.env.COMMAND_LINES) {

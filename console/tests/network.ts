@@ -86,6 +86,15 @@ export class Network {
     return SubnetId;
   }
 
+  /** Creates the VPC "shop" with the public subnets "shop-a" and "shop-b", which are in two zones. */
+  async twoZones() {
+    const VpcId = await this.vpc('shop');
+    const table = await this.table(VpcId, 'public', await this.gateway(VpcId, 'gateway'));
+    const a = await this.subnet(VpcId, 'shop-a', '10.0.1.0/24', 'a', table);
+    const b = await this.subnet(VpcId, 'shop-b', '10.0.2.0/24', 'b', table);
+    return { VpcId, a, b };
+  }
+
   async image() {
     const { Images } = await this.ec2.describeImages({ Filters: [{ Name: 'name', Values: ['aureole-simulated'] }] });
     return Images?.[0]?.ImageId;
