@@ -1,3 +1,4 @@
+import { autoscaling } from './autoscaling';
 import { cloudwatch } from './cloudwatch';
 import { ebs } from './ebs';
 import { ec2 } from './ec2';
@@ -9,6 +10,6 @@ import { s3 } from './s3';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
-export const sections = [s3, ec2, ebs, vpc, elb, cloudwatch, iam, kms, operator].filter(
+export const sections = [s3, ec2, ebs, vpc, elb, autoscaling, cloudwatch, iam, kms, operator].filter(
   (section) => section.views.length > 0,
 );

@@ -6,6 +6,7 @@ import {
 } from '@aws-sdk/client-ec2';
 import Link from '@cloudscape-design/components/link';
 import { useParams } from 'wouter';
+import { groupURL } from '../autoscaling/urls';
 import { ec2 } from '../aws/ec2';
 import { State, time, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
@@ -23,6 +24,11 @@ import { SerialConsole } from './serial-console';
 import { EC2Tags, nameOf } from './tags';
 
 const link = (list: string, id: string | undefined) => id && <Link href={`${list}/${id}`}>{id}</Link>;
+
+function groupProperty(instance: Instance) {
+  const name = instance.Tags?.find((tag) => tag.Key === 'aws:autoscaling:groupName')?.Value;
+  return name ? { 'Auto Scaling group': <Link href={groupURL(name)}>{name}</Link> } : undefined;
+}
 
 function Storage({ instance: i }: { instance: Instance }) {
   const mappings = new Map(i.BlockDeviceMappings?.map((mapping) => [mapping.Ebs?.VolumeId ?? '', mapping]));
@@ -160,6 +166,7 @@ export function InstancePage() {
         'IAM instance profile': profileName(i.IamInstanceProfile),
         Launched: time(i.LaunchTime),
         ...(i.SpotInstanceRequestId && { 'Spot request': link('/ec2/spot-requests', i.SpotInstanceRequestId) }),
+        ...groupProperty(i),
       })}
       actions={(i) => instanceActions([i])}
       tabs={(i) => ({

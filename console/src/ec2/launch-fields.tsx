@@ -231,7 +231,7 @@ export function userDataOf({ UserData = '' }: Data) {
   }
 }
 
-const toBase64 = (text: string) =>
+export const toBase64 = (text: string) =>
   btoa(Array.from(new TextEncoder().encode(text), (b) => String.fromCharCode(b)).join(''));
 
 export function AdvancedFields({ data, set, image }: Props) {

@@ -1,0 +1,89 @@
+import {
+  DeleteLifecycleHookCommand,
+  DescribeLifecycleHooksCommand,
+  type LifecycleHook,
+  PutLifecycleHookCommand,
+} from '@aws-sdk/client-auto-scaling';
+import { autoscaling } from '../aws/autoscaling';
+import { required } from '../ec2/kind';
+import { action } from '../parts/action';
+import { numbers } from '../parts/field-groups';
+import { SelectField, TextField } from '../parts/fields';
+import { deletion, forOne, unlessExists } from '../parts/named';
+import { ResourceTable } from '../parts/table';
+
+export const atLaunch = 'autoscaling:EC2_INSTANCE_LAUNCHING';
+export const atTermination = 'autoscaling:EC2_INSTANCE_TERMINATING';
+
+const transitions = [
+  { value: atLaunch, label: 'Launch' },
+  { value: atTermination, label: 'Termination' },
+];
+
+export const hookResults = [
+  { value: 'CONTINUE', description: 'The launch or termination goes on' },
+  { value: 'ABANDON', description: 'The instance is terminated' },
+];
+
+export const hooksOf = (AutoScalingGroupName: string | undefined) =>
+  autoscaling(DescribeLifecycleHooksCommand, { AutoScalingGroupName }).map((out) => out.LifecycleHooks ?? []);
+
+const timeout = numbers({ HeartbeatTimeout: 'Timeout in seconds' });
+
+const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
+  action({
+    label: old ? 'Edit hook' : 'Create hook',
+    initial: {
+      name: old?.LifecycleHookName ?? '',
+      LifecycleTransition: old?.LifecycleTransition ?? atLaunch,
+      DefaultResult: old?.DefaultResult ?? 'ABANDON',
+      ...timeout.initial(old ?? { HeartbeatTimeout: 3600 }),
+    },
+    fields: (form) => (
+      <>
+        {!old && <TextField label="Name" {...form.bind('name')} />}
+        <SelectField label="Transition" choices={transitions} {...form.bind('LifecycleTransition')} />
+        {timeout.fields(form)}
+        <SelectField label="Result after the timeout" choices={hookResults} {...form.bind('DefaultResult')} />
+      </>
+    ),
+    calls: ({ name, ...v }) => {
+      required(name, 'Give a name.');
+      const call = autoscaling(PutLifecycleHookCommand, {
+        AutoScalingGroupName,
+        LifecycleHookName: name,
+        ...v,
+        ...timeout.read(v),
+        NotificationMetadata: old?.NotificationMetadata,
+      });
+      const exists = hooksOf(AutoScalingGroupName).map((all) => all.some((h) => h.LifecycleHookName === name));
+      return old ? call : unlessExists(`The hook ${name}`, exists, call);
+    },
+    done: (_, v) => `The hook ${v.name} is saved.`,
+  });
+
+export const Hooks = ({ name }: { name: string }) => (
+  <ResourceTable<LifecycleHook>
+    title="Lifecycle hooks"
+    description="A hook holds an instance at its launch or termination until the lifecycle action is completed. No notification is sent."
+    rows={hooksOf(name)}
+    id={(h) => h.LifecycleHookName ?? ''}
+    columns={{
+      Name: (h) => h.LifecycleHookName,
+      Transition: (h) => transitions.find((t) => t.value === h.LifecycleTransition)?.label,
+      ...timeout.columns,
+      'Result after the timeout': (h) => h.DefaultResult,
+    }}
+    actions={(rows) => [
+      forOne('Edit hook', rows, (h) => put(name, h)),
+      deletion(rows, {
+        noun: 'hook',
+        name: (h) => h.LifecycleHookName,
+        call: ({ LifecycleHookName }) =>
+          autoscaling(DeleteLifecycleHookCommand, { AutoScalingGroupName: name, LifecycleHookName }),
+        note: 'Instances that wait for the hook are terminated.',
+      }),
+      put(name),
+    ]}
+  />
+);

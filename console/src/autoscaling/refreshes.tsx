@@ -1,0 +1,109 @@
+import {
+  type AutoScalingGroup,
+  CancelInstanceRefreshCommand,
+  DescribeInstanceRefreshesCommand,
+  RollbackInstanceRefreshCommand,
+  type ScaleInProtectedInstances,
+  type StandbyInstances,
+  StartInstanceRefreshCommand,
+} from '@aws-sdk/client-auto-scaling';
+import { autoscaling } from '../aws/autoscaling';
+import { action } from '../parts/action';
+import { Columns, numbers } from '../parts/field-groups';
+import { CheckField, SelectField, TextField } from '../parts/fields';
+import { State, time, Wrapped } from '../parts/format';
+import { useCall } from '../parts/load';
+import { ResourceTable } from '../parts/table';
+import { groupPeriod } from './lists';
+
+const pace = numbers({
+  MinHealthyPercentage: 'Minimum healthy percentage',
+  MaxHealthyPercentage: 'Maximum healthy percentage',
+  InstanceWarmup: 'Warmup in seconds (optional)',
+});
+
+const start = ({ AutoScalingGroupName, LaunchTemplate }: AutoScalingGroup) =>
+  action({
+    label: 'Start instance refresh',
+    wide: true,
+    initial: {
+      ...pace.initial({ MinHealthyPercentage: 100, MaxHealthyPercentage: 110 }),
+      ScaleInProtectedInstances: 'Ignore' as ScaleInProtectedInstances,
+      StandbyInstances: 'Ignore' as StandbyInstances,
+      SkipMatching: false,
+      AutoRollback: false,
+      Version: '',
+    },
+    fields: (form) => (
+      <>
+        The group terminates and replaces its instances. With a minimum of 100, each replacement is ready first.
+        <Columns>{pace.fields(form)}</Columns>
+        <Columns>
+          <SelectField
+            label="Protected instances"
+            choices={['Ignore', 'Wait', 'Refresh']}
+            {...form.bind('ScaleInProtectedInstances')}
+          />
+          <SelectField
+            label="Instances in standby"
+            choices={['Ignore', 'Wait', 'Terminate']}
+            {...form.bind('StandbyInstances')}
+          />
+        </Columns>
+        <CheckField label="Skip instances that are up to date" {...form.bind('SkipMatching')} />
+        {LaunchTemplate && (
+          <TextField
+            label="New version of the template (optional)"
+            description="The group keeps this version if the refresh succeeds, and launches it with your rights."
+            {...form.bind('Version')}
+          />
+        )}
+        {form.values.Version && <CheckField label="Roll back if the refresh fails" {...form.bind('AutoRollback')} />}
+      </>
+    ),
+    calls: ({ Version, AutoRollback, ...v }) =>
+      autoscaling(StartInstanceRefreshCommand, {
+        AutoScalingGroupName,
+        Preferences: { ...v, ...pace.read(v), ...(Version && { AutoRollback }) },
+        ...(Version && {
+          DesiredConfiguration: { LaunchTemplate: { LaunchTemplateId: LaunchTemplate?.LaunchTemplateId, Version } },
+        }),
+      }),
+    done: 'The instance refresh has started.',
+  });
+
+export function Refreshes({ group }: { group: AutoScalingGroup }) {
+  const { AutoScalingGroupName } = group;
+  const refreshes = autoscaling(DescribeInstanceRefreshesCommand, { AutoScalingGroupName }).map(
+    (out) => out.InstanceRefreshes ?? [],
+  );
+  const running = useCall(refreshes).data?.find((r) => !r.EndTime);
+  const cancel = action({
+    label: 'Cancel refresh',
+    fields: () => 'The instances that were launched so far stay.',
+    calls: () => autoscaling(CancelInstanceRefreshCommand, { AutoScalingGroupName }),
+    done: 'The instance refresh is being cancelled.',
+  });
+  const rollBack = action({
+    label: 'Roll back',
+    fields: () => 'The new instances are replaced by instances of the former configuration.',
+    calls: () => autoscaling(RollbackInstanceRefreshCommand, { AutoScalingGroupName }),
+    done: 'The instance refresh is being rolled back.',
+  });
+  return (
+    <ResourceTable
+      title="Instance refreshes"
+      rows={refreshes}
+      refresh={groupPeriod}
+      id={(r) => r.InstanceRefreshId ?? ''}
+      columns={{
+        Started: (r) => time(r.StartTime),
+        Status: (r) => <State value={r.Status} />,
+        Progress: (r) => `${r.PercentageComplete}%, ${r.InstancesToUpdate} left`,
+        Reason: (r) => r.StatusReason && <Wrapped>{r.StatusReason}</Wrapped>,
+        Ended: (r) => time(r.EndTime),
+      }}
+      actions={() => (running ? [cancel, ...(running.DesiredConfiguration ? [rollBack] : [])] : [start(group)])}
+    />
+  );
+}

@@ -1,0 +1,3 @@
+export const groupURL = (name = '') => `/autoscaling/groups/${encodeURIComponent(name)}`;
+
+export const configurationURL = (name = '') => `/autoscaling/configurations/${encodeURIComponent(name)}`;
