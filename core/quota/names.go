@@ -31,6 +31,7 @@ const (
 	ExportTasks
 	SnapshotCopies
 	MetricSeries // of custom metrics
+	MetricBytes  // of the data of custom metrics
 	Alarms
 	Fleets // of the types request and maintain
 	SpotRequests
@@ -39,8 +40,9 @@ const (
 	InsightsPaths
 	InsightsAnalyses
 	LoadBalancers
-	TargetGroups // with one for each classic load balancer
-	Certificates // imported by ACM
+	TargetGroups    // with one for each classic load balancer
+	BalancerTargets // once for each listener of a network load balancer
+	Certificates    // imported by ACM
 
 	RecordBytes     // enforced by package budget
 	CallRate        // per second on each node; enforced by package throttle
@@ -80,6 +82,7 @@ var definitions = [numNames]definition{
 	ExportTasks:      {"export-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
 	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
 	MetricSeries:     {"metric-series", UnitCount, 10_000, "LimitExceeded"},
+	MetricBytes:      {"metric-bytes", UnitBytes, 10 << 30, "LimitExceeded"},
 	Alarms:           {"alarms", UnitCount, 5000, "LimitExceeded"},
 	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
 	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
@@ -89,6 +92,7 @@ var definitions = [numNames]definition{
 	InsightsAnalyses: {"network-insights-analyses", UnitCount, 1000, "NetworkInsightsAnalysis.LimitExceeded"},
 	LoadBalancers:    {"load-balancers", UnitCount, 50, "TooManyLoadBalancers"},
 	TargetGroups:     {"target-groups", UnitCount, 3000, "TooManyTargetGroups"},
+	BalancerTargets:  {"balancer-targets", UnitCount, 10_000, "TooManyTargets"},
 	Certificates:     {"certificates", UnitCount, 1000, "LimitExceeded"},
 	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
 	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
