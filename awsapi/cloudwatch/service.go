@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/alarm"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/metric"
@@ -34,6 +35,7 @@ const (
 // New returns the server of CloudWatch.
 func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshttp.Service, error) {
 	s, m := &service{metrics, alarms}, model.Service()
+	readers := controller.NewTurns(4, controller.SpareSlots)
 	m.Status = map[errs.Reason]int{alarm.NotFound: 404, noSuchResource: 404}
 	return awsjson.New(c, awsjson.API{
 		Model: m, Invalid: string(metric.ValidationError),
@@ -55,9 +57,9 @@ func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshtt
 			"DescribeAlarmsForMetric": awsjson.Do(s.describeAlarmsForMetric),
 			"DisableAlarmActions":     awsjson.Do(s.disableAlarmActions),
 			"EnableAlarmActions":      awsjson.Do(s.enableAlarmActions),
-			"GetMetricData":           reading(s.getMetricData),
-			"GetMetricStatistics":     reading(s.getMetricStatistics),
-			"ListMetrics":             reading(s.listMetrics),
+			"GetMetricData":           reading(readers, s.getMetricData),
+			"GetMetricStatistics":     reading(readers, s.getMetricStatistics),
+			"ListMetrics":             reading(readers, s.listMetrics),
 			"ListTagsForResource":     awsjson.Do(s.listTagsForResource),
 			"PutMetricAlarm":          awsjson.Do(s.putMetricAlarm),
 			"PutMetricData":           awsjson.Do(s.putMetricData),
@@ -71,15 +73,24 @@ func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshtt
 // readTimeout is how long a call may read metrics.
 const readTimeout = 30 * time.Second
 
-// reading makes an action that reads metrics, for which policies have no resource.
-func reading[In, Out any](read func(ctx context.Context, account string, in *In) (*Out, error)) awsjson.Action {
-	return awsjson.Do(func(ctx context.Context, r *request, in *In) (*Out, error) {
+// reading makes an action that reads metrics, for which policies have no resource. Accounts take turns, because
+// a small request can take a processor and tens of megabytes.
+func reading[In, Out any](
+	readers *controller.Turns, read func(ctx context.Context, account string, in *In) (*Out, error),
+) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *request, in *In) (out *Out, err error) {
 		if err := r.Authorize(ctx, iam.Request{}); err != nil {
 			return nil, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)
 		defer cancel()
-		return read(ctx, r.Who.AccountID, in)
+		if readers.Do(controller.ForAccount(ctx, r.Who.AccountID), func() error {
+			out, err = read(ctx, r.Who.AccountID, in)
+			return nil
+		}) != nil {
+			return nil, errs.New(errs.Limit, "Throttling", "Rate exceeded")
+		}
+		return out, err
 	})
 }
 

@@ -220,3 +220,17 @@ func TestNotificationsOutliveTheCoordinatorAndKeepTheirOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyACostlyEvaluationIsFollowedByARest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, a := newFixture(t), &Alarm{Account: account, Definition: above5("a", 60)}
+		a.Queries = []metric.Query{{ID: "e", Expression: "TIME_SERIES(1)+1+1+1", Period: 60}}
+		for periods, rests := range map[int]bool{3: false, 1440: true} {
+			began := time.Now()
+			a.EvaluationPeriods = periods
+			if testutil.MustGet(f.evaluate(t.Context(), a, began.Unix()))(t); time.Now().After(began) != rests {
+				t.Errorf("%d periods took %v, want a rest = %t", periods, time.Since(began), rests)
+			}
+		}
+	})
+}

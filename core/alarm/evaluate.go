@@ -43,7 +43,7 @@ func (s *Service) evaluate(ctx context.Context, a *Alarm, end int64) (Status, er
 	}
 	for _, periods := range ranges {
 		var err error
-		results, err = s.cfg.Metrics.Evaluate(ctx, a.Account, queries, end-periods*period, end)
+		results, err = s.cfg.Metrics.EvaluatePaced(ctx, a.Account, queries, end-periods*period, end)
 		if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Invalid {
 			return Status{State: Insufficient, Reason: e.Msg}, nil
 		} else if err != nil {

@@ -10,8 +10,7 @@
 //   - Reads see only the store. So all nodes give the same result, wherever a figure was recorded.
 //   - A node that dies loses the figures that its Recorder has not delivered, normally those of the current period. A
 //     report that is delivered twice counts once.
-//   - Data is deleted after [Retention]. An account has a quota of custom series, a series has at most one row for a
-//     point in time, and a row has a limited size.
+//   - Data is deleted after [Retention]. An account has quotas for the number and the bytes of its custom series.
 //
 // # Rows
 //
@@ -21,6 +20,8 @@
 //	mc <account> <namespace> <source> <metric> <unit>   the listing of a custom series
 //	mc <account> <namespace> <source> <node>            the listing of what a node records about a source
 //	mq <account>                                        the number of custom series
+//	mq <account> b                                      the bytes of their data
+//	mm <span> <account>, ms <span> <account>            the part of those bytes that expires with a span
 //	mm <span> <series> <minute> <unit>                  a Distribution of a custom series
 //	ms <span> <series> <second> <unit>                  the same, for data of high resolution
 //	mb <span> <node> <lane> <minute> <id>               a block

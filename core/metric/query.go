@@ -7,7 +7,9 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
@@ -16,6 +18,9 @@ const (
 	MaxPoints = 100_800
 	// maxSteps is how many datapoints one evaluation may read and compute on the way.
 	maxSteps = 10 * MaxPoints
+	// maxSeries limits the results of an evaluation, each of which repeats a label in the response.
+	maxSeries   = 2000
+	restPerStep = 2 * time.Microsecond
 )
 
 // Query is a metric, or an expression of metric math that refers to other queries by their IDs.
@@ -50,9 +55,29 @@ type evaluation struct {
 // Evaluate returns the series of the queries that are not hidden, from start to before end in seconds since 1970. An
 // expression can have several series. Errors in the queries have the kind errs.Invalid.
 func (s *Store) Evaluate(ctx context.Context, account string, queries []Query, start, end int64) ([]Series, error) {
-	e := evaluation{queries: queries, start: start, end: end}
-	e.read = func(q *Stat) ([]Point, error) { return s.Read(ctx, account, q, start, end) }
-	return e.run()
+	all, _, err := s.evaluate(ctx, account, queries, start, end)
+	return all, err
+}
+
+// EvaluatePaced is like Evaluate, for queries that the server repeats by itself. It then rests in proportion to the
+// work, for at most five seconds, so that costly queries cannot keep a processor busy.
+func (s *Store) EvaluatePaced(
+	ctx context.Context, account string, queries []Query, start, end int64,
+) ([]Series, error) {
+	all, steps, err := s.evaluate(ctx, account, queries, start, end)
+	if rest := time.Duration(steps) * restPerStep; rest > time.Millisecond {
+		controller.Sleep(ctx, min(rest, 5*time.Second))
+	}
+	return all, err
+}
+
+func (s *Store) evaluate(
+	ctx context.Context, account string, queries []Query, start, end int64,
+) (all []Series, steps int, err error) {
+	e, r := evaluation{queries: queries, start: start, end: end}, reader{Store: s}
+	e.read = func(q *Stat) ([]Point, error) { return r.read(ctx, account, q, start, end) }
+	all, err = e.run()
+	return all, e.steps + r.steps, err
 }
 
 // CheckQueries is like [Store.Evaluate] for metrics without data.
@@ -86,6 +111,8 @@ func (e *evaluation) run() (all []Series, _ error) {
 			return nil, err
 		case q.Hidden:
 			continue
+		case len(all)+len(result.series) > maxSeries:
+			return nil, invalid(ValidationError, "The queries may return at most %d time series.", maxSeries)
 		case result.kind == scalar:
 			return nil, expressionError(q, "The result is a scalar; use TIME_SERIES to make a time series of it")
 		}
@@ -114,9 +141,13 @@ func stepsOf(s Series) int { return 20 + len(s.Values) }
 
 func (e *evaluation) spend(steps int) error {
 	if e.steps += steps; e.steps > maxSteps {
-		return invalid(ValidationError, "The queries need too many datapoints. Increase Period, or reduce the time range.")
+		return tooManyDatapoints()
 	}
 	return nil
+}
+
+func tooManyDatapoints() error {
+	return invalid(ValidationError, "The queries need too many datapoints. Increase Period, or reduce the time range.")
 }
 
 func (e *evaluation) resultOf(q *Query) (result operand, err error) {

@@ -51,6 +51,21 @@ type visitor func(at int64, unit string, d Distribution)
 // Read returns the data from start to before end, both in seconds since 1970, sorted by time. The first period begins
 // at start. Periods without data are left out. The points have percentiles only if the statistic of q is a percentile.
 func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
+	return (&reader{Store: s}).read(ctx, account, q, start, end)
+}
+
+// A read may hold maxHeld bins in memory, which take 32 MiB. A point counts as pointBins bins besides its own.
+const maxHeld, pointBins = 2 << 20, 10
+
+// reader reads metrics one after the other.
+type reader struct {
+	*Store
+	held  int // bins, by the current read
+	steps int // the work of all reads, in the unit of maxSteps
+}
+
+func (s *reader) read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
+	s.held = 0
 	if err := q.Check(); err != nil {
 		return nil, err
 	}
@@ -64,23 +79,25 @@ func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end in
 		merge = (*Distribution).Merge
 	}
 	add := func(at int64, unit string, d Distribution) {
-		if q.Unit != "" && q.Unit != unit {
+		if s.steps += len(d.Bins); q.Unit != "" && q.Unit != unit {
 			return
 		}
 		at -= (at - start) % int64(q.Period)
 		i, ok := index[slot{at, unit}]
 		if !ok {
 			i, points = len(points), append(points, Point{Time: at, Unit: unit})
-			index[slot{at, unit}] = i
+			index[slot{at, unit}], s.held = i, s.held+pointBins
 		}
+		before := len(points[i].Data.Bins)
 		merge(&points[i].Data, d)
+		s.held += len(points[i].Data.Bins) - before
 	}
 	var err error
 	switch source := (&Source{account, q.Namespace, q.Dimensions}); {
 	case Reserved(q.Namespace):
 		err = s.readRecorded(ctx, source, q.Name, start, end, add)
 	case q.Period < 60:
-		err = s.readSeconds(ctx, source, q.Name, start, end, add)
+		err = s.readSeconds(ctx, source, q, start, end, add)
 	default:
 		err = s.readCustom(ctx, minuteRows, source, q.Name, start, end, add)
 	}
@@ -92,16 +109,19 @@ func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end in
 }
 
 // readSeconds reads the data of high resolution, and the data of those minutes that have none.
-func (s *Store) readSeconds(ctx context.Context, source *Source, name string, start, end int64, visit visitor) error {
+func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start, end int64, visit visitor) error {
 	var minutes []Point // read first, so that the seconds of a concurrent Put are known if its minute is
-	err := s.readCustom(ctx, minuteRows, source, name, start, end, func(at int64, unit string, d Distribution) {
-		minutes = append(minutes, Point{at, unit, d})
+	err := s.readCustom(ctx, minuteRows, source, q.Name, start, end, func(at int64, unit string, d Distribution) {
+		if !IsPercentile(q.Statistic) {
+			d.Bins = nil
+		}
+		minutes, s.held = append(minutes, Point{at, unit, d}), s.held+pointBins+len(d.Bins)
 	})
 	if err != nil {
 		return err
 	}
 	hasSeconds := map[int64]bool{}
-	err = s.readCustom(ctx, secondRows, source, name, start, end+60, func(at int64, unit string, d Distribution) {
+	err = s.readCustom(ctx, secondRows, source, q.Name, start, end+60, func(at int64, unit string, d Distribution) {
 		if hasSeconds[at-at%60] = true; at < end {
 			visit(at, unit, d)
 		}
@@ -114,7 +134,7 @@ func (s *Store) readSeconds(ctx context.Context, source *Source, name string, st
 	return err
 }
 
-func (s *Store) readCustom(
+func (s *reader) readCustom(
 	ctx context.Context, f family, source *Source, name string, start, end int64, visit visitor,
 ) error {
 	series := source.hash(name)
@@ -126,7 +146,7 @@ func (s *Store) readCustom(
 }
 
 // readRecorded reads the blocks of all nodes that have recorded the source.
-func (s *Store) readRecorded(ctx context.Context, source *Source, name string, start, end int64, visit visitor) error {
+func (s *reader) readRecorded(ctx context.Context, source *Source, name string, start, end int64, visit visitor) error {
 	var nodes []string // in a fixed order, so that sums of fractions are always the same
 	until, prefix, id := map[string]int64{}, source.listingKey(""), source.hash("")
 	err := s.view(ctx, s.shardOf(source.Account), func(v kv.View) error {
@@ -147,7 +167,7 @@ func (s *Store) readRecorded(ctx context.Context, source *Source, name string, s
 }
 
 // scan reads the rows of a series or a lane from the shard of its owner. suffix is what a key has after the time.
-func (s *Store) scan(
+func (s *reader) scan(
 	ctx context.Context, owner string, f family, stream []byte, start, end int64,
 	row func(at int64, suffix, data []byte) error,
 ) (err error) {
@@ -161,6 +181,9 @@ func (s *Store) scan(
 			for ok := it.First(); ok && err == nil; ok = it.Next() {
 				rest := it.Key()[len(prefix):]
 				err = row(int64(binary.BigEndian.Uint64(rest)), rest[8:], it.Value())
+				if s.steps += 1 + len(it.Value())>>10; s.held > maxHeld {
+					err = tooManyDatapoints()
+				}
 			}
 			return errors.Join(err, it.Close())
 		})

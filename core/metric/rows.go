@@ -57,6 +57,19 @@ func laneOf(node string, lane uint8) []byte { return append(keys.AppendString(ni
 
 func counterKey(account string) []byte { return []byte(counterPrefix + account) }
 
+func bytesKey(account string) []byte { return []byte(counterPrefix + account + "b") }
+
+// spanLength is the length of a family and a span in a key.
+const spanLength = len(minuteRows) + 4
+
+// accountOfSpan returns the account whose bytes in a span a row counts, or "" for a row with data, whose key is longer.
+func accountOfSpan(key []byte) string {
+	if len(key) > spanLength+len(hash{}) {
+		return ""
+	}
+	return string(key[spanLength:])
+}
+
 func namespaceKey(account, namespace string) []byte {
 	return keys.AppendString(keys.AppendString([]byte(listingPrefix), account), namespace)
 }

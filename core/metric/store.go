@@ -38,7 +38,8 @@ func NewStore(cfg Config) *Store {
 	for range cfg.Shards {
 		s.contended = append(s.contended, controller.NewTurns(1, controller.SpareSlots))
 	}
-	cfg.Quotas.AddMeter(quota.MetricSeries, s.countSeries)
+	cfg.Quotas.AddMeter(quota.MetricSeries, s.meter(counterKey))
+	cfg.Quotas.AddMeter(quota.MetricBytes, s.meter(bytesKey))
 	return s
 }
 
@@ -75,12 +76,15 @@ func (s *Store) update(ctx context.Context, shard kv.Shard, plan func(kv.View, *
 	return controlstore.Failed("metric.Write", err)
 }
 
-func (s *Store) countSeries(ctx context.Context, account string) (n int64, err error) {
-	err = s.view(ctx, s.shardOf(account), func(v kv.View) (err error) {
-		n, err = controlstore.Counter(v, counterKey(account))
-		return err
-	})
-	return n, err
+// meter returns a function that reads a counter of an account.
+func (s *Store) meter(key func(account string) []byte) func(context.Context, string) (int64, error) {
+	return func(ctx context.Context, account string) (n int64, err error) {
+		err = s.view(ctx, s.shardOf(account), func(v kv.View) (err error) {
+			n, err = controlstore.Counter(v, key(account))
+			return err
+		})
+		return n, err
+	}
 }
 
 // CheckVersion returns an error until all nodes of the cluster know metrics and alarms.
@@ -123,7 +127,7 @@ func (d *Datum) check(at, namespace string) error {
 }
 
 // Put adds data to the custom metrics of an account. A series is a metric with its dimensions and its unit. If new
-// series would exceed the account's quota, the error has the kind errs.Limit.
+// series or bytes would exceed a quota of the account, the error has the kind errs.Limit.
 func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum) error {
 	if Reserved(namespace) || strings.HasPrefix(namespace, ":") {
 		return invalid(InvalidValue, "The value %s for parameter Namespace is invalid.", errs.Clip(namespace))
@@ -157,7 +161,7 @@ func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum
 		if err := s.planSeries(v, b, account, listings); err != nil {
 			return err
 		}
-		return planPoints(v, b, points)
+		return s.planPoints(v, b, account, points)
 	})
 }
 
@@ -177,20 +181,26 @@ func (s *Store) planSeries(v kv.View, b *kv.Batch, account string, listings map[
 			b.Put([]byte(key), l.encode())
 		}
 	}
-	if added == 0 {
+	return s.charge(v, b, account, quota.MetricSeries, counterKey(account), added)
+}
+
+// charge adds to the counter of a quota. Only growth can be refused.
+func (s *Store) charge(v kv.View, b *kv.Batch, account string, name quota.Name, counter []byte, added int64) error {
+	if b.Add(counter, added); added <= 0 {
 		return nil
 	}
-	limit := s.cfg.Quotas.Limit(account, quota.MetricSeries)
-	used, err := controlstore.Counter(v, counterKey(account))
+	limit := s.cfg.Quotas.Limit(account, name)
+	used, err := controlstore.Counter(v, counter)
 	if err == nil && added > limit-used {
-		return s.cfg.Quotas.Exceeded(account, quota.MetricSeries)
+		return s.cfg.Quotas.Exceeded(account, name)
 	}
-	b.Add(counterKey(account), added)
-	b.IfCounterAtMost(counterKey(account), limit)
+	b.IfCounterAtMost(counter, limit)
 	return err
 }
 
-func planPoints(v kv.View, b *kv.Batch, points map[string]Distribution) error {
+// planPoints merges data into its rows, and charges their growth to the account.
+func (s *Store) planPoints(v kv.View, b *kv.Batch, account string, points map[string]Distribution) error {
+	bySpan := map[string]int64{}
 	for key, added := range points {
 		old, err := get(v, []byte(key))
 		var sum Distribution
@@ -204,7 +214,16 @@ func planPoints(v kv.View, b *kv.Batch, points map[string]Distribution) error {
 		}
 		sum.Merge(added)
 		b.IfRevision([]byte(key), old.Revision)
-		b.Put([]byte(key), sum.appendTo(nil))
+		data := sum.appendTo(nil)
+		b.Put([]byte(key), data)
+		if bySpan[key[:spanLength]] += int64(len(data) - len(old.Data)); old.Revision == 0 {
+			bySpan[key[:spanLength]] += int64(len(key))
+		}
 	}
-	return nil
+	var total int64
+	for span, grown := range bySpan {
+		b.Add([]byte(span+account), grown)
+		total += grown
+	}
+	return s.charge(v, b, account, quota.MetricBytes, bytesKey(account), total)
 }

@@ -25,8 +25,12 @@ import (
 const account, other = "111111111111", "222222222222"
 
 func openStore(t testing.TB, fs vfs.FS, series int64) *Store {
+	return openWithLimits(t, fs, quota.Limits{quota.MetricSeries: series})
+}
+
+func openWithLimits(t testing.TB, fs vfs.FS, limits quota.Limits) *Store {
 	store := localtest.OpenShards(t, fs, 3)
-	c := quota.Config{Store: store, Defaults: quota.Limits{quota.MetricSeries: series}}
+	c := quota.Config{Store: store, Defaults: limits}
 	quotas := testutil.MustGet(quota.Open(t.Context(), c))(t)
 	t.Cleanup(func() { quotas.Close() })
 	return NewStore(Config{Store: store, Shards: 3, Quotas: quotas})

@@ -29,16 +29,27 @@ func (s *Store) sweep(ctx context.Context) (err error) {
 	for shard := kv.Control + 1; int(shard) < s.cfg.Shards; shard++ {
 		for _, f := range []family{secondRows, minuteRows, blockRows} {
 			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldest())}
-			err = cmp.Or(err, s.sweepRange(ctx, shard, expired, func(it kv.Iterator, b *kv.Batch) error {
-				b.Delete(bytes.Clone(it.Key()))
-				return nil
-			}))
+			err = cmp.Or(err, s.sweepRange(ctx, shard, expired, planDeletion))
 		}
 		// Listings are not sorted by time, so the shards take turns.
 		if time.Now().Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
 			err = cmp.Or(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), planExpiry))
 		}
 	}
+	return err
+}
+
+// planDeletion deletes a row of a span that has expired. A counter's bytes go back to the quota of its account.
+func planDeletion(it kv.Iterator, b *kv.Batch) error {
+	key := bytes.Clone(it.Key())
+	b.Delete(key)
+	account := accountOfSpan(key)
+	if account == "" {
+		return nil
+	}
+	used, err := kv.DecodeCounter(it.Value())
+	b.IfRevision(key, it.Revision())
+	b.Add(bytesKey(account), -used)
 	return err
 }
 
