@@ -32,7 +32,7 @@ func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case p.requests.Add(1) > maxRequests || p.busy.Load():
 		x.fail(http.StatusServiceUnavailable)
-	case r.Method == http.MethodConnect || r.URL.Opaque != "":
+	case r.Method == http.MethodConnect || r.URL.Opaque != "" || x.isAmbiguous():
 		x.fail(http.StatusBadRequest)
 	case r.Method == http.MethodTrace:
 		x.fail(http.StatusMethodNotAllowed)

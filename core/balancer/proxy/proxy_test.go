@@ -158,7 +158,7 @@ func TestRules(t *testing.T) {
 	r.expect("both", "/abc", "Host", "WWW.example.com.:80")
 	r.expect("default", "/abc", "Host", "example.com")
 	r.expect("default", "/Abc", "Host", "www.example.com")
-	for _, path := range []string{"/admin/", "/public/../admin/x", "//admin/x", "/%61dmin/x", "/admin/x/.."} {
+	for _, path := range []string{"/admin/", "/./admin/x", "//admin/x", "/%61dmin/x", "/admin/."} {
 		r.expect("admin", path)
 	}
 	r.expect("color", "/", "X-Color", "Beige")

@@ -12,6 +12,39 @@ import (
 	"github.com/aureole-cloud/aureole/core/balancer"
 )
 
+// isAmbiguous reports whether a target may find another host or path in the request than the rules would. Targets
+// differ in whether they resolve "..", and in what ends a segment, so no reading of such a path is safe.
+func (x *exchange) isAmbiguous() bool {
+	if !validHost(x.request.Host) {
+		return true
+	}
+	byPath := func(c balancer.Condition) bool { return c.Field == balancer.FieldPath }
+	for segment := range strings.FieldsFuncSeq(x.request.URL.Path, func(c rune) bool {
+		return c == '/' || c == '\\' || c == ';'
+	}) {
+		if segment == ".." {
+			return slices.ContainsFunc(x.listener.Rules, func(r *balancer.Rule) bool {
+				return slices.ContainsFunc(r.Conditions, byPath)
+			})
+		}
+	}
+	return false
+}
+
+// validHost reports whether a Host header is empty, or a name or an address with an optional port.
+func validHost(host string) bool {
+	if name, hasPort := strings.CutSuffix(strings.TrimRight(host, "0123456789"), ":"); hasPort {
+		host = name
+	}
+	if strings.HasPrefix(host, "[") {
+		at, err := netip.ParseAddrPort(host + ":0")
+		return err == nil && at.Addr().Zone() == ""
+	}
+	return !strings.Contains(host, "..") && !strings.ContainsFunc(host, func(c rune) bool {
+		return (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_'
+	})
+}
+
 // findRule returns the first rule whose conditions the request meets.
 func (x *exchange) findRule() *balancer.Rule {
 	rules := x.listener.Rules
@@ -63,7 +96,7 @@ func unescape(text string) string {
 // normalPath resolves dots and repeated slashes as a target would, so that they cannot lead past a rule.
 func normalPath(p string) string {
 	clean, last := path.Clean(cmp.Or(p, "/")), p[strings.LastIndexByte(p, '/')+1:]
-	if clean != "/" && (last == "" || last == "." || last == "..") {
+	if clean != "/" && (last == "" || last == ".") {
 		return clean + "/"
 	}
 	return clean
