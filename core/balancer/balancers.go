@@ -216,7 +216,7 @@ func (tx *Tx) linkGroups(old, b *Balancer) error {
 			return err
 		case g == nil: // deleted with its classic load balancer
 		case !slices.Contains(used, id):
-			g.Balancer = ""
+			g.Balancer, g.Listeners = "", 0
 		case g.VPC != b.VPC:
 			return Refuse(InvalidConfiguration,
 				"The following target groups are in a different VPC than load balancer '%s': %s", b.ID, id)
@@ -224,7 +224,7 @@ func (tx *Tx) linkGroups(old, b *Balancer) error {
 			return Refuse("TargetGroupAssociationLimit",
 				"The following target groups cannot be associated with more than one load balancer: %s", id)
 		default:
-			g.Balancer = b.ID
+			g.Balancer, g.Listeners = b.ID, b.networkListeners(id)
 		}
 	}
 	for _, l := range b.Listeners {

@@ -101,6 +101,7 @@ func (tx *Tx) DeleteGroup(g *TargetGroup) error {
 }
 
 func (tx *Tx) planGroup(old, g *TargetGroup) error {
+	tx.addedTargets += g.countedTargets() - old.countedTargets()
 	if old != nil && (g == nil || g.Balancer != old.Balancer) {
 		tx.batch.Delete(ObservedRow(tx.account, old.ID))
 	}

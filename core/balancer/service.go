@@ -46,7 +46,9 @@ type Service struct{ cfg Config }
 // NewService returns a Service. It starts no work.
 func NewService(c Config) *Service {
 	s := &Service{c}
-	for _, name := range []quota.Name{quota.LoadBalancers, quota.TargetGroups, quota.Certificates} {
+	for _, name := range []quota.Name{
+		quota.LoadBalancers, quota.TargetGroups, quota.BalancerTargets, quota.Certificates,
+	} {
 		c.Quotas.AddMeter(name, func(ctx context.Context, account string) (n int64, err error) {
 			err = s.View(ctx, account, func(tx *Tx) error {
 				n, err = controlstore.Counter(tx.view, tx.counterRow(name))

@@ -28,6 +28,7 @@ type Tx struct {
 	groups    map[string]*TargetGroup // likewise
 
 	serverCertificates []iam.StoredCertificate // nil until they are needed
+	addedTargets       int64                   // for their quota; may be negative
 }
 
 func (s *Service) begin(v kv.View, b *kv.Batch, account string) *Tx {
@@ -95,7 +96,7 @@ func (tx *Tx) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return flushAll(tx, tx.groups, quota.TargetGroups, tx.planGroup)
+	return cmp.Or(flushAll(tx, tx.groups, quota.TargetGroups, tx.planGroup), tx.chargeTargets())
 }
 
 // flushAll writes the records that have changed, if plan accepts them. One of the arguments of plan may be nil.
