@@ -45,6 +45,10 @@ func (a *Schedule) recurrence() (func(time.Time) time.Time, error) {
 	if len(fields) != 5 || strings.ContainsAny(a.Recurrence, "=@") { // extensions of the library
 		return nil, invalid
 	}
+	// The library takes a field without values, and then searches five years for a time that matches.
+	if slices.Contains(strings.Split(strings.Join(fields, ","), ","), "") {
+		return nil, invalid
+	}
 	fields[4] = strings.NewReplacer("-7", "-6,0", "7", "0").Replace(fields[4]) // the library's Sunday is only 0
 	spec, err := cron.ParseStandard(strings.Join(fields, " "))
 	if err != nil {
