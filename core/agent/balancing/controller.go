@@ -9,6 +9,7 @@ package balancing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -19,6 +20,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/balancer/proxy"
@@ -73,6 +76,7 @@ type served struct {
 	records          atomic.Pointer[records]
 	rows             atomic.Pointer[map[string]bool] // the keys of the records; nil while they are read
 	inForce          atomic.Pointer[state]
+	reports          *rate.Limiter // shared by the balancers of the account
 	accessLog
 
 	// Only for reconcile.
@@ -198,6 +202,7 @@ func (c *Controller) ensure(f *network.Frontend) *served {
 	}
 	if c.served[f.ID] == nil {
 		c.served[f.ID] = &served{id: f.ID, account: f.Account, vpc: f.VPC, counted: new(netfw.Balanced),
+			reports: c.reportsOf(f.Account),
 			proxy: proxy.Client{
 				Enter:  func(do func() error) error { return c.cfg.Driver.InBalancer(f.VPC, f.ID, do) },
 				Logger: c.cfg.Logger,
@@ -254,10 +259,13 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 		err = errors.Join(err, c.cfg.Network.Frontends.Report(ctx, f,
 			"The host could not set up all of the load balancer. The log of the host has the cause."))
 	}
-	if s.inForce.Load() == want {
-		err = errors.Join(err, c.report(ctx, s, r, want, unusable))
+	if result.AgainAfter = want.nextDrain(); s.inForce.Load() == want {
+		postponed, failed := c.report(ctx, s, r, want, unusable)
+		if err = errors.Join(err, failed); postponed {
+			result.AgainAfter = min(cmp.Or(result.AgainAfter, time.Second), time.Second)
+		}
 	}
-	return controller.Result{AgainAfter: want.nextDrain()}, errors.Join(loadErr, err)
+	return result, errors.Join(loadErr, err)
 }
 
 // serve puts a state in force, and replaces its results with those of the proxy.

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/balancer/proxy"
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -224,10 +226,24 @@ func resultOf(h balancer.Health) proxy.Result {
 	return r
 }
 
-// report commits the results of the groups for which the store has others.
+// Each change of a target's health rewrites the results of its whole group, and a tenant decides how often that
+// happens. So an account may commit resultsPerSecond on a host, and a commit counts as resultsPerCommit further ones.
+const resultsPerSecond, resultsAtOnce, resultsPerCommit = 500, 25_000, 25
+
+// reportsOf returns the limiter for the results of an account. The caller holds c.mu.
+func (c *Controller) reportsOf(account string) *rate.Limiter {
+	for _, s := range c.served {
+		if s.account == account {
+			return s.reports
+		}
+	}
+	return rate.NewLimiter(resultsPerSecond, resultsAtOnce)
+}
+
+// report commits the results of the groups for which the store has others, as far as the account's share allows.
 func (c *Controller) report(
 	ctx context.Context, of *served, r *records, s *state, unusable map[string][]balancer.Target,
-) (err error) {
+) (postponed bool, err error) {
 	for id, g := range s.Groups {
 		var all []balancer.Observation
 		for _, m := range g.Members {
@@ -244,9 +260,13 @@ func (c *Controller) report(
 		if !slices.EqualFunc(all, r.observed[id], func(a, b balancer.Observation) bool {
 			return a.Health == b.Health && a.Registered.Equal(b.Registered)
 		}) {
+			if of.reports.Tokens() <= 0 {
+				return true, err
+			}
+			of.reports.ReserveN(time.Now(), resultsPerCommit+len(all))
 			err = errors.Join(err, balancer.Observe(ctx, c.cfg.Store, r.balancer, id, all))
 			of.stale.Store(true)
 		}
 	}
-	return err
+	return false, err
 }
