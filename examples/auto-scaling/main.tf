@@ -87,11 +87,12 @@ resource "aws_autoscaling_group" "web" {
   }
 }
 
-# The thresholds are requests a minute for each instance. One minute decides, so that you need not wait long.
+# The thresholds are requests a minute for each instance, low enough for guests without KVM. One minute decides, so that
+# you need not wait long.
 locals {
   rules = {
-    busy = { comparison = "GreaterThanThreshold", threshold = 600, change = 1 }
-    idle = { comparison = "LessThanThreshold", threshold = 300, change = -1 }
+    busy = { comparison = "GreaterThanThreshold", threshold = 240, change = 1 }
+    idle = { comparison = "LessThanThreshold", threshold = 120, change = -1 }
   }
 }
 

@@ -27,7 +27,8 @@ func TestGroupSpreadsReplacesAndShrinks(t *testing.T) {
 		f.has("ec2:DescribeInstances InstanceId="+id, "name", "terminated")
 	}
 	f.has(history, "StatusCode", "(Successful ?){10}")
-	f.has(history, "Cause", ".*EC2 health check.*user health-check.*")
+	f.has(history, "Cause", ".*EC2 health check.*")
+	f.has(history+" MaxRecords=1", "Cause", ".*user health-check.*")
 	f.do(resize + "2")
 	f.settles(2)
 	f.has(group, "AvailabilityZone", "us-east-1a us-east-1b")

@@ -114,7 +114,7 @@ func TestTerraformExampleHealsScalesAndRefreshes(t *testing.T) {
 	address := tf.Output("url")
 
 	var v visitors
-	const steady, load = 5, 35
+	const steady, load = 5, 10
 	v.perSecond.Store(steady)
 	phase := func(name string, mayFail bool, run func()) {
 		began, stop := time.Now(), v.visit(address)
