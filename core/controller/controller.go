@@ -3,7 +3,10 @@ package controller
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"time"
 )
@@ -180,9 +183,26 @@ func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, 
 	c.counters.active.Add(1)
 	defer c.counters.active.Add(-1)
 	began := time.Now()
-	result, err := c.cfg.Reconcile(context.WithValue(ctx, workerKey{}, w), key)
+	result, err := c.contain(context.WithValue(ctx, workerKey{}, w), key)
 	c.counters.record(time.Since(began), err != nil && ctx.Err() == nil)
 	return result, err
+}
+
+// contain calls Reconcile. In the work of an account, a run-time panic becomes an error: the record that has caused the
+// panic would otherwise end each node that takes over the work, and with it the service of all other accounts.
+func (c *Controller[Key]) contain(ctx context.Context, key Key) (_ Result, err error) {
+	if c.cfg.Account != nil {
+		defer func() {
+			switch p := recover().(type) {
+			case nil:
+			case runtime.Error:
+				err = fmt.Errorf("panic: %w\n%s", p, debug.Stack())
+			default: // such as that of a store that must not go on
+				panic(p)
+			}
+		}()
+	}
+	return c.cfg.Reconcile(ctx, key)
 }
 
 // findAccount sets the account of an entry, unless an earlier call has.

@@ -245,3 +245,18 @@ func TestOnPutRunsAtTheStartForItsRowsAndAfterLostEvents(t *testing.T) {
 		calls.expect(t, 0, 2*time.Second, 3*time.Second)
 	})
 }
+
+func TestPanicInTheWorkOfAnAccountBacksOffLikeAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := newTimeline()
+		c := controller.New(controller.Config[int]{MinBackoff: ms, MaxBackoff: ms,
+			Account: func(context.Context, int) (string, error) { return "a", nil },
+			Reconcile: func(context.Context, int) (controller.Result, error) {
+				return make([]controller.Result, calls.record())[1], nil // out of range in the first call
+			}})
+		start(t, c)
+		c.Add(1)
+		time.Sleep(time.Second)
+		calls.expect(t, 0, ms)
+	})
+}
