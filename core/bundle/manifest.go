@@ -23,6 +23,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Suffix ends the name of a manifest.
@@ -93,7 +94,7 @@ type Part struct {
 }
 
 var (
-	fileName = regexp.MustCompile(`^[^/\\\x00-\x1f]{1,255}$`)
+	fileName = regexp.MustCompile(`^[^/\\\x00-\x1f]+$`)
 	bootID   = regexp.MustCompile(`^([ae][kr]i-[0-9a-fA-F]{8,17})?$`)
 )
 
@@ -127,7 +128,7 @@ func Parse(r io.Reader) (*Manifest, error) {
 	slices.SortFunc(m.Parts.List, func(a, b Part) int { return cmp.Compare(a.Index, b.Index) })
 	seen := map[string]bool{".": true, "..": true}
 	for n, p := range m.Parts.List {
-		if p.Index != n || !fileName.MatchString(p.Name) || seen[p.Name] {
+		if p.Index != n || utf8.RuneCountInString(p.Name) > 255 || !fileName.MatchString(p.Name) || seen[p.Name] {
 			return nil, faultf("part %d is missing from the manifest, or has no file name of its own", n)
 		}
 		seen[p.Name] = true

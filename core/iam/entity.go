@@ -295,7 +295,7 @@ func setARN(r record) {
 	}
 }
 
-var validPath = regexp.MustCompile(`^/([\x21-\x7E]{1,510}/)?$`)
+var validPath = regexp.MustCompile(`^/([\x21-\x7E]+/)?$`)
 
 // checkName returns an error if the name or the path of an entity is invalid, or if another entity has the same name,
 // ignoring case.
@@ -304,7 +304,7 @@ func (d *directory) checkName(e *entityRecord) error {
 	switch other := d.lookup(e.holder()); {
 	case e.Name == "" || len(e.Name) > k.maxName || e.kind != KindProvider && !nameText(e.Name):
 		return invalid("The %s name must have 1 to %d letters, digits and characters +=,.@_-", e.kind, k.maxName)
-	case !validPath.MatchString(e.Path):
+	case len(e.Path) > 512 || !validPath.MatchString(e.Path):
 		return invalid("The specified value for path is invalid. It must begin and end with / and contain only " +
 			"alphanumeric characters and/or / characters.")
 	case other != nil && other.common().ID != e.ID:

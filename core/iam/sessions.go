@@ -233,7 +233,7 @@ func (ses *session) proof(d *directory) []byte {
 	return mac.Sum(nil)[:12]
 }
 
-var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,256}$`)
+var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,}$`)
 
 // checkOptions returns an error if a session in an account cannot have the options.
 func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
@@ -243,7 +243,7 @@ func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
 	case compactLen([]byte(o.Policy)) > maxSessionPolicy:
 		return errs.New(errs.Invalid, PackedPolicyTooLarge, "The session policy has more than %d characters.",
 			maxSessionPolicy)
-	case o.SourceIdentity != "" && !validSessionName.MatchString(o.SourceIdentity):
+	case o.SourceIdentity != "" && (len(o.SourceIdentity) > 256 || !validSessionName.MatchString(o.SourceIdentity)):
 		return invalid("The source identity is not valid.")
 	case slices.ContainsFunc(o.Transitive, func(key string) bool { return findTag(o.Tags, key) < 0 }):
 		return errs.New(errs.Invalid, invalidParameterValue,

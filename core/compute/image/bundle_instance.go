@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 	"regexp"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/bundle"
 	"github.com/aureole-cloud/aureole/core/compute/diskfile"
@@ -17,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-var bundlePrefix = regexp.MustCompile(`^([ -~]{0,700}/)?[\w+=,.@ -]{1,128}$`)
+var bundlePrefix = regexp.MustCompile(`^([ -~]*/)?[\w+=,.@ -]{1,128}$`)
 
 // BundleInstance starts a task that writes the root volume of an instance to a bucket as a bundle, with the permissions
 // of who. A running guest is rebooted. While the task is active, the account has an image with the task's id as name.
@@ -27,7 +28,8 @@ func (s *Service) BundleInstance(
 	if err := s.store.RequireVersion(kv.SixthVersion, "A bundle"); err != nil {
 		return nil, err
 	}
-	if bucket == "" || len(bucket) > maxBucketName || !bundlePrefix.MatchString(prefix) {
+	if bucket == "" || len(bucket) > maxBucketName || strings.LastIndexByte(prefix, '/') > 700 ||
+		!bundlePrefix.MatchString(prefix) {
 		return nil, records.InvalidValuef("A bundle needs a bucket, and a prefix that ends with a plain file name.")
 	}
 	// As for an export, a denial is left to the upload.
