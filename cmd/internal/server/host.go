@@ -121,6 +121,9 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
+	for _, replace := range s.simulate {
+		replace(&c)
+	}
 	a, err := agent.Open(ctx, c)
 	return a, driver, err
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/console"
+	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/alarm"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/autoscaling"
@@ -70,6 +71,8 @@ var ErrForced = errors.New("shutdown was forced, requests in flight were cut")
 type Server struct {
 	cfg config.Config
 	log *slog.Logger
+
+	simulate []func(*agent.Config) // see Open
 
 	dir        *datadir.Dir
 	sealer     *iam.Sealer
@@ -148,10 +151,11 @@ func (s *Server) background(what string, run func(context.Context)) {
 }
 
 // Open opens all parts and the listeners. Requests are served only after Run is called. A node of a cluster waits for a
-// majority, and waits again if it loses the majority during startup.
-func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, error) {
+// majority, and waits again if it loses the majority during startup. simulate may replace parts of the host, for tests
+// with many hosts in one process.
+func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...func(*agent.Config)) (*Server, error) {
 	for {
-		s := &Server{cfg: cfg, log: log}
+		s := &Server{cfg: cfg, log: log, simulate: simulate}
 		err := s.open(ctx)
 		if err == nil {
 			return s, nil
