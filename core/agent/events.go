@@ -19,12 +19,16 @@ import (
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	a.balancers.Changed(ev)
 	for _, row := range ev.Deletes {
-		// it may have gone to another host
-		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok && a.lease.held.Load() {
-			a.instances.Enqueue(instance.ID(id), true)
+		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok {
+			if a.checks.RecordsChanged(); a.lease.held.Load() { // the instance may have gone to another host
+				a.instances.Enqueue(instance.ID(id), true)
+			}
 		}
 	}
-	for _, p := range ev.Puts {
+	for n, p := range ev.Puts {
+		if ev.Revision(n) == 0 { // the summary of another host's instance
+			continue
+		}
 		if records.IsInstanceOrVolume(p.Key) {
 			a.lease.fence.recordsChanged()
 			a.checks.RecordsChanged()

@@ -72,8 +72,10 @@ func (h HostCalls) Unreachable(hostID string) bool {
 
 // WhyNoHost returns why no instances can be launched through this node, or "" if this node or another runs instances.
 func (h HostCalls) WhyNoHost() string {
-	other := func(m membership.NodeInfo) bool { return m.Host && m.ID != h.Node.ID() }
-	if p := h.Node.Peer(); p != nil && slices.ContainsFunc(p.Roster().Current(), other) {
+	other := func(m membership.NodeInfo) bool {
+		return m.Host && m.State != membership.Removed && m.ID != h.Node.ID()
+	}
+	if p := h.Node.Peer(); p != nil && slices.ContainsFunc(p.Roster().Nodes, other) {
 		return ""
 	}
 	return h.Local.Problem()

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -25,6 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -50,6 +52,8 @@ type NodeConfig struct {
 	Host               bool // the node runs instances
 	ElectionTimeout    time.Duration
 	Logger             *slog.Logger
+
+	Shares share.Rules // which rows each compute-only node follows
 
 	// CreateSharedFiles is called on the first node before it reads the files that it hands to new nodes.
 	CreateSharedFiles func() error
@@ -362,6 +366,7 @@ func (n *Node) connect() (*membership.Node, error) {
 		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
 		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },
 		ProtectedRows: []string{iam.RowPrefix, kms.RowPrefix, delivery.RowPrefix},
+		Shares:        n.cfg.Shares, HeartbeatRows: records.LeasePrefix,
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server

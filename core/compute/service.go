@@ -43,6 +43,9 @@ type Service struct {
 // Open returns a Service, after it has converted the records of older stores.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	s := &Service{cfg: c, store: c.Records, keys: c.VolumeKeys}
+	if s.store.HasShare() { // the nodes with the store have done so
+		return s, nil
+	}
 	if err := s.adoptDisks(ctx); err != nil {
 		return nil, err
 	}

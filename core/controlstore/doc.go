@@ -8,7 +8,7 @@
 //   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record of a newer program with [ErrSchema] instead
 //     of reading part of it, and bytes that are no record with [ErrMalformed].
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
-//     until then the old copy stays readable.
+//     until then the old copy stays readable. On a node with a kv.Share it has only the rows of that share.
 //   - [Follower.Await] returns only once the copy includes the given commit, so that a caller reads its own writes.
 //   - An [Index] lists every row of a snapshot under its terms, unless a later commit has taken a term away.
 //   - [Invalidate] reports every changed row, or that it does not know which rows have changed.

@@ -70,7 +70,7 @@ func (f *Follower) Close() {
 
 // list loads all rows from a snapshot.
 func (f *Follower) list(ctx context.Context) error {
-	v, err := f.store.View(ctx, kv.Control)
+	v, err := f.view(ctx)
 	if err == nil {
 		f.listed = v.Index()
 		it := v.Scan(kv.ScanOptions{Lower: []byte(f.mem.Prefix), Upper: keys.PrefixEnd([]byte(f.mem.Prefix))})
@@ -81,6 +81,13 @@ func (f *Follower) list(ctx context.Context) error {
 	}
 	f.advance(f.listed)
 	return nil
+}
+
+func (f *Follower) view(ctx context.Context) (kv.View, error) {
+	if own := kv.ShareOf(f.store); own != nil && own.Covers(f.mem.Prefix) {
+		return own.View(ctx)
+	}
+	return f.store.View(ctx, kv.Control)
 }
 
 // apply applies a commit, unless the snapshot included it.
@@ -110,6 +117,9 @@ func (f *Follower) Await(ctx context.Context, index kv.Index) error {
 		if done {
 			return nil
 		}
+		if own := kv.ShareOf(f.store); own != nil && own.Index() < index {
+			_, _ = own.Sync(ctx) // after an error, the share catches up as soon as it reaches a server
+		}
 		select {
 		case <-moved:
 		case <-ctx.Done():
@@ -122,6 +132,13 @@ func (f *Follower) Await(ctx context.Context, index kv.Index) error {
 
 // CatchUp returns once the copy includes every commit that is durable at the time of the call.
 func (f *Follower) CatchUp(ctx context.Context) error {
+	if own := kv.ShareOf(f.store); own != nil {
+		index, err := own.Sync(ctx)
+		if err != nil {
+			return err
+		}
+		return f.Await(ctx, index)
+	}
 	v, err := f.store.View(ctx, kv.Control)
 	if err != nil {
 		return err

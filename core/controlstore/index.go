@@ -30,7 +30,11 @@ type Indexer func(rest string, value []byte) ([]Entry, error)
 type Index struct {
 	indexers map[string]Indexer
 	log      *slog.Logger
-	rows     *Follower
+	store    kv.Store
+	what     string
+
+	opening sync.Mutex
+	rows    *Follower // nil until the rows have been read
 
 	mu   sync.RWMutex
 	copy postings
@@ -61,20 +65,37 @@ func comparePostings(a, b posting) int {
 }
 
 // OpenIndex indexes the rows whose keys begin with the prefixes in indexers. No prefix may begin with another. what
-// says what the rows hold, for logs. A row that cannot be decoded is logged and left out.
+// says what the rows hold, for logs. A row that cannot be decoded is logged and left out. A node with a
+// kv.Share serves no listings, so it reads the rows only when it first needs them; the rows must have no share.Rule.
 func OpenIndex(
 	ctx context.Context, store kv.Store, log *slog.Logger, what string, indexers map[string]Indexer,
 ) (x *Index, err error) {
-	x = &Index{indexers: indexers, log: log}
-	x.rows, err = Follow(ctx, store, log, Memory{What: what, Load: x.load, Apply: x.apply, Awaited: true})
-	if err != nil {
-		return nil, err
+	x = &Index{indexers: indexers, log: log, store: store, what: what}
+	if kv.ShareOf(store) == nil {
+		if err := x.open(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return x, nil
 }
 
+func (x *Index) open(ctx context.Context) (err error) {
+	x.opening.Lock()
+	defer x.opening.Unlock()
+	if x.rows == nil {
+		x.rows, err = Follow(ctx, x.store, x.log, Memory{What: x.what, Load: x.load, Apply: x.apply, Awaited: true})
+	}
+	return err
+}
+
 // Close stops following the store.
-func (x *Index) Close() { x.rows.Close() }
+func (x *Index) Close() {
+	x.opening.Lock()
+	defer x.opening.Unlock()
+	if x.rows != nil {
+		x.rows.Close()
+	}
+}
 
 func (x *Index) load(it kv.Iterator, _ kv.Index) error {
 	all := postings{sorted: btreemap.New[posting, struct{}](16, comparePostings), byRow: map[string][]*indexed{}}
@@ -168,7 +189,11 @@ const indexTimeout = 30 * time.Second
 func (x *Index) Each(v kv.View, paths []string, after string, f func(id string) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), indexTimeout)
 	defer cancel()
-	if err := x.rows.Await(ctx, v.Index()); err != nil {
+	err := x.open(ctx)
+	if err == nil {
+		err = x.rows.Await(ctx, v.Index())
+	}
+	if err != nil {
 		return Failed("controlstore.Index", err)
 	}
 	for heads := x.heads(paths, after); len(heads) > 0; {

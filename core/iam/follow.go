@@ -32,12 +32,12 @@ func (s *Service) apply(ev kv.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.generation.Add(1)
-	for _, p := range ev.Puts {
+	for n, p := range ev.Puts {
 		if !isOwnRow(p.Key) {
 			continue
 		}
 		// A malformed row affects only its own account, user or key.
-		if err := s.mu.dir.put(p.Key, p.Value, ev.Index); err != nil {
+		if err := s.mu.dir.put(p.Key, p.Value, ev.Revision(n)); err != nil {
 			s.log.Error("account row is unreadable", "err", err)
 		}
 	}

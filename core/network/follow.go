@@ -36,8 +36,8 @@ func (s *Service) apply(ev kv.Event) {
 	for _, row := range ev.Deletes {
 		changed = s.mu.state.remove(row) || changed
 	}
-	for _, p := range ev.Puts {
-		ours, err := s.mu.state.put(p.Key, p.Value, ev.Index)
+	for n, p := range ev.Puts {
+		ours, err := s.mu.state.put(p.Key, p.Value, ev.Revision(n))
 		if err != nil { // a malformed row affects only its own resource
 			s.log.Error("network row is unreadable", "err", err)
 		}

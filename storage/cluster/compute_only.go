@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -70,6 +71,22 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 		n.adopt(&Roster{Nodes: append(told.Nodes, known...)})
 	}
 	return nil, nil
+}
+
+// followShare lets a restricted node follow only its share of the control shard, if all servers can make one. Otherwise
+// the node gets every commit until its next start.
+func (n *Node) followShare(ctx context.Context) error {
+	r, err := ReadRoster(ctx, n.store)
+	if err != nil || !n.cfg.Self.Restricted || r.Version < kv.EighthVersion {
+		return err
+	}
+	n.store.remote.Load().FollowShare(n.cfg.Shares)
+	for {
+		if _, err := n.store.Share().Sync(ctx); !errors.Is(err, kv.ErrUnavailable) || n.Removed() {
+			return err
+		}
+		n.cfg.Logger.Warn("waiting for this node's share of the records")
+	}
 }
 
 // followRoster copies the roster now, and whenever it changes.

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/remote"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -34,6 +35,9 @@ type Config struct {
 
 	// ProtectedRows are the prefixes of the rows that restricted nodes may not write, besides those of this package.
 	ProtectedRows []string
+	// Shares divides the control shard among the restricted nodes. HeartbeatRows is remote.ServerConfig.Heartbeats.
+	Shares        share.Rules
+	HeartbeatRows string
 	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
 	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
@@ -113,6 +117,9 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		n.announce(ctx)
 		switch err := n.Check(ctx); {
 		case err == nil && n.cfg.Self.ComputeOnly:
+			if err := n.followShare(ctx); err != nil {
+				return err
+			}
 			return n.followRoster(ctx)
 		case err == nil:
 			n.Refresh()
@@ -202,7 +209,12 @@ func (n *Node) start() error {
 		return err
 	}
 	n.store.engine.Store(engine)
-	remote.Serve(n.Node, engine, 3*n.cfg.Election, append([]string{rosterPrefix}, n.cfg.ProtectedRows...)...)
+	router := share.NewRouter(n.store.Store, n.cfg.Shares)
+	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
+	remote.Serve(n.Node, engine, remote.ServerConfig{
+		Timeout: 3 * n.cfg.Election, Protected: append([]string{rosterPrefix}, n.cfg.ProtectedRows...),
+		Heartbeats: n.cfg.HeartbeatRows, Router: router,
+	})
 	n.Refresh()
 	n.tasks.Go(func() {
 		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {

@@ -130,6 +130,9 @@ func (s *Store) Watch(ctx context.Context, shard kv.Shard, from kv.Index) (kv.Wa
 	return s.Store.Watch(ctx, shard, from)
 }
 
+// Share implements kv.ShareOf.
+func (s *Store) Share() kv.Share { return kv.ShareOf(s.current()) }
+
 // Usage implements kv.Store.
 func (s *Store) Usage() kv.Usage { return s.current().Usage() }
 

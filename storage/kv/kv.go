@@ -203,12 +203,22 @@ type Event struct {
 	Deletes [][]byte // deleted keys, including those of ranges; a deleted key need not have existed
 	// Counters has the new encoded values of the counters that the batch has added to. Package remote leaves it empty.
 	Counters []KV
+	// Revisions has the revision of each of Puts if the event stands for several commits; see Share.
+	Revisions []Index
+}
+
+// Revision returns the revision of the row Puts[n].
+func (e Event) Revision(n int) Index {
+	if e.Revisions == nil {
+		return e.Index
+	}
+	return e.Revisions[n]
 }
 
 // KV is a key and its value.
 type KV struct{ Key, Value []byte }
 
-// Watcher returns the events of a shard in the order of their indexes, without gaps.
+// Watcher returns the events of a shard in the order of their indexes, without gaps. But see [Share].
 type Watcher interface {
 	// Next waits for the next event. The error is ctx.Err() if ctx is done, ErrCompacted if the watcher was too slow
 	// and events were lost, or ErrClosed if the store was closed.

@@ -19,7 +19,7 @@ type Subscription struct {
 
 	// List reads the current state. The watch has begun before, so Apply may get commits that List has seen already.
 	List func(context.Context) error
-	// Apply gets each commit, in order and without gaps.
+	// Apply gets each commit, in order and without gaps. But see [Share].
 	Apply func(context.Context, Event) error
 	// Lost, if set, is called after an error. Commits are missed from then until the next call of List.
 	Lost func()

@@ -77,6 +77,8 @@ type Services struct {
 
 	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
+	// HasShare says that IAM has only what concerns this compute-only node.
+	HasShare bool
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
 	PerformIAM func(who iam.Principal, form []byte) (status int, response []byte)
 	// Audit gets an event for every call on the socket that may change something. It may be nil.

@@ -105,6 +105,12 @@ func Routes() []Route {
 // callIAM is the action whose calls IAM's front end records itself.
 const callIAM = "CallIAM"
 
+// needsAccounts reports whether the route needs more of IAM than who the root is.
+func (rt *Route) needsAccounts() bool {
+	first, _, _ := strings.Cut(rt.Path, "/")
+	return slices.Contains([]string{"accounts", "iam", "import", "keys", "policies", "quotas", "usage"}, first)
+}
+
 // wildcards returns the names of the wildcards of the path, by their position in the whole path.
 func (rt *Route) wildcards() map[int]string {
 	names := map[int]string{}

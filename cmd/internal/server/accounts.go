@@ -18,6 +18,9 @@ import (
 
 // limitAccounts puts the limits on the calls and on the control records of each account into force.
 func (s *Server) limitAccounts(ctx context.Context) error {
+	if s.hasShare() {
+		return nil
+	}
 	ledger, err := budget.Open(ctx, budget.Config{
 		Store: s.store, Logger: s.log.With("part", "budget"),
 		Limit: func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },

@@ -49,6 +49,9 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		Store: s.store, Region: s.cfg.Region, Network: s.networks, Quotas: s.quotas, Sealer: s.sealer,
 		CheckLogBucket: balancing.CheckLogBucket(s.flowLogs),
 	})
+	if s.hasShare() {
+		return nil
+	}
 	_, root := s.iam.Root()
 	return s.networks.Ensure(ctx, root.Principal.AccountID)
 }

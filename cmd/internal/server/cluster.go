@@ -3,10 +3,16 @@ package server
 import (
 	"context"
 	"net"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/hostsecrets"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
@@ -16,7 +22,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
 		Address: s.cfg.ClusterAddress, EndpointIP: s.listener.Addr().(*net.TCPAddr).IP,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
-		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log,
+		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: shares(),
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})
 	if err != nil {
@@ -26,6 +32,15 @@ func (s *Server) join(ctx context.Context) (err error) {
 	s.hostCalls = cluster.HostCalls{Node: s.node, Local: &s.host}
 	return s.node.CreateMasterKey()
 }
+
+// shares returns the rules for what compute-only hosts follow. The changes of all other rows reach every host.
+func shares() share.Rules {
+	return slices.Concat(network.Shares(records.InstanceRow), records.Shares(), iam.Shares(),
+		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", rows.CtlLeases))
+}
+
+// hasShare reports whether this node follows only its share of the records. Such a node serves no calls of accounts.
+func (s *Server) hasShare() bool { return s.store.Share() != nil }
 
 func (s *Server) resumeNode(ctx context.Context) error {
 	s.onClose("node", s.node.Disconnect)

@@ -11,6 +11,9 @@ import (
 
 // followMachines keeps the addresses of this node, of its routers and of all hosts from being given to tenants.
 func (s *Server) followMachines(ctx context.Context) error {
+	if s.hasShare() {
+		return nil
+	}
 	_ = s.excludeMachines(ctx) // before the first request; the controller reports an error that lasts
 	s.background("addresses of machines", controller.New(controller.Config[controller.Singleton]{
 		Name: "machine-addresses", Logger: s.log, Metrics: &s.controllers,

@@ -10,13 +10,17 @@ import (
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
 	r, ring := s.registry, s.devices.Manager
+	if !s.hasShare() { // each scrape reads all instances
+		if err := r.Register(observe.Instances{Count: s.compute.Instances.Count}); err != nil {
+			return err
+		}
+	}
 	return errors.Join(
 		r.Register(observe.Cluster{Shards: s.cluster.Shards, Node: s.node.Peer, Differing: s.cluster.DifferingShards}),
 		r.Register(observe.Health(s.health.Survey)),
 		r.Register(observe.Controllers(&s.controllers)),
 		r.Register(observe.Background(s.objects.Background)),
 		r.Register(observe.BucketLogs(s.s3.DroppedLogRecords)),
-		r.Register(observe.Instances{Count: s.compute.Instances.Count}),
 		observe.Register(r, observe.Sources{
 			Build: buildinfo.Read(), Requests: s.requests, Conns: s.front.Conns, Store: s.store.Usage,
 			Devices: ring.Pool().Usage, Ring: ring.Ring, Repair: s.repairer.Counters(),

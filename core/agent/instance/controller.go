@@ -216,7 +216,7 @@ func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 		return nil, err
 	}
 	// after Bound, so that a terminating instance is in one of the two
-	visible, err := c.cfg.Hosting.VisibleTerminated(ctx)
+	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, err
 	}

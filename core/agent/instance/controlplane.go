@@ -22,7 +22,7 @@ type Hosting interface {
 	ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error
 	ReportCard(ctx context.Context, seen *records.Instance, change records.CardChange, has bool) error
 	RetryMove(ctx context.Context, seen *records.Instance) error
-	VisibleTerminated(ctx context.Context) (map[string]bool, error)
+	VisibleTerminated(ctx context.Context, host string) (map[string]bool, error)
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
 	VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error)
 }

@@ -18,7 +18,7 @@ func (s *Service) InstancesOn(ctx context.Context, host string) ([]*records.Inst
 // assigned is like InstancesOn, with the instances that move to the host.
 func (s *Service) assigned(ctx context.Context, host string) ([]*records.Instance, error) {
 	var all []*records.Instance
-	err := s.store.View(ctx, func(v kv.View) error {
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
 		all = nil
 		return records.Scan(v, records.AssignmentPrefix+host+"/", func(row []byte, bound *records.Assignment) error {
 			_, id, _ := records.SplitAssignment(row)
@@ -83,10 +83,10 @@ func (s *Service) accountIn(ctx context.Context, row []byte) (string, error) {
 	return bound.Account, records.IgnoreNotFound(err)
 }
 
-// VisibleTerminated returns the ids of the terminated instances that are still visible.
-func (s *Service) VisibleTerminated(ctx context.Context) (map[string]bool, error) {
+// VisibleTerminated returns the ids of the terminated instances of a host that are still visible, and perhaps others.
+func (s *Service) VisibleTerminated(ctx context.Context, host string) (map[string]bool, error) {
 	all := map[string]bool{}
-	err := s.store.View(ctx, func(v kv.View) error {
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
 		clear(all)
 		it := v.Scan(records.PrefixRange(records.TerminatedPrefix))
 		for ok := it.First(); ok; ok = it.Next() {

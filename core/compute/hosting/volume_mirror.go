@@ -140,7 +140,7 @@ func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) e
 // [Service.ObsoleteVolumeRemoved].
 func (s *Service) ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error) {
 	all := map[string]kv.Index{}
-	return all, s.store.View(ctx, func(v kv.View) error {
+	return all, s.store.HostView(ctx, host, func(v kv.View) error {
 		it := v.Scan(records.PrefixRange(records.ObsoleteVolumePrefix + host + "/"))
 		for ok := it.First(); ok; ok = it.Next() {
 			id, _ := records.ObsoleteVolumeOn(host, it.Key())

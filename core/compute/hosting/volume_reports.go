@@ -15,7 +15,7 @@ import (
 // VolumesWithWork returns the ids of the volumes that a host has to make, change, store or delete.
 func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, error) {
 	var all []string
-	err := s.store.View(ctx, func(v kv.View) error {
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
 		return records.Scan(v, records.VolumeWorkPrefix+host+"/", func(row []byte, _ *records.Assignment) error {
 			id, _ := records.VolumeWorkOn(host, row)
 			all = append(all, id)
@@ -30,7 +30,7 @@ func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *recor
 	if _, err := s.store.Latest(ctx).Get(records.VolumeWorkRow(host, id)); err != nil { // most have none
 		return nil, records.IgnoreNotFound(err)
 	}
-	err = s.store.View(ctx, func(v kv.View) (err error) {
+	err = s.store.HostView(ctx, host, func(v kv.View) (err error) {
 		d, _, err = volumeWithWork(v, host, id)
 		return records.IgnoreNotFound(err)
 	})
@@ -57,7 +57,7 @@ func volumeWithWork(r records.Reader, host, id string) (*records.Volume, kv.Inde
 // VolumesOn returns the volumes whose files or copies are on a host, by id.
 func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error) {
 	all := map[string]*records.Volume{}
-	err := s.store.View(ctx, func(v kv.View) error {
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
 		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
 			if d.Host == host || d.MirrorHost == host {
 				all[d.ID] = d

@@ -104,8 +104,8 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 }
 
 // get reads the keys of a request in turn, until a read fails or the response is large.
-func (sv server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (response peer.Message) {
-	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
+func (sv *server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (response peer.Message) {
+	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
 	defer cancel()
 	for {
 		v, err := sv.store.Get(ctx, s, d.Bytes())

@@ -20,7 +20,12 @@ const (
 	opIndex  = 3 // -> index
 	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
 	opScan   = 5 // see scan
-	opEvents = 6 // index, milliseconds to wait -> leader of the control shard, nodes that do not respond, events
+	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
+
+	// From kv.EighthVersion on; see share.Router.
+	opResume = 7 // index, sums -> delta (see sendDelta), news
+	opDelta  = 8 // token, milliseconds to wait -> delta, news
+	opSync   = 9 // token -> index, whether the share is unchanged, news
 )
 
 // pageLen is the size at which no further row or event is added to a response.

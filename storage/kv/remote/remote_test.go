@@ -5,8 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/remote"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
@@ -87,7 +90,12 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 		nodes = append(nodes, replicated.NodeInfo{ID: id})
 	}
 	st.SetNodes(nodes, kv.ProgramVersion)
-	remote.Serve(cfg.Node, st, cfg.Timeout/6)
+	router := share.NewRouter(cfg.State, rules)
+	ctx, cancel := context.WithCancel(context.Background())
+	var routing sync.WaitGroup
+	routing.Go(func() { router.Run(ctx, slog.New(slog.DiscardHandler)) })
+	c.closers = append(c.closers, func() error { cancel(); routing.Wait(); return nil })
+	remote.Serve(cfg.Node, st, remote.ServerConfig{Timeout: cfg.Timeout / 6, Heartbeats: "beat.", Router: router})
 	return nil
 }
 

@@ -6,30 +6,56 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Serve lets other nodes use a replica. If a read waits longer than timeout for a majority, its caller tries another
-// server. Restricted nodes cannot write the rows of the control shard that begin with one of protected.
-func Serve(node *peer.Node, store *replicated.Store, timeout time.Duration, protected ...string) {
-	node.HandleRestricted(method, server{node, store, timeout, &packer{kept: map[eventID][]byte{}}, protected}.serve)
+// ServerConfig configures a server.
+type ServerConfig struct {
+	Timeout    time.Duration // if a read waits longer for a majority, its caller tries another server
+	Protected  []string      // prefixes of the rows of the control shard that restricted nodes cannot write
+	Heartbeats string        // prefix of the rows of that shard which all nodes rewrite periodically; may be empty
+	Router     *share.Router // for nodes that call Store.FollowShare; may be nil
+}
+
+// Serve lets other nodes use a replica.
+func Serve(node *peer.Node, store *replicated.Store, cfg ServerConfig) {
+	sv := &server{ServerConfig: cfg, node: node, store: store, packer: packer{kept: map[eventID][]byte{}}}
+	node.HandleRestricted(method, sv.serve)
 }
 
 type server struct {
-	node    *peer.Node
-	store   *replicated.Store
-	timeout time.Duration
-	packer  *packer
+	ServerConfig
+	node       *peer.Node
+	store      *replicated.Store
+	packer     packer
+	heartbeats heartbeats
+	silent     atomic.Pointer[silentNodes]
+}
 
-	protected []string
+// silentNodes are the ids of the nodes that did not respond at some time, separated by spaces.
+type silentNodes struct {
+	ids []byte
+	at  time.Time
+}
+
+// appendNews appends the leader of the control shard, and the nodes that do not respond.
+func (sv *server) appendNews(m peer.Message) peer.Message {
+	silent := sv.silent.Load()
+	if silent == nil || time.Since(silent.at) > gather { // Down looks at every node
+		silent = &silentNodes{[]byte(strings.Join(sv.node.Down(), " ")), time.Now()}
+		sv.silent.Store(silent)
+	}
+	return m.Bytes([]byte(sv.store.Leader(kv.Control))).Bytes(silent.ids)
 }
 
 // serve returns an error only if it has changed nothing.
-func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	d := &peer.Decoder{Rest: request}
 	op, s := d.Uint(), d.Uint()
 	if d.Err != nil || s >= uint64(sv.store.Shards()) {
@@ -42,6 +68,9 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 			if s == kv.Control && c.Restricted() && slices.ContainsFunc(b.Ops, sv.isProtected) {
 				return orFailure(nil, errProtected), nil
 			}
+			if s == kv.Control && sv.isHeartbeat(b) {
+				return sv.commitHeartbeat(ctx, b), nil
+			}
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:
@@ -50,6 +79,10 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opIndex:
 		err := sv.catchUp(ctx, s)
 		return orFailure(success().Uint(uint64(sv.store.Index(s))), err), nil
+	case opResume, opDelta, opSync:
+		if sv.Router != nil {
+			return orFailure(sv.serveShare(ctx, c, op, d)), nil
+		}
 	case opView:
 		return sv.view(ctx, c, s)
 	case opEvents:
@@ -65,8 +98,8 @@ var errProtected = errors.New("a compute-only node may not change accounts, keys
 	"use a node that has the store")
 
 // isProtected reports whether an operation changes a protected row.
-func (sv server) isProtected(op kv.Op) bool {
-	return slices.ContainsFunc(sv.protected, func(prefix string) bool {
+func (sv *server) isProtected(op kv.Op) bool {
+	return slices.ContainsFunc(sv.Protected, func(prefix string) bool {
 		return strings.HasPrefix(string(op.Key), prefix) ||
 			op.Kind == kv.OpDeleteRange && string(op.Key) < prefix && (len(op.Value) == 0 || prefix < string(op.Value))
 	})
@@ -84,13 +117,13 @@ func unable(err error) error {
 	return err
 }
 
-func (sv server) catchUp(ctx context.Context, s kv.Shard) error {
-	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
+func (sv *server) catchUp(ctx context.Context, s kv.Shard) error {
+	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
 	defer cancel()
 	return unable(sv.store.CatchUp(ctx, s))
 }
 
-func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Message, error) {
+func (sv *server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Message, error) {
 	if sv.store.Leader(s) == "" { // Commit would wait for a leader until the caller has given up
 		return nil, unable(kv.ErrUnavailable)
 	}
@@ -104,7 +137,7 @@ func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Mess
 
 // events returns the events after an index, and waits for the first one. Without a time to wait it only checks the
 // index.
-func (sv server) events(
+func (sv *server) events(
 	ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool,
 ) (peer.Message, error) {
 	if after > sv.store.Index(s) { // the caller has the index from another server
@@ -135,7 +168,7 @@ func (sv server) events(
 	} else {
 		err = unable(err)
 	}
-	m := success().Bytes([]byte(sv.store.Leader(kv.Control))).Bytes([]byte(strings.Join(sv.node.Down(), " ")))
+	m := sv.appendNews(success())
 	if pack {
 		size /= 4
 	}
@@ -151,8 +184,8 @@ func (sv server) events(
 }
 
 // view serves the reads of a view until its caller closes the view or disconnects.
-func (sv server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
+func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
 	v, err := sv.store.View(ctx, s)
 	if cancel(); err != nil {
 		return orFailure(nil, unable(err)), nil

@@ -11,6 +11,7 @@
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
 //     up to 50 ms late.
+//   - The heartbeats of several nodes (see [ServerConfig]) may share a commit and its index.
 //
 // # Dependencies
 //
@@ -22,6 +23,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +49,7 @@ type Store struct {
 	feeds   []*feed     // by shard
 	gets    []*getQueue // by shard
 
+	share  atomic.Pointer[follower] // see FollowShare
 	silent atomic.Pointer[[]string]
 
 	commits, conflicts atomic.Uint64
@@ -75,6 +78,12 @@ func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
 // Silent reports whether a node was unreachable for the server when the server last sent events.
 func (st *Store) Silent(id string) bool { return slices.Contains(*st.silent.Load(), id) }
+
+// readNews reads what appendNews has appended.
+func (st *Store) readNews(d *peer.Decoder) {
+	st.servers.prefer(string(d.Bytes()))
+	st.silent.Store(new(strings.Fields(string(d.Bytes()))))
+}
 
 // check returns an error if a call must not begin.
 func (st *Store) check(ctx context.Context, s kv.Shard) error {
@@ -165,6 +174,9 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 // Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it
 // without delay.
 func (st *Store) Index(ctx context.Context, s kv.Shard) (kv.Index, error) {
+	if f := st.share.Load(); f != nil && s == kv.Control {
+		return f.Sync(ctx)
+	}
 	d, err := st.read(ctx, s, request(opIndex, s))
 	if err != nil {
 		return 0, err
@@ -191,5 +203,8 @@ func (st *Store) Usage() kv.Usage {
 // Close implements kv.Store.
 func (st *Store) Close() error {
 	st.end()
+	if f := st.share.Load(); f != nil {
+		<-f.stopped
+	}
 	return nil
 }

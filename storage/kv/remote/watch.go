@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,8 +60,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 		} else if err != nil {
 			return err
 		}
-		f.st.servers.prefer(string(d.Bytes()))
-		f.st.silent.Store(new(strings.Fields(string(d.Bytes()))))
+		f.st.readNews(d)
 		for len(d.Rest) > 0 {
 			events = append(events, decodePacked(d))
 		}
@@ -147,6 +145,9 @@ func (f *feed) pause(ctx context.Context, after kv.Index) {
 func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
 	if err := st.check(ctx, s); err != nil {
 		return nil, err
+	}
+	if f := st.share.Load(); f != nil && s == kv.Control {
+		return f.copy.Watch(st.life, from)
 	}
 	if _, err := st.feeds[s].call(ctx, from, 0); err != nil {
 		return nil, err

@@ -1,0 +1,73 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// Shares says which rows a compute-only host follows: its own instances and volumes, and its work. The changes of
+// hosts, images, snapshots and fast restores have no rule, and so reach all hosts.
+func Shares() share.Rules {
+	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
+		BlockSumPrefix, LeasePrefix, ImageNamePrefix, TerminatedPrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
+		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix)
+	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
+		all = append(all, share.Rule{Prefix: prefix, Route: func(key, _ []byte, to *share.Routes) error {
+			host, _, _ := bytes.Cut(key[len(prefix):], []byte("/"))
+			to.Add(key, share.Node(string(host)))
+			return nil
+		}})
+	}
+	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance}, {Prefix: VolumePrefix, Route: routeVolume}},
+		all...)
+}
+
+func routeInstance(key, value []byte, to *share.Routes) error {
+	var i Instance
+	if err := Schema.Decode(value, &i); err != nil {
+		return err
+	}
+	for _, host := range i.AssignedTo() {
+		to.Add(key, share.Node(host))
+		to.Link(share.Node(host), network.MemberTopic(i.VPC))
+	}
+	switch i.State {
+	case Terminated: // its host keeps the console while that row exists
+		to.Add(terminatedRow(i.Changed, i.Account, i.ID), share.Node(i.Host))
+	case Stopped:
+	default: // an Instance with only the field Host
+		to.Summary = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader([]byte{byte(Schema)}, 1), "ho"), i.Host)
+	}
+	return nil
+}
+
+func routeVolume(key, value []byte, to *share.Routes) error {
+	var d Volume
+	err := Schema.Decode(value, &d)
+	to.Add(key, share.Node(d.Host), share.Node(d.MirrorHost))
+	return err
+}
+
+// HasShare reports whether this node follows only its share of the rows.
+func (s *Store) HasShare() bool { return kv.ShareOf(s.kv) != nil }
+
+// HostView is like View, but the snapshot may have only the rows that [Shares] gives to a host. It is as current as any
+// other, and costs that host one small call however much f reads.
+func (s *Store) HostView(ctx context.Context, host string, f func(kv.View) error) error {
+	own := kv.ShareOf(s.kv)
+	if own == nil || own.Node() != host {
+		return s.View(ctx, f)
+	}
+	v, err := own.View(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(v), v.Close())
+}

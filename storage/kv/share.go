@@ -1,0 +1,28 @@
+package kv
+
+import "context"
+
+// Share is the copy of those rows of the control shard that concern a node without a replica. On a store with a Share,
+// a Watcher of the control shard returns only the changes that concern the node. One Event then stands for any number
+// of commits, and a row that enters or leaves the share appears as put or deleted. Get and View still see all rows.
+type Share interface {
+	// Node returns the id of the node.
+	Node() string
+	// Covers reports whether the rows with a prefix are divided into shares. Who follows such rows must list them in a
+	// View of the Share, because the changes of the others are not reported.
+	Covers(prefix string) bool
+	// Sync returns an index that includes every commit before the call, once watchers can get the events up to it.
+	Sync(ctx context.Context) (Index, error)
+	// Index returns the last commit that the copy includes. Without Sync it lags for seconds while nothing changes.
+	Index() Index
+	// View calls Sync and returns a snapshot of the copy. A row with the revision 0 is a summary of the stored row.
+	View(ctx context.Context) (View, error)
+}
+
+// ShareOf returns the Share of a store, or nil if its watchers get every commit.
+func ShareOf(s Store) Share {
+	if partial, ok := s.(interface{ Share() Share }); ok {
+		return partial.Share()
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+// Package share gives each node without a replica only those rows of the control shard that concern the node.
+//
+// A [Rule] lets a row put itself or other rows into topics, and link topics. The share of a node is the rows of all
+// topics that can be reached from [Everybody] and from the topic of the node. A [Router] on a node with a replica knows
+// these topics, and makes a [Delta] for the [Copy] of each node.
+//
+// # Guarantees
+//
+//   - After each Delta, a Copy is exactly the node's share as of one commit. So no commit is seen in part.
+//   - A change costs a Router work only for the nodes that the change concerns.
+//   - A Copy can go on with any Router after any break, and then gets only the rows that differ.
+//   - The changes of rows without a rule reach the watchers of all nodes, or these get kv.ErrCompacted.
+//
+// # Dependencies
+//
+// The package stores nothing, and knows neither what rows mean nor how nodes call each other.
+package share
+
+import "strings"
+
+// Everybody is the topic that all nodes get.
+const Everybody = "*"
+
+// Node returns the topic that only one node gets. The empty id gives the empty topic, which Routes ignores.
+func Node(id string) string { return Topic("node", id) }
+
+// Topic returns the name of the topic for a thing of a kind, or "" if id is empty.
+func Topic(kind, id string) string {
+	if id == "" {
+		return ""
+	}
+	return kind + "/" + id
+}
+
+// Rule says whom the rows with a prefix concern.
+type Rule struct {
+	Prefix string
+	// Route must depend only on the row. If Route is nil, a row is only in the topics to which other rows add it. A row
+	// for which Route fails goes to Everybody, so that no node mistakes an unreadable row for an absent one.
+	Route func(key, value []byte, to *Routes) error
+}
+
+// Rules are all rules of a cluster. No prefix may begin with another.
+type Rules []Rule
+
+// Withheld returns the rules for rows that no node follows.
+func Withheld(prefixes ...string) (all Rules) {
+	for _, prefix := range prefixes {
+		all = append(all, Rule{Prefix: prefix})
+	}
+	return all
+}
+
+// Covers reports whether all keys with a prefix have a rule.
+func (all Rules) Covers(prefix string) bool { return all.find(prefix) != nil }
+
+func (all Rules) find(key string) *Rule {
+	for i := range all {
+		if strings.HasPrefix(key, all[i].Prefix) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// Routes collects what one row declares. The declarations hold until the row changes.
+type Routes struct {
+	// Summary is what a node gets instead of the value if the row is in its share only by AddSummary. If Summary is
+	// empty, such a node does not get the row. Many rows should have equal summaries, because each is kept in memory.
+	Summary []byte
+
+	graph *graph
+	edges []edge
+}
+
+// Add puts the row with a key, which must have a rule and need not exist, into topics.
+func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, false) }
+
+// AddSummary is like Add for the Summary of that row.
+func (r *Routes) AddSummary(key []byte, topics ...string) { r.add(key, topics, true) }
+
+func (r *Routes) add(key []byte, topics []string, summary bool) {
+	for _, name := range topics {
+		if name != "" {
+			r.edges = append(r.edges, edge{member: member{r.graph.topic(name), summary}, row: r.graph.row(string(key))})
+		}
+	}
+}
+
+// Link gives further topics to the nodes that get the topic from.
+func (r *Routes) Link(from string, topics ...string) {
+	for _, name := range topics {
+		if from != "" && name != "" {
+			r.edges = append(r.edges, edge{member: member{topic: r.graph.topic(from)}, to: r.graph.topic(name)})
+		}
+	}
+}
