@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -165,16 +167,17 @@ var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) 
 func (s *Server) describeInstanceStatus(
 	ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest,
 ) (*model.DescribeInstanceStatusResult, error) {
-	all, err := s.cfg.Hosting.Hosts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	hosts := map[string]records.Host{}
-	for _, h := range all {
-		hosts[h.ID] = h.Host
-	}
+	hosts, unread := map[string]records.Host{}, error(nil)
 	status := func(yield func(statusView) bool) func(instanceView) bool {
-		return func(i instanceView) bool { return yield(s.encodeStatus(i.core, hosts[i.core.Host], c.Time)) }
+		return func(i instanceView) bool {
+			h, known := hosts[i.core.Host]
+			if !known {
+				var err error
+				h, err = s.cfg.Hosting.HostRecord(ctx, i.core.Host)
+				hosts[i.core.Host], unread = h, cmp.Or(unread, records.IgnoreNotFound(err))
+			}
+			return unread == nil && yield(s.encodeStatus(i.core, h, c.Time))
+		}
 	}
 	instances := s.instanceSource(ctx, c)
 	l := listing[statusView]{
@@ -189,7 +192,7 @@ func (s *Server) describeInstanceStatus(
 		l.hidden = func(i *statusView) bool { return i.core.State != records.Running }
 	}
 	page, next, err := l.page(c)
-	if err != nil {
+	if err := cmp.Or(controlstore.Failed("ec2.DescribeInstanceStatus", unread), err); err != nil {
 		return nil, err
 	}
 	out := &model.DescribeInstanceStatusResult{InstanceStatuses: []model.InstanceStatus{}, NextToken: next}

@@ -85,8 +85,16 @@ func (l *hostLease) renew(ctx context.Context) error {
 }
 
 // checkHost continues or ends the guests that the fence has stopped, and then stores the state of the host.
-func (l *hostLease) checkHost(ctx context.Context) error {
-	h, err := l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
+func (l *hostLease) checkHost(ctx context.Context) (err error) {
+	problem, h := "", new(records.HostUsage)
+	if l.cfg.Hypervisor.Down() != nil {
+		problem = "its hypervisor does not respond"
+	}
+	h.Host, err = l.cfg.Compute.Hosting.HostRecord(ctx, l.cfg.Host)
+	outdated := h.State == records.HostLost || h.Problem != problem
+	if err == nil && outdated { // SetHostState needs the lease as it was before the thaw
+		h, err = l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
+	}
 	if err != nil {
 		return err
 	}
@@ -96,11 +104,7 @@ func (l *hostLease) checkHost(ctx context.Context) error {
 	if err := storeAddresses(ctx, l.cfg, h.Host); err != nil {
 		return err
 	}
-	problem := ""
-	if l.cfg.Hypervisor.Down() != nil {
-		problem = "its hypervisor does not respond"
-	}
-	if h.State == records.HostLost || h.Problem != problem {
+	if outdated {
 		return l.cfg.Compute.Hosting.SetHostState(ctx, h, problem)
 	}
 	return l.fence.enqueueUnfenced(ctx)

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -29,34 +31,38 @@ func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (
 	if err != nil {
 		return nil, err
 	}
+	volumes, err := s.hosts.VolumeCounts(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, m := range roster.Current() {
-		for _, h := range hosts {
-			if h.ID != m.ID {
-				continue
-			}
-			shown, err := s.describeHost(ctx, m.Name, &h)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, shown)
+		at, ok := slices.BinarySearchFunc(hosts, m.ID, func(h records.HostUsage, id string) int {
+			return strings.Compare(h.ID, id)
+		})
+		if !ok {
+			continue
 		}
+		shown, err := s.describeHost(ctx, m.Name, &hosts[at], volumes[m.ID])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, shown)
 	}
 	return all, nil
 }
 
-func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage) (HostStatus, error) {
+func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage, volumes int) (HostStatus, error) {
 	instances, err := s.hosts.InstancesOn(ctx, h.ID)
-	volumes, verr := s.hosts.VolumesOn(ctx, h.ID)
 	shown := HostStatus{
 		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,
 		Hypervisor: h.Hypervisor, State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining,
-		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes),
+		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: volumes,
 		Instances: []HostInstance{}, NATGateways: s.hosts.NATGatewaysOn(h.ID), Balancers: s.hosts.BalancersOn(h.ID),
 	}
 	if h.State == records.HostUp {
 		// a host is not empty until it has removed the files of volumes that have moved to other hosts
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)
-		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
+		shown.Volumes, err = shown.Volumes+len(left), errors.Join(err, lerr)
 	}
 	recovery, rerr := s.hosts.RecoveryHosts(ctx, instances)
 	for _, i := range instances {
@@ -64,12 +70,16 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 			ID: i.ID, State: i.State.String(), RecoversOn: recovery[i.ID], MovesTo: i.MoveTo, MoveError: i.MoveError,
 		})
 	}
-	return shown, errors.Join(err, verr, rerr)
+	return shown, errors.Join(err, rerr)
 }
 
 // hostLoad returns how many instances and volumes a node has.
 func (s *Service) hostLoad(ctx context.Context, nodeID string) (instances, volumes int, err error) {
-	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: nodeID}})
+	counts, err := s.hosts.VolumeCounts(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: nodeID}}, counts[nodeID])
 	return len(h.Instances), h.Volumes, err
 }
 

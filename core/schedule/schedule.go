@@ -103,6 +103,11 @@ func (h *Host) unfit(r *Request) string {
 	return ""
 }
 
+// Suits reports whether the host fits r, and has none of the drawbacks for which Pick prefers other hosts.
+func (h *Host) Suits(r *Request) bool {
+	return h.unfit(r) == "" && !h.Unresponsive && h.Disk.Holds(r.DiskMiB)
+}
+
 // Pick returns the index of the best host for r, or a *Refusal. Among the hosts that fit, it prefers, in this order:
 // hosts that respond, Near, Prefer, hosts whose disk holds the volumes in full, and the host with the largest free
 // share of its scarcest resource, which spreads instances. Ties are broken by id, so that every node makes the same

@@ -116,16 +116,17 @@ func (s *Service) Host(ctx context.Context, id string) (h *records.HostUsage, er
 	return h, err
 }
 
+// HostRecord is like Host without the lease and the usage, and takes one read.
+func (s *Service) HostRecord(ctx context.Context, id string) (h records.Host, err error) {
+	_, err = records.Get(s.store.Latest(ctx), records.HostRow(id), &h)
+	return h, err
+}
+
 // Hosts returns all hosts, also removed ones, in the order of their ids.
 func (s *Service) Hosts(ctx context.Context) (all []records.HostUsage, err error) {
 	err = s.store.View(ctx, func(v kv.View) error {
-		return records.Scan(v, records.HostPrefix, func(_ []byte, listed *records.Host) error {
-			h, err := records.GetHost(v, listed.ID)
-			if err == nil {
-				all = append(all, *h)
-			}
-			return err
-		})
+		all, err = s.store.Hosts(v)
+		return err
 	})
 	return all, controlstore.Failed("compute.Hosts", err)
 }

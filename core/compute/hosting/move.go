@@ -105,11 +105,12 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 		if err != nil || i.MoveTo == "" {
 			return false, err
 		}
-		if err := tx.LoadHosts(); err != nil {
+		to, err := tx.Host(i.MoveTo)
+		if err != nil {
 			return false, err
 		}
 		i.MoveError = why
-		if to := tx.Host(i.MoveTo); to == nil || !to.Up || to.Unresponsive { // no reason to stop a guest
+		if to == nil || !to.Up || to.Unresponsive { // no reason to stop a guest
 			return true, placement.CancelMove(tx, i)
 		}
 		if i.State != records.Running || !from.Draining {

@@ -50,7 +50,7 @@ func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume
 // VolumeMoved hands a volume that is Moving over to the host of its copy.
 func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) error {
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
-		hosts, err := placement.ReadHosts(tx.View)
+		hosts, err := placement.ReadHosts(tx.View, d.MirrorHost)
 		if err != nil {
 			return false, err
 		}
@@ -83,8 +83,12 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 func (s *Service) RescueVolumes(ctx context.Context) error {
 	var all, gone []*records.Volume
 	failed := s.store.View(ctx, func(v kv.View) error {
-		hosts, err := placement.ReadHosts(v)
-		if err != nil || len(hosts) < 2 {
+		hosts, anyLost := placement.HostsByID{}, false
+		err := s.store.EachHost(v, func(h *records.Host) error {
+			hosts[h.ID], anyLost = *h, anyLost || h.State == records.HostLost
+			return nil
+		})
+		if err != nil || len(hosts) < 2 || !anyLost {
 			return err
 		}
 		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {

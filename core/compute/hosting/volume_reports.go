@@ -68,6 +68,19 @@ func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*recor
 	return all, err
 }
 
+// VolumeCounts returns for each host how many volumes have their files or copies there. It reads all volumes.
+func (s *Service) VolumeCounts(ctx context.Context) (map[string]int, error) {
+	counts := map[string]int{}
+	return counts, s.store.View(ctx, func(v kv.View) error {
+		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
+			if counts[d.Host]++; d.MirrorHost != "" && d.MirrorHost != d.Host {
+				counts[d.MirrorHost]++
+			}
+			return nil
+		})
+	})
+}
+
 // reportVolumes changes those of the volumes that still exist, in one commit.
 func (s *Service) reportVolumes(
 	ctx context.Context, account string, list []string, f func(*records.Tx, *records.Volume) error,

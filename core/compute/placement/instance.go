@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// requirements returns what an instance needs of a host, and loads the hosts.
+// requirements returns what an instance needs of a host.
 func requirements(tx *records.Tx, i *records.Instance) (schedule.Request, error) {
 	r := schedule.Request{Zone: i.Zone, Architecture: i.Architecture, VCPUs: int64(i.VCPUs),
 		MemoryMiB: int64(i.MemoryMiB)}
@@ -21,7 +21,29 @@ func requirements(tx *records.Tx, i *records.Instance) (schedule.Request, error)
 		}
 		r.Near, r.Avoid = g.Neighbors(i.Placement.Partition)
 	}
-	return r, tx.LoadHosts()
+	return r, nil
+}
+
+// loadCandidates loads the hosts among which one is chosen for r. If any host of the region fits, one of these does.
+func loadCandidates(tx *records.Tx, r *schedule.Request) error {
+	for _, id := range append([]string{r.Prefer}, r.Near...) {
+		if id == "" {
+			continue
+		}
+		if _, err := tx.Host(id); err != nil {
+			return err
+		}
+	}
+	return tx.LoadCandidates(func(h *schedule.Host) bool { return h.Suits(r) })
+}
+
+// hostFor returns the host with an id, or the error for an instance whose host is gone.
+func hostFor(tx *records.Tx, i *records.Instance, id string) (*schedule.Host, error) {
+	h, err := tx.Host(id)
+	if h == nil && err == nil {
+		err = records.NoCapacityError(i, "its host is gone")
+	}
+	return h, err
 }
 
 // PickHost chooses the best host for a new instance whose volumes have diskGiB in all, and reserves capacity on it.
@@ -31,6 +53,9 @@ func PickHost(tx *records.Tx, i *records.Instance, diskGiB int) error {
 		return err
 	}
 	r.DiskMiB = int64(diskGiB) << 10
+	if err := loadCandidates(tx, &r); err != nil {
+		return err
+	}
 	n, err := schedule.Pick(tx.Hosts, r)
 	if err != nil {
 		return records.NoCapacityError(i, err.Error())
@@ -50,9 +75,9 @@ func Reserve(tx *records.Tx, i *records.Instance, host string, avoid []string) e
 	if err != nil {
 		return err
 	}
-	h := tx.Host(host)
-	if h == nil {
-		return records.NoCapacityError(i, "its host is gone")
+	h, err := hostFor(tx, i, host)
+	if err != nil {
+		return err
 	}
 	open := *h
 	open.Cordoned, r.Avoid = false, avoid
@@ -89,8 +114,11 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		}
 		return records.NoCapacityError(i, "the host that has its volumes is lost")
 	}
-	if _, unfit := schedule.Pick([]schedule.Host{*tx.Host(i.Host)}, r); unfit != nil && own.State == records.HostUp &&
-		len(tx.Hosts) > 1 {
+	h, err := hostFor(tx, i, i.Host)
+	if err != nil {
+		return err
+	}
+	if _, unfit := schedule.Pick([]schedule.Host{*h}, r); unfit != nil && own.State == records.HostUp {
 		if why, err := BeginMove(tx, i); why == "" || err != nil {
 			return err
 		}

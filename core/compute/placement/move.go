@@ -75,7 +75,11 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 	if err != nil {
 		return "", err
 	}
-	r.Leaving, r.Hypervisor = i.Host, tx.Host(i.Host).Hypervisor
+	own, err := hostFor(tx, i, i.Host)
+	if err != nil {
+		return "", err
+	}
+	r.Leaving, r.Hypervisor = i.Host, own.Hypervisor
 	if r.Prefer, err = RecoveryHost(tx, i); err != nil {
 		return "", err
 	}
@@ -84,6 +88,9 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 	}
 	for _, d := range i.Disks {
 		r.DiskMiB += int64(d.SizeGiB) << 10
+	}
+	if err := loadCandidates(tx, &r); err != nil {
+		return "", err
 	}
 	n, err := schedule.Pick(tx.Hosts, r)
 	if err != nil {

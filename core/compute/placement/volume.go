@@ -3,23 +3,33 @@ package placement
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/schedule"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// HostsByID holds the records of all hosts.
+// HostsByID holds the records of some hosts.
 type HostsByID map[string]records.Host
 
-// ReadHosts reads the records of all hosts.
-func ReadHosts(v kv.View) (HostsByID, error) {
+// ReadHosts reads the records of those hosts with the given ids that exist.
+func ReadHosts(v kv.View, ids ...string) (HostsByID, error) {
 	all := HostsByID{}
-	return all, records.Scan(v, records.HostPrefix, func(_ []byte, h *records.Host) error {
-		all[h.ID] = *h
-		return nil
-	})
+	for _, id := range ids {
+		if _, known := all[id]; known || id == "" {
+			continue
+		}
+		var h records.Host
+		if _, err := records.Get(v, records.HostRow(id), &h); err == nil {
+			all[id] = h
+		} else if !errors.Is(err, kv.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // takes reports whether a host can take a copy of a volume.
@@ -32,25 +42,34 @@ func (all HostsByID) takes(host string, d *records.Volume) bool {
 
 // pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same
 // one for all volumes of an instance.
-func (all HostsByID) pick(d *records.Volume, preferred ...string) (best string) {
+func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (best string, err error) {
 	for _, host := range preferred {
 		if all.takes(host, d) {
-			return host
+			return host, nil
 		}
 	}
-	highest := ""
-	for host := range all {
-		if rank := sha256.Sum256([]byte(cmp.Or(d.Instance, d.ID) + host)); string(rank[:]) > highest &&
-			all.takes(host, d) {
-			best, highest = host, string(rank[:])
+	seed, highest := cmp.Or(d.Instance, d.ID), ""
+	_, err = tx.FindPair(seed, func(h *records.Host) (bool, error) {
+		if all[h.ID] = *h; !all.takes(h.ID, d) {
+			return false, nil
 		}
-	}
-	return best
+		if rank := sha256.Sum256([]byte(seed + h.ID)); string(rank[:]) > highest {
+			best, highest = h.ID, string(rank[:])
+		}
+		return true, nil
+	})
+	return best, err
 }
 
 // PlaceVolume decides where the copy of a volume belongs. i is its instance, or nil.
-func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) error {
-	hosts, err := ReadHosts(tx.View)
+func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err error) {
+	var together, to string
+	if d.Mirrored && i != nil {
+		if together, err = preferredHost(tx, i); err != nil {
+			return err
+		}
+	}
+	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
 	switch {
 	case err != nil, d.Error != "", d.Deleting: // a copy may be all that is left
 	case i != nil && i.Host != d.Host:
@@ -58,13 +77,10 @@ func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) error {
 	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:
 		d.SetMirrorHost(i.MoveTo, false)
 	case i == nil && hosts[d.Host].Draining:
-		d.SetMirrorHost(cmp.Or(hosts.pick(d, d.MirrorHost), d.MirrorHost), hosts.pick(d) != "")
+		to, err = hosts.pick(tx, d, d.MirrorHost)
+		d.SetMirrorHost(cmp.Or(to, d.MirrorHost), to != "")
 	case d.Mirrored:
-		together := ""
-		if i != nil {
-			together, err = preferredHost(tx, i)
-		}
-		to := hosts.pick(d, together, d.MirrorHost)
+		to, err = hosts.pick(tx, d, together, d.MirrorHost)
 		if now, ok := hosts[d.MirrorHost]; ok && to == "" && !now.Draining && !now.Removed { // it may come back
 			to = d.MirrorHost
 		}
@@ -94,7 +110,7 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 	if d.Host == i.Host && d.MirrorHost == "" {
 		return nil
 	}
-	switch hosts, err := ReadHosts(tx.View); {
+	switch hosts, err := ReadHosts(tx.View, d.Host, i.Host); {
 	case err != nil:
 		return err
 	case d.Instance != i.ID && d.MirrorHost != "":
@@ -120,12 +136,18 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 // VolumeHost returns the host for a new volume of a zone. It prefers hosts that are not cordoned, and then those whose
 // disk holds all of the volume. inFull says that the volume takes all of its size at once.
 func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, error) {
-	if err := tx.LoadHosts(); err != nil {
+	serves := func(h *schedule.Host) bool {
+		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
+	}
+	// Always the same pair, so that a volume is made where its account has its fast restores.
+	if err := tx.LoadPair(0, func(h *schedule.Host) bool {
+		return serves(h) && !h.Cordoned && !h.Disk.Full && h.Disk.Holds(int64(sizeGiB)<<10)
+	}); err != nil {
 		return "", err
 	}
 	best, bestRank, problem := "", 0, "is up"
 	for _, h := range tx.Hosts {
-		if !h.Up || h.Unresponsive || h.Draining || !slices.Contains(h.Zones, zone) {
+		if !serves(&h) {
 			continue
 		}
 		rank, holds := 1, h.Disk.Holds(int64(sizeGiB)<<10)

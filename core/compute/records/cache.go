@@ -41,13 +41,6 @@ func (m *recordCache[T]) set(key []byte, rev kv.Index, v T) {
 	m.put(string(key), cachedRecord[T]{rev, v})
 }
 
-// len returns the number of records that were used recently.
-func (m *recordCache[T]) len() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.young)
-}
-
 // size returns the number of all records in the cache.
 func (m *recordCache[T]) size() int {
 	m.mu.Lock()

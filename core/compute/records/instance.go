@@ -180,10 +180,10 @@ func (d *Disk) Leaving() bool { return d.State == Detaching || d.State == Busy }
 // have capacity, and their assignments.
 func (tx *Tx) updateHosts(before, after *Instance) error {
 	for _, id := range without(after.reservedHosts(), before.reservedHosts()) {
-		if err := tx.LoadHosts(); err != nil {
+		h, err := tx.Host(id)
+		if err != nil {
 			return err
 		}
-		h := tx.Host(id)
 		if h == nil {
 			return NoCapacityError(after, "its host is gone")
 		}

@@ -119,22 +119,29 @@ func (s *Store) meterCounts() {
 	}
 }
 
-// eachHost calls f with all hosts, which it must not change.
-func (s *Store) eachHost(v kv.View, f func(*Host) error) (err error) {
+// EachHost calls f with all hosts, which it must not change.
+func (s *Store) EachHost(v kv.View, f func(*Host) error) (err error) {
 	it := v.Scan(PrefixRange(HostPrefix))
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		h, known := s.hostCache.get(it.Key(), it.Revision())
-		if !known {
-			h = new(Host)
-			if err = Schema.Decode(it.Value(), h); err != nil {
-				err = fmt.Errorf("row %q: %w", it.Key(), err)
-				break
-			}
-			s.hostCache.set(it.Key(), it.Revision(), h)
+		var h *Host
+		if h, err = s.decodeHost(it); err == nil {
+			err = f(h)
 		}
-		err = f(h)
 	}
 	return errors.Join(err, it.Close())
+}
+
+// decodeHost returns the host that an iterator is at, from the cache if possible.
+func (s *Store) decodeHost(it kv.Iterator) (*Host, error) {
+	if h, ok := s.hostCache.get(it.Key(), it.Revision()); ok {
+		return h, nil
+	}
+	h := new(Host)
+	if err := Schema.Decode(it.Value(), h); err != nil {
+		return nil, fmt.Errorf("row %q: %w", it.Key(), err)
+	}
+	s.hostCache.set(it.Key(), it.Revision(), h)
+	return h, nil
 }
 
 // DecodeInstance returns the instance that a row holds, from the cache if possible.

@@ -21,8 +21,12 @@ type Tx struct {
 	Batch   *kv.Batch
 	Now     time.Time
 	Account string
-	// Hosts holds the hosts with their free capacity, less what the transaction has reserved. LoadHosts fills it.
+	// Hosts holds the hosts that have been loaded, with their free capacity less what the transaction has reserved.
 	Hosts []schedule.Host
+
+	hostAt    map[string]int // positions in Hosts
+	allHosts  bool           // Hosts is known to be complete
+	manyHosts bool           // the region is known to have more than fewHosts
 
 	store           *Store
 	networkTx       *network.Tx      // nil until first used
