@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -30,7 +31,8 @@ type host struct {
 	address netip.Addr // for the overlay; no packet goes there
 	vms     hypervisor.Driver
 	kernel  kernel
-	stop    func() // nil while the server does not run
+	records *network.Service // what the server has in memory
+	stop    func()           // nil while the server does not run
 }
 
 func newHost(t testing.TB, n int, token string, lease time.Duration) *host {
@@ -48,7 +50,7 @@ func newHost(t testing.TB, n int, token string, lease time.Duration) *host {
 func (h *host) start(t testing.TB) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	s := testutil.MustGet(server.Open(t.Context(), h.cfg, log, func(c *agent.Config) {
-		c.Hypervisor, c.Address = h.vms, h.address.String
+		c.Hypervisor, c.Address, h.records = h.vms, h.address.String, c.Network
 		c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
 		c.Net = func(metadata imds.Source, _ bool) (hostnet.Driver, error) {
 			return &h.kernel, h.kernel.locked(func() { h.kernel.metadata = metadata })
@@ -116,14 +118,14 @@ func (k *kernel) ApplyCluster(_ context.Context, c netfw.Cluster) error {
 	return k.locked(func() { k.public = c.Public })
 }
 
-func (k *kernel) PrepareTap(ctx context.Context, network, iface string) (string, error) {
-	return "tap" + iface[len(iface)-10:], k.Plug(ctx, network, iface)
+func (k *kernel) PrepareTap(ctx context.Context, vpc, iface string) (string, error) {
+	return "tap" + iface[len(iface)-10:], k.Plug(ctx, vpc, iface)
 }
 
-func (k *kernel) Plug(_ context.Context, network, iface string) error {
+func (k *kernel) Plug(_ context.Context, vpc, iface string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !slices.ContainsFunc(k.networks[network].Interfaces, func(i netfw.Interface) bool { return i.ID == iface }) {
+	if !slices.ContainsFunc(k.networks[vpc].Interfaces, func(i netfw.Interface) bool { return i.ID == iface }) {
 		return netfw.ErrInvalid
 	}
 	return nil

@@ -197,11 +197,11 @@ type instance struct {
 	} `xml:"networkInterfaceSet>item"`
 }
 
-func (a *account) instances() ([]instance, error) {
+func (a *account) instances(params string) ([]instance, error) {
 	var out struct {
 		Instances []instance `xml:"reservationSet>item>instancesSet>item"`
 	}
-	body, err := a.call("DescribeInstances", "")
+	body, err := a.call("DescribeInstances", "%s", params)
 	if err == nil {
 		err = xml.Unmarshal(body, &out)
 	}
@@ -224,7 +224,7 @@ func (r *region) check(count int) error {
 	vms, vpcs, interfaces := map[string][]string{}, map[string][]string{}, map[string][]string{}
 	given, running := map[string]bool{}, 0
 	for _, a := range r.accounts {
-		all, err := a.instances()
+		all, err := a.instances("")
 		if err != nil {
 			return err
 		}

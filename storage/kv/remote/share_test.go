@@ -1,0 +1,100 @@
+package remote_test
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+var rules = append(share.Withheld("other."), share.Rule{Prefix: "own.", Route: func(key, _ []byte, to *share.Routes) error {
+	to.Add(key, share.Node("client"))
+	return nil
+}})
+
+func TestShareIsCurrentOrUnavailable(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		var large kv.Batch // takes several frames
+		for n := range 5 {
+			large.Put(fmt.Append(nil, "own.large", n), make([]byte, 600<<10))
+		}
+		testutil.MustGet(c.Commit(t.Context(), kv.Control, &large))(t)
+		c.FollowShare(rules)
+		rows := len(large.Ops)
+		check := func(within time.Duration) {
+			t.Helper()
+			put(t, c.servers["b"], fmt.Sprint("own.", rows))
+			rows++
+			for range 2 { // with and without a change of the share
+				index, begun := put(t, c.servers["b"], "other.row"), time.Now()
+				v := testutil.MustGet(c.Share().View(t.Context()))(t)
+				it, got := v.Scan(kv.ScanOptions{}), 0
+				for ok := it.Last(); ok; ok = it.Prev() {
+					got++
+				}
+				if got != rows || v.Index() != index || time.Since(begun) > within {
+					t.Fatalf("the share has %d rows at commit %d after %v, want %d at %d within %v", got, v.Index(),
+						time.Since(begun), rows, index, within)
+				}
+			}
+		}
+		check(time.Second)
+		for range 10 {
+			check(20 * time.Millisecond)
+		}
+		c.net.Cut(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
+		time.Sleep(2 * time.Second)
+		check(4 * time.Second)
+		c.net.Cut(func(from, _ string) bool { return from != "client" })
+		time.Sleep(2 * time.Second)
+		if _, err := c.Share().View(t.Context()); !errors.Is(err, kv.ErrUnavailable) {
+			t.Fatalf("without a majority a view of the share returned %v, want ErrUnavailable", err)
+		}
+		c.net.Cut(nil)
+		time.Sleep(10 * time.Second)
+		check(time.Second)
+	})
+}
+
+func TestHeartbeatsShareDurableCommits(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		beat := func(n int, conds ...kv.Cond) error {
+			key, b := fmt.Append(nil, "beat.", n), kv.BatchOf(conds, nil)
+			b.Put(key, nil)
+			b.Delete([]byte("beat."))
+			res, err := c.Commit(t.Context(), kv.Control, &b)
+			if err != nil {
+				return err
+			}
+			if v, err := c.servers["b"].Get(t.Context(), kv.Control, key); v.Revision != res.Index {
+				t.Errorf("%s has the revision %d (%v), want %d", key, v.Revision, err, res.Index)
+			}
+			return nil
+		}
+		all := func(succeed bool) {
+			var beating sync.WaitGroup
+			for n := range 100 {
+				beating.Go(func() {
+					if err := beat(n); (err == nil) != succeed {
+						t.Errorf("a heartbeat returned %v, want success: %v", err, succeed)
+					}
+				})
+			}
+			beating.Wait()
+		}
+		before := put(t, c, "before")
+		if all(true); put(t, c, "after") > before+10 {
+			t.Error("100 heartbeats took ten commits or more")
+		}
+		if err := beat(0, kv.Cond{Kind: kv.CondAbsent, Key: []byte("beat.0")}); !errors.Is(err, kv.ErrConditionFailed) {
+			t.Errorf("a heartbeat with a false condition returned %v", err)
+		}
+		c.net.Cut(func(from, _ string) bool { return from != "client" })
+		all(false)
+	})
+}

@@ -1,0 +1,239 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+)
+
+// route reads a value of the form "SUMMARY VERB,TOPIC,TARGET ...".
+func route(_, value []byte, to *Routes) error {
+	words := strings.Split(string(value), " ")
+	if words[0] == "unreadable" {
+		return errors.ErrUnsupported
+	}
+	to.Summary = []byte(words[0])
+	for _, word := range words[1:] {
+		switch f := strings.Split(word, ","); f[0] {
+		case "add":
+			to.Add([]byte(f[2]), f[1])
+		case "summary":
+			to.AddSummary([]byte(f[2]), f[1])
+		case "link":
+			to.Link(f[1], f[2])
+		}
+	}
+	return nil
+}
+
+func startRouter(t *testing.T, store kv.Store) *Router {
+	r := NewRouter(store, Rules{{Prefix: "r", Route: route}})
+	var running sync.WaitGroup
+	running.Go(func() { r.Run(t.Context(), slog.New(slog.DiscardHandler)) })
+	t.Cleanup(running.Wait)
+	return r
+}
+
+// rowsOf returns "REVISION VALUE" by key, and closes the view.
+func rowsOf(t *testing.T, v kv.View) map[string]string {
+	all, it := map[string]string{}, v.Scan(kv.ScanOptions{})
+	for ok := it.First(); ok; ok = it.Next() {
+		all[string(it.Key())] = fmt.Sprintf("%d %s", it.Revision(), it.Value())
+	}
+	testutil.Must(t, errors.Join(it.Close(), v.Close()))
+	return all
+}
+
+var topics = []string{Everybody, Node("0"), Node("1"), "a", "b", "c", "d", "e"}
+
+// shareOf finds the share of a node by searching the text of all rows.
+func shareOf(node string, rows map[string]string) map[string]string {
+	text, reached := fmt.Sprint(rows), map[string]bool{Everybody: true, Node(node): true}
+	declared := func(verb, target string) (found bool) {
+		for topic := range reached {
+			found = found || strings.Contains(text, verb+","+topic+","+target)
+		}
+		return found
+	}
+	for n := range len(topics) * len(topics) {
+		if topic := topics[n%len(topics)]; declared("link", topic) {
+			reached[topic] = true
+		}
+	}
+	want := map[string]string{}
+	for key, row := range rows {
+		if summary := strings.Split(row, " ")[1]; declared("add", key) || summary == "unreadable" {
+			want[key] = row
+		} else if declared("summary", key) && summary != "" {
+			want[key] = "0 " + summary
+		}
+	}
+	return want
+}
+
+func randomBatch(random *rand.Rand) *kv.Batch {
+	b, pick := new(kv.Batch), func(from ...string) string { return from[random.IntN(len(from))] }
+	for _, n := range random.Perm(10)[:1+random.IntN(3)] {
+		key, value := fmt.Append(nil, "r", n), pick("", "x", "y")
+		for range random.IntN(3) {
+			value += fmt.Sprintf(" %s,%s,r%d", pick("add", "summary"), pick(topics...), random.IntN(10))
+		}
+		switch random.IntN(12) {
+		case 0, 1:
+			b.Delete(key)
+		case 2:
+			b.Put(key, []byte("unreadable"))
+		case 3:
+			b.Put(fmt.Append(nil, "p", n), nil)
+		case 4:
+			b.Delete(fmt.Append(nil, "p", n))
+		default:
+			b.Put(key, []byte(value+" link,"+pick(topics...)+","+pick(topics[3:]...)))
+		}
+	}
+	return b
+}
+
+// Nodes fetch at random moments, change their routers, and lose responses.
+func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
+	ctx, store, random := t.Context(), localtest.Open(t, vfs.NewMem()), rand.New(rand.NewPCG(testutil.Seed(t, 0), 0))
+	routers := []*Router{startRouter(t, store), startRouter(t, store)}
+	commit := func(b *kv.Batch) kv.Index { return testutil.MustGet(store.Commit(ctx, kv.Control, b))(t).Index }
+	var wipe kv.Batch
+	wipe.DeleteRange([]byte("a"), []byte("z"))
+	index := commit(&wipe)
+	var nodes [2]struct {
+		*Copy
+		router  *Router
+		watcher kv.Watcher
+		watched map[string]string
+	}
+	for id := range nodes {
+		n := &nodes[id]
+		n.Copy, n.router, n.watched = NewCopy(), routers[id], map[string]string{}
+		n.Apply(testutil.MustGet(n.router.Resume(ctx, fmt.Sprint(id), 0, nil))(t))
+		n.watcher = testutil.MustGet(n.Watch(ctx, index))(t)
+	}
+	for step := range 3000 {
+		index = commit(randomBatch(random))
+		at := random.IntN(len(nodes))
+		n, id := &nodes[at], fmt.Sprint(at)
+		_, token, _ := n.State()
+		switch random.IntN(10) {
+		case 0:
+			n.router = routers[random.IntN(2)]
+		case 1:
+			testutil.MustGet(n.router.Next(ctx, id, token))(t)
+		}
+		if n.router.Unchanged(ctx, id, token, index) {
+			n.Advance(token, index)
+		} else {
+			n.Apply(fetch(t, n.router, id, n.Copy))
+		}
+		for ev := (kv.Event{}); ev.Index < index; {
+			ev = testutil.MustGet(n.watcher.Next(ctx))(t)
+			for k, p := range ev.Puts {
+				n.watched[string(p.Key)] = fmt.Sprintf("%d %s", ev.Revision(k), p.Value)
+			}
+			for _, key := range ev.Deletes {
+				delete(n.watched, string(key))
+			}
+		}
+		rows := rowsOf(t, testutil.MustGet(store.View(ctx, kv.Control))(t))
+		want := shareOf(id, rows)
+		if got := rowsOf(t, n.View()); !maps.Equal(got, want) {
+			t.Fatalf("step %d: node %s has\n%q, want\n%q of\n%q", step, id, got, want, rows)
+		}
+		maps.DeleteFunc(rows, func(key, _ string) bool { return key[0] == 'r' })
+		if maps.Copy(want, rows); !maps.Equal(n.watched, want) {
+			t.Fatalf("step %d: the watcher of node %s has\n%q, want\n%q", step, id, n.watched, want)
+		}
+	}
+	commit(&wipe)
+	for id := range nodes {
+		fetch(t, routers[0], fmt.Sprint(id), nodes[id].Copy)
+	}
+	if g := routers[0].graph; len(g.rows) > 0 || len(g.topics) != 1+len(nodes) {
+		t.Errorf("the router of an empty store keeps %v and %v", g.rows, g.topics)
+	}
+}
+
+// fetch returns the next delta, which must be due. After a break it must have no row that the copy has.
+func fetch(t *testing.T, r *Router, node string, c *Copy) Delta {
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
+	defer cancel()
+	_, token, _ := c.State()
+	if !r.Wait(ctx, node, token) {
+		t.Fatal("a change has not ended the wait")
+	}
+	d, err := r.Next(ctx, node, token)
+	if errors.Is(err, ErrNoSession) {
+		after, sums := c.Break()
+		d, err = r.Resume(ctx, node, after, sums)
+		has := rowsOf(t, c.View())
+		for _, change := range d.Changes {
+			if has[change.Key] == fmt.Sprintf("%d %s", change.Revision, change.Data) {
+				t.Fatalf("after a break, %s was sent again", change.Key)
+			}
+		}
+	}
+	testutil.Must(t, err)
+	return d
+}
+
+func TestWatchersLearnThatTheyHaveMissedChanges(t *testing.T) {
+	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy()
+	var b kv.Batch
+	b.Put([]byte("passed"), nil)
+	for range 2 { // before any watch, so the store keeps no events
+		testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
+	}
+	c.Apply(Delta{Index: 1})
+	r, w := startRouter(t, store), testutil.MustGet(c.Watch(ctx, 1))(t)
+	c.Apply(fetch(t, r, "0", c))
+	if _, err := w.Next(ctx); !errors.Is(err, kv.ErrCompacted) {
+		t.Errorf("after a long break a watcher got %v, want ErrCompacted", err)
+	}
+	w = testutil.MustGet(c.Watch(ctx, 2))(t)
+	for range keptEvents + 1 {
+		testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
+		c.Apply(fetch(t, r, "0", c))
+	}
+	if _, err := w.Next(ctx); !errors.Is(err, kv.ErrCompacted) {
+		t.Errorf("a slow watcher got %v, want ErrCompacted", err)
+	}
+}
+
+func TestOnlyWhatConcernsANodeChangesItsShare(t *testing.T) {
+	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy()
+	r := startRouter(t, store)
+	for _, step := range []struct {
+		key, value string
+		concerns   bool
+	}{
+		{"r0", "x add,node/0,r0 summary,node/0,r1", true}, {"r1", "x", true}, {"r1", "x add,node/1,r1", false},
+		{"r2", "x add,a,r2 link,node/1,a", false}, {"r1", "y", true}, {"r3", "x link,node/0,a", true},
+		{"r4", "x link,node/0,a", false},
+	} {
+		var b kv.Batch
+		b.Put([]byte(step.key), []byte(step.value))
+		_, token, _ := c.State()
+		if r.Unchanged(ctx, "0", token, testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t).Index) == step.concerns {
+			t.Fatalf("%+v: the router says the opposite", step)
+		} else if step.concerns {
+			c.Apply(fetch(t, r, "0", c))
+		}
+	}
+}
