@@ -51,7 +51,8 @@ func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (
 	return all, nil
 }
 
-func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage, volumes int) (HostStatus, error) {
+func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage, volumes int) (HostStatus,
+	error) {
 	instances, err := s.hosts.InstancesOn(ctx, h.ID)
 	shown := HostStatus{
 		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,

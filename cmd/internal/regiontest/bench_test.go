@@ -21,7 +21,8 @@ import (
 var (
 	sizes = flag.String("region.sizes", "2000,10000,20000", "numbers of instances, each a multiple of 200")
 	calls = flag.Int("region.calls", 200, "calls of each action whose cost is measured")
-	rest  = flag.Duration("region.rest", time.Minute, "how long the region is measured at rest; hosts sweep each minute")
+	rest  = flag.Duration("region.rest", time.Minute,
+		"how long the region is measured at rest; hosts sweep each minute")
 )
 
 // BenchmarkRegion builds a region of each size, and prints a table of what its parts cost.

@@ -45,13 +45,15 @@ func TestHostsKnowWhatConcernsThemAndNoMore(t *testing.T) {
 	r := newRegion(t, 1, 2, agent.DefaultLease)
 	a, b := r.addAccount(), r.addAccount()
 	a.createProfile("web")
-	ofA, ofB := testutil.MustGet(a.launch(1, "IamInstanceProfile.Name=web"))(t), testutil.MustGet(b.launch(1, mirrored))(t)
+	ofA, ofB := testutil.MustGet(a.launch(1, "IamInstanceProfile.Name=web"))(t),
+		testutil.MustGet(b.launch(1, mirrored))(t)
 	r.awaitConsistent(2)
 	h, other := r.hostOf(ofA), r.hostOf(ofB)
 	if h.records.VPC(b.vpc) != nil || len(h.records.InterfacesOf(ofB)) > 0 {
 		t.Error("a host has the network of an account that it runs nothing for")
 	}
-	if _, err := adminOf(t, h.cfg.Data[0]).ListAccounts(t.Context()); !strings.Contains(fmt.Sprint(err), "compute-only") {
+	if _, err := adminOf(t, h.cfg.Data[0]).ListAccounts(t.Context()); !strings.Contains(fmt.Sprint(err),
+		"compute-only") {
 		t.Errorf("listing the accounts on a host returned %v, want a refusal", err)
 	}
 	role := testutil.MustGet(h.kernel.metadata(t.Context(), a.vpc, h.records.InterfacesOf(ofA)[0].ID))(t).Role

@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
+	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/hostsecrets"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -36,7 +38,10 @@ func (s *Server) join(ctx context.Context) (err error) {
 // shares returns the rules for what compute-only hosts follow. The changes of all other rows reach every host.
 func shares() share.Rules {
 	return slices.Concat(network.Shares(records.InstanceRow), records.Shares(), iam.Shares(),
-		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", rows.CtlLeases))
+		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
+		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
+			"elb.c",
+			rows.CtlLeases))
 }
 
 // hasShare reports whether this node follows only its share of the records. Such a node serves no calls of accounts.

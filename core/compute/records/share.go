@@ -25,7 +25,8 @@ func Shares() share.Rules {
 			return nil
 		}})
 	}
-	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance}, {Prefix: VolumePrefix, Route: routeVolume}},
+	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance},
+		{Prefix: VolumePrefix, Route: routeVolume}},
 		all...)
 }
 

@@ -59,7 +59,8 @@ func (sv *server) commitHeartbeat(ctx context.Context, b *kv.Batch) peer.Message
 			h.open = nil
 		}
 		h.mu.Unlock()
-		joint.response = orFailure(sv.commit(ctx, kv.Control, new(kv.BatchOf(nil, slices.Collect(maps.Values(joint.ops))))))
+		joint.response = orFailure(sv.commit(ctx, kv.Control,
+			new(kv.BatchOf(nil, slices.Collect(maps.Values(joint.ops))))))
 		close(joint.done)
 	}
 	<-joint.done

@@ -12,10 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-var rules = append(share.Withheld("other."), share.Rule{Prefix: "own.", Route: func(key, _ []byte, to *share.Routes) error {
-	to.Add(key, share.Node("client"))
-	return nil
-}})
+var rules = append(share.Withheld("other."),
+	share.Rule{Prefix: "own.", Route: func(key, _ []byte, to *share.Routes) error {
+		to.Add(key, share.Node("client"))
+		return nil
+	}})
 
 func TestShareIsCurrentOrUnavailable(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
