@@ -19,7 +19,9 @@ const methodServers peer.Method = 14
 // restart.
 
 func (n *Node) startRemote(seeds []string) {
-	r := remote.Open(remote.Config{Node: n.Node, Shards: n.store.Shards(), Timeout: n.timeout()})
+	r := remote.Open(remote.Config{
+		Node: n.Node, Shards: n.store.Shards(), Timeout: n.timeout(), Heartbeats: n.cfg.HeartbeatRows,
+	})
 	r.SetServers(seeds)
 	n.store.remote.Store(r)
 	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Nodes) > 0 {

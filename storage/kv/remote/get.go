@@ -74,16 +74,31 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	}
 	q := st.gets[s]
 	own := q.add(key)
-	select {
-	case got := <-own.response:
-		return got.Value, got.err
-	case q.turn <- struct{}{}:
-		defer func() { <-q.turn }()
-	case <-time.After(maxQueued):
-	case <-ctx.Done():
+	var beside slots // nil until the Get may make a call beside that of another Get
+	for queued := time.After(maxQueued); ; {
+		select {
+		case got := <-own.response:
+			return got.Value, got.err
+		case <-queued:
+			beside = st.slotsFor(s, st.getting)
+			continue
+		case q.turn <- struct{}{}:
+			return st.callFor(ctx, s, own, func() { <-q.turn })
+		case beside <- struct{}{}:
+			return st.callFor(ctx, s, own, beside.hold())
+		case <-ctx.Done():
+			q.remove(own)
+			return kv.Value{}, ctx.Err()
+		}
 	}
+}
+
+// callFor requests the key of a Get together with those of the waiting Gets, and then calls done.
+func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func()) (kv.Value, error) {
+	defer done()
+	q := st.gets[s]
 	q.remove(own)
-	m, others := q.take(request(opGet, s).Bytes(key))
+	m, others := q.take(request(opGet, s).Bytes(own.key))
 	var got gotten
 	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
 		response, err := st.cfg.Node.Call(ctx, server, method, m)

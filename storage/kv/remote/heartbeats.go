@@ -33,9 +33,9 @@ type jointCommit struct {
 	response peer.Message
 }
 
-func (sv *server) isHeartbeat(b *kv.Batch) bool {
-	return sv.Heartbeats != "" && len(b.Conds) == 0 && !slices.ContainsFunc(b.Ops, func(op kv.Op) bool {
-		return op.Kind != kv.OpPut && op.Kind != kv.OpDelete || !bytes.HasPrefix(op.Key, []byte(sv.Heartbeats))
+func isHeartbeat(b *kv.Batch, prefix string) bool {
+	return prefix != "" && len(b.Conds) == 0 && !slices.ContainsFunc(b.Ops, func(op kv.Op) bool {
+		return op.Kind != kv.OpPut && op.Kind != kv.OpDelete || !bytes.HasPrefix(op.Key, []byte(prefix))
 	}) && b.Validate() == nil
 }
 

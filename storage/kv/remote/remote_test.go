@@ -113,7 +113,7 @@ func open(fsys vfs.FS, cfg replicated.Config, ids ...string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Store = remote.Open(remote.Config{Node: n, Shards: kvtest.Shards, Timeout: cfg.Timeout})
+	c.Store = remote.Open(remote.Config{Node: n, Shards: kvtest.Shards, Timeout: cfg.Timeout, Heartbeats: "beat."})
 	c.SetServers(ids)
 	c.closers = append(c.closers, c.Store.Close)
 	return c, nil

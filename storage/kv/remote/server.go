@@ -68,7 +68,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			if s == kv.Control && c.Restricted() && slices.ContainsFunc(b.Ops, sv.isProtected) {
 				return orFailure(nil, errProtected), nil
 			}
-			if s == kv.Control && sv.isHeartbeat(b) {
+			if s == kv.Control && isHeartbeat(b, sv.Heartbeats) {
 				return sv.commitHeartbeat(ctx, b), nil
 			}
 			return orFailure(sv.commit(ctx, s, b)), nil

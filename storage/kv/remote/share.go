@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -20,12 +21,21 @@ type follower struct {
 	copy    *share.Copy
 	awaited chan struct{} // tells that somebody waits for the next delta
 	stopped chan struct{}
+
+	syncing chan struct{} // holds a value during a call of sync
+	begun   atomic.Uint64 // counts those calls
+	// The last call that ended by itself, and its error. Guarded by syncing.
+	ended   uint64
+	failure error
 }
 
 // FollowShare makes the watchers of the control shard get only this node's share; see kv.Share. All servers must have
 // a Router. Call it once, before the first Watch.
 func (st *Store) FollowShare(rules share.Rules) {
-	f := &follower{rules, st, share.NewCopy(), make(chan struct{}, 1), make(chan struct{})}
+	f := &follower{
+		Rules: rules, st: st, copy: share.NewCopy(), awaited: make(chan struct{}, 1), stopped: make(chan struct{}),
+		syncing: make(chan struct{}, 1),
+	}
 	st.share.Store(f)
 	go f.run()
 }
@@ -103,23 +113,44 @@ func (f *follower) Index() kv.Index {
 	return index
 }
 
-func (f *follower) Sync(ctx context.Context) (target kv.Index, _ error) {
+// Sync lets concurrent callers share a call. A call that has begun after a caller is current for that caller too.
+func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
+	before := f.begun.Load()
+	select {
+	case f.syncing <- struct{}{}:
+		defer func() { <-f.syncing }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	if f.ended <= before {
+		number := f.begun.Add(1)
+		err := f.sync(ctx)
+		if err != nil && ctx.Err() != nil {
+			return 0, err
+		}
+		f.ended, f.failure = number, err
+	}
+	return f.Index(), f.failure
+}
+
+func (f *follower) sync(ctx context.Context) error {
+	var target kv.Index
 	timeout := time.NewTimer(f.st.cfg.Timeout)
 	defer timeout.Stop()
 	for {
 		_, token, moved := f.copy.State()
 		d, err := f.st.read(ctx, kv.Control, request(opSync, kv.Control).Uint(token))
 		if err != nil {
-			return 0, err
+			return err
 		}
 		index, unchanged := kv.Index(d.Uint()), d.Bool()
 		if f.st.readNews(d); d.Err != nil {
-			return 0, d.Err
+			return d.Err
 		} else if unchanged {
 			f.copy.Advance(token, index)
 		}
 		if target = cmp.Or(target, index); f.Index() >= target {
-			return target, nil
+			return nil
 		}
 		select {
 		case f.awaited <- struct{}{}:
@@ -130,10 +161,10 @@ func (f *follower) Sync(ctx context.Context) (target kv.Index, _ error) {
 		case <-ctx.Done():
 		case <-f.st.life.Done():
 		case <-timeout.C:
-			return 0, fmt.Errorf("%w: this node's share of the records is behind", kv.ErrUnavailable)
+			return fmt.Errorf("%w: this node's share of the records is behind", kv.ErrUnavailable)
 		}
 		if f.Index() >= target {
-			return target, nil
+			return nil
 		}
 	}
 }

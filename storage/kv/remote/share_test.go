@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -97,5 +98,36 @@ func TestHeartbeatsShareDurableCommits(t *testing.T) {
 		}
 		c.net.Cut(func(from, _ string) bool { return from != "client" })
 		all(false)
+	})
+}
+
+func TestBusyNodeQueuesItsCallsButNotItsHeartbeat(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		c.FollowShare(rules)
+		var work sync.WaitGroup
+		var committed atomic.Int64
+		for n := range 200 {
+			work.Go(func() {
+				key := fmt.Sprint("own.", n)
+				put(t, c, key)
+				committed.Add(1)
+				if _, err := testutil.MustGet(c.Share().View(t.Context()))(t).Get([]byte(key)); err != nil {
+					t.Errorf("the share lacks a row that was committed before: %v", err)
+				}
+				v := testutil.MustGet(c.View(t.Context(), kv.Control))(t)
+				defer v.Close()
+				if time.Sleep(20 * time.Millisecond); c.Usage().Views > 5 { // one may be closing
+					t.Errorf("%d views are open at a time", c.Usage().Views)
+				}
+			})
+		}
+		time.Sleep(time.Millisecond)
+		if put(t, c, "beat.0"); committed.Load() > 100 {
+			t.Errorf("a heartbeat has waited for %d other commits", committed.Load())
+		}
+		work.Wait()
+		for range 10 { // views within views
+			defer testutil.MustGet(c.View(t.Context(), kv.Control))(t).Close()
+		}
 	})
 }

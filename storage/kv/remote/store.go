@@ -40,6 +40,8 @@ type Config struct {
 	Node    *peer.Node
 	Shards  int           // of the servers
 	Timeout time.Duration // how long a read or a commit looks for a server that has a majority
+
+	Heartbeats string // see ServerConfig
 }
 
 // Store implements kv.Store.
@@ -51,6 +53,8 @@ type Store struct {
 
 	share  atomic.Pointer[follower] // see FollowShare
 	silent atomic.Pointer[[]string]
+
+	viewing, committing, getting slots
 
 	commits, conflicts atomic.Uint64
 	views, watchers    atomic.Int64
@@ -64,6 +68,7 @@ var _ kv.Store = (*Store)(nil)
 // Open returns a store. It makes no call yet.
 func Open(cfg Config) *Store {
 	st := &Store{cfg: cfg, servers: servers{node: cfg.Node}}
+	st.viewing, st.committing, st.getting = make(slots, maxPaced), make(slots, maxPaced), make(slots, maxPaced)
 	st.silent.Store(new([]string))
 	st.life, st.end = context.WithCancel(context.Background())
 	for s := range kv.Shard(cfg.Shards) {
@@ -139,6 +144,9 @@ func (st *Store) read(ctx context.Context, s kv.Shard, request []byte) (d *peer.
 func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Result, err error) {
 	if err := kv.CheckCommit(ctx, b); err != nil {
 		return res, err
+	}
+	if !isHeartbeat(b, st.cfg.Heartbeats) {
+		defer st.pace(ctx, s, st.committing)()
 	}
 	m := replicated.AppendBatch(request(opCommit, s), b)
 	full := map[string]bool{}

@@ -17,9 +17,10 @@ const firstRows, mostRows = 16, 4096
 
 // view is a snapshot on a server. It has a connection of its own.
 type view struct {
-	st     *Store
-	index  kv.Index
-	cancel context.CancelFunc // closes conn
+	st      *Store
+	index   kv.Index
+	cancel  context.CancelFunc // closes conn
+	release func()             // frees its slot
 
 	mu   sync.Mutex
 	conn *peer.Conn
@@ -28,9 +29,10 @@ type view struct {
 
 // View implements kv.Store.
 func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
-	v := &view{st: st}
+	v := &view{st: st, release: st.pace(ctx, s, st.viewing)}
 	if err := st.retry(ctx, s,
 		func(ctx context.Context, server string) error { return v.open(ctx, server, s) }); err != nil {
+		v.release()
 		return nil, err
 	}
 	st.views.Add(1)
@@ -110,6 +112,7 @@ func (v *view) Close() error {
 		v.conn.Release()
 	}
 	v.cancel()
+	v.release()
 	v.cancel, v.err = nil, kv.ErrClosed
 	v.st.views.Add(-1)
 	return failed
