@@ -101,8 +101,8 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by Author) (err er
 			}
 		case "sns", "sqs", "webhook", "nats":
 			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
-				err = invalid("The action %s names no target that this account may use. The operator creates targets.",
-					errs.Clip(arn))
+				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
+					"with 'aureole admin target put'.", errs.Clip(arn))
 			}
 		default:
 			err = invalid("This server does not support the action %s.", errs.Clip(arn))

@@ -155,11 +155,14 @@ func (d *Definition) check() error {
 }
 
 func (d *Definition) checkQueries() error {
+	period := metric.PeriodOf(d.Queries)
 	results, err := metric.CheckQueries(d.Queries)
+	if period <= 0 && err == nil || period%60 != 0 && !slices.Contains([]int{10, 20, 30}, period) {
+		return invalid("Period must be 10, 20, 30 or a multiple of 60")
+	}
 	if e, ok := errors.AsType[*errs.E](err); ok {
 		return invalid("%s", e.Msg)
 	}
-	period := metric.PeriodOf(d.Queries)
 	for _, q := range d.Queries {
 		switch {
 		case q.Stat == nil:
@@ -178,8 +181,6 @@ func (d *Definition) checkQueries() error {
 	switch {
 	case len(results) != 1:
 		return invalid("Exactly one element of the metrics list should return data.")
-	case period < 10:
-		return invalid("Period must be 10, 20, 30 or a multiple of 60")
 	case d.EvaluationPeriods > longest/period:
 		return invalid("EvaluationPeriods * Period must be <= %d for alarms with a period of %d.", longest, period)
 	}

@@ -21,10 +21,9 @@ const (
 	counterPrefix = "alarm.n"
 )
 
-const (
-	schema        controlstore.Schema = 1
-	accountLength                     = 12
-)
+const schema controlstore.Schema = 1
+
+const accountLength = 12
 
 // id identifies an alarm: its account, followed by its name.
 type id string

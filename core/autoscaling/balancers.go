@@ -44,7 +44,8 @@ func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
 	for _, name := range sortedSet(names) {
 		a, prefix := Attachment{Name: name, State: adding}, "Provided Target Groups may not be valid. "
 		if a.IsClassic() {
-			prefix = "Provided Load Balancers may not be valid. "
+			prefix = "Provided Load Balancers may not be valid: only classic ones are attached by name, and others by " +
+				"their target groups. "
 		}
 		target, err := s.cfg.Balancers.Lookup(ctx, e.Account, name)
 		switch {

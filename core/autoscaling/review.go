@@ -3,6 +3,7 @@ package autoscaling
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -183,7 +184,7 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 		return "an EBS health check failure", nil
 	case !r.checks("ELB"):
 	case r.traffic.has(m, balancer.Unhealthy) && afterGrace():
-		return "an ELB system health check failure", nil
+		return fmt.Sprintf("an ELB system health check failure after the grace period of %d s", r.GracePeriod), nil
 	case r.traffic.has(m, balancer.Unavailable): // the balancer may come back without a new result
 		r.due(r.now.Add(impairedFor))
 	}
