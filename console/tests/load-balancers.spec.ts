@@ -145,6 +145,7 @@ test('a network load balancer and its target group are created, changed and dele
   const [elb, network] = [new ElasticLoadBalancingV2(server.config()), new Network(server)];
   const { VpcId, a, b } = await network.twoZones();
   const { GroupId } = await network.ec2.createSecurityGroup({ VpcId, GroupName: 'clients', Description: 'clients' });
+  await network.ec2.createSubnetCidrReservation({ SubnetId: a, Cidr: '10.0.1.48/28', ReservationType: 'explicit' });
   await network.instance('database', { SubnetId: a, PrivateIpAddress: '10.0.1.50' });
   await ui.open('/elb/target-groups');
   await ui.act('Create target group');

@@ -25,7 +25,7 @@ type client struct {
 }
 
 // start returns the root of a server with a VPC of three zones, a running instance $i in the first, and another
-// instance $outsider in the default VPC.
+// instance $outsider in the default VPC. The addresses that tests name are reserved, so that none is taken by chance.
 func start(t *testing.T) client {
 	s := harness.Start(t, harness.Options{
 		Args: []string{"--hypervisor", "test", "--zones", "3", "--public-addresses", "198.51.100.0/24"},
@@ -45,6 +45,8 @@ func start(t *testing.T) client {
 		ec2 CreateSubnet VpcId=$vpc CidrBlock=10.0.0.0/24 AvailabilityZone=us-east-1a -> a subnetId
 		ec2 CreateSubnet VpcId=$vpc CidrBlock=10.0.1.0/24 AvailabilityZone=us-east-1b -> b subnetId
 		ec2 CreateSubnet VpcId=$vpc CidrBlock=10.0.2.0/24 AvailabilityZone=us-east-1c -> c subnetId
+		ec2 CreateSubnetCidrReservation SubnetId=$a Cidr=10.0.0.96/28 ReservationType=explicit
+		ec2 CreateSubnetCidrReservation SubnetId=$a Cidr=10.0.0.192/28 ReservationType=explicit
 		ec2 CreateSecurityGroup VpcId=$vpc GroupName=front GroupDescription=front -> sg groupId
 		ec2 DescribeImages -> ami imageId
 		ec2 RunInstances ImageId=$ami MinCount=1 MaxCount=1 SubnetId=$a -> i instanceId
