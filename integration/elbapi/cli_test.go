@@ -14,7 +14,9 @@ import (
 
 func TestHowToWorksWithTheAWSCLI(t *testing.T) {
 	page := string(testutil.MustGet(os.ReadFile("../../docs/how-to/load-balancer.md"))(t))
-	script := `aws() { "$CLI" --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }` + "\n"
+	script := `aws() { "$CLI" --endpoint-url "$AWS_ENDPOINT_URL" "$@"; }
+		aureole() { aws ec2 describe-images --query 'Images[0].ImageId'; } # a simulated image in place of the tiny one
+		`
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		script += block[1]
 	}
