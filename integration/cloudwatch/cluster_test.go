@@ -62,6 +62,12 @@ func TestMetricsAndAlarmsOutliveHostsAndTheCoordinator(t *testing.T) {
 	before := awaitSample(a, "CPUUtilization", 0)
 	join("second", "--compute-only")
 	testutil.MustGet(a.server.CLI("cluster", "drain", "first"))(t)
+	testutil.MustGet(a.server.ClusterWhen(3*time.Minute, func(c harness.Cluster) (moved bool) {
+		for _, h := range c.Hosts {
+			moved = moved || h.Name == "first" && len(h.Instances)+h.Volumes == 0
+		}
+		return moved
+	}))(t)
 	a.awaitInstance(id, "running")
 
 	in := cpuAlarm("load", id)

@@ -19,6 +19,11 @@ type Cluster struct {
 		Votes, Leads         int
 		Blobs                int64
 	} `json:"members"`
+	Hosts []struct {
+		Name      string
+		Volumes   int
+		Instances []struct{ ID string }
+	}
 	Problem, Summary                                     string
 	Problems                                             []struct{ Kind, What, Fix string }
 	Tolerates, PendingVotes, PendingMoves, PendingCopies int
