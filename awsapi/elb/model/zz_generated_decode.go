@@ -4,7 +4,6 @@ package model
 
 import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
-	"math"
 )
 
 // DecodeQuery reads the structure from a form.
@@ -156,7 +155,7 @@ func (v *DeleteLoadBalancerListenerInput) DecodeQuery(d *query.Decoder, n *query
 	d.Check(n, "LoadBalancerName", true, validAccessPointName)
 	v.LoadBalancerName = d.String(n, "LoadBalancerName")
 	d.Check(n, "LoadBalancerPorts", true, validPorts)
-	v.LoadBalancerPorts = d.Ints(n, "LoadBalancerPorts", math.MinInt32, math.MaxInt32)
+	v.LoadBalancerPorts = d.Ints(n, "LoadBalancerPorts", -1<<31, 1<<31-1)
 }
 
 // DecodeQuery reads the structure from a form.

@@ -2,6 +2,8 @@
 
 package model
 
+import ()
+
 // Action is the structure of that name in the API model.
 type Action struct {
 	Type                      *string
