@@ -26,3 +26,15 @@ func ShareOf(s Store) Share {
 	}
 	return nil
 }
+
+type staleKey struct{}
+
+// AllowStale returns a context under which Get and View of the control shard may read the copy of a [Share] without
+// asking a server. The copy includes this node's own commits, and all that its watchers have got. This suits a
+// controller that runs again after each change, and whose commits have a condition for each row that they rely on.
+func AllowStale(ctx context.Context, allow bool) context.Context {
+	return context.WithValue(ctx, staleKey{}, allow)
+}
+
+// StaleAllowed reports what [AllowStale] has set.
+func StaleAllowed(ctx context.Context) bool { return ctx.Value(staleKey{}) == true }

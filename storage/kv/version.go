@@ -26,9 +26,11 @@ const (
 	// EighthVersion has load balancers, Auto Scaling, metrics and the rest of what the changelog marks with
 	// "version 8".
 	EighthVersion Version = 8
+	// NinthVersion has regions of thousands of hosts: what the changelog marks with "version 9".
+	NinthVersion Version = 9
 
 	// ProgramVersion is the version of this program.
-	ProgramVersion = EighthVersion
+	ProgramVersion = NinthVersion
 )
 
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also

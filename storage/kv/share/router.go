@@ -249,3 +249,37 @@ func (r *Router) delta(ctx context.Context, find func() *session, extend func(*D
 	})
 	return d, err
 }
+
+// Scope says what is in the share of one node. It is valid only during the call that gets it.
+type Scope struct {
+	graph   *graph
+	session *session
+}
+
+// Inspect calls f with the scope of a node as of index or a later commit. The replica must have index. f must not
+// block. The error is ErrNoSession if the node does not follow its share at this Router.
+func (r *Router) Inspect(ctx context.Context, node string, index kv.Index, f func(Scope)) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.graph.sessions[node]
+	if s == nil {
+		return ErrNoSession
+	}
+	if err := r.replay(ctx, r.graph.index, index, r.graph.apply); err != nil {
+		return err
+	}
+	if s.relinked {
+		r.graph.relink(s)
+	}
+	f(Scope{r.graph, s})
+	return nil
+}
+
+// HasTopic reports whether the node gets a topic.
+func (s Scope) HasTopic(name string) bool { return s.session.topics[s.graph.topics[name]] }
+
+// HasRow reports whether the node gets the whole row with a key, if that row exists.
+func (s Scope) HasRow(key []byte) bool {
+	r := s.graph.rows[string(key)]
+	return r != nil && slices.ContainsFunc(r.in, func(m member) bool { return !m.summary && s.session.topics[m.topic] })
+}
