@@ -119,11 +119,11 @@ func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func())
 }
 
 // get reads the keys of a request in turn, until a read fails or the response is large.
-func (sv *server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (response peer.Message) {
+func (sv *server) get(ctx context.Context, c *peer.Conn, s kv.Shard, d *peer.Decoder) (response peer.Message) {
 	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
 	defer cancel()
 	for {
-		v, err := sv.store.Get(ctx, s, d.Bytes())
+		v, err := sv.authorizedGet(ctx, c, s, d.Bytes())
 		response = append(response, encodeValue(v, unable(err))...)
 		if len(d.Rest) == 0 || len(response) >= pageLen || err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return response

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ type ServerConfig struct {
 	Protected  []string      // prefixes of the rows of the control shard that restricted nodes cannot write
 	Heartbeats string        // prefix of the rows of that shard which all nodes rewrite periodically; may be empty
 	Router     *share.Router // for nodes that call Store.FollowShare; may be nil
+	Guard      Guard         // may be nil
 }
 
 // Serve lets other nodes use a replica.
@@ -65,8 +65,8 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	case opCommit:
 		b := new(kv.Batch)
 		if replicated.DecodeBatch(d, b); d.Err == nil {
-			if s == kv.Control && c.Restricted() && slices.ContainsFunc(b.Ops, sv.isProtected) {
-				return orFailure(nil, errProtected), nil
+			if err := sv.authorizeBatch(ctx, c, s, b); err != nil {
+				return refusal(err), nil
 			}
 			if s == kv.Control && isHeartbeat(b, sv.Heartbeats) {
 				return sv.commitHeartbeat(ctx, b), nil
@@ -74,7 +74,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:
-		response := sv.get(ctx, s, d)
+		response := sv.get(ctx, c, s, d)
 		return response, d.Err
 	case opIndex:
 		err := sv.catchUp(ctx, s)
@@ -92,17 +92,6 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
-}
-
-var errProtected = errors.New("a compute-only node may not change accounts, keys, targets or the roster; " +
-	"use a node that has the store")
-
-// isProtected reports whether an operation changes a protected row.
-func (sv *server) isProtected(op kv.Op) bool {
-	return slices.ContainsFunc(sv.Protected, func(prefix string) bool {
-		return strings.HasPrefix(string(op.Key), prefix) ||
-			op.Kind == kv.OpDeleteRange && string(op.Key) < prefix && (len(op.Value) == 0 || prefix < string(op.Value))
-	})
 }
 
 // unable turns the errors that are about this node into errTryAnother.
@@ -168,6 +157,9 @@ func (sv *server) events(
 	} else {
 		err = unable(err)
 	}
+	if err == nil {
+		events, err = sv.authorizedEvents(ctx, c, s, events)
+	}
 	m := sv.appendNews(success())
 	if pack {
 		size /= 4
@@ -185,12 +177,13 @@ func (sv *server) events(
 
 // view serves the reads of a view until its caller closes the view or disconnects.
 func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, sv.Timeout)
-	v, err := sv.store.View(ctx, s)
+	opening, cancel := context.WithTimeout(ctx, sv.Timeout)
+	v, err := sv.store.View(opening, s)
 	if cancel(); err != nil {
 		return orFailure(nil, unable(err)), nil
 	}
 	defer v.Close()
+	v = sv.authorizedView(ctx, c, s, v)
 	for response := success().Uint(uint64(v.Index())); ; {
 		if err := c.Send(response); err != nil {
 			return nil, err
