@@ -48,7 +48,8 @@ type Conn struct {
 // corked is the connection below TLS. It sends and receives the TLS records of a large frame with few system calls.
 type corked struct {
 	net.Conn
-	pending []byte // gathers what is written, unless it is nil
+	writing sync.Mutex // guards pending, because TLS also writes alerts while it reads
+	pending []byte     // gathers what is written, unless it is nil
 
 	ahead  *frameBuffer // buffers what is read, unless it is nil
 	unread []byte       // in ahead
@@ -72,13 +73,34 @@ func (c *corked) Read(p []byte) (int, error) {
 }
 
 func (c *corked) Write(p []byte) (int, error) {
+	c.writing.Lock()
 	if c.pending == nil {
+		c.writing.Unlock()
 		return c.Conn.Write(p)
 	}
+	defer c.writing.Unlock()
 	if c.pending = append(c.pending, p...); len(c.pending) > corkLen+recordLen {
 		return len(p), c.flush()
 	}
 	return len(p), nil
+}
+
+// cork gathers the following writes in b.
+func (c *corked) cork(b *frameBuffer) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.pending = b.sealed[:0]
+}
+
+// uncork sends what was gathered, unless the writes have failed with err.
+func (c *corked) uncork(b *frameBuffer, err error) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if err == nil {
+		err = c.flush()
+	}
+	b.sealed, c.pending = c.pending, nil
+	return err
 }
 
 func (c *corked) flush() error {
@@ -118,8 +140,8 @@ func (c *Conn) broken(err error) error {
 	return fmt.Errorf("peer: connection to %s: %w", c.raw.RemoteAddr(), err)
 }
 
-func (c *Conn) buffer() *frameBuffer {
-	if b, ok := c.buffers.Get().(*frameBuffer); ok {
+func getBuffer(buffers *sync.Pool) *frameBuffer {
+	if b, ok := buffers.Get().(*frameBuffer); ok {
 		return b
 	}
 	return &frameBuffer{sealed: []byte{}}
@@ -129,10 +151,17 @@ func (c *Conn) buffer() *frameBuffer {
 // response has been sent.
 func (c *Conn) ResponseBuffer(n int) Message {
 	if c.response == nil {
-		c.response = c.buffer()
+		c.response = getBuffer(c.buffers)
 	}
 	c.response.plain = slices.Grow(c.response.plain[:0], n)
 	return c.response.plain
+}
+
+func (c *Conn) freeResponse() {
+	if c.response != nil {
+		c.buffers.Put(c.response)
+		c.response = nil
+	}
 }
 
 func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
@@ -143,11 +172,11 @@ func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
 	if size > MaxFrame {
 		return fmt.Errorf("peer: frame of %d bytes", size)
 	}
-	b := c.buffer()
+	b := getBuffer(c.buffers)
 	defer c.buffers.Put(b)
 	first := min(len(p), recordLen-headerLen)
 	b.plain = append(binary.BigEndian.AppendUint32(append(b.plain[:0], kind), uint32(size)), p[:first]...)
-	c.raw.pending = b.sealed[:0]
+	c.raw.cork(b)
 	_, err := c.tls.Write(b.plain)
 	if err == nil && first < len(p) {
 		_, err = c.tls.Write(p[first:])
@@ -155,11 +184,7 @@ func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
 	for ; err == nil && len(more) > 0; more = more[1:] {
 		_, err = c.tls.Write(more[0])
 	}
-	if err == nil {
-		err = c.raw.flush()
-	}
-	b.sealed, c.raw.pending = c.raw.pending, nil
-	if err != nil {
+	if err = c.raw.uncork(b, err); err != nil {
 		return c.broken(err)
 	}
 	return nil
@@ -175,7 +200,7 @@ func (c *Conn) read(buf []byte) (byte, []byte, error) {
 	}
 	buf = slices.Grow(buf[:0], int(n))[:n]
 	if n > 4*recordLen && c.raw.ahead == nil {
-		c.raw.ahead = c.buffer()
+		c.raw.ahead = getBuffer(c.buffers)
 	}
 	if _, err := io.ReadFull(c.tls, buf); err != nil {
 		return 0, nil, c.broken(err)

@@ -40,9 +40,12 @@ type link struct {
 	dials       chan struct{} // holds a value for each dial in progress
 	freed       chan *Conn    // passes a connection to a caller that waits
 
-	mu   sync.Mutex
-	all  map[*Conn]bool
-	idle []*Conn // the oldest first
+	session atomic.Pointer[session]
+
+	mu       sync.Mutex
+	declined time.Time // when the node last declined to multiplex
+	all      map[*Conn]bool
+	idle     []*Conn // the oldest first
 }
 
 func (n *Node) newLink(id, address string) *link {

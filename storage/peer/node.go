@@ -40,6 +40,8 @@ const (
 	ping Method = 2
 	// Join is the only method that a client may call without being a node of the cluster.
 	Join Method = 3
+	// multiplex turns a connection into one for CallMultiplexed.
+	multiplex Method = 16
 )
 
 // Pings says how closely a node watches another node.
@@ -91,6 +93,7 @@ type Node struct {
 	pings        atomic.Pointer[map[string]Pings]
 	selfRemoved  atomic.Bool
 	buffers      sync.Pool
+	workers      workers
 
 	pendingOfNodes, pendingOfStrangers pending
 
@@ -127,7 +130,9 @@ func New(cfg Config) (*Node, error) {
 	n.removed.Store(new([]string))
 	n.SetPings(nil)
 	n.life, n.cancel = context.WithCancel(context.Background())
-	n.HandleRestricted(ping, func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
+	for _, m := range []Method{ping, multiplex} {
+		n.HandleRestricted(m, func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
+	}
 	if cfg.Listener != nil {
 		n.tasks.Go(n.accept)
 	}
@@ -231,6 +236,7 @@ func (n *Node) Close() {
 	if n.cfg.Listener != nil {
 		_ = n.cfg.Listener.Close()
 	}
+	n.workers.close()
 	n.tasks.Wait()
 }
 
@@ -277,9 +283,9 @@ func (n *Node) serve(raw net.Conn, known func()) {
 		if c.Send(response) != nil || c.nodeID == "" {
 			return
 		}
-		if c.response != nil {
-			n.buffers.Put(c.response)
-			c.response = nil
+		if c.freeResponse(); Method(kind) == multiplex {
+			n.serveMultiplexed(c)
+			return
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -22,7 +23,15 @@ type Network struct {
 	listeners map[string]*listener
 	cut       func(from, to string) bool
 	changed   chan struct{}
+
+	dials, writes atomic.Int64
 }
+
+// Dials returns the number of attempts to connect so far.
+func (n *Network) Dials() int { return int(n.dials.Load()) }
+
+// Writes returns the number of writes to all connections so far.
+func (n *Network) Writes() int { return int(n.writes.Load()) }
 
 // Cut holds back all data on the connections that the node from dials to the node to, if cut reports true for the pair.
 // The data arrives late, when another call of Cut allows it. nil allows everything.
@@ -84,6 +93,7 @@ func (n *Network) pass(ctx context.Context, from, to string) error {
 }
 
 func (n *Network) dial(ctx context.Context, own *listener, from, to string) (net.Conn, error) {
+	n.dials.Add(1)
 	if err := n.pass(ctx, from, to); err != nil {
 		return nil, err
 	}
@@ -144,6 +154,7 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 func (c *conn) Write(p []byte) (int, error) {
+	c.n.writes.Add(1)
 	if c.n.Delay != nil {
 		peer.Sleep(c.life, c.n.Delay())
 	}

@@ -1,0 +1,94 @@
+package peer_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/peer/peertest"
+)
+
+// pair returns the nodes a and b, with a timeout of one second. Node b echoes requests after a delay.
+func pair(t *testing.T, network *peertest.Network, delay time.Duration) (a, b *peer.Node) {
+	a, aerr := network.Node("a", time.Second)
+	b, berr := network.Node("b", time.Second)
+	if err := errors.Join(aerr, berr); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(a.Close)
+	t.Cleanup(b.Close)
+	b.Handle(echo, func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+		peer.Sleep(ctx, delay)
+		return append(c.ResponseBuffer(len(request)), request...), nil
+	})
+	a.SetNodes(map[string]string{"b": "b"}, nil)
+	return a, b
+}
+
+func TestMultiplexedCallsShareOneConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peertest.Network
+		a, _ := pair(t, &network, time.Second)
+		synctest.Wait()
+		before, start := network.Dials(), time.Now()
+		var all sync.WaitGroup
+		for i := range 600 {
+			all.Go(func() {
+				request := bytes.Repeat([]byte{byte(i)}, 2<<20/(1+i*i))
+				if got, err := a.CallMultiplexed(t.Context(), "b", echo, request); !bytes.Equal(got, request) {
+					t.Errorf("call %d with %d bytes returns %d, %v", i, len(request), len(got), err)
+				}
+			})
+		}
+		if all.Wait(); time.Since(start) != 3*time.Second {
+			t.Errorf("600 calls of a second took %v, want three rounds", time.Since(start))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if _, err := a.CallMultiplexed(ctx, "b", echo, []byte("late")); err != context.DeadlineExceeded {
+			t.Errorf("a call that was sent and given up: %v", err)
+		}
+		if _, err := a.CallMultiplexed(t.Context(), "b", echo+1, nil); !errors.As(err, new(peer.RemoteError)) {
+			t.Errorf("a call without a handler: %v, want a RemoteError", err)
+		}
+		if got, err := a.CallMultiplexed(t.Context(), "b", echo, []byte("next")); string(got) != "next" {
+			t.Errorf("the next call: %q, %v", got, err)
+		}
+		if n := network.Dials() - before; n != 1 {
+			t.Errorf("%d connections were dialed, want 1", n)
+		}
+	})
+}
+
+func TestMultiplexedCallsOfARemovedNodeAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t, new(peertest.Network), 0)
+		for _, want := range []error{nil, peer.ErrRemoved} {
+			if _, err := a.CallMultiplexed(t.Context(), "b", echo, nil); err != want {
+				t.Errorf("call: %v, want %v", err, want)
+			}
+			synctest.Wait()
+			b.SetTrust(peer.Trust{Nodes: map[string]peer.Trusted{"a": {Removed: true}}})
+		}
+	})
+}
+
+func TestOlderProgramGetsEachMultiplexedCallOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t, new(peertest.Network), 0)
+		b.DisableMultiplexing()
+		var calls atomic.Int32
+		b.Handle(echo, func(context.Context, *peer.Conn, []byte) ([]byte, error) { calls.Add(1); return nil, nil })
+		for i := range int32(3) {
+			if _, err := a.CallMultiplexed(t.Context(), "b", echo, nil); err != nil || calls.Load() != i+1 {
+				t.Errorf("call %d: %v, and %d calls have arrived", i+1, err, calls.Load())
+			}
+		}
+	})
+}
