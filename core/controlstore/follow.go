@@ -49,6 +49,7 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 	f.mu.moved = make(chan struct{})
 	sub := kv.Subscription{
 		Store: store, Logger: log.With("rows", mem.What), List: f.list, Apply: f.apply, Cache: !mem.Awaited,
+		Prefix: mem.Prefix,
 	}
 	if err := sub.Start(ctx); err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func (f *Follower) list(ctx context.Context) error {
 
 func (f *Follower) view(ctx context.Context) (kv.View, error) {
 	if own := kv.ShareOf(f.store); own != nil && own.Covers(f.mem.Prefix) {
-		return own.View(ctx)
+		return own.List(ctx, f.mem.Prefix)
 	}
 	return f.store.View(ctx, kv.Control)
 }
@@ -118,7 +119,8 @@ func (f *Follower) Await(ctx context.Context, index kv.Index) error {
 			return nil
 		}
 		if own := kv.ShareOf(f.store); own != nil && own.Index() < index {
-			_, _ = own.Sync(ctx) // after an error, the share catches up as soon as it reaches a server
+			// After an error, the share catches up as soon as it reaches a server.
+			_, _ = own.Sync(kv.AllowStale(ctx, false))
 		}
 		select {
 		case <-moved:

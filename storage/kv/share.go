@@ -8,15 +8,21 @@ import "context"
 type Share interface {
 	// Node returns the id of the node.
 	Node() string
-	// Covers reports whether the rows with a prefix are divided into shares. Who follows such rows must list them in a
-	// View of the Share, because the changes of the others are not reported.
+	// Covers reports whether the rows with a prefix are divided into shares. Who follows such rows must list them with
+	// List, because the changes of the others are not reported.
 	Covers(prefix string) bool
 	// Sync returns an index that includes every commit before the call, once watchers can get the events up to it.
+	// Under AllowStale, the index may be that of the copy.
 	Sync(ctx context.Context) (Index, error)
 	// Index returns the last commit that the copy includes. Without Sync it lags for seconds while nothing changes.
 	Index() Index
-	// View calls Sync and returns a snapshot of the copy. A row with the revision 0 is a summary of the stored row.
+	// View calls Sync and returns a snapshot of the rows whose values the copy keeps.
 	View(ctx context.Context) (View, error)
+	// List is like View, but the snapshot has all rows of the share with a prefix. A row with the revision 0 is a
+	// summary of the stored row.
+	List(ctx context.Context, prefix string) (View, error)
+	// Watch returns a watcher that need not report rows which the Share does not cover. It outlasts any break.
+	Watch(from Index) (Watcher, error)
 }
 
 // ShareOf returns the Share of a store, or nil if its watchers get every commit.
@@ -30,8 +36,9 @@ func ShareOf(s Store) Share {
 type staleKey struct{}
 
 // AllowStale returns a context under which Get and View of the control shard may read the copy of a [Share] without
-// asking a server. The copy includes this node's own commits, and all that its watchers have got. This suits a
-// controller that runs again after each change, and whose commits have a condition for each row that they rely on.
+// asking a server. The copy is at least as new as all that this node has read of it or written before. Rows that the
+// copy lacks come from a server, so a View may consist of two snapshots. This suits a controller that runs again after
+// each change, and whose commits have a condition for each row that they rely on.
 func AllowStale(ctx context.Context, allow bool) context.Context {
 	return context.WithValue(ctx, staleKey{}, allow)
 }

@@ -12,6 +12,9 @@ import (
 // resubscribeAfter is how long a subscription waits after an error.
 const resubscribeAfter = 200 * time.Millisecond
 
+// A List that takes longer than slowList has up to maxBacklog bytes of events kept for it.
+const slowList, maxBacklog = 500 * time.Millisecond, 256 << 20
+
 // Subscription lists and watches the control shard, and begins again after any error. It calls one function at a time.
 type Subscription struct {
 	Store  Store
@@ -26,9 +29,12 @@ type Subscription struct {
 
 	// Cache says that requests rely on what List and Apply keep in memory. See Shared.Track.
 	Cache bool
+	// Prefix, if set, says that Apply needs only the rows with that prefix.
+	Prefix string
 
 	w       Watcher
-	from    Index // where w has begun
+	backlog []Event // what w has returned during List
+	from    Index   // where w has begun
 	applied atomic.Uint64
 }
 
@@ -42,7 +48,7 @@ func (s *Subscription) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("watching the control shard: %w", err)
 	}
-	if err := s.List(ctx); err != nil {
+	if err := s.list(ctx, w); err != nil {
 		w.Close()
 		return err
 	}
@@ -51,7 +57,46 @@ func (s *Subscription) Start(ctx context.Context) error {
 	return nil
 }
 
-func (s *Subscription) watch(ctx context.Context) (Watcher, error) {
+// list calls List. If that takes long, list collects the events of w meanwhile, because the store would drop them, and
+// so would never let a List of many rows succeed while it is busy.
+func (s *Subscription) list(ctx context.Context, w Watcher) error {
+	s.backlog = nil
+	collecting, stop := context.WithCancel(ctx)
+	collected := make(chan struct{})
+	slow := time.AfterFunc(slowList, func() {
+		defer close(collected)
+		for size := 0; size < maxBacklog; {
+			ev, err := w.Next(collecting)
+			if err != nil { // the next call of Next gets the error again
+				return
+			}
+			s.backlog, size = append(s.backlog, ev), size+64*(1+len(ev.Deletes))
+			for _, p := range ev.Puts {
+				size += len(p.Key) + len(p.Value)
+			}
+		}
+	})
+	err := s.List(ctx)
+	if stop(); !slow.Stop() {
+		<-collected
+	}
+	return err
+}
+
+func (s *Subscription) watch(ctx context.Context) (w Watcher, err error) {
+	if own := ShareOf(s.Store); own != nil {
+		for _, err = own.Sync(ctx); err == nil || errors.Is(err, ErrCompacted); {
+			if s.from = own.Index(); own.Covers(s.Prefix) {
+				w, err = own.Watch(s.from)
+			} else {
+				w, err = s.Store.Watch(ctx, Control, s.from)
+			}
+			if err == nil {
+				break
+			}
+		}
+		return w, err
+	}
 	for range 10 { // the first watch of a shard may be refused: see Store.Watch
 		v, err := s.Store.View(ctx, Control)
 		if err != nil {
@@ -98,7 +143,7 @@ func (s *Subscription) follow(ctx context.Context) error {
 	}
 	defer func() { s.w.Close(); s.w = nil }()
 	for {
-		ev, err := s.w.Next(ctx)
+		ev, err := s.next(ctx)
 		if err == nil {
 			err = s.Apply(ctx, ev)
 		}
@@ -107,4 +152,13 @@ func (s *Subscription) follow(ctx context.Context) error {
 		}
 		s.applied.Store(uint64(ev.Index))
 	}
+}
+
+func (s *Subscription) next(ctx context.Context) (ev Event, _ error) {
+	if len(s.backlog) == 0 {
+		s.backlog = nil
+		return s.w.Next(ctx)
+	}
+	ev, s.backlog = s.backlog[0], s.backlog[1:]
+	return ev, nil
 }

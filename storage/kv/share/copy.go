@@ -1,6 +1,7 @@
 package share
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sort"
@@ -41,29 +42,38 @@ const (
 )
 
 // sumOf identifies a version of a row. The function is part of the protocol between nodes.
-func sumOf(key string, v kv.Value) uint64 {
-	return xxh3.HashSeed(v.Data, xxh3.HashStringSeed(key, uint64(v.Revision)))
+func sumOf(key []byte, v kv.Value) uint64 {
+	return xxh3.HashSeed(v.Data, xxh3.HashSeed(key, uint64(v.Revision)))
 }
 
-// A Copy keeps events for slow watchers: the last one, and more within these limits.
+// A Copy keeps the events that a watcher has yet to get: the last one, and more within these limits.
 const keptEvents, keptBytes = 256, 4 << 20
 
 // Copy is the share of one node. It is safe for concurrent use, but only one goroutine may call Break and Apply.
 type Copy struct {
-	mu     sync.Mutex
-	rows   *btreemap.BTreeMap[string, kv.Value]
-	index  kv.Index
-	token  uint64
-	moved  chan struct{} // closed and replaced by each change
-	events []kv.Event    // all that have changed a row after floor
-	floor  kv.Index
-	bytes  int // of events
-	epoch  int // grows when all watchers have missed something
+	rules Rules
+
+	mu       sync.Mutex
+	rows     *sortedRows
+	unkept   table[uint64] // the sums of summaries and of transient rows
+	index    kv.Index
+	token    uint64
+	moved    chan struct{} // closed and replaced by each change
+	events   []kv.Event    // all that have changed a row after floor
+	floor    kv.Index
+	missed   kv.Index   // of the last Delta with Missed
+	bytes    int        // of events
+	watchers []*watcher // those that have missed nothing
 }
 
+type sortedRows = btreemap.BTreeMap[string, kv.Value]
+
 // NewCopy returns an empty Copy.
-func NewCopy() *Copy {
-	return &Copy{rows: btreemap.New[string, kv.Value](16, strings.Compare), moved: make(chan struct{})}
+func NewCopy(rules Rules) *Copy {
+	return &Copy{
+		rules: rules, rows: btreemap.New[string, kv.Value](8, strings.Compare), unkept: newTable[uint64](),
+		moved: make(chan struct{}),
+	}
 }
 
 // State returns the last commit that the Copy includes, the token of its last Delta or 0 after a break, and a channel
@@ -74,15 +84,29 @@ func (c *Copy) State() (_ kv.Index, token uint64, moved <-chan struct{}) {
 	return c.index, c.token, c.moved
 }
 
-// Break gives up the token, and returns the arguments for [Router.Resume].
-func (c *Copy) Break() (after kv.Index, sums []uint64) {
+// Break gives up the token, and returns the arguments for [Router.Resume]. Unless relist is empty, the Delta will have
+// all rows with that prefix whose values the Copy lacks, and must be passed to Relist.
+func (c *Copy) Break(relist string) (after kv.Index, sums []uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.token = 0
-	for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
-		sums = append(sums, sumOf(key, v))
-	}
+	c.token, sums = 0, make([]uint64, 0, c.rows.Len()+c.unkept.entries.len())
+	c.eachSum(relist, func(_ []byte, sum uint64) { sums = append(sums, sum) })
 	return c.index, sums
+}
+
+// eachSum calls f for all rows. Those that are to be listed again get a sum which no Router knows.
+func (c *Copy) eachSum(relist string, f func(key []byte, sum uint64)) {
+	var buf []byte
+	for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
+		buf = append(buf[:0], key...)
+		f(buf, sumOf(buf, v))
+	}
+	for key, sum := range c.unkept.all() {
+		if relist != "" && hasPrefix(key, relist) {
+			sum = ^sum
+		}
+		f(key, sum)
+	}
 }
 
 // Advance records that [Router.Unchanged] has returned true.
@@ -99,46 +123,98 @@ func (c *Copy) move(index kv.Index) {
 	c.index, c.moved = index, make(chan struct{})
 }
 
-// Apply applies a Delta, and retains its values.
+// Apply applies a Delta. Watchers get its values.
 func (c *Copy) Apply(d Delta) {
-	slices.SortFunc(d.Changes, func(a, b Change) int { return strings.Compare(a.Key, b.Key) })
-	slices.Sort(d.Stale)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ev := kv.Event{Index: d.Index}
+	c.apply(d, "")
+}
+
+// Relist is like Apply, and returns a snapshot with all rows and summaries that have the prefix which Break has got.
+func (c *Copy) Relist(d Delta, prefix string) kv.View {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.apply(d, prefix)
+	rows := c.rows.Clone()
 	for _, change := range d.Changes {
-		switch change.Kind {
-		case Removed:
-			ev.Deletes = append(ev.Deletes, []byte(change.Key))
-			continue
-		case Held, Summarized:
-			c.rows.ReplaceOrInsert(change.Key, change.Value)
+		if change.Kind == Held || change.Kind == Summarized {
+			rows.ReplaceOrInsert(change.Key, change.Value)
 		}
-		ev.Puts = append(ev.Puts, kv.KV{Key: []byte(change.Key), Value: change.Data})
-		ev.Revisions = append(ev.Revisions, change.Revision)
 	}
-	if len(d.Stale) > 0 {
-		for key, v := range c.rows.Ascend(btreemap.Min[string](), btreemap.Max[string]()) {
-			if _, stale := slices.BinarySearch(d.Stale, sumOf(key, v)); stale {
-				ev.Deletes = append(ev.Deletes, []byte(key))
-			}
+	return view{rows, c.index}
+}
+
+func (c *Copy) apply(d Delta, relist string) {
+	compare := func(a, b Change) int { return strings.Compare(a.Key, b.Key) }
+	slices.SortFunc(d.Changes, compare)
+	ev := kv.Event{Index: d.Index, Puts: make([]kv.KV, 0, len(d.Changes))}
+	for _, change := range d.Changes {
+		if key := []byte(change.Key); change.Kind == Removed {
+			ev.Deletes = append(ev.Deletes, key)
+		} else if change.Kind == Passed || c.put(key, change) {
+			ev.Puts = append(ev.Puts, kv.KV{Key: key, Value: change.Data})
+			ev.Revisions = append(ev.Revisions, change.Revision)
 		}
+	}
+	if slices.Sort(d.Stale); len(d.Stale) > 0 {
+		c.eachSum(relist, func(key []byte, sum uint64) {
+			if _, stale := slices.BinarySearch(d.Stale, sum); !stale {
+				return
+			}
+			if _, sent := slices.BinarySearchFunc(d.Changes, Change{Key: string(key)}, compare); !sent {
+				ev.Deletes = append(ev.Deletes, bytes.Clone(key))
+			}
+		})
 	}
 	for _, key := range ev.Deletes {
 		c.rows.Delete(string(key))
+		c.dropSum(key)
+	}
+	if d.Missed {
+		c.watchers, c.missed = slices.DeleteFunc(c.watchers, func(w *watcher) bool { return w.passed }), d.Index
 	}
 	// A share changes without a commit if the Router is of a version with other rules.
-	if size := sizeOf(ev); d.Missed || size > 0 && d.Index <= c.index {
-		c.events, c.bytes, c.floor, c.epoch = nil, 0, d.Index, c.epoch+1
+	if size := sizeOf(ev); size > 0 && d.Index <= c.index {
+		c.watchers, c.floor = nil, d.Index
 	} else if size > 0 {
 		c.events, c.bytes = append(c.events, ev), c.bytes+size
 	}
-	for len(c.events) > keptEvents || len(c.events) > 1 && c.bytes > keptBytes {
-		c.floor, c.bytes = c.events[0].Index, c.bytes-sizeOf(c.events[0])
-		c.events[0], c.events = kv.Event{}, c.events[1:]
-	}
+	c.trim()
 	c.token = d.Token
 	c.move(d.Index)
+}
+
+// put stores a row or its sum, and reports whether watchers need the row.
+func (c *Copy) put(key []byte, change Change) bool {
+	if change.Kind == Held && c.rules.Keeps(key) {
+		c.dropSum(key)
+		// The value is copied, or one row would keep a whole response in memory.
+		c.rows.ReplaceOrInsert(change.Key, kv.Value{Data: bytes.Clone(change.Data), Revision: change.Revision})
+		return true
+	}
+	if c.rows.Has(change.Key) {
+		c.rows.Delete(change.Key)
+	}
+	sum := c.unkept.at(c.unkept.insert(key))
+	before := *sum
+	*sum = sumOf(key, change.Value)
+	return *sum != before
+}
+
+func (c *Copy) dropSum(key []byte) {
+	if r := c.unkept.find(key); r != 0 {
+		c.unkept.remove(r)
+	}
+}
+
+// trim drops the events that all watchers have got, and those beyond the limits.
+func (c *Copy) trim() {
+	awaited := func(w *watcher) bool { return w.at < c.events[0].Index }
+	for len(c.events) > keptEvents || len(c.events) > 1 && c.bytes > keptBytes ||
+		len(c.events) > 0 && !slices.ContainsFunc(c.watchers, awaited) {
+		c.floor, c.bytes = max(c.floor, c.events[0].Index), c.bytes-sizeOf(c.events[0])
+		c.events[0], c.events = kv.Event{}, c.events[1:]
+	}
 }
 
 func sizeOf(ev kv.Event) (n int) {
@@ -151,46 +227,69 @@ func sizeOf(ev kv.Event) (n int) {
 	return n
 }
 
-// View returns a snapshot. Its values are shared and must not be modified.
+// View returns a snapshot without summaries and transient rows. Its values are shared and must not be modified.
 func (c *Copy) View() kv.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return view{c.rows.Clone(), c.index}
 }
 
-// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done.
-func (c *Copy) Watch(life context.Context, from kv.Index) (kv.Watcher, error) {
+// CompleteView is like View, but returns nil if the snapshot would lack a part of the share that has a prefix.
+func (c *Copy) CompleteView(prefix string) kv.View {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if from < c.floor {
+	for key := range c.unkept.all() {
+		if hasPrefix(key, prefix) {
+			return nil
+		}
+	}
+	return view{c.rows.Clone(), c.index}
+}
+
+// Get returns a row that View would have. The value is shared and must not be modified.
+func (c *Copy) Get(key []byte) (kv.Value, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return view{rows: c.rows}.Get(key)
+}
+
+// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the watcher
+// may miss changes of the rows without a rule, and so outlasts any break.
+func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watcher, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if from < c.floor || passed && from < c.missed {
 		return nil, kv.ErrCompacted
 	}
-	w := &watcher{copy: c, at: from, epoch: c.epoch}
+	w := &watcher{copy: c, at: from, passed: passed}
 	w.life, w.close = context.WithCancel(life)
+	c.watchers = append(c.watchers, w)
 	return w, nil
 }
 
 type watcher struct {
-	copy  *Copy
-	at    kv.Index
-	epoch int
-	life  context.Context
-	close context.CancelFunc
+	copy   *Copy
+	at     kv.Index // guarded by copy.mu
+	passed bool
+	life   context.Context
+	close  context.CancelFunc
 }
 
-func (w *watcher) Close() { w.close() }
+func (w *watcher) Close() {
+	w.close()
+	w.copy.mu.Lock()
+	defer w.copy.mu.Unlock()
+	w.copy.watchers = slices.DeleteFunc(w.copy.watchers, func(other *watcher) bool { return other == w })
+}
 
 func (w *watcher) Next(ctx context.Context) (kv.Event, error) {
 	for ctx.Err() == nil {
 		if w.life.Err() != nil {
 			return kv.Event{}, kv.ErrClosed
 		}
-		ev, moved, err := w.peek()
-		if err != nil {
+		ev, moved, err := w.take()
+		if moved == nil {
 			return ev, err
-		} else if ev.Index > w.at {
-			w.at = ev.Index
-			return ev, nil
 		}
 		select {
 		case <-moved:
@@ -201,16 +300,22 @@ func (w *watcher) Next(ctx context.Context) (kv.Event, error) {
 	return kv.Event{}, ctx.Err()
 }
 
-// peek returns the next event with changes, or else an empty event with the index of the Copy.
-func (w *watcher) peek() (_ kv.Event, moved <-chan struct{}, _ error) {
+// take returns the next event with changes, or else an empty event with the index of the Copy, or else a channel to
+// wait for.
+func (w *watcher) take() (ev kv.Event, moved <-chan struct{}, _ error) {
 	c := w.copy
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if w.at < c.floor || w.epoch != c.epoch {
-		return kv.Event{}, nil, kv.ErrCompacted
+	if w.at < c.floor || !slices.Contains(c.watchers, w) {
+		return ev, nil, kv.ErrCompacted
+	} else if w.at >= c.index {
+		return ev, c.moved, nil
 	}
+	ev.Index = c.index
 	if n := sort.Search(len(c.events), func(n int) bool { return c.events[n].Index > w.at }); n < len(c.events) {
-		return c.events[n], nil, nil
+		ev = c.events[n]
 	}
-	return kv.Event{Index: c.index}, c.moved, nil
+	w.at = ev.Index
+	c.trim()
+	return ev, nil, nil
 }

@@ -2,263 +2,273 @@ package share
 
 import (
 	"slices"
-	"time"
-	"unique"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// graph holds what all rows have declared as of one commit, and what each node has yet to be told. It has no values.
+// graph holds what all rows have declared as of one commit, and what each node has yet to be told. Of the values it has
+// only the latest.
 type graph struct {
-	rules    Rules
-	index    kv.Index
-	rows     map[string]*row
-	topics   map[string]*topic
-	sessions map[string]*session // by node
+	rules     Rules
+	index     kv.Index
+	rows      table[row]
+	edges     slab[edge]
+	topics    slab[topic]
+	named     map[string]ref // the topics
+	summaries interned
+	recent    recentValues
+	passed    passedRows
+	sessions  map[string]*session // by node
+	routes    Routes              // scratch of set
+}
+
+func newGraph(rules Rules) *graph {
+	return &graph{rules: rules, rows: newTable[row](), named: map[string]ref{}, sessions: map[string]*session{}}
 }
 
 type row struct {
-	key      string
-	declared []edge
-	in       []member              // once for each edge to this row
-	summary  unique.Handle[string] // zero if there is none
+	sum      uint64 // see sumOf; 0 if the row does not exist, or was not read
+	declared ref    // the first edge that the row declares
+	in       ref    // the first edge to the row
+	summary  ref
 }
 
 type topic struct {
 	name     string
-	users    int // edges and sessions
-	rows     counts[*row]
-	links    counts[*topic]
-	sessions counts[*session]
+	users    int         // edges and sessions
+	rows     []ref       // the edges to rows
+	links    map[ref]int // the number of edges, by topic
+	sessions []*session
 }
 
-// member says how a row is in a topic.
-type member struct {
-	topic   *topic
-	summary bool
+// arrow leads from a topic to a row, whose kind is Held or Summarized, or else to another topic.
+type arrow struct {
+	from, to ref
+	kind     Kind
 }
 
-// edge leads from a topic to either a row or another topic.
+// linked is the kind of an arrow to a topic.
+const linked = Passed + 1
+
+// edge is an arrow that one row declares.
 type edge struct {
-	member
-	row *row
-	to  *topic
+	arrow
+	nextDeclared, nextIn ref
+	position             uint32 // in topic.rows
 }
 
-// counts is a multiset. The zero value is empty.
-type counts[T comparable] map[T]int32
+// recentLen is about half of the bytes that recentValues holds.
+const recentLen = 8 << 20
 
-// add reports whether the item has entered or left the set. n is 1 or -1.
-func (c *counts[T]) add(item T, n int32) bool {
-	if *c == nil {
-		*c = counts[T]{}
+// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the store.
+type recentValues struct {
+	young, old map[uint64]kv.Value
+	bytes      int // of the commits in young
+}
+
+func (c *recentValues) get(sum uint64) (kv.Value, bool) {
+	v, ok := c.young[sum]
+	if !ok {
+		v, ok = c.old[sum]
 	}
-	before := (*c)[item]
-	if (*c)[item] += n; before+n == 0 {
-		delete(*c, item)
+	return v, ok
+}
+
+// maxPassed is the number of keys at which passedRows begins anew.
+const maxPassed = 4096
+
+// passedRows holds the keys of the rows without a rule that have changed after the commit floor.
+type passedRows struct {
+	floor   kv.Index
+	changed map[string]kv.Index // the last change
+}
+
+func (p *passedRows) note(key string, index kv.Index) {
+	if p.changed == nil {
+		p.changed = map[string]kv.Index{}
 	}
-	return before == 0 || before+n == 0
+	p.changed[key] = max(p.changed[key], index)
 }
 
-// session is what a Router knows of one Copy.
-type session struct {
-	node     string
-	token    uint64 // of the last Delta
-	seen     time.Time
-	topics   map[*topic]bool
-	relinked bool            // topics is out of date
-	changed  map[string]bool // keys, since the last Delta
-	wake     chan struct{}   // has a value while the session is not current
-}
-
-func (s *session) current() bool { return !s.relinked && len(s.changed) == 0 }
-
-func (s *session) notify() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
+func (p *passedRows) add(rules Rules, ev kv.Event) {
+	for _, put := range ev.Puts {
+		if find(rules, put.Key) == nil {
+			p.note(string(put.Key), ev.Index)
+		}
 	}
-}
-
-func (s *session) mark(key string) {
-	s.changed[key] = true
-	s.notify()
-}
-
-func (t *topic) mark(key string) {
-	for s := range t.sessions {
-		s.mark(key)
+	for _, key := range ev.Deletes {
+		if find(rules, key) == nil {
+			p.note(string(key), ev.Index)
+		}
 	}
 }
 
-func (g *graph) row(key string) *row {
-	r := g.rows[key]
-	if r == nil {
-		r = &row{key: key}
-		g.rows[key] = r
-	}
-	return r
-}
-
-func (g *graph) topic(name string) *topic {
-	t := g.topics[name]
-	if t == nil {
-		t = &topic{name: name}
-		g.topics[name] = t
+func (g *graph) topic(name string) ref {
+	t := g.named[name]
+	if t == 0 {
+		t = g.topics.add(topic{name: name})
+		g.named[name] = t
 	}
 	return t
 }
 
-func (g *graph) use(t *topic, n int32) {
-	if t.users += int(n); t.users == 0 {
-		delete(g.topics, t.name)
+func (g *graph) use(id ref, n int) {
+	t := g.topics.at(id)
+	if t.users += n; t.users == 0 {
+		delete(g.named, t.name)
+		g.topics.remove(id)
 	}
 }
 
-func (g *graph) dropIfUnused(r *row) {
-	if len(r.declared)+len(r.in) == 0 && r.summary == (unique.Handle[string]{}) {
-		delete(g.rows, r.key)
+func (g *graph) dropIfUnused(id ref) {
+	if r := g.rows.at(id); r.declared|r.in|r.summary == 0 {
+		g.rows.remove(id)
 	}
 }
 
 func (g *graph) apply(ev kv.Event) {
+	if c := &g.recent; c.young == nil || c.bytes > recentLen {
+		*c = recentValues{young: map[uint64]kv.Value{}, old: c.young}
+	}
+	if len(g.passed.changed) > maxPassed {
+		g.passed = passedRows{floor: g.index}
+	}
+	g.index, g.recent.bytes = ev.Index, g.recent.bytes+sizeOf(ev)
 	for _, key := range ev.Deletes {
-		g.set(key, nil, false)
+		g.set(key, kv.Value{})
 	}
 	for _, p := range ev.Puts {
-		g.set(p.Key, p.Value, true)
+		v := kv.Value{Data: p.Value, Revision: ev.Index}
+		if sum := g.set(p.Key, v); sum != 0 {
+			g.recent.young[sum] = v
+		}
 	}
-	g.index = ev.Index
 }
 
-// set takes note of a row that was put or deleted.
-func (g *graph) set(key, value []byte, exists bool) {
-	name := string(key)
-	rule := g.rules.find(name)
+// set takes note of a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the
+// graph does not need the value.
+func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
+	rule := find(g.rules, key)
 	if rule == nil {
+		name := string(key)
+		g.passed.note(name, g.index)
 		for _, s := range g.sessions {
 			s.mark(name)
 		}
-		return
+		return 0
 	}
-	r, routes := g.row(name), Routes{graph: g}
-	if exists && rule.Route != nil && rule.Route(key, value, &routes) != nil {
+	routes := &g.routes
+	*routes = Routes{graph: g, arrows: routes.arrows[:0]}
+	if v.Revision != 0 && rule.Route != nil && rule.Route(key, v.Data, routes) != nil {
 		routes.Add(key, Everybody)
 	}
-	var summary unique.Handle[string]
-	if len(routes.Summary) > 0 {
-		summary = unique.Make(string(routes.Summary))
+	if len(routes.arrows)+len(routes.Summary) == 0 && g.rows.find(key) == 0 {
+		return 0
 	}
-	for _, m := range r.in {
-		if !m.summary || summary != r.summary {
-			m.topic.mark(r.key)
+	if v.Revision != 0 {
+		sum = sumOf(key, v)
+	}
+	id, summary := g.rows.insert(key), g.summaries.acquire(routes.Summary)
+	r := g.rows.at(id)
+	for at := r.in; at != 0; at = g.edges.at(at).nextIn {
+		if e := g.edges.at(at); e.kind == Held || summary != r.summary {
+			g.mark(e.arrow)
 		}
 	}
-	r.summary = summary
-	if before := r.declared; !slices.Equal(before, routes.edges) {
-		r.declared = slices.Clone(routes.edges)
-		for _, e := range r.declared { // first, so that an edge which stays changes nothing
-			g.count(e, 1)
-		}
-		for _, e := range before {
-			g.count(e, -1)
-		}
-	}
-	g.dropIfUnused(r)
+	g.summaries.release(r.summary)
+	r.sum, r.summary = sum, summary
+	g.declare(r, routes.arrows)
+	g.dropIfUnused(id)
+	return sum
 }
 
-// count adds an edge if n is 1, and removes it if n is -1.
-func (g *graph) count(e edge, n int32) {
-	g.use(e.topic, n)
-	if e.to != nil {
-		if g.use(e.to, n); e.topic.links.add(e.to, n) {
-			for s := range e.topic.sessions {
-				s.relinked = true
-				s.notify()
-			}
-		}
+// declare replaces the edges that a row declares.
+func (g *graph) declare(r *row, arrows []arrow) {
+	at, same := r.declared, 0
+	for at != 0 && same < len(arrows) && g.edges.at(at).arrow == arrows[same] {
+		at, same = g.edges.at(at).nextDeclared, same+1
+	}
+	if at == 0 && same == len(arrows) {
 		return
 	}
-	r, at := e.row, slices.Index(e.row.in, e.member)
-	if e.topic.rows.add(r, n); n > 0 {
-		r.in = append(r.in, e.member)
-	} else {
-		r.in = slices.Delete(r.in, at, at+1)
+	var first ref
+	for _, a := range slices.Backward(arrows) { // first, so that an edge which stays changes nothing
+		first = g.edges.add(edge{arrow: a, nextDeclared: first})
+		g.connect(first)
 	}
-	if at < 0 || !slices.Contains(r.in, e.member) {
-		e.topic.mark(r.key)
+	for at := r.declared; at != 0; {
+		next := g.edges.at(at).nextDeclared
+		g.disconnect(at)
+		at = next
 	}
-	g.dropIfUnused(r)
+	r.declared = first // last, so that disconnect does not drop r
 }
 
-// relink gives a session the topics that it reaches now, and marks the rows of those that it gains or loses.
-func (g *graph) relink(s *session) {
-	reached := make(map[*topic]bool, len(s.topics))
-	var visit func(*topic)
-	visit = func(t *topic) {
-		if !reached[t] {
-			reached[t] = true
-			for next := range t.links {
-				visit(next)
-			}
-		}
+func (g *graph) connect(id ref) {
+	e := g.edges.at(id)
+	if g.use(e.from, 1); e.kind == linked {
+		g.countLink(e.arrow, 1)
+		return
 	}
-	visit(g.topic(Everybody))
-	visit(g.topic(Node(s.node)))
-	subscribe := func(all, except map[*topic]bool, n int32) {
-		for t := range all {
-			if !except[t] {
-				t.sessions.add(s, n)
-				g.use(t, n)
-				for r := range t.rows {
-					s.changed[r.key] = true
-				}
-			}
-		}
-	}
-	subscribe(reached, s.topics, 1)
-	subscribe(s.topics, reached, -1)
-	s.topics, s.relinked = reached, false
+	g.markUnlessPresent(e.arrow)
+	t, r := g.topics.at(e.from), g.rows.at(e.to)
+	e.position, t.rows = uint32(len(t.rows)), append(t.rows, id)
+	e.nextIn, r.in = r.in, id
 }
 
-// end removes the session of a node, if there is one.
-func (g *graph) end(node string) {
-	if s := g.sessions[node]; s != nil {
-		for t := range s.topics {
-			t.sessions.add(s, -1)
-			g.use(t, -1)
+func (g *graph) disconnect(id ref) {
+	e := g.edges.at(id)
+	defer g.edges.remove(id)
+	defer g.use(e.from, -1)
+	if e.kind == linked {
+		g.countLink(e.arrow, -1)
+		return
+	}
+	t, link := g.topics.at(e.from), &g.rows.at(e.to).in
+	last := t.rows[len(t.rows)-1]
+	t.rows[e.position], g.edges.at(last).position = last, e.position
+	t.rows = t.rows[:len(t.rows)-1]
+	for *link != id {
+		link = &g.edges.at(*link).nextIn
+	}
+	*link = e.nextIn
+	g.markUnlessPresent(e.arrow)
+	g.dropIfUnused(e.to)
+}
+
+// countLink adds an arrow to a topic if n is 1, and removes the arrow if n is -1.
+func (g *graph) countLink(a arrow, n int) {
+	t := g.topics.at(a.from)
+	if t.links == nil {
+		t.links = map[ref]int{}
+	}
+	before := t.links[a.to]
+	if t.links[a.to] += n; before+n == 0 {
+		delete(t.links, a.to)
+	}
+	if g.use(a.to, n); before == 0 || before+n == 0 {
+		for _, s := range t.sessions {
+			s.relinked = true
+			s.notify()
 		}
-		delete(g.sessions, node)
-		s.notify()
 	}
 }
 
-// take returns the changes that a session has yet to be told. Those of the kinds Held and Passed lack their values.
-func (g *graph) take(s *session) []Change {
-	if s.relinked {
-		g.relink(s)
-	}
-	all := make([]Change, 0, len(s.changed))
-	for key := range s.changed {
-		c := Change{Key: key, Kind: Removed}
-		if r := g.rows[key]; r != nil {
-			for _, m := range r.in {
-				if s.topics[m.topic] && !m.summary {
-					c.Kind = Held
-					break
-				} else if s.topics[m.topic] && r.summary != (unique.Handle[string]{}) {
-					c.Kind, c.Data = Summarized, []byte(r.summary.Value())
-				}
-			}
-		} else if !g.rules.Covers(key) {
-			c.Kind = Passed
+func (g *graph) markUnlessPresent(a arrow) {
+	for at := g.rows.at(a.to).in; at != 0; at = g.edges.at(at).nextIn {
+		if g.edges.at(at).arrow == a {
+			return
 		}
-		all = append(all, c)
 	}
-	s.changed = map[string]bool{}
-	select {
-	case <-s.wake:
-	default:
+	g.mark(a)
+}
+
+// mark tells the sessions of an arrow's topic that the arrow's row has changed.
+func (g *graph) mark(a arrow) {
+	if sessions := g.topics.at(a.from).sessions; len(sessions) > 0 {
+		key := g.rows.key(a.to)
+		for _, s := range sessions {
+			s.mark(key)
+		}
 	}
-	return all
 }

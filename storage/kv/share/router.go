@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -26,8 +25,7 @@ const (
 // ErrNoSession means that a Router does not know a token. The caller must call Resume.
 var ErrNoSession = fmt.Errorf("%w: the session of the share has ended", kv.ErrCompacted)
 
-// Router makes the deltas for all nodes. It reads nothing until the first call of Resume, and is safe for concurrent
-// use.
+// Router makes the deltas for all nodes. It reads nothing until the first node asks, and is safe for concurrent use.
 type Router struct {
 	store   kv.Store
 	rules   Rules
@@ -61,13 +59,13 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 }
 
 func (r *Router) list(ctx context.Context) error {
-	g := &graph{rules: r.rules, rows: map[string]*row{}, topics: map[string]*topic{}, sessions: map[string]*session{}}
+	g := newGraph(r.rules)
 	err := kv.Read(ctx, r.store, kv.Control, func(v kv.View) (err error) {
-		g.index = v.Index()
+		g.index, g.passed.floor = v.Index(), v.Index()
 		for _, rule := range r.rules {
 			it := v.Scan(kv.ScanOptions{Lower: []byte(rule.Prefix), Upper: keys.PrefixEnd([]byte(rule.Prefix))})
 			for ok := rule.Route != nil && it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-				g.set(it.Key(), it.Value(), true)
+				g.set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
 			}
 			err = errors.Join(err, it.Close())
 		}
@@ -131,6 +129,22 @@ func (r *Router) session(node string, token uint64) *session {
 	return nil
 }
 
+// Load returns once the Router has read the rows.
+func (r *Router) Load(ctx context.Context) error {
+	select {
+	case <-r.loaded:
+		return nil
+	default:
+		r.need()
+	}
+	select {
+	case <-r.loaded:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // Unchanged reports whether the Delta with a token is also the node's share as of index, which the replica must have.
 func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index kv.Index) bool {
 	r.mu.Lock()
@@ -141,37 +155,56 @@ func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index
 
 // Wait returns true when there is a reason to call Next, and false when ctx is done.
 func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
+	if r.Load(ctx) != nil {
+		return false
+	}
 	r.mu.Lock()
 	s := r.session(node, token)
-	r.mu.Unlock()
-	if s != nil {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return false
-		}
+	if s == nil || !s.current() {
+		r.mu.Unlock()
+		return true
 	}
-	return true
+	if s.wake == nil {
+		s.wake = make(chan struct{})
+	}
+	wake := s.wake
+	r.mu.Unlock()
+	select {
+	case <-wake:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // Next returns what has changed since the Delta with a token. A token works once.
 func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, error) {
-	select {
-	case <-r.loaded:
-		return r.delta(ctx, func() *session { return r.session(node, token) }, nil)
-	default:
+	r.mu.Lock()
+	s := r.session(node, token)
+	if s == nil {
+		r.mu.Unlock()
 		return Delta{}, ErrNoSession
 	}
+	if changes, complete := r.graph.changes(s); complete {
+		defer r.mu.Unlock()
+		return r.issue(s, changes), nil
+	}
+	r.mu.Unlock()
+	return r.read(ctx, func() *session { return r.session(node, token) })
+}
+
+// issue returns the Delta with all changes of a session. The caller holds r.mu.
+func (r *Router) issue(s *session, changes []Change) Delta {
+	s.token, s.seen, s.changed = rand.Uint64()|1, time.Now(), nil
+	s.notify() // a further call with the old token must fail
+	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}
 }
 
 // Resume begins a new session. It returns what a Copy lacks that has the given sums as of the commit after, which the
-// replica must have.
+// replica must have. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
-	r.need()
-	select {
-	case <-r.loaded:
-	case <-ctx.Done():
-		return Delta{}, ctx.Err()
+	if err := r.Load(ctx); err != nil {
+		return Delta{}, err
 	}
 	select {
 	case r.resumes <- struct{}{}:
@@ -179,47 +212,52 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 	case <-ctx.Done():
 		return Delta{}, ctx.Err()
 	}
-	d, err := r.delta(ctx, func() *session {
-		s := &session{node: node, relinked: true, changed: map[string]bool{}, wake: make(chan struct{}, 1)}
-		r.graph.end(node)
-		r.graph.sessions[node] = s
-		return s
-	}, func(d *Delta) { r.addPassed(ctx, d, after) })
-	has := make(map[uint64]bool, len(sums))
+	stale := make(map[uint64]bool, len(sums))
 	for _, sum := range sums {
-		has[sum] = true
+		stale[sum] = true
 	}
-	d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool {
-		sum := sumOf(c.Key, c.Value)
-		known := has[sum]
-		delete(has, sum)
+	missed := false
+	d, err := r.read(ctx, func() *session {
+		s := r.graph.begin(node)
+		s.token = 1
+		r.graph.markMissing(s, stale)
+		missed = !r.markPassed(ctx, s, after)
+		return s
+	})
+	d.Missed = missed
+	d.Changes = slices.DeleteFunc(d.Changes, func(c Change) bool { // the graph lacks the sums of some rows
+		sum := sumOf([]byte(c.Key), c.Value)
+		known := stale[sum]
+		delete(stale, sum)
 		return known || c.Kind == Removed && r.rules.Covers(c.Key)
 	})
-	d.Stale = slices.Collect(maps.Keys(has))
+	for sum, is := range stale {
+		if is {
+			d.Stale = append(d.Stale, sum)
+		}
+	}
 	return d, err
 }
 
-// addPassed adds the rows without a rule that have changed after a commit.
-func (r *Router) addPassed(ctx context.Context, d *Delta, after kv.Index) {
-	added := map[string]bool{}
-	add := func(key []byte) {
-		if !r.rules.Covers(string(key)) && !added[string(key)] {
-			added[string(key)], d.Changes = true, append(d.Changes, Change{Key: string(key), Kind: Passed})
+// markPassed marks the rows without a rule that have changed after a commit, and reports whether it knows all of them.
+// The caller holds r.mu.
+func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) bool {
+	p := &r.graph.passed
+	if after == 0 || r.replay(ctx, after, p.floor, func(ev kv.Event) { p.add(r.rules, ev) }) != nil {
+		return false
+	}
+	p.floor = min(p.floor, after)
+	for key, index := range p.changed {
+		if index > after {
+			s.mark(key)
 		}
 	}
-	d.Missed = after == 0 || r.replay(ctx, after, d.Index, func(ev kv.Event) {
-		for _, p := range ev.Puts {
-			add(p.Key)
-		}
-		for _, key := range ev.Deletes {
-			add(key)
-		}
-	}) != nil
+	return true
 }
 
-// delta brings the graph to the commit of a new snapshot, and reads a session's changes from that snapshot. find is
-// called with r.mu held. extend, unless it is nil, may add keys.
-func (r *Router) delta(ctx context.Context, find func() *session, extend func(*Delta)) (d Delta, err error) {
+// read brings the graph to the commit of a new snapshot, and reads a session's changes from that snapshot. find is
+// called with r.mu held.
+func (r *Router) read(ctx context.Context, find func() *session) (d Delta, err error) {
 	r.mu.Lock() // before the snapshot is taken, so that the graph cannot pass it
 	unlock := sync.OnceFunc(r.mu.Unlock)
 	defer unlock()
@@ -231,13 +269,11 @@ func (r *Router) delta(ctx context.Context, find func() *session, extend func(*D
 		if s == nil || r.graph.index != v.Index() {
 			return ErrNoSession
 		}
-		s.token, s.seen = rand.Uint64()|1, time.Now()
-		d = Delta{Index: v.Index(), Token: s.token, Changes: r.graph.take(s)}
-		if unlock(); extend != nil {
-			extend(&d)
-		}
+		changes, _ := r.graph.changes(s)
+		d = r.issue(s, changes)
+		unlock()
 		for i := range d.Changes {
-			if c := &d.Changes[i]; c.Kind == Held || c.Kind == Passed {
+			if c := &d.Changes[i]; c.Kind == Held && c.Revision == 0 || c.Kind == Passed {
 				if c.Value, err = v.Get([]byte(c.Key)); errors.Is(err, kv.ErrNotFound) {
 					c.Kind = Removed
 				} else if err != nil {
@@ -257,29 +293,29 @@ type Scope struct {
 }
 
 // Inspect calls f with the scope of a node as of index or a later commit. The replica must have index. f must not
-// block. The error is ErrNoSession if the node does not follow its share at this Router.
+// block. Inspect waits like Load.
 func (r *Router) Inspect(ctx context.Context, node string, index kv.Index, f func(Scope)) error {
+	if err := r.Load(ctx); err != nil {
+		return err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.graph.sessions[node]
 	if s == nil {
-		return ErrNoSession
+		s = r.graph.begin(node)
 	}
 	if err := r.replay(ctx, r.graph.index, index, r.graph.apply); err != nil {
 		return err
 	}
-	if s.relinked {
-		r.graph.relink(s)
-	}
+	r.graph.relink(s)
 	f(Scope{r.graph, s})
 	return nil
 }
 
 // HasTopic reports whether the node gets a topic.
-func (s Scope) HasTopic(name string) bool { return s.session.topics[s.graph.topics[name]] }
+func (s Scope) HasTopic(name string) bool { return s.session.topics[s.graph.named[name]] }
 
 // HasRow reports whether the node gets the whole row with a key, if that row exists.
 func (s Scope) HasRow(key []byte) bool {
-	r := s.graph.rows[string(key)]
-	return r != nil && slices.ContainsFunc(r.in, func(m member) bool { return !m.summary && s.session.topics[m.topic] })
+	return s.graph.kindOf(s.session, s.graph.rows.find(key)) == Held
 }

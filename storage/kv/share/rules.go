@@ -16,8 +16,6 @@
 // The package stores nothing, and knows neither what rows mean nor how nodes call each other.
 package share
 
-import "strings"
-
 // Everybody is the topic that all nodes get.
 const Everybody = "*"
 
@@ -38,6 +36,10 @@ type Rule struct {
 	// Route must depend only on the row. If Route is nil, a row is only in the topics to which other rows add it. A row
 	// for which Route fails goes to Everybody, so that no node mistakes an unreadable row for an absent one.
 	Route func(key, value []byte, to *Routes) error
+	// Transient says that a Copy passes the values to its watchers without keeping them, as it does with summaries.
+	Transient bool
+	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share.
+	ByNode bool
 }
 
 // Rules are all rules of a cluster. No prefix may begin with another.
@@ -52,11 +54,29 @@ func Withheld(prefixes ...string) (all Rules) {
 }
 
 // Covers reports whether all keys with a prefix have a rule.
-func (all Rules) Covers(prefix string) bool { return all.find(prefix) != nil }
+func (all Rules) Covers(prefix string) bool { return find(all, prefix) != nil }
 
-func (all Rules) find(key string) *Rule {
+// Keeps reports whether a Copy keeps the value of a row that is in its share.
+func (all Rules) Keeps(key []byte) bool {
+	rule := find(all, key)
+	return rule != nil && !rule.Transient
+}
+
+// Own returns the prefix of a key if the share of a node has all rows with that prefix, and otherwise nil.
+func (all Rules) Own(node string, key []byte) []byte {
+	if rule := find(all, key); rule != nil && rule.ByNode && hasPrefix(key[len(rule.Prefix):], node+"/") {
+		return key[:len(rule.Prefix)+len(node)+1]
+	}
+	return nil
+}
+
+func hasPrefix[K string | []byte](key K, prefix string) bool {
+	return len(key) >= len(prefix) && string(key[:len(prefix)]) == prefix
+}
+
+func find[K string | []byte](all Rules, key K) *Rule {
 	for i := range all {
-		if strings.HasPrefix(key, all[i].Prefix) {
+		if hasPrefix(key, all[i].Prefix) {
 			return &all[i]
 		}
 	}
@@ -69,20 +89,20 @@ type Routes struct {
 	// empty, such a node does not get the row. Many rows should have equal summaries, because each is kept in memory.
 	Summary []byte
 
-	graph *graph
-	edges []edge
+	graph  *graph
+	arrows []arrow
 }
 
 // Add puts the row with a key, which must have a rule and need not exist, into topics.
-func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, false) }
+func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, Held) }
 
 // AddSummary is like Add for the Summary of that row.
-func (r *Routes) AddSummary(key []byte, topics ...string) { r.add(key, topics, true) }
+func (r *Routes) AddSummary(key []byte, topics ...string) { r.add(key, topics, Summarized) }
 
-func (r *Routes) add(key []byte, topics []string, summary bool) {
+func (r *Routes) add(key []byte, topics []string, kind Kind) {
 	for _, name := range topics {
 		if name != "" {
-			r.edges = append(r.edges, edge{member: member{r.graph.topic(name), summary}, row: r.graph.row(string(key))})
+			r.arrows = append(r.arrows, arrow{r.graph.topic(name), r.graph.rows.insert(key), kind})
 		}
 	}
 }
@@ -91,7 +111,7 @@ func (r *Routes) add(key []byte, topics []string, summary bool) {
 func (r *Routes) Link(from string, topics ...string) {
 	for _, name := range topics {
 		if from != "" && name != "" {
-			r.edges = append(r.edges, edge{member: member{topic: r.graph.topic(from)}, to: r.graph.topic(name)})
+			r.arrows = append(r.arrows, arrow{r.graph.topic(from), r.graph.topic(name), linked})
 		}
 	}
 }

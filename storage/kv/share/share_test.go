@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,8 +39,10 @@ func route(_, value []byte, to *Routes) error {
 	return nil
 }
 
+var rules = Rules{{Prefix: "r", Route: route}}
+
 func startRouter(t *testing.T, store kv.Store) *Router {
-	r := NewRouter(store, Rules{{Prefix: "r", Route: route}})
+	r := NewRouter(store, rules)
 	var running sync.WaitGroup
 	running.Go(func() { r.Run(t.Context(), slog.New(slog.DiscardHandler)) })
 	t.Cleanup(running.Wait)
@@ -122,9 +125,9 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 	}
 	for id := range nodes {
 		n := &nodes[id]
-		n.Copy, n.router, n.watched = NewCopy(), routers[id], map[string]string{}
+		n.Copy, n.router, n.watched = NewCopy(rules), routers[id], map[string]string{}
 		n.Apply(testutil.MustGet(n.router.Resume(ctx, fmt.Sprint(id), 0, nil))(t))
-		n.watcher = testutil.MustGet(n.Watch(ctx, index))(t)
+		n.watcher = testutil.MustGet(n.Watch(ctx, index, true))(t)
 	}
 	for step := range 3000 {
 		index = commit(randomBatch(random))
@@ -137,7 +140,11 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 		case 1:
 			testutil.MustGet(n.router.Next(ctx, id, token))(t)
 		}
-		if n.router.Unchanged(ctx, id, token, index) {
+		var listed kv.View
+		if random.IntN(10) == 0 {
+			after, sums := n.Break("r")
+			listed = n.Relist(testutil.MustGet(n.router.Resume(ctx, id, after, sums))(t), "r")
+		} else if n.router.Unchanged(ctx, id, token, index) {
 			n.Advance(token, index)
 		} else {
 			n.Apply(fetch(t, n.router, id, n.Copy))
@@ -153,20 +160,26 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 		}
 		rows := rowsOf(t, testutil.MustGet(store.View(ctx, kv.Control))(t))
 		want := shareOf(id, rows)
-		if got := rowsOf(t, n.View()); !maps.Equal(got, want) {
-			t.Fatalf("step %d: node %s has\n%q, want\n%q of\n%q", step, id, got, want, rows)
+		kept := maps.Clone(want)
+		if listed = cmp.Or(listed, n.CompleteView("r")); listed == nil {
+			listed = n.View()
+			maps.DeleteFunc(kept, func(_, row string) bool { return row[0] == '0' })
+		}
+		if got := rowsOf(t, listed); !maps.Equal(got, kept) {
+			t.Fatalf("step %d: node %s has\n%q, want\n%q of\n%q", step, id, got, kept, rows)
 		}
 		maps.DeleteFunc(rows, func(key, _ string) bool { return key[0] == 'r' })
 		if maps.Copy(want, rows); !maps.Equal(n.watched, want) {
 			t.Fatalf("step %d: the watcher of node %s has\n%q, want\n%q", step, id, n.watched, want)
 		}
 	}
-	commit(&wipe)
+	index = commit(&wipe)
 	for id := range nodes {
-		fetch(t, routers[0], fmt.Sprint(id), nodes[id].Copy)
+		testutil.Must(t, routers[0].Inspect(ctx, fmt.Sprint(id), index, func(Scope) {}))
 	}
-	if g := routers[0].graph; len(g.rows) > 0 || len(g.topics) != 1+len(nodes) {
-		t.Errorf("the router of an empty store keeps %v and %v", g.rows, g.topics)
+	if g := routers[0].graph; g.rows.entries.len()+g.edges.len()+len(g.summaries.refs) > 0 ||
+		g.topics.len() != 1+len(nodes) {
+		t.Errorf("the router of an empty store keeps %v and %v", g.rows.byHash, g.named)
 	}
 }
 
@@ -180,7 +193,7 @@ func fetch(t *testing.T, r *Router, node string, c *Copy) Delta {
 	}
 	d, err := r.Next(ctx, node, token)
 	if errors.Is(err, ErrNoSession) {
-		after, sums := c.Break()
+		after, sums := c.Break("")
 		d, err = r.Resume(ctx, node, after, sums)
 		has := rowsOf(t, c.View())
 		for _, change := range d.Changes {
@@ -194,19 +207,23 @@ func fetch(t *testing.T, r *Router, node string, c *Copy) Delta {
 }
 
 func TestWatchersLearnThatTheyHaveMissedChanges(t *testing.T) {
-	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy()
+	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy(rules)
 	var b kv.Batch
 	b.Put([]byte("passed"), nil)
 	for range 2 { // before any watch, so the store keeps no events
 		testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
 	}
 	c.Apply(Delta{Index: 1})
-	r, w := startRouter(t, store), testutil.MustGet(c.Watch(ctx, 1))(t)
+	r, w := startRouter(t, store), testutil.MustGet(c.Watch(ctx, 1, true))(t)
+	ruled := testutil.MustGet(c.Watch(ctx, 1, false))(t)
 	c.Apply(fetch(t, r, "0", c))
+	if ev, err := ruled.Next(ctx); err != nil || ev.Index != 2 {
+		t.Errorf("a watcher of rows with rules got %v, %v; want to go on", ev, err)
+	}
 	if _, err := w.Next(ctx); !errors.Is(err, kv.ErrCompacted) {
 		t.Errorf("after a long break a watcher got %v, want ErrCompacted", err)
 	}
-	w = testutil.MustGet(c.Watch(ctx, 2))(t)
+	w = testutil.MustGet(c.Watch(ctx, 2, true))(t)
 	for range keptEvents + 1 {
 		testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
 		c.Apply(fetch(t, r, "0", c))
@@ -217,7 +234,7 @@ func TestWatchersLearnThatTheyHaveMissedChanges(t *testing.T) {
 }
 
 func TestOnlyWhatConcernsANodeChangesItsShare(t *testing.T) {
-	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy()
+	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy(rules)
 	r := startRouter(t, store)
 	for _, step := range []struct {
 		key, value string
@@ -235,5 +252,26 @@ func TestOnlyWhatConcernsANodeChangesItsShare(t *testing.T) {
 		} else if step.concerns {
 			c.Apply(fetch(t, r, "0", c))
 		}
+	}
+}
+
+// So many keys have some hashes in common.
+func TestTableKeepsManyKeysApart(t *testing.T) {
+	const keys = 400_000
+	all, key := newTable[int](), func(n int) []byte { return fmt.Appendf(nil, "%d/%0*d", n%7, n%30, n) }
+	for n := range keys {
+		*all.at(all.insert(key(n))) = n
+	}
+	for _, n := range rand.New(rand.NewPCG(testutil.Seed(t, 0), 0)).Perm(keys) {
+		r := all.find(key(n))
+		if r == 0 || *all.at(r) != n || all.key(r) != string(key(n)) {
+			t.Fatalf("%s has the entry %+v", key(n), all.entries.at(r))
+		}
+		if all.remove(r); all.find(key(n)) != 0 {
+			t.Fatalf("%s was not removed", key(n))
+		}
+	}
+	if len(all.byHash)+len(all.prefixes.refs) > 0 {
+		t.Errorf("an empty table keeps %v and %v", all.byHash, all.prefixes.refs)
 	}
 }
