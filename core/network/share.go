@@ -23,7 +23,7 @@ func vniTopic(digits string) string { return share.Topic("vni", digits) }
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
 func Shares(instanceRow func(account, id string) []byte) share.Rules {
-	return share.Rules{{Prefix: rowPrefix, Route: func(key, value []byte, to *share.Routes) error {
+	return share.Rules{{Prefix: rowPrefix, Transient: true, Route: func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
 		case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:

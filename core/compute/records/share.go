@@ -19,7 +19,7 @@ func Shares() share.Rules {
 		BlockSumPrefix, LeasePrefix, ImageNamePrefix, TerminatedPrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
 		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix)
 	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
-		all = append(all, share.Rule{Prefix: prefix, Route: func(key, _ []byte, to *share.Routes) error {
+		all = append(all, share.Rule{Prefix: prefix, ByNode: true, Route: func(key, _ []byte, to *share.Routes) error {
 			host, _, _ := bytes.Cut(key[len(prefix):], []byte("/"))
 			to.Add(key, share.Node(string(host)))
 			return nil

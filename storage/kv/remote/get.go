@@ -72,6 +72,13 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	if err := st.check(ctx, s); err != nil {
 		return kv.Value{}, err
 	}
+	if f := st.follower(s); f != nil {
+		return f.get(ctx, key)
+	}
+	return st.get(ctx, s, key)
+}
+
+func (st *Store) get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
 	q := st.gets[s]
 	own := q.add(key)
 	var beside slots // nil until the Get may make a call beside that of another Get
@@ -101,7 +108,7 @@ func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func())
 	m, others := q.take(request(opGet, s).Bytes(own.key))
 	var got gotten
 	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
-		response, err := st.cfg.Node.Call(ctx, server, method, m)
+		response, err := st.call(ctx, server, m)
 		if err != nil {
 			return fmt.Errorf("%w: %v", errTryAnother, err)
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Each concurrent call needs a connection. Without a limit, the busy hosts of a slow server open thousands, whose
-// handshakes make that server slower still, until leases end. So a node with a share queues its views, its commits and
-// its further Gets of the control shard. Heartbeats and the share itself never wait in these queues.
+// The busy hosts of a slow server must not make that server slower still, until leases end. So a node with a share
+// queues its views and its further Gets of the control shard, and joins its commits. Heartbeats and the share itself
+// never wait in these queues.
 const (
 	maxPaced = 4 // calls of each kind at a time
 	// maxHeld is how long a call counts. So neither a lost server nor views within views can stop a queue.

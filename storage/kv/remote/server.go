@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
@@ -26,6 +29,10 @@ type ServerConfig struct {
 // Serve lets other nodes use a replica.
 func Serve(node *peer.Node, store *replicated.Store, cfg ServerConfig) {
 	sv := &server{ServerConfig: cfg, node: node, store: store, packer: packer{kept: map[eventID][]byte{}}}
+	sv.views.byNode = map[string]map[uint64]*heldView{}
+	commit := func(b *kv.Batch) (kv.Result, error) { return store.Commit(context.Background(), kv.Control, b) }
+	sv.heartbeats = &joiner{commit: commit, delay: heartbeatDelay, maxLen: heartbeatsLen}
+	sv.reports = &joiner{commit: commit, delay: commitDelay, maxLen: jointLen}
 	node.HandleRestricted(method, sv.serve)
 }
 
@@ -34,24 +41,34 @@ type server struct {
 	node       *peer.Node
 	store      *replicated.Store
 	packer     packer
-	heartbeats heartbeats
+	heartbeats *joiner
+	reports    *joiner // the other batches of restricted nodes
+	views      heldViews
 	silent     atomic.Pointer[silentNodes]
 }
 
 // silentNodes are the ids of the nodes that did not respond at some time, separated by spaces.
 type silentNodes struct {
 	ids []byte
+	sum uint64
 	at  time.Time
 }
 
-// appendNews appends the leader of the control shard, and the nodes that do not respond.
-func (sv *server) appendNews(m peer.Message) peer.Message {
+const sameNews = "="
+
+// appendNews appends the leader of the control shard, and the nodes that do not respond. If the caller has sent
+// the sum of those, it gets sameNews instead.
+func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 	silent := sv.silent.Load()
 	if silent == nil || time.Since(silent.at) > gather { // Down looks at every node
-		silent = &silentNodes{[]byte(strings.Join(sv.node.Down(), " ")), time.Now()}
+		ids := []byte(strings.Join(slices.Sorted(slices.Values(sv.node.Down())), " "))
+		silent = &silentNodes{ids, xxh3.Hash(ids), time.Now()}
 		sv.silent.Store(silent)
 	}
-	return m.Bytes([]byte(sv.store.Leader(kv.Control))).Bytes(silent.ids)
+	if m = m.Bytes([]byte(sv.store.Leader(kv.Control))); known == silent.sum {
+		return m.Bytes([]byte(sameNews))
+	}
+	return m.Bytes(silent.ids)
 }
 
 // serve returns an error only if it has changed nothing.
@@ -68,10 +85,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			if err := sv.authorizeBatch(ctx, c, s, b); err != nil {
 				return refusal(err), nil
 			}
-			if s == kv.Control && isHeartbeat(b, sv.Heartbeats) {
-				return sv.commitHeartbeat(ctx, b), nil
-			}
-			return orFailure(sv.commit(ctx, s, b)), nil
+			return orFailure(sv.commit(ctx, c, s, b)), nil
 		}
 	case opGet:
 		response := sv.get(ctx, c, s, d)
@@ -79,10 +93,14 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	case opIndex:
 		err := sv.catchUp(ctx, s)
 		return orFailure(success().Uint(uint64(sv.store.Index(s))), err), nil
-	case opResume, opDelta, opSync:
+	case opResume, opDelta, opSync, opSingle:
 		if sv.Router != nil {
 			return orFailure(sv.serveShare(ctx, c, op, d)), nil
 		}
+	case opOpen:
+		return orFailure(sv.openView(ctx, c, s)), nil
+	case opRead:
+		return sv.readHeldView(c, d)
 	case opView:
 		return sv.view(ctx, c, s)
 	case opEvents:
@@ -91,7 +109,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
+	return nil, errors.Join(fmt.Errorf("operation %d %s", op, notKnown), d.Err)
 }
 
 // unable turns the errors that are about this node into errTryAnother.
@@ -112,11 +130,20 @@ func (sv *server) catchUp(ctx context.Context, s kv.Shard) error {
 	return unable(sv.store.CatchUp(ctx, s))
 }
 
-func (sv *server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Message, error) {
+func (sv *server) commit(ctx context.Context, c *peer.Conn, s kv.Shard, b *kv.Batch) (peer.Message, error) {
 	if sv.store.Leader(s) == "" { // Commit would wait for a leader until the caller has given up
 		return nil, unable(kv.ErrUnavailable)
 	}
-	res, err := sv.store.Commit(ctx, s, b)
+	res, err := kv.Result{}, b.Validate()
+	switch {
+	case err != nil:
+	case s == kv.Control && isHeartbeat(b, sv.Heartbeats):
+		res, err = sv.heartbeats.Commit(ctx, b)
+	case s == kv.Control && c.Restricted():
+		res, err = sv.reports.Commit(ctx, b)
+	default:
+		res, err = sv.store.Commit(ctx, s, b)
+	}
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
 		return success().Uint(0, uint64(failed.Cond)), nil
 	}
@@ -160,7 +187,7 @@ func (sv *server) events(
 	if err == nil {
 		events, err = sv.authorizedEvents(ctx, c, s, events)
 	}
-	m := sv.appendNews(success())
+	m := sv.appendNews(success(), 0)
 	if pack {
 		size /= 4
 	}
@@ -192,19 +219,22 @@ func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, e
 		if err != nil || len(frame) == 0 {
 			return nil, err
 		}
-		d := &peer.Decoder{Rest: frame}
-		switch op := d.Uint(); op {
-		case opGet:
-			response = encodeValue(v.Get(d.Bytes()))
-		case opScan:
-			response = orFailure(page(v, decodeScan(d)))
-		default:
-			return nil, fmt.Errorf("operation %d on a view is not known", op)
-		}
-		if d.Err != nil {
-			return nil, d.Err
+		if response, err = readView(v, &peer.Decoder{Rest: frame}); err != nil {
+			return nil, err
 		}
 	}
+}
+
+func readView(v kv.View, d *peer.Decoder) (response peer.Message, _ error) {
+	switch op := d.Uint(); op {
+	case opGet:
+		response = encodeValue(v.Get(d.Bytes()))
+	case opScan:
+		response = orFailure(page(v, decodeScan(d)))
+	default:
+		return nil, fmt.Errorf("operation %d on a view is not known", op)
+	}
+	return response, d.Err
 }
 
 func page(v kv.View, s scan) (peer.Message, error) {

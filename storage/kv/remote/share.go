@@ -1,11 +1,12 @@
 package remote
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,21 +22,35 @@ type follower struct {
 	copy    *share.Copy
 	awaited chan struct{} // tells that somebody waits for the next delta
 	stopped chan struct{}
+	commits joiner
 
 	syncing chan struct{} // holds a value during a call of sync
 	begun   atomic.Uint64 // counts those calls
 	// The last call that ended by itself, and its error. Guarded by syncing.
 	ended   uint64
 	failure error
+
+	mu             sync.Mutex
+	floor          kv.Index           // the last commit that this node has seen
+	due, succeeded uint64             // calls of sync: the first after something else that it has seen, and the last good one
+	listings       []listing          // that wait for their rows
+	interrupt      context.CancelFunc // ends the wait for a delta
+}
+
+// listing is a call of List that needs rows from a server.
+type listing struct {
+	prefix string
+	rows   chan kv.View
 }
 
 // FollowShare makes the watchers of the control shard get only this node's share; see kv.Share. All servers must have
 // a Router. Call it once, before the first Watch.
 func (st *Store) FollowShare(rules share.Rules) {
 	f := &follower{
-		Rules: rules, st: st, copy: share.NewCopy(), awaited: make(chan struct{}, 1), stopped: make(chan struct{}),
-		syncing: make(chan struct{}, 1),
+		Rules: rules, st: st, copy: share.NewCopy(rules), awaited: make(chan struct{}, 1),
+		stopped: make(chan struct{}), floor: 1, interrupt: func() {}, syncing: make(chan struct{}, 1),
 	}
+	f.commits = joiner{commit: f.commit, delay: commitDelay, maxLen: jointLen}
 	st.share.Store(f)
 	go f.run()
 }
@@ -48,17 +63,32 @@ func (st *Store) Share() kv.Share {
 	return nil
 }
 
+// follower returns nil unless this node follows only its share of a shard.
+func (st *Store) follower(s kv.Shard) *follower {
+	if s != kv.Control {
+		return nil
+	}
+	return st.share.Load()
+}
+
+// hurry says that somebody waits for the next delta.
+func (f *follower) hurry() {
+	select {
+	case f.awaited <- struct{}{}:
+	default:
+	}
+}
+
 // run fetches deltas until the store is closed.
 func (f *follower) run() {
 	defer close(f.stopped)
-	resume := true // a call that has failed may have used up the token
 	for life := f.st.life; life.Err() == nil; {
 		err := f.st.retry(life, kv.Control, func(_ context.Context, server string) error {
 			calling, cancel := context.WithCancel(life) // a large share may take longer than any timeout
 			defer cancel()
 			defer f.st.servers.afterChange(server, cancel)() // the server may be cut off from the other nodes
-			err := f.fetch(calling, server, resume)
-			if resume = err != nil; resume && calling.Err() != nil && life.Err() == nil {
+			err := f.advance(calling, cancel, server)
+			if err != nil && calling.Err() != nil && life.Err() == nil {
 				return errAbandoned
 			}
 			return err
@@ -74,20 +104,56 @@ func (f *follower) run() {
 	}
 }
 
-func (f *follower) fetch(ctx context.Context, server string, resume bool) error {
-	_, token, _ := f.copy.State()
-	m := request(opDelta, kv.Control).Uint(token, uint64(f.st.cfg.Timeout.Milliseconds()/2))
-	if resume {
-		after, sums := f.copy.Break()
-		m = request(opResume, kv.Control).Uint(uint64(after)).Uint(sums...)
+// advance applies one delta.
+func (f *follower) advance(ctx context.Context, interrupt context.CancelFunc, server string) error {
+	var wanted listing
+	f.mu.Lock()
+	if f.interrupt = interrupt; len(f.listings) > 0 {
+		wanted = f.listings[0]
 	}
-	c, err := f.st.cfg.Node.Open(ctx, server, method, m)
+	f.mu.Unlock()
+	if _, token, _ := f.copy.State(); token != 0 && wanted.rows == nil {
+		delta, err := f.fetch(ctx, server, opDelta, token, uint64(f.st.cfg.Timeout.Milliseconds()*3/2))
+		if err == nil {
+			f.copy.Apply(delta)
+		}
+		if !errors.Is(err, kv.ErrCompacted) { // a failed call may have used up the token; the next one tells
+			return err
+		}
+	}
+	after, sums := f.copy.Break(wanted.prefix)
+	delta, err := f.fetch(ctx, server, opResume, slices.Insert(sums, 0, uint64(after))...)
+	if err == nil && wanted.rows == nil {
+		f.copy.Apply(delta)
+	} else if err == nil {
+		f.mu.Lock()
+		f.listings = f.listings[1:]
+		f.mu.Unlock()
+		wanted.rows <- f.copy.Relist(delta, wanted.prefix)
+	}
+	return err
+}
+
+// fetch makes a call of opDelta or opResume.
+func (f *follower) fetch(ctx context.Context, server string, op uint64, fields ...uint64) (delta share.Delta, _ error) {
+	timeout := 4 * f.st.cfg.Timeout // longer than a server lets the call wait
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	d, err := f.st.callNewer(limited, server,
+		request(opSingle, kv.Control).Uint(op, f.st.silent.Load().sum).Uint(fields...))
+	if err == nil {
+		decodeDelta(d, &delta)
+		f.st.readNews(d)
+		return delta, d.Err
+	} else if !errors.Is(err, errOlder) && !errors.Is(err, kv.ErrTooLarge) {
+		return delta, err
+	}
+	c, err := f.st.cfg.Node.Open(ctx, server, method, request(op, kv.Control).Uint(fields...))
 	if err != nil {
-		return fmt.Errorf("%w: %v", errTryAnother, err)
+		return delta, fmt.Errorf("%w: %v", errTryAnother, err)
 	}
-	var delta share.Delta
 	for {
-		received := c.Expect(f.st.cfg.Timeout)
+		received := c.Expect(timeout)
 		d, err := decodeResponse(c.Receive(nil))
 		if !received() {
 			err = errTryAnother
@@ -95,13 +161,12 @@ func (f *follower) fetch(ctx context.Context, server string, resume bool) error 
 		last := err == nil && decodeDelta(d, &delta)
 		if err != nil || d.Err != nil {
 			c.Close()
-			return cmp.Or(err, peer.ErrMalformed)
+			return delta, cmp.Or(err, peer.ErrMalformed)
 		}
 		if last {
 			c.Release()
-			f.copy.Apply(delta)
 			f.st.readNews(d)
-			return nil
+			return delta, nil
 		}
 	}
 }
@@ -115,6 +180,9 @@ func (f *follower) Index() kv.Index {
 
 // Sync lets concurrent callers share a call. A call that has begun after a caller is current for that caller too.
 func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
+	if kv.StaleAllowed(ctx) && f.readable() {
+		return f.Index(), nil
+	}
 	before := f.begun.Load()
 	select {
 	case f.syncing <- struct{}{}:
@@ -128,7 +196,11 @@ func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
 		if err != nil && ctx.Err() != nil {
 			return 0, err
 		}
-		f.ended, f.failure = number, err
+		if f.ended, f.failure = number, err; err == nil {
+			f.mu.Lock()
+			f.succeeded = number
+			f.mu.Unlock()
+		}
 	}
 	return f.Index(), f.failure
 }
@@ -139,7 +211,7 @@ func (f *follower) sync(ctx context.Context) error {
 	defer timeout.Stop()
 	for {
 		_, token, moved := f.copy.State()
-		d, err := f.st.read(ctx, kv.Control, request(opSync, kv.Control).Uint(token))
+		d, err := f.st.read(ctx, kv.Control, request(opSync, kv.Control).Uint(token, f.st.silent.Load().sum))
 		if err != nil {
 			return err
 		}
@@ -152,10 +224,7 @@ func (f *follower) sync(ctx context.Context) error {
 		if target = cmp.Or(target, index); f.Index() >= target {
 			return nil
 		}
-		select {
-		case f.awaited <- struct{}{}:
-		default:
-		}
+		f.hurry()
 		select {
 		case <-moved: // perhaps by a delta that was on its way before the call
 		case <-ctx.Done():
@@ -176,16 +245,48 @@ func (f *follower) View(ctx context.Context) (kv.View, error) {
 	return f.copy.View(), nil
 }
 
+func (f *follower) List(ctx context.Context, prefix string) (kv.View, error) {
+	if _, err := f.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if v := f.copy.CompleteView(prefix); v != nil {
+		return v, nil
+	}
+	l := listing{prefix, make(chan kv.View, 1)}
+	f.mu.Lock()
+	if f.listings = append(f.listings, l); len(f.listings) == 1 {
+		f.interrupt()
+	}
+	f.mu.Unlock()
+	f.hurry()
+	select {
+	case v := <-l.rows:
+		return v, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-f.st.life.Done():
+		return nil, kv.ErrClosed
+	}
+}
+
+func (f *follower) Watch(from kv.Index) (kv.Watcher, error) {
+	return f.copy.Watch(f.st.life, from, false)
+}
+
 // serveShare serves the operations on the share of the calling node.
 func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *peer.Decoder) (peer.Message, error) {
 	var delta share.Delta
 	var err error
+	single, known := op == opSingle, uint64(0)
+	if single {
+		op, known = d.Uint(), d.Uint()
+	}
 	switch node := c.NodeID(); op {
 	case opSync:
 		err := sv.catchUp(ctx, kv.Control)
 		index := sv.store.Index(kv.Control)
 		unchanged := err == nil && sv.Router.Unchanged(ctx, node, d.Uint(), index)
-		return sv.appendNews(success().Uint(uint64(index)).Bool(unchanged)), err
+		return sv.appendNews(success().Uint(uint64(index)).Bool(unchanged), d.Uint()), err
 	case opDelta:
 		token := d.Uint()
 		waiting, cancel := context.WithTimeout(ctx, min(time.Duration(d.Uint())*time.Millisecond, time.Minute))
@@ -213,18 +314,26 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 	if err != nil {
 		return nil, unable(err)
 	}
-	m, err := sendDelta(c, &delta)
-	return sv.appendNews(m), err
+	frameLen, send := pageLen, c.Send
+	if single {
+		frameLen, send = maxMultiplexedLen, func([]byte) error { return kv.ErrTooLarge }
+	}
+	m, err := sendDelta(send, frameLen, &delta)
+	return sv.appendNews(m, known), err
 }
 
 // sendDelta sends all frames of a delta but the last, which it returns. A frame is a status and changes. In the last
 // frame, an empty key and the other fields follow.
-func sendDelta(c *peer.Conn, delta *share.Delta) (peer.Message, error) {
-	m := success()
+func sendDelta(send func([]byte) error, frameLen int, delta *share.Delta) (peer.Message, error) {
+	size := 128
+	for _, change := range delta.Changes {
+		size += len(change.Key) + len(change.Data) + 12
+	}
+	m := make(peer.Message, 1, min(size, frameLen))
 	for _, change := range delta.Changes {
 		m = m.Bytes([]byte(change.Key)).Uint(uint64(change.Kind), uint64(change.Revision)).Bytes(change.Data)
-		if len(m) >= pageLen {
-			if err := c.Send(m); err != nil {
+		if len(m) >= frameLen {
+			if err := send(m); err != nil {
 				return nil, err
 			}
 			m = m[:1]
@@ -245,8 +354,7 @@ func decodeDelta(d *peer.Decoder, delta *share.Delta) (last bool) {
 			}
 			return true
 		}
-		// The value is copied, or one row would keep a whole frame in memory.
-		change.Kind, change.Revision, change.Data = share.Kind(d.Uint()), kv.Index(d.Uint()), bytes.Clone(d.Bytes())
+		change.Kind, change.Revision, change.Data = share.Kind(d.Uint()), kv.Index(d.Uint()), d.Bytes()
 		delta.Changes = append(delta.Changes, change)
 	}
 	return false

@@ -105,12 +105,12 @@ func TestBusyNodeQueuesItsCallsButNotItsHeartbeat(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		c.FollowShare(rules)
 		var work sync.WaitGroup
-		var committed atomic.Int64
+		var viewed atomic.Int64
 		for n := range 200 {
 			work.Go(func() {
 				key := fmt.Sprint("own.", n)
 				put(t, c, key)
-				committed.Add(1)
+				defer viewed.Add(1)
 				if _, err := testutil.MustGet(c.Share().View(t.Context()))(t).Get([]byte(key)); err != nil {
 					t.Errorf("the share lacks a row that was committed before: %v", err)
 				}
@@ -121,13 +121,94 @@ func TestBusyNodeQueuesItsCallsButNotItsHeartbeat(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(time.Millisecond)
-		if put(t, c, "beat.0"); committed.Load() > 100 {
-			t.Errorf("a heartbeat has waited for %d other commits", committed.Load())
+		time.Sleep(50 * time.Millisecond)
+		if put(t, c, "beat.0"); viewed.Load() > 100 {
+			t.Errorf("a heartbeat has waited for %d views", viewed.Load())
 		}
 		work.Wait()
 		for range 10 { // views within views
 			defer testutil.MustGet(c.View(t.Context(), kv.Control))(t).Close()
 		}
+	})
+}
+
+func TestJoinedBatchesActLikeSingleOnes(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		c.FollowShare(rules)
+		key := func(name string, n int) []byte { return fmt.Append(nil, "other.", name, n) }
+		for _, test := range []struct {
+			name             string
+			fill             func(b *kv.Batch, n int)
+			succeed, commits int // of 40 batches
+		}{
+			{"independent", func(b *kv.Batch, n int) { b.IfAbsent(key("a", n)); b.Put(key("a", n), nil) }, 40, 1},
+			{"one is refused", func(b *kv.Batch, n int) { b.IfExists(key("a", n+1)) }, 39, 39},
+			{"one key", func(b *kv.Batch, _ int) { b.IfAbsent(key("b", 0)); b.Put(key("b", 0), nil) }, 1, 1},
+			{"write skew", func(b *kv.Batch, n int) { b.IfAbsent(key("c", n^1)); b.Put(key("c", n), nil) }, 20, 20},
+			{"one deletion", func(b *kv.Batch, _ int) { b.IfExists(key("b", 0)); b.Delete(key("b", 0)) }, 1, 1},
+			{"quota", func(b *kv.Batch, _ int) { b.IfCounterAtMost(key("d", 0), 7); b.Add(key("d", 0), 1) }, 7, 7},
+			{"overflow", func(b *kv.Batch, _ int) { b.Add(key("e", 0), 1<<62) }, 1, 1},
+		} {
+			var all sync.WaitGroup
+			var succeeded atomic.Int64
+			before := put(t, c, "other.before")
+			for n := range 40 {
+				all.Go(func() {
+					var b kv.Batch
+					test.fill(&b, n)
+					b.Add(key(test.name, 0), 1)
+					if _, err := c.Commit(t.Context(), kv.Control, &b); err == nil {
+						succeeded.Add(1)
+					} else if !errors.Is(err, kv.ErrConditionFailed) && test.name != "overflow" {
+						t.Errorf("%s: %v", test.name, err)
+					}
+				})
+			}
+			all.Wait()
+			counter := testutil.MustGet(c.Get(t.Context(), kv.Control, key(test.name, 0)))(t)
+			applied, commits := testutil.MustGet(kv.DecodeCounter(counter.Data))(t), int(counter.Revision-before)
+			if applied != succeeded.Load() || int(applied) != test.succeed || commits > test.commits {
+				t.Errorf("%s: %d have succeeded and %d were applied in %d commits, want %d in at most %d", test.name,
+					succeeded.Load(), applied, commits, test.succeed, test.commits)
+			}
+		}
+	})
+}
+
+func TestStaleReadsNeedNoServerAndNeverGoBack(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		c.FollowShare(rules)
+		ctx, stale, key := t.Context(), kv.AllowStale(t.Context(), true), []byte("own.row")
+		check := func(after string, want kv.Index) {
+			t.Helper()
+			if v, err := c.Get(stale, kv.Control, key); v.Revision != want {
+				t.Fatalf("after %s a stale read has the revision %d (%v), want %d", after, v.Revision, err, want)
+			}
+		}
+		for range 5 { // each change comes while the node pauses between two deltas
+			check("its own commit", put(t, c, "own.row"))
+			index := put(t, c.servers["b"], "own.row")
+			testutil.MustGet(c.Get(ctx, kv.Control, key))(t)
+			check("a read", index)
+			index = put(t, c.servers["b"], "own.row")
+			testutil.Must(t, testutil.MustGet(c.View(ctx, kv.Control))(t).Close())
+			check("a view", index)
+			var b kv.Batch
+			b.IfExists(key)
+			b.Delete(key)
+			testutil.MustGet(c.servers["b"].Commit(ctx, kv.Control, &b))(t)
+			if _, err := c.Commit(ctx, kv.Control, &b); !errors.Is(err, kv.ErrConditionFailed) {
+				t.Fatal(err)
+			}
+			check("a conflict", 0)
+		}
+		other, v := put(t, c.servers["b"], "other.row"), testutil.MustGet(c.View(stale, kv.Control))(t)
+		if got, err := v.Get([]byte("other.row")); got.Revision != other || v.Close() != nil {
+			t.Errorf("a stale view returns %v, %v for a row outside the share", got, err)
+		}
+		index := put(t, c, "own.row")
+		check("its own commit", index)
+		c.net.Cut(func(string, string) bool { return true })
+		check("the loss of all servers", index)
 	})
 }

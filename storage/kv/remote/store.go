@@ -11,7 +11,7 @@
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
 //     up to 50 ms late.
-//   - The heartbeats of several nodes (see [ServerConfig]) may share a commit and its index.
+//   - Concurrent batches for the control shard, also those of several nodes, may share a commit and its index.
 //
 // # Dependencies
 //
@@ -19,20 +19,24 @@
 package remote
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// retryPause is the time between two attempts to reach a server.
+// retryPause is the time between the first attempts to reach a server. It grows, because thousands of nodes may try.
 const retryPause = 50 * time.Millisecond
 
 // Config configures a Store. The caller closes Node after the store.
@@ -51,10 +55,11 @@ type Store struct {
 	feeds   []*feed     // by shard
 	gets    []*getQueue // by shard
 
-	share  atomic.Pointer[follower] // see FollowShare
-	silent atomic.Pointer[[]string]
+	share   atomic.Pointer[follower] // see FollowShare
+	silent  atomic.Pointer[silentNodes]
+	refused atomic.Pointer[time.Time] // see callNewer
 
-	viewing, committing, getting slots
+	viewing, getting slots
 
 	commits, conflicts atomic.Uint64
 	views, watchers    atomic.Int64
@@ -68,8 +73,8 @@ var _ kv.Store = (*Store)(nil)
 // Open returns a store. It makes no call yet.
 func Open(cfg Config) *Store {
 	st := &Store{cfg: cfg, servers: servers{node: cfg.Node}}
-	st.viewing, st.committing, st.getting = make(slots, maxPaced), make(slots, maxPaced), make(slots, maxPaced)
-	st.silent.Store(new([]string))
+	st.viewing, st.getting = make(slots, maxPaced), make(slots, maxPaced)
+	st.silent.Store(new(silentNodes))
 	st.life, st.end = context.WithCancel(context.Background())
 	for s := range kv.Shard(cfg.Shards) {
 		st.feeds = append(st.feeds, newFeed(st, s))
@@ -82,12 +87,16 @@ func Open(cfg Config) *Store {
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
 // Silent reports whether a node was unreachable for the server when the server last sent events.
-func (st *Store) Silent(id string) bool { return slices.Contains(*st.silent.Load(), id) }
+func (st *Store) Silent(id string) bool {
+	return slices.Contains(strings.Fields(string(st.silent.Load().ids)), id)
+}
 
 // readNews reads what appendNews has appended.
 func (st *Store) readNews(d *peer.Decoder) {
 	st.servers.prefer(string(d.Bytes()))
-	st.silent.Store(new(strings.Fields(string(d.Bytes()))))
+	if ids := d.Bytes(); string(ids) != sameNews {
+		st.silent.Store(&silentNodes{ids: bytes.Clone(ids), sum: xxh3.Hash(ids)})
+	}
 }
 
 // check returns an error if a call must not begin.
@@ -109,7 +118,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 	limited, cancel := context.WithTimeout(ctx, st.cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(st.life, cancel)()
-	for {
+	for pause := retryPause; ; pause = max(retryPause, min(pause+pause/2, st.cfg.Timeout/20)) {
 		server := st.servers.current()
 		err := f(limited, server)
 		again := errors.Is(err, errTryAnother)
@@ -122,7 +131,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 		if !again {
 			return err
 		}
-		if !peer.Sleep(limited, retryPause) {
+		if !peer.Sleep(limited, pause/2+rand.N(pause)) {
 			if ended := st.check(ctx, s); ended != nil {
 				return ended
 			}
@@ -134,7 +143,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 // read makes a call that changes nothing, and returns a decoder for the response.
 func (st *Store) read(ctx context.Context, s kv.Shard, request []byte) (d *peer.Decoder, err error) {
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
-		d, err = decodeResponse(st.cfg.Node.Call(ctx, server, method, request))
+		d, err = decodeResponse(st.call(ctx, server, request))
 		return err
 	})
 	return d, err
@@ -145,13 +154,17 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	if err := kv.CheckCommit(ctx, b); err != nil {
 		return res, err
 	}
-	if !isHeartbeat(b, st.cfg.Heartbeats) {
-		defer st.pace(ctx, s, st.committing)()
+	if f := st.follower(s); f != nil && !isHeartbeat(b, st.cfg.Heartbeats) && st.check(ctx, s) == nil {
+		return f.commits.Commit(ctx, b)
 	}
+	return st.commit(ctx, s, b)
+}
+
+func (st *Store) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Result, err error) {
 	m := replicated.AppendBatch(request(opCommit, s), b)
 	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
-		response, err := st.cfg.Node.Call(ctx, server, method, m)
+		response, err := st.call(ctx, server, m)
 		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused &&
 			!errors.Is(err, peer.ErrUnreachable) {
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
@@ -182,7 +195,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 // Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it
 // without delay.
 func (st *Store) Index(ctx context.Context, s kv.Shard) (kv.Index, error) {
-	if f := st.share.Load(); f != nil && s == kv.Control {
+	if f := st.follower(s); f != nil {
 		return f.Sync(ctx)
 	}
 	d, err := st.read(ctx, s, request(opIndex, s))

@@ -15,10 +15,12 @@ import (
 // An iterator fetches few rows at first, and more as it goes on.
 const firstRows, mostRows = 16, 4096
 
-// view is a snapshot on a server. It has a connection of its own.
+// view is a snapshot on a server. It has either an id there, or a connection of its own.
 type view struct {
 	st      *Store
 	index   kv.Index
+	server  string
+	id      uint64
 	cancel  context.CancelFunc // closes conn
 	release func()             // frees its slot
 
@@ -29,17 +31,41 @@ type view struct {
 
 // View implements kv.Store.
 func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
+	if f := st.follower(s); f != nil && kv.StaleAllowed(ctx) {
+		v, err := f.View(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return &staleView{View: v, f: f, ctx: ctx}, nil
+	}
+	v, err := st.view(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (st *Store) view(ctx context.Context, s kv.Shard) (*view, error) {
 	v := &view{st: st, release: st.pace(ctx, s, st.viewing)}
 	if err := st.retry(ctx, s,
 		func(ctx context.Context, server string) error { return v.open(ctx, server, s) }); err != nil {
 		v.release()
 		return nil, err
 	}
+	if f := st.follower(s); f != nil {
+		f.saw(v.index)
+	}
 	st.views.Add(1)
 	return v, nil
 }
 
 func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) {
+	if d, err := v.st.callNewer(ctx, server, request(opOpen, s)); err == nil {
+		v.index, v.id, v.server, v.cancel = kv.Index(d.Uint()), d.Uint(), server, func() {}
+		return d.Err
+	} else if !errors.Is(err, errOlder) {
+		return err
+	}
 	life, cancel := context.WithCancel(v.st.life) // the view outlives ctx
 	stop := context.AfterFunc(ctx, cancel)
 	var response []byte
@@ -67,17 +93,28 @@ func (v *view) exchange(frame []byte) (response []byte, err error) {
 	if v.err != nil {
 		return nil, v.err
 	}
+	if response, err = v.call(frame); err != nil {
+		if v.err = fmt.Errorf("%w: the server of a view is lost: %v", kv.ErrUnavailable, err); v.st.life.Err() != nil {
+			v.err = kv.ErrClosed
+		}
+	}
+	return response, v.err
+}
+
+func (v *view) call(frame []byte) (response []byte, err error) {
+	if v.conn == nil {
+		ctx, cancel := context.WithTimeout(v.st.life, v.st.cfg.Timeout)
+		defer cancel()
+		return v.st.call(ctx, v.server, append(request(opRead, kv.Control).Uint(v.id), frame...))
+	}
 	defer v.conn.Expect(v.st.cfg.Timeout)()
 	if err = v.conn.Send(frame); err == nil {
 		response, err = v.conn.Receive(nil)
 	}
 	if err != nil {
 		v.conn.Close()
-		if v.err = fmt.Errorf("%w: the server of a view is lost: %v", kv.ErrUnavailable, err); v.st.life.Err() != nil {
-			v.err = kv.ErrClosed
-		}
 	}
-	return response, v.err
+	return response, err
 }
 
 func (v *view) read(frame []byte) (*peer.Decoder, error) {
@@ -108,7 +145,7 @@ func (v *view) Close() error {
 		return nil
 	}
 	failed := v.err
-	if _, err := v.exchange(nil); err == nil {
+	if _, err := v.exchange(nil); err == nil && v.conn != nil {
 		v.conn.Release()
 	}
 	v.cancel()

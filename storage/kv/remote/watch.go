@@ -146,8 +146,8 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 	if err := st.check(ctx, s); err != nil {
 		return nil, err
 	}
-	if f := st.share.Load(); f != nil && s == kv.Control {
-		return f.copy.Watch(st.life, from)
+	if f := st.follower(s); f != nil {
+		return f.copy.Watch(st.life, from, true)
 	}
 	if _, err := st.feeds[s].call(ctx, from, 0); err != nil {
 		return nil, err

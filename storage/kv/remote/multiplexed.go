@@ -1,0 +1,113 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// A server may have thousands of nodes with shares. Each of those makes all its calls on one connection, except those
+// that are too large for that, or that an older server does not know.
+const (
+	maxMultiplexedLen = 2 << 20
+	// olderFor is how long a node does without the operations of kv.NinthVersion after a server has refused one.
+	olderFor = 10 * time.Second
+	// maxViews is how many views a server holds for one node, and viewTimeout how long it holds one that is not read.
+	maxViews, viewTimeout = 256, 2 * time.Minute
+)
+
+var errOlder = errors.New("the server may have an older program")
+
+func (st *Store) call(ctx context.Context, server string, request []byte) ([]byte, error) {
+	if st.share.Load() == nil || len(request) > maxMultiplexedLen {
+		return st.cfg.Node.Call(ctx, server, method, request)
+	}
+	return st.cfg.Node.CallMultiplexed(ctx, server, method, request)
+}
+
+// callNewer makes a call that changes nothing, or returns errOlder.
+func (st *Store) callNewer(ctx context.Context, server string, request []byte) (*peer.Decoder, error) {
+	if refused := st.refused.Load(); st.share.Load() == nil || refused != nil && time.Since(*refused) < olderFor {
+		return nil, errOlder
+	}
+	response, err := st.call(ctx, server, request)
+	if text, ok := errors.AsType[peer.RemoteError](err); ok && strings.Contains(string(text), notKnown) {
+		st.refused.Store(new(time.Now()))
+		return nil, errOlder
+	}
+	return decodeResponse(response, err)
+}
+
+// heldViews are the views of opOpen.
+type heldViews struct {
+	mu     sync.Mutex
+	byNode map[string]map[uint64]*heldView
+}
+
+type heldView struct {
+	reading sync.Mutex
+	view    kv.View // nil once it is closed
+	idle    *time.Timer
+	close   func()
+}
+
+func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.Message, error) {
+	opening, cancel := context.WithTimeout(ctx, sv.Timeout)
+	defer cancel()
+	v, err := sv.store.View(opening, s)
+	if err != nil {
+		return nil, unable(err)
+	}
+	all, node, id, held := &sv.views, c.NodeID(), rand.Uint64(), &heldView{view: sv.authorizedView(ctx, c, s, v)}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if len(all.byNode[node]) >= maxViews {
+		return nil, errors.Join(fmt.Errorf("%w: the node has too many views", errTryAnother), v.Close())
+	} else if all.byNode[node] == nil {
+		all.byNode[node] = map[uint64]*heldView{}
+	}
+	var unbind func() bool
+	held.close = sync.OnceFunc(func() {
+		all.mu.Lock()
+		if delete(all.byNode[node], id); len(all.byNode[node]) == 0 {
+			delete(all.byNode, node)
+		}
+		all.mu.Unlock()
+		held.reading.Lock()
+		defer held.reading.Unlock()
+		held.idle.Stop()
+		unbind()
+		held.view, _ = nil, v.Close() // each read has returned its own error
+	})
+	held.idle, unbind = time.AfterFunc(viewTimeout, held.close), context.AfterFunc(ctx, held.close)
+	all.byNode[node][id] = held
+	return success().Uint(uint64(v.Index()), id), nil
+}
+
+var errNoView = errors.New("the view has ended")
+
+func (sv *server) readHeldView(c *peer.Conn, d *peer.Decoder) (peer.Message, error) {
+	sv.views.mu.Lock()
+	held := sv.views.byNode[c.NodeID()][d.Uint()]
+	sv.views.mu.Unlock()
+	if held == nil {
+		return nil, errNoView
+	} else if len(d.Rest) == 0 {
+		held.close()
+		return nil, nil
+	}
+	held.reading.Lock()
+	defer held.reading.Unlock()
+	if held.view == nil {
+		return nil, errNoView
+	}
+	held.idle.Reset(viewTimeout)
+	return readView(held.view, d)
+}
