@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	filterWords = 1 << 17 // 1 MiB
-	// filterKeys is the number of keys at which a filter lets a few percent of the absent ones pass.
-	filterKeys = 8 * filterWords
+	filterWords, maxFilterWords = 1 << 17, 1 << 23 // 1 MiB at first, and up to 64 MiB
+	// keysPerWord is the load at which a filter lets a few percent of the absent keys pass.
+	keysPerWord = 8
 	// filterAfter is the number of reads of absent keys that makes a filter worth its scan.
 	filterAfter = 1000
 )
@@ -26,12 +26,15 @@ type keyFilter struct {
 	words []atomic.Uint64
 	keys  atomic.Int64 // number of added keys that were new to the filter
 	ready atomic.Bool  // the filter also has the keys that were written before it was created
+	small atomic.Bool  // those keys are too many, and a larger filter is possible
 }
+
+func (f *keyFilter) capacity() int64 { return keysPerWord * int64(len(f.words)) }
 
 // locate returns the word of a key, and its bits in it.
 func (f *keyFilter) locate(key []byte) (*atomic.Uint64, uint64) {
 	h := maphash.Bytes(f.seed, key)
-	return &f.words[(h>>32)%filterWords], 1<<(h&63) | 1<<(h>>6&63) | 1<<(h>>12&63) | 1<<(h>>18&63)
+	return &f.words[(h>>32)&uint64(len(f.words)-1)], 1<<(h&63) | 1<<(h>>6&63) | 1<<(h>>12&63) | 1<<(h>>18&63)
 }
 
 func (f *keyFilter) add(key []byte) {
@@ -54,11 +57,18 @@ func (f *keyFilter) lacks(key []byte) bool {
 func (sh *shard) renewFilter() {
 	r := &sh.rows
 	old := r.filter.Load()
-	if sh.id != kv.Control || old != nil && (!old.ready.Load() || old.keys.Load() < filterKeys) ||
-		r.absent.Load() < filterAfter || !sh.st.gate.enter() {
+	if sh.id != kv.Control || r.absent.Load() < filterAfter ||
+		old != nil && !old.small.Load() && (!old.ready.Load() || old.keys.Load() < old.capacity()) ||
+		!sh.st.gate.enter() {
 		return
 	}
-	f := &keyFilter{seed: maphash.MakeSeed(), words: make([]atomic.Uint64, filterWords)}
+	words := filterWords
+	if old != nil {
+		if words = len(old.words); old.small.Load() {
+			words *= 8
+		}
+	}
+	f := &keyFilter{seed: maphash.MakeSeed(), words: make([]atomic.Uint64, words)}
 	r.filter.Store(f)
 	go func() {
 		defer sh.st.leave()
@@ -75,8 +85,9 @@ func (sh *shard) addKeys(f *keyFilter) bool {
 		return false
 	}
 	ok := it.First()
-	for ; ok && f.keys.Load() < filterKeys/2 && !sh.st.gate.isShut(); ok = it.Next() {
+	for ; ok && f.keys.Load() < f.capacity()/2 && !sh.st.gate.isShut(); ok = it.Next() {
 		f.add(it.Key())
 	}
+	f.small.Store(ok && len(f.words) < maxFilterWords)
 	return it.Close() == nil && !ok
 }
