@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // guestFence stops the guests that another host may take over when the host lease ends. All other guests keep running
@@ -150,7 +151,7 @@ func frozen(hv hypervisor.Driver, id string) bool {
 var errTaken = errors.New("agent: the instance may no longer run on this host")
 
 func (k *kernelFence) mayRun(ctx context.Context, id string) error {
-	i, err := k.cfg.Compute.Hosting.InstanceOn(ctx, k.cfg.Host, id)
+	i, err := k.cfg.Compute.Hosting.InstanceOn(kv.AllowStale(ctx, false), k.cfg.Host, id)
 	if err == nil && (i == nil || i.State == records.Stopped) {
 		return errTaken
 	}

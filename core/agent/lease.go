@@ -90,7 +90,7 @@ func (l *hostLease) checkHost(ctx context.Context) (err error) {
 	if l.cfg.Hypervisor.Down() != nil {
 		problem = "its hypervisor does not respond"
 	}
-	h.Host, err = l.cfg.Compute.Hosting.HostRecord(ctx, l.cfg.Host)
+	h.Host, err = l.cfg.Compute.Hosting.HostRecord(kv.AllowStale(ctx, true), l.cfg.Host) // the next check sees more
 	outdated := h.State == records.HostLost || h.Problem != problem
 	if err == nil && outdated { // SetHostState needs the lease as it was before the thaw
 		h, err = l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
@@ -107,5 +107,5 @@ func (l *hostLease) checkHost(ctx context.Context) (err error) {
 	if outdated {
 		return l.cfg.Compute.Hosting.SetHostState(ctx, h, problem)
 	}
-	return l.fence.enqueueUnfenced(ctx)
+	return l.fence.enqueueUnfenced(kv.AllowStale(ctx, true))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Reconciling an instance
@@ -66,11 +67,7 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 // reconcile compares the desired with the actual state of an instance and makes the next change. It is called
 // again after every change of either state.
 func (c *Controller) reconcile(ctx context.Context, id string) error {
-	i, err := c.cfg.Hosting.Assigned(ctx, c.cfg.Host, id)
-	if err != nil {
-		return err
-	}
-	m, err := c.vmOf(ctx, id)
+	ctx, i, m, err := c.read(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -100,6 +97,25 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 		return c.start(ctx, i, m)
 	default:
 		return c.checkRunning(ctx, i, m)
+	}
+}
+
+// read returns an instance, its VM, and the context for the work on them. The two most frequent cases, the first start
+// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the store.
+func (c *Controller) read(ctx context.Context, id string) (context.Context, *records.Instance, *hypervisor.VM, error) {
+	for stale := true; ; stale = false {
+		ctx := kv.AllowStale(ctx, stale)
+		i, err := c.cfg.Hosting.Assigned(ctx, c.cfg.Host, id)
+		if err != nil {
+			return ctx, nil, nil, err
+		}
+		if stale && (i == nil || i.Host != c.cfg.Host || i.Desired != records.Running || i.MoveTo != "") {
+			continue
+		}
+		m, err := c.vmOf(ctx, id)
+		if !stale || err != nil || m == nil && !i.HasRun || m != nil && isAsDesired(i, m.State) {
+			return ctx, i, m, err
+		}
 	}
 }
 

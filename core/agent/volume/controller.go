@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // ID is the key of the controllers of this package: the id of a volume.
@@ -129,9 +130,15 @@ func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(
 	return c.locks.Acquire(ctx, nil, volumes...)
 }
 
+// withWork returns a volume, or nil if the host has no work on it. The record may be stale, as any record may be by the
+// time that it is used. Its next change causes another call of each step.
+func (c *Controller) withWork(ctx context.Context, id string) (*records.Volume, error) {
+	return c.cfg.Compute.Hosting.VolumeWithWork(kv.AllowStale(ctx, true), c.cfg.Host, id)
+}
+
 // reconcileVolume makes the next change to a volume. Each report causes another call if there is more to do.
 func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.withWork(ctx, id)
 	switch {
 	case err != nil || v == nil:
 		return err
@@ -141,6 +148,7 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 		}
 		return c.cfg.Compute.Hosting.VolumeDeleted(ctx, c.cfg.Host, id)
 	case v.Creating:
+		ctx := kv.AllowStale(ctx, true)
 		return controller.Idle(ctx, func() error { return c.createUnlessDeleted(ctx, v) })
 	case v.LayerState() == records.LayersFreezing:
 		return c.freeze(ctx, v, false)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // The host of a volume sends the volume's files to the mirror host, which keeps them as they come. A volume without a
@@ -26,7 +27,7 @@ func (c *Controller) listStaleMirrors(_ context.Context, add func(ID)) error {
 
 // enqueueMirrors has the placement of all mirrors checked, after the state of a host has changed.
 func (c *Controller) enqueueMirrors(ctx context.Context) error {
-	all, err := c.cfg.Compute.Hosting.VolumesWithWork(ctx, c.cfg.Host)
+	all, err := c.cfg.Compute.Hosting.VolumesWithWork(kv.AllowStale(ctx, true), c.cfg.Host)
 	for _, id := range all {
 		c.mirrors.AddNow(ID(id))
 	}
@@ -35,7 +36,7 @@ func (c *Controller) enqueueMirrors(ctx context.Context) error {
 
 // reconcileMirror brings the mirror of a volume in sync, or hands over a volume that is not in use.
 func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.withWork(ctx, id)
 	if err != nil || v == nil || v.MirrorState() == records.MirrorNone || v.Creating || v.Deleting || v.Error != "" {
 		return err
 	}
@@ -45,11 +46,12 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	case c.cfg.Files.check(v) != nil:
 		return c.checkFiles(ctx, v.Account, id)
 	}
-	if v, err = c.cfg.Compute.Hosting.PlaceVolume(ctx, v); err != nil || v.MirrorHost == "" {
+	stale := kv.AllowStale(ctx, true) // a mirror is recorded as in sync only if its placement has not changed
+	if v, err = c.cfg.Compute.Hosting.PlaceVolume(stale, v); err != nil || v.MirrorHost == "" {
 		return err
 	}
 	if v.Mirrored {
-		err = c.SyncMirror(ctx, v)
+		err = c.SyncMirror(stale, v)
 	}
 	if err == nil && v.Moving && len(v.PendingSnapshots) == 0 {
 		err = c.handOver(ctx, v)

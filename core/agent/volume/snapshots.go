@@ -76,7 +76,7 @@ func (c *Controller) AwaitsShutdown(ctx context.Context, i *records.Instance) (b
 // reconcileSnapshots merges the layers of a volume that no snapshot needs, and stores its oldest pending snapshot. If
 // there is none, it fills the volume.
 func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.withWork(ctx, id)
 	if err != nil || v == nil || v.Unfrozen() != nil || len(v.PendingSnapshots) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}

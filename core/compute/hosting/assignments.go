@@ -76,10 +76,10 @@ func (s *Service) InstanceAccount(ctx context.Context, host, id string) (string,
 	return s.accountIn(ctx, records.AssignmentRow(host, id))
 }
 
-// accountIn returns the account that an assignment names, or "" if there is no such row.
+// accountIn returns the account that an assignment names, or "" if there is no such row. The result may be stale.
 func (s *Service) accountIn(ctx context.Context, row []byte) (string, error) {
 	var bound records.Assignment
-	_, err := records.Get(s.store.Latest(ctx), row, &bound)
+	_, err := records.Get(s.store.Latest(kv.AllowStale(ctx, true)), row, &bound)
 	return bound.Account, records.IgnoreNotFound(err)
 }
 

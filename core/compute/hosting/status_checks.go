@@ -22,6 +22,7 @@ const reportsPerCommit = 50
 // reporting host, or has been started or rebooted since.
 func (s *Service) ReportStatus(ctx context.Context, reports []StatusReport) error {
 	var failed error
+	ctx = kv.AllowStale(ctx, true)
 	for chunk := range slices.Chunk(reports, reportsPerCommit) {
 		failed = errors.Join(failed, s.store.Update(ctx, "compute.ReportStatus", func(v kv.View, b *kv.Batch) error {
 			for _, r := range chunk {
