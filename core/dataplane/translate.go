@@ -21,8 +21,25 @@ import (
 // Plan is a network for netfw, and the records that it was made from. Its subnets, interfaces, peerings, groups, rules
 // and routes have the positions that they have in Desired, and ACL entries keep their order.
 type Plan struct {
-	Desired network.DesiredVPC
+	Desired network.DesiredVPC // without Remote
 	Network netfw.Network
+
+	remote []network.InterfaceVersion // of Network.Remote
+}
+
+// Matches reports whether the plan was made from the same records as d.
+func (p *Plan) Matches(d *network.DesiredVPC) bool {
+	rest := *d
+	rest.Remote = nil
+	return p.Desired.Same(&rest) && p.hasRemote(d.Remote)
+}
+
+func (p *Plan) hasRemote(all []network.Remote) bool {
+	same := len(all) == len(p.remote)
+	for k := 0; same && k < len(all); k++ {
+		same = all[k].Version() == p.remote[k] && all[k].Host == p.Network.Remote[k].Host
+	}
+	return same
 }
 
 // natGroup is the group of NAT gateways, and of network load balancers without security groups. It allows everything,
@@ -32,7 +49,7 @@ const natGroup = "nat-gateways"
 // Translate converts the desired network of a VPC. For unchanged records it uses the results in old again, which may be
 // nil. Records are never changed, only replaced, so equal pointers mean equal content.
 func Translate(nets *network.Service, d *network.DesiredVPC, old *Plan) *Plan {
-	p := &Plan{*d, netfw.Network{
+	p := &Plan{Desired: *d, Network: netfw.Network{
 		ID: d.VPC.ID, Account: d.VPC.Account, Domain: nets.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, VNI: d.VNI,
 		CIDRs: d.VPC.Blocks(), ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{},
 		DHCP: translateDHCP(d.DHCP),
@@ -91,27 +108,40 @@ func (p *Plan) addInterfaces(nets *network.Service, old *Plan) {
 // addRemote adds the interfaces on other hosts. Those that are on this host too are migrating, and their packets go to
 // the host that the store names.
 func (p *Plan) addRemote(nets *network.Service, old *Plan) {
-	known := make(map[*network.Interface][]netfw.Address, len(old.Desired.Remote))
-	for k, r := range old.Desired.Remote {
-		known[r.Interface] = old.Network.Remote[k].Addresses
+	n, all := &p.Network, p.Desired.Remote
+	p.Desired.Remote, p.remote, n.Remote = nil, old.remote, old.Network.Remote
+	if !old.hasRemote(all) {
+		p.remote, n.Remote = make([]network.InterfaceVersion, len(all)), make([]netfw.Remote, len(all))
+		for k, at := 0, 0; k < len(all); k++ {
+			p.remote[k] = all[k].Version()
+			for at < len(old.remote) && old.remote[at].Key < p.remote[k].Key {
+				at++
+			}
+			if at < len(old.remote) && old.remote[at] == p.remote[k] {
+				n.Remote[k] = old.Network.Remote[at]
+			} else {
+				n.Remote[k] = translateRemote(nets, all[k].Interface(), p.Desired.VPC)
+			}
+			n.Remote[k].Host = all[k].Host
+		}
 	}
-	n := &p.Network
-	for _, r := range p.Desired.Remote {
-		e := r.Interface
-		if known[e] == nil {
-			known[e] = translateAddresses(nets, e, p.Desired.VPC)
+	for k, at := 0, 0; k < len(all); k++ {
+		for at < len(n.Interfaces) && n.Interfaces[at].ID < n.Remote[k].ID {
+			at++
 		}
-		n.Remote = append(n.Remote, netfw.Remote{
-			ID: e.ID, Host: r.Host, Addresses: known[e], AnySource: !e.SourceDestCheck, NATGateway: e.NATGateway != "",
-			Balancer: e.OfNetworkBalancer(),
-		})
-		if k, local := slices.BinarySearchFunc(p.Desired.Interfaces, e.ID, func(i *network.Interface, id string) int {
-			return strings.Compare(i.ID, id)
-		}); local {
-			n.Interfaces[k].Standby = true
-		} else {
-			addResourceName(n, e)
+		if at < len(n.Interfaces) && n.Interfaces[at].ID == n.Remote[k].ID {
+			n.Interfaces[at].Standby = true
+		} else if all[k].HasResourceName() {
+			addResourceName(n, all[k].Interface())
 		}
+	}
+}
+
+// translateRemote converts an interface of the same VPC on another host. The result keeps no part of e in memory.
+func translateRemote(nets *network.Service, e *network.Interface, v *network.VPC) netfw.Remote {
+	return netfw.Remote{
+		ID: strings.Clone(e.ID), Addresses: translateAddresses(nets, e, v), AnySource: !e.SourceDestCheck,
+		NATGateway: e.NATGateway != "", Balancer: e.OfNetworkBalancer(),
 	}
 }
 
@@ -128,8 +158,9 @@ func (p *Plan) addPeerings(nets *network.Service, old *Plan) {
 		}
 		out := netfw.Peering{ID: d.Peering.ID, Network: d.Peer.ID, VNI: d.VNI, PeerVNI: d.PeerVNI}
 		for _, r := range d.Interfaces {
+			e := r.Interface()
 			out.Interfaces = append(out.Interfaces,
-				netfw.Remote{ID: r.Interface.ID, Host: r.Host, Addresses: translateAddresses(nets, r.Interface, named)})
+				netfw.Remote{ID: strings.Clone(e.ID), Host: r.Host, Addresses: translateAddresses(nets, e, named)})
 		}
 		p.Network.Peerings = append(p.Network.Peerings, out)
 	}
@@ -151,9 +182,9 @@ func (p *Plan) addGroups(old *Plan) {
 		} else {
 			out.Ingress, out.Egress = translateRules(g.Rules)
 		}
-		for _, m := range g.Members {
+		for k, m := range g.Members {
 			if !local[m] {
-				out.Remote = append(out.Remote, m)
+				out.Remote = append(slices.Grow(out.Remote, len(g.Members)-k), m)
 			}
 		}
 		n.Groups = append(n.Groups, out)

@@ -69,16 +69,8 @@ func offset(p netip.Prefix, a netip.Addr) int {
 
 // newMAC returns a random locally administered unicast address.
 func newMAC() string {
-	const digits = "0123456789abcdef"
 	var raw [8]byte
 	binary.BigEndian.PutUint64(raw[:], rand.Uint64())
 	raw[0] = 0x0a
-	mac := make([]byte, 0, 17)
-	for i, b := range raw[:6] {
-		if i > 0 {
-			mac = append(mac, ':')
-		}
-		mac = append(mac, digits[b>>4], digits[b&0xF])
-	}
-	return string(mac)
+	return string(appendMAC(make([]byte, 0, 18), [6]byte(raw[:])))
 }

@@ -1,13 +1,14 @@
 package network
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// crowd creates n interfaces in one group and returns their ids.
+// crowd creates n interfaces in one group and returns their instances.
 func crowd(b *testing.B, s *Service, n int) []string {
 	b.Helper()
 	var all []string
@@ -20,7 +21,7 @@ func crowd(b *testing.B, s *Service, n int) []string {
 				if err != nil {
 					return err
 				}
-				all = append(all, nic.ID)
+				all = append(all, nic.Attachment.Instance)
 			}
 			return nil
 		}))
@@ -33,7 +34,7 @@ func BenchmarkDesired(b *testing.B) {
 	s := open(b)
 	all := crowd(b, s, 2000)
 	for b.Loop() {
-		s.Desired(all)
+		testutil.MustGet(s.DesiredFor(b.Context(), "host", slices.Values(all)))(b)
 	}
 }
 

@@ -35,7 +35,14 @@ const releaseWait = 5 * time.Second
 // and claims their public addresses for the host. An endpoint is the id of an instance, or of an interface without an
 // instance. The result is valid even with an error: it lacks the addresses that could not be claimed.
 func (s *Service) DesiredFor(ctx context.Context, host string, endpoints iter.Seq[string]) (Desired, error) {
-	d, unclaimed := s.desiredFor(host, endpoints)
+	return s.DesiredSince(ctx, host, endpoints, Baseline{})
+}
+
+// DesiredSince is like DesiredFor, but derives only the VPCs that may have changed since a call that has succeeded.
+func (s *Service) DesiredSince(
+	ctx context.Context, host string, endpoints iter.Seq[string], since Baseline,
+) (Desired, error) {
+	d, unclaimed := s.desiredFor(host, endpoints, since)
 	if len(unclaimed) == 0 {
 		return d, nil
 	}
@@ -44,29 +51,34 @@ func (s *Service) DesiredFor(ctx context.Context, host string, endpoints iter.Se
 			h.Hosts = append(h.Hosts, host)
 		}
 	})
-	d, _ = s.desiredFor(host, endpoints) // an address may have changed its owner before the claim
+	d, _ = s.desiredFor(host, endpoints, since) // an address may have changed its owner before the claim
 	return d, err
 }
 
 // desiredFor returns the network of a host without the public addresses that the host has not claimed, and those
 // addresses.
-func (s *Service) desiredFor(host string, endpoints iter.Seq[string]) (d Desired, unclaimed []netip.Addr) {
+func (s *Service) desiredFor(
+	host string, endpoints iter.Seq[string], since Baseline,
+) (d Desired, unclaimed []netip.Addr) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
-	var interfaces []string
-	for id := range endpoints {
-		interfaces = slices.AppendSeq(interfaces, st.interfacesFor(id))
+	byVPC := map[string][]slot{}
+	for _, k := range st.interfacesOn(host, endpoints) {
+		vpc := st.nics.shared(k).VPC
+		byVPC[vpc] = append(byVPC[vpc], k)
 	}
-	for _, g := range st.nats.rows {
-		if g.v.Host == host {
-			interfaces = append(interfaces, g.v.Interface)
+	var changed []string
+	stale, unchanged := st.stale(since), make([]string, 0, len(byVPC))
+	for vpc := range byVPC {
+		if stale(vpc) || st.vpcs.get(vpc) == nil {
+			changed = append(changed, vpc)
+		} else if unchanged = append(unchanged, vpc); st.inVPC.peerings.count(vpc) == 0 {
+			delete(byVPC, vpc)
 		}
 	}
-	for id := range st.frontendsOn.ids(host) {
-		interfaces = append(interfaces, st.frontends.get(id).Interfaces...)
-	}
-	d = s.desired(interfaces)
+	d = s.desired(byVPC, slices.Values(changed), st.nics.pin)
+	d.Unchanged = unchanged
 	for _, v := range d.VPCs {
 		for k, nic := range v.Interfaces {
 			v.Interfaces[k] = nic.withoutPublic(func(a netip.Addr) bool {
@@ -79,6 +91,29 @@ func (s *Service) desiredFor(host string, endpoints iter.Seq[string]) (d Desired
 		}
 	}
 	return d, unclaimed
+}
+
+// interfacesOn returns the interfaces of some endpoints, and those of the NAT gateways and load balancers of a host.
+func (st *state) interfacesOn(host string, endpoints iter.Seq[string]) []slot {
+	all := make([]slot, 0, 256)
+	add := func(endpoint string) bool {
+		for k := range st.nics.ofEndpoint(KeyOf(endpoint)) {
+			all = append(all, k)
+		}
+		return true
+	}
+	endpoints(add)
+	for id := range st.natsOn.ids(host) {
+		if g := st.nats.get(id); g.Host == host {
+			add(g.Interface)
+		}
+	}
+	for id := range st.frontendsOn.ids(host) {
+		for _, nic := range st.frontends.get(id).Interfaces {
+			add(nic)
+		}
+	}
+	return all
 }
 
 // withoutPublic returns the interface without the public addresses for which omit returns true. It returns n itself if

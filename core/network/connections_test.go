@@ -267,7 +267,7 @@ func recountConnections(t testing.TB, st *state, want map[string]int64, claim fu
 			claim("block", block.CIDR.String(), id)
 		}
 	}
-	for id, r := range st.interfaces.rows {
+	for id, r := range unpacked(st).rows {
 		all := slices.Clone(r.v.IPv6)
 		for _, p := range r.v.Prefixes {
 			all = append(all, rowsOfPrefix(p)...)

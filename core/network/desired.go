@@ -15,6 +15,8 @@ import (
 type Desired struct {
 	Index kv.Index // the commit of the store that it reflects
 	VPCs  []DesiredVPC
+	// Unchanged lists, in no order, the further VPCs of the host, which [Service.DesiredSince] has left out.
+	Unchanged []string
 	// Public maps the public addresses on other hosts, of all VPCs, to those hosts. [Service.AddRemote] sets it.
 	Public map[netip.Addr]netip.Addr
 }
@@ -111,24 +113,30 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 func (s *Service) Desired(interfaces []string) Desired {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.desired(interfaces)
+	nics, byVPC := s.mu.state.nics, map[string][]slot{}
+	for _, id := range interfaces {
+		if k := nics.find(id); k != 0 {
+			byVPC[nics.shared(k).VPC] = append(byVPC[nics.shared(k).VPC], k)
+		}
+	}
+	return s.desired(byVPC, maps.Keys(byVPC), nics.record)
 }
 
-// desired is Desired for a caller that holds s.mu.
-func (s *Service) desired(interfaces []string) Desired {
+// desired derives some VPCs. byVPC holds the host's interfaces in those VPCs and their peers. The caller holds s.mu.
+func (s *Service) desired(byVPC map[string][]slot, vpcs iter.Seq[string], record func(slot) *Interface) Desired {
 	st := s.mu.state
-	byVPC := map[string][]*Interface{}
-	for _, nic := range st.interfaces.pick(slices.Values(interfaces)) {
-		byVPC[nic.VPC] = append(byVPC[nic.VPC], nic)
+	for _, slots := range byVPC {
+		slices.SortFunc(slots, st.nics.compare)
 	}
 	d := Desired{Index: s.mu.applied}
-	for _, vpc := range st.vpcs.pick(maps.Keys(byVPC)) {
-		v := DesiredVPC{VPC: vpc, DHCP: st.dhcps.get(vpc.DHCPOptions), Interfaces: byVPC[vpc.ID]}
+	for _, vpc := range st.vpcs.pick(vpcs) {
+		own := byVPC[vpc.ID]
+		v := DesiredVPC{VPC: vpc, DHCP: st.dhcps.get(vpc.DHCPOptions), Interfaces: make([]*Interface, len(own))}
 		// Earlier versions accepted public addresses that hosts refuse. Such an address stays associated and has no
 		// effect.
 		blocks := vpc.Blocks()
-		for k, nic := range v.Interfaces {
-			v.Interfaces[k] = nic.withoutPublic(func(a netip.Addr) bool {
+		for k := range own {
+			v.Interfaces[k] = record(own[k]).withoutPublic(func(a netip.Addr) bool {
 				return constraint.PublicAddress(a, blocks) != nil
 			})
 		}
@@ -171,7 +179,7 @@ func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
 }
 
 // desiredPeerings returns the active peerings of a VPC. local holds the interfaces on the host, by VPC.
-func (st *state) desiredPeerings(vpc string, local map[string][]*Interface) (all []DesiredPeering) {
+func (st *state) desiredPeerings(vpc string, local map[string][]slot) (all []DesiredPeering) {
 	for _, p := range st.peerings.pick(st.inVPC.peerings.ids(vpc)) {
 		d := DesiredPeering{Peering: p, Peer: st.vpcs.get(p.VPC)}
 		if p.VPC == vpc {
@@ -180,8 +188,8 @@ func (st *state) desiredPeerings(vpc string, local map[string][]*Interface) (all
 		if !p.connects(vpc) || d.Peer == nil {
 			continue
 		}
-		for _, nic := range local[d.Peer.ID] {
-			d.Interfaces = append(d.Interfaces, Remote{Interface: nic})
+		for _, k := range local[d.Peer.ID] {
+			d.Interfaces = append(d.Interfaces, Remote{nic: st.nics.compact(k)})
 		}
 		all = append(all, d)
 	}
@@ -233,21 +241,6 @@ func (st *state) prefixListEntries(id string) []PrefixListEntry {
 		return l.Entries
 	}
 	return nil
-}
-
-// interfacesFor returns the ids of the interfaces that are on a host because an endpoint is. An endpoint is an
-// instance, or an interface that has no instance. An attached interface is wherever its instance is.
-func (st *state) interfacesFor(endpoint string) iter.Seq[string] {
-	if nic := st.interfaces.get(endpoint); nic != nil && nic.Attachment == nil {
-		return slices.Values([]string{endpoint})
-	}
-	return func(yield func(string) bool) {
-		for id := range st.ofInstance.ids(endpoint) {
-			if !st.interfaces.get(id).IsDetaching() && !yield(id) {
-				return
-			}
-		}
-	}
 }
 
 func (st *state) desiredGroups(v *DesiredVPC) []DesiredGroup {
@@ -329,11 +322,10 @@ func (n *Interface) AppendKeys(all []netip.Addr) []netip.Addr {
 }
 
 func (st *state) memberAddresses(group string) []netip.Addr {
-	all := make([]netip.Addr, 0, st.members.count(group))
-	for id := range st.members.ids(group) {
-		if nic := st.interfaces.get(id); nic != nil {
-			all = nic.AppendKeys(all)
-		}
+	members := st.nics.inGroup.of(group).slots
+	all := make([]netip.Addr, 0, len(members))
+	for _, k := range members {
+		all = st.nics.compact(k).appendKeys(all)
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
 	return all

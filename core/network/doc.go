@@ -14,7 +14,8 @@
 //     resource.
 //   - The default VPC (172.31.0.0/16) of an account is created once, on the account's first request.
 //   - Reads use only memory. That copy follows the store through a watch, and it includes a change of this Service when
-//     the call returns. The returned records are shared and must not be changed.
+//     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
+//     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.
 //
 // # For core/compute: interfaces in the commit of an instance
@@ -38,7 +39,8 @@
 //
 // [Service.DesiredFor] returns the network that the interfaces on a host need: VPCs, subnets, routes, public addresses,
 // and the security groups with their rules and members. [Service.Changed] tells when to call it again. The host calls
-// [Service.DropClaims] for the public addresses that it has removed.
+// [Service.DropClaims] for the public addresses that it has removed. [Service.DesiredSince] derives only the VPCs that
+// have changed.
 //
 // # What it does not know
 //

@@ -10,10 +10,15 @@ import (
 // load replaces the state with the rows of a snapshot.
 func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	st := newState()
-	for ok := it.First(); ok; ok = it.Next() {
+	for ok := it.First(); ok; {
+		if key := it.Key(); len(key) > len(rowPrefix) && key[len(rowPrefix)] == tagPrivate {
+			ok = it.SeekGE(rowKey(tagPrivate+1, ""))
+			continue
+		}
 		if _, err := st.put(it.Key(), it.Value(), it.Revision()); err != nil {
 			return err
 		}
+		ok = it.Next()
 	}
 	if err := it.Close(); err != nil {
 		return err
@@ -22,7 +27,7 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	defer s.mu.Unlock()
 	s.mu.state = st
 	s.applied(index, true)
-	s.mu.journal = journal{base: s.mu.version}
+	s.mu.journal, st.allChanged = journal{base: s.mu.version}, s.mu.version
 	return nil
 }
 
@@ -31,13 +36,17 @@ func (s *Service) apply(ev kv.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	replaced, further := s.mu.state.classify(ev)
-	changed := false
+	st, next, changed := s.mu.state, s.mu.version+1, false
 	// Apply deletions first: one commit may move an address from a deleted row to another row, but never the reverse.
 	for _, row := range ev.Deletes {
-		changed = s.mu.state.remove(row) || changed
+		st.markChanged(row, next)
+		changed = st.remove(row) || changed
+		st.markChanged(row, next)
 	}
 	for n, p := range ev.Puts {
-		ours, err := s.mu.state.put(p.Key, p.Value, ev.Revision(n))
+		st.markChanged(p.Key, next)
+		ours, err := st.put(p.Key, p.Value, ev.Revision(n))
+		st.markChanged(p.Key, next)
 		if err != nil { // a malformed row affects only its own resource
 			s.log.Error("network row is unreadable", "err", err)
 		}

@@ -230,7 +230,7 @@ func (s FrontendService) Locate(vpc string, a netip.Addr) (zone string, _ *Inter
 	st := s.net.mu.state
 	for id := range st.inVPC.subnets.ids(vpc) {
 		if sub := st.subnets.get(id); sub.CIDR.Contains(a) && !reserved(sub.CIDR, a) {
-			return sub.Zone, s.net.interfaceAt(id, a)
+			return sub.Zone, st.nics.record(st.nics.holder(id, a))
 		}
 	}
 	return "", nil

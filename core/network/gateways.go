@@ -94,8 +94,8 @@ func (s *Service) DetachGateway(ctx context.Context, account, id, vpc string) er
 
 // mapped reports whether an interface in the VPC has a public address.
 func (st *state) mapped(vpc string) bool {
-	for id := range st.inVPC.interfaces.ids(vpc) {
-		for _, a := range st.interfaces.get(id).Addresses {
+	for _, k := range st.nics.inVPC.of(vpc).slots {
+		for _, a := range st.nics.record(k).Addresses {
 			if a.Public.IsValid() {
 				return true
 			}

@@ -121,7 +121,7 @@ func (s *Service) DeleteGroup(ctx context.Context, account, id string) error {
 			return errs.New(errs.Invalid, CannotDelete,
 				"the specified group: \"%s\" name: \"default\" cannot be deleted by a user", id).On(id)
 		}
-		if st.members.count(id) > 0 || st.referrers.count(id) > 0 {
+		if st.nics.inGroup.count(id) > 0 || st.referrers.count(id) > 0 {
 			return errs.New(errs.Conflict, DependencyViolation, "resource %s has a dependent object", id).On(id)
 		}
 		tx.unused(id)

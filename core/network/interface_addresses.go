@@ -216,7 +216,7 @@ func (tx *Tx) takePrefix(sub *Subnet, nic *Interface, block, p netip.Prefix, avo
 	}
 	inUse := func(p netip.Prefix) bool {
 		return slices.ContainsFunc(avoid, p.Contains) || slices.ContainsFunc(rowsOfPrefix(p), func(a netip.Addr) bool {
-			return tx.isTaken(sub, a) || a.Is6() && st.usedIPv6.count(a.String()) > 0
+			return tx.isTaken(sub, a) || a.Is6() && st.nics.ipv6Prefixes.count(a.String()) > 0
 		})
 	}
 	switch {

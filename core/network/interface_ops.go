@@ -15,7 +15,7 @@ import (
 func (s *Service) Interfaces(account string) []*Interface {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.mu.state.interfaces.of(account)
+	return s.mu.state.nics.after(account, "", 0)
 }
 
 // InterfaceOfAttachment returns the interface of an attachment.
@@ -25,8 +25,8 @@ func (s *Service) InterfaceOfAttachment(account, attachment string) (*Interface,
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	nic := s.mu.state.interfaces.get(s.mu.state.attachments[attachment])
-	if nic == nil || nic.Account != account {
+	nic := s.mu.state.nics.ofAttachment(account, attachment)
+	if nic == nil {
 		return nil, attachmentNotFound(attachment)
 	}
 	return nic, nil
@@ -154,8 +154,8 @@ func (s *Service) AssignAddresses(
 				added = append(added, a)
 				continue
 			}
-			if holder := st.used[sub.ID][a]; a.IsValid() && move && holder != "" {
-				if err := tx.moveAddressFrom(holder, a); err != nil {
+			if holder := st.nics.record(st.nics.holder(sub.ID, a)); a.Is4() && move && holder != nil {
+				if err := tx.moveAddressFrom(holder.ID, a); err != nil {
 					return err
 				}
 			}

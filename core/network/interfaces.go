@@ -35,7 +35,7 @@ func (tx *Tx) createInterface(spec InterfaceSpec) (*Interface, error) {
 
 func (tx *Tx) createInterfaceRows(sub *Subnet, groups []string, spec InterfaceSpec) (_ *Interface, err error) {
 	st := tx.state()
-	if err := tx.quota(tx.account, quotaInterfaces, st.interfaces.byAccount.count(tx.account), tx.s.limit.Interfaces,
+	if err := tx.quota(tx.account, quotaInterfaces, st.nics.ofAccount.count(tx.account), tx.s.limit.Interfaces,
 		LimitInterfaces,
 		"You have reached the limit on the number of network interfaces that you can create."); err != nil {
 		return nil, err
@@ -112,7 +112,10 @@ func (tx *Tx) takeAddresses(sub *Subnet, nic string, primary netip.Addr, more []
 
 // isTaken reports whether an address of a subnet has a row.
 func (tx *Tx) isTaken(sub *Subnet, a netip.Addr) bool {
-	return peek(tx, tx.state().private, privateName(sub.ID, a)) != nil
+	if r := tx.rows[string(rowKey(tagPrivate, privateName(sub.ID, a)))]; r != nil && r.write != writeNone {
+		return r.write == writePut
+	}
+	return tx.state().nics.holder(sub.ID, a) != 0
 }
 
 // takePrivate assigns the address a of a subnet, or any free one if a is invalid.
@@ -281,8 +284,8 @@ func mappedIn(vpc string) string { return vpc + "/public" }
 func (tx *Tx) ofInstance(instance string) []*Interface {
 	st := tx.state()
 	var all []*Interface
-	for id := range st.ofInstance.ids(instance) {
-		if nic := read(tx, st.interfaces, id); nic != nil && nic.Attachment != nil &&
+	for _, stored := range st.nics.ofInstance(instance) {
+		if nic := read(tx, st.interfaces, stored.ID); nic != nil && nic.Attachment != nil &&
 			nic.Attachment.Instance == instance {
 			all = append(all, nic)
 		}

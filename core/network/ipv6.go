@@ -209,8 +209,8 @@ func (s IPv6Service) DisassociateSubnet(ctx context.Context, account, assoc stri
 		}
 		sub = read(tx, st.subnets, all[at].ID)
 		used := st.reservationsOf(sub.ID).overlap(sub.IPv6.CIDR) || tx.hasRouteInto(sub.VPC, sub.IPv6.CIDR)
-		for id := range st.inSubnet.ids(sub.ID) {
-			used = used || st.interfaces.get(id).addressCount(true) > 0
+		for _, k := range st.nics.inSubnet.of(sub.ID).slots {
+			used = used || st.nics.shared(k).addressCount(true) > 0
 		}
 		if used {
 			return dependency(assoc, "subnet CIDR block association")

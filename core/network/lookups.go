@@ -19,15 +19,21 @@ const (
 
 // InterfaceIDs returns the ids of the interfaces that the index x lists for the id of. They may belong to any account
 // and have no order.
-func (s *Service) InterfaceIDs(x InterfaceIndex, of string) []string {
+func (s *Service) InterfaceIDs(x InterfaceIndex, of string) (all []string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	st := s.mu.state
+	nics := s.mu.state.nics
 	if x == OfInstance {
-		return slices.Clone(st.ofInstance[of])
+		for _, nic := range nics.ofInstance(of) {
+			all = append(all, nic.ID)
+		}
+		return all
 	}
-	by := map[InterfaceIndex]index{InGroup: st.members, InSubnet: st.inSubnet, InVPC: st.inVPC.interfaces}[x]
-	return slices.Collect(by.ids(of))
+	by := [...]memberLists{InGroup: nics.inGroup, InSubnet: nics.inSubnet, InVPC: nics.inVPC}[x]
+	for _, k := range by.of(of).slots {
+		all = append(all, nics.compact(k).interfaceID())
+	}
+	return all
 }
 
 // GroupIDs returns the ids of the security groups of a VPC. They may belong to any account and have no order.
@@ -56,7 +62,7 @@ func (s *Service) Holders(interfaces ...string) []string {
 func (s *Service) InterfacesAfter(account, after string, n int) []*Interface {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.mu.state.interfaces.after(account, after, n)
+	return s.mu.state.nics.after(account, after, n)
 }
 
 // GroupsAfter returns at most n security groups of an account, sorted by id, whose ids are greater than after. If n is
@@ -75,9 +81,13 @@ func (s *Service) VPCAt(a netip.Addr) string {
 	if a.Is6() {
 		return cmp.Or(st.ipv6Blocks.get(netip.PrefixFrom(a, vpcIPv6Bits).Masked().String()), &holderRecord{}).ID
 	}
-	holder := cmp.Or(st.public.get(a.String()), &holderRecord{}).ID
+	return st.vpcAtPublic(a.String())
+}
+
+func (st *state) vpcAtPublic(address string) string {
+	holder := st.public.orZero(address).ID
 	if e := st.elasticIPs.get(holder); e != nil {
 		holder = e.Interface
 	}
-	return cmp.Or(st.interfaces.get(holder), &Interface{}).VPC
+	return st.nics.vpcOf(holder)
 }

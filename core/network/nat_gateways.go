@@ -263,6 +263,14 @@ func (s NATService) Live() (all []*NATGateway) {
 	return all
 }
 
+// On returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
+func (s NATService) On(host string) []*NATGateway {
+	s.net.mu.RLock()
+	defer s.net.mu.RUnlock()
+	st := s.net.mu.state
+	return slices.DeleteFunc(st.nats.pick(st.natsOn.ids(host)), func(g *NATGateway) bool { return !g.Ended.IsZero() })
+}
+
 // Place gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
 // observed.
 func (s NATService) Place(ctx context.Context, observed *NATGateway, host string) error {

@@ -8,12 +8,31 @@ import (
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Remote is an interface on another host.
+// Remote is an interface on another host. Equal values mean the same record on the same host.
 type Remote struct {
-	Interface *Interface
-	Host      netip.Addr
+	Host netip.Addr
+	nic  compact
+}
+
+// InterfaceVersion identifies the content of an interface.
+type InterfaceVersion struct {
+	Key      Key
+	Revision kv.Index
+}
+
+// Interface builds the record of the interface.
+func (r *Remote) Interface() *Interface { return r.nic.unpack() }
+
+// Version returns a value that changes whenever the record changes.
+func (r *Remote) Version() InterfaceVersion { return InterfaceVersion{r.nic.id, r.nic.rev} }
+
+// HasResourceName reports whether the name that contains the id of the interface's instance resolves.
+func (r *Remote) HasResourceName() bool {
+	at := r.nic.template.Attachment
+	return at != nil && (at.ResourceNameA || at.ResourceNameAAAA)
 }
 
 // vniDigits returns the last six digits of a VPC's id, which are its VXLAN network identifier.
@@ -75,53 +94,55 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	return vnis[1], vnis[0]
 }
 
-// AddRemote adds to d what a host of a cluster needs. elsewhere maps the endpoints on other hosts (see
-// [Service.DesiredFor]) to the addresses of those hosts, and hosts does so for the ids of the other hosts.
-func (s *Service) AddRemote(d *Desired, elsewhere, hosts map[string]netip.Addr) {
+// AddRemote adds to d what a host of a cluster needs. elsewhere returns the address of the other host that has an
+// endpoint (see [Service.DesiredFor]), and hosts the address of another host by its id. Both return the zero value if
+// there is no such host, and must not call the Service.
+func (s *Service) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts func(id string) netip.Addr) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
-	byVPC := map[string][]Remote{}
-	d.Public = map[netip.Addr]netip.Addr{}
-	add := func(endpoint string, host netip.Addr) {
-		for id := range st.interfacesFor(endpoint) {
-			nic := st.interfaces.get(id)
-			byVPC[nic.VPC] = append(byVPC[nic.VPC], Remote{nic, host})
-			for _, a := range nic.RoutedAddresses() {
-				d.Public[a] = host
+	locate := func(k slot) Remote {
+		r := Remote{nic: st.nics.compact(k)}
+		switch n := r.nic.template; {
+		case n.IsDetaching():
+		case n.Attachment != nil:
+			r.Host = elsewhere(r.nic.instance)
+		default:
+			host := cmp.Or(st.nats.orZero(n.NATGateway).Host, st.frontends.orZero(n.Balancer).Host)
+			r.Host = cmp.Or(elsewhere(r.nic.id), hosts(host))
+		}
+		return r
+	}
+	d.Public = make(map[netip.Addr]netip.Addr, len(st.nics.routed))
+	for k := range st.nics.routed {
+		if r := locate(k); r.Host.IsValid() {
+			for _, a := range r.nic.routedAddresses() {
+				d.Public[a] = r.Host
 			}
 		}
 	}
-	for endpoint, host := range elsewhere {
-		add(endpoint, host)
-	}
-	for _, g := range st.nats.rows {
-		if host, ok := hosts[g.v.Host]; ok {
-			add(g.v.Interface, host)
-		}
-	}
-	for host, addr := range hosts {
-		for id := range st.frontendsOn.ids(host) {
-			for _, nic := range st.frontends.get(id).Interfaces {
-				add(nic, addr)
+	remote := func(vpc string) []Remote {
+		slots := st.nics.inVPC.of(vpc).slots
+		all := make([]Remote, 0, len(slots))
+		for _, k := range slots {
+			if r := locate(k); r.Host.IsValid() {
+				all = append(all, r)
 			}
 		}
-	}
-	// An interface that moves is on two hosts, and the first entry stays: that of the host which the store names.
-	merge := func(lists ...[]Remote) []Remote {
-		all := slices.Concat(lists...)
-		slices.SortStableFunc(all, func(a, b Remote) int { return cmp.Compare(a.Interface.ID, b.Interface.ID) })
-		return slices.CompactFunc(all, func(a, b Remote) bool { return a.Interface.ID == b.Interface.ID })
+		return all
 	}
 	for k := range d.VPCs {
 		v := &d.VPCs[k]
 		if v.VNI = st.vni(v.VPC); v.VNI != 0 {
-			v.Remote = merge(byVPC[v.VPC.ID])
+			v.Remote = remote(v.VPC.ID)
 		}
 		for k := range v.Peerings {
 			p := &v.Peerings[k]
 			if p.VNI, p.PeerVNI = st.peeringVNI(p.Peering, v.VPC.ID); p.VNI != 0 {
-				p.Interfaces = merge(byVPC[p.Peer.ID], p.Interfaces)
+				// An interface that moves is on two hosts. The entry of the host that the store names stays.
+				all := append(remote(p.Peer.ID), p.Interfaces...)
+				slices.SortStableFunc(all, func(a, b Remote) int { return a.nic.compare(b.nic) })
+				p.Interfaces = slices.CompactFunc(all, func(a, b Remote) bool { return a.nic.id == b.nic.id })
 			}
 		}
 	}
@@ -131,7 +152,7 @@ func (s *Service) AddRemote(d *Desired, elsewhere, hosts map[string]netip.Addr) 
 // and its IPv6 keys.
 func (n *Interface) RoutedAddresses() (all []netip.Addr) {
 	if len(n.IPv6)+len(n.Prefixes) > 0 {
-		all = slices.DeleteFunc(n.AppendKeys(nil), netip.Addr.Is4)
+		all = slices.DeleteFunc(n.AppendKeys(nil), func(a netip.Addr) bool { return !a.Is6() })
 	}
 	for _, a := range n.Addresses {
 		if a.Public.IsValid() {
@@ -145,11 +166,12 @@ func (n *Interface) RoutedAddresses() (all []netip.Addr) {
 // inForce must not call the Service.
 func (s *Service) ReportNATGateways(ctx context.Context, host string, inForce func(*Interface) bool) error {
 	due := func(st *state) (all []string) {
-		for id, g := range st.nats.rows {
-			if g.v.Host != host || g.v.ServedBy == host || len(all) == claimsPerCommit {
+		for id := range st.natsOn.ids(host) {
+			g := st.nats.get(id)
+			if g.Host != host || g.ServedBy == host || len(all) == claimsPerCommit {
 				continue
 			}
-			if nic := st.interfaces.get(g.v.Interface); nic != nil && inForce(nic) {
+			if nic := st.interfaces.get(g.Interface); nic != nil && inForce(nic) {
 				all = append(all, id)
 			}
 		}

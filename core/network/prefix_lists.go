@@ -66,7 +66,7 @@ func (tx *Tx) routeLoad(routes []Route) load {
 // referToList makes the first reference from a group or a route table conflict with a concurrent change or deletion of
 // the list, which would not know of that user.
 func (tx *Tx) referToList(user, list string) {
-	if _, known := tx.state().listUsers[list][user]; list != "" && !known {
+	if list != "" && !tx.state().listUsers.has(list, user) {
 		touch(tx, tx.state().prefixLists, list)
 	}
 }
@@ -139,7 +139,7 @@ func (s PrefixListService) Users(account, id string) (users []string) {
 	for _, t := range st.tables.of(account) {
 		users = append(users, t.ID)
 	}
-	return slices.DeleteFunc(users, func(user string) bool { _, ok := st.listUsers[id][user]; return !ok })
+	return slices.DeleteFunc(users, func(user string) bool { return !st.listUsers.has(id, user) })
 }
 
 func (l *PrefixList) check() error {

@@ -2,7 +2,6 @@ package network
 
 import (
 	"net/netip"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -118,11 +117,4 @@ func textPrefix(s string) (netip.Prefix, error) {
 type versioned[T any] struct {
 	v   *T
 	rev kv.Index
-}
-
-// splitPrivate is the inverse of privateName.
-func splitPrivate(name string) (subnet string, a netip.Addr) {
-	subnet, text, _ := strings.Cut(name, "/")
-	a, _ = netip.ParseAddr(text) // an invalid address never matches one that is looked up
-	return subnet, a
 }

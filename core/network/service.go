@@ -194,7 +194,13 @@ func (s *Service) ZoneID(name string) string {
 
 // PrivateName returns the host name of a private address, such as ip-172-31-0-5.ec2.internal.
 func (s *Service) PrivateName(a netip.Addr) string {
-	return "ip-" + strings.ReplaceAll(a.String(), ".", "-") + "." + s.PrivateDomain()
+	label := a.AppendTo(make([]byte, 0, 16))
+	for k, c := range label {
+		if c == '.' {
+			label[k] = '-'
+		}
+	}
+	return "ip-" + string(label) + "." + s.PrivateDomain()
 }
 
 // Hostname returns the host name of the guest behind an interface. It contains either the private address or the
@@ -269,7 +275,7 @@ func (s *Service) InterfacesOf(instance string) []*Interface {
 }
 
 func (st *state) interfacesOf(instance string) []*Interface {
-	found := st.interfaces.pick(st.ofInstance.ids(instance))
+	found := st.nics.ofInstance(instance)
 	slices.SortFunc(found, func(a, b *Interface) int { return a.Attachment.DeviceIndex - b.Attachment.DeviceIndex })
 	return found
 }

@@ -111,6 +111,7 @@ func audit(t testing.TB, s *Service) {
 	testutil.Must(t, err)
 	defer view.Close()
 	st, counters := newState(), map[string]int64{}
+	private := newTable[holderRecord](st, "", tagPrivate, nil, nil, nil)
 	it := view.Scan(kv.ScanOptions{Lower: []byte(rowPrefix), Upper: keys.PrefixEnd([]byte(rowPrefix))})
 	for ok := it.First(); ok; ok = it.Next() {
 		tag, id, _ := splitRow(it.Key())
@@ -122,6 +123,9 @@ func audit(t testing.TB, s *Service) {
 		}
 		if _, err := st.put(it.Key(), it.Value(), it.Revision()); err != nil {
 			t.Fatal(err)
+		}
+		if tag == tagInterface && !slices.Equal(schema.Encode(s.Interface(id)), it.Value()) {
+			t.Errorf("the memory has %+v, want the row %q", s.Interface(id), it.Value())
 		}
 	}
 	testutil.Must(t, it.Close())
@@ -139,7 +143,7 @@ func audit(t testing.TB, s *Service) {
 		}
 	}
 	for what, rows := range map[string]*table[holderRecord]{
-		"private": st.private, "public": st.public, "name": st.names, "rule": st.rules, "block": st.ipv6Blocks,
+		"private": private, "public": st.public, "name": st.names, "rule": st.rules, "block": st.ipv6Blocks,
 	} {
 		have := map[string]string{}
 		for id, r := range rows.rows {
@@ -153,6 +157,13 @@ func audit(t testing.TB, s *Service) {
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	nics := s.mu.state.nics
+	for name, r := range private.rows {
+		subnet, a, _ := strings.Cut(name, "/")
+		if nic := nics.record(nics.holder(subnet, netip.MustParseAddr(a))); nic == nil || nic.ID != r.v.ID {
+			t.Errorf("%s belongs to %+v in memory, want %s", name, nic, r.v.ID)
+		}
+	}
 	if mem, disk := fingerprint(s.mu.state), fingerprint(st); mem != disk {
 		t.Errorf("the memory differs from the store:\n%s\nstore:\n%s", mem, disk)
 	}
@@ -205,7 +216,7 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 			}
 		}
 	}
-	for id, r := range st.interfaces.rows {
+	for id, r := range unpacked(st).rows {
 		want[quotaOf(r.v.Account, quotaInterfaces)]++
 		want[usersOf(r.v.Subnet)]++
 		for _, g := range r.v.Groups {
@@ -271,16 +282,25 @@ func fingerprint(st *state) string {
 	dump(&b, st.vpcs)
 	dump(&b, st.subnets)
 	dump(&b, st.groups)
-	dump(&b, st.interfaces)
+	dump(&b, unpacked(st))
 	dump(&b, st.tables)
 	dump(&b, st.gateways)
 	dump(&b, st.acls)
 	dump(&b, st.dhcps)
 	dump(&b, st.elasticIPs)
 	dump(&b, st.defaults)
-	fmt.Fprintf(&b, "%v\n%v\n%v\n%v\n", st.members, st.referrers, st.inSubnet, st.ofInstance)
+	nics := st.nics
+	for _, x := range []memberLists{nics.ofAccount, nics.inVPC, nics.inSubnet, nics.inGroup} {
+		for _, id := range slices.Sorted(maps.Keys(x)) {
+			for _, nic := range nics.records(x[id].slots) {
+				fmt.Fprintln(&b, nic.ID, nic.Attachment != nil && len(nics.ofInstance(nic.Attachment.Instance)) > 0)
+			}
+			fmt.Fprintln(&b, id, len(x[id].addresses))
+		}
+	}
+	fmt.Fprintln(&b, len(nics.byContent), len(nics.byInstance), len(nics.routed), nics.ipv6, nics.ipv6Prefixes)
 	fmt.Fprintf(&b, "%v\n%v\n%v\n%v\n", st.withDHCP, st.withTable, st.withACL, st.routedTo)
-	fmt.Fprintf(&b, "%v\n%v\n%v\n", st.attachments, st.associations, st.used)
+	fmt.Fprintf(&b, "%v\n%v\n%v\n", st.referrers, st.associations, st.natsOn)
 	fmt.Fprintf(&b, "%v\n", st.inVPC)
 	return b.String()
 }
@@ -289,4 +309,14 @@ func dump[T any, P record[T]](b *strings.Builder, t *table[T]) {
 	for _, id := range slices.Sorted(maps.Keys(t.rows)) {
 		fmt.Fprintf(b, "%s@%d %q\n", id, t.rows[id].rev, schema.Encode(P(t.rows[id].v)))
 	}
+}
+
+// unpacked returns the interfaces as a plain table.
+func unpacked(st *state) *table[Interface] {
+	t := &table[Interface]{rows: map[string]versioned[Interface]{}}
+	for _, k := range st.nics.byID {
+		id := st.nics.record(k).ID
+		t.rows[id] = st.interfaces.row(id)
+	}
+	return t
 }

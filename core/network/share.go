@@ -2,11 +2,8 @@ package network
 
 import (
 	"errors"
-	"net/netip"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
@@ -101,21 +98,6 @@ func routePeering(key, value []byte, to *share.Routes) error {
 	if to.Add(key, own, peer); p.State == PeeringActive {
 		to.Link(MemberTopic(p.VPC), own, peer, vpcTopic(p.PeerVPC))
 		to.Link(MemberTopic(p.PeerVPC), own, peer, vpcTopic(p.VPC))
-	}
-	return nil
-}
-
-// interfaceAt returns the interface that has an IPv4 address of a subnet, or nil. The caller holds s.mu.
-func (s *Service) interfaceAt(subnet string, a netip.Addr) *Interface {
-	st := s.mu.state
-	if kv.ShareOf(s.store) == nil {
-		return st.interfaces.get(st.used[subnet][a])
-	}
-	var keys []netip.Addr
-	for id := range st.inSubnet.ids(subnet) { // a share lacks the rows of addresses
-		if keys = st.interfaces.get(id).AppendKeys(keys[:0]); slices.Contains(keys, a) {
-			return st.interfaces.get(id)
-		}
 	}
 	return nil
 }

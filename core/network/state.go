@@ -1,24 +1,22 @@
 package network
 
 import (
-	"net/netip"
-
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // state holds all rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with
 // a lock.
 type state struct {
-	byTag  map[byte]anyTable     // all of the following
+	byTag  map[byte]rowSink      // all of the following
 	byKind map[ids.Kind]anyTable // only tables of resources
 
 	vpcs         *table[VPC]
 	subnets      *table[Subnet]
 	groups       *table[Group]
-	interfaces   *table[Interface]
+	interfaces   *table[Interface] // the records are in nics
+	nics         *interfaceSet
 	tables       *table[RouteTable]
 	gateways     *table[Gateway]
 	acls         *table[ACL]
@@ -35,55 +33,52 @@ type state struct {
 	flowLogs     *table[FlowLog]
 	ipv6Blocks   *table[holderRecord]
 	defaults     *table[defaultsRecord]
-	private      *table[holderRecord]
+	private      *table[holderRecord] // only for writing; see interfaceSet.holder
 	public       *table[holderRecord]
 	names        *table[holderRecord]
 	rules        *table[holderRecord]
 
 	inVPC struct { // VPC -> ids of what it contains
-		subnets, groups, interfaces, tables, gateways, acls index
-		peerings                                            index // of either side, in any state
+		subnets, groups, tables, gateways, acls index
+		peerings                                index // of either side, in any state
 	}
-	inSubnet     index                            // subnet -> interfaces
-	ofInstance   shortIndex                       // instance -> interfaces
-	members      index                            // group -> interfaces
-	referrers    index                            // group -> other groups with rules that refer to it
-	withDHCP     index                            // DHCP options -> VPCs
-	withVNI      index                            // last digits of the id -> VPCs
-	peeringVNIs  index                            // digits of the id -> peerings
-	withTable    index                            // route table -> subnets that are explicitly associated with it
-	withACL      index                            // ACL -> subnets
-	routedTo     index                            // target -> route tables with a route to it
-	claims       index                            // host -> public addresses that it claims
-	released     map[string]bool                  // public addresses that have claims and no owner
-	attachments  map[string]string                // attachment -> its interface
-	associations map[string]string                // id of an association -> subnet, VPC or allocation
-	used         map[string]map[netip.Addr]string // subnet -> IPv4 address -> interface
+	referrers    index             // group -> other groups with rules that refer to it
+	withDHCP     index             // DHCP options -> VPCs
+	withVNI      index             // last digits of the id -> VPCs
+	peeringVNIs  index             // digits of the id -> peerings
+	withTable    index             // route table -> subnets that are explicitly associated with it
+	withACL      index             // ACL -> subnets
+	routedTo     index             // target -> route tables with a route to it
+	claims       index             // host -> public addresses that it claims
+	released     map[string]bool   // public addresses that have claims and no owner
+	associations map[string]string // id of an association -> subnet, VPC or allocation
 
 	peerReferrers    index                       // VPC, group of another VPC -> groups that refer to that group
-	usedIPv6         index                       // constraint.PrefixKey -> the rows of the addresses in that prefix
 	reservedIn       index                       // subnet -> reservations
+	natsOn           index                       // host -> NAT gateways that it is to serve, or has served last
 	frontendsOn      index                       // host -> frontends
 	frontendNames    index                       // first label of a DNS name -> frontends
 	loggedBy         index                       // VPC, subnet or interface -> flow logs
 	listUsers        index                       // prefix list -> groups and route tables
 	offeredTo        index                       // account -> peerings that other accounts have requested
 	endpointPolicies map[string]*policy.Document // nil for a policy that cannot be parsed, which allows nothing
+
+	changed    map[string]uint64 // VPC -> the last version that may have changed its desired state
+	allChanged uint64            // the same for all VPCs
 }
 
 func newState() *state {
 	st := &state{
-		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
-		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{},
-		withTable: index{}, withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
+		byTag: map[byte]rowSink{}, byKind: map[ids.Kind]anyTable{},
+		nics: newInterfaceSet(), changed: map[string]uint64{}, referrers: index{}, withDHCP: index{},
+		withTable: index{}, withACL: index{}, withVNI: index{}, routedTo: index{}, natsOn: index{},
 		claims: index{}, released: map[string]bool{}, peeringVNIs: index{},
-		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
+		associations: map[string]string{},
 	}
-	st.usedIPv6, st.reservedIn, st.listUsers, st.offeredTo = index{}, index{}, index{}, index{}
+	st.reservedIn, st.listUsers, st.offeredTo = index{}, index{}, index{}
 	st.peerReferrers, st.endpointPolicies = index{}, map[string]*policy.Document{}
 	in := &st.inVPC
-	in.subnets, in.groups, in.interfaces, in.tables, in.gateways, in.acls =
-		index{}, index{}, index{}, index{}, index{}, index{}
+	in.subnets, in.groups, in.tables, in.gateways, in.acls = index{}, index{}, index{}, index{}, index{}
 
 	st.vpcs = newTable[VPC](st, ids.VPC, tagVPC, func(v *VPC) string { return v.Account }, st.linkVPC, st.unlinkVPC)
 	st.subnets = newTable[Subnet](st, ids.Subnet, tagSubnet, func(s *Subnet) string { return s.Account }, st.linkSubnet,
@@ -92,7 +87,8 @@ func newState() *state {
 		st.linkGroup, st.unlinkGroup)
 	st.interfaces = newTable[Interface](st, ids.NetworkInterface, tagInterface, func(i *Interface) string {
 		return i.Account
-	}, st.linkInterface, st.unlinkInterface)
+	}, nil, nil)
+	st.interfaces.external, st.byTag[tagInterface] = st.nics.lookUp, st.nics
 	st.tables = newTable[RouteTable](st, ids.RouteTable, tagTable, func(t *RouteTable) string {
 		return t.Account
 	}, st.linkTable, st.unlinkTable)
@@ -111,7 +107,8 @@ func newState() *state {
 		func(e *ElasticIP, id string) { enter(st.associations, e.Association, id) },
 		func(e *ElasticIP, _ string) { delete(st.associations, e.Association) })
 	st.nats = newTable[NATGateway](st, ids.NATGateway, tagNAT, func(g *NATGateway) string { return g.Account },
-		nil, nil)
+		func(g *NATGateway, _ string) { st.indexNAT(g, index.add) },
+		func(g *NATGateway, _ string) { st.indexNAT(g, index.del) })
 	st.frontendsOn, st.frontendNames = index{}, index{}
 	st.frontends = newTable[Frontend](st, "", tagFrontend, nil,
 		func(f *Frontend, _ string) { st.indexFrontend(f, index.add) },
@@ -137,17 +134,21 @@ func newState() *state {
 		func(l *FlowLog, id string) { st.loggedBy.del(l.Resource, id) })
 	st.ipv6Blocks = newTable[holderRecord](st, "", tagIPv6Block, nil, nil, nil)
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)
-	st.private = newTable[holderRecord](st, "", tagPrivate, nil, st.linkPrivate, st.unlinkPrivate)
+	st.private = &table[holderRecord]{tag: tagPrivate}
 	st.public = newTable[holderRecord](st, "", tagPublic, nil, st.linkPublic, st.unlinkPublic)
 	st.names = newTable[holderRecord](st, "", tagName, nil, nil, nil)
 	st.rules = newTable[holderRecord](st, ids.SecurityGroupRule, tagRule, nil, nil, nil)
 	return st
 }
 
-// anyTable is a table of records of any type.
-type anyTable interface {
+// rowSink keeps the rows of one kind.
+type rowSink interface {
 	put(id string, data []byte, rev kv.Index) error
 	remove(id string)
+}
+
+// anyTable is a table of records of any type.
+type anyTable interface {
 	rowOf(v kv.View, id string) (row []byte, owner string, err error)
 }
 
@@ -160,7 +161,7 @@ func (st *state) put(key, value []byte, rev kv.Index) (bool, error) {
 	if t := st.byTag[tag]; t != nil {
 		return true, t.put(id, value, rev)
 	}
-	return false, nil // nothing reads counters from memory
+	return false, nil // nothing reads counters and private addresses from memory
 }
 
 // remove removes a row. It reports whether the network has changed.
@@ -233,30 +234,6 @@ func (st *state) unlinkGroup(g *Group, id string) {
 	}
 }
 
-func (st *state) linkInterface(i *Interface, id string) {
-	st.inVPC.interfaces.add(i.VPC, id)
-	st.inSubnet.add(i.Subnet, id)
-	for _, g := range i.Groups {
-		st.members.add(g, id)
-	}
-	if i.Attachment != nil {
-		st.ofInstance.add(i.Attachment.Instance, id)
-		enter(st.attachments, i.Attachment.ID, id)
-	}
-}
-
-func (st *state) unlinkInterface(i *Interface, id string) {
-	st.inVPC.interfaces.del(i.VPC, id)
-	st.inSubnet.del(i.Subnet, id)
-	for _, g := range i.Groups {
-		st.members.del(g, id)
-	}
-	if i.Attachment != nil {
-		st.ofInstance.del(i.Attachment.Instance, id)
-		delete(st.attachments, i.Attachment.ID)
-	}
-}
-
 func (st *state) linkTable(t *RouteTable, id string) {
 	st.inVPC.tables.add(t.VPC, id)
 	for _, r := range t.Routes {
@@ -273,28 +250,9 @@ func (st *state) unlinkTable(t *RouteTable, id string) {
 	}
 }
 
-func (st *state) linkPrivate(h *holderRecord, name string) {
-	subnet, a := splitPrivate(name)
-	if a.Is6() {
-		st.usedIPv6.add(constraint.PrefixKey(a).String(), name)
-		return
-	}
-	if st.used[subnet] == nil {
-		st.used[subnet] = map[netip.Addr]string{}
-	}
-	st.used[subnet][a] = h.ID
-}
-
-func (st *state) unlinkPrivate(_ *holderRecord, name string) {
-	subnet, a := splitPrivate(name)
-	if a.Is6() {
-		st.usedIPv6.del(constraint.PrefixKey(a).String(), name)
-		return
-	}
-	delete(st.used[subnet], a)
-	if len(st.used[subnet]) == 0 {
-		delete(st.used, subnet)
-	}
+func (st *state) indexNAT(g *NATGateway, edit func(x index, key, id string)) {
+	edit(st.natsOn, g.Host, g.ID)
+	edit(st.natsOn, g.ServedBy, g.ID)
 }
 
 func (st *state) indexPeering(p *Peering, edit func(x index, key, id string)) {

@@ -30,7 +30,7 @@ func (s *Service) Subnets(account string) []*Subnet {
 func (s *Service) FreeAddresses(sub *Subnet) int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return usable(sub.CIDR) - len(s.mu.state.used[sub.ID])
+	return usable(sub.CIDR) - len(s.mu.state.nics.inSubnet.of(sub.ID).addresses)
 }
 
 // Zone returns the zone of a new subnet, given by name or id.
@@ -156,7 +156,7 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 		if err != nil {
 			return err
 		}
-		if st.inSubnet.count(id) > 0 || tx.hasRouteInto(sub.VPC, sub.CIDR, sub.ipv6Block()) {
+		if st.nics.inSubnet.count(id) > 0 || tx.hasRouteInto(sub.VPC, sub.CIDR, sub.ipv6Block()) {
 			return dependency(id, "subnet")
 		}
 		tx.unused(id)

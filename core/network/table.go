@@ -1,13 +1,11 @@
 package network
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
-	"strings"
 
-	"github.com/RaduBerinde/btreemap"
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -20,11 +18,13 @@ type table[T any] struct {
 	kind      ids.Kind // of the resources; empty if the records are not resources
 	tag       byte
 	rows      map[string]versioned[T]
-	byAccount sorted
+	byAccount index
 	owner     func(*T) string       // nil if the records belong to no account
 	link      func(t *T, id string) // adds a record to the indexes of its kind
 	unlink    func(t *T, id string) // removes a record from the indexes
 	decode    func([]byte) (*T, error)
+	// external, unless nil, finds the records, and rows and byAccount are empty.
+	external func(id string) versioned[T]
 }
 
 // record is a pointer to T that can be encoded.
@@ -40,7 +40,7 @@ func newTable[T any, P record[T]](
 	st *state, kind ids.Kind, tag byte, owner func(*T) string, link, unlink func(*T, string),
 ) *table[T] {
 	t := &table[T]{
-		kind: kind, tag: tag, rows: map[string]versioned[T]{}, byAccount: sorted{}, owner: owner, link: link,
+		kind: kind, tag: tag, rows: map[string]versioned[T]{}, byAccount: index{}, owner: owner, link: link,
 		unlink: unlink,
 		decode: func(data []byte) (*T, error) {
 			v := new(T)
@@ -55,7 +55,22 @@ func newTable[T any, P record[T]](
 }
 
 // get returns a record, or nil if there is none.
-func (t *table[T]) get(id string) *T { return t.rows[id].v }
+func (t *table[T]) get(id string) *T { return t.row(id).v }
+
+// orZero returns a copy of a record, or the zero value if there is none.
+func (t *table[T]) orZero(id string) (v T) {
+	if found := t.get(id); found != nil {
+		v = *found
+	}
+	return v
+}
+
+func (t *table[T]) row(id string) versioned[T] {
+	if t.external != nil {
+		return t.external(id)
+	}
+	return t.rows[id]
+}
 
 // rowOf returns the row of a record in a view, and the owner of the record. The owner is an account or, for a rule, its
 // security group.
@@ -119,18 +134,17 @@ func (t *table[T]) of(account string) []*T { return t.after(account, "", 0) }
 // after returns at most n records of an account, sorted by id, whose ids are greater than id. If n is less than 1, it
 // returns all of them.
 func (t *table[T]) after(account, id string, n int) []*T {
-	limit := t.byAccount.count(account)
+	at, has := slices.BinarySearch(t.byAccount[account], id)
+	if has {
+		at++
+	}
+	page := t.byAccount[account][at:]
 	if n > 0 {
-		limit = min(limit, n)
+		page = page[:min(n, len(page))]
 	}
-	all := make([]*T, 0, limit)
-	if limit == 0 {
-		return all
-	}
-	for id := range t.byAccount[account].Ascend(btreemap.GT(id), btreemap.Max[string]()) {
-		if all = append(all, t.get(id)); len(all) == limit {
-			break
-		}
+	all := make([]*T, len(page))
+	for k, id := range page {
+		all[k] = t.get(id)
 	}
 	return all
 }
@@ -147,72 +161,43 @@ func (t *table[T]) pick(ids iter.Seq[string]) []*T {
 	return all
 }
 
-// index maps a key to a set of ids.
-type index map[string]map[string]struct{}
+// index maps a key to a set of ids, in ascending order. Most sets are small, and quotas bound the others.
+type index map[string][]string
 
 func (x index) add(key, id string) {
-	if key == "" {
-		return
+	if key != "" {
+		x[key] = insertSorted(x[key], id)
 	}
-	if x[key] == nil {
-		x[key] = map[string]struct{}{}
-	}
-	x[key][id] = struct{}{}
 }
 
 func (x index) del(key, id string) {
-	delete(x[key], id)
-	if len(x[key]) == 0 {
+	if rest := deleteSorted(x[key], id); len(rest) > 0 {
+		x[key] = rest
+	} else {
 		delete(x, key)
 	}
 }
 
-func (x index) ids(key string) iter.Seq[string] { return maps.Keys(x[key]) }
+func (x index) has(key, id string) bool {
+	_, found := slices.BinarySearch(x[key], id)
+	return found
+}
+
+func (x index) ids(key string) iter.Seq[string] { return slices.Values(x[key]) }
 func (x index) count(key string) int            { return len(x[key]) }
 
-// shortIndex is an index for many keys with few ids each, which would otherwise take a map each. The ids are sorted.
-type shortIndex map[string][]string
-
-func (x shortIndex) add(key, id string) {
-	if at, has := slices.BinarySearch(x[key], id); key != "" && !has {
-		x[key] = slices.Insert(x[key], at, id)
+func insertSorted[T cmp.Ordered](set []T, item T) []T {
+	if at, has := slices.BinarySearch(set, item); !has {
+		return slices.Insert(set, at, item)
 	}
+	return set
 }
 
-func (x shortIndex) del(key, id string) {
-	if x[key] = slices.DeleteFunc(x[key], func(s string) bool { return s == id }); len(x[key]) == 0 {
-		delete(x, key)
+func deleteSorted[T cmp.Ordered](set []T, item T) []T {
+	if at, has := slices.BinarySearch(set, item); has {
+		return slices.Delete(set, at, at+1)
 	}
-}
-
-func (x shortIndex) ids(key string) iter.Seq[string] { return slices.Values(x[key]) }
-
-// sorted maps a key to ids in ascending order, for listings that return pages.
-type sorted map[string]*btreemap.BTreeMap[string, struct{}]
-
-func (x sorted) add(key, id string) {
-	if key == "" {
-		return
-	}
-	if x[key] == nil {
-		x[key] = btreemap.New[string, struct{}](16, strings.Compare)
-	}
-	x[key].ReplaceOrInsert(id, struct{}{})
-}
-
-func (x sorted) del(key, id string) {
-	if ids := x[key]; ids != nil {
-		if ids.Delete(id); ids.Len() == 0 {
-			delete(x, key)
-		}
-	}
-}
-
-func (x sorted) count(key string) int {
-	if x[key] == nil {
-		return 0
-	}
-	return x[key].Len()
+	return set
 }
 
 // countFunc returns the number of items that match.

@@ -116,7 +116,7 @@ func read[T any](tx *Tx, t *table[T], id string) *T {
 		return nil
 	}
 	if r := tx.row(t.tag, id); r.cond != condAbsent {
-		r.cond, r.rev = condRevision, t.rows[id].rev
+		r.cond, r.rev = condRevision, t.row(id).rev
 	}
 	return v
 }

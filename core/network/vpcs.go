@@ -234,8 +234,8 @@ func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr ne
 // request could give it.
 func (tx *Tx) mayCoverPublic(vpc string, block netip.Prefix) bool {
 	st := tx.state()
-	for id := range st.inVPC.interfaces.ids(vpc) { // their addresses may come from an earlier pool
-		for _, a := range st.interfaces.get(id).Addresses {
+	for _, k := range st.nics.inVPC.of(vpc).slots { // their addresses may come from an earlier pool
+		for _, a := range st.nics.record(k).Addresses {
 			if a.Public.IsValid() && constraint.PublicAddress(a.Public, []netip.Prefix{block}) != nil {
 				return true
 			}

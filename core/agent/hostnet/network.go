@@ -84,6 +84,7 @@ type Network struct {
 	swept    bool      // the networks that an earlier process left have been removed
 
 	listeners map[string]map[string][]netfw.Listener // by VPC and load balancer; guarded by mu
+	resolved  map[string]netip.Addr                  // the hosts' addresses that the plans used; guarded by mu
 
 	sweeping sync.Mutex // keeps the driver's Verify from restoring what its Sweep removes; taken after mu
 
@@ -153,7 +154,8 @@ type appliedVPC struct {
 	plan *dataplane.Plan // nil after a failure
 	// public lists the public addresses that the kernel may have for the VPC. After a failure, it also has the
 	// addresses from before the failure.
-	public map[netip.Addr]bool
+	public  map[netip.Addr]bool
+	holders map[netip.Addr]string // see addressHolders; nil without a plan
 }
 
 // gather is the minimum time between two comparisons of the whole network, so that changes in quick succession are
@@ -198,6 +200,9 @@ func (h *Network) followChanges(ctx context.Context) error {
 // host is up to date. The caller holds h.mu.
 func (h *Network) applyDeltas(ctx context.Context) bool {
 	version, located := h.versions()
+	if version == h.version && located == h.located {
+		return true
+	}
 	deltas, ok := h.cfg.Network.DeltasSince(h.version)
 	if !ok || located != h.located {
 		return false
@@ -283,10 +288,12 @@ func (h *Network) joinBatch(t *applyBatch) {
 
 // runBatch applies what has changed since the last batch. The caller holds h.mu.
 func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
-	same := true
+	var flipped []network.Key
 	for _, membership := range t.membershipChanges {
 		for id, on := range membership {
-			same = same && h.on[id] == on
+			if h.on[id] != on {
+				flipped = append(flipped, network.KeyOf(id))
+			}
 			if on {
 				h.on[id] = true
 			} else {
@@ -294,26 +301,31 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
-	if same && h.applyDeltas(ctx) {
+	if len(flipped) == 0 && h.applyDeltas(ctx) {
 		return nil
 	}
 	version, located := h.versions()
+	addresses := h.hostAddresses()
+	since := h.takeBaseline(flipped, addresses)
 	h.version = 0
 	defer func() { h.compared = time.Now() }()
 	failed := applyError{}
 	claiming, cancel := context.WithTimeout(ctx, claimTimeout)
-	desired, err := h.cfg.Network.DesiredFor(claiming, h.cfg.Host, maps.Keys(h.on))
+	desired, err := h.cfg.Network.DesiredSince(claiming, h.cfg.Host, maps.Keys(h.on), since)
 	cancel()
 	if err != nil {
 		failed["claims"] = err
 	}
-	if err := h.applyCluster(ctx, &desired); err != nil {
+	if err := h.applyCluster(ctx, &desired, addresses); err != nil {
 		failed["hosts"] = err
 	}
 	if h.cfg.Leaving != nil {
 		h.cfg.Leaving(ctx)
 	}
-	present := map[string]bool{}
+	present := make(map[string]bool, len(h.applied))
+	for _, id := range desired.Unchanged {
+		present[id] = true
+	}
 	vpcs, changed := h.changedFirst(desired.VPCs)
 	for k, d := range vpcs {
 		if k == changed && k > 0 && len(failed) == 0 { // a new gateway does not wait for the peers of its VPC
@@ -323,7 +335,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		present[id] = true
 		old := h.applied[id]
 		plan := cmp.Or(old, &appliedVPC{}).plan
-		if plan != nil && plan.Desired.Same(d) {
+		if plan != nil && plan.Matches(d) {
 			continue
 		}
 		plan = dataplane.Translate(h.cfg.Network, d, plan)
@@ -334,9 +346,9 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			h.applied[id] = h.failedVPC(d, old)
 			continue
 		}
-		h.applied[id] = &appliedVPC{plan, publicAddresses(d)}
+		h.applied[id] = &appliedVPC{plan, publicAddresses(d), addressHolders(d)}
 	}
-	for id := range maps.Clone(h.applied) {
+	for id := range h.applied {
 		if present[id] {
 			continue
 		}

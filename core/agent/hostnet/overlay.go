@@ -50,31 +50,57 @@ func (h *Network) versions() (ofNetwork, ofLocations uint64) {
 	return h.cfg.Network.Version(), ofLocations
 }
 
+// takeBaseline returns what the last batch has derived. flipped are the endpoints that have joined or left since then,
+// and addresses are those of the hosts. The caller holds h.mu.
+func (h *Network) takeBaseline(flipped []network.Key, addresses map[string]netip.Addr) network.Baseline {
+	b, valid := network.Baseline{Version: h.version, Moved: flipped}, h.version != 0
+	if h.locations != nil {
+		moved, complete := h.locations.TakeMoved()
+		b.Moved, valid = append(moved, flipped...), valid && complete
+	}
+	for host, addr := range h.resolved {
+		valid = valid && addresses[host] == addr
+	}
+	if !valid {
+		b, h.resolved = network.Baseline{}, map[string]netip.Addr{h.cfg.Host: addresses[h.cfg.Host]}
+	}
+	return b
+}
+
+// addressHolders returns the endpoint of each address that is routed to a VPC's interfaces on this host.
+func addressHolders(v *network.DesiredVPC) map[netip.Addr]string {
+	holders := map[netip.Addr]string{}
+	for _, e := range v.Interfaces {
+		for _, addr := range e.RoutedAddresses() {
+			if holders[addr] = e.ID; e.Attachment != nil {
+				holders[addr] = e.Attachment.Instance
+			}
+		}
+	}
+	return holders
+}
+
 // applyCluster connects this host with the others, if there are any, and adds their interfaces to d.
-func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
-	addresses := h.hostAddresses()
+func (h *Network) applyCluster(ctx context.Context, d *network.Desired, addresses map[string]netip.Addr) error {
 	if addresses == nil {
 		return nil
 	}
 	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: h.closedAddresses()}
-	maps.DeleteFunc(addresses, func(_ string, addr netip.Addr) bool { return addr == c.Self })
 	c.Hosts = slices.SortedFunc(maps.Values(addresses), netip.Addr.Compare)
-	elsewhere := map[string]netip.Addr{}
-	for instance, host := range h.locations.Hosts() {
-		if addr, ok := addresses[host]; ok {
-			elsewhere[instance] = addr
+	c.Hosts = slices.DeleteFunc(c.Hosts, func(addr netip.Addr) bool { return addr == c.Self })
+	other := func(host string) netip.Addr {
+		if h.resolved[host] = addresses[host]; addresses[host] == c.Self {
+			return netip.Addr{}
 		}
+		return addresses[host]
 	}
-	h.cfg.Network.AddRemote(d, elsewhere, addresses)
+	h.cfg.Network.AddRemote(d, func(k network.Key) netip.Addr { return other(h.locations.HostOf(k)) }, other)
 	holders := map[netip.Addr]string{}
+	for _, id := range d.Unchanged {
+		maps.Copy(holders, h.applied[id].holders)
+	}
 	for _, v := range d.VPCs {
-		for _, e := range v.Interfaces {
-			for _, addr := range e.RoutedAddresses() {
-				if holders[addr] = e.ID; e.Attachment != nil {
-					holders[addr] = e.Attachment.Instance
-				}
-			}
-		}
+		maps.Copy(holders, addressHolders(&v))
 		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
 			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits",
 				"vpc", v.VPC.ID)

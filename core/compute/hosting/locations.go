@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"strings"
 	"sync"
 
@@ -24,13 +23,12 @@ type Locations struct {
 	mu        sync.Mutex
 	version   uint64
 	addresses map[string]string // host -> its addresses, with spaces between them
-	hosts     map[string]string // instance -> host
+	instances instanceHosts
 }
 
 // FollowLocations reads the hosts and the instances, and follows them until Close.
 func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Locations, error) {
-	l := &Locations{log: log, changed: make(chan struct{}, 1), addresses: map[string]string{},
-		hosts: map[string]string{}}
+	l := &Locations{log: log, changed: make(chan struct{}, 1), addresses: map[string]string{}}
 	for _, m := range []controlstore.Memory{
 		l.memory(records.HostPrefix, 0, l.addresses, func(row []byte) (string, error) {
 			var h records.Host
@@ -40,14 +38,7 @@ func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Lo
 			}
 			return strings.Join(append([]string{h.Address}, h.OtherAddresses...), " "), err
 		}),
-		l.memory(records.InstancePrefix, records.AccountIDLength, l.hosts, func(row []byte) (string, error) {
-			var i records.Instance
-			if err := records.Schema.Decode(row, &i); err != nil || i.State == records.Stopped ||
-				i.State == records.Terminated {
-				return "", err
-			}
-			return i.Host, nil
-		}),
+		l.instanceMemory(),
 	} {
 		f, err := controlstore.Follow(ctx, store, log, m)
 		if err != nil {
@@ -140,13 +131,6 @@ func (l *Locations) Addresses() map[string][]string {
 		all[id] = strings.Fields(list)
 	}
 	return all
-}
-
-// Hosts returns the host of each instance that is neither stopped nor terminated.
-func (l *Locations) Hosts() map[string]string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return maps.Clone(l.hosts)
 }
 
 // CatchUp returns once the locations include every commit that is durable at the time of the call.

@@ -90,7 +90,7 @@ func chooseHost(g served, hosts []records.HostUsage, load map[string]int) string
 // NATGatewaysOn returns how many NAT gateways a host serves or is about to serve. A gateway that moves counts until
 // its new host has reported it.
 func (s *Service) NATGatewaysOn(host string) (n int) {
-	for _, g := range s.store.Network().NAT.Live() {
+	for _, g := range s.store.Network().NAT.On(host) {
 		if g.Host == host || g.Host != "" && g.ServedBy == host {
 			n++
 		}

@@ -184,12 +184,12 @@ func newRegion(t testing.TB, hosts int) *region {
 // desired returns the network of a host.
 func (w *world) desired(host int) (network.Desired, netfw.Cluster) {
 	var here []string
-	elsewhere, others := map[string]netip.Addr{}, map[string]netip.Addr{}
+	elsewhere, others := map[network.Key]netip.Addr{}, map[string]netip.Addr{}
 	for n := range w.guests {
 		if n.host == host {
 			here = append(here, n.instance)
 		} else {
-			elsewhere[n.instance] = hostAddr(n.host)
+			elsewhere[network.KeyOf(n.instance)] = hostAddr(n.host)
 		}
 	}
 	d := testutil.MustGet(w.nets.DesiredFor(w.t.Context(), hostName(host), slices.Values(here)))(w.t)
@@ -200,7 +200,8 @@ func (w *world) desired(host int) (network.Desired, netfw.Cluster) {
 		}
 	}
 	if w.hosts > 1 {
-		w.nets.AddRemote(&d, elsewhere, others)
+		w.nets.AddRemote(&d, func(k network.Key) netip.Addr { return elsewhere[k] },
+			func(id string) netip.Addr { return others[id] })
 	}
 	c.Public = d.Public
 	return d, c

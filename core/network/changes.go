@@ -1,0 +1,79 @@
+package network
+
+// Baseline says what a host has derived before. The zero value means nothing.
+type Baseline struct {
+	Version uint64 // the [Service.Version] from before that derivation
+	Moved   []Key  // the endpoints that have since come to any host, or left one
+}
+
+// stale returns a function that reports whether the desired state of a VPC may have changed since b.
+func (st *state) stale(b Baseline) func(vpc string) bool {
+	moved := map[string]bool{}
+	for _, endpoint := range b.Moved {
+		for k := range st.nics.ofEndpoint(endpoint) {
+			st.withPeers(st.nics.shared(k).VPC, func(vpc string) { moved[vpc] = true })
+		}
+	}
+	return func(vpc string) bool { return max(st.allChanged, st.changed[vpc]) > b.Version || moved[vpc] }
+}
+
+// withPeers calls f for a VPC and its peers, perhaps several times.
+func (st *state) withPeers(vpc string, f func(vpc string)) {
+	f(vpc)
+	for id := range st.inVPC.peerings.ids(vpc) {
+		if p := st.peerings.get(id); p.connects(vpc) {
+			f(p.VPC)
+			f(p.PeerVPC)
+		}
+	}
+}
+
+// markChanged records a version for the VPCs whose desired state depends on a row. Call it before and after the row
+// changes.
+func (st *state) markChanged(key []byte, version uint64) {
+	mark := func(vpc string) {
+		st.withPeers(vpc, func(vpc string) {
+			if v := st.vpcs.get(vpc); v != nil {
+				st.changed[v.ID] = version
+			} else {
+				delete(st.changed, vpc)
+			}
+		})
+	}
+	tag, id, ok := splitRow(key)
+	if !ok {
+		return
+	}
+	switch tag {
+	case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
+	case tagElasticIP: // an association changes the interface too
+	case tagVPC:
+		if mark(id); st.withVNI.count(vniDigits(id))+st.peeringVNIs.count(vniDigits(id)) > 1 {
+			st.allChanged = version
+		}
+	case tagDHCP:
+		for vpc := range st.withDHCP.ids(id) {
+			mark(vpc)
+		}
+	case tagInterface:
+		mark(st.nics.vpcOf(id))
+	case tagPublic:
+		mark(st.vpcAtPublic(id))
+	case tagSubnet:
+		mark(st.subnets.orZero(id).VPC)
+	case tagGroup:
+		mark(st.groups.orZero(id).VPC)
+	case tagTable:
+		mark(st.tables.orZero(id).VPC)
+	case tagACL:
+		mark(st.acls.orZero(id).VPC)
+	case tagGateway:
+		mark(st.gateways.orZero(id).VPC)
+	case tagNAT:
+		mark(st.nats.orZero(id).VPC)
+	case tagFrontend:
+		mark(st.frontends.orZero(id).VPC)
+	default: // such rows seldom change
+		st.allChanged = version
+	}
+}
