@@ -50,17 +50,26 @@ type Controller[Key comparable] struct {
 
 	mu      sync.Mutex
 	keys    map[Key]*entry
+	grown   bool            // keys has had more than a few entries, and a map never shrinks
 	running context.Context // the context of Run; nil while Run is not running
+	timers  []*time.Timer   // of the periodic sources
 }
 
-// entry is a key that is waiting or being reconciled. While the controller runs, each entry has one goroutine.
+// entry is a key that is waiting or being reconciled. While the controller runs, each entry has either a goroutine or a
+// timer.
 type entry struct {
 	due    bool          // the key was added since its last call began
 	urgent bool          // and by AddNow
-	added  chan struct{} // wakes the goroutine to look at due and urgent, or While during a call
+	added  chan struct{} // wakes While during a call
+
+	timer   *time.Timer   // ends the wait for the next call
+	backoff time.Duration // the wait after the last call, if that call has failed
 
 	account string // the result of Config.Account; only the entry's goroutine uses it
 }
+
+// mayRun reports whether the key was added in a way that ends its wait.
+func (e *entry) mayRun() bool { return e.urgent || e.due && e.backoff == 0 }
 
 // New returns a Controller that does nothing until Run is called.
 func New[Key comparable](cfg Config[Key]) *Controller[Key] {
@@ -85,21 +94,68 @@ func New[Key comparable](cfg Config[Key]) *Controller[Key] {
 // Run runs the sources and reconciles keys until ctx is done. It then waits for the calls in progress and forgets the
 // waiting keys. Run may be called again after it has returned, as kv.Coordinate does for work that only one node of a
 // cluster performs.
-func (c *Controller[Key]) Run(ctx context.Context) {
+func (c *Controller[Key]) Run(ctx context.Context) { c.Start(ctx)() }
+
+// Start is like Run, but returns at once, so that an idle controller needs no goroutine. The caller must call wait,
+// which returns when Run would.
+func (c *Controller[Key]) Start(ctx context.Context) (wait func()) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.running = ctx
 	for key, e := range c.keys {
 		c.goroutines.Go(func() { c.serve(ctx, key, e) })
 	}
-	c.mu.Unlock()
 	for _, source := range c.cfg.Sources {
 		c.goroutines.Go(func() { source(ctx, c) })
 	}
-	<-ctx.Done()
+	return func() {
+		<-ctx.Done()
+		c.stop()
+		c.goroutines.Wait()
+	}
+}
+
+func (c *Controller[Key]) stop() {
 	c.mu.Lock()
-	c.running = nil
-	c.mu.Unlock()
-	c.goroutines.Wait()
+	defer c.mu.Unlock()
+	for _, timer := range c.timers {
+		timer.Stop()
+	}
+	c.running, c.timers = nil, nil
+	for key, e := range c.keys {
+		if e.timer != nil {
+			e.timer.Stop()
+			c.forget(key)
+		}
+	}
+}
+
+// repeat calls f after every period until ctx, the context of Run, is done. The calls do not overlap.
+func (c *Controller[Key]) repeat(ctx context.Context, period time.Duration, f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var timer *time.Timer
+	timer = time.AfterFunc(period, func() {
+		if !c.enter(ctx) {
+			return
+		}
+		defer c.goroutines.Done()
+		began := time.Now()
+		f()
+		timer.Reset(period - time.Since(began))
+	})
+	c.timers = append(c.timers, timer)
+}
+
+// enter adds the goroutine of a timer to those that Run waits for, unless ctx is done.
+func (c *Controller[Key]) enter(ctx context.Context) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
+	c.goroutines.Add(1)
+	return true
 }
 
 // Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff.
@@ -116,54 +172,69 @@ func (c *Controller[Key]) Enqueue(key Key, urgent bool) {
 	e, known := c.keys[key]
 	if !known {
 		e = &entry{added: make(chan struct{}, 1)}
-		c.keys[key] = e
+		c.keys[key], c.grown = e, c.grown || len(c.keys) >= 8
 		c.counters.keys.Add(1)
-		if ctx := c.running; ctx != nil {
-			c.goroutines.Go(func() { c.serve(ctx, key, e) })
-		}
 	}
 	e.due, e.urgent = true, e.urgent || urgent
+	// A timer that cannot be stopped has fired, and is about to serve the key.
+	if ctx := c.running; ctx != nil && (!known || e.timer != nil && e.mayRun() && e.timer.Stop()) {
+		e.timer = nil
+		c.goroutines.Go(func() { c.serve(ctx, key, e) })
+	}
 	select {
 	case e.added <- struct{}{}:
 	default:
 	}
 }
 
-// serve reconciles one key until nothing more is asked for it.
+// serve reconciles one key until the key has to wait, or nothing more is asked for it.
 func (c *Controller[Key]) serve(ctx context.Context, key Key, e *entry) {
-	backoff := c.cfg.MinBackoff
-	for again := true; c.keep(ctx, key, e, again); {
+	for again := true; again; {
+		var backoff time.Duration
 		result, err := c.call(ctx, key, e)
-		again = err != nil || result.AgainAfter > 0
-		switch {
-		case ctx.Err() != nil:
-		case err != nil:
+		if err != nil && ctx.Err() == nil {
+			backoff = min(max(2*e.backoff, c.cfg.MinBackoff), c.cfg.MaxBackoff)
 			c.log.Warn("reconciling failed; trying again", "key", key, "in", backoff, "err", err)
-			c.wait(ctx, e, backoff, &e.urgent)
-			backoff = min(2*backoff, c.cfg.MaxBackoff)
-		default:
-			backoff = c.cfg.MinBackoff
-			if again {
-				c.wait(ctx, e, result.AgainAfter, &e.due)
-			}
 		}
+		again = c.schedule(ctx, key, e, backoff, cmp.Or(backoff, result.AgainAfter))
 	}
 }
 
-// keep reports whether key needs another call. If it does not, keep removes the key.
-func (c *Controller[Key]) keep(ctx context.Context, key Key, e *entry, again bool) bool {
+// schedule reports whether key needs another call at once. Otherwise it sets the key's timer, or removes the key.
+func (c *Controller[Key]) schedule(ctx context.Context, key Key, e *entry, backoff, wait time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if (again || e.due) && ctx.Err() == nil {
+	switch e.backoff = backoff; {
+	case ctx.Err() != nil, wait <= 0 && !e.due:
+		c.forget(key)
+	case e.mayRun():
 		return true
+	default:
+		e.timer = time.AfterFunc(wait, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if ctx.Err() == nil { // otherwise stop removes the key
+				e.timer = nil
+				c.goroutines.Go(func() { c.serve(ctx, key, e) })
+			}
+		})
 	}
-	delete(c.keys, key)
-	c.counters.keys.Add(-1)
 	return false
+}
+
+// forget removes a key. The caller holds c.mu.
+func (c *Controller[Key]) forget(key Key) {
+	c.counters.keys.Add(-1)
+	if delete(c.keys, key); c.grown && len(c.keys) == 0 {
+		c.keys, c.grown = map[Key]*entry{}, false
+	}
 }
 
 // call waits for a worker slot and calls Reconcile once.
 func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, error) {
+	if err := ctx.Err(); err != nil {
+		return Result{}, err
+	}
 	if c.cfg.Account != nil {
 		if err := c.findAccount(ctx, key, e); err != nil {
 			c.counters.record(0, ctx.Err() == nil)
@@ -219,32 +290,27 @@ func (c *Controller[Key]) findAccount(ctx context.Context, key Key, e *entry) er
 	})
 }
 
-// wait returns after d, when ctx is done, or when the given flag of e is set.
-func (c *Controller[Key]) wait(ctx context.Context, e *entry, d time.Duration, flag *bool) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	for {
-		c.mu.Lock()
-		set := *flag
-		c.mu.Unlock()
-		if set {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-			return
-		case <-e.added:
-		}
+// Starter is a Controller with any type of key.
+type Starter interface {
+	Start(ctx context.Context) (wait func())
+}
+
+// RunTogether runs controllers until ctx is done. Unlike RunAll, it needs no goroutine for each.
+func RunTogether(ctx context.Context, all ...Starter) {
+	for _, c := range all {
+		defer c.Start(ctx)()
 	}
 }
 
 // RunAll calls the functions, such as the Run methods of several controllers, concurrently, and waits for all of them.
 func RunAll(ctx context.Context, all ...func(context.Context)) {
 	var running sync.WaitGroup
-	for _, run := range all {
-		running.Go(func() { run(ctx) })
+	for n, run := range all {
+		if n < len(all)-1 {
+			running.Go(func() { run(ctx) })
+		} else {
+			run(ctx)
+		}
 	}
 	running.Wait()
 }

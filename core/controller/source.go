@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A Source adds keys to a controller until ctx is done.
+// A Source adds keys to a controller until ctx is done. It is called in a goroutine of its own.
 type Source[Key comparable] func(ctx context.Context, c *Controller[Key])
 
 // A Lister calls add for every key that may need work.
@@ -17,18 +17,13 @@ type Lister[Key comparable] func(ctx context.Context, add func(Key)) error
 // Resync returns a source that calls list at once and then after every period. The keys do not end a backoff.
 func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] {
 	return func(ctx context.Context, c *Controller[Key]) {
-		ticker := time.NewTicker(period)
-		defer ticker.Stop()
-		for {
+		resync := func() {
 			if err := list(ctx, c.Add); err != nil && ctx.Err() == nil {
 				c.log.Warn("listing the keys failed; trying again", "in", period, "err", err)
 			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-			}
 		}
+		resync()
+		c.repeat(ctx, period, resync)
 	}
 }
 

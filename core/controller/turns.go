@@ -54,13 +54,19 @@ func (t *Turns) Do(ctx context.Context, f func() error) error {
 }
 
 func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err error) {
-	granted := make(chan struct{})
 	t.mu.Lock()
 	s := t.accounts[account]
 	if s == nil {
 		s = &share{account: account}
 		t.accounts[account] = s
 	}
+	if t.used < t.slots { // so nobody waits
+		s.held++
+		t.used++
+		t.mu.Unlock()
+		return false, nil
+	}
+	granted := make(chan struct{})
 	if s.callers.Len() == 0 {
 		t.waiting = append(t.waiting, s)
 	}
