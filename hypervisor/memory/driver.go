@@ -38,8 +38,8 @@ func (d *Driver) Close() error {
 	return nil
 }
 
-// locked calls f under the host's lock, and adds the operation to its error.
-func (d *Driver) locked(ctx context.Context, operation string, f func() error) error {
+// locked calls f under the host's lock, and adds the operation and its subject to its error.
+func (d *Driver) locked(ctx context.Context, operation, subject string, f func() error) error {
 	d.host.mu.Lock()
 	defer d.host.mu.Unlock()
 	err := ctx.Err()
@@ -50,7 +50,7 @@ func (d *Driver) locked(ctx context.Context, operation string, f func() error) e
 		err = f()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", operation, err)
+		return fmt.Errorf("%s %s: %w", operation, subject, err)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (d *Driver) find(name string) (*vm, error) {
 
 // view calls f with the record of a VM, which f must not change.
 func (d *Driver) view(ctx context.Context, operation, name string, f func(*vm) error) error {
-	return d.locked(ctx, operation+" "+name, func() error {
+	return d.locked(ctx, operation, name, func() error {
 		v, err := d.find(name)
 		if err != nil {
 			return err
@@ -133,7 +133,7 @@ func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 
 // define is like update, but creates the VM if necessary and gives it a new description first.
 func (d *Driver) define(ctx context.Context, operation string, s *hypervisor.Spec, f func(*vm) error) error {
-	return d.locked(ctx, operation+" "+s.Name, func() error {
+	return d.locked(ctx, operation, s.Name, func() error {
 		if err := s.Validate(); err != nil {
 			return err
 		}
@@ -260,16 +260,21 @@ func (d *Driver) Get(ctx context.Context, name string) (m hypervisor.VM, err err
 
 // List implements hypervisor.Driver.
 func (d *Driver) List(ctx context.Context) (list []hypervisor.VM, err error) {
-	err = d.locked(ctx, "list", func() error {
+	err = d.locked(ctx, "list", "the VMs", func() error {
+		if list = d.host.listed[d.owner]; list != nil || len(d.host.vms) == 0 {
+			return nil
+		}
+		list = make([]hypervisor.VM, 0, len(d.host.vms))
 		for _, v := range d.host.vms {
 			if v.Owner == d.owner {
 				list = append(list, v.describe())
 			}
 		}
+		slices.SortFunc(list, func(a, b hypervisor.VM) int { return cmp.Compare(a.Name, b.Name) })
+		d.host.listed = map[string][]hypervisor.VM{d.owner: list}
 		return nil
 	})
-	slices.SortFunc(list, func(a, b hypervisor.VM) int { return cmp.Compare(a.Name, b.Name) })
-	return list, err
+	return slices.Clone(list), err
 }
 
 // Stats implements hypervisor.Driver. A VM without a guest has used nothing.

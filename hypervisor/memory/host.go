@@ -20,6 +20,7 @@ type Host struct {
 	mu       sync.Mutex
 	vms      map[string]*vm
 	watchers map[*watcher]bool
+	listed   map[string][]hypervisor.VM // by owner: the result of List, until a VM changes
 }
 
 // vm is the record of a VM. A record in Host.vms is never changed, only replaced.
@@ -27,7 +28,8 @@ type vm struct {
 	Owner  string
 	State  hypervisor.State
 	Reason hypervisor.Reason
-	// Next describes the VM for its next start, and Live as it runs. Live is nil while the VM is off.
+	// Next describes the VM for its next start, and Live as it runs. Live is nil while the VM is off. Records
+	// share descriptions, so only those that specs returns may be changed.
 	Next, Live *hypervisor.Spec
 
 	events []hypervisor.Event // to be sent when this record replaces the previous record
@@ -81,10 +83,11 @@ func (h *Host) put(v *vm) error {
 			return err
 		}
 	}
-	h.vms[name] = v
+	h.vms[name], h.listed = v, nil
 	for _, e := range v.events {
 		h.send(v, e)
 	}
+	v.events = nil
 	return nil
 }
 
@@ -96,12 +99,13 @@ func (h *Host) remove(v *vm) error {
 		}
 	}
 	delete(h.vms, v.Next.Name)
+	h.listed = nil
 	h.send(v, hypervisor.Event{Kind: hypervisor.EventUndefined})
 	return nil
 }
 
 func (v *vm) clone() *vm {
-	return &vm{Owner: v.Owner, State: v.State, Reason: v.Reason, Next: cloneSpec(v.Next), Live: cloneSpec(v.Live)}
+	return &vm{Owner: v.Owner, State: v.State, Reason: v.Reason, Next: v.Next, Live: v.Live}
 }
 
 func cloneSpec(s *hypervisor.Spec) *hypervisor.Spec {
@@ -129,7 +133,7 @@ func cloneDisk(d hypervisor.Disk) hypervisor.Disk {
 
 // specs returns the descriptions that a change of devices applies to.
 func (v *vm) specs() []*hypervisor.Spec {
-	if v.Live == nil {
+	if v.Next, v.Live = cloneSpec(v.Next), cloneSpec(v.Live); v.Live == nil {
 		return []*hypervisor.Spec{v.Next}
 	}
 	return []*hypervisor.Spec{v.Next, v.Live}
@@ -142,7 +146,7 @@ func (v *vm) setState(state hypervisor.State, reason hypervisor.Reason) {
 	case !state.On():
 		v.Live = nil
 	case v.Live == nil:
-		v.Live = cloneSpec(v.Next)
+		v.Live = v.Next
 	}
 	v.State, v.Reason = state, reason
 	v.events = append(v.events, hypervisor.Event{Kind: hypervisor.EventState, State: state, Reason: reason})
@@ -160,7 +164,7 @@ func (v *vm) describe() hypervisor.VM {
 }
 
 // maxBacklog is how many events a watcher may fall behind before an EventResync replaces them.
-const maxBacklog = 4096
+const maxBacklog = 256
 
 type watcher struct {
 	driver *Driver
