@@ -46,12 +46,14 @@ type Config struct {
 
 // Collector writes the flow logs of one host. It is safe for concurrent use.
 type Collector struct {
-	cfg   Config
-	spool spool // belongs to Run
-	mu    struct {
+	cfg    Config
+	spool  spool // belongs to Run
+	rounds *controller.Controller[controller.Singleton]
+	mu     struct {
 		sync.Mutex
 		vpcs    map[string]*watched
 		drained []*sample
+		idle    bool // the last round has asked for no other
 	}
 }
 
@@ -84,6 +86,10 @@ func NewCollector(cfg Config) *Collector {
 	cfg.Memory = cmp.Or(cfg.Memory, 128<<20)
 	c := &Collector{cfg: cfg, spool: spool{cfg: cfg, streams: map[string]*stream{}, used: map[string]int{}}}
 	c.mu.vpcs = map[string]*watched{}
+	c.rounds = controller.New(controller.Config[controller.Singleton]{
+		Name: "flow-logs", Logger: cfg.Logger, Metrics: cfg.Metrics, MinBackoff: tick, MaxBackoff: tick,
+		Reconcile: c.reconcile,
+	})
 	return c
 }
 
@@ -109,7 +115,9 @@ func (c *Collector) Watch(p *dataplane.Plan) {
 		return
 	} else if w == nil {
 		w = &watched{next: newSample()}
-		c.mu.vpcs[n.ID] = w
+		if c.mu.vpcs[n.ID] = w; len(c.mu.vpcs) == 1 {
+			c.rounds.Add(controller.Singleton{})
+		}
 	}
 	w.scope = scope{netfw.Network{CIDRs: n.CIDRs, Subnets: n.Subnets, Routes: maps.Clone(n.Routes)},
 		p.Desired.FlowLogs, p.Desired.Interfaces}
@@ -142,6 +150,9 @@ func (c *Collector) Drain(ctx context.Context, vpc string) {
 		s.skipAll()
 	}
 	c.mu.drained = append(c.mu.drained, s)
+	if c.mu.idle { // read has removed the last VPC, and a round has come since
+		c.rounds.Add(controller.Singleton{})
+	}
 }
 
 func (s *sample) skipAll() {
@@ -182,16 +193,24 @@ func (c *Collector) read(ctx context.Context, vpc string) *sample {
 
 // Run reads counters and delivers files until ctx is done, and then once more for all that is left.
 func (c *Collector) Run(ctx context.Context) {
-	controller.New(controller.Config[controller.Singleton]{
-		Name: "flow-logs", Logger: c.cfg.Logger, Metrics: c.cfg.Metrics, MinBackoff: tick, MaxBackoff: tick,
-		Sources:   []controller.Source[controller.Singleton]{controller.Every(tick)},
-		Reconcile: controller.Job(func(ctx context.Context) error { return c.round(ctx, false) }),
-	}).Run(ctx)
+	c.rounds.Run(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
 	defer cancel()
 	if err := c.round(ctx, true); err != nil {
 		c.cfg.Logger.Warn("records of flow logs were lost at the shutdown", "err", err)
 	}
+}
+
+// reconcile makes a round at every tick, for as long as the host has flow logs or their records.
+func (c *Collector) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+	began := time.Now()
+	err := c.round(ctx, false)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.idle = len(c.mu.vpcs)+len(c.mu.drained)+len(c.spool.streams) == 0; c.mu.idle {
+		return controller.Result{}, err
+	}
+	return controller.Result{AgainAfter: max(tick-time.Since(began), 1)}, err
 }
 
 func (c *Collector) round(ctx context.Context, last bool) error {
