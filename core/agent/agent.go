@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/instance"
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/agent/metadata"
 	"github.com/aureole-cloud/aureole/core/agent/space"
 	"github.com/aureole-cloud/aureole/core/agent/statuscheck"
@@ -26,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -39,6 +41,7 @@ type Agent struct {
 	images    *imagecache.Controller
 	network   *hostnet.Network
 	balancers *balancing.Controller
+	inventory *inventory.Inventory
 	lease     *hostLease
 	checks    *statuscheck.Monitor
 	sessions  connect.Limiter
@@ -57,7 +60,7 @@ type Agent struct {
 // Open registers the host, puts the network of the running VMs in force, and starts the agent.
 func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.setDefaults()
-	a := &Agent{cfg: cfg, log: cfg.Logger}
+	a := &Agent{cfg: cfg, log: cfg.Logger, inventory: inventory.New(cfg.Host)}
 	driver, err := a.openNetworkDriver(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("agent: network: %w", err)
@@ -82,7 +85,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	}
 	counters, _ := driver.(usage.Counters)
 	context.AfterFunc(a.life, cfg.Figures.Collect(a.whileOpen(usage.New(usage.Config{
-		Host: cfg.Host, InstancesOn: cfg.Compute.Hosting.InstancesOn, Stats: cfg.Hypervisor.Stats, Counters: counters,
+		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
 		InterfacesOf: cfg.Network.InterfacesOf, Gateways: cfg.Network.NAT.Live, Record: cfg.Figures.Record,
 		Logger: a.log,
 	}).Collect)))
@@ -152,11 +155,11 @@ func (a *Agent) compose(ctx context.Context) error {
 	a.lease = &hostLease{cfg: cfg, log: a.log, fence: p.fence, renewed: a.network.LeaseRenewed}
 	probe := a.network.Probe
 	if cfg.NoGuests {
-		probe = statuscheck.SimulatedProbe(cfg.Hypervisor)
+		probe = nil
 	}
 	a.checks = statuscheck.New(statuscheck.Config{
-		Host: cfg.Host, Records: cfg.Compute.Hosting, VMs: cfg.Hypervisor, Probe: probe, Logger: a.log,
-		Metrics: cfg.Controllers,
+		Host: cfg.Host, Inventory: a.inventory.Snapshot, Report: cfg.Compute.Hosting.ReportStatus, VMs: cfg.Hypervisor,
+		Probe: probe, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	a.images = imagecache.New(imagecache.Config{
 		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images,
@@ -185,7 +188,11 @@ func (a *Agent) composeVolumes(files volume.Files) {
 
 func (a *Agent) openWithoutFiles(context.Context, instance.Directories) (parts, error) {
 	a.composeVolumes(volume.NewNoFiles(a.cfg.Host, a.volumeServices(), a.log))
-	return parts{imagecache.NoFiles{}, instance.NoFiles{Hypervisor: a.cfg.Hypervisor}, noFence{}}, nil
+	p := parts{imagecache.NoFiles{}, instance.NoFiles{Hypervisor: a.cfg.Hypervisor}, noFence{}}
+	if a.cfg.Fence != nil {
+		p.fence = a.newFence(a.cfg.Fence)
+	}
+	return p, nil
 }
 
 func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts, error) {
@@ -213,7 +220,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 		Volumes: a.volumes, Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call,
 		Disk: disk, Logger: a.log,
 	})
-	return parts{images, a.instanceStore, newKernelFence(cfg, a.enqueueVM)}, nil
+	return parts{images, a.instanceStore, a.newFence(kernelFence{fence.New(dir.Fence(), cfg.Keeper...), cfg})}, nil
 }
 
 // start takes the host lease, adopts what runs on the host, and starts the controllers.
@@ -237,11 +244,17 @@ func (a *Agent) start(ctx context.Context) error {
 	if err := sub.Start(ctx); err != nil {
 		return err
 	}
-	sub.List = func(ctx context.Context) error { return a.enqueueAll(ctx, true) } // VMs are adopted only once
+	sub.List = func(ctx context.Context) error { // VMs are adopted only once
+		if err := a.listRecords(ctx); err != nil {
+			return err
+		}
+		return a.enqueueAll(ctx, true)
+	}
 	a.work.Go(func() {
+		defer a.newSweeper().Start(a.life)()
 		controller.RunAll(a.life,
 			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.checks.Run, a.balancers.Run,
-			a.newSweeper().Run, sub.Run, a.followVMs)
+			sub.Run, a.followVMs)
 	})
 	return nil
 }

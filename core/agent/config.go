@@ -70,6 +70,8 @@ type Config struct {
 	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
 	Lease  time.Duration
 	Keeper []string
+	// Fence simulates the fence of a host with NoGuests. If it is nil, such a host fences nothing.
+	Fence Fence
 }
 
 func (c *Config) setDefaults() {

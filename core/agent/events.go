@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
@@ -17,22 +18,23 @@ import (
 
 // enqueueChanged passes each row of a commit to the controller that the row concerns.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
-	a.balancers.Changed(ev)
+	if a.balancers.Changed(ev); a.inventory.Apply(ev) {
+		a.checks.RecordsChanged()
+	}
 	for _, row := range ev.Deletes {
 		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok {
-			if a.checks.RecordsChanged(); a.lease.held.Load() { // the instance may have gone to another host
+			if a.lease.held.Load() { // the instance may have gone to another host
 				a.instances.Enqueue(instance.ID(id), true)
 			}
+		} else if _, ok := records.ImageOf(row); ok || records.IsFastRestore(row) {
+			a.images.RecordDeleted()
 		}
 	}
 	for n, p := range ev.Puts {
 		if ev.Revision(n) == 0 { // the summary of another host's instance
 			continue
 		}
-		if records.IsInstanceOrVolume(p.Key) {
-			a.lease.fence.recordsChanged()
-			a.checks.RecordsChanged()
-		} else if id, ok := records.AssignmentOn(a.cfg.Host, p.Key); ok {
+		if id, ok := records.AssignmentOn(a.cfg.Host, p.Key); ok {
 			a.instances.Enqueue(instance.ID(id), true)
 		} else if id, ok := records.VolumeWorkOn(a.cfg.Host, p.Key); ok {
 			a.volumes.Enqueue(volume.ID(id), true)
@@ -49,20 +51,52 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	return nil
 }
 
-// enqueueAll enqueues all that may need work, including the VMs that belong to no instance. An urgent call ends
-// backoffs.
-func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
-	a.lease.fence.recordsChanged()
-	a.checks.RecordsChanged()
-	a.balancers.EnqueueAll(urgent)
-	otherVMs, err := a.instances.EnqueueAll(ctx, urgent)
+// listRecords fills the inventory.
+func (a *Agent) listRecords(ctx context.Context) error {
+	instances, err := a.cfg.Compute.Hosting.InstancesOn(ctx, a.cfg.Host)
 	if err != nil {
 		return err
 	}
-	for _, name := range otherVMs {
-		a.enqueueVM(name, urgent)
+	volumes, err := a.cfg.Compute.Hosting.VolumesOn(ctx, a.cfg.Host)
+	if err == nil {
+		a.inventory.Reset(instances, volumes)
+		a.checks.RecordsChanged()
 	}
-	return errors.Join(a.volumes.EnqueueAll(ctx, urgent), a.images.EnqueueAll(ctx, urgent))
+	return err
+}
+
+// enqueueAll enqueues all that may need work, including the VMs that belong to no instance. An urgent call is for
+// changes that may have been missed, and ends backoffs. Any other call reads nothing from the store on a host at rest.
+func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
+	a.balancers.EnqueueAll(urgent)
+	own, err := a.inventory.Snapshot()
+	if err != nil {
+		return err
+	}
+	vms, err := a.cfg.Hypervisor.List(ctx)
+	if err != nil {
+		return fmt.Errorf("list the VMs of the host: %w", err)
+	}
+	for _, i := range own.Instances { // both lists are sorted
+		for ; len(vms) > 0 && vms[0].Name < i.ID; vms = vms[1:] {
+			a.enqueueVM(vms[0].Name, urgent)
+		}
+		if i.Settled && len(vms) > 0 && vms[0].Name == i.ID && vms[0].State == hypervisor.StateRunning {
+			vms = vms[1:]
+		} else {
+			a.enqueueVM(i.ID, urgent)
+		}
+	}
+	for _, m := range vms {
+		a.enqueueVM(m.Name, urgent)
+	}
+	if urgent {
+		err = a.volumes.EnqueueAll(ctx, true)
+	}
+	for _, id := range own.BusyVolumes {
+		a.volumes.Enqueue(volume.ID(id), urgent)
+	}
+	return errors.Join(err, a.images.EnqueueAll(ctx, urgent))
 }
 
 // enqueueVM enqueues what a VM is named after: an image that is being warmed, or an instance.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/instance"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
@@ -29,8 +29,6 @@ type guestFence interface {
 	thaw(ctx context.Context) error
 	// enqueueUnfenced enqueues the running instances that need the fence and are not behind it.
 	enqueueUnfenced(ctx context.Context) error
-	// recordsChanged says that the record of an instance or a volume may have changed.
-	recordsChanged()
 }
 
 // noFence is the fence of a host without guests. It never records an instance as fenced, so no other host takes one
@@ -41,27 +39,64 @@ func (noFence) EnsureFenced(context.Context, *records.Instance) error { return n
 func (noFence) extend(context.Context, time.Duration) error           { return nil }
 func (noFence) thaw(context.Context) error                            { return nil }
 func (noFence) enqueueUnfenced(context.Context) error                 { return nil }
-func (noFence) recordsChanged()                                       {}
 
-// kernelFence has the kernel stop the emulators; see hypervisor/fence.
+// Fence stops guests at a deadline, even if the agent has died. Its methods are those of [fence.Fence] for VMs.
+type Fence interface {
+	Extend(ctx context.Context, deadline time.Duration) error
+	Guard(ctx context.Context, vm string, check func() error) error
+	// Stopped returns the VMs whose guests the fence has stopped. The result is valid even with an error.
+	Stopped() ([]string, error)
+	// Kill ends a stopped guest before it executes anything.
+	Kill(vm string)
+}
+
+// kernelFence has the kernel stop the emulators.
 type kernelFence struct {
-	cfg     *Config
-	log     *slog.Logger
-	fence   *fence.Fence
-	enqueue func(instance string, urgent bool)
-
-	leased    atomic.Bool // this process has set the deadline
-	allFenced atomic.Bool // no instance lacked a fence, and no record of an instance or a volume has changed since
+	*fence.Fence
+	cfg *Config
 }
 
-func newKernelFence(cfg *Config, enqueue func(instance string, urgent bool)) *kernelFence {
-	k := &kernelFence{cfg: cfg, log: cfg.Logger, fence: fence.New(hostfs.Dir(cfg.Dir).Fence(), cfg.Keeper...),
-		enqueue: enqueue}
-	k.allFenced.Store(true) // the agent calls recordsChanged once it has begun to watch the records
-	return k
+func (k kernelFence) Guard(ctx context.Context, vm string, check func() error) error {
+	pid, err := k.cfg.Hypervisor.Process(vm)
+	if err != nil {
+		return err
+	}
+	return k.Fence.Guard(ctx, pid, check)
 }
 
-func (k *kernelFence) extend(ctx context.Context, deadline time.Duration) error {
+func (k kernelFence) Stopped() (vms []string, err error) {
+	entries, err := os.ReadDir(hostfs.Dir(k.cfg.Dir).Instances())
+	for _, e := range entries {
+		if frozen(k.cfg.Hypervisor, e.Name()) {
+			vms = append(vms, e.Name())
+		}
+	}
+	return vms, err
+}
+
+func (k kernelFence) Kill(vm string) {
+	if pid, err := k.cfg.Hypervisor.Process(vm); err == nil && fence.Stopped(pid) {
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+}
+
+// leaseFence decides which guests are behind a Fence, and which of them may continue.
+type leaseFence struct {
+	cfg       *Config
+	log       *slog.Logger
+	fence     Fence
+	inventory *inventory.Inventory
+	enqueue   func(instance string, urgent bool)
+
+	leased    atomic.Bool                        // this process has set the deadline
+	allFenced atomic.Pointer[inventory.Snapshot] // in which no instance lacked a fence
+}
+
+func (a *Agent) newFence(f Fence) *leaseFence {
+	return &leaseFence{cfg: &a.cfg, log: a.log, fence: f, inventory: a.inventory, enqueue: a.enqueueVM}
+}
+
+func (k *leaseFence) extend(ctx context.Context, deadline time.Duration) error {
 	if err := k.fence.Extend(ctx, deadline); err != nil {
 		return err
 	}
@@ -69,21 +104,15 @@ func (k *kernelFence) extend(ctx context.Context, deadline time.Duration) error 
 	return nil
 }
 
-func (k *kernelFence) recordsChanged() { k.allFenced.Store(false) }
-
 // EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the store.
-func (k *kernelFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
+func (k *leaseFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
 	if !k.leased.Load() && !i.Fenced {
 		return nil
 	}
-	if need, err := k.cfg.Compute.Hosting.NeedFence(ctx, i); err != nil || len(need) == 0 {
+	if need, err := k.cfg.Compute.Hosting.NeedFence(kv.AllowStale(ctx, true), i); err != nil || len(need) == 0 {
 		return err
 	}
-	pid, err := k.cfg.Hypervisor.Process(i.ID)
-	if err == nil {
-		err = k.fence.Guard(ctx, pid, func() error { return k.mayRun(ctx, i.ID) })
-	}
-	if err != nil {
+	if err := k.fence.Guard(ctx, i.ID, func() error { return k.mayRun(ctx, i.ID) }); err != nil {
 		return fmt.Errorf("fence the guest: %w", err)
 	}
 	if i.Fenced {
@@ -93,21 +122,22 @@ func (k *kernelFence) EnsureFenced(ctx context.Context, i *records.Instance) err
 		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
 }
 
-// enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none, because the reads of
-// a compute-only node are work for another one.
-func (k *kernelFence) enqueueUnfenced(ctx context.Context) error {
-	if k.allFenced.Swap(true) {
-		return nil
+// enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none.
+func (k *leaseFence) enqueueUnfenced(ctx context.Context) error {
+	own, err := k.inventory.Snapshot()
+	if err != nil || len(own.Unfenced) == 0 || k.allFenced.Load() == own {
+		return err
 	}
-	bound, err := k.cfg.Compute.Hosting.InstancesOn(ctx, k.cfg.Host)
-	if err == nil {
-		bound = slices.DeleteFunc(bound, func(i *records.Instance) bool {
-			return i.Fenced || i.State != records.Running
-		})
-		bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, bound...)
+	var bound []*records.Instance
+	for _, id := range own.Unfenced {
+		if i, err := k.cfg.Compute.Hosting.InstanceOn(ctx, k.cfg.Host, id); err != nil {
+			return err
+		} else if i != nil {
+			bound = append(bound, i)
+		}
 	}
-	if err != nil || len(bound) > 0 {
-		k.allFenced.Store(false)
+	if bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, bound...); err == nil && len(bound) == 0 {
+		k.allFenced.Store(own)
 	}
 	for _, i := range bound { // their volumes got mirrors while they ran
 		k.enqueue(i.ID, false)
@@ -117,24 +147,18 @@ func (k *kernelFence) enqueueUnfenced(ctx context.Context) error {
 
 // thaw continues the stopped emulators whose instances are still here, and kills the others before they execute
 // anything.
-func (k *kernelFence) thaw(ctx context.Context) error {
-	entries, failed := os.ReadDir(hostfs.Dir(k.cfg.Dir).Instances())
-	for _, e := range entries {
-		id := e.Name()
-		pid, err := k.cfg.Hypervisor.Process(id)
-		if err != nil || !frozen(k.cfg.Hypervisor, id) {
-			continue
-		}
-		switch err = k.fence.Guard(ctx, pid, func() error { return k.mayRun(ctx, id) }); {
+func (k *leaseFence) thaw(ctx context.Context) error {
+	stopped, failed := k.fence.Stopped()
+	for _, id := range stopped {
+		err := k.fence.Guard(ctx, id, func() error { return k.mayRun(ctx, id) })
+		switch {
 		case err == nil:
 			k.log.Warn("a guest was paused while the host had no lease, and runs again", "instance", id)
 			k.enqueue(id, true) // it may also wait for its disk
 		case errors.Is(err, errTaken):
 			k.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended",
 				"instance", id)
-			if now, _ := k.cfg.Hypervisor.Process(id); now == pid {
-				_ = syscall.Kill(pid, syscall.SIGKILL) // Destroy would first wait for a SIGTERM to work
-			}
+			k.fence.Kill(id) // Destroy would first wait for a SIGTERM to work
 			err = k.cfg.Hypervisor.Destroy(ctx, id)
 		}
 		failed = errors.Join(failed, err)
@@ -150,7 +174,7 @@ func frozen(hv hypervisor.Driver, id string) bool {
 
 var errTaken = errors.New("agent: the instance may no longer run on this host")
 
-func (k *kernelFence) mayRun(ctx context.Context, id string) error {
+func (k *leaseFence) mayRun(ctx context.Context, id string) error {
 	i, err := k.cfg.Compute.Hosting.InstanceOn(kv.AllowStale(ctx, false), k.cfg.Host, id)
 	if err == nil && (i == nil || i.State == records.Stopped) {
 		return errTaken

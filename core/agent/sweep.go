@@ -5,10 +5,14 @@ import (
 	"errors"
 
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // adopt restores the network of the running VMs where necessary, and removes what no instance needs.
 func (a *Agent) adopt(ctx context.Context) error {
+	if err := a.listRecords(ctx); err != nil {
+		return err
+	}
 	if err := a.balancers.Adopt(ctx); err != nil {
 		return err
 	}
@@ -42,7 +46,18 @@ func (a *Agent) newSweeper() *controller.Controller[controller.Singleton] {
 // sweep removes unused directories, volumes, saved consoles, cached images and parts of the network. VMs without an
 // instance are found by enqueueAll.
 func (a *Agent) sweep(ctx context.Context) error {
-	instances, err := a.instances.Sweep(ctx)
+	err := a.instances.Sweep(kv.AllowStale(ctx, true))
+	if err == nil && !a.cfg.NoGuests {
+		err = a.sweepDisks(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return a.network.Sweep(ctx)
+}
+
+func (a *Agent) sweepDisks(ctx context.Context) error {
+	instances, err := a.cfg.Compute.Hosting.InstancesOn(kv.AllowStale(ctx, true), a.cfg.Host)
 	if err != nil {
 		return err
 	}
@@ -50,8 +65,5 @@ func (a *Agent) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := a.images.Prune(ctx, instances, volumes); err != nil {
-		return err
-	}
-	return a.network.Sweep(ctx)
+	return a.images.Prune(ctx, instances, volumes)
 }

@@ -130,7 +130,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 
 // Run serves the balancers until ctx, which must be the context given to New, is done. The proxies keep running.
 func (c *Controller) Run(ctx context.Context) {
-	controller.RunAll(ctx, c.balancers.Run, c.logs.Run)
+	controller.RunTogether(ctx, c.balancers, c.logs)
 	c.watchers.Wait()
 	for _, s := range c.all() {
 		c.forget(s)

@@ -179,7 +179,9 @@ func (h *Network) Run(ctx context.Context) {
 		Sources:   []controller.Source[controller.Singleton]{controller.Every(repairInterval)},
 		Reconcile: controller.Job(h.repair),
 	})
-	controller.RunAll(ctx, changes.Run, repairs.Run, h.flowLogs.Run)
+	defer changes.Start(ctx)()
+	defer repairs.Start(ctx)()
+	h.flowLogs.Run(ctx)
 }
 
 // followChanges applies the changes of the cloud's network.

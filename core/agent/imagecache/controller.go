@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -25,6 +28,8 @@ type Files interface {
 	warm(ctx context.Context, img *records.Image, root *records.Volume) error
 	// removeWarm removes the VM and the files of a warm image.
 	removeWarm(ctx context.Context, id string) error
+	// list returns the names of the cached files.
+	list() ([]string, error)
 	// prune removes the cached files whose names are not in needed, and returns the names of the removed files.
 	prune(needed map[string]bool) ([]string, error)
 }
@@ -36,6 +41,7 @@ func (NoFiles) copySnapshot(context.Context, *records.Content) error { return ni
 func (NoFiles) listWarm() ([]string, error)                          { return nil, nil }
 func (NoFiles) isWarm(*records.Image) bool                           { return false }
 func (NoFiles) removeWarm(context.Context, string) error             { return nil }
+func (NoFiles) list() ([]string, error)                              { return nil, nil }
 func (NoFiles) prune(map[string]bool) ([]string, error)              { return nil, nil }
 
 func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
@@ -61,6 +67,11 @@ type Controller struct {
 	warmImages   *controller.Controller[ImageID]
 	fastRestores *controller.Controller[controller.Singleton] // finds the accounts for copies
 	copies       *controller.Controller[string]               // by account
+
+	hasCopies atomic.Bool // the last listing had a fast restore on this host
+	warming   sync.Map    // the ImageIDs whose records ask for a warm image
+	deleted   atomic.Bool // kept may be out of date
+	kept      []string    // the cached files that images or fast restores needed at the last look; only for Prune
 }
 
 // New returns a Controller that does nothing until Run is called.
@@ -85,7 +96,7 @@ func New(cfg Config) *Controller {
 
 // Run works until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	controller.RunAll(ctx, c.warmImages.Run, c.fastRestores.Run, c.copies.Run)
+	controller.RunTogether(ctx, c.warmImages, c.fastRestores, c.copies)
 }
 
 // Enqueue has the warm image of an image checked. An urgent call ends a backoff.
@@ -94,9 +105,15 @@ func (c *Controller) Enqueue(id ImageID, urgent bool) { c.warmImages.Enqueue(id,
 // FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
 func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
 
-// EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed.
+// RecordDeleted says that an image or a fast restore was deleted.
+func (c *Controller) RecordDeleted() { c.deleted.Store(true) }
+
+// EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed. Only an urgent call, which
+// is for changes that may have been missed, lists the images of the region.
 func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
-	c.fastRestores.Enqueue(controller.Singleton{}, urgent)
+	if urgent || c.hasCopies.Load() {
+		c.fastRestores.Enqueue(controller.Singleton{}, urgent)
+	}
 	present, err := c.cfg.Files.listWarm()
 	if err != nil {
 		return err
@@ -104,6 +121,13 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	for _, id := range present {
 		c.Enqueue(ImageID(id), urgent)
 	}
+	if !urgent {
+		for id := range c.warming.Range {
+			c.Enqueue(id.(ImageID), false)
+		}
+		return nil
+	}
+	c.RecordDeleted()
 	all, err := c.cfg.Images.AllImages(ctx)
 	for _, img := range all {
 		if img.FastLaunch != nil {
@@ -119,6 +143,11 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 	img, root, err := c.cfg.Images.WarmImage(ctx, id)
 	if err != nil {
 		return err
+	}
+	if img == nil {
+		c.warming.Delete(ImageID(id))
+	} else {
+		c.warming.Store(ImageID(id), true)
 	}
 	if img == nil || !c.cfg.Files.isWarm(img) {
 		if err := c.cfg.Files.removeWarm(ctx, id); err != nil || img == nil {
@@ -140,8 +169,10 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 // listFastRestores enqueues the accounts that have fast restores on this host.
 func (c *Controller) listFastRestores(ctx context.Context) error {
 	all, err := c.cfg.FastRestores.FastRestores(ctx, "")
+	c.hasCopies.Store(false)
 	for _, f := range all {
 		if f.Host == c.cfg.Host {
+			c.hasCopies.Store(true)
 			c.copies.Add(f.From.Account)
 		}
 	}
@@ -169,7 +200,7 @@ func (c *Controller) reconcileFastRestores(ctx context.Context, account string) 
 }
 
 // Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an
-// image that can be launched, nor by a fast restore.
+// image that can be launched, nor by a fast restore. Calls must not overlap.
 func (c *Controller) Prune(
 	ctx context.Context, instances []*records.Instance, volumes map[string]*records.Volume,
 ) error {
@@ -184,6 +215,14 @@ func (c *Controller) Prune(
 		if v.Overlay {
 			needed[v.From.Snapshot] = true
 		}
+	}
+	if c.deleted.Swap(false) {
+		c.kept = nil
+	}
+	others, err := c.cfg.Files.list()
+	others = slices.DeleteFunc(others, func(name string) bool { return needed[name] })
+	if err != nil || len(others) == 0 || slices.Equal(others, c.kept) {
+		return err
 	}
 	all, err := c.cfg.Images.AllImages(ctx)
 	if err != nil {
@@ -204,6 +243,7 @@ func (c *Controller) Prune(
 	for _, f := range fast {
 		needed[f.From.Snapshot] = true
 	}
+	c.kept = slices.DeleteFunc(others, func(name string) bool { return !needed[name] })
 	removed, err := c.cfg.Files.prune(needed)
 	for _, name := range removed {
 		c.log.Info("a cached image that nothing needs was removed", "file", name)

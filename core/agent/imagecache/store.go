@@ -174,3 +174,11 @@ func (s *Store) copySnapshot(ctx context.Context, from *records.Content) error {
 }
 
 func (s *Store) prune(needed map[string]bool) ([]string, error) { return s.cache.prune(needed) }
+
+func (s *Store) list() (names []string, err error) {
+	entries, err := os.ReadDir(s.cache.dir)
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}

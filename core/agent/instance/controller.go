@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -117,7 +115,7 @@ func (c *Controller) Run(ctx context.Context) {
 	if c.rebooted.Load() {
 		boot.Add(controller.Singleton{})
 	}
-	controller.RunAll(ctx, c.queue.Run, boot.Run)
+	controller.RunTogether(ctx, c.queue, boot)
 }
 
 // finishBoot stores the boot ID once the instances run again. If the agent ends before that, the next agent goes on
@@ -142,22 +140,6 @@ func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (co
 // Enqueue has an instance checked. An urgent call ends a backoff.
 func (c *Controller) Enqueue(id ID, urgent bool) { c.queue.Enqueue(id, urgent) }
 
-// EnqueueAll enqueues the instances of this host that are not as desired. It returns the names of the VMs that belong
-// to none of the host's instances.
-func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) (otherVMs []string, err error) {
-	bound, states, err := c.list(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, i := range bound {
-		if state, ok := states[i.ID]; !ok || !isAsDesired(i, state) {
-			c.Enqueue(ID(i.ID), urgent)
-		}
-		delete(states, i.ID)
-	}
-	return slices.Collect(maps.Keys(states)), nil
-}
-
 // list returns the instances that are bound to this host, and the states of the host's VMs by name.
 func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]hypervisor.State, error) {
 	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
@@ -173,14 +155,6 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 		states[m.Name] = m.State
 	}
 	return bound, states, nil
-}
-
-// isAsDesired reports whether there is nothing to do for an instance. A closer look at each instance would find no
-// more: later changes are reported by the watches of the store and of the hypervisor.
-func isAsDesired(i *records.Instance, m hypervisor.State) bool {
-	return i.State == records.Running && i.Desired == records.Running && i.Reboots == i.Rebooted &&
-		m == hypervisor.StateRunning &&
-		i.Imaging == "" && i.MoveTo == "" && !i.DevicesChanging()
 }
 
 // Adopt puts the network in force for the instances that run or are to run. The VMs themselves are checked later, one
@@ -204,21 +178,21 @@ func (c *Controller) Adopt(ctx context.Context) error {
 }
 
 // Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
-// longer visible. It returns the instances that are bound to this host.
-func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
+// longer visible.
+func (c *Controller) Sweep(ctx context.Context) error {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
 	directories, consoles, err := c.cfg.Directories.list()
-	if err != nil {
-		return nil, err
+	if err != nil || len(directories)+len(consoles) == 0 {
+		return err
 	}
 	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	// after Bound, so that a terminating instance is in one of the two
 	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	isBound := map[string]bool{}
 	for _, i := range bound {
@@ -235,7 +209,7 @@ func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 			err = errors.Join(err, c.cfg.Directories.removeSavedConsole(id))
 		}
 	}
-	return bound, err
+	return err
 }
 
 // Console returns the last most bytes of an instance's serial console. It also works for terminated instances.

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -113,7 +114,8 @@ func (c *Controller) read(ctx context.Context, id string) (context.Context, *rec
 			continue
 		}
 		m, err := c.vmOf(ctx, id)
-		if !stale || err != nil || m == nil && !i.HasRun || m != nil && isAsDesired(i, m.State) {
+		if !stale || err != nil || m == nil && !i.HasRun ||
+			m != nil && m.State == hypervisor.StateRunning && inventory.IsSettled(i) {
 			return ctx, i, m, err
 		}
 	}

@@ -3,6 +3,7 @@ package statuscheck
 import (
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
@@ -33,17 +34,16 @@ func (c *check) observe(now time.Time, status records.CheckStatus, delay time.Du
 
 // instanceChecks holds the checks of an instance between one start or reboot and the next.
 type instanceChecks struct {
-	instance       *records.Instance // as it was last read
+	instance       *inventory.Instance // as it was last read
 	guest, volumes check
-	next           time.Time // when the instance is checked again
 }
 
 // newInstanceChecks continues with the stored results, so that a restart of the agent or a migration does not change
 // them.
-func newInstanceChecks(i *records.Instance) *instanceChecks {
-	c := &instanceChecks{instance: i}
+func newInstanceChecks(i *inventory.Instance) instanceChecks {
+	c := instanceChecks{instance: i}
 	c.guest.result.Status, c.volumes.result.Status = records.CheckInitializing, records.CheckInitializing
-	if i.Checks.Covers(i) {
+	if !i.Checks.IsZero() && i.Checks.Boot == i.Boot && i.Checks.Rebooted == i.Rebooted {
 		c.guest.result, c.volumes.result = i.Checks.Guest, i.Checks.Volumes
 	}
 	return c
@@ -67,9 +67,6 @@ func (c *instanceChecks) observe(now time.Time, guest, volumes records.CheckStat
 		c.guest.observe(now, guest, records.BootGrace)
 	default:
 		c.guest.observe(now, guest, confirmAfter)
-	}
-	if c.next = now; !c.booting() {
-		c.next = now.Truncate(probeInterval).Add(probeInterval) // the same time for all instances, which share a round
 	}
 }
 

@@ -6,12 +6,11 @@
 //   - A guest fails if it has not replied within records.BootGrace of its start, or for 15 seconds later on.
 //   - The volumes and the guest fail while the VM is paused by a disk error, or an attached volume has failed.
 //   - If the host cannot make a check for 15 seconds, the result is insufficient-data.
-//   - Only changes are committed. While no record of an instance or a volume changes, the package does not read the
-//     store.
+//   - Only changes are committed. A host without running instances does no work.
 //
 // # What it needs
 //
-// The records of the host's instances and volumes, the states of its VMs, and a function that probes guests.
+// The inventory of the host's instances and volumes, the states of its VMs, and a function that probes guests.
 //
 // # What it may not know
 //

@@ -3,12 +3,12 @@ package statuscheck
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -23,14 +23,7 @@ const (
 	listTimeout = 5 * time.Second
 )
 
-// Records reads and writes the records of a host. *hosting.Service implements it and documents the methods.
-type Records interface {
-	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
-	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
-	ReportStatus(ctx context.Context, reports []hosting.StatusReport) error
-}
-
-// VMs lists the VMs of the host. Every hypervisor.Driver implements it.
+// VMs lists the VMs of the host, sorted by name. Every hypervisor.Driver implements it.
 type VMs interface {
 	List(ctx context.Context) ([]hypervisor.VM, error)
 }
@@ -39,27 +32,13 @@ type VMs interface {
 // instances that could not be asked, and is valid even with an error.
 type Probe func(ctx context.Context, instances []string) (replied map[string]bool, err error)
 
-// SimulatedProbe returns the Probe for a host whose VMs are simulated and have neither guests nor a network. In that
-// simulation a guest replies while its VM runs.
-func SimulatedProbe(vms VMs) Probe {
-	return func(ctx context.Context, instances []string) (map[string]bool, error) {
-		states, err := listVMs(ctx, vms)
-		if err != nil {
-			return nil, err
-		}
-		replied := make(map[string]bool, len(instances))
-		for _, id := range instances {
-			replied[id] = states[id].State == hypervisor.StateRunning
-		}
-		return replied, nil
-	}
-}
-
 // Config holds what a Monitor needs.
 type Config struct {
-	Host    string
-	Records Records
-	VMs     VMs
+	Host      string
+	Inventory func() (*inventory.Snapshot, error)
+	Report    func(context.Context, []hosting.StatusReport) error // see hosting.Service.ReportStatus
+	VMs       VMs
+	// Probe is nil if the VMs are simulated. In that simulation a guest replies while its VM runs.
 	Probe   Probe
 	Logger  *slog.Logger
 	Metrics *controller.Metrics
@@ -67,116 +46,137 @@ type Config struct {
 
 // Monitor checks the running instances of a host and reports changes.
 type Monitor struct {
-	cfg     Config
-	current atomic.Bool // no record has changed since instances and failedVolumes were read
+	cfg       Config
+	rounds    *controller.Controller[controller.Singleton]
+	announced atomic.Bool // a timer is set for a round that sees the changed records
 
-	instances     map[string]*instanceChecks
-	failedVolumes map[string]bool
-	lastProblem   string // the last error of the probe or the hypervisor, which is logged only once
+	records     *inventory.Snapshot
+	instances   []instanceChecks // the running instances of records, sorted by id
+	next        time.Time        // of the next round for all instances; earlier rounds are for those that boot
+	lastProblem string           // the last error of the probe or the hypervisor, which is logged only once
 }
 
 // New returns a Monitor that does nothing until Run is called.
-func New(cfg Config) *Monitor { return &Monitor{cfg: cfg} }
+func New(cfg Config) *Monitor {
+	m := &Monitor{cfg: cfg}
+	m.rounds = controller.New(controller.Config[controller.Singleton]{
+		Name: "status-checks", Reconcile: m.reconcile, Logger: cfg.Logger, Metrics: cfg.Metrics,
+		MinBackoff: bootProbeInterval, MaxBackoff: probeInterval,
+	})
+	m.rounds.Add(controller.Singleton{})
+	return m
+}
 
-// RecordsChanged tells the Monitor that the record of an instance or a volume may have changed. It may be called at any
-// time.
-func (m *Monitor) RecordsChanged() { m.current.Store(false) }
+// RecordsChanged tells the Monitor that the inventory may have changed. It may be called at any time. The changes of a
+// second share a round.
+func (m *Monitor) RecordsChanged() {
+	if !m.announced.Swap(true) {
+		time.AfterFunc(bootProbeInterval, func() {
+			m.announced.Store(false)
+			m.rounds.Add(controller.Singleton{})
+		})
+	}
+}
 
 // Run checks the instances until ctx is done.
-func (m *Monitor) Run(ctx context.Context) {
-	controller.New(controller.Config[controller.Singleton]{
-		Name: "status-checks", Reconcile: controller.Job(m.reconcile), Logger: m.cfg.Logger, Metrics: m.cfg.Metrics,
-		Sources:    []controller.Source[controller.Singleton]{controller.Every(bootProbeInterval)},
-		MinBackoff: bootProbeInterval, MaxBackoff: probeInterval,
-	}).Run(ctx)
-}
+func (m *Monitor) Run(ctx context.Context) { m.rounds.Run(ctx) }
 
-// reconcile checks the instances that are due, and reports all results that differ from the stored ones.
-func (m *Monitor) reconcile(ctx context.Context) error {
-	if !m.current.Swap(true) {
-		if err := m.load(ctx); err != nil {
-			m.RecordsChanged()
-			return fmt.Errorf("reading the records: %w", err)
-		}
+// reconcile checks the instances that are due, and reports those results that differ from the stored ones.
+func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
+	if err := m.load(); err != nil || len(m.instances) == 0 {
+		return controller.Result{}, err
 	}
 	now := time.Now()
-	var due []string
-	for id, c := range m.instances {
-		if !c.next.After(now) {
-			due = append(due, id)
+	all := !m.next.After(now)
+	if all {
+		m.next = now.Add(probeInterval - now.Sub(now.Truncate(probeInterval)))
+	}
+	due := make([]*instanceChecks, 0, len(m.instances))
+	for n := range m.instances {
+		if c := &m.instances[n]; all || c.booting() {
+			due = append(due, c)
 		}
 	}
-	if len(due) == 0 {
-		return nil
+	if len(due) > 0 {
+		m.check(ctx, now, due)
 	}
-	m.check(ctx, now, due)
 	var reports []hosting.StatusReport
-	for id, c := range m.instances {
-		// An instance without a report is initializing, so that result needs no commit.
-		if results := c.results(m.cfg.Host); !c.booting() && results != c.instance.Checks {
-			reports = append(reports, hosting.StatusReport{Account: c.instance.Account, Instance: id, Checks: results})
+	wait := m.next.Sub(now)
+	for _, c := range due {
+		if c.booting() { // an instance without a report is initializing, so that result needs no commit
+			wait = min(wait, bootProbeInterval)
+		} else if i, results := c.instance, c.results(m.cfg.Host); results != i.Checks {
+			reports = append(reports, hosting.StatusReport{Account: i.Account, Instance: i.ID, Checks: results})
 		}
 	}
-	if len(reports) == 0 {
-		return nil
+	if len(reports) > 0 {
+		err = m.cfg.Report(ctx, reports)
 	}
-	defer m.RecordsChanged()
-	return m.cfg.Records.ReportStatus(ctx, reports)
+	return controller.Result{AgainAfter: max(wait-time.Since(now), 1)}, err
 }
 
-// load reads the running instances and the failed volumes of the host.
-func (m *Monitor) load(ctx context.Context) error {
-	all, err := m.cfg.Records.InstancesOn(ctx, m.cfg.Host)
-	if err != nil {
+// load brings the list of running instances up to date.
+func (m *Monitor) load() error {
+	now, err := m.cfg.Inventory()
+	if err != nil || now == m.records {
 		return err
 	}
-	running := make(map[string]*instanceChecks, len(all))
-	for _, i := range all {
-		if i.State != records.Running {
+	at := 0
+	for _, i := range now.Instances {
+		for at < len(m.instances) && m.instances[at].instance.ID < i.ID {
+			m.instances = slices.Delete(m.instances, at, at+1)
+		}
+		if !i.Running {
 			continue
 		}
-		c := m.instances[i.ID]
-		if c == nil || c.instance.Boot != i.Boot || c.instance.Rebooted != i.Rebooted {
-			c = newInstanceChecks(i)
+		if at == len(m.instances) || m.instances[at].instance.ID != i.ID {
+			m.instances = slices.Insert(m.instances, at, instanceChecks{})
 		}
-		c.instance, running[i.ID] = i, c
-	}
-	if m.instances = running; len(running) == 0 {
-		return nil
-	}
-	volumes, err := m.cfg.Records.VolumesOn(ctx, m.cfg.Host)
-	if err != nil {
-		return err
-	}
-	m.failedVolumes = map[string]bool{}
-	for id, v := range volumes {
-		if v.Error != "" || v.FillError != "" {
-			m.failedVolumes[id] = true
+		c := &m.instances[at]
+		if c.instance == nil || c.instance.Boot != i.Boot || c.instance.Rebooted != i.Rebooted {
+			if *c = newInstanceChecks(i); !c.booting() { // it has migrated, and has no status until this host reports
+				m.next = time.Time{}
+			}
 		}
+		c.instance, at = i, at+1
 	}
+	m.records, m.instances = now, slices.Delete(m.instances, at, len(m.instances))
 	return nil
 }
 
-// check makes one round of observations.
-func (m *Monitor) check(ctx context.Context, now time.Time, instances []string) {
-	replies, probeErr := m.cfg.Probe(ctx, instances)
-	vms, listErr := listVMs(ctx, m.cfg.VMs)
+// check makes one round of observations for instances that are sorted by id.
+func (m *Monitor) check(ctx context.Context, now time.Time, due []*instanceChecks) {
+	replies, probeErr := m.probe(ctx, due)
+	listing, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	vms, listErr := m.cfg.VMs.List(listing)
 	if err := errors.Join(probeErr, listErr); err == nil {
 		m.lastProblem = ""
 	} else if ctx.Err() == nil && err.Error() != m.lastProblem {
 		m.lastProblem = err.Error()
 		m.cfg.Logger.Warn("status checks cannot be made", "err", err)
 	}
-	for _, id := range instances {
-		c, guest, volumes := m.instances[id], records.CheckInsufficientData, records.CheckPassed
-		if replied, asked := replies[id]; replied {
+	for _, c := range due {
+		var vm hypervisor.VM
+		for ; len(vms) > 0 && vms[0].Name <= c.instance.ID; vms = vms[1:] {
+			if vms[0].Name == c.instance.ID {
+				vm = vms[0]
+			}
+		}
+		replied, asked := replies[c.instance.ID]
+		if m.cfg.Probe == nil {
+			replied, asked = vm.State == hypervisor.StateRunning, listErr == nil
+		}
+		guest, volumes := records.CheckInsufficientData, records.CheckPassed
+		if replied {
 			guest = records.CheckPassed
 		} else if asked {
 			guest = records.CheckFailed
 		}
-		switch vm := vms[id]; {
+		attached := func(volume string) bool { return slices.Contains(c.instance.Volumes, volume) }
+		switch {
 		case vm.State == hypervisor.StatePaused && vm.Reason == hypervisor.ReasonIOError,
-			slices.ContainsFunc(c.instance.Disks, func(d records.Disk) bool { return m.failedVolumes[d.Volume] }):
+			slices.ContainsFunc(m.records.FailedVolumes, attached):
 			volumes = records.CheckFailed
 		case listErr != nil:
 			volumes = records.CheckInsufficientData
@@ -185,17 +185,13 @@ func (m *Monitor) check(ctx context.Context, now time.Time, instances []string) 
 	}
 }
 
-// listVMs returns the VMs by their names.
-func listVMs(ctx context.Context, vms VMs) (map[string]hypervisor.VM, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	list, err := vms.List(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("listing the VMs: %w", err)
+func (m *Monitor) probe(ctx context.Context, due []*instanceChecks) (map[string]bool, error) {
+	if m.cfg.Probe == nil {
+		return nil, nil
 	}
-	byName := make(map[string]hypervisor.VM, len(list))
-	for _, vm := range list {
-		byName[vm.Name] = vm
+	ids := make([]string, len(due))
+	for n, c := range due {
+		ids[n] = c.instance.ID
 	}
-	return byName, nil
+	return m.cfg.Probe(ctx, ids)
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -21,13 +22,13 @@ type host struct {
 	monitor *Monitor
 	stop    func()
 
-	mu             sync.Mutex
-	instance       records.Instance
-	volume         records.Volume
-	vm             hypervisor.VM
-	replies        bool
-	probeErr       error
-	reads, commits int
+	mu              sync.Mutex
+	instance        records.Instance
+	volume          records.Volume
+	vm              hypervisor.VM
+	replies         bool
+	probeErr        error
+	rounds, commits int
 }
 
 // onHost runs a test on a host whose instance has just been started, and whose guest does not reply yet.
@@ -47,24 +48,22 @@ func (h *host) startMonitor(probe Probe) {
 	if h.stop != nil {
 		h.stop()
 	}
-	h.monitor = New(Config{Host: "host", Records: h, VMs: h, Probe: probe, Logger: slog.New(slog.DiscardHandler)})
+	h.monitor = New(Config{Host: "host", Inventory: h.snapshot, Report: h.ReportStatus, VMs: h, Probe: probe,
+		Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(h.Context())
 	var running sync.WaitGroup
 	running.Go(func() { h.monitor.Run(ctx) })
 	h.stop = func() { cancel(); running.Wait() }
 }
 
-func (h *host) InstancesOn(context.Context, string) ([]*records.Instance, error) {
+func (h *host) snapshot() (*inventory.Snapshot, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.reads++
-	return []*records.Instance{new(h.instance)}, nil
-}
-
-func (h *host) VolumesOn(context.Context, string) (map[string]*records.Volume, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return map[string]*records.Volume{"vol-1": new(h.volume)}, nil
+	h.rounds++
+	h.volume.Host = "host"
+	v := inventory.New("host")
+	v.Reset([]*records.Instance{&h.instance}, map[string]*records.Volume{"vol-1": &h.volume})
+	return v.Snapshot()
 }
 
 func (h *host) ReportStatus(_ context.Context, reports []hosting.StatusReport) error {
@@ -180,17 +179,20 @@ func TestRebootedGuestMustReplyAgain(t *testing.T) {
 	})
 }
 
-func TestUnchangedStatusIsNeitherCommittedNorRead(t *testing.T) {
+func TestUnchangedStatusIsNotCommittedAndIdleHostRests(t *testing.T) {
 	onHost(t, func(h *host) {
 		h.after(10*time.Second, "initializing initializing")
 		h.boot()
 		h.startMonitor(h.probe) // as after a restart of the agent
 		h.after(time.Second, "passed passed")
-		reads := h.reads
 		h.after(time.Hour, "passed passed")
-		if h.commits != 1 || h.reads != reads {
-			h.Errorf("one boot and a quiet hour took %d commits and %d further reads, want 1 and 0", h.commits,
-				h.reads-reads)
+		h.change(func() { h.instance.State = records.Stopped })
+		h.after(time.Second, "passed passed")
+		rounds := h.rounds
+		h.after(time.Hour, "passed passed")
+		if h.commits != 1 || h.rounds != rounds {
+			h.Errorf("one boot took %d commits, and an hour without instances %d rounds, want 1 and 0", h.commits,
+				h.rounds-rounds)
 		}
 	})
 }
@@ -205,7 +207,7 @@ func TestResultThatAnOlderNodeDroppedIsReportedAgain(t *testing.T) {
 
 func TestSimulatedGuestRepliesWhileItsVMRuns(t *testing.T) {
 	onHost(t, func(h *host) {
-		h.startMonitor(SimulatedProbe(h))
+		h.startMonitor(nil)
 		h.after(time.Second, "passed passed")
 		h.change(func() { h.vm.State, h.vm.Reason = hypervisor.StatePaused, hypervisor.ReasonUser })
 		h.after(probeInterval+confirmAfter, "failed passed")

@@ -1,7 +1,6 @@
 package usage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/metric"
@@ -24,7 +24,7 @@ const (
 
 // instanceState holds the readings from which the next figures of an instance are counted.
 type instanceState struct {
-	boot    uint32
+	*inventory.Instance
 	known   bool      // the readings are valid
 	from    time.Time // the first minute that no datapoint covers
 	at      time.Time // of stats.CPUTime; zero if that was never read
@@ -35,7 +35,8 @@ type instanceState struct {
 
 // reading is the result of asking the hypervisor about an instance.
 type reading struct {
-	*records.Instance
+	*inventory.Instance
+	state *instanceState
 	at    time.Time
 	stats hypervisor.Stats
 	err   error
@@ -48,36 +49,50 @@ type group struct {
 }
 
 // due reports whether a period of an instance ends with this round.
-func (r *round) due(i *records.Instance) bool {
+func (r *round) due(i *inventory.Instance) bool {
 	end := r.minute.Add(time.Minute)
 	return i.Monitoring || end.Truncate(basicPeriod).Equal(end)
 }
 
+// load brings the list of running instances up to date.
+func (s *Sampler) load() error {
+	now, err := s.cfg.Snapshot()
+	if err != nil || now == s.records {
+		return err
+	}
+	previous := s.instances
+	s.records, s.instances = now, make([]*instanceState, 0, len(now.Instances))
+	for _, i := range now.Instances {
+		for len(previous) > 0 && previous[0].ID < i.ID {
+			previous = previous[1:]
+		}
+		switch {
+		case !i.Running:
+		case len(previous) > 0 && previous[0].ID == i.ID && previous[0].Boot == i.Boot:
+			previous[0].Instance, s.instances = i, append(s.instances, previous[0])
+		default:
+			young := records.Time(i.Launched).After(s.started)
+			s.instances = append(s.instances, &instanceState{Instance: i, known: young})
+		}
+	}
+	return nil
+}
+
 func (r *round) collectInstances(ctx context.Context) {
-	all, err := r.cfg.InstancesOn(ctx, r.cfg.Host)
-	if err != nil {
+	if err := r.load(); err != nil {
 		r.problem = err
 		return
 	}
-	previous := r.instances
-	r.instances = make(map[string]*instanceState, len(all))
 	var readings []reading
-	for _, i := range all {
-		if i.State != records.Running || i.Host != r.cfg.Host {
-			continue
+	for _, s := range r.instances {
+		if r.due(s.Instance) || s.at.IsZero() {
+			readings = append(readings, reading{Instance: s.Instance, state: s})
 		}
-		s := previous[i.ID]
-		if s == nil || s.boot != i.Boot {
-			s = &instanceState{boot: i.Boot, known: records.Time(i.Launched).After(r.started)}
-		}
-		if r.instances[i.ID] = s; r.due(i) || s.at.IsZero() {
-			readings = append(readings, reading{Instance: i})
-		}
-		r.recordStatus(i, s)
+		r.recordStatus(s)
 	}
 	r.read(ctx, readings)
 	for _, now := range readings {
-		switch s := r.instances[now.ID]; {
+		switch s := now.state; {
 		case errors.Is(now.err, hypervisor.ErrState), errors.Is(now.err, hypervisor.ErrNotFound): // has just stopped
 		case now.err != nil:
 			r.problem = now.err
@@ -109,7 +124,7 @@ func (r *round) read(ctx context.Context, readings []reading) {
 }
 
 // record records values of an instance, and adds them to those of its group.
-func (r *round) record(i *records.Instance, at time.Time, values ...metric.Value) {
+func (r *round) record(i *inventory.Instance, at time.Time, values ...metric.Value) {
 	r.cfg.Record(metric.SourceOf(i.Account, "AWS/EC2", "InstanceId", i.ID), at, values...)
 	name, member := membership.Group(i.Fleet)
 	if !member {
@@ -127,20 +142,19 @@ func (r *round) record(i *records.Instance, at time.Time, values ...metric.Value
 	r.groups[g] = sums
 }
 
-func (r *round) recordStatus(i *records.Instance, s *instanceState) {
-	_, guest, volumes := i.Status(&records.Host{State: records.HostUp}, r.minute)
-	failed := func(c records.Check) float64 {
-		if c.Status == records.CheckFailed {
+func (r *round) recordStatus(s *instanceState) {
+	count := func(failed bool) float64 {
+		if failed {
 			return 1
 		}
 		return 0
 	}
-	failing := failed(guest)+failed(volumes) > 0
-	if failing || guest.Status == records.CheckPassed && (s.failing || r.due(i)) {
+	failing := s.GuestFailed || s.VolumesFailed
+	if failing || s.GuestPassed && (s.failing || r.due(s.Instance)) {
 		s.failing = failing
-		r.record(i, r.minute, metric.One("StatusCheckFailed", "Count", failed(guest)),
-			metric.One("StatusCheckFailed_Instance", "Count", failed(guest)),
-			metric.One("StatusCheckFailed_AttachedEBS", "Count", failed(volumes)),
+		r.record(s.Instance, r.minute, metric.One("StatusCheckFailed", "Count", count(s.GuestFailed)),
+			metric.One("StatusCheckFailed_Instance", "Count", count(s.GuestFailed)),
+			metric.One("StatusCheckFailed_AttachedEBS", "Count", count(s.VolumesFailed)),
 			metric.One("StatusCheckFailed_System", "Count", 0))
 	}
 }
@@ -161,17 +175,17 @@ func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) 
 	elapsed := r.minute.Add(time.Minute).Sub(at)
 	if !last.at.IsZero() {
 		// The emulator's own threads can take a guest beyond its processors.
-		capacity := float64(now.at.Sub(last.at)) * float64(cmp.Or(now.CPU.Cores*now.CPU.ThreadsPerCore, now.VCPUs))
+		capacity := float64(now.at.Sub(last.at)) * float64(now.VCPUs)
 		percent := min(100, 100*growth(last.stats.CPUTime, now.stats.CPUTime)/capacity)
 		values = append(values, metric.One("CPUUtilization", "Percent", percent))
 	}
 	var total [4]float64
-	for _, d := range now.Disks {
-		serial := vm.DiskSerial(d.Volume)
+	for _, volume := range now.Volumes {
+		serial := vm.DiskSerial(volume)
 		if disk, attached := now.stats.Disk(serial); attached {
 			before, _ := last.stats.Disk(serial)
 			ofVolume := volumeValues(before, disk, elapsed)
-			r.cfg.Record(metric.SourceOf(now.Account, "AWS/EBS", "VolumeId", d.Volume), at, ofVolume...)
+			r.cfg.Record(metric.SourceOf(now.Account, "AWS/EBS", "VolumeId", volume), at, ofVolume...)
 			for n := range total {
 				total[n] += ofVolume[n].Data.Sum
 			}

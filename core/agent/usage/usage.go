@@ -8,8 +8,8 @@
 //   - An instance and its volumes are read and recorded every five minutes, or every minute with detailed monitoring.
 //     A status check that fails is recorded every minute.
 //
-// It needs the records of the host's instances and the counters of its hypervisor and its network. It does not know how
-// metrics are stored.
+// It needs the inventory of the host's instances and the counters of its hypervisor and its network. It does not know
+// how metrics are stored.
 package usage
 
 import (
@@ -17,7 +17,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -32,7 +32,7 @@ type Counters interface {
 // Config holds what a Sampler needs. The functions are methods of the same names, which document them.
 type Config struct {
 	Host         string
-	InstancesOn  func(ctx context.Context, host string) ([]*records.Instance, error)
+	Snapshot     func() (*inventory.Snapshot, error)
 	Stats        func(ctx context.Context, vm string) (hypervisor.Stats, error)
 	InterfacesOf func(instance string) []*network.Interface
 	Record       func(metric.Source, time.Time, ...metric.Value)
@@ -47,7 +47,8 @@ type Sampler struct {
 	cfg Config
 	// started is when this process began to count. The counters of anything younger began at zero since.
 	started   time.Time
-	instances map[string]*instanceState
+	records   *inventory.Snapshot
+	instances []*instanceState // the running instances of records, sorted by id
 	gateways  map[string]netfw.Traffic
 }
 

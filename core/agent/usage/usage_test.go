@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/inventory"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/metric"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -35,7 +36,11 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 		instances[2].Launched = 1
 		s := New(Config{
 			Host: "h", Logger: slog.New(slog.DiscardHandler), Counters: counters(minutes),
-			InstancesOn:  func(context.Context, string) ([]*records.Instance, error) { return instances, nil },
+			Snapshot: func() (*inventory.Snapshot, error) {
+				v := inventory.New("h")
+				v.Reset(instances, nil)
+				return v.Snapshot()
+			},
 			InterfacesOf: func(string) []*network.Interface { return []*network.Interface{{ID: "eni"}} },
 			Gateways: func() []*network.NATGateway {
 				return []*network.NATGateway{{ID: "nat", Interface: "eni", ServedBy: "h"},

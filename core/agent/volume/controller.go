@@ -53,8 +53,11 @@ func New(cfg Config) *Controller {
 	}
 	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
 	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots), nil)
-	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), nil,
-		controller.Resync(mirrorCheck, c.listStaleMirrors))
+	var stale []controller.Source[ID]
+	if _, none := cfg.Files.(NoFiles); !none {
+		stale = append(stale, controller.Resync(mirrorCheck, c.listStaleMirrors))
+	}
+	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), nil, stale...)
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
 	return c
@@ -98,7 +101,7 @@ func mostlyWaits(f step) step {
 
 // Run works until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
-	controller.RunAll(ctx, c.volumes.Run, c.snapshots.Run, c.mirrors.Run, c.placement.Run, c.departures.Run)
+	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.placement, c.departures)
 }
 
 // Enqueue has a volume, its snapshots and its mirror checked. An urgent call ends a backoff.
@@ -231,7 +234,7 @@ func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, err
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := c.cfg.Compute.Hosting.VolumesOn(ctx, c.cfg.Host)
+	volumes, err := c.cfg.Compute.Hosting.VolumesOn(kv.AllowStale(ctx, true), c.cfg.Host) // each finding is confirmed
 	if err != nil {
 		return nil, err
 	}
