@@ -42,7 +42,8 @@ type Conn struct {
 	unbind   func() bool
 	response *frameBuffer // see ResponseBuffer
 
-	idleSince time.Time // guarded by link.mu
+	called    atomic.Int64 // Node.uptime of the last multiplexed call
+	idleSince time.Time    // guarded by link.mu
 }
 
 // corked is the connection below TLS. It sends and receives the TLS records of a large frame with few system calls.
@@ -165,6 +166,9 @@ func (c *Conn) freeResponse() {
 }
 
 func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
+	if c.tls == nil {
+		return errMultiplexed
+	}
 	size := len(p)
 	for _, part := range more {
 		size += len(part)
@@ -191,6 +195,9 @@ func (c *Conn) write(kind byte, p []byte, more ...[]byte) error {
 }
 
 func (c *Conn) read(buf []byte) (byte, []byte, error) {
+	if c.tls == nil {
+		return 0, nil, errMultiplexed
+	}
 	if _, err := io.ReadFull(c.tls, c.header[:]); err != nil {
 		return 0, nil, c.broken(err)
 	}
@@ -240,7 +247,14 @@ type Stream interface {
 
 // Stream returns the connection below the frames. After both ends have begun to use it, the caller must end the call
 // with Close, and the handler must close the stream and return an error.
-func (c *Conn) Stream() Stream { return c.tls }
+func (c *Conn) Stream() Stream {
+	if c.tls == nil { // see detachedConn
+		closed, _ := net.Pipe()
+		_ = closed.Close()
+		return tls.Server(closed, new(tls.Config))
+	}
+	return c.tls
+}
 
 // Finish returns the last frame of a call, and ends the call.
 func (c *Conn) Finish() ([]byte, error) {

@@ -41,6 +41,9 @@ type link struct {
 	freed       chan *Conn    // passes a connection to a caller that waits
 
 	session atomic.Pointer[session]
+	heard   atomic.Int64  // Node.uptime of the last multiplexed response
+	suspect chan struct{} // signals that the session has failed
+	backoff time.Duration // between dials; only for watch
 
 	mu       sync.Mutex
 	declined time.Time // when the node last declined to multiplex
@@ -57,7 +60,7 @@ func (n *Node) newLink(id, address string) *link {
 // idleLink returns a link that sends no pings by itself.
 func (n *Node) idleLink(id, address string) *link {
 	l := &link{
-		n: n, id: id, address: address, all: make(map[*Conn]bool),
+		n: n, id: id, address: address, all: make(map[*Conn]bool), suspect: make(chan struct{}, 1),
 		wake: make(chan struct{}, 1), dials: make(chan struct{}, maxDials), freed: make(chan *Conn),
 	}
 	l.ip.Store(new(ipOf(address)))
@@ -68,57 +71,73 @@ func (n *Node) idleLink(id, address string) *link {
 // watch pings the node until the link ends.
 func (l *link) watch() {
 	defer l.closeAll()
-	for {
-		pings := (*l.n.pings.Load())[l.id]
-		if pings == WhileUsed && !l.down.Load() && !l.inUse() {
-			if !l.rest() {
-				return
-			}
+	for lastUse := time.Now(); l.life.Err() == nil; {
+		pings, onDemand := (*l.n.pings.Load())[l.id], l.n.addressOnDemand(l.id) != ""
+		switch {
+		case pings == AfterSilence || pings == Patiently:
+			l.watchQuietly(pings)
 			continue
+		case pings != WhileUsed && !onDemand || l.inUse():
+			lastUse = time.Now()
+		case !l.down.Load():
+			l.rest()
+			continue
+		case onDemand && time.Since(lastUse) > l.n.cfg.Timeout:
+			l.retire()
 		}
 		l.closeIdle(idleTimeout)
 		err := l.ping()
 		pause := l.n.cfg.Timeout / 8
-		switch was := l.down.Swap(err != nil); {
-		case l.life.Err() != nil:
-		case err != nil && !was:
-			l.n.cfg.Logger.Warn("node does not respond", "node", l.id, "address", l.address, "err", err)
-		case err == nil && was:
-			l.n.cfg.Logger.Info("node responds", "node", l.id, "address", l.address)
-		}
-		if known, listed := l.n.trust.Load().Nodes[l.id]; errors.Is(err, ErrRemoved) && (known.Stores || !listed) {
-			l.n.selfRemoved.Store(true)
-		}
-		if err != nil {
+		if l.record(err); err != nil {
 			l.closeAll()
+			l.endSession(errNoResponse)
 			pause /= 2
 		} else if pings == Rarely {
 			pause *= 4
 		}
-		if !Sleep(l.life, UntilTick(pause)) {
-			return
-		}
+		Sleep(l.life, UntilTick(pause))
+	}
+}
+
+// record takes the result of a ping.
+func (l *link) record(err error) {
+	switch was := l.down.Swap(err != nil); {
+	case l.life.Err() != nil:
+	case err != nil && !was:
+		l.n.cfg.Logger.Warn("node does not respond", "node", l.id, "address", l.address, "err", err)
+	case err == nil && was:
+		l.n.cfg.Logger.Info("node responds", "node", l.id, "address", l.address)
+		l.n.wakeWaiters()
+	}
+	if known, listed := l.n.trust.Load().Nodes[l.id]; errors.Is(err, ErrRemoved) && (known.Stores || !listed) {
+		l.n.selfRemoved.Store(true)
 	}
 }
 
 // inUse reports whether a call is running, or was started since the last check.
 func (l *link) inUse() bool {
+	select {
+	case <-l.wake:
+	default:
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.used.Swap(false) || len(l.all) > len(l.idle)
+	s := l.session.Load()
+	return l.used.Swap(false) || len(l.all) > len(l.idle) || s != nil && s.life.Err() == nil && len(s.slots) > 0
 }
 
-// rest waits for the next call, and returns false if the link ends. Without pings nobody would notice that a connection
-// has broken, so rest closes the connections that stay unused.
-func (l *link) rest() bool {
+// rest waits for the next call, or the end of the link. Without pings nobody would notice that a connection has broken,
+// so rest closes the connections that stay unused.
+func (l *link) rest() {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
 		case <-stale:
 			l.closeIdle(0)
+			l.retire()
 		case <-l.wake:
-			return true
+			return
 		case <-l.life.Done():
-			return false
+			return
 		}
 	}
 }
@@ -126,10 +145,14 @@ func (l *link) rest() bool {
 // markUsed records a call, which makes rest return.
 func (l *link) markUsed() {
 	if !l.used.Swap(true) {
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		signal(l.wake)
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 
@@ -219,9 +242,8 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	}
 }
 
-func (l *link) dial(deadline time.Time) (*Conn, error) {
-	ctx, cancel := context.WithDeadline(l.life, deadline)
-	defer cancel()
+// connect returns a connection before its handshake.
+func (l *link) connect(ctx context.Context) (*Conn, error) {
 	raw, err := l.n.cfg.Dial(ctx, l.address)
 	if err != nil {
 		return nil, err
@@ -232,6 +254,16 @@ func (l *link) dial(deadline time.Time) (*Conn, error) {
 		return l.n.examineServer(c, certs)
 	}))
 	c.link, c.nodeID = l, l.id
+	return c, nil
+}
+
+func (l *link) dial(deadline time.Time) (*Conn, error) {
+	ctx, cancel := context.WithDeadline(l.life, deadline)
+	defer cancel()
+	c, err := l.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
 	l.mu.Lock()
 	l.all[c] = true
 	l.mu.Unlock()
@@ -287,8 +319,6 @@ func (l *link) closeAll() {
 
 // Reaches reports whether the node with an id responds at an address. It takes up to Config.Timeout.
 func (n *Node) Reaches(id, address string) bool {
-	l := n.idleLink(id, address)
-	defer l.closeAll()
-	defer l.cancel()
-	return l.ping() == nil
+	_, err := n.CallAt(n.life, id, address, ping, nil)
+	return err == nil
 }

@@ -26,11 +26,15 @@ const (
 	declinedFor = 10 * time.Second
 )
 
-var errDeclined = errors.New("the node does not multiplex calls")
+var (
+	errDeclined = errors.New("the node does not multiplex calls")
+	errUnused   = errors.New("the connection was not used")
+)
 
 // session is the calling end of a multiplexed connection.
 type session struct {
 	link     *link
+	started  time.Time
 	slots    chan struct{}     // holds a value for each call in progress
 	requests chan *frameBuffer // to the goroutine that writes
 	life     context.Context   // its cause says why the session has ended
@@ -50,11 +54,10 @@ type result struct {
 // At most 256 calls are in progress, and further calls wait. The handler can use only NodeID, Restricted and
 // ResponseBuffer of its Conn. A node with an older program gets an ordinary call.
 func (n *Node) CallMultiplexed(ctx context.Context, id string, m Method, request []byte) ([]byte, error) {
-	l := n.link(id)
-	if l == nil || l.down.Load() {
-		return nil, fmt.Errorf("%w: %s", ErrUnreachable, id)
+	l, err := n.use(ctx, id)
+	if err != nil {
+		return nil, err
 	}
-	l.markUsed()
 	if s := l.currentSession(); s != nil {
 		if response, err := s.call(ctx, m, request); !errors.Is(err, errDeclined) {
 			return response, err
@@ -79,26 +82,40 @@ func (l *link) currentSession() *session {
 	}
 	s := &session{
 		link: l, slots: make(chan struct{}, maxMultiplexed), requests: make(chan *frameBuffer),
-		calls: make(map[uint32]chan result),
+		calls: make(map[uint32]chan result), started: time.Now(),
 	}
 	s.life, s.end = context.WithCancelCause(l.life)
 	l.session.Store(s)
 	l.n.tasks.Go(func() {
 		s.end(s.run())
-		s.failCalls(context.Cause(s.life))
+		if s.failCalls(context.Cause(s.life)); context.Cause(s.life) != errUnused && !l.down.Load() {
+			signal(l.suspect)
+		}
 	})
 	return s
 }
 
-// run dials, and receives responses until the connection breaks.
+func (l *link) endSession(cause error) {
+	if s := l.session.Load(); s != nil {
+		s.end(cause)
+	}
+}
+
+// run dials, and receives responses until the connection breaks. The handshake has no timeout: link.watch ends the
+// session of a node that does not respond.
 func (s *session) run() error {
 	l := s.link
-	c, err := l.dial(time.Now().Add(l.n.cfg.Timeout))
-	if err != nil {
+	ctx, cancel := context.WithTimeout(s.life, l.n.cfg.Timeout)
+	c, err := l.connect(ctx)
+	if cancel(); err != nil {
 		return err
 	}
 	defer c.Close()
+	limitUnacknowledged(c.raw.Conn, 2*l.n.cfg.Timeout)
 	defer context.AfterFunc(s.life, func() { _ = c.raw.Close() })()
+	if err := c.tls.Handshake(); err != nil {
+		return err
+	}
 	if err = c.write(byte(multiplex), nil); err == nil {
 		_, err = c.Receive(nil)
 	}
@@ -124,8 +141,9 @@ func (s *session) run() error {
 		r := result{response: payload}
 		if kind == frameData {
 			l.responded.Store(true)
-		} else {
-			r = result{err: RemoteError(payload)}
+			l.heard.Store(l.n.uptime())
+		} else if r = (result{err: RemoteError(payload)}); r.err == ErrRemoved {
+			signal(l.suspect)
 		}
 		if done := s.take(number); done != nil {
 			done <- r
@@ -248,9 +266,12 @@ func (c *Conn) readNumbered() (kind byte, number uint32, payload []byte, err err
 
 // serveMultiplexed serves calls until the connection breaks.
 func (n *Node) serveMultiplexed(c *Conn) {
+	n.callers.Store(c.nodeID, c)
+	defer n.callers.CompareAndDelete(c.nodeID, c)
 	var inProgress atomic.Int32
 	writing := make(chan struct{}, 1)
 	for {
+		c.called.Store(n.uptime())
 		kind, number, request, err := c.readNumbered()
 		if err != nil || inProgress.Add(1) > maxMultiplexed {
 			return

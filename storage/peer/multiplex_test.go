@@ -92,3 +92,38 @@ func TestOlderProgramGetsEachMultiplexedCallOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peertest.Network
+		a, b := pair(t, &network, 0)
+		a.SetPings(map[string]peer.Pings{"b": peer.AfterSilence})
+		call := func(times int) {
+			for range times {
+				if _, err := a.CallMultiplexed(t.Context(), "b", echo, nil); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(1250 * time.Millisecond)
+			}
+		}
+		call(3)
+		dials, writes := network.Dials(), network.Writes()
+		if call(20); network.Writes()-writes != 40 || !b.Calling("a") {
+			t.Errorf("20 calls took %d writes, want 40; calling: %t", network.Writes()-writes, b.Calling("a"))
+		}
+		network.Cut(func(_, _ string) bool { return true })
+		start := time.Now()
+		_, err := a.CallMultiplexed(t.Context(), "b", echo, nil)
+		if err == nil || errors.Is(err, peer.ErrUnreachable) || time.Since(start) > 2500*time.Millisecond {
+			t.Errorf("a call that was sent to a node that hangs: %v after %v", err, time.Since(start))
+		}
+		if time.Sleep(15 * time.Second); a.Up("b") || b.Calling("a") {
+			t.Errorf("while nothing arrives, up: %t, calling: %t", a.Up("b"), b.Calling("a"))
+		}
+		network.Cut(nil)
+		a.AwaitUp(t.Context(), "b")
+		if call(1); network.Dials() != dials {
+			t.Errorf("%d further connections were dialed, want none", network.Dials()-dials)
+		}
+	})
+}

@@ -17,6 +17,7 @@ package peer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -52,6 +53,10 @@ const (
 	Often     Pings = iota // eight times in Config.Timeout
 	Rarely                 // twice in that time
 	WhileUsed              // like Often, but only while there are calls or the node does not respond
+	// AfterSilence pings only while there are calls, after 1.5 times Config.Timeout without a multiplexed response.
+	AfterSilence
+	// Patiently is like AfterSilence with four times the timeout, for a node that no other node can replace.
+	Patiently
 )
 
 // ErrUnreachable means that a call was not sent.
@@ -95,6 +100,12 @@ type Node struct {
 	buffers      sync.Pool
 	workers      workers
 
+	started  time.Time
+	resolver atomic.Pointer[func(context.Context, string)]
+	silent   atomic.Pointer[[]string]
+	changed  atomic.Pointer[chan struct{}] // see AwaitUp
+	callers  sync.Map                      // id -> the newest multiplexed *Conn of that node
+
 	pendingOfNodes, pendingOfStrangers pending
 
 	trust    atomic.Pointer[Trust]
@@ -125,7 +136,9 @@ func New(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("peer: certificate: %w", err)
 	}
 	n := &Node{cfg: cfg, identity: id, links: make(map[string]*link), examined: make(map[*Conn][]*x509.Certificate)}
-	n.pendingOfNodes.limit, n.pendingOfStrangers.limit = maxPendingOfNodes, maxPendingOfStrangers
+	n.started = time.Now()
+	n.changed.Store(new(make(chan struct{})))
+	n.SetSilent(nil)
 	n.SetTrust(cfg.Trust)
 	n.removed.Store(new([]string))
 	n.SetPings(nil)
@@ -162,13 +175,15 @@ func (n *Node) HandleRestricted(m Method, h Handler) {
 	n.Handle(m, h)
 }
 
-// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused.
+// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused. Nodes that are
+// dialed on demand are left out; call SetTrust first.
 func (n *Node) SetNodes(addresses map[string]string, removed []string) {
+	defer n.wakeWaiters()
 	n.removed.Store(&removed)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, l := range n.links {
-		if addresses[id] != l.address {
+		if cmp.Or(addresses[id], n.addressOnDemand(id)) != l.address {
 			l.cancel()
 			delete(n.links, id)
 		}
@@ -182,7 +197,16 @@ func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 
 // SetPings says which nodes are not pinged often. It must be called before SetNodes adds those nodes, and it retains
 // the map.
-func (n *Node) SetPings(by map[string]Pings) { n.pings.Store(&by) }
+func (n *Node) SetPings(by map[string]Pings) {
+	before := n.pings.Swap(&by)
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for id, l := range n.links {
+		if (*before)[id] != by[id] {
+			l.markUsed() // so that the link does not rest
+		}
+	}
+}
 
 func (n *Node) link(id string) *link {
 	n.mu.RLock()
@@ -190,13 +214,20 @@ func (n *Node) link(id string) *link {
 	return n.links[id]
 }
 
-// Up reports whether a node has responded to the last ping. A node that was not pinged yet counts as up.
+// Up reports whether a node has responded to the last ping. A node that was not pinged yet counts as up. For a
+// node that is dialed on demand, see also SetSilent and Calling.
 func (n *Node) Up(id string) bool {
 	l := n.link(id)
-	return id == n.cfg.ID || l != nil && !l.down.Load()
+	if l != nil && l.down.Load() {
+		return false
+	}
+	_, silent := slices.BinarySearch(n.Silent(), id)
+	known := n.trust.Load().Nodes[id]
+	return id == n.cfg.ID || !known.Removed && (!silent && (l != nil || known.OnDemand) || n.Calling(id))
 }
 
-// Down returns the nodes that have not responded to the last ping.
+// Down returns the sorted ids of the nodes that have not responded to the last ping, and those of SetSilent. The
+// caller must not change the result.
 func (n *Node) Down() (ids []string) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -205,7 +236,12 @@ func (n *Node) Down() (ids []string) {
 			ids = append(ids, id)
 		}
 	}
-	return ids
+	if len(ids) == 0 {
+		return n.Silent()
+	}
+	ids = append(ids, n.Silent()...)
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // Call sends a request and returns the response.
@@ -220,11 +256,10 @@ func (n *Node) Call(ctx context.Context, id string, m Method, request []byte) ([
 // Open begins a call that exchanges several frames. The caller must call Finish, Release or Close. The call fails when
 // ctx is done.
 func (n *Node) Open(ctx context.Context, id string, m Method, request []byte) (*Conn, error) {
-	l := n.link(id)
-	if l == nil || l.down.Load() {
-		return nil, fmt.Errorf("%w: %s", ErrUnreachable, id)
+	l, err := n.use(ctx, id)
+	if err != nil {
+		return nil, err
 	}
-	l.markUsed()
 	return l.open(ctx, m, request)
 }
 
@@ -262,7 +297,7 @@ func (n *Node) serve(raw net.Conn, known func()) {
 	if c.tls.Handshake() != nil {
 		return
 	}
-	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 && n.examine(c, certs) == nil {
+	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 && n.examineCaller(c, certs) == nil {
 		defer n.forget(c)
 		c.nodeID = certs[0].Subject.CommonName
 		_ = raw.SetDeadline(time.Time{})

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,7 +12,7 @@ import (
 // Limits for connections that have not proved to come from a node of the cluster.
 const (
 	maxPendingOfStrangers  = 256
-	maxPendingOfNodes      = 1024         // from the addresses of nodes, all of which may dial maxDials times at once
+	maxPendingOfNodes      = 1024         // from the addresses of nodes, besides one for each node
 	usualPending           = 2 * maxDials // from one source; up to here, sources count as having equally many
 	unauthenticatedTimeout = 30 * time.Second
 	unauthenticatedFrame   = 64 << 10
@@ -21,8 +22,6 @@ const (
 // oldest connection of the source that has the most. So idle connections keep nobody out, and a flood from one source
 // displaces only its own connections.
 type pending struct {
-	limit int
-
 	mu       sync.Mutex
 	count    int
 	added    uint64
@@ -50,7 +49,7 @@ func ipOf(address string) netip.Addr {
 }
 
 // add adds a connection. The caller must call remove, and may call it several times.
-func (p *pending) add(source netip.Addr, c net.Conn) (remove func()) {
+func (p *pending) add(source netip.Addr, c net.Conn, limit int) (remove func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.bySource == nil {
@@ -59,7 +58,7 @@ func (p *pending) add(source netip.Addr, c net.Conn) (remove func()) {
 	p.added++
 	number := p.added
 	p.bySource[source] = append(p.bySource[source], pendingConn{c, number})
-	if p.count++; p.count > p.limit {
+	if p.count++; p.count > limit {
 		most := source
 		for s, conns := range p.bySource {
 			have := p.bySource[most]
@@ -81,8 +80,16 @@ func (p *pending) add(source netip.Addr, c net.Conn) (remove func()) {
 
 func (p *pending) drop(source netip.Addr, number uint64) {
 	conns := p.bySource[source]
-	rest := slices.DeleteFunc(conns, func(c pendingConn) bool { return c.number == number })
-	p.count -= len(conns) - len(rest)
+	at, found := slices.BinarySearchFunc(conns, number, func(c pendingConn, number uint64) int {
+		return cmp.Compare(c.number, number)
+	})
+	if !found {
+		return
+	}
+	copy(conns[1:], conns[:at]) // old connections tend to leave first
+	conns[0] = pendingConn{}
+	rest := conns[1:]
+	p.count--
 	if p.bySource[source] = rest; len(rest) == 0 {
 		delete(p.bySource, source)
 	}
@@ -92,10 +99,22 @@ func (p *pending) drop(source netip.Addr, number uint64) {
 // strangers cannot displace them, however many addresses the strangers have.
 func (n *Node) addPending(raw net.Conn) (remove func()) {
 	ip := ipOf(raw.RemoteAddr().String())
-	if n.isNodeAddress(ip) {
-		return n.pendingOfNodes.add(ip, raw)
+	if t := n.trust.Load(); t.sources[ip] || n.isNodeAddress(ip) {
+		return n.pendingOfNodes.add(ip, raw, maxPendingOfNodes+len(t.Nodes))
 	}
-	return n.pendingOfStrangers.add(sourceOf(ip), raw)
+	return n.pendingOfStrangers.add(sourceOf(ip), raw, maxPendingOfStrangers)
+}
+
+func sourcesOf(nodes map[string]Trusted) map[netip.Addr]bool {
+	all := make(map[netip.Addr]bool, len(nodes))
+	for _, m := range nodes {
+		if ip := ipOf(m.Address); ip.IsValid() && !m.Removed {
+			if all[ip] = true; ip.IsLoopback() { // Linux dials all of 127.0.0.0/8 from one address
+				all[netip.AddrFrom4([4]byte{127, 0, 0, 1})] = true
+			}
+		}
+	}
+	return all
 }
 
 func (n *Node) isNodeAddress(ip netip.Addr) bool {

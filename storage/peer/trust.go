@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/netip"
 )
 
 // Trust says who belongs to the cluster. With the zero value, everybody who knows the secret of the cluster does.
@@ -16,6 +17,10 @@ type Trust struct {
 	Nodes map[string]Trusted // by id
 	// KeysOnly says that the secret of the cluster admits no node, except a listed node without a key.
 	KeysOnly bool
+	// Partial says that restricted nodes may be missing, also removed ones. So an endorsement admits no such node.
+	Partial bool
+
+	sources map[netip.Addr]bool // from which the nodes dial
 }
 
 // Trusted is what a node knows about another node.
@@ -26,11 +31,16 @@ type Trusted struct {
 	// Restricted says that the node may call only the methods of HandleRestricted. A node without the store that is
 	// known only by its endorsement is restricted too.
 	Restricted bool
+
+	Address string // host:port; may be empty
+	// OnDemand says that the node is dialed and pinged only while there are calls to it, and otherwise costs nothing.
+	OnDemand bool
 }
 
 // The reasons to refuse a node, besides ErrRemoved. Unlike that error, they do not make the node give up.
 var (
 	errForeign  = errors.New("its certificate is not of this cluster")
+	errUnlisted = errors.New("it is not among the nodes that this node knows now")
 	errOtherKey = errors.New("its key is not the key that the roster lists for it")
 )
 
@@ -57,7 +67,11 @@ func (t *Trust) examine(certs []*x509.Certificate, authority ed25519.PublicKey) 
 	case listed || !t.KeysOnly:
 		return verdict{refusal: errForeign}
 	}
-	return t.examineEndorsements(leaf, certs[1:min(len(certs), 1+maxEndorsements)])
+	v := t.examineEndorsements(leaf, certs[1:min(len(certs), 1+maxEndorsements)])
+	if t.Partial && (v.restricted || v.refusal != nil) {
+		return verdict{refusal: errUnlisted}
+	}
+	return v
 }
 
 // examineEndorsements decides about a node that is not listed. Each endorsement is signed with the key in the next.
@@ -88,6 +102,7 @@ func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certif
 // SetTrust says who belongs to the cluster, and retains the map. Connections that were made before are examined again:
 // a node that is refused now can begin no call, and its running calls end within Config.Timeout.
 func (n *Node) SetTrust(t Trust) {
+	t.sources = sourcesOf(t.Nodes)
 	n.trusting.Lock()
 	defer n.trusting.Unlock()
 	n.trust.Store(&t)
@@ -122,6 +137,15 @@ func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
 			return nil
 		}
 	}
+}
+
+// examineCaller is like examine, but has a node that is not listed resolved.
+func (n *Node) examineCaller(c *Conn, certs []*x509.Certificate) error {
+	if err := n.examine(c, certs); err != errUnlisted {
+		return err
+	}
+	n.resolve(n.life, certs[0].Subject.CommonName)
+	return n.examine(c, certs)
 }
 
 func (n *Node) forget(c *Conn) {

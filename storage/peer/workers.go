@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"errors"
+	"net"
 	"sync"
 	"time"
 )
@@ -33,7 +35,7 @@ func (w *workers) run(tasks *sync.WaitGroup, f func(*Conn)) {
 	next := make(chan func(*Conn), 1)
 	next <- f
 	tasks.Go(func() {
-		c := new(Conn)
+		c := detachedConn()
 		for f := range next {
 			f(c)
 			w.park(next)
@@ -60,3 +62,13 @@ func (w *workers) close() {
 	}
 	w.idle, w.closed = nil, true
 }
+
+// detachedConn returns a Conn on which all frames fail, because a caller may multiplex any method.
+func detachedConn() *Conn { return &Conn{raw: corked{Conn: noConn{}}} }
+
+var errMultiplexed = errors.New("peer: a multiplexed call has only one frame in each direction")
+
+// noConn is the connection of a detachedConn. Only Close is ever called.
+type noConn struct{ net.Conn }
+
+func (noConn) Close() error { return nil }

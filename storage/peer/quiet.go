@@ -1,0 +1,129 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Thousands of nodes may call one server. Their calls stand in for pings in both directions, and they keep their
+// connections while that server is slow, because new handshakes would make it slower still.
+
+// patience multiplies the timeout of pings for the frequency Patiently.
+const patience = 4
+
+var errNoResponse = errors.New("peer: the node does not respond")
+
+// uptime is a monotonic clock whose readings fit in an atomic integer.
+func (n *Node) uptime() int64 { return int64(time.Since(n.started)) }
+
+func (l *link) silence() time.Duration { return time.Duration(l.n.uptime() - l.heard.Load()) }
+
+// watchQuietly is one round of watch for AfterSilence and Patiently.
+func (l *link) watchQuietly(pings Pings) {
+	timeout := l.n.cfg.Timeout
+	l.closeIdle(timeout)
+	if !l.down.Load() && !l.awaitSilence() {
+		return
+	}
+	if pings == Patiently {
+		timeout *= patience
+	}
+	err := l.pingMultiplexed(timeout)
+	if l.record(err); err == nil {
+		l.heard.Store(l.n.uptime())
+		l.backoff = 0
+		return
+	}
+	l.closeAll()
+	if s := l.session.Load(); s != nil && time.Since(s.started) > idleTimeout && l.silence() > idleTimeout {
+		s.end(errNoResponse)
+	} else if s != nil {
+		s.failCalls(errNoResponse)
+	}
+	if !errors.Is(err, context.DeadlineExceeded) {
+		l.backoff = min(max(2*l.backoff, l.n.cfg.Timeout/8), l.n.cfg.Timeout)
+		Sleep(l.life, l.backoff-rand.N(l.backoff/2+1))
+	}
+}
+
+// awaitSilence waits for some time, and reports whether a ping is due then.
+func (l *link) awaitSilence() bool {
+	limit := l.n.cfg.Timeout * 3 / 2
+	if !l.inUse() {
+		l.rest()
+		l.heard.Store(l.n.uptime() - int64(l.n.cfg.Timeout))
+	}
+	select {
+	case <-time.After(limit - l.silence()):
+		return l.silence() >= limit
+	case <-l.suspect:
+		return true
+	case <-l.life.Done():
+		return false
+	}
+}
+
+func (l *link) pingMultiplexed(timeout time.Duration) error {
+	s := l.currentSession()
+	if s == nil {
+		return l.ping()
+	}
+	ctx, cancel := context.WithTimeout(l.life, timeout)
+	defer cancel()
+	heard := l.heard.Load()
+	_, err := s.call(ctx, ping, nil)
+	if errors.Is(err, errDeclined) {
+		return l.ping()
+	} else if ctx.Err() != nil && l.heard.Load() != heard {
+		return nil
+	}
+	return err
+}
+
+// limitUnacknowledged makes a TCP connection fail when sent data stays unacknowledged for d. The kernel of a slow node
+// still acknowledges. After a failure of the network, a new connection is faster than TCP's next retransmission.
+func limitUnacknowledged(c net.Conn, d time.Duration) {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		if raw, err := tcp.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { // without the option, idleTimeout ends the connection
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+			})
+		}
+	}
+}
+
+// AwaitUp returns when one of the nodes responds to pings, when the list of nodes changes, or when ctx is done.
+func (n *Node) AwaitUp(ctx context.Context, ids ...string) {
+	for nodes := n.removed.Load(); ; {
+		changed := *n.changed.Load()
+		if nodes != n.removed.Load() || slices.ContainsFunc(ids, n.Up) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (n *Node) wakeWaiters() { close(*n.changed.Swap(new(make(chan struct{})))) }
+
+// Calling reports whether a node has a multiplexed connection to this node, and has recently made a call on it. A node
+// that waits for a response, and pings AfterSilence, always has.
+func (n *Node) Calling(id string) bool {
+	c, ok := n.callers.Load(id)
+	return ok && n.uptime()-c.(*Conn).called.Load() < int64(2*n.cfg.Timeout)
+}
+
+// SetSilent says which of the nodes that are dialed on demand do not respond. It retains the sorted ids.
+func (n *Node) SetSilent(ids []string) { n.silent.Store(&ids) }
+
+// Silent returns the argument of the last SetSilent.
+func (n *Node) Silent() []string { return *n.silent.Load() }
