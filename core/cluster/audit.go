@@ -43,7 +43,7 @@ func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(respon
 	return n.askAll(ctx, methodAudit, kv.ThirdVersion, request, accept)
 }
 
-// askAll calls a method of all other nodes, if the cluster has reached the version that has the method.
+// askAll calls a method of all other askable nodes, if the cluster has reached the version that has the method.
 func (n *Node) askAll(
 	ctx context.Context, method peer.Method, since kv.Version, request []byte, accept func(response []byte) error,
 ) (missing int) {
@@ -54,7 +54,7 @@ func (n *Node) askAll(
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, auditCalls)
-	for _, m := range p.Roster().Current() {
+	for _, m := range askable(p.Roster()) {
 		if m.ID == n.ID() {
 			continue
 		}

@@ -18,7 +18,8 @@ import (
 const (
 	// pollInterval is how often the coordinator looks at the roster and asks the nodes for their reports.
 	pollInterval = time.Second
-	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too.
+	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too,
+	// except those that send notices; see sendRepairNotices.
 	computeOnlyRounds = 5
 	// repairPause is the minimum time between two passes of the replicator that are triggered only by failed repairs.
 	repairPause = 5 * time.Second
@@ -44,7 +45,10 @@ func (s *Service) coordinate(ctx context.Context) {
 	jobs.Go(func() {
 		run("cluster-roster", pollInterval, func(ctx context.Context) (err error) {
 			if roster := s.node.Peer().Roster(); roster != applied {
-				if err = s.applyRoster(ctx); err == nil {
+				if applied == nil || !slices.Equal(withoutWorkingHosts(roster), withoutWorkingHosts(applied)) {
+					err = s.applyRoster(ctx)
+				}
+				if err == nil {
 					applied = roster
 				}
 			}
@@ -58,6 +62,16 @@ func (s *Service) coordinate(ctx context.Context) {
 			return err
 		})
 	}
+}
+
+// withoutWorkingHosts returns the nodes whose changes may give applyRoster work.
+func withoutWorkingHosts(r *membership.Roster) (all []membership.NodeInfo) {
+	for _, m := range r.Nodes {
+		if !m.ComputeOnly || m.State == membership.Draining || m.State == membership.Removed {
+			all = append(all, m)
+		}
+	}
+	return all
 }
 
 // applyRoster drains the devices of draining nodes, and removes the devices and blob leases of removed nodes.
@@ -121,13 +135,15 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 		return !reported && m.hasDevices(n.ID)
 	})
 	if m.round%computeOnlyRounds == 0 {
-		m.computeOnly = m.reports(ctx, roster.ComputeOnly())
+		m.computeOnly = m.reports(ctx, roster.Excerpt(func(string) bool { return false }).ComputeOnly())
 		delete(m.computeOnly, m.self)
 	}
 	m.round++
 	maps.Copy(now, m.computeOnly)
 	m.latest = now
-	sameNodes := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.Started == b.Started })
+	sameNodes := maps.EqualFunc(m.observed, now, func(a, b report) bool {
+		return a.Started == b.Started && a.HostStops == b.HostStops
+	})
 	noErrors := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.RepairErrors == b.RepairErrors })
 	if !sameNodes || !noErrors && allReported && time.Since(m.woken) > repairPause {
 		m.observed, m.woken, noErrors = now, time.Now(), true

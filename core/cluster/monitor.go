@@ -48,10 +48,13 @@ func (m *Monitor) observe(ctx context.Context, survey bool) (o health.Observatio
 	// A node that fetches its store again knows the roster, but has no engine yet.
 	if p := n.Peer(); p != nil && (s == nil || !s.store.Alone()) {
 		o.Roster, o.Removed = p.Roster(), p.Removed()
+		if o.HostsUnasked = o.Roster.Large(); o.HostsUnasked && !survey {
+			o.Roster = o.Roster.Excerpt(func(id string) bool { return id == o.Self })
+		}
 		if e := n.store.KV.Engine(); survey && e != nil {
 			asking.Go(func() { o.Shards = e.Survey(ctx) })
 			if s != nil {
-				asking.Go(func() { reports = s.reports(ctx, o.Roster.Current(), repairOrder{}) })
+				asking.Go(func() { reports = s.reports(ctx, askable(o.Roster), repairOrder{}) })
 			}
 		}
 	}

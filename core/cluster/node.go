@@ -67,6 +67,7 @@ type NodeConfig struct {
 type Node struct {
 	cfg         NodeConfig
 	joined      bool // another server founded the cluster
+	restarted   bool // the server was a node before this start
 	computeOnly bool
 	restricted  bool                // compute-only and without the master key; known after Resume
 	passed      sync.Map            // name of an endpoint -> *passedListener
@@ -92,7 +93,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	var err error
 	switch {
 	case m != nil:
-		n.joined = len(m.Seeds) > 0
+		n.joined, n.restarted = len(m.Seeds) > 0, true
 		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
 			err = cfg.Dir.SetMembership(&datadir.Membership{
 				Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly,
@@ -310,6 +311,15 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 		return in, errs.New(errs.Conflict, "",
 			"other nodes would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
 	}
+	if in, err = n.listenFor(ctx, in); err != nil {
+		return in, err
+	}
+	in.Token, err = n.Peer().Invite(ctx, in.Valid)
+	return in, controlstore.Failed("admin.cluster", err)
+}
+
+// listenFor makes the server listen for other nodes, and returns the invitation with the address.
+func (n *Node) listenFor(ctx context.Context, in Invitation) (_ Invitation, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	p := n.Peer()
@@ -329,8 +339,7 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 			n.address)
 	}
 	in.Address = n.address
-	in.Token, err = p.Invite(ctx, in.Valid)
-	return in, controlstore.Failed("admin.cluster", err)
+	return in, nil
 }
 
 // CheckAddress returns an error if an address is given that other nodes cannot call.
@@ -392,6 +401,9 @@ func (n *Node) RemoteDevice(d ring.Device) blobpool.Remote {
 	p := n.Peer()
 	if p == nil || d.Node == n.ID() {
 		return nil
+	}
+	if n.restricted {
+		return remote.OpenOnDemand(p.Node, d.Node, d.ID)
 	}
 	p.Refresh()
 	return remote.Open(p.Node, d.Node, d.ID)

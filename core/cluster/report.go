@@ -19,8 +19,9 @@ type report struct {
 	health.Report
 
 	Version      string `json:"version"`
-	Started      int64  `json:"started"`  // differs after a restart
-	RepairErrors int64  `json:"unmended"` // grows when the node fails to repair a missing replica
+	Started      int64  `json:"started"`             // differs after a restart
+	RepairErrors int64  `json:"unmended"`            // grows when the node fails to repair a missing replica
+	HostStops    int64  `json:"hostStops,omitempty"` // grows when the node learns that a restricted node has stopped
 	// the node is compute-only, and a node that has the store does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
@@ -43,6 +44,7 @@ func (s *Service) report() report {
 		r.AuditFailure = (*err).Error()
 	}
 	if n := s.node.Peer(); n != nil && !s.node.ComputeOnly() {
+		r.RepairErrors, r.HostStops = r.RepairErrors+s.hostErrors.Load(), s.hostRestarts.Load()+n.Silenced()
 		r.Unreachable = slices.DeleteFunc(n.Down(), func(id string) bool {
 			m := n.Roster().Find(id)
 			return m == nil || m.ComputeOnly

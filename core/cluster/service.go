@@ -74,6 +74,8 @@ type Service struct {
 	lostBodies      atomic.Int64          // at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one
 
+	hostErrors, hostRestarts atomic.Int64 // see serveRepairNotice
+
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
@@ -95,8 +97,13 @@ func (s *Service) Start(ctx context.Context) {
 		p.Handle(methodReport, s.serveReport)
 		if !s.node.ComputeOnly() {
 			p.HandleRestricted(methodCommand, s.serveCommand)
+			p.HandleRestricted(methodRepairNotice, s.serveRepairNotice)
 		}
-		s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })
+		if s.node.restricted {
+			s.running.Go(func() { s.sendRepairNotices(ctx) })
+		} else {
+			s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })
+		}
 	})
 }
 

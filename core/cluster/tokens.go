@@ -31,8 +31,8 @@ func (n *Node) RevokeTokens(ctx context.Context, id string) (revoked []membershi
 		if len(revoked) == 0 && id != AllTokens {
 			return errs.New(errs.NotFound, "", "there is no such token, or it has expired")
 		}
-		for _, t := range revoked {
-			r.RevokeToken(t.ID)
+		if r.RevokeToken(id); id == AllTokens {
+			r.Invitations = nil
 		}
 		return nil
 	})

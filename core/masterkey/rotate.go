@@ -62,7 +62,7 @@ func (t *Rotator) Status(ctx context.Context) (Status, error) {
 			s.SessionsUntil = v.SessionsUntil
 		}
 	}
-	roster, err := cluster.ReadRoster(ctx, store)
+	roster, err := cluster.ReadCommonRoster(ctx, store)
 	if err != nil {
 		return Status{}, controlstore.Failed(op, err)
 	}

@@ -15,7 +15,7 @@ import (
 const methodServers peer.Method = 14
 
 // A compute-only node is in no Raft group. It talks to the nodes that have the store, and to other compute-only nodes
-// only when there is work. Its own store holds only a copy of the roster, with which it finds the other nodes after a
+// only when there is work. It keeps only a copy of the roster, with which it finds the other nodes after a
 // restart.
 
 func (n *Node) startRemote(seeds []string) {
@@ -24,19 +24,22 @@ func (n *Node) startRemote(seeds []string) {
 	})
 	r.SetServers(seeds)
 	n.store.remote.Store(r)
-	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Nodes) > 0 {
+	if last, err := n.cfg.localRoster(n.store); err == nil && len(last.Nodes) > 0 {
 		n.refreshing.Lock()
 		n.adopt(last)
 		n.refreshing.Unlock()
 	}
+	n.SetResolver(n.resolve)
 	n.Handle(methodServers, n.serveServers)
 }
 
 // Up reports whether a node responds. Compute-only nodes do not ping each other, so they learn each other's state from
 // the node that serves them the store.
 func (n *Node) Up(id string) bool {
-	if r := n.store.remote.Load(); r != nil && id != n.ID() && r.Silent(id) {
-		if m := n.Roster().Find(id); m != nil && m.ComputeOnly {
+	if r := n.store.remote.Load(); r != nil && id != n.ID() {
+		if m := n.Roster().Find(id); m == nil && n.Roster().partial {
+			return !r.Silent(id)
+		} else if m != nil && m.ComputeOnly && r.Silent(id) {
 			return false
 		}
 	}
@@ -52,11 +55,15 @@ type servers struct {
 // TellServers tells a compute-only node which nodes have the store, because all nodes that it knows may have been
 // replaced, or have moved.
 func (n *Node) TellServers(ctx context.Context, id string) error {
-	n.refreshing.Lock()
-	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
-	n.refreshing.Unlock()
-	_, err := n.Call(ctx, id, methodServers, request)
+	_, err := n.Call(ctx, id, methodServers, n.serversRequest())
 	return err
+}
+
+func (n *Node) serversRequest() []byte {
+	n.refreshing.Lock()
+	defer n.refreshing.Unlock()
+	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
+	return request
 }
 
 func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
@@ -70,7 +77,11 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 		known := slices.DeleteFunc(slices.Clone(n.Roster().Nodes), func(m NodeInfo) bool {
 			return !m.ComputeOnly && m.State != Removed
 		})
-		n.adopt(&Roster{Nodes: append(told.Nodes, known...)})
+		last := n.Roster()
+		n.adopt(&Roster{
+			Nodes: append(told.Nodes, known...), Version: last.Version, partial: last.partial || len(last.Nodes) == 0,
+			unread: last.unread,
+		})
 	}
 	return nil, nil
 }
@@ -78,8 +89,8 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 // followShare lets a restricted node follow only its share of the control shard, if all servers can make one. Otherwise
 // the node gets every commit until its next start.
 func (n *Node) followShare(ctx context.Context) error {
-	r, err := ReadRoster(ctx, n.store)
-	if err != nil || !n.cfg.Self.Restricted || r.Version < kv.EighthVersion {
+	version, err := n.clusterVersion(ctx)
+	if err != nil || !n.cfg.Self.Restricted || version < kv.EighthVersion {
 		return err
 	}
 	n.store.remote.Load().FollowShare(n.cfg.Shares)
@@ -107,16 +118,22 @@ func (n *Node) followRoster(ctx context.Context) error {
 	return nil
 }
 
+// copyRoster adopts and saves the current roster. A local store gets the common part too, because an older program
+// reads the nodes and the version there.
 func (n *Node) copyRoster(ctx context.Context) error {
-	latest, revision, err := readRoster(ctx, n.store)
-	if err != nil {
+	if err := n.lookUp(ctx); err != nil {
 		return err
 	}
 	n.refreshing.Lock()
-	n.adopt(latest)
-	n.revision = revision
-	n.refreshing.Unlock()
-	keep := func(r *Roster) error { r.Nodes, r.Version = latest.Nodes, latest.Version; return nil }
+	defer n.refreshing.Unlock()
+	latest := n.Roster()
+	if n.saveRoster(latest); n.store.Store == nil {
+		return nil
+	}
+	keep := func(r *Roster) error {
+		r.Nodes, r.Version = latest.Excerpt(func(string) bool { return false }).Nodes, latest.Version
+		return nil
+	}
 	if err := ChangeRoster(ctx, n.store.Store, keep); err != nil {
 		// a host must keep running with a full disk
 		n.cfg.Logger.Warn("cannot store the roster on this node", "err", err)
@@ -134,10 +151,16 @@ func (r *Roster) storingIDs() (ids []string) {
 // pings returns how closely a node watches the others.
 func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 	by := make(map[string]peer.Pings)
-	for _, m := range r.Current() {
-		if m.ComputeOnly && self.ComputeOnly {
+	for _, m := range r.Nodes {
+		switch {
+		case r.HasOwnRow(m):
+		case m.ComputeOnly && self.ComputeOnly:
 			by[m.ID] = peer.WhileUsed
-		} else if m.ComputeOnly || self.ComputeOnly {
+		case r.HasOwnRow(self) && len(r.storing) == 1:
+			by[m.ID] = peer.Tolerantly
+		case r.HasOwnRow(self):
+			by[m.ID] = peer.AfterSilence
+		case m.ComputeOnly || self.ComputeOnly:
 			by[m.ID] = peer.Rarely
 		}
 	}

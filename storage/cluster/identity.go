@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,14 +34,20 @@ func (i *Identity) PublicKey() peer.PublicKey {
 }
 
 func (m *NodeInfo) trusted() peer.Trusted {
-	return peer.Trusted{Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed, Restricted: m.Restricted}
+	return peer.Trusted{
+		Key: m.Key, Stores: !m.ComputeOnly, Removed: m.State == Removed, Restricted: m.Restricted, Address: m.Address,
+	}
 }
 
 // Trust returns who belongs to the cluster according to the roster.
 func (r *Roster) Trust() peer.Trust {
-	t := peer.Trust{Nodes: make(map[string]peer.Trusted), KeysOnly: r.Version >= kv.ThirdVersion}
+	t := peer.Trust{
+		Nodes: make(map[string]peer.Trusted, len(r.Nodes)), KeysOnly: r.Version >= kv.ThirdVersion, Partial: r.partial,
+	}
 	for _, m := range r.Nodes {
-		t.Nodes[m.ID], t.KeysOnly = m.trusted(), t.KeysOnly || !m.Key.IsZero()
+		known := m.trusted()
+		known.OnDemand = r.HasOwnRow(m)
+		t.Nodes[m.ID], t.KeysOnly = known, t.KeysOnly || !m.Key.IsZero()
 	}
 	return t
 }
@@ -51,21 +56,18 @@ func (r *Roster) Trust() peer.Trust {
 func (cfg *Config) trust(r *Roster, version kv.Version) peer.Trust {
 	if len(cfg.Identity.Nodes) > 0 &&
 		!slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == cfg.Self.ID }) {
-		return (&Roster{Nodes: cfg.Identity.Nodes, Version: kv.ThirdVersion}).Trust()
+		return (&Roster{Nodes: cfg.Identity.Nodes, Version: kv.ThirdVersion, partial: true}).Trust()
 	}
-	return (&Roster{Nodes: r.Nodes, Version: max(version, r.Version)}).Trust()
+	return (&Roster{Nodes: r.Nodes, Version: max(version, r.Version), partial: r.partial}).Trust()
 }
 
 func (n *Node) updateTrust(r *Roster) { n.SetTrust(n.cfg.trust(r, n.store.Version())) }
 
 // peerConfig reads the roster in this node's own state, so that no connection is accepted without it.
 func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
-	r, err := ReadRoster(context.Background(), store.Store)
+	r, err := cfg.localRoster(store)
 	if err != nil {
 		return peer.Config{}, err
-	}
-	if len(r.Nodes) == 0 && cfg.Disk != nil { // a damaged store may have been set aside
-		r = cmp.Or(cfg.Disk.SavedRoster(), r)
 	}
 	if m := r.Find(cfg.Self.ID); m != nil && !m.Key.IsZero() && m.Key != cfg.Self.Key && len(r.Current()) > 1 {
 		return peer.Config{}, fmt.Errorf("%w; put back the file identity.key, or remove the node and join again "+
@@ -89,7 +91,7 @@ func (r *Roster) update(self NodeInfo, alone bool) error {
 	if err := r.put(self); err != nil {
 		return err
 	}
-	if len(r.Current()) == 1 {
+	if r.Size() == 1 {
 		r.Find(self.ID).Key = self.Key
 	}
 	return nil
@@ -106,9 +108,9 @@ func (r *Roster) storedNodes() []NodeInfo {
 	return nodes
 }
 
-// DependOnRoster returns the roster, and adds the condition to b that the roster does not change.
+// DependOnRoster is like ReadCommonRoster, and adds the condition to b that the result does not change.
 func DependOnRoster(ctx context.Context, store kv.Store, b *kv.Batch) (*Roster, error) {
-	r, revision, err := readRoster(ctx, store)
+	r, revision, err := readRoster(ctx, store, nil)
 	b.IfRevision([]byte(rosterRow), revision)
 	return r, err
 }

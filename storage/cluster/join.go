@@ -118,15 +118,22 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, errBadName
 	}
-	defer n.Refresh()
+	if !m.ComputeOnly || !n.Roster().Large() { // otherwise one periodic Refresh adopts many nodes
+		defer n.Refresh()
+	}
+	concerned := func(s *stored) {
+		if s.readAround(*m); a.Secret != nil {
+			s.readInvitation(invitation{Hash: hashOf(a.Secret)}.row())
+		}
+	}
 	if c.NodeID() == m.ID && a.Started {
-		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.activate(*m, false) })
+		return nil, changePart(ctx, n.store, concerned, func(r *Roster) error { return r.activate(*m, false) })
 	} else if c.NodeID() == m.ID {
-		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.update(*m, false) })
+		return nil, changePart(ctx, n.store, concerned, func(r *Roster) error { return r.update(*m, false) })
 	}
 	// Try the change on a copy of the roster first: a node that is refused must not turn a single server into a
 	// cluster.
-	r, err := ReadRoster(ctx, n.store)
+	r, _, err := readRoster(ctx, n.store, concerned)
 	if err == nil {
 		err = n.admit(r, &a)
 	}
@@ -141,7 +148,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if err := errors.Join(probe.Close(), n.found()); err != nil {
 		return nil, err
 	}
-	if err := ChangeRoster(ctx, n.store, func(now *Roster) error { r = now; return n.admit(r, &a) }); err != nil {
+	err = changePart(ctx, n.store, concerned, func(now *Roster) error { r = now; return n.admit(r, &a) })
+	if err != nil {
 		return nil, err
 	}
 	n.cfg.Logger.Info("node admitted", "node", m.ID, "address", m.Address)
@@ -150,7 +158,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		response.Seeds[m.ID] = m.Address
 	}
 	if r.Version >= kv.ThirdVersion {
-		response.Nodes = r.Nodes
+		response.Nodes = r.Excerpt(func(id string) bool { return id == m.ID }).Nodes
 		if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
 			return nil, err
 		}

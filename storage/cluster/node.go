@@ -60,9 +60,15 @@ type Node struct {
 	log    *local.Store
 	roster atomic.Pointer[Roster]
 
-	refreshing sync.Mutex
-	revision   kv.Index        // of roster
-	moved      map[string]move // by id
+	refreshing   sync.Mutex
+	revision     kv.Index              // of roster
+	moved        map[string]move       // by id
+	hosts        map[string]hostRecord // as of hostsChanged
+	hostsChanged kv.Index              // revision of hostsChangedRow
+
+	lookingUp chan struct{} // holds a value during lookUp
+	silenced  atomic.Int64
+	laggard   string // id of the node that has last kept the version from rising
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -84,7 +90,8 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 }
 
 func newNode(store *Store, cfg Config, p *peer.Node) *Node {
-	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move)}
+	cfg.Shares = slices.Concat(cfg.Shares, share.Withheld(hostRows))
+	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move), lookingUp: make(chan struct{}, 1)}
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
 	n.Handle(methodVersion, n.serveVersion)
@@ -99,6 +106,13 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	n.store.setCoordinator(false)
+	if n.cfg.Self.ComputeOnly { // until the node has a roster
+		pings := make(map[string]peer.Pings)
+		for id := range seeds {
+			pings[id] = peer.AfterSilence
+		}
+		n.SetPings(pings)
+	}
 	n.SetNodes(seeds, nil)
 	if len(n.cfg.Peers) > 0 {
 		n.tasks.Go(n.findMoved)
@@ -162,11 +176,15 @@ func (n *Node) Activate(ctx context.Context) error {
 		return n.activateRestricted(ctx)
 	}
 	defer n.Refresh()
-	return ChangeRoster(ctx, n.store, func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
+	return changePart(ctx, n.store, func(s *stored) { s.readAround(n.cfg.Self) },
+		func(r *Roster) error { return r.activate(n.cfg.Self, n.store.Alone()) })
 }
 
 // found turns a server that is alone into a cluster of one node. Commits wait meanwhile.
 func (n *Node) found() (err error) {
+	if !n.store.Alone() {
+		return n.store.Err()
+	}
 	n.store.switching.Lock()
 	defer n.store.switching.Unlock()
 	if !n.store.Alone() || n.store.Err() != nil {
@@ -209,6 +227,9 @@ func (n *Node) start() error {
 		return err
 	}
 	n.store.engine.Store(engine)
+	n.HandleRestricted(methodLookup, n.serveLookup)
+	n.Handle(methodSilent, n.serveSilent)
+	n.tasks.Go(n.followLiveness)
 	router := share.NewRouter(n.store.Store, n.cfg.Shares)
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
 	remote.Serve(n.Node, engine, remote.ServerConfig{
@@ -232,7 +253,8 @@ func (n *Node) start() error {
 	return nil
 }
 
-// Roster returns the roster as of the last Refresh. It must not be modified.
+// Roster returns the roster as of the last Refresh. It must not be modified. On a compute-only node it may lack other
+// such nodes.
 func (n *Node) Roster() *Roster { return n.roster.Load() }
 
 // Refresh adopts the roster in this node's own state, which needs no majority. Refresh also runs several times a
@@ -243,29 +265,37 @@ func (n *Node) Refresh() {
 	}
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
-	if v, err := n.store.Store.Get(n.life, kv.Control, []byte(rosterRow)); err != nil || v.Revision <= n.revision {
-		return // without decoding it
+	newer := func(row string, than kv.Index) bool {
+		v, err := n.store.Store.Get(n.life, kv.Control, []byte(row))
+		return err == nil && v.Revision > than
 	}
-	r, revision, err := readRoster(n.life, n.store.Store)
+	if !newer(rosterRow, n.revision) && !newer(hostsChangedRow, n.hostsChanged) {
+		return
+	}
+	s, err := readStored(n.life, n.store.Store, func(s *stored) { s.readHosts(n.hosts) })
 	if err != nil || n.store.Alone() {
 		return
 	}
-	// After a crash the log is replayed only once there is a leader, and an election needs these addresses.
-	if n.store.Sync() != nil {
-		return
+	r := s.roster()
+	if s.revisions[rosterRow] > n.revision {
+		// After a crash the log is replayed only once there is a leader, and an election needs these addresses.
+		if n.store.Sync() != nil {
+			return
+		}
+		n.saveRoster(r)
 	}
-	n.saveRoster(r)
 	n.adopt(r)
-	n.revision = revision
+	n.revision, n.hostsChanged, n.hosts = s.revisions[rosterRow], s.revisions[hostsChangedRow], s.hosts
 }
 
 func (n *Node) adopt(r *Roster) {
+	r.freeze()
 	n.store.observeVersion(r.Version)
 	addresses, removed := make(map[string]string), []string(nil)
 	for _, m := range r.Nodes {
-		if m.State == Removed {
+		if m.State == Removed && !r.HasOwnRow(m) {
 			removed = append(removed, m.ID)
-		} else {
+		} else if !r.HasOwnRow(m) {
 			addresses[m.ID] = n.addressOf(m)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
 
-// Disk keeps what a node needs to replace a damaged store.
+// Disk keeps what a node needs to replace a damaged store, and the roster of a compute-only node.
 type Disk interface {
 	// SaveRoster keeps a roster outside the store.
 	SaveRoster(*Roster) error
@@ -20,7 +20,10 @@ type Disk interface {
 
 // CanRefill reports whether a node can fetch its store from other nodes. r may be nil.
 func (r *Roster) CanRefill(id string) bool {
-	return r != nil && r.Version >= kv.ThirdVersion && slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool {
+	if r == nil || r.Find(id) != nil && r.Find(id).ComputeOnly {
+		return false
+	}
+	return r.Version >= kv.ThirdVersion && slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool {
 		return m.ID != id && m.State == Active && !m.ComputeOnly
 	})
 }
@@ -34,8 +37,12 @@ func (n *Node) saveRoster(r *Roster) {
 	if n.cfg.Disk == nil {
 		return
 	}
+	r = r.Excerpt(func(id string) bool { return id == n.ID() })
+	if old := n.cfg.Disk.SavedRoster(); old != nil && old.Version == r.Version && slices.Equal(old.Nodes, r.Nodes) {
+		return
+	}
 	if err := n.cfg.Disk.SaveRoster(r); err != nil {
-		n.cfg.Logger.Warn("cannot keep a copy of the roster, which is needed to replace a damaged store", "err", err)
+		n.cfg.Logger.Warn("cannot keep a copy of the roster outside the store", "err", err)
 	}
 }
 
@@ -47,7 +54,7 @@ func (n *Node) refill(ctx context.Context) error {
 	return n.cfg.Disk.Refill(func(d replicated.Damage) error {
 		n.cfg.Logger.Warn("the store of this node was damaged, and is fetched again from the other nodes")
 		n.refreshing.Lock()
-		if r := n.cfg.Disk.SavedRoster(); r != nil {
+		if r := n.cfg.savedRoster(); r != nil {
 			n.adopt(r)
 		}
 		n.refreshing.Unlock()

@@ -33,18 +33,30 @@ func (n *Node) Servers() []NodeInfo {
 func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
-	for last := peer.ErrUnreachable; ; {
-		for _, server := range n.Servers() {
+	for last, pause := peer.ErrUnreachable, 200*time.Millisecond; ; pause = min(2*pause, time.Second) {
+		servers := n.Servers()
+		if r := n.store.remote.Load(); r != nil { // first the server to which this node has a connection
+			if at := slices.IndexFunc(servers, func(m NodeInfo) bool { return m.ID == r.Server() }); at > 0 {
+				servers[0], servers[at] = servers[at], servers[0]
+			} else if len(n.Roster().Nodes) == 0 {
+				servers = []NodeInfo{{ID: r.Server()}}
+			}
+		}
+		for _, server := range servers {
 			// A server that is cut off from the others must not use up all the time.
-			attempt, cancel := context.WithTimeout(ctx, n.timeout()/4)
-			response, err := n.Call(attempt, server.ID, m, request)
+			limit := n.timeout()
+			if len(servers) > 1 {
+				limit /= 4
+			}
+			attempt, cancel := context.WithTimeout(ctx, limit)
+			response, err := n.CallMultiplexed(attempt, server.ID, m, request)
 			if cancel(); err == nil || errors.Is(err, peer.ErrRemoved) {
 				return response, err
 			} else if ctx.Err() == nil {
 				last = err
 			}
 		}
-		if !peer.Sleep(ctx, 200*time.Millisecond) {
+		if !peer.Sleep(ctx, pause) {
 			return nil, fmt.Errorf("%w: %s", kv.ErrUnavailable, last.Error())
 		}
 	}

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,19 +13,17 @@ import (
 )
 
 const (
-	rosterRow = "cluster.roster"
-	// computeRow has the compute-only nodes, and is written only together with rosterRow. An older version would give
-	// those nodes replicas if it saw them in rosterRow.
-	computeRow = "cluster.compute"
-	// versionRow has the version of the cluster, and is also written only together with rosterRow.
-	versionRow = "cluster.version"
-
 	// MaxStoringNodes is the maximum number of nodes with a replica of the store, which each apply every write.
 	MaxStoringNodes = 32
 	// MaxStoringNodesExternal replaces MaxStoringNodes once the index is external.
 	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
-	MaxComputeOnly = 200
+	MaxComputeOnly = 10_000
+	// FewComputeOnly is that maximum before kv.NinthVersion. Up to this number, a command may call every node.
+	FewComputeOnly = 200
+
+	// maxNamesakes is the number of nodes with one name that are numbered. Further nodes get their ids appended.
+	maxNamesakes = 9
 )
 
 // ErrRefused means that a change of the roster is not possible. Nothing was changed.
@@ -71,7 +67,39 @@ type Roster struct {
 	Version kv.Version `json:"-"`
 
 	index IndexLocation
+
+	partial bool // nodes with rows of their own may be missing
+	unread  int  // how many current nodes are missing, if that is known
+
+	// A roster that a Node has adopted does not change, and has these fields.
+	byID    map[string]int // positions of the current nodes
+	storing []NodeInfo
 }
+
+// freeze makes Find by an id, Storing and Size independent of the number of nodes.
+func (r *Roster) freeze() {
+	if r.byID != nil {
+		return
+	}
+	r.storing = r.Storing()
+	r.byID = make(map[string]int, len(r.Nodes))
+	for i, m := range r.Nodes {
+		if m.State != Removed {
+			r.byID[m.ID] = i
+		}
+	}
+}
+
+// Size returns the number of current nodes, including those that the roster of a compute-only node leaves out.
+func (r *Roster) Size() int {
+	if r.byID != nil {
+		return len(r.byID) + r.unread
+	}
+	return len(r.Current()) + r.unread
+}
+
+// Large reports whether the cluster has more than FewComputeOnly compute-only nodes.
+func (r *Roster) Large() bool { return r.Size()-len(r.Storing()) > FewComputeOnly }
 
 // CheckCapacity returns ErrRefused if the cluster cannot take another node of a role.
 func (r *Roster) CheckCapacity(computeOnly bool) error {
@@ -79,9 +107,13 @@ func (r *Roster) CheckCapacity(computeOnly bool) error {
 	if r.index.State == IndexExternal {
 		storing = MaxStoringNodesExternal
 	}
-	if !computeOnly && len(r.Storing()) >= storing || computeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
+	hosts := FewComputeOnly
+	if r.Version >= kv.NinthVersion {
+		hosts = MaxComputeOnly
+	}
+	if !computeOnly && len(r.Storing()) >= storing || computeOnly && r.Size()-len(r.Storing()) >= hosts {
 		return fmt.Errorf("%w: a cluster has at most %d nodes that store data (%d with an external index), "+
-			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, MaxComputeOnly)
+			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, hosts)
 	}
 	return nil
 }
@@ -92,8 +124,16 @@ func (r *Roster) Current() []NodeInfo {
 }
 
 // Storing returns the current nodes that have a replica of the store.
-func (r *Roster) Storing() []NodeInfo {
-	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return m.ComputeOnly })
+func (r *Roster) Storing() (all []NodeInfo) {
+	if r.byID != nil {
+		return slices.Clone(r.storing)
+	}
+	for _, m := range r.Nodes {
+		if !m.ComputeOnly && m.State != Removed {
+			all = append(all, m)
+		}
+	}
+	return all
 }
 
 // ComputeOnly returns the current nodes that have no replica of the store.
@@ -103,6 +143,9 @@ func (r *Roster) ComputeOnly() []NodeInfo {
 
 // Find returns the current node with an id, a name or an address; nil if there is none.
 func (r *Roster) Find(what string) *NodeInfo {
+	if i, ok := r.byID[what]; ok {
+		return &r.Nodes[i]
+	}
 	for i, m := range r.Nodes {
 		if m.State != Removed && (m.ID == what || m.Name == what || m.Address == what) {
 			return &r.Nodes[i]
@@ -153,90 +196,20 @@ func (r *Roster) put(m NodeInfo) error {
 	if err := r.CheckCapacity(m.ComputeOnly); err != nil {
 		return err
 	}
-	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
-		m.Name = fmt.Sprint(name, "-", n)
-	}
-	r.Nodes = append(r.Nodes, m)
-	return nil
-}
-
-// ReadRoster returns the roster of a store, which is empty if there is none.
-func ReadRoster(ctx context.Context, store kv.Store) (*Roster, error) {
-	r, _, err := readRoster(ctx, store)
-	return r, err
-}
-
-// readRoster also returns the revision of the roster.
-func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) {
-	r := &Roster{Version: kv.FirstVersion}
-	var compute []NodeInfo
-	var revision kv.Index
-	v, err := store.View(ctx, kv.Control)
-	if err == nil {
-		read := func(row string, to any) error {
-			value, err := v.Get([]byte(row))
-			if errors.Is(err, kv.ErrNotFound) {
-				return nil
-			} else if err != nil {
-				return err
-			}
-			if row != IndexRow { // which is written without rosterRow
-				revision = max(revision, value.Revision)
-			}
-			return json.Unmarshal(value.Data, to)
-		}
-		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), read(versionRow, &r.Version),
-			read(IndexRow, &r.index), v.Close())
-	}
-	if err != nil {
-		return nil, 0, fmt.Errorf("cluster: read the roster: %w", err)
-	}
-	r.Nodes = append(r.Nodes, compute...)
-	return r, revision, nil
-}
-
-// rows returns the values of rosterRow and computeRow.
-func (r *Roster) rows() (roster, compute []byte) {
-	only := func(computeOnly bool) []NodeInfo {
-		return slices.DeleteFunc(r.storedNodes(), func(m NodeInfo) bool { return m.ComputeOnly != computeOnly })
-	}
-	roster, _ = json.Marshal(Roster{Nodes: only(false), Invitations: r.Invitations}) // cannot fail
-	compute, _ = json.Marshal(only(true))
-	return roster, compute
-}
-
-// ChangeRoster commits a change of the roster. change may be called several times.
-func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) error) error {
-	return ChangeRosterWith(ctx, store, func(r *Roster, _ *kv.Batch) error { return change(r) })
-}
-
-// ChangeRosterWith is like ChangeRoster, and commits what change adds to the batch together with the roster. If a
-// condition of the batch fails, change is called again.
-func ChangeRosterWith(ctx context.Context, store kv.Store, change func(*Roster, *kv.Batch) error) error {
-	for {
-		r, revision, err := readRoster(ctx, store)
-		if err != nil {
-			return err
-		}
-		oldRoster, oldCompute := r.rows()
-		oldVersion := r.Version
-		b := new(kv.Batch)
-		if err := change(r, b); err != nil {
-			return err
-		}
-		roster, compute := r.rows()
-		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) && r.Version <= oldVersion &&
-			len(b.Ops) == 0 {
+	for _, m.Name = range m.possibleNames() {
+		if r.Find(m.Name) == nil {
+			r.Nodes = append(r.Nodes, m)
 			return nil
 		}
-		b.IfRevision([]byte(rosterRow), revision)
-		b.Put([]byte(rosterRow), roster)
-		b.Put([]byte(computeRow), compute)
-		if r.Version > oldVersion {
-			b.Put([]byte(versionRow), fmt.Append(nil, r.Version))
-		}
-		if _, err := store.Commit(ctx, kv.Control, b); !errors.Is(err, kv.ErrConditionFailed) {
-			return err
-		}
 	}
+	return fmt.Errorf("%w: another node has the name %s; start with --node-name", ErrRefused, m.Name)
+}
+
+// possibleNames returns the names that a new node may get, the best first.
+func (m *NodeInfo) possibleNames() []string {
+	names := []string{m.Name}
+	for n := 2; n <= maxNamesakes; n++ {
+		names = append(names, fmt.Sprint(m.Name, "-", n))
+	}
+	return append(names, m.Name+"-"+m.ID)
 }

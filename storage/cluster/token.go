@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -17,8 +18,10 @@ import (
 
 const (
 	tokenPrefix    = "aureole1-"
-	maxInvitations = 64
-	tokenIDLen     = 12
+	maxInvitations = 64 // in rosterRow
+	// tokenAttempts is the number of secrets that Invite tries for a free row.
+	tokenAttempts = 8
+	tokenIDLen    = 12
 	// maxTokenNodes is the number of nodes that a token names.
 	maxTokenNodes = 7
 )
@@ -38,6 +41,9 @@ type invitation struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
 	UsedBy  string    `json:"usedBy,omitempty"` // that node may ask again, because it may have missed the response
+
+	Created time.Time `json:"created,omitzero"` // only with ownRow
+	ownRow  bool
 }
 
 func hashOf(secret []byte) string { return fmt.Sprintf("%x", sha256.Sum256(secret)) }
@@ -77,10 +83,30 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 	n.HandleRestricted(peer.Join, n.serveJoin)
 	t := Token{Authority: n.Authority(), secret: make([]byte, 24)}
 	rand.Read(t.secret) // never fails
-	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
+	taken := false
+	findRow := func(s *stored) {
+		s.readAround(n.cfg.Self)
+		for range tokenAttempts {
+			row := invitation{Hash: hashOf(t.secret)}.row()
+			s.readInvitation(row)
+			if taken = !s.invitations[row].expired(); !taken {
+				return
+			}
+			rand.Read(t.secret)
+		}
+	}
+	err := changePart(ctx, n.store, findRow, func(r *Roster) error {
+		if taken {
+			return fmt.Errorf("%w: too many tokens are valid; revoke some", ErrRefused)
+		}
 		r.Invitations = slices.DeleteFunc(r.Invitations, invitation.expired)
-		r.Invitations = append(r.Invitations, invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()})
-		r.Invitations = r.Invitations[max(0, len(r.Invitations)-maxInvitations):]
+		i := invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()}
+		if r.Version >= kv.NinthVersion {
+			i.Created, i.ownRow = time.Now().UTC(), true
+		} else {
+			r.Invitations = r.Invitations[max(0, len(r.Invitations)+1-maxInvitations):]
+		}
+		r.Invitations = append(r.Invitations, i)
 		nodes := slices.DeleteFunc(r.Storing(), func(m NodeInfo) bool { return m.ID == n.ID() || m.State != Active })
 		if !n.cfg.Self.ComputeOnly || len(nodes) == 0 {
 			nodes = slices.Insert(nodes, 0, n.cfg.Self)
@@ -108,13 +134,12 @@ type TokenInfo struct {
 
 // Tokens returns the tokens that have not expired, the oldest first.
 func (r *Roster) Tokens() []TokenInfo {
-	all := []TokenInfo{}
+	all, names := []TokenInfo{}, make(map[string]string)
+	for _, m := range r.Nodes {
+		names[m.ID] = m.Name
+	}
 	for _, i := range slices.DeleteFunc(slices.Clone(r.Invitations), invitation.expired) {
-		t := TokenInfo{ID: i.id(), Expires: i.Expires, UsedBy: i.UsedBy}
-		if at := slices.IndexFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == i.UsedBy }); at >= 0 {
-			t.UsedBy = r.Nodes[at].Name
-		}
-		all = append(all, t)
+		all = append(all, TokenInfo{ID: i.id(), Expires: i.Expires, UsedBy: cmp.Or(names[i.UsedBy], i.UsedBy)})
 	}
 	return all
 }

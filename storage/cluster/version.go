@@ -40,7 +40,10 @@ func (s *Store) Version() kv.Version { return max(kv.FirstVersion, kv.Version(s.
 // LoadVersion reads the version from this node's own state, and returns ErrNewerVersion if this program does not know
 // that version. It must be called before the store is used.
 func (s *Store) LoadVersion(ctx context.Context) error {
-	r, err := ReadRoster(ctx, s.Store)
+	if s.Store == nil { // see Config.localRoster
+		return nil
+	}
+	r, err := ReadCommonRoster(ctx, s.Store)
 	if err != nil {
 		return err
 	}
@@ -90,10 +93,16 @@ func (n *Node) followVersions(ctx context.Context) {
 // raiseVersion sets the version of the cluster to the lowest version of its nodes. The error names a node that prevents
 // that.
 func (n *Node) raiseVersion(ctx context.Context) error {
+	if m := n.Roster().Find(n.laggard); m != nil { // spares the calls to all other nodes
+		if v, _, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
+			return errors.Join(fmt.Errorf("node %s reports no higher version", m.Name), err)
+		}
+	}
 	var lowest kv.Version
 	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
 		lowest = n.store.program
 		for _, m := range r.Current() {
+			n.laggard = m.ID
 			v, key, err := n.askVersion(ctx, m.ID)
 			if err != nil {
 				return fmt.Errorf("node %s reports no version: %w", m.Name, err)

@@ -55,10 +55,12 @@ func (c *testCluster) load(s *Store, single bool) error {
 	return s.UseProgramVersion(c.t.Context())
 }
 
-// describe returns the entry of a node in the roster. The node "host" is compute-only.
+// describe returns the entry of a node in the roster. The node "host" is compute-only. Nodes whose ids begin with "r"
+// are also restricted.
 func describe(id string) NodeInfo {
 	return NodeInfo{
-		ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host", Key: peertest.Key(id).Public(),
+		ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host" || id[0] == 'r',
+		Restricted: id[0] == 'r', Key: peertest.Key(id).Public(),
 	}
 }
 

@@ -74,7 +74,7 @@ func (l *link) watch() {
 	for lastUse := time.Now(); l.life.Err() == nil; {
 		pings, onDemand := (*l.n.pings.Load())[l.id], l.n.addressOnDemand(l.id) != ""
 		switch {
-		case pings == AfterSilence || pings == Patiently:
+		case pings == AfterSilence || pings == Tolerantly:
 			l.watchQuietly(pings)
 			continue
 		case pings != WhileUsed && !onDemand || l.inUse():

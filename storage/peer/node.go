@@ -55,8 +55,8 @@ const (
 	WhileUsed              // like Often, but only while there are calls or the node does not respond
 	// AfterSilence pings only while there are calls, after 1.5 times Config.Timeout without a multiplexed response.
 	AfterSilence
-	// Patiently is like AfterSilence with four times the timeout, for a node that no other node can replace.
-	Patiently
+	// Tolerantly is like AfterSilence with four times the timeout, for a node that no other node can replace.
+	Tolerantly
 )
 
 // ErrUnreachable means that a call was not sent.

@@ -14,8 +14,8 @@ import (
 // Thousands of nodes may call one server. Their calls stand in for pings in both directions, and they keep their
 // connections while that server is slow, because new handshakes would make it slower still.
 
-// patience multiplies the timeout of pings for the frequency Patiently.
-const patience = 4
+// tolerance multiplies the timeout of pings for the frequency Tolerantly.
+const tolerance = 4
 
 var errNoResponse = errors.New("peer: the node does not respond")
 
@@ -24,15 +24,15 @@ func (n *Node) uptime() int64 { return int64(time.Since(n.started)) }
 
 func (l *link) silence() time.Duration { return time.Duration(l.n.uptime() - l.heard.Load()) }
 
-// watchQuietly is one round of watch for AfterSilence and Patiently.
+// watchQuietly is one round of watch for AfterSilence and Tolerantly.
 func (l *link) watchQuietly(pings Pings) {
 	timeout := l.n.cfg.Timeout
 	l.closeIdle(timeout)
 	if !l.down.Load() && !l.awaitSilence() {
 		return
 	}
-	if pings == Patiently {
-		timeout *= patience
+	if pings == Tolerantly {
+		timeout *= tolerance
 	}
 	err := l.pingMultiplexed(timeout)
 	if l.record(err); err == nil {

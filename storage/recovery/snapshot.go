@@ -150,7 +150,7 @@ func take(
 	if err := saveStore(s.Store); err != nil {
 		return s, nil, fmt.Errorf("snapshot: %w", err)
 	}
-	roster, err := cluster.ReadRoster(ctx, store.Store)
+	roster, err := cluster.ReadCommonRoster(ctx, store.Store)
 	if err != nil {
 		return s, nil, err
 	}

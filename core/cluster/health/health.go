@@ -26,9 +26,10 @@ type Observation struct {
 	Unreadable string // why the server cannot read all shards; empty if it can
 	Removed    bool   // another node has said that the server was removed from the cluster
 
-	Roster      *membership.Roster // nil on a single server
-	Unreachable []string           // ids of the nodes that do not respond to pings
-	Reports     map[string]Report  // by id; of this server and, after a survey, of the nodes that have responded
+	Roster       *membership.Roster // nil on a single server
+	HostsUnasked bool               // compute-only nodes were not asked for reports
+	Unreachable  []string           // ids of the nodes that do not respond to pings
+	Reports      map[string]Report  // by id; of this server and, after a survey, of the nodes that have responded
 
 	Ring    *ring.Ring // nil while the server starts
 	Devices []blobpool.DeviceUsage

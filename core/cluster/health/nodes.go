@@ -49,7 +49,7 @@ func (a *assessment) askedForReports() bool { return a.Surveyed && a.Reports != 
 func (a *assessment) unreachable(m membership.NodeInfo) bool {
 	_, reported := a.Reports[m.ID]
 	r := a.replicasOn(m.ID)
-	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports()
+	silent := slices.Contains(a.Unreachable, m.ID) || m.ComputeOnly && a.askedForReports() && !a.HostsUnasked
 	responds := reported || r.states[replicated.ReplicaUnreachable] < len(a.Shards) && len(r.states) > 0
 	return m.ID != a.Self && !responds && silent
 }

@@ -34,6 +34,7 @@ type Device struct {
 	prefix peer.Message // beginning of all requests
 	usage  atomic.Pointer[blob.Usage]
 	chunks sync.Pool
+	wanted chan struct{} // signals that usage was read; nil unless the device is polled on demand
 
 	life    context.Context
 	cancel  context.CancelFunc
@@ -47,8 +48,18 @@ func Open(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
 	return open(node, nodeID, id, nil)
 }
 
+// OpenOnDemand is like Open, but the device makes no calls while it works and nobody asks for its state. So the first
+// result of Up or Usage after a pause may be old.
+func OpenOnDemand(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
+	return (&Device{node: node, nodeID: nodeID, id: id, wanted: make(chan struct{}, 1)}).start()
+}
+
 func open(node *peer.Node, nodeID string, id blobref.DeviceID, prefix peer.Message) *Device {
-	d := &Device{node: node, nodeID: nodeID, id: id, prefix: prefix, chunks: sync.Pool{New: newChunk}}
+	return (&Device{node: node, nodeID: nodeID, id: id, prefix: prefix}).start()
+}
+
+func (d *Device) start() *Device {
+	d.chunks.New = newChunk
 	d.usage.Store(new(blob.Usage))
 	d.life, d.cancel = context.WithCancel(context.Background())
 	d.polling.Go(d.poll)
@@ -58,22 +69,57 @@ func open(node *peer.Node, nodeID string, id blobref.DeviceID, prefix peer.Messa
 func (d *Device) poll() {
 	for pause := time.Duration(0); peer.Sleep(d.life, pause); {
 		u := *d.usage.Load()
-		response, err := d.call(d.life, d.request(opUsage, blobref.Ref{}))
+		response, err := d.askUsage()
 		if u.Failed, pause = err, usageEvery/10; err == nil {
 			u, pause = decodeUsage(response), usageEvery
 		}
 		d.usage.Store(&u)
+		if d.wanted != nil && !d.node.Up(d.nodeID) {
+			d.node.AwaitUp(d.life, d.nodeID)
+		} else if d.wanted != nil && u.Failed == nil {
+			next := time.Now().Add(pause)
+			select {
+			case <-d.wanted:
+			case <-d.life.Done():
+			}
+			pause = time.Until(next)
+		} else if d.wanted != nil {
+			pause = usageEvery / 2
+		}
 	}
+}
+
+func (d *Device) askUsage() (*peer.Decoder, error) {
+	request := d.request(opUsage, blobref.Ref{})
+	if d.wanted == nil {
+		return d.call(d.life, request)
+	}
+	ctx, cancel := context.WithTimeout(d.life, diskTimeout)
+	defer cancel()
+	p, err := d.node.CallMultiplexed(ctx, d.nodeID, method, request)
+	if err != nil {
+		return nil, err
+	}
+	response := &peer.Decoder{Rest: p}
+	return response, decodeStatus(response)
+}
+
+func (d *Device) lastUsage() *blob.Usage {
+	select {
+	case d.wanted <- struct{}{}:
+	default:
+	}
+	return d.usage.Load()
 }
 
 // ID implements blobpool.Device.
 func (d *Device) ID() blobref.DeviceID { return d.id }
 
 // Up implements blobpool.Remote.
-func (d *Device) Up() bool { return d.node.Up(d.nodeID) && d.usage.Load().Failed == nil }
+func (d *Device) Up() bool { return d.node.Up(d.nodeID) && d.lastUsage().Failed == nil }
 
 // Usage implements blobpool.Device.
-func (d *Device) Usage() blob.Usage { return *d.usage.Load() }
+func (d *Device) Usage() blob.Usage { return *d.lastUsage() }
 
 // Close implements blobpool.Device.
 func (d *Device) Close() error {

@@ -1,0 +1,129 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// methodTest is served by the restricted nodes of these tests.
+const methodTest peer.Method = 200
+
+// admit adds a node to the roster as a join does.
+func (c *testCluster) admit(m NodeInfo) error {
+	m.State = Joining
+	return changePart(c.t.Context(), c.running["a"].store, func(s *stored) { s.readAround(m) },
+		func(r *Roster) error { return r.put(m) })
+}
+
+func (c *testCluster) addRestricted(program kv.Version, ids ...string) {
+	for _, id := range ids {
+		c.check("admit "+id, c.admit(describe(id)))
+		time.Sleep(time.Second)
+		c.upgrade(program, id)
+	}
+}
+
+func (c *testCluster) call(from, to string) error {
+	c.running[to].HandleRestricted(methodTest, func(context.Context, *peer.Conn, []byte) ([]byte, error) {
+		return nil, nil
+	})
+	_, err := c.running[from].Call(c.t.Context(), to, methodTest, nil)
+	return err
+}
+
+func (c *testCluster) wantUp(when, id string, want bool) {
+	c.t.Helper()
+	time.Sleep(25 * time.Second) // an idle node hears from its server every 15 s
+	for other, n := range c.running {
+		if other != id && n.Up(id) != want {
+			c.t.Errorf("%s, %s is up for %s: %t, want %t", when, id, other, !want, want)
+		}
+	}
+}
+
+func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
+	withCluster(t, kv.EighthVersion, func(c *testCluster) {
+		c.addRestricted(kv.EighthVersion, "r1")
+		c.upgrade(kv.NinthVersion, "r1", "a", "b", "c", "host")
+		c.wantVersion("after the upgrade", kv.NinthVersion)
+		c.addRestricted(kv.NinthVersion, "r2", "r3")
+		for _, n := range c.running { // without jobs the response is an error, which ends its connection
+			n.Handle(methodWorks, func(context.Context, *peer.Conn, []byte) ([]byte, error) { return nil, nil })
+		}
+		c.wantUp("after the start", "r3", true)
+		dials := c.net.Dials()
+		if c.wantUp("at rest", "r1", true); c.net.Dials() != dials {
+			t.Errorf("%d connections were dialed at rest", c.net.Dials()-dials)
+		}
+		if r := c.running["r2"]; len(r.Connected()) != 1 || r.Roster().Find("r1") != nil {
+			t.Errorf("at rest a node is connected to %v and knows %v", r.Connected(), r.Roster().Nodes)
+		}
+		c.check("calls of strangers", errors.Join(c.call("r1", "r2"), c.call("r2", "r1"), c.call("b", "r3")))
+
+		c.net.Cut(func(from, to string) bool { return from == "r1" || to == "r1" })
+		c.wantUp("while it is cut off", "r1", false)
+		c.net.Cut(nil)
+		c.wantUp("after its return", "r1", true)
+
+		c.check("look up a node", c.running["r1"].lookUp(c.t.Context(), "r3"))
+		c.check("remove a node", ChangeRoster(c.t.Context(), c.running["a"].store, func(r *Roster) error {
+			r.Find("r1").State = Removed
+			return nil
+		}))
+		time.Sleep(5 * time.Second)
+		for _, to := range []string{"r2", "r3"} { // r3 has never heard of the node
+			if err := c.call("r1", to); !errors.Is(err, peer.ErrRemoved) || !c.running["r1"].Removed() {
+				t.Errorf("a removed node calls %s: %v; it knows of its removal: %t", to, err, c.running["r1"].Removed())
+			}
+		}
+
+		server := c.running["r2"].store.remote.Load().Server()
+		c.net.Cut(func(from, to string) bool { return from == server || to == server })
+		time.Sleep(6 * time.Second)
+		c.check("read while the server hangs", c.running["r2"].Check(c.t.Context()))
+		c.net.Cut(nil)
+	})
+}
+
+func TestConcurrentAdmissionsLeaveTheCommonPartUnchanged(t *testing.T) {
+	withCluster(t, kv.NinthVersion, func(c *testCluster) {
+		a, ctx := c.running["a"], c.t.Context()
+		_, before, err := readRoster(ctx, a.store, nil)
+		c.check("read the roster", err)
+		const hosts = FewComputeOnly + 8
+		var all sync.WaitGroup
+		for first := range 8 {
+			all.Go(func() {
+				for i := first; i < 2*hosts; i += 8 { // two nodes want each address, and all want one name
+					m := NodeInfo{ID: fmt.Sprint("r", i), Name: "a", Address: fmt.Sprint("x:", i/2)}
+					m.ComputeOnly, m.Restricted = true, true
+					_, err := a.Invite(ctx, time.Hour)
+					if err = errors.Join(err, c.admit(m)); err != nil && !errors.Is(err, ErrRefused) {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		all.Wait()
+		r, after, err := readRoster(ctx, a.store, (*stored).readAll)
+		c.check("read the roster", err)
+		names := map[string]bool{}
+		for _, m := range r.Nodes {
+			names[m.Name] = true
+		}
+		if after != before || r.Size() != hosts+4 || len(names) != r.Size() || len(r.Tokens()) != 2*hosts {
+			t.Errorf("revision %d, %d nodes, %d names, %d tokens; want %d, %d, %[6]d, %d", after, r.Size(), len(names),
+				len(r.Tokens()), before, hosts+4, 2*hosts)
+		}
+		if time.Sleep(10 * time.Second); len(c.running["b"].Down()) != hosts {
+			t.Errorf("%d nodes are down, want the %d that have never started", len(c.running["b"].Down()), hosts)
+		}
+	})
+}

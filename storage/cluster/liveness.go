@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// From kv.NinthVersion on, nobody pings a restricted node. Such a node calls the leader of the control shard every few
+// seconds. The leader probes the nodes that have stopped calling, and the other nodes with the store ask the leader.
+// They probe by themselves only while they cannot.
+
+const (
+	// methodSilent asks the leader for the sorted ids of the restricted nodes that do not respond, separated by spaces.
+	methodSilent peer.Method = 18
+	// maxProbes is the number of probes in an election timeout. After the start of a leader, no node has called yet.
+	maxProbes = 16
+	// maxUnheard is the number of election timeouts after which the leader counts a node as silent without a probe.
+	// A node may stay with another server for half as long after the leader has changed.
+	maxUnheard = 64
+)
+
+// suspect is a node that has stopped calling.
+type suspect struct {
+	node          NodeInfo
+	heard, probed time.Time
+	silent        bool
+}
+
+func (n *Node) serveSilent(context.Context, *peer.Conn, []byte) ([]byte, error) {
+	return []byte(strings.Join(slices.DeleteFunc(slices.Clone(n.Silent()), n.Calling), " ")), nil
+}
+
+// followLiveness keeps Silent current until the node is closed.
+func (n *Node) followLiveness() {
+	var suspects map[string]*suspect
+	for peer.Sleep(n.life, peer.UntilTick(n.cfg.Election)) {
+		if r := n.Roster(); len(r.Nodes) == 0 || !r.HasOwnRow(r.Nodes[len(r.Nodes)-1]) {
+			continue
+		}
+		leader := n.store.Engine().Leader(kv.Control)
+		if leader != n.ID() {
+			if silent, err := n.Call(n.life, leader, methodSilent, nil); err == nil {
+				n.SetSilent(strings.Fields(string(silent)))
+				suspects = nil
+				continue
+			}
+		}
+		suspects = n.probeSuspects(suspects)
+		var silent []string
+		for id, s := range suspects {
+			if n.Calling(id) || !s.silent && (leader != n.ID() || time.Since(s.heard) < maxUnheard*n.cfg.Election) {
+				continue
+			}
+			if silent = append(silent, id); !n.isSilent(id) {
+				n.cfg.Logger.Warn("node does not respond", "node", id, "address", s.node.Address)
+				n.silenced.Add(1)
+			}
+		}
+		slices.Sort(silent)
+		n.SetSilent(silent)
+	}
+}
+
+func (n *Node) isSilent(id string) bool {
+	_, found := slices.BinarySearch(n.Silent(), id)
+	return found
+}
+
+// Silenced returns how often this node has found that a restricted node has stopped responding.
+func (n *Node) Silenced() int64 { return n.silenced.Load() }
+
+// probeSuspects returns the suspects by their ids. It probes those that were suspects before, and have waited longest.
+func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
+	r, now := n.Roster(), make(map[string]*suspect, len(before))
+	var due []*suspect
+	for _, m := range r.Nodes {
+		if !r.HasOwnRow(m) || m.State == Removed || n.Calling(m.ID) {
+			continue
+		}
+		if s := before[m.ID]; s != nil {
+			if s.node, now[m.ID] = m, s; s.silent || time.Since(s.probed) > 4*n.cfg.Election {
+				due = append(due, s)
+			}
+		} else {
+			now[m.ID] = &suspect{node: m, heard: time.Now(), silent: n.isSilent(m.ID)}
+		}
+	}
+	slices.SortFunc(due, func(a, b *suspect) int { return a.probed.Compare(b.probed) })
+	var probes sync.WaitGroup
+	for _, s := range due[:min(len(due), maxProbes)] {
+		probes.Go(func() { // the node may not know where to call
+			_, err := n.CallAt(n.life, s.node.ID, s.node.Address, methodServers, n.serversRequest())
+			_, refused := errors.AsType[peer.RemoteError](err)
+			if s.probed, s.silent = time.Now(), err != nil && !refused; !s.silent {
+				s.heard = s.probed
+			}
+		})
+	}
+	probes.Wait()
+	return now
+}

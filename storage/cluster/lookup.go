@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// From kv.NinthVersion on, a compute-only node knows the common part of the roster, itself, and the nodes that it has
+// had calls with. It looks all of them up again whenever the common part is written.
+
+const (
+	// methodLookup has ids of nodes as JSON. The response is an excerpt.
+	methodLookup peer.Method = 17
+	// keptNodes is the size of a roster from which a compute-only node forgets the nodes that it is not connected to.
+	keptNodes = 256
+)
+
+// excerpt is the common part of a roster with some further nodes.
+type excerpt struct {
+	servers
+	Version kv.Version `json:"version"`
+	Unread  int        `json:"unread"`
+}
+
+func (n *Node) serveLookup(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+	var ids []string
+	if err := json.Unmarshal(request, &ids); err != nil || len(ids) > MaxComputeOnly+1 {
+		return nil, peer.ErrMalformed
+	}
+	r, revision, err := readRoster(ctx, n.store, func(s *stored) {
+		for _, id := range ids {
+			s.readHost(id)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(excerpt{servers{revision, r.Nodes}, r.Version, r.unread})
+}
+
+// clusterVersion is like Store.Version, but reads the store unless that version is at least kv.NinthVersion.
+func (n *Node) clusterVersion(ctx context.Context) (kv.Version, error) {
+	if v := n.store.Version(); v >= kv.NinthVersion {
+		return v, nil
+	}
+	row, err := n.store.Get(ctx, kv.Control, []byte(versionRow))
+	if errors.Is(err, kv.ErrNotFound) {
+		return kv.FirstVersion, nil
+	} else if err != nil {
+		return 0, err
+	}
+	v, err := strconv.Atoi(string(row.Data))
+	return kv.Version(v), err
+}
+
+// fetchRoster returns the current roster of a compute-only node, with further nodes if they exist.
+func (n *Node) fetchRoster(ctx context.Context, ids ...string) (*Roster, kv.Index, error) {
+	if v, err := n.clusterVersion(ctx); err != nil {
+		return nil, 0, err
+	} else if v < kv.NinthVersion {
+		if r, revision, err := readRoster(ctx, n.store, nil); err != nil || !r.partial {
+			return r, revision, err
+		}
+	}
+	known, connected := n.Roster().Nodes, n.Connected()
+	for _, m := range known {
+		if m.ComputeOnly && (connected[m.ID] || m.State != Removed && len(known) < keptNodes) {
+			ids = append(ids, m.ID)
+		}
+	}
+	request, _ := json.Marshal(append(ids, n.ID())) // cannot fail
+	var e excerpt
+	response, err := n.CallStoring(ctx, methodLookup, request)
+	if err == nil {
+		err = json.Unmarshal(response, &e)
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("cluster: fetch the roster: %w", err)
+	}
+	return &Roster{Nodes: e.Nodes, Version: e.Version, partial: true, unread: e.Unread}, e.Revision, nil
+}
+
+// lookUp adopts the result of fetchRoster. Calls take turns, so that an old result cannot undo a removal.
+func (n *Node) lookUp(ctx context.Context, ids ...string) error {
+	select {
+	case n.lookingUp <- struct{}{}:
+		defer func() { <-n.lookingUp }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	latest, revision, err := n.fetchRoster(ctx, ids...)
+	if err != nil {
+		return err
+	}
+	n.refreshing.Lock()
+	defer n.refreshing.Unlock()
+	n.adopt(latest)
+	n.revision = revision
+	return nil
+}
+
+// resolve is called for a node that the roster does not list.
+func (n *Node) resolve(ctx context.Context, id string) {
+	if id == "" || len(id) > maxNameLen || n.store.Version() < kv.NinthVersion {
+		return
+	}
+	if err := n.lookUp(ctx, id); err != nil {
+		n.cfg.Logger.Debug("a node cannot be looked up", "node", id, "err", err)
+	}
+}
+
+// Excerpt returns a roster with the common part of r and the nodes for which keep is true.
+func (r *Roster) Excerpt(keep func(id string) bool) *Roster {
+	part := &Roster{Version: r.Version, partial: r.Version >= kv.NinthVersion, index: r.index}
+	for _, m := range r.Nodes {
+		if !r.HasOwnRow(m) || keep(m.ID) {
+			part.Nodes = append(part.Nodes, m)
+		}
+	}
+	return part
+}
+
+// localRoster returns the roster in this node's own state; see also copyRoster.
+func (cfg *Config) localRoster(store *Store) (r *Roster, err error) {
+	r = new(Roster)
+	if store.Store != nil {
+		if r, _, err = readRoster(context.Background(), store.Store, func(s *stored) { s.readHosts(nil) }); err != nil {
+			return nil, err
+		}
+	}
+	// A node with the store has no roster there if a damaged store was set aside.
+	if saved := cfg.savedRoster(); saved != nil &&
+		(len(r.Nodes) == 0 || cfg.Self.ComputeOnly && saved.Version >= kv.NinthVersion) {
+		return saved, nil
+	}
+	return r, nil
+}
+
+// savedRoster returns nil if there is none.
+func (cfg *Config) savedRoster() *Roster {
+	if cfg.Disk == nil || cfg.Disk.SavedRoster() == nil {
+		return nil
+	}
+	return cfg.Disk.SavedRoster().Excerpt(func(string) bool { return true })
+}
