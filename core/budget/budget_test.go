@@ -33,6 +33,7 @@ type world struct {
 func open(t *testing.T, store kv.Store) world {
 	l := testutil.MustGet(budget.Open(t.Context(), budget.Config{
 		Store: store, Limit: func(string) int64 { return limit }, Logger: slog.New(slog.DiscardHandler),
+		Numerous: []budget.Numerous{{Prefix: "new.r"}}, Remembered: 4,
 		Families: append(controlstore.Unowned("bulk.", "app."),
 			controlstore.Family{Prefix: "app.a", Weight: 4, Owner: controlstore.Field("owner")},
 			controlstore.Family{Prefix: "app.b", Parent: func(key, _ []byte) []byte { return []byte("app.a1") }}),
@@ -82,6 +83,32 @@ func TestCallsCannotExceedTheBudgetButCanFreeSpace(t *testing.T) {
 	b.DeleteRange([]byte("new.r"+ann), []byte("new.r"+bob))
 	testutil.Must(t, w.commit(call(), &b))
 	testutil.Must(t, w.put(call(), ann, 0, 90_000))
+}
+
+func TestForgottenRowsCountExactly(t *testing.T) {
+	w := open(t, localtest.Open(t, vfs.NewMem()))
+	call := func() context.Context { return budget.For(t.Context(), "CreateThing") }
+	var calls sync.WaitGroup
+	for _, account := range []string{ann, bob} {
+		calls.Go(func() {
+			for n := range 400 { // several budgets, if each counted as a new row
+				if err := w.put(call(), account, 10+n%20, 1000); err != nil {
+					t.Errorf("writing one of 20 small rows again: %v", err)
+					return
+				}
+			}
+		})
+	}
+	calls.Wait()
+	const want = 20 * (budget.RowOverhead + 19 + 1000)
+	for when, w := range map[string]world{"before": w, "after": open(t, w.store)} {
+		if err := w.put(call(), bob, 0, limit-want); errs.ReasonOf(err) != budget.Exceeded {
+			t.Errorf("%s a restart, a row beyond the budget: %v, want %s", when, err, budget.Exceeded)
+		}
+		if got := testutil.MustGet(w.Used(t.Context(), ann))(t); got != want {
+			t.Errorf("%s a restart the rows count for %d bytes, want %d", when, got, want)
+		}
+	}
 }
 
 func TestCallThatHasBegunMayFinish(t *testing.T) {

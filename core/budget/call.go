@@ -11,6 +11,7 @@
 //     deletes, nor the server's own work.
 //   - The ledger is computed from the rows and follows the store. It stores nothing, cannot drift, and covers the rows
 //     that older versions of this program have written or still write.
+//   - Neither the memory of the ledger nor its start grows with the rows that are [Numerous].
 //
 // The package knows no kind of record: the packages that own the rows declare their families.
 package budget

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -28,17 +29,22 @@ type Config struct {
 	Families []controlstore.Family
 	Limit    func(account string) int64 // in bytes
 	Logger   *slog.Logger
+
+	Numerous   []Numerous
+	Remembered int // how many of the numerous rows the Ledger remembers; 0 means 200,000
 }
 
 // Ledger knows how many bytes each account's rows count for. It is safe for concurrent use. Close it before its store.
 type Ledger struct {
 	cfg      Config
-	families []controlstore.Family // the longest prefixes first
+	families [256][]family // by the first byte; the longest prefixes first
+	usual    family        // of the rows without a declaration
+	counting chan struct{} // held by count
 	seed     maphash.Seed
 	follower *controlstore.Follower
 
 	mu       sync.Mutex
-	book     book
+	book     *book
 	reserved map[string]int64 // by account: bytes of admitted commits that the book may not include yet
 }
 
@@ -46,22 +52,48 @@ type Ledger struct {
 type book struct {
 	rows     map[uint64]charge // by the hash of the key, which takes a fraction of the key's memory
 	accounts map[string]*account
+
+	numerous map[uint64]charge // like rows, for those numerous rows that are remembered
+	spared   int               // how many of them the last call of forget has kept
+	initial  accuracy          // of the accounts that are not in the book
+	changes  map[uint64]charge // the rows that have changed during a count; nil at other times
+}
+
+type family struct {
+	controlstore.Family
+	numerous bool
 }
 
 type account struct {
-	id   string
-	used int64
+	id       string
+	used     int64
+	numerous int64 // the part of used for numerous rows
+	accuracy accuracy
 }
 
 type charge struct {
-	to    *account
-	bytes int64
+	to       *account
+	bytes    int32
+	numerous bool
 }
 
-// Open reads the rows of the control shard once, and then follows the store.
+// Open reads the rows of the control shard once, but not all that are [Numerous], and then follows the store.
 func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
-	l := &Ledger{cfg: c, families: slices.Clone(c.Families), seed: maphash.MakeSeed(), reserved: map[string]int64{}}
-	slices.SortFunc(l.families, func(a, b controlstore.Family) int { return len(b.Prefix) - len(a.Prefix) })
+	c.Remembered = cmp.Or(c.Remembered, defaultRemembered)
+	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: make(chan struct{}, 1)}
+	declare := func(f family) {
+		all := append([]family{f}, l.families[f.Prefix[0]]...)
+		slices.SortStableFunc(all, func(a, b family) int { return len(b.Prefix) - len(a.Prefix) })
+		l.families[f.Prefix[0]] = all
+	}
+	for _, f := range c.Families {
+		declare(family{Family: f})
+	}
+	for _, n := range c.Numerous {
+		f := *l.family([]byte(n.Prefix))
+		f.Prefix, f.numerous = n.Prefix, true
+		declare(f)
+	}
 	l.follower, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
 		What: "the sizes of records", Load: l.load, Apply: l.apply, Awaited: true,
 	})
@@ -83,11 +115,17 @@ func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 		return 0, controlstore.Failed("budget.Used", err)
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.book.account(account).used, nil
+	a := *l.book.account(account)
+	l.mu.Unlock()
+	if a.accuracy == exact {
+		return a.used, nil
+	}
+	used, err := l.count(ctx, account)
+	return used, controlstore.Failed("budget.Used", err)
 }
 
 // Total returns how many bytes the rows of all accounts count for, and the part of the account that has most.
+// These are estimates if there are more numerous rows than the Ledger remembers.
 func (l *Ledger) Total() (all, largest int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,39 +137,56 @@ func (l *Ledger) Total() (all, largest int64) {
 
 func (b *book) account(id string) *account {
 	if b.accounts[id] == nil {
-		b.accounts[id] = &account{id: id}
+		b.accounts[id] = &account{id: id, accuracy: b.initial}
 	}
 	return b.accounts[id]
 }
 
 // set replaces the charge for a row. The zero charge removes it.
 func (b *book) set(row uint64, c charge) {
-	if old := b.rows[row]; old.to != nil {
-		old.to.used -= old.bytes
-	}
-	if c.to == nil {
+	old := cmp.Or(b.numerous[row], b.rows[row])
+	old.addTimes(-1)
+	c.addTimes(1)
+	switch {
+	case c.to == nil:
 		delete(b.rows, row)
+		delete(b.numerous, row)
+	case c.numerous:
+		b.numerous[row] = c
+	default:
+		b.rows[row] = c
+	}
+}
+
+// addTimes adds a multiple of the charge to its account, if it has one.
+func (c charge) addTimes(n int64) {
+	if c.to == nil {
 		return
 	}
-	b.rows[row] = c
-	c.to.used += c.bytes
+	if c.to.used += n * int64(c.bytes); c.numerous {
+		c.to.numerous += n * int64(c.bytes)
+	}
 }
 
 func (l *Ledger) hash(key []byte) uint64 { return maphash.Bytes(l.seed, key) }
 
-func (l *Ledger) family(key []byte) controlstore.Family {
-	for i := range l.families {
-		if prefix := l.families[i].Prefix; len(key) >= len(prefix) && string(key[:len(prefix)]) == prefix {
-			return l.families[i]
+func (l *Ledger) family(key []byte) *family {
+	if len(key) == 0 {
+		return &l.usual
+	}
+	all := l.families[key[0]]
+	for i := range all {
+		// Most prefixes differ in their last byte.
+		if p, n := all[i].Prefix, len(all[i].Prefix); len(key) >= n && key[n-1] == p[n-1] && string(key[:n]) == p {
+			return &all[i]
 		}
 	}
-	return controlstore.Family{}
+	return &l.usual
 }
 
 // price returns the charge for a row, which is zero if the row counts for no account. known is false if the row should
 // have an owner and has none. same holds the charges for other rows of the same commit.
-func (l *Ledger) price(b *book, same map[uint64]charge, key, value []byte) (c charge, known bool) {
-	f := l.family(key)
+func (l *Ledger) price(b *book, same map[uint64]charge, f *family, key, value []byte) (c charge, known bool) {
 	if f.Unowned || len(value) == kv.CounterLen { // watchers do not see counters
 		return charge{}, true
 	}
@@ -154,23 +209,25 @@ func (l *Ledger) price(b *book, same map[uint64]charge, key, value []byte) (c ch
 	if c.to == nil {
 		c.to = b.account(owner)
 	}
-	c.bytes = RowOverhead + int64(max(f.Weight, 1)*(len(key)+len(value))+termOverhead*f.Terms(value))
+	c.numerous = f.numerous
+	c.bytes = RowOverhead + int32(max(f.Weight, 1)*(len(key)+len(value))+termOverhead*f.Terms(value))
 	return c, true
 }
 
 // charges returns the new charges for the rows of a commit, and the key of a row whose owner is unknown, if there is
 // one. The caller holds l.mu.
 func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[uint64]charge, unknown []byte) {
-	all = make(map[uint64]charge, len(puts)+len(deletes))
+	all = map[uint64]charge{}
 	for _, key := range deletes {
 		all[l.hash(key)] = charge{}
 	}
 	for _, children := range []bool{false, true} {
 		for _, put := range puts {
-			if (l.family(put.Key).Parent != nil) != children {
+			f := l.family(put.Key)
+			if f.Unowned || (f.Parent != nil) != children {
 				continue
 			}
-			c, known := l.price(&l.book, all, put.Key, put.Value)
+			c, known := l.price(l.book, all, f, put.Key, put.Value)
 			if all[l.hash(put.Key)] = c; !known {
 				unknown = put.Key
 			}
@@ -180,15 +237,22 @@ func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[uint64]charge,
 }
 
 func (l *Ledger) load(it kv.Iterator, _ kv.Index) error {
-	b := book{rows: map[uint64]charge{}, accounts: map[string]*account{}}
+	b := &book{rows: map[uint64]charge{}, numerous: map[uint64]charge{}, accounts: map[string]*account{}}
 	for ok := it.First(); ok; {
-		if f := l.family(it.Key()); f.Unowned && !l.subdivided(f) { // there may be millions of such rows
+		f := l.family(it.Key())
+		if f.numerous && len(b.numerous) >= l.cfg.Remembered {
+			b.initial = uncounted
+		}
+		if (f.Unowned || f.numerous && b.initial == uncounted) && !l.subdivided(f) { // there may be millions
 			ok = it.SeekGE(keys.PrefixEnd([]byte(f.Prefix)))
 			continue
 		}
-		c, _ := l.price(&b, nil, it.Key(), it.Value())
+		c, _ := l.price(b, nil, f, it.Key(), it.Value())
 		b.set(l.hash(it.Key()), c)
 		ok = it.Next()
+	}
+	for _, a := range b.accounts {
+		a.accuracy = b.initial
 	}
 	if err := it.Close(); err != nil {
 		return err
@@ -200,8 +264,8 @@ func (l *Ledger) load(it kv.Iterator, _ kv.Index) error {
 }
 
 // subdivided reports whether some rows with the prefix of f belong to another family.
-func (l *Ledger) subdivided(f controlstore.Family) bool {
-	return slices.ContainsFunc(l.families, func(other controlstore.Family) bool {
+func (l *Ledger) subdivided(f *family) bool {
+	return slices.ContainsFunc(l.families[f.Prefix[0]], func(other family) bool {
 		return other.Prefix != f.Prefix && strings.HasPrefix(other.Prefix, f.Prefix)
 	})
 }
@@ -213,6 +277,12 @@ func (l *Ledger) apply(ev kv.Event) {
 	for row, c := range all {
 		l.book.set(row, c)
 	}
+	if l.book.changes != nil {
+		maps.Copy(l.book.changes, all)
+	}
+	if len(l.book.numerous) > l.book.spared+l.cfg.Remembered {
+		l.forget()
+	}
 }
 
 // Admit returns an error if a batch for the control shard does not fit in the budget. Otherwise it calls commit and
@@ -222,10 +292,10 @@ func (l *Ledger) Admit(ctx context.Context, b *kv.Batch, commit func() (kv.Resul
 	if !ok {
 		return commit()
 	}
-	growth, err := l.reserve(b, nil)
+	growth, err := l.reserve(ctx, b, nil)
 	if errs.ReasonOf(err) == Exceeded { // the book may lack a deletion that has made room
 		if err = l.follower.CatchUp(ctx); err == nil {
-			growth, err = l.reserve(b, c)
+			growth, err = l.reserve(ctx, b, c)
 		}
 	}
 	if err != nil {
@@ -244,7 +314,20 @@ func (l *Ledger) Admit(ctx context.Context, b *kv.Batch, commit func() (kv.Resul
 
 // reserve reserves the bytes that a batch adds for each account, and returns them. If c is not nil, the batch may be a
 // follow-up of that call.
-func (l *Ledger) reserve(b *kv.Batch, c *call) (map[string]int64, error) {
+func (l *Ledger) reserve(ctx context.Context, b *kv.Batch, c *call) (map[string]int64, error) {
+	for {
+		growth, inexact, err := l.tryReserve(b, c)
+		if inexact == "" {
+			return growth, err
+		}
+		if _, err := l.count(ctx, inexact); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// tryReserve is like reserve, but may instead return an account whose rows must be counted first.
+func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact string, _ error) {
 	var puts []kv.KV
 	var deletes [][]byte // ranges are left out: their rows make room once they are gone
 	for i := range b.Ops {
@@ -259,25 +342,27 @@ func (l *Ledger) reserve(b *kv.Batch, c *call) (map[string]int64, error) {
 	defer l.mu.Unlock()
 	all, unknown := l.charges(puts, deletes)
 	if unknown != nil {
-		return nil, errs.Wrap("budget.Admit", errs.Internal, fmt.Errorf(
+		return nil, "", errs.Wrap("budget.Admit", errs.Internal, fmt.Errorf(
 			"row %.16q… has no owner: put the account into its key, or declare its controlstore.Family", unknown))
 	}
 	growth := map[string]int64{}
 	for row, now := range all {
-		if old := l.book.rows[row]; old.to != nil {
-			growth[old.to.id] -= old.bytes
+		if old := cmp.Or(l.book.numerous[row], l.book.rows[row]); old.to != nil {
+			growth[old.to.id] -= int64(old.bytes)
 		}
 		if now.to != nil {
-			growth[now.to.id] += now.bytes
+			growth[now.to.id] += int64(now.bytes)
 		}
 	}
 	for id, more := range growth {
-		switch limit := l.cfg.Limit(id); {
+		switch a, limit := l.book.account(id), l.cfg.Limit(id); {
 		case more <= 0:
 			delete(growth, id)
-		case l.book.account(id).used+l.reserved[id]+more <= limit:
+		case a.accuracy != uncounted && a.used+l.reserved[id]+more <= limit:
+		case a.accuracy != exact:
+			return nil, id, nil
 		case c == nil || !c.fitted.Load() || c.beyond.Add(more) > FollowUp:
-			return nil, errs.New(errs.Limit, Exceeded,
+			return nil, "", errs.New(errs.Limit, Exceeded,
 				"The records of the account would exceed its quota record-bytes "+
 					"of %d bytes. Delete policies, tags, templates or other resources, or ask the operator for more.",
 				limit)
@@ -286,7 +371,7 @@ func (l *Ledger) reserve(b *kv.Batch, c *call) (map[string]int64, error) {
 	for id, more := range growth {
 		l.reserved[id] += more
 	}
-	return growth, nil
+	return growth, "", nil
 }
 
 func (l *Ledger) release(growth map[string]int64) {

@@ -58,7 +58,10 @@ func Families() []controlstore.Family {
 		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: prefix(tagEndpoint), Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
 		heldBy(tagIPv6Block, tagVPC),
-		heldBy(tagPrivate, tagInterface), heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
+		controlstore.Family{Prefix: prefix(tagPrivate), Unowned: true}, // an address counts with its interface
+		controlstore.Family{Prefix: prefix(tagInterface), Weight: controlstore.Indexed, Owner: controlstore.Field("a"),
+			Lists: []string{"p", "p6"}},
+		heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
 }
 
 // splitRow is the inverse of rowKey.

@@ -26,6 +26,10 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 		Limit: func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },
 		Families: slices.Concat(iam.Families(), kms.Families(), rows.Families(), network.Families(), records.Families(),
 			chunk.Families(), quota.Families()),
+		Numerous: []budget.Numerous{
+			{Prefix: records.InstancePrefix}, {Prefix: records.VolumePrefix}, {Prefix: "tag.r"}, {Prefix: "idem.t"},
+			{Prefix: "net.e", IDs: s.interfacesOf},
+		},
 	})
 	if err != nil {
 		return err
@@ -40,4 +44,13 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 	}})
 	s.background("limits of calls", s.clients.Accounts.Run)
 	return s.registry.Register(observe.Accounts{Calls: &s.clients.Accounts.Counts, RecordBytes: ledger.Total})
+}
+
+// interfacesOf returns the ids of the network interfaces of an account.
+func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string, err error) {
+	err = s.networks.CatchUp(ctx)
+	for _, e := range s.networks.Interfaces(account) {
+		ids = append(ids, e.ID)
+	}
+	return ids, err
 }
