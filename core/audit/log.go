@@ -40,10 +40,11 @@ type Log struct {
 
 	mu       sync.Mutex
 	accounts map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
-	shares   int                 // of all accounts
-	used     int64               // bytes in all directories
-	removed  int64               // records that were removed without having been delivered
-	number   int64               // of the newest file
+	largest  accountHeap
+	shares   int   // of all accounts
+	used     int64 // bytes in all directories
+	removed  int64 // records that were removed without having been delivered
+	number   int64 // of the newest file
 	open     map[*file]*os.File
 	dirty    map[string]bool // paths of files and directories that are not synced
 	line     []byte          // buffer for the next record
@@ -156,7 +157,8 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 	// A file holds a small part of what its share may keep, because files are removed as a whole. A file's number is
 	// the time in milliseconds, so numbers grow even if somebody has removed all files.
-	if !s.growing || s.files[len(s.files)-1].size >= min(maxFile, max(s.used, l.limit/int64(l.shares))/8) {
+	full := min(maxFile, max(max(s.used, l.limit/int64(l.shares))/8, l.limit/maxFiles))
+	if !s.growing || s.files[len(s.files)-1].size >= full {
 		l.newFile(s, max(l.number+1, time.Now().UnixMilli()))
 		s.growing = true
 	}

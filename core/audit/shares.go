@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"cmp"
+	"container/heap"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -34,6 +35,25 @@ type account struct {
 	name   string
 	shares map[string]*share
 	used   int64
+	at     int // position in Log.largest
+}
+
+// accountHeap implements heap.Interface, with the largest account first.
+type accountHeap []*account
+
+func (h accountHeap) Len() int           { return len(h) }
+func (h accountHeap) Less(i, j int) bool { return h[i].used > h[j].used }
+
+func (h accountHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at, h[j].at = i, j
+}
+
+func (h *accountHeap) Push(a any) { *h = append(*h, a.(*account)) }
+
+func (h *accountHeap) Pop() (last any) {
+	*h, last = (*h)[:len(*h)-1], (*h)[len(*h)-1]
+	return last
 }
 
 // share holds the files with one kind of calls by one caller.
@@ -88,7 +108,8 @@ func (a *account) files() (all []*file) {
 func (l *Log) shareOf(accountID, name string) *share {
 	a := l.accounts[accountID]
 	if a == nil {
-		a = &account{name: accountID, shares: map[string]*share{}}
+		a = &account{name: accountID, shares: map[string]*share{}, at: len(l.largest)}
+		heap.Push(&l.largest, a)
 		l.accounts[accountID] = a
 	}
 	if a.shares[name] == nil {
@@ -112,6 +133,7 @@ func (l *Log) grow(f *file, n int64) {
 
 func (l *Log) charge(s *share, n int64) {
 	s.used, s.account.used, l.used = s.used+n, s.account.used+n, l.used+n
+	heap.Fix(&l.largest, s.account.at)
 }
 
 // measure sets the limits, so that the log does not grow into the disk's reserve. On a full disk the log keeps the
@@ -135,10 +157,7 @@ func (l *Log) measure() {
 // stops at a file that must be delivered first, and returns that file, unless the log exceeds its hard limit.
 func (l *Log) trim() (overdue *file, err error) {
 	for l.used > l.limit {
-		a := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *account) int {
-			return cmp.Compare(a.used, b.used)
-		})
-		f := slices.MaxFunc(slices.Collect(maps.Values(a.shares)), func(a, b *share) int {
+		f := slices.MaxFunc(slices.Collect(maps.Values(l.largest[0].shares)), func(a, b *share) int {
 			return cmp.Compare(a.weight(), b.weight())
 		}).files[0]
 		if l.put != nil && f.delivered < f.size && l.used <= l.hardLimit {
@@ -178,6 +197,7 @@ func (l *Log) discard(f *file) error {
 	}
 	if len(s.account.shares) == 0 {
 		delete(l.accounts, s.account.name)
+		heap.Remove(&l.largest, s.account.at)
 	}
 	return nil
 }
