@@ -17,6 +17,9 @@ import (
 // limit bounds the additional memory.
 const gcPercent = 200
 
+// A large heap grows by only maxGarbage bytes between two collections, but by at least minGCPercent.
+const maxGarbage, minGCPercent = 1280 << 20, 40
+
 // limitMemory configures the garbage collector. Near the memory limit it runs more often, and below it less often than
 // by default. GOGC and GOMEMLIMIT take precedence if an operator sets them. The caller must call stop.
 func limitMemory(cfg config.Config, environ []string) (stop func()) {
@@ -35,7 +38,7 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	debug.SetMemoryLimit(limit)
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { followLiveHeap(limit, quit) })
+	wg.Go(func() { followLiveHeap(limit, !set("GOGC"), quit) })
 	return func() {
 		close(quit)
 		wg.Wait()
@@ -43,15 +46,16 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 }
 
 // followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances.
-// Otherwise the collector would run all the time, take half of the processors and free nothing.
-func followLiveHeap(configured int64, quit <-chan struct{}) {
+// Otherwise the collector would run all the time, take half of the processors and free nothing. With setPercent, it
+// also applies maxGarbage.
+func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},
 	}
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
-	for limit := configured; ; {
+	for limit, percent := configured, int64(gcPercent); ; {
 		select {
 		case <-quit:
 			return
@@ -61,6 +65,10 @@ func followLiveHeap(configured int64, quit <-chan struct{}) {
 		// The limit also counts stacks, fragmentation and the runtime's own tables. These must not reduce the headroom
 		// for garbage.
 		live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
+		if next := max(minGCPercent, min(gcPercent, 100*maxGarbage/max(live, 1))); setPercent && next != percent {
+			percent = next
+			debug.SetGCPercent(int(percent))
+		}
 		if next := max(configured, overhead+live+live/5); next != limit {
 			limit = next
 			debug.SetMemoryLimit(limit)
