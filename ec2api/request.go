@@ -3,6 +3,7 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
@@ -42,6 +43,12 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
 	c := &Call{Request: *r}
+	if account := c.Account(); !strings.HasPrefix(r.Action, "Describe") && !strings.HasPrefix(r.Action, "Get") {
+		if !s.changes.Take(account, 1) {
+			return nil, queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")
+		}
+		defer s.changes.Give(account, 1)
+	}
 	if err := s.translate(ctx, c); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package ec2api
 import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -18,10 +19,14 @@ type Server struct {
 	network *network.Service
 	actions table
 	cache   responseCache
+	changes *throttle.Share[string] // the calls in progress that may commit, by account
 
 	permissions map[string]*permission
 	anyInstance *model.Instance
 }
+
+// maxChanges is how many calls that may commit are in progress at once. More pile up only if the store is behind.
+const maxChanges = 512
 
 // New returns a Server.
 func New(cfg Config) (*Server, error) {
@@ -31,6 +36,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	var err error
 	s := &Server{cfg: cfg, iam: cfg.IAM, tags: cfg.Tags, network: cfg.Network, anyInstance: anyInstance()}
+	s.changes = throttle.NewShare[string](maxChanges)
 	if s.actions, err = newTable(s); err != nil {
 		return nil, err
 	}
