@@ -47,7 +47,7 @@ func (*hosts) InstancesOn(context.Context, string) ([]*records.Instance, error) 
 func (*hosts) BalancersOn(string) int                                           { return 0 }
 func (*hosts) NATGatewaysOn(string) int                                         { return 0 }
 
-func (*hosts) VolumeCounts(context.Context) (map[string]int, error)                 { return nil, nil }
+func (*hosts) VolumeCounts(context.Context, ...string) (map[string]int, error)      { return nil, nil }
 func (*hosts) ObsoleteVolumes(context.Context, string) (map[string]kv.Index, error) { return nil, nil }
 func (*hosts) RecoveryHosts(context.Context, []*records.Instance) (map[string]string, error) {
 	return nil, nil

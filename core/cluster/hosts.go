@@ -25,13 +25,38 @@ func (s *Service) RemoveFormerHosts(ctx context.Context) error {
 	return err
 }
 
+// maxDetailed is the most hosts whose instances and volumes a status reads.
+const maxDetailed = 232
+
+// detailedHosts returns the ids of those hosts. In a larger region, they are only hosts that need attention.
+func detailedHosts(hosts []records.HostUsage) []string {
+	var draining, unusual, others []string
+	for n := range hosts {
+		switch h := &hosts[n]; {
+		case h.Removed:
+		case h.Draining:
+			draining = append(draining, h.ID)
+		case h.Cordoned || h.State != records.HostUp:
+			unusual = append(unusual, h.ID)
+		default:
+			others = append(others, h.ID)
+		}
+	}
+	all := slices.Concat(draining, unusual, others)
+	if len(all) > maxDetailed {
+		return all[:min(len(all)-len(others), maxDetailed)]
+	}
+	return all
+}
+
 // hostStatuses returns the hosts among the nodes.
 func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (all []HostStatus, err error) {
 	hosts, err := s.hosts.Hosts(ctx)
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := s.hosts.VolumeCounts(ctx)
+	detailed := detailedHosts(hosts)
+	volumes, err := s.hosts.VolumeCounts(ctx, detailed...)
 	if err != nil {
 		return nil, err
 	}
@@ -40,6 +65,10 @@ func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (
 			return strings.Compare(h.ID, id)
 		})
 		if !ok {
+			continue
+		}
+		if !slices.Contains(detailed, m.ID) {
+			all = append(all, briefStatus(m.Name, &hosts[at]))
 			continue
 		}
 		shown, err := s.describeHost(ctx, m.Name, &hosts[at], volumes[m.ID])
@@ -51,15 +80,21 @@ func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (
 	return all, nil
 }
 
+func briefStatus(name string, h *records.HostUsage) HostStatus {
+	return HostStatus{
+		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,
+		Hypervisor: h.Hypervisor, State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining,
+		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB,
+		Instances: []HostInstance{}, Brief: true,
+	}
+}
+
 func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage, volumes int) (HostStatus,
 	error) {
 	instances, err := s.hosts.InstancesOn(ctx, h.ID)
-	shown := HostStatus{
-		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,
-		Hypervisor: h.Hypervisor, State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining,
-		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: volumes,
-		Instances: []HostInstance{}, NATGateways: s.hosts.NATGatewaysOn(h.ID), Balancers: s.hosts.BalancersOn(h.ID),
-	}
+	shown := briefStatus(name, h)
+	shown.Brief, shown.Volumes = false, volumes
+	shown.NATGateways, shown.Balancers = s.hosts.NATGatewaysOn(h.ID), s.hosts.BalancersOn(h.ID)
 	if h.State == records.HostUp {
 		// a host is not empty until it has removed the files of volumes that have moved to other hosts
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)
@@ -76,7 +111,7 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 
 // hostLoad returns how many instances and volumes a node has.
 func (s *Service) hostLoad(ctx context.Context, nodeID string) (instances, volumes int, err error) {
-	counts, err := s.hosts.VolumeCounts(ctx)
+	counts, err := s.hosts.VolumeCounts(ctx, nodeID)
 	if err != nil {
 		return 0, 0, err
 	}

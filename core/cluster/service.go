@@ -22,7 +22,7 @@ type Hosts interface {
 	RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error)
 	NATGatewaysOn(host string) int
 	BalancersOn(host string) int
-	VolumeCounts(ctx context.Context) (map[string]int, error)
+	VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error)
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	CordonHost(ctx context.Context, id string, cordoned bool) error
 	DrainHost(ctx context.Context, id string, again bool) error

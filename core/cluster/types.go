@@ -75,6 +75,8 @@ type HostStatus struct {
 	NATGateways  int            `json:"natGateways"`
 	Balancers    int            `json:"loadBalancers"`
 	Instances    []HostInstance `json:"instances"`
+	// Brief says that the four fields above were not read, because the region is large.
+	Brief bool `json:"brief,omitempty"`
 }
 
 // HostInstance is an instance of a host. Other hosts are named by their ids.

@@ -215,14 +215,10 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 }
 
 // Count returns the number of instances in each state, over all accounts, for metrics.
-func (s *Service) Count(ctx context.Context) (map[string]int, error) {
-	n := map[string]int{}
-	err := s.store.View(ctx, func(v kv.View) error {
-		clear(n)
-		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
-			n[i.State.String()]++
-			return nil
-		})
+func (s *Service) Count(ctx context.Context) (n map[string]int, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		n, err = records.CountStates(v)
+		return err
 	})
 	return n, err
 }

@@ -14,6 +14,9 @@ import (
 // Start starts stopped instances of who's account, if who may use the keys of their volumes.
 func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([]StateChange, error) {
 	account := who.AccountID
+	if err := s.store.AdmitStarts(ctx, account, len(ids)); err != nil {
+		return nil, err
+	}
 	return s.changeAll(ctx, "compute.Start", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		changed, err := i.Start(tx.Now)
 		if err != nil || !changed {

@@ -107,6 +107,9 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	if err := cmp.Or(in.check(), s.checkMetadataVersion(&in.Metadata)); err != nil {
 		return nil, err
 	}
+	if err := s.store.AdmitStarts(ctx, account, in.Max); err != nil {
+		return nil, err
+	}
 	var res *Reservation
 	err := s.store.Update(ctx, "compute.Run", func(v kv.View, b *kv.Batch) error {
 		createdIDs, repeated, err := in.Token.Lookup(v)

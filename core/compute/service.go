@@ -46,6 +46,9 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if s.store.HasShare() { // the nodes with the store have done so
 		return s, nil
 	}
+	if done, err := records.Indexed(s.store.Latest(ctx)); done || err != nil {
+		return s, err
+	}
 	if err := s.adoptDisks(ctx); err != nil {
 		return nil, err
 	}
@@ -58,10 +61,6 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "terminated-instances", Reconcile: controller.Job(s.ForgetTerminated), Logger: s.cfg.Logger,
 			Metrics: metrics,
-			Sources: []controller.Source[controller.Singleton]{controller.Every(sweepInterval)},
-		}).Run,
-		controller.New(controller.Config[controller.Singleton]{
-			Name: "instance-user-data", Reconcile: controller.Job(s.sealOnce()), Logger: s.cfg.Logger, Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{controller.Every(sweepInterval)},
 		}).Run,
 	}

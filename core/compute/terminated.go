@@ -38,6 +38,7 @@ func (s *Service) ForgetTerminated(ctx context.Context) error {
 				forget(b, row, account, id)
 				gone = append(gone, records.InstanceRow(account, id))
 			}
+			b.Add(records.StateRow(records.Terminated), -int64(len(gone)))
 			return it.Close()
 		})
 		for _, row := range gone {

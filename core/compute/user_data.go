@@ -22,18 +22,6 @@ func (s *Service) setUserData(i *records.Instance, data []byte) {
 	}
 }
 
-// sealOnce returns a job that calls SealUserData as soon as all nodes can open the result, until that has succeeded.
-func (s *Service) sealOnce() func(context.Context) error {
-	done := false
-	return func(ctx context.Context) (err error) {
-		if !done && s.store.Reached(kv.ThirdVersion) {
-			err = s.SealUserData(ctx)
-			done = err == nil
-		}
-		return err
-	}
-}
-
 // SealUserData seals the user data that was stored before version 3. It reads all instances.
 func (s *Service) SealUserData(ctx context.Context) error {
 	var plain [][2]string // account and id

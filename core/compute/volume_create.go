@@ -159,7 +159,8 @@ func (s *Service) addDisks(
 		}
 		d.Host, d.Zone, d.Instance = i.Host, i.Zone, i.ID
 		d.Overlay = d.From.Snapshot != "" && !d.From.Key.Encrypted() && img.HasSnapshot(r.Snapshot)
-		if err := cmp.Or(useFastRestore(tx, d), chooseMirrored(tx, d, tagged)); err != nil {
+		err = cmp.Or(useFastRestore(tx, d), chooseMirrored(tx, d, tagged), placement.PlaceNewMirror(tx, d))
+		if err != nil {
 			return err
 		}
 		tx.AddVolume(d, tagged)
@@ -227,12 +228,11 @@ func useFastRestore(tx *records.Tx, d *records.Volume) error {
 	if d.From.Snapshot == "" || d.MultiAttach || d.FillRate != 0 || d.Key.Encrypted() {
 		return nil
 	}
-	return records.Scan(tx.View, records.FastRestorePrefix+d.Account+d.From.Snapshot, func(
-		_ []byte, f *records.FastRestore,
-	) error {
+	all, err := tx.FastRestores(d.From.Snapshot)
+	for _, f := range all {
 		if f.Zone == d.Zone && f.Host == d.Host && f.Enabled != 0 {
 			d.Overlay, d.FastRestored = true, true
 		}
-		return nil
-	})
+	}
+	return err
 }

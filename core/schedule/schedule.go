@@ -145,6 +145,11 @@ func Pick(hosts []Host, r Request) (int, error) {
 	return 0, refusal
 }
 
+// Free returns the free share of the host's scarcest resource, which is at most 1.
+func (h *Host) Free() float64 {
+	return min(share(h.VCPUs-h.UsedVCPUs, h.VCPUs), share(h.MemoryMiB-h.UsedMiB, h.MemoryMiB))
+}
+
 // Take records that r was placed on the host.
 func (h *Host) Take(r Request) {
 	h.UsedVCPUs += r.VCPUs

@@ -36,7 +36,7 @@ func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 		switch {
 		case h.Problem != "":
 			state += ": " + h.Problem
-		case h.Draining && len(h.Instances)+h.Volumes+h.NATGateways+h.Balancers == 0:
+		case h.Draining && !h.Brief && len(h.Instances)+h.Volumes+h.NATGateways+h.Balancers == 0:
 			state += ", drained"
 		case h.Draining:
 			state += ", draining"
@@ -59,8 +59,12 @@ func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 				notes = append(notes, fmt.Sprintf("%s stays on %s: %s", i.ID, h.Name, i.MoveError))
 			}
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s %s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%s\n", h.Name, zone, h.Hypervisor, h.Architecture,
-			h.UsedVCPUs, h.VCPUs, h.UsedMiB, h.MemoryMiB, len(h.Instances), recoverable, h.Volumes, state)
+		counts := fmt.Sprintf("%d\t%d\t%d", len(h.Instances), recoverable, h.Volumes)
+		if h.Brief {
+			counts = "-\t-\t-"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s %s\t%d/%d\t%d/%d\t%s\t%s\n", h.Name, zone, h.Hypervisor, h.Architecture,
+			h.UsedVCPUs, h.VCPUs, h.UsedMiB, h.MemoryMiB, counts, state)
 	}
 	_ = t.Flush()
 	for _, note := range notes {

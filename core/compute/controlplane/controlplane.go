@@ -112,6 +112,9 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
 		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
 	}
+	if kv.Alone(c.Store) {
+		_, _ = s.upgrader()(ctx, controller.Singleton{}) // before the first request; the controller reports an error
+	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
 		Scratch: scratch, Logger: log,
@@ -132,21 +135,35 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 
 // runControllers runs all controllers until ctx is done.
 func (s *Services) runControllers(ctx context.Context, log *slog.Logger, m *controller.Metrics) {
-	recount := controller.New(controller.Config[controller.Singleton]{
-		Name: "quota-recount", Reconcile: s.recount, Logger: log, Metrics: m,
+	upgrade := controller.New(controller.Config[controller.Singleton]{
+		Name: "record-upgrade", Reconcile: s.upgrader(), Logger: log, Metrics: m,
 	})
-	recount.Add(controller.Singleton{})
+	upgrade.Add(controller.Singleton{})
 	controller.RunAll(ctx,
 		slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
-			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m), []func(context.Context){recount.Run})...)
+			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m), []func(context.Context){upgrade.Run})...)
 }
 
-// recount corrects the counters of quotas as soon as no older node can change records without them.
-func (s *Services) recount(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-	if done, err := s.Records.Recount(ctx); done || err != nil {
-		return controller.Result{}, err
+// upgrader returns the job that does what older programs have left undone, each step as soon as no node runs such a
+// program. The steps read all records, and are never repeated once the last has completed.
+func (s *Services) upgrader() func(context.Context, controller.Singleton) (controller.Result, error) {
+	counted := false
+	return func(ctx context.Context, _ controller.Singleton) (none controller.Result, _ error) {
+		if done, err := records.Indexed(s.Records.Latest(ctx)); done || err != nil {
+			return none, err
+		}
+		if !counted && s.Records.Reached(kv.ThirdVersion) {
+			_, err := s.Records.Recount(ctx)
+			if err := errors.Join(err, s.Instances.SealUserData(ctx)); err != nil {
+				return none, err
+			}
+			counted = true
+		}
+		if !counted || !s.Records.Reached(kv.NinthVersion) {
+			return controller.Result{AgainAfter: time.Second}, nil
+		}
+		return none, s.Records.BuildIndexes(ctx)
 	}
-	return controller.Result{AgainAfter: time.Second}, nil
 }
 
 // Close stops the controllers and waits until they have ended. The instances keep running.

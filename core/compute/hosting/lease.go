@@ -2,12 +2,10 @@ package hosting
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -38,55 +36,6 @@ func (s *Service) RenewLease(ctx context.Context, host string, length time.Durat
 	b.Delete(records.LeaseRow("")) // a full store takes small batches that delete
 	err := s.store.Commit(ctx, &b)
 	return err
-}
-
-// leaseMonitor ends the host leases that are not renewed. It belongs to one term of the coordinator.
-type leaseMonitor struct {
-	store    *records.Store
-	log      *slog.Logger
-	list     func(context.Context) ([]records.HostUsage, error)
-	checked  time.Time                // the last call of reconcile
-	revision map[string]kv.Index      // by host: the last renewal that was observed
-	silent   map[string]time.Duration // by host: for how long that renewal has been the last
-}
-
-func (s *Service) newLeaseMonitor() *leaseMonitor {
-	return &leaseMonitor{
-		store: s.store, log: s.log, list: s.Hosts, checked: time.Now(),
-		revision: map[string]kv.Index{}, silent: map[string]time.Duration{},
-	}
-}
-
-// reconcile marks the hosts as lost that have not renewed their lease for its length and a quarter.
-func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-	hosts, err := m.list(ctx)
-	if err != nil {
-		return controller.Result{}, err
-	}
-	// A long step counts as a short step: the clock may have jumped, or the hosts could not reach the store either.
-	step := min(time.Since(m.checked), 2*hostTick)
-	m.checked = time.Now()
-	for _, h := range hosts {
-		if m.silent[h.ID] += step; m.revision[h.ID] != h.LeaseRevision {
-			m.revision[h.ID], m.silent[h.ID] = h.LeaseRevision, 0
-		}
-		if h.Lease == 0 && !h.Removed || h.Expired || m.silent[h.ID] < h.Lease+h.Lease/4 {
-			continue
-		}
-		h.State, h.Problem, h.LostAt = records.HostLost, "", max(records.Millis(m.checked), h.LostAt+1)
-		var b kv.Batch
-		h.RequireUnchanged(&b)
-		b.Put(records.HostRow(h.ID), records.Schema.Encode(&h.Host))
-		expired := records.HostLease{Millis: h.Lease.Milliseconds(), Expired: true}
-		b.Put(records.LeaseRow(h.ID), records.Schema.Encode(&expired))
-		if err := m.store.Commit(ctx, &b); err == nil { // otherwise the next call tries again
-			m.log.Warn("a host is lost: its lease has ended", "host", h.ID, "address", h.Address)
-		}
-	}
-	if len(hosts) == 0 || len(hosts) == 1 && hosts[0].Lease == 0 {
-		return controller.Result{AgainAfter: idleTick}, nil
-	}
-	return controller.Result{AgainAfter: hostTick}, nil
 }
 
 // SetHostState marks a host as up, or as down with a problem. It does nothing if the lease was over when observed was

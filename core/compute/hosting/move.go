@@ -74,7 +74,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 		}))
 	}
 	return errors.Join(err, s.store.Update(ctx, "compute.Drain", func(v kv.View, b *kv.Batch) error {
-		return drainVolumes(s.store.Begin(v, b, ""), h.ID)
+		return s.drainVolumes(s.store.Begin(v, b, ""), h.ID)
 	}))
 }
 
@@ -139,13 +139,10 @@ func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) err
 
 // drainVolumes moves the detached volumes of a host to other hosts. The host of a mirrored volume hands that volume
 // over by itself.
-func drainVolumes(tx *records.Tx, host string) error {
-	var all []*records.Volume
-	err := records.Scan(tx.View, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-		if d.Host == host && d.Instance == "" && !d.Mirrored && !d.Moving {
-			all = append(all, d)
-		}
-		return nil
+func (s *Service) drainVolumes(tx *records.Tx, host string) error {
+	all, err := s.store.VolumesOn(tx.View, host)
+	all = slices.DeleteFunc(all, func(d *records.Volume) bool {
+		return d.Host != host || d.Instance != "" || d.Mirrored || d.Moving
 	})
 	if err != nil {
 		return err

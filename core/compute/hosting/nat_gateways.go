@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -65,8 +67,10 @@ func chooseHost(g served, hosts []records.HostUsage, load map[string]int) string
 	// A move breaks connections, so a host keeps what it serves, even while its hypervisor is down.
 	const stay, open, stayDraining, cordoned, unusable = 0, 1, 2, 3, 4
 	best, bestRank := "", unusable
-	for i := range hosts {
-		h, rank := &hosts[i], unusable
+	// The search begins at the present host, where it usually ends. The hosts are sorted by id.
+	first, _ := sort.Find(len(hosts), func(n int) int { return strings.Compare(g.Host, hosts[n].ID) })
+	for n := 0; n < len(hosts) && bestRank != stay; n++ {
+		h, rank := &hosts[(first+n)%len(hosts)], unusable
 		inZone := slices.ContainsFunc(g.Zones, func(zone string) bool { return slices.Contains(h.Zones, zone) })
 		up := h.State == records.HostUp
 		switch keeps := h.ID == g.Host && (up || h.ID == g.ServedBy); {

@@ -3,6 +3,8 @@ package hosting
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/placement"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -10,39 +12,59 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+const (
+	// lostHostRest is the longest time between two looks at a lost host for which nothing is left to do.
+	lostHostRest = 10 * time.Minute
+	// While something on a lost host waits for another host, it is tried again at least after this time for each of the
+	// host's instances and volumes. So the share of a processor that a lost host takes has a bound.
+	restPerRecord = 50 * time.Millisecond
+)
+
 // ReconcileHost does for a lost or draining host what that host cannot do itself. The progress depends on many
-// instances, volumes and other hosts, so it is checked at every tick.
+// instances, volumes and other hosts, so the result has the longest time after which to look again.
 func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Result, error) {
 	h, err := s.Host(ctx, id)
 	switch {
 	case err != nil:
 		return controller.Result{}, records.IgnoreNotFound(err)
-	case h.Expired:
-		err = s.reconcileLostHost(ctx, h)
 	case h.Draining && h.State == records.HostUp:
-		err = s.drain(ctx, h)
-	default:
+		return controller.Result{AgainAfter: hostTick}, s.drain(ctx, h)
+	case !h.Expired && h.State != records.HostLost:
 		return controller.Result{}, nil
 	}
-	return controller.Result{AgainAfter: hostTick}, err
+	instances, err := s.assigned(ctx, id)
+	if h.Expired {
+		err = errors.Join(err, s.reconcileLostHost(ctx, h, instances))
+	}
+	volumes, waiting, failed := s.rescueVolumes(ctx, id)
+	if err = errors.Join(err, failed); err == nil && !waiting {
+		return controller.Result{AgainAfter: lostHostRest}, nil
+	}
+	return controller.Result{AgainAfter: max(hostTick, time.Duration(len(instances)+volumes)*restPerRecord)}, err
 }
 
 // hostReconciler returns the Reconcile function for hosts. An instance that cannot leave its host, for example for lack
 // of capacity, is a reason to wait and no failure: backing off would delay the host's other instances. Each new reason
-// is logged once. The function is for a single worker.
+// is logged once. The waits grow while the reason stays. The function is for a single worker, which paces the recovery
+// of many hosts.
 func (s *Service) hostReconciler() func(context.Context, string) (controller.Result, error) {
-	logged := map[string]string{} // by host
+	type outcome struct {
+		reason string
+		since  time.Time
+	}
+	last := map[string]outcome{} // by host
 	return func(ctx context.Context, id string) (controller.Result, error) {
 		result, err := s.ReconcileHost(ctx, id)
 		if result.AgainAfter == 0 {
-			delete(logged, id)
+			delete(last, id)
 			return result, err
 		}
-		if err != nil && ctx.Err() == nil && logged[id] != err.Error() {
-			logged[id] = err.Error()
-			s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
+		if reason := fmt.Sprint(err); last[id].reason != reason {
+			if last[id] = (outcome{reason, time.Now()}); err != nil && ctx.Err() == nil {
+				s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
+			}
 		}
-		return result, nil
+		return controller.Result{AgainAfter: min(result.AgainAfter, max(hostTick, time.Since(last[id].since)))}, nil
 	}
 }
 
@@ -53,8 +75,7 @@ const (
 
 // reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it. Accounts take
 // turns, for the time and for the capacity of the other hosts.
-func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage) error {
-	all, err := s.assigned(ctx, h.ID)
+func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, all []*records.Instance) (err error) {
 	if h.Removed { // a host that is only unreachable may still deliver its public addresses
 		nets := s.store.Network()
 		err = errors.Join(err, nets.DropClaims(ctx, h.ID, nets.Claims(h.ID)))

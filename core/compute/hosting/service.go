@@ -8,7 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/network"
 )
 
 // Config holds what a Service needs.
@@ -34,44 +33,26 @@ func New(c Config) *Service {
 	}
 }
 
-// rescueInterval is the longest time between two searches for volumes on lost hosts.
-const rescueInterval = time.Minute
-
 // Controllers returns the background work of the package, which one node of a cluster runs for all. Call it again for
 // each term of the coordinator, so that no host lease is counted from an earlier term.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
-	return []func(context.Context){
-		controller.New(controller.Config[controller.Singleton]{
-			Name: "host-leases", Reconcile: s.newLeaseMonitor().reconcile, Logger: s.log, Metrics: metrics,
-			Sources:    []controller.Source[controller.Singleton]{s.store.OnPut(records.HostPrefix)},
-			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
-		}).Run,
-		controller.New(controller.Config[string]{
-			Name: "hosts", Reconcile: s.hostReconciler(), Logger: s.log, Metrics: metrics,
-			Sources:    []controller.Source[string]{s.store.WatchRows(records.HostPrefix)},
-			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
-		}).Run,
-		controller.New(controller.Config[controller.Singleton]{
-			Name: "lost-volumes", Reconcile: controller.Job(s.RescueVolumes), Logger: s.log, Metrics: metrics,
-			Sources: []controller.Source[controller.Singleton]{
-				controller.Every(rescueInterval), s.store.OnPut(records.HostPrefix),
-			},
-		}).Run,
-		controller.New(controller.Config[controller.Singleton]{
-			Name: "nat-gateways", Logger: s.log, Metrics: metrics, MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
-			Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-				return s.PlaceNATGateways(ctx, time.Now())
-			},
-			Sources: []controller.Source[controller.Singleton]{
-				s.store.OnPut(records.HostPrefix), s.store.OnPut(network.NATRowPrefix),
-			},
-		}).Run,
-		controller.New(controller.Config[controller.Singleton]{
-			Name: "balancer-hosts", Reconcile: controller.Job(s.PlaceBalancers), Logger: s.log, Metrics: metrics,
-			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
-			Sources: []controller.Source[controller.Singleton]{
-				s.store.OnPut(records.HostPrefix), s.store.OnPut(network.FrontendRowPrefix),
-			},
-		}).Run,
+	hosts := controller.New(controller.Config[string]{
+		Name: "hosts", Reconcile: s.hostReconciler(), Logger: s.log, Metrics: metrics,
+		MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
+	})
+	m := &hostMonitor{store: s.store, log: s.log, hosts: map[string]*watchedHost{}, wakeHost: hosts.Add}
+	all := []func(context.Context){hosts.Run, func(ctx context.Context) { s.store.Follow(ctx, s.log, m.list, m.apply) }}
+	job := func(name string, f func(context.Context, controller.Singleton) (controller.Result, error)) (wake func()) {
+		c := controller.New(controller.Config[controller.Singleton]{
+			Name: name, Reconcile: f, Logger: s.log, Metrics: metrics, MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
+		})
+		all = append(all, c.Run)
+		return func() { c.AddNow(controller.Singleton{}) }
 	}
+	m.wakeSelf = job("host-leases", m.reconcile)
+	m.wakeBalancers = job("balancer-hosts", controller.Job(s.PlaceBalancers))
+	m.wakeGateways = job("nat-gateways", func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+		return s.PlaceNATGateways(ctx, time.Now())
+	})
+	return all
 }

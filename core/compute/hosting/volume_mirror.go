@@ -78,28 +78,33 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 	return err
 }
 
-// RescueVolumes promotes the mirrors of the volumes on lost hosts, except those that are recovered with an instance. It
-// gives up the volumes whose only copy was on a host that is removed. Accounts take turns.
-func (s *Service) RescueVolumes(ctx context.Context) error {
+// rescueVolumes promotes the mirrors of the volumes on a lost host, except those that are recovered with an instance.
+// It gives up the volumes whose only copy was on a host that is removed. Accounts take turns. It returns the number of
+// the host's volumes, and whether any of them waits for the host of its mirror.
+func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
 	var all, gone []*records.Volume
-	failed := s.store.View(ctx, func(v kv.View) error {
-		hosts, anyLost := placement.HostsByID{}, false
-		err := s.store.EachHost(v, func(h *records.Host) error {
-			hosts[h.ID], anyLost = *h, anyLost || h.State == records.HostLost
-			return nil
-		})
-		if err != nil || len(hosts) < 2 || !anyLost {
+	failed = s.store.View(ctx, func(v kv.View) error {
+		volumes, err := s.store.VolumesOn(v, host)
+		ids := []string{host}
+		for _, d := range volumes {
+			ids = append(ids, d.MirrorHost)
+		}
+		hosts, unread := placement.ReadHosts(v, ids...)
+		if err := errors.Join(err, unread); err != nil || hosts[host].State != records.HostLost {
 			return err
 		}
-		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			if d.Protected() && hosts[d.Host].State == records.HostLost && hosts[d.MirrorHost].State == records.HostUp {
+		for _, d := range volumes {
+			switch count++; {
+			case d.Host != host:
+			case d.Protected() && hosts[d.MirrorHost].State == records.HostUp:
 				all = append(all, d)
-			} else if h := hosts[d.Host]; h.Removed && h.State == records.HostLost &&
-				(!d.Protected() || hosts[d.MirrorHost].Removed) {
+			case hosts[host].Removed && (!d.Protected() || hosts[d.MirrorHost].Removed):
 				gone = append(gone, d)
+			case d.Protected():
+				waiting = true
 			}
-			return nil
-		})
+		}
+		return nil
 	})
 	for _, observed := range controller.InTurns(all, volumeAccount) {
 		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
@@ -119,7 +124,7 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 	for _, d := range controller.InTurns(gone, volumeAccount) {
 		failed = errors.Join(failed, s.abandonVolume(ctx, d))
 	}
-	return failed
+	return count, waiting, failed
 }
 
 // abandonVolume does for a volume what its host will never do.

@@ -58,26 +58,31 @@ func volumeWithWork(r records.Reader, host, id string) (*records.Volume, kv.Inde
 func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error) {
 	all := map[string]*records.Volume{}
 	err := s.store.HostView(ctx, host, func(v kv.View) error {
-		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			if d.Host == host || d.MirrorHost == host {
-				all[d.ID] = d
-			}
-			return nil
-		})
+		found, err := s.store.VolumesOn(v, host)
+		for _, d := range found {
+			all[d.ID] = d
+		}
+		return err
 	})
 	return all, err
 }
 
-// VolumeCounts returns for each host how many volumes have their files or copies there. It reads all volumes.
-func (s *Service) VolumeCounts(ctx context.Context) (map[string]int, error) {
+// VolumeCounts returns for each of some hosts how many volumes have their files or copies there.
+func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error) {
 	counts := map[string]int{}
 	return counts, s.store.View(ctx, func(v kv.View) error {
-		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			if counts[d.Host]++; d.MirrorHost != "" && d.MirrorHost != d.Host {
-				counts[d.MirrorHost]++
-			}
-			return nil
-		})
+		accounts, err := records.Users(v, hosts...)
+		for _, account := range accounts {
+			prefix := records.VolumePrefix + account
+			err = errors.Join(err, records.Scan(v, prefix, func(_ []byte, d *records.Volume) error {
+				if counts[d.Host]++; d.MirrorHost != "" && d.MirrorHost != d.Host {
+					counts[d.MirrorHost]++
+				}
+				return nil
+			}))
+		}
+		maps.DeleteFunc(counts, func(host string, _ int) bool { return !slices.Contains(hosts, host) })
+		return err
 	})
 }
 

@@ -286,7 +286,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 			return nil
 		})
 		if err == nil && len(deregistered) > 0 {
-			needed, err = neededBlobs(v)
+			needed, err = neededBlobs(v, deregistered)
 		}
 		return err
 	})
@@ -317,6 +317,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 				b.Put(records.UnusedImageRow(img.ID), records.Schema.Encode(img))
 			} else {
 				b.Delete(records.UnusedImageRow(img.ID))
+				records.ForgetUsers(b, img.ID)
 			}
 			return nil
 		})
@@ -334,29 +335,48 @@ type need struct{ account, keyOrImage string }
 const anybody = ""
 
 // neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.
-func neededBlobs(v kv.View) (map[need]bool, error) {
+// It looks only for one user of each deregistered image, and for one in the account of the image.
+func neededBlobs(v kv.View, deregistered []*records.Image) (map[need]bool, error) {
 	needed := map[need]bool{}
-	add := func(account string, keysOrImages ...string) error {
+	add := func(account string, keysOrImages ...string) {
 		for _, what := range keysOrImages {
 			needed[need{account, what}], needed[need{anybody, what}] = true, true
 		}
-		return nil
+	}
+	for _, img := range deregistered {
+		users, err := records.Users(v, img.ID)
+		for account, among := range map[string][]string{img.Account: {img.Account}, anybody: users} {
+			settled := func() bool {
+				free := func(b *records.Blob) bool { return !needed[need{account, b.Key}] }
+				return needed[need{account, img.ID}] || !slices.ContainsFunc(img.OwnBlobs(), free)
+			}
+			if err == nil && !settled() {
+				_, err = records.Find(v, records.VolumePrefix, among, img.ID, func(d *records.Volume) bool {
+					add(d.Account, d.Image)
+					return settled()
+				})
+			}
+			if err == nil && !settled() {
+				_, err = records.Find(v, records.InstancePrefix, among, img.ID, func(i *records.Instance) bool {
+					if i.State != records.Terminated {
+						add(i.Account, i.Source.Disk.Key, i.Source.Kernel.Key, i.Source.Initrd.Key)
+					}
+					return settled()
+				})
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	return needed, errors.Join(
-		records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
-			if i.State == records.Terminated {
-				return nil
-			}
-			return add(i.Account, i.Source.Disk.Key, i.Source.Kernel.Key, i.Source.Initrd.Key)
-		}),
 		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-			return add(anybody, img.Source.Kernel.Key, img.Source.Initrd.Key)
-		}),
-		records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			return add(d.Account, d.Image)
+			add(anybody, img.Source.Kernel.Key, img.Source.Initrd.Key)
+			return nil
 		}),
 		records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error {
-			return add(p.Account, p.Disk.Key)
+			add(p.Account, p.Disk.Key)
+			return nil
 		}))
 }
 

@@ -61,6 +61,28 @@ func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string
 	return best, err
 }
 
+// PlaceNewMirror chooses the host for the mirror of a new instance's volume among the candidates of the launch, which
+// have the account's networks anyway. If none of them takes a copy, the volume's host calls PlaceVolume later.
+func PlaceNewMirror(tx *records.Tx, d *records.Volume) error {
+	first, err := tx.Host(d.Host)
+	if first == nil || !d.Mirrored {
+		return err
+	}
+	best, highest := "", ""
+	for n := range tx.Hosts {
+		h := &tx.Hosts[n]
+		if h == first || !h.Up || h.Unresponsive || h.Draining || h.Disk.Full || !slices.Contains(h.Zones, d.Zone) ||
+			h.Hypervisor != first.Hypervisor || h.Architecture != first.Architecture {
+			continue
+		}
+		if rank := sha256.Sum256([]byte(d.Instance + h.ID)); string(rank[:]) > highest {
+			best, highest = h.ID, string(rank[:])
+		}
+	}
+	d.SetMirrorHost(best, false)
+	return nil
+}
+
 // PlaceVolume decides where the copy of a volume belongs. i is its instance, or nil.
 func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err error) {
 	var together, to string
@@ -139,8 +161,8 @@ func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, 
 	serves := func(h *schedule.Host) bool {
 		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
 	}
-	// Always the same pair, so that a volume is made where its account has its fast restores.
-	if err := tx.LoadPair(0, func(h *schedule.Host) bool {
+	// Always the same host, so that a volume is made where its account has its fast restores.
+	if err := tx.LoadHome(func(h *schedule.Host) bool {
 		return serves(h) && !h.Cordoned && !h.Disk.Full && h.Disk.Holds(int64(sizeGiB)<<10)
 	}); err != nil {
 		return "", err

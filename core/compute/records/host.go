@@ -2,10 +2,8 @@ package records
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/schedule"
@@ -87,16 +85,6 @@ func (h *HostUsage) RequireUnchanged(b *kv.Batch) {
 	b.IfRevision(LeaseRow(h.ID), h.LeaseRevision)
 }
 
-// A choice among hosts reads all of them while the region has at most fewHosts. In a larger region it reads some pairs
-// of neighbors in the order of the ids, which are random.
-const (
-	fewHosts       = 32
-	candidatePairs = 4
-	// An account has candidatePairs further pairs for each instancesPerPool of its instances. So its instances are on
-	// few hosts, and a host needs the networks of few accounts.
-	instancesPerPool = 128
-)
-
 // Host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there
 // is no such host. The result points into Hosts, and is valid until further hosts are loaded.
 func (tx *Tx) Host(id string) (*schedule.Host, error) {
@@ -120,60 +108,44 @@ func (tx *Tx) loadHost(h *Host) (*schedule.Host, error) {
 	if err := errors.Join(verr, merr); err != nil {
 		return nil, err
 	}
+	return tx.addHost(h.candidate(vcpus, mib)), nil
+}
+
+// addHost is like loadHost for a host whose reserved capacity is known.
+func (tx *Tx) addHost(h schedule.Host) *schedule.Host {
 	if tx.hostAt == nil {
 		tx.hostAt = map[string]int{}
 	}
-	tx.hostAt[h.ID] = len(tx.Hosts)
-	tx.Hosts = append(tx.Hosts, schedule.Host{
+	at, ok := tx.hostAt[h.ID]
+	if !ok {
+		at, h.Unresponsive = len(tx.Hosts), tx.store.unresponsive(h.ID)
+		tx.hostAt[h.ID], tx.Hosts = at, append(tx.Hosts, h)
+	}
+	return &tx.Hosts[at]
+}
+
+func (s *Store) unresponsive(host string) bool {
+	return s.cfg.Unresponsive != nil && s.cfg.Unresponsive(host)
+}
+
+// candidate returns the host as the scheduler sees it.
+func (h *Host) candidate(usedVCPUs, usedMiB int64) schedule.Host {
+	return schedule.Host{
 		ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs,
-		MemoryMiB: h.MemoryMiB, UsedVCPUs: vcpus, UsedMiB: mib, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned,
+		MemoryMiB: h.MemoryMiB, UsedVCPUs: usedVCPUs, UsedMiB: usedMiB, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned,
 		Draining: h.Draining, Disk: schedule.Disk(h.Disk),
-		Unresponsive: tx.store.cfg.Unresponsive != nil && tx.store.cfg.Unresponsive(h.ID),
-	})
-	return &tx.Hosts[len(tx.Hosts)-1], nil
+	}
 }
 
 // LoadHosts adds all hosts of the region to Hosts.
 func (tx *Tx) LoadHosts() error {
+	if tx.allHosts = true; tx.store.capacity.isLarge() {
+		return tx.fromIndex(tx.addAll)
+	}
 	return tx.store.EachHost(tx.View, func(h *Host) error {
 		_, err := tx.loadHost(h)
 		return err
 	})
-}
-
-// LoadCandidates adds hosts to Hosts until enough of them are good for a choice, or all are there. The work grows with
-// the share of the hosts that are not good, but not with their number.
-func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
-	if tx.allHosts {
-		return nil
-	}
-	row := instanceCountRow(tx.Account)
-	missing := 2 * candidatePairs * (1 + max(tx.deltas[string(row)], 0)/instancesPerPool)
-	for n := range tx.Hosts {
-		if good(&tx.Hosts[n]) {
-			missing--
-		}
-	}
-	if missing <= 0 {
-		return nil
-	}
-	instances, err := GetCounter(tx.View, row)
-	pool := candidatePairs * (1 + max(instances+tx.deltas[string(row)], 0)/instancesPerPool)
-	for pair := rand.N(pool); err == nil && missing > 0 && !tx.allHosts; pair, missing = (pair+1)%pool, missing-2 {
-		err = tx.LoadPair(pair, good)
-	}
-	return err
-}
-
-// LoadPair adds hosts to Hosts until two further ones are good. An account gets the same hosts for the same number, as
-// long as they stay good.
-func (tx *Tx) LoadPair(number int64, good func(*schedule.Host) bool) (err error) {
-	tx.allHosts, err = tx.FindPair(fmt.Sprint(tx.Account, "/", number), func(h *Host) (bool, error) {
-		_, known := tx.hostAt[h.ID]
-		loaded, err := tx.loadHost(h)
-		return err == nil && !known && good(loaded), err
-	})
-	return err
 }
 
 // FindPair calls accept with one host after the other, from a place that depends only on seed, until two are accepted.
@@ -186,7 +158,7 @@ func (tx *Tx) FindPair(seed string, accept func(*Host) (bool, error)) (all bool,
 	}
 	start, missing := []byte(HostPrefix), fewHosts+1
 	if tx.manyHosts {
-		start, missing = fmt.Appendf(start, "%.4x", sha256.Sum256([]byte(seed))), 2
+		start, missing = HostRow(placeOf(seed)), 2
 	}
 	visit := func() (more bool) {
 		var h *Host

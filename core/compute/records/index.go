@@ -22,17 +22,26 @@ const (
 	warmImages  = "w/" // <owner>: images with fast launch
 )
 
-// OpenIndex reads all images and snapshots once, and then follows their changes until [Store.Close] is called. It must
-// precede all other calls.
+// OpenIndex reads all images, snapshots and hosts once, and then follows their changes until [Store.Close] is called.
+// It must precede all other calls.
 func (s *Store) OpenIndex(ctx context.Context, log *slog.Logger) (err error) {
 	s.index, err = controlstore.OpenIndex(ctx, s.kv, log, "images and snapshots", map[string]controlstore.Indexer{
 		ImagePrefix: indexImage, SnapshotPrefix: indexSnapshot,
 	})
+	if err == nil && !s.HasShare() {
+		if s.capacity, err = openCapacity(ctx, s.kv, log); err != nil {
+			s.index.Close()
+		}
+	}
 	return err
 }
 
 // Close closes the index.
-func (s *Store) Close() { s.index.Close() }
+func (s *Store) Close() {
+	if s.index.Close(); s.capacity != nil {
+		s.capacity.rows.Close()
+	}
+}
 
 func indexImage(id string, value []byte) ([]controlstore.Entry, error) {
 	var img Image

@@ -44,13 +44,18 @@ const (
 	UnusedImagePrefix    = "compute.x"
 	FastRestorePrefix    = "compute.y" // <account><snapshot><zone>: FastRestore
 	ObsoleteVolumePrefix = "compute.z" // <host>/<volume>: the host has to remove its files
+
+	// From version 9 on.
+	PoolPrefix  = "compute.P" // <account><host>: the account's launches prefer the host
+	StatePrefix = "compute.S" // <state>: counter of the region's instances
+	UsePrefix   = "compute.U" // <host, image or snapshot>/<account>: the account may use it
 )
 
 // Families says whose budget the rows of this package count for.
 func Families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
-		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix)
+		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, PoolPrefix, StatePrefix, UsePrefix)
 	for _, prefix := range []string{ImagePrefix, UnusedImagePrefix, SnapshotPrefix} {
 		all = append(all, controlstore.Family{
 			Prefix: prefix, Weight: controlstore.Indexed, Owner: controlstore.Field("ac"),

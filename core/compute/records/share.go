@@ -17,7 +17,7 @@ import (
 func Shares() share.Rules {
 	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
 		BlockSumPrefix, LeasePrefix, ImageNamePrefix, TerminatedPrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
-		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix)
+		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix, PoolPrefix, StatePrefix, UsePrefix)
 	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
 		all = append(all, share.Rule{Prefix: prefix, ByNode: true, Route: func(key, _ []byte, to *share.Routes) error {
 			host, _, _ := bytes.Cut(key[len(prefix):], []byte("/"))

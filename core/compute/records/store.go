@@ -35,6 +35,7 @@ type Store struct {
 	instanceCache recordCache[*Instance] // decoded instances, for listings
 	hostCache     recordCache[*Host]
 	index         *controlstore.Index
+	capacity      *capacityIndex // nil on a node with a share
 }
 
 // NewStore returns a Store. Call [Store.OpenIndex] next.

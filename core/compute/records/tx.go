@@ -26,20 +26,23 @@ type Tx struct {
 
 	hostAt    map[string]int // positions in Hosts
 	allHosts  bool           // Hosts is known to be complete
+	fewGood   bool           // LoadCandidates has found fewer good hosts than it wanted
 	manyHosts bool           // the region is known to have more than fewHosts
 
 	store           *Store
 	networkTx       *network.Tx      // nil until first used
 	deltas          map[string]int64 // by the row of the counter
 	limits          map[string]int64 // of the counters that grow
+	uses            useSet
 	groups          []*GroupInTx
-	accountSettings *Settings // nil until first used
+	accountSettings *Settings                 // nil until first used
+	fastRestores    map[string][]*FastRestore // by snapshot
 }
 
 // Begin returns a transaction of an account that reads v and fills b. Call [Tx.Finish] before b is committed.
 func (s *Store) Begin(v kv.View, b *kv.Batch, account string) *Tx {
 	return &Tx{store: s, View: v, Batch: b, Now: time.Now(), Account: account, deltas: map[string]int64{},
-		limits: map[string]int64{}}
+		limits: map[string]int64{}, uses: useSet{}}
 }
 
 // Network returns the part of the commit that changes the network.
@@ -55,6 +58,10 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	row := InstanceRow(after.Account, after.ID)
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(after))
+	tx.uses.add(after.Account, after.things(), before.things())
+	if tx.deltas[string(StateRow(after.State))]++; before != nil {
+		tx.deltas[string(StateRow(before.State))]--
+	}
 	wasActive := before != nil && before.Active()
 	if before == nil {
 		tx.AddToCounter(string(instanceCountRow(after.Account)), 1, tx.limit(quota.Instances))
@@ -111,6 +118,7 @@ func (tx *Tx) Finish() error {
 		}
 		tx.Batch.Add([]byte(row), tx.deltas[row])
 	}
+	tx.uses.write(tx.Batch)
 	for _, g := range tx.groups {
 		tx.Batch.IfRevision(GroupRow(tx.Account, g.ID), g.Revision)
 		tx.Batch.Put(GroupRow(tx.Account, g.ID), Schema.Encode(&g.PlacementGroup))
@@ -210,3 +218,22 @@ func (tx *Tx) UpdateInstance(id string, f func(*Instance) error) error {
 
 // Zones returns the availability zones of the region.
 func (tx *Tx) Zones() []network.Zone { return tx.store.cfg.Network.Zones() }
+
+// FastRestores returns the fast restores that the transaction's account has of a snapshot.
+func (tx *Tx) FastRestores(snapshot string) ([]*FastRestore, error) {
+	all, known := tx.fastRestores[snapshot]
+	if known {
+		return all, nil
+	}
+	if err := Scan(tx.View, FastRestorePrefix+tx.Account+snapshot, func(_ []byte, f *FastRestore) error {
+		all = append(all, f)
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	if tx.fastRestores == nil {
+		tx.fastRestores = map[string][]*FastRestore{}
+	}
+	tx.fastRestores[snapshot] = all
+	return all, nil
+}

@@ -126,14 +126,15 @@ func (i *Instance) savedMemory() int64 {
 	return int64(i.MemoryMiB) << 20
 }
 
-// usesOfRow decodes a counted row and reports what it uses.
-func usesOfRow(row, value []byte, use useFunc) error {
+// usesOfRow decodes a counted row and reports what it uses. It returns the record if that is a volume.
+func usesOfRow(row, value []byte, use useFunc) (*Volume, error) {
 	r := newCounted(row)
 	if err := Schema.Decode(value, r); err != nil {
-		return fmt.Errorf("row %q: %w", row, err)
+		return nil, fmt.Errorf("row %q: %w", row, err)
 	}
 	r.uses(use)
-	return nil
+	d, _ := r.(*Volume)
+	return d, nil
 }
 
 type usageKey struct {
@@ -142,9 +143,10 @@ type usageKey struct {
 }
 
 // usageChanges returns by how much a batch changes the usage of quotas. It makes the commit depend on the rows that it
-// has compared.
+// has compared, and adds the rows with UsePrefix that follow from its volumes.
 func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error) {
 	var guarded map[string]kv.CondKind // the rows that the batch already requires to be unchanged or absent
+	uses := useSet{}
 	for _, op := range b.Ops {
 		if op.Kind != kv.OpPut && op.Kind != kv.OpDelete || !slices.ContainsFunc(countedPrefixes[:],
 			func(prefix string) bool { return bytes.HasPrefix(op.Key, []byte(prefix)) }) {
@@ -158,10 +160,11 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 				}
 			}
 		}
+		var was, now *Volume
 		if guard, ok := guarded[string(op.Key)]; !ok || guard != kv.CondAbsent {
 			before, err := v.Get(op.Key)
 			if err == nil {
-				err = usesOfRow(op.Key, before.Data,
+				was, err = usesOfRow(op.Key, before.Data,
 					func(account string, name quota.Name, n int64) { deltas[usageKey{account, name}] -= n })
 			}
 			if IgnoreNotFound(err) != nil {
@@ -172,13 +175,17 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 			}
 		}
 		if op.Kind == kv.OpPut {
-			err = usesOfRow(op.Key, op.Value,
+			now, err = usesOfRow(op.Key, op.Value,
 				func(account string, name quota.Name, n int64) { deltas[usageKey{account, name}] += n })
 			if err != nil {
 				return nil, err
 			}
 		}
+		if now != nil {
+			uses.add(now.Account, now.things(), was.things())
+		}
 	}
+	uses.write(b)
 	return deltas, nil
 }
 
@@ -219,7 +226,7 @@ func (s *Store) Recount(ctx context.Context) (done bool, err error) {
 		for _, prefix := range countedPrefixes {
 			it := v.Scan(PrefixRange(prefix))
 			for ok := it.First(); ok && err == nil; ok = it.Next() {
-				err = usesOfRow(it.Key(), it.Value(), use)
+				_, err = usesOfRow(it.Key(), it.Value(), use)
 			}
 			err = errors.Join(err, it.Close())
 		}

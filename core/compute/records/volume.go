@@ -113,7 +113,9 @@ func (tx *Tx) PutVolume(d *Volume, rev kv.Index) {
 	row := VolumeRow(d.Account, d.ID)
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(d))
-	tx.updateFormerHosts(d, d.Host, d.MirrorHost)
+	if rev != 0 {
+		tx.updateFormerHosts(d, d.Host, d.MirrorHost)
+	}
 	switch {
 	case d.HasWork():
 		tx.Batch.Put(VolumeWorkRow(d.Host, d.ID), Schema.Encode(&Assignment{Account: d.Account}))

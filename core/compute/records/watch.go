@@ -78,3 +78,11 @@ func (s *Store) WaitUntil(ctx context.Context, prefix string, timeout time.Durat
 	sub.Run(ctx)
 	return reached
 }
+
+// Follow runs a [kv.Subscription] with these functions until ctx is done.
+func (s *Store) Follow(
+	ctx context.Context, log *slog.Logger,
+	list func(context.Context) error, apply func(context.Context, kv.Event) error,
+) {
+	(&kv.Subscription{Store: s.kv, Logger: log, List: list, Apply: apply}).Run(ctx)
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
@@ -216,7 +215,7 @@ func (s *Service) FreeChunks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	needed := map[string]bool{}
+	needed, used := map[string]bool{}, map[string]bool{}
 	var late []string
 	err = s.store.View(ctx, func(v kv.View) error {
 		err := records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error {
@@ -228,15 +227,19 @@ func (s *Service) FreeChunks(ctx context.Context) error {
 			}
 			return nil
 		})
-		if err != nil || !slices.ContainsFunc(all, func(id string) bool { return !needed[id] }) {
-			return err
-		}
-		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-			if d.Creating || d.Filling || d.Overlay {
-				needed[d.From.Snapshot] = true
+		for _, id := range all {
+			if err != nil || needed[id] {
+				continue
 			}
-			return nil
-		})
+			var users []string
+			if users, err = records.Users(v, id); err == nil && len(users) > 0 {
+				used[id] = true
+				needed[id], err = records.Find(v, records.VolumePrefix, users, id, func(d *records.Volume) bool {
+					return d.From.Snapshot == id && (d.Creating || d.Filling || d.Overlay)
+				})
+			}
+		}
+		return err
 	})
 	if err != nil {
 		return err
@@ -245,9 +248,15 @@ func (s *Service) FreeChunks(ctx context.Context) error {
 		err = errors.Join(err, s.FailSnapshot(ctx, id, "The snapshot was not completed within its timeout."))
 	}
 	for _, id := range all {
-		if !needed[id] {
-			err = errors.Join(err, s.chunks.Delete(ctx, id))
+		if needed[id] {
+			continue
 		}
+		if used[id] {
+			var b kv.Batch
+			records.ForgetUsers(&b, id)
+			err = errors.Join(err, s.store.Commit(ctx, &b))
+		}
+		err = errors.Join(err, s.chunks.Delete(ctx, id))
 	}
 	return errors.Join(err, s.chunks.Collect(ctx))
 }

@@ -1,0 +1,217 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A row with UsePrefix says that an account may use a thing: a host for its volumes, or an image or a snapshot for its
+// instances and volumes. So whoever looks for the users of a thing reads only the records of those accounts. Each
+// commit that begins a use writes the row, without reading it, and the row may outlast the use.
+//
+// Programs before version 9 write neither these rows nor the counters with StatePrefix. Both are therefore read only
+// after [Store.BuildIndexes].
+
+// indexedRow exists once BuildIndexes has completed.
+const indexedRow = UsePrefix
+
+// UseRow is the key of the row that says that an account may use a host, an image or a snapshot.
+func UseRow(thing, account string) []byte { return []byte(UsePrefix + thing + "/" + account) }
+
+// useSet holds the thing and the account of each row that is to be written.
+type useSet map[[2]string]bool
+
+// add adds the things that are in now and not in before.
+func (all useSet) add(account string, now, before []string) {
+	for _, thing := range now {
+		if thing != "" && !slices.Contains(before, thing) {
+			all[[2]string{thing, account}] = true
+		}
+	}
+}
+
+// write adds the rows that b lacks.
+func (all useSet) write(b *kv.Batch) {
+	if len(all) == 0 {
+		return
+	}
+	for n := range b.Ops {
+		if rest, ok := bytes.CutPrefix(b.Ops[n].Key, []byte(UsePrefix)); ok {
+			thing, account, _ := strings.Cut(string(rest), "/")
+			delete(all, [2]string{thing, account})
+		}
+	}
+	for u := range all {
+		b.Put(UseRow(u[0], u[1]), nil)
+	}
+}
+
+// things returns what a volume, which may be nil, uses.
+func (d *Volume) things() []string {
+	if d == nil {
+		return nil
+	}
+	return []string{d.Host, d.MirrorHost, d.Image, d.From.Snapshot}
+}
+
+// things returns what an instance, which may be nil, uses.
+func (i *Instance) things() []string {
+	if i == nil {
+		return nil
+	}
+	return []string{i.Source.Disk.Image(), i.Source.Kernel.Image(), i.Source.Initrd.Image()}
+}
+
+// Indexed reports whether [Store.BuildIndexes] has completed. No record has the form of an older version from then on.
+func Indexed(r Reader) (bool, error) {
+	_, err := r.Get([]byte(indexedRow))
+	return err == nil, IgnoreNotFound(err)
+}
+
+// eachKey calls f with what follows prefix in each key that begins with it, until f returns false.
+func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
+	it := v.Scan(PrefixRange(prefix))
+	for ok := it.First(); ok && f(string(it.Key()[len(prefix):])); {
+		ok = it.Next()
+	}
+	return it.Close()
+}
+
+// Users returns the accounts that may use one of some hosts, images or snapshots, sorted. Until the indexes are built,
+// it returns one empty string, which as the prefix of a scan stands for all accounts.
+func Users(v kv.View, things ...string) (accounts []string, err error) {
+	if ok, err := Indexed(v); !ok {
+		return []string{""}, err
+	}
+	for _, thing := range things {
+		err = errors.Join(err, eachKey(v, string(UseRow(thing, "")), func(account string) bool {
+			accounts = append(accounts, account)
+			return true
+		}))
+	}
+	slices.Sort(accounts)
+	return slices.Compact(accounts), err
+}
+
+// ForgetUsers adds to b the deletion of the rows that say who may use a thing that is gone.
+func ForgetUsers(b *kv.Batch, thing string) {
+	rows := PrefixRange(string(UseRow(thing, "")))
+	b.DeleteRange(rows.Lower, rows.Upper)
+}
+
+// Find decodes those records with InstancePrefix or VolumePrefix of some accounts that contain the text id, until match
+// returns true. It reports whether match did.
+func Find[T any, P interface {
+	*T
+	msgp.Unmarshaler
+}](v kv.View, prefix string, accounts []string, id string, match func(P) bool) (found bool, err error) {
+	text := []byte(id)
+	for n := 0; n < len(accounts) && !found && err == nil; n++ {
+		it := v.Scan(PrefixRange(prefix + accounts[n]))
+		for ok := it.First(); ok && !found && err == nil; ok = it.Next() {
+			if bytes.Contains(it.Value(), text) {
+				r := P(new(T))
+				err = Schema.Decode(it.Value(), r)
+				found = err == nil && match(r)
+			}
+		}
+		err = errors.Join(err, it.Close())
+	}
+	return found, err
+}
+
+// VolumesOn returns the volumes whose files or copies are on a host. v may come from [Store.HostView].
+func (s *Store) VolumesOn(v kv.View, host string) (all []*Volume, err error) {
+	accounts := []string{""}
+	if !s.HasShare() {
+		if accounts, err = Users(v, host); err != nil {
+			return nil, err
+		}
+	}
+	_, err = Find(v, VolumePrefix, accounts, host, func(d *Volume) bool {
+		if d.Host == host || d.MirrorHost == host {
+			all = append(all, d)
+		}
+		return false
+	})
+	return all, err
+}
+
+// StateRow is the key of the counter of the instances in a state.
+func StateRow(s State) []byte { return []byte(StatePrefix + s.String()) }
+
+func allStates() []State {
+	return []State{Pending, Running, ShuttingDown, Terminated, Stopping, Stopped}
+}
+
+// CountStates returns the number of the region's instances by the name of each state that has any.
+func CountStates(v kv.View) (map[string]int, error) {
+	counts := map[string]int{}
+	if ok, err := Indexed(v); err != nil {
+		return nil, err
+	} else if !ok {
+		return counts, Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
+			counts[i.State.String()]++
+			return nil
+		})
+	}
+	for _, s := range allStates() {
+		if n, err := GetCounter(v, StateRow(s)); err != nil {
+			return nil, err
+		} else if n > 0 {
+			counts[s.String()] = int(n)
+		}
+	}
+	return counts, nil
+}
+
+// indexBatch is how many rows one commit of BuildIndexes writes.
+const indexBatch = 4096
+
+// BuildIndexes reads all instances and volumes, and writes the rows and counters that older programs have left out.
+// The cluster must have reached kv.NinthVersion. Requests go on meanwhile: the corrections commute with later commits.
+func (s *Store) BuildIndexes(ctx context.Context) error {
+	var last kv.Batch
+	uses := useSet{}
+	err := s.View(ctx, func(v kv.View) (err error) {
+		for _, state := range allStates() {
+			n, unread := GetCounter(v, StateRow(state))
+			last.Add(StateRow(state), -n)
+			err = errors.Join(err, unread)
+		}
+		return errors.Join(err, Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
+			last.Add(StateRow(i.State), 1)
+			uses.add(i.Account, i.things(), nil)
+			return nil
+		}), Scan(v, VolumePrefix, func(_ []byte, d *Volume) error {
+			uses.add(d.Account, d.things(), nil)
+			return nil
+		}))
+	})
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(slices.Collect(maps.Keys(uses)), indexBatch) {
+		var b kv.Batch
+		for _, u := range some {
+			b.Put(UseRow(u[0], u[1]), nil)
+		}
+		if err := s.Commit(ctx, &b); err != nil {
+			return err
+		}
+	}
+	last.IfAbsent([]byte(indexedRow)) // only one node may correct the counters
+	last.Put([]byte(indexedRow), nil)
+	if err := s.Commit(ctx, &last); !errors.Is(err, kv.ErrConditionFailed) {
+		return err
+	}
+	return nil
+}
