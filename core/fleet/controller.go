@@ -54,7 +54,9 @@ func changedKeys(commit kv.Event, add func(string)) {
 		if key, ok := bytes.CutPrefix(put.Key, []byte(rowPrefix)); ok {
 			add(string(key))
 		}
-		if !bytes.HasPrefix(put.Key, []byte(records.InstancePrefix)) {
+		// Most instances have neither of the two fields, and need no decoding.
+		if !bytes.HasPrefix(put.Key, []byte(records.InstancePrefix)) ||
+			!bytes.Contains(put.Value, []byte("fl")) && !bytes.Contains(put.Value, []byte("sr")) {
 			continue
 		}
 		var i records.Instance

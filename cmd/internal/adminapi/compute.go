@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,6 +14,11 @@ import (
 
 // maxListed is how many instances, and how many of their problems, Compute lists.
 const maxListed = 20
+
+// maxExamined is how many instances Compute reads.
+const maxExamined = 20_000
+
+var errEnough = errors.New("enough instances were read")
 
 // Compute is the state of the hosts and the instances of all accounts.
 type Compute struct {
@@ -29,6 +35,8 @@ type Compute struct {
 	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
 	Instances []Instance     `json:"instances"` // the first of them
 	Problems  []string       `json:"problems"`  // of the first instances that have one
+	// Examined is how many instances were examined for problems; 0 if all were.
+	Examined int `json:"examined,omitempty"`
 }
 
 // Instance is an instance that is not terminated.
@@ -60,20 +68,31 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 		}
 	}
 	err = h.Records.View(ctx, func(v kv.View) error {
-		c.States, c.Instances, c.Problems = map[string]int{}, []Instance{}, []string{}
+		if c.States, err = records.CountStates(v); err != nil {
+			return err
+		}
+		delete(c.States, records.Terminated.String())
+		c.Instances, c.Problems = []Instance{}, []string{}
+		read := 0
 		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
+			if read++; read > maxExamined {
+				return errEnough
+			}
 			if p := problemOf(i, hosts[i.Host]); p != "" && len(c.Problems) < maxListed {
 				c.Problems = append(c.Problems, p)
 			}
 			if i.State == records.Terminated {
 				return nil
 			}
-			if c.States[i.State.String()]++; len(c.Instances) < maxListed {
+			if len(c.Instances) < maxListed {
 				c.Instances = append(c.Instances, Instance{i.ID, i.Account, i.Type, i.State.String(), i.PrivateIP})
 			}
 			return nil
 		})
 	})
+	if errors.Is(err, errEnough) {
+		c.Examined, err = maxExamined, nil
+	}
 	return c, err
 }
 

@@ -144,4 +144,7 @@ func printCompute(t io.Writer, c *adminapi.Compute) {
 	if total > len(c.Instances) {
 		fmt.Fprintf(t, "and %d more\n", total-len(c.Instances))
 	}
+	if c.Examined > 0 {
+		fmt.Fprintf(t, "Only the first %d instances were examined for problems.\n", c.Examined)
+	}
 }

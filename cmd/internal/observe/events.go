@@ -25,10 +25,41 @@ type events struct {
 	rows   *records.Store
 	log    *slog.Logger
 	since  int64             // changes before this time are no news
-	states map[string]string // by row; the last state that was seen
+	states map[string]string // by row: the last state of each snapshot
+
+	// The last states of the instances that were written lately, by row. Of any other instance, only a change from the
+	// time horizon on is news.
+	young, old map[string]instanceState
+	horizon    int64
 }
 
-// list reads all states. After the first time, it logs the changes that the watch has missed.
+type instanceState struct {
+	state   records.State
+	changed int64
+}
+
+// maxRemembered is how many instances list reads, and how many fit into events.young.
+const maxRemembered = 32 << 10
+
+// isNews remembers the state of an instance, and reports whether that has yet to be logged.
+func (e *events) isNews(row []byte, now instanceState) bool {
+	before, known := e.young[string(row)]
+	if !known {
+		before, known = e.old[string(row)]
+	}
+	news := known && before.state != now.state || !known && now.changed >= max(e.since, e.horizon)
+	if e.young == nil || len(e.young) >= maxRemembered {
+		for _, forgotten := range e.old {
+			e.horizon = max(e.horizon, forgotten.changed+1)
+		}
+		e.horizon = min(e.horizon, records.Millis(time.Now())) // the clock of a host may be wrong
+		e.young, e.old = map[string]instanceState{}, e.young
+	}
+	e.young[string(row)] = now
+	return news
+}
+
+// list reads the states. After the first time, it logs the changes that the watch has missed.
 func (e *events) list(ctx context.Context) error {
 	return e.rows.View(ctx, func(v kv.View) error {
 		first := e.states == nil
@@ -38,7 +69,10 @@ func (e *events) list(ctx context.Context) error {
 		present := map[string]bool{}
 		for _, prefix := range []string{records.InstancePrefix, records.SnapshotPrefix} {
 			it := v.Scan(records.PrefixRange(prefix))
-			for ok := it.First(); ok; ok = it.Next() {
+			for n, ok := 0, it.First(); ok; n, ok = n+1, it.Next() {
+				if n == maxRemembered && prefix == records.InstancePrefix {
+					break
+				}
 				present[string(it.Key())] = true
 				e.put(it.Key(), it.Value(), first)
 			}
@@ -74,8 +108,11 @@ func (e *events) put(row, value []byte, firstList bool) {
 	}
 	switch {
 	case bytes.HasPrefix(row, []byte(records.InstancePrefix)):
+		if p, err := records.ProgressOf(value); err != nil || !e.isNews(row, instanceState{p.State, p.Changed}) {
+			return
+		}
 		var i records.Instance
-		if records.Schema.Decode(value, &i) == nil && isNews(i.State.String(), i.Changed) {
+		if records.Schema.Decode(value, &i) == nil {
 			e.logInstance(&i)
 		}
 	case bytes.HasPrefix(row, []byte(records.SnapshotPrefix)):

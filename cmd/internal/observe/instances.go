@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Instances is a collector for the number of instances in each state. It counts them at each scrape.
+// Instances is a collector for the number of instances in each state.
 type Instances struct {
 	Count func(ctx context.Context) (map[string]int, error)
 }

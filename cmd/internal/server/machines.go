@@ -5,8 +5,10 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // followMachines keeps the addresses of this node, of its routers and of all hosts from being given to tenants.
@@ -24,7 +26,13 @@ func (s *Server) followMachines(ctx context.Context) error {
 }
 
 func (s *Server) excludeMachines(ctx context.Context) error {
-	hosts, err := s.compute.Hosting.Hosts(ctx)
+	var hosts []*records.Host
+	err := s.compute.Records.View(ctx, func(v kv.View) error {
+		return s.compute.Records.EachHost(v, func(h *records.Host) error {
+			hosts = append(hosts, h)
+			return nil
+		})
+	})
 	if err != nil {
 		return err
 	}
