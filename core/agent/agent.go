@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/balancing"
@@ -22,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/usage"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/connect"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/diskspace"
@@ -50,6 +52,8 @@ type Agent struct {
 	// The files that calls from other hosts work on. Both are nil with Config.NoGuests.
 	instanceStore *instance.Store
 	volumeStore   *volume.Store
+
+	missed atomic.Bool // see followBreaks
 
 	life    context.Context // done when the agent closes
 	stop    context.CancelFunc
@@ -241,6 +245,12 @@ func (a *Agent) start(ctx context.Context) error {
 	// One subscription serves all controllers, because on a compute-only node each subscription is work for another
 	// node.
 	sub := kv.Subscription{Store: a.cfg.Store, Logger: a.log, List: a.adopt, Apply: a.enqueueChanged}
+	if kv.ShareOf(a.cfg.Store) != nil {
+		sub.Prefix = records.InstancePrefix // the watch then outlasts a break, and reports the whole share
+		if err := a.followBreaks(ctx); err != nil {
+			return err
+		}
+	}
 	if err := sub.Start(ctx); err != nil {
 		return err
 	}

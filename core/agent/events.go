@@ -51,6 +51,25 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	return nil
 }
 
+// followBreaks notes when changes of the rows outside the host's share, such as images, may have been missed. The next
+// sweep lists those rows. After the restart of a node, all of its hosts would otherwise do so at once.
+func (a *Agent) followBreaks(ctx context.Context) error {
+	sub := kv.Subscription{
+		Store: a.cfg.Store, Logger: a.log, List: func(context.Context) error { return nil },
+		Apply: func(context.Context, kv.Event) error { return nil },
+	}
+	if err := sub.Start(ctx); err != nil {
+		return err
+	}
+	sub.List = func(context.Context) error {
+		a.balancers.EnqueueAll(true)
+		a.missed.Store(true)
+		return nil
+	}
+	a.work.Go(func() { sub.Run(a.life) })
+	return nil
+}
+
 // listRecords fills the inventory.
 func (a *Agent) listRecords(ctx context.Context) error {
 	instances, err := a.cfg.Compute.Hosting.InstancesOn(ctx, a.cfg.Host)

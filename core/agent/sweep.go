@@ -36,7 +36,12 @@ func (a *Agent) newSweeper() *controller.Controller[controller.Singleton] {
 			},
 		},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-			err := errors.Join(a.enqueueAll(ctx, false), a.network.Join(ctx), a.sweep(ctx))
+			missed := a.missed.Swap(false)
+			err := a.enqueueAll(ctx, missed)
+			if missed && err != nil {
+				a.missed.Store(true)
+			}
+			err = errors.Join(err, a.network.Join(ctx), a.sweep(ctx))
 			return controller.Result{AgainAfter: period}, err
 		},
 		MaxBackoff: period,
