@@ -60,7 +60,8 @@ type Store struct {
 
 var _ kv.Shared = (*Store)(nil)
 
-// NewStore returns the store of a server that is alone until a [Node] says otherwise.
+// NewStore returns the store of a server that is alone until a [Node] says otherwise. state may be nil on a
+// compute-only node, which then must not call the methods of the embedded store.
 func NewStore(state *local.Store) *Store {
 	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
 	s.caches.Store(new([]*kv.Subscription))
@@ -133,6 +134,14 @@ func (s *Store) Watch(ctx context.Context, shard kv.Shard, from kv.Index) (kv.Wa
 // Share implements kv.ShareOf.
 func (s *Store) Share() kv.Share { return kv.ShareOf(s.current()) }
 
+// Shards implements kv.Store.
+func (s *Store) Shards() int {
+	if s.Store == nil {
+		return local.Default("").Shards
+	}
+	return s.Store.Shards()
+}
+
 // Usage implements kv.Store.
 func (s *Store) Usage() kv.Usage { return s.current().Usage() }
 
@@ -152,6 +161,8 @@ func (s *Store) Err() error {
 	}
 	if e := s.Engine(); e != nil {
 		return e.Err()
+	} else if s.Store == nil {
+		return nil
 	}
 	return s.Store.Err()
 }

@@ -97,6 +97,13 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	return s, nil
 }
 
+// OpenRemoteStore is OpenStore for a compute-only node that keeps no local store. The result must not be closed.
+func OpenRemoteStore(ctx context.Context, dir *Dir, log *slog.Logger) (*Store, error) {
+	s := &Store{KV: cluster.NewStore(nil), dir: dir, cfg: StoreConfig{Logger: log}}
+	s.roster.Store(dir.SavedRoster())
+	return s, s.KV.LoadVersion(ctx)
+}
+
 // Close closes the store; the log must be closed already. If either is damaged and other nodes can replace it, the
 // error is ErrSetAside.
 func (s *Store) Close() error {

@@ -73,9 +73,17 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return err
 	}
 	s.images = images
+	if err := s.openControlPlane(ctx); err != nil {
+		return err
+	}
+	s.background("events", func(ctx context.Context) { observe.LogEvents(ctx, s.store, s.compute.Records, s.log) })
+	return nil
+}
+
+func (s *Server) openControlPlane(ctx context.Context) (err error) {
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
-		Objects: images, Upload: images, Inspector: diskimage.Inspector{},
+		Objects: s.images, Upload: s.images, Inspector: diskimage.Inspector{},
 		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
 		NoHypervisor: s.cfg.Hypervisor == "off" && !s.cfg.HypervisorGiven,
 		Console:      s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
@@ -86,6 +94,5 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return err
 	}
 	s.onClose("instances", func() error { s.compute.Close(); return nil })
-	s.background("events", func(ctx context.Context) { observe.LogEvents(ctx, s.store, s.compute.Records, s.log) })
 	return nil
 }

@@ -13,11 +13,16 @@ import (
 func (s *Server) openSeries(context.Context) error {
 	log := s.log.With("part", "metric")
 	s.series = metric.NewStore(metric.Config{Store: s.index, Shards: s.store.Shards(), Quotas: s.quotas})
-	s.figures = metric.NewRecorder(metric.RecorderConfig{
-		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept), Logger: log,
-	})
+	s.openRecorder()
 	s.background("retention of metrics", func(ctx context.Context) { s.series.RunSweeper(ctx, log, &s.controllers) })
 	return nil
+}
+
+func (s *Server) openRecorder() {
+	s.figures = metric.NewRecorder(metric.RecorderConfig{
+		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept),
+		Logger: s.log.With("part", "metric"),
+	})
 }
 
 // openAlarms also starts the recorder, which must stop before the services that its collectors read. It needs

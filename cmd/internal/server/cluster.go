@@ -20,9 +20,13 @@ import (
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
 func (s *Server) join(ctx context.Context) (err error) {
 	s.hostKeys.Dir = s.dir
+	var endpoint net.IP
+	if s.listener != nil {
+		endpoint = s.listener.Addr().(*net.TCPAddr).IP
+	}
 	s.node, err = cluster.Join(ctx, cluster.NodeConfig{
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
-		Address: s.cfg.ClusterAddress, EndpointIP: s.listener.Addr().(*net.TCPAddr).IP,
+		Address: s.cfg.ClusterAddress, EndpointIP: endpoint,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: shares(),
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
