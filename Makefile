@@ -244,8 +244,12 @@ bench-growth: build ## the index in MySQL: 3 and 9 nodes, 100,000 and 10 million
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -growth -million 10000000 -duration 2s $(ARGS)
 
 .PHONY: bench-region
-bench-region: build ## what hosts and calls cost in regions of several sizes; ARGS=-region.sizes=2000,40000
+bench-region: build ## what hosts and calls cost in regions of up to a million instances; needs 22 GiB; ARGS=-region.sizes=2000,40000
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 2h -run '^$$' -bench . -benchtime 1x ./cmd/internal/regiontest $(ARGS)
+
+.PHONY: test-region
+test-region: build ## three nodes and 100,000 instances: the leader is killed during launches, then 100 hosts die
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 1h -run Survives ./cmd/internal/regiontest -region.failure-size 100000 $(ARGS)
 
 .PHONY: bench-disks
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"

@@ -1,173 +1,390 @@
 package regiontest
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
-	"runtime"
+	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
-	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/core/agent"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
+	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
-	sizes = flag.String("region.sizes", "2000,10000,20000", "numbers of instances, each a multiple of 200")
-	calls = flag.Int("region.calls", 200, "calls of each action whose cost is measured")
-	rest  = flag.Duration("region.rest", time.Minute,
-		"how long the region is measured at rest; hosts sweep each minute")
+	sizes  = flag.String("region.sizes", "10000,100000,1000000", "numbers of instances, each a multiple of 200")
+	limit  = flag.Duration("region.limit", time.Hour, "after this time, or SIGUSR1, measure the size that was reached")
+	rounds = flag.Int("region.rounds", 3, "measurements of each call, 0 to 5; the median counts")
+	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
+	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
+	flags  = flag.String("region.flags", "--cache-size 256MiB", "further flags of the control node")
+	spare  = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
+	plot   = flag.String("region.plot", "", "write the curves to this SVG file")
 )
 
-// BenchmarkRegion builds a region of each size, and prints a table of what its parts cost.
+const (
+	// beat is a multiple of the periods of leases and status checks. Each measurement lasts whole beats.
+	beat = 5 * time.Second
+	// Hosts deliver the figures of their instances for CloudWatch within figuresTime after each figuresPeriod.
+	figuresPeriod, figuresTime = 5 * time.Minute, 20 * time.Second
+)
+
+func hostsFor(size int) int { return size/perHost + *spare }
+
+// BenchmarkRegion builds a region of each size, and prints what its parts cost. It goes on after a failed check.
 func BenchmarkRegion(b *testing.B) {
-	var names []string
-	figures := map[string][]float64{}
-	for size := range strings.SplitSeq(*sizes, ",") {
+	var all results
+	list := strings.Split(*sizes, ",")
+	for n, size := range list {
 		b.Run(size, func(b *testing.B) {
-			measure(b, testutil.MustGet(strconv.Atoi(size))(b), func(name string, value float64) {
-				if figures[name] = append(figures[name], value); len(figures[name]) == 1 {
-					names = append(names, name)
-				}
-				fmt.Printf("%s: %s: %.2f\n", size, name, value)
-			})
+			all.columns = append(all.columns, map[string]float64{})
+			m := &measurement{results: &all, name: size, begun: time.Now()}
+			m.run(b, testutil.MustGet(strconv.Atoi(size))(b), *wait && n == len(list)-1)
 		})
 	}
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "\ninstances\t%s\tlast to first\n", strings.ReplaceAll(*sizes, ",", "\t"))
-	for _, name := range names {
-		fmt.Fprint(table, name)
-		row := figures[name]
-		for _, value := range row {
-			fmt.Fprintf(table, "\t%.2f", value)
-		}
-		fmt.Fprintf(table, "\t%.2f\n", row[len(row)-1]/row[0])
-	}
-	testutil.Must(b, table.Flush())
+	testutil.Must(b, all.print(os.Stdout))
 }
 
-// usage is what a region has used during some work.
+// measurement is the benchmark of one size.
+type measurement struct {
+	*region
+	results  *results
+	name     string
+	begun    time.Time
+	control  atomic.Int64 // the pid of the control node
+	launched atomic.Int64
+	idle     float64 // the control node's ms of CPU in a second of a typical beat at rest
+	figures  usage   // during a figuresTime
+}
+
+func (m *measurement) say(format string, args ...any) {
+	fmt.Printf("%s, %4.0f s: %s\n", m.name, time.Since(m.begun).Seconds(), fmt.Sprintf(format, args...))
+}
+
+func (m *measurement) report(name string, value float64) {
+	m.say("%s: %.2f", name, value)
+	if m.results.add(name, value); *plot != "" {
+		m.expect("the plot", os.WriteFile(*plot, m.results.plot(), 0o644))
+	}
+}
+
+// expect fails the benchmark after an error, but does not end it.
+func (m *measurement) expect(what string, err error) {
+	if err != nil {
+		m.say("FAILED: %s: %v", what, err)
+		m.t.Fail()
+	}
+}
+
+// usage is what a region has used.
 type usage struct {
-	seconds        float64
-	control, hosts float64 // milliseconds of CPU; the hosts' include the clients'
-	received       float64 // KiB that all hosts have read
+	seconds                 float64
+	control, hosts, clients float64 // milliseconds of CPU
+	received                float64 // KiB that all hosts have read
 }
 
-func (r *region) during(work func()) usage {
-	cpu := func(pid int) float64 {
-		var used unix.Timespec // the clock of clock_getcpuclockid(3)
-		testutil.Must(r.t, unix.ClockGettime(int32(^pid<<3|2), &used))
-		return float64(used.Nano()) / 1e6
+// cpu returns the milliseconds that a process has used, or 0 if it has ended.
+func cpu(pid int) float64 {
+	var used unix.Timespec
+	_ = unix.ClockGettime(int32(^pid<<3|2), &used) // the clock of clock_getcpuclockid(3)
+	return float64(used.Nano()) / 1e6
+}
+
+// mebibytes returns a field of a file such as /proc/meminfo, or 0.
+func mebibytes(file, field string) (size float64) {
+	text, _ := os.ReadFile(file)
+	_, value, _ := strings.Cut(string(text), field+":")
+	_, _ = fmt.Sscan(value, &size)
+	return size / 1024
+}
+
+func status(pid int) string { return fmt.Sprintf("/proc/%d/status", pid) }
+func available() float64    { return mebibytes("/proc/meminfo", "MemAvailable") }
+
+func (m *measurement) used() usage {
+	u := usage{received: float64(m.load().Received) / 1024}
+	u.seconds, u.control, u.clients = time.Since(m.begun).Seconds(), cpu(int(m.control.Load())), cpu(os.Getpid())
+	for _, k := range m.racks {
+		u.hosts += cpu(k.pid)
 	}
-	received := func() float64 {
-		var n int64
-		testutil.MustGet(fmt.Sscanf(string(testutil.MustGet(os.ReadFile("/proc/self/io"))(r.t)), "rchar: %d", &n))(r.t)
-		return float64(n-r.responses.Load()) / 1024
-	}
-	pid := r.stores[0].PID()
-	begun, control, hosts, read := time.Now(), cpu(pid), cpu(os.Getpid()), received()
+	return u
+}
+
+func (m *measurement) during(work func()) usage {
+	a := m.used()
 	work()
-	return usage{time.Since(begun).Seconds(), cpu(pid) - control, cpu(os.Getpid()) - hosts, received() - read}
+	b := m.used()
+	return usage{
+		b.seconds - a.seconds, b.control - a.control, b.hosts - a.hosts, b.clients - a.clients, b.received - a.received,
+	}
 }
 
-// liveHeap returns the KiB that this process, and so its hosts, keep on the heap.
-func liveHeap() float64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // empties the pools
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapAlloc) / 1024
-}
-
-// awaitVMs waits until a number of VMs run, and their hosts have had the time to report their first status checks. It
-// asks no node, so that waiting costs the nodes nothing.
-func (r *region) awaitVMs(want int) {
-	r.eventually("the VMs run", func() error {
-		got := 0
-		for _, h := range r.hosts {
-			got += len(h.running(r.t))
+func (m *measurement) showProgress(ctx context.Context) {
+	for {
+		u := m.during(func() { controller.Sleep(ctx, 15*time.Second) })
+		if ctx.Err() != nil {
+			return
 		}
-		if got != want {
-			return fmt.Errorf("%d run, want %d", got, want)
+		l, pid, ms, rss := m.load(), int(m.control.Load()), u.seconds*1000, 0.0
+		for _, k := range m.racks {
+			rss += mebibytes(status(k.pid), "VmRSS")
+		}
+		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
+		m.say("... hosts %d, launched %d, running %d, retries %d, lapses %d | cores: control %.2f, hosts %.2f, "+
+			"clients %.2f | MiB: control %.0f, hosts %.0f (live %d), free %.0f | control's files %d",
+			l.Hosts, m.launched.Load(), l.Running, m.retries.Load(), m.leases(0).Lapses, max(0, u.control/ms),
+			u.hosts/ms, u.clients/ms, mebibytes(status(pid), "VmRSS"), rss, l.Live>>20, available(), len(files))
+	}
+}
+
+// liveKiB returns the memory of all racks after a collection. The racks take turns, so that leases are renewed.
+func (m *measurement) liveKiB() (sum float64) {
+	for _, k := range m.racks {
+		var l Load
+		m.expect("collecting garbage", k.Call("Rack.Load", true, &l))
+		if l.Live < 512<<20 { // here the pools matter, which a second collection empties
+			m.expect("collecting garbage", k.Call("Rack.Load", true, &l))
+		}
+		sum += float64(l.Live) / 1024
+	}
+	return sum
+}
+
+func (m *measurement) run(b *testing.B, size int, awaitFigures bool) {
+	m.region = newStores(b, 1, strings.Fields(*flags)...)
+	m.control.Store(int64(m.front.PID()))
+	profiles := m.spawnRacks(hostsFor(size), RackConfig{Lease: agent.DefaultLease, LogLevel: slog.LevelWarn})
+	m.say("pid %d; log %s; profiles of the control node %s/debug/pprof, of hosts %s", os.Getpid(), m.front.LogFile,
+		m.front.Admin, profiles)
+	var progress sync.WaitGroup
+	progress.Go(func() { m.showProgress(b.Context()) })
+	b.Cleanup(progress.Wait)
+	launching, stop := signal.NotifyContext(b.Context(), unix.SIGUSR1)
+	defer stop()
+
+	before, hosts := m.liveKiB(), float64(hostsFor(size))
+	join := m.during(func() { m.startHosts(hostsFor(size)) })
+	empty := m.liveKiB()
+	m.report("join: seconds", join.seconds)
+	m.report("join: control node, ms of CPU per host", join.control/hosts)
+	m.report("join: ms of CPU of a host", join.hosts/hosts)
+	m.report("empty host: KiB of heap and stacks", (empty-before)/hosts)
+	m.report("empty host: goroutines", float64(m.load().Goroutines)/hosts)
+	accounts := m.during(func() { m.addAccounts(size / perAccount) })
+	m.report("accounts: seconds", accounts.seconds)
+	m.report("accounts: control node, ms of CPU for each", accounts.control/float64(len(m.accounts)))
+
+	launch := m.during(func() { m.launchAll(launching) })
+	count := float64(m.launched.Load())
+	m.report(figureSize, count)
+	m.report("launch: seconds", launch.seconds)
+	m.report(figureLaunch, launch.control/count)
+	m.report("launch: hosts, ms of CPU per instance", launch.hosts/count)
+	time.Sleep(beat) // for the last status checks
+	full, known := m.liveKiB(), float64(m.verify("checker: seconds").known)
+	m.report("host: interfaces that it must know", known/hosts)
+	m.report(figureReceived, launch.received/known)
+	m.report(figureMemory, (full-before)/known)
+	m.report("host: the same, less an empty host", (full-empty)/known)
+
+	atRest := m.measureRest()
+	if m.measureCalls(); awaitFigures && m.figures.seconds == 0 {
+		m.avoidFigures(figuresPeriod)
+	}
+	if f := m.figures; f.seconds > 0 {
+		m.report("at rest: control node with figures, % of a core",
+			(atRest+(f.control-atRest*f.seconds)/figuresPeriod.Seconds())/10)
+	}
+	m.report("control node: MiB of RSS", mebibytes(status(m.front.PID()), "VmRSS"))
+	m.report(figurePeak, mebibytes(status(m.front.PID()), "VmHWM"))
+	m.measureRestart()
+}
+
+// launchAll fills the accounts until the time or the memory is used up, and waits until all instances run.
+func (m *measurement) launchAll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, *limit)
+	defer cancel()
+	var failures atomic.Int64
+	used := make([]*account, len(m.accounts))
+	m.expect("launching", inParallel(len(m.accounts), func(n int) error {
+		if ctx.Err() != nil {
+			return errors.New("the time is up")
+		} else if available() < 1024 {
+			return errors.New("the machine is short of memory")
+		}
+		used[n] = m.accounts[n]
+		defer used[n].disconnect()
+		launch := func(count int, params string) error {
+			_, err := used[n].launch(count, params)
+			if err == nil {
+				m.launched.Add(int64(count))
+			}
+			return err
+		}
+		err := errors.Join(launch(perAccount*9/10, ""), launch(perAccount/10, mirrored))
+		if m.expect("a launch", err); err != nil && failures.Add(1) >= 100 {
+			return errors.New("too many launches have failed")
 		}
 		return nil
-	})
-	time.Sleep(3 * time.Second)
+	}))
+	m.accounts = slices.DeleteFunc(used, func(a *account) bool { return a == nil })
+	m.expect("launching", m.awaitVMs(int(m.launched.Load())))
 }
 
-func measure(b *testing.B, size int, report func(name string, value float64)) {
-	before := liveHeap()
-	r := newRegion(b, 1, size/perHost, agent.DefaultLease)
-	empty, hosts, control := liveHeap(), float64(len(r.hosts)), r.stores[0]
-	fmt.Printf("%d: profiles are at %s/debug/pprof\n", size, control.Admin)
-	launch := r.during(func() {
-		for range size / perAccount {
-			r.addAccount()
+// verify runs the checker. A check of a large region takes a minute, so it is repeated only within half a minute.
+func (m *measurement) verify(figure string) *census {
+	for begun := time.Now(); ; time.Sleep(beat) {
+		c, err := m.check(int(m.launched.Load()), nil)
+		if want := len(m.accounts) * perAccount / 10; err == nil && len(c.mirrors) != want {
+			err = fmt.Errorf("%d volumes have a mirror, want %d", len(c.mirrors), want)
 		}
-		testutil.Must(b, r.eachAccount(func(a *account) error {
-			_, plain := a.launch(perAccount*9/10, "")
-			_, err := a.launch(perAccount/10, mirrored)
-			return errors.Join(plain, err)
+		if err == nil || errors.Is(err, errIllegal) || time.Since(begun) > 30*time.Second {
+			m.expect("the checker", err)
+			m.report(figure, time.Since(begun).Seconds())
+			return c
+		}
+		m.say("the hosts do not agree with the store yet: %.300v", err)
+	}
+}
+
+// avoidFigures returns when no figures are due for some time. If it has to wait for them, it measures them.
+func (m *measurement) avoidFigures(d time.Duration) {
+	last := time.Now().Truncate(figuresPeriod)
+	time.Sleep(time.Until(last.Add(figuresTime)))
+	if until := time.Until(last.Add(figuresPeriod - time.Second)); until < d {
+		m.say("waiting %.0f s for the figures of five minutes", until.Seconds())
+		time.Sleep(until)
+		m.figures = m.during(func() { time.Sleep(figuresTime) })
+	}
+}
+
+// measureRest returns the control node's mean ms of CPU in a second without figures.
+func (m *measurement) measureRest() float64 {
+	var sum usage
+	var beats []float64
+	for range max(1, *rest/beat) {
+		m.avoidFigures(beat)
+		u := m.during(func() { time.Sleep(beat) })
+		beats = append(beats, u.control/u.seconds)
+		sum = usage{sum.seconds + u.seconds, sum.control + u.control, sum.hosts + u.hosts, 0, sum.received + u.received}
+	}
+	m.idle = median(beats)
+	m.report(figureRest, sum.control/sum.seconds/10)
+	m.report("at rest: µs of CPU a second of a host", 1000*sum.hosts/sum.seconds/float64(m.size))
+	m.report("at rest: bytes a second to a host", 1024*sum.received/sum.seconds/float64(m.size))
+	return sum.control / sum.seconds
+}
+
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// measureCalls has the same number of accounts make the same calls at each size. The cost of a call includes what the
+// hosts ask of the control node to carry it out, and excludes the use at rest.
+func (m *measurement) measureCalls() {
+	const launches, others = 5, 10 // calls of an account in a round
+	callers := make([]*account, min(100, len(m.accounts)))
+	for n := range callers {
+		callers[n] = m.accounts[n*len(m.accounts)/len(callers)]
+		_, err := callers[n].call("DescribeInstances", "MaxResults=100") // connects, and warms the caches
+		m.expect("DescribeInstances", err)
+	}
+	// call gets the number of the caller and of its call. added is how many instances a call adds.
+	cost := func(action string, calls, added int, call func(caller, n int) error) {
+		var costs []float64
+		for round := range *rounds {
+			m.avoidFigures(2 * beat)
+			running := m.load().Running
+			var done atomic.Int64
+			u := m.during(func() {
+				begun := time.Now()
+				for n := range calls {
+					m.expect(action, inParallel(len(callers), func(caller int) error {
+						err := call(caller, round*calls+n)
+						if err == nil {
+							done.Add(1)
+						}
+						return err
+					}))
+				}
+				if m.launched.Add(int64(added) * done.Load()); added != 0 {
+					m.expect(action, m.awaitVMs(running+added*int(done.Load())))
+					time.Sleep(time.Second) // for the first status checks
+				}
+				time.Sleep(time.Second / 2)
+				time.Sleep(beat - time.Since(begun)%beat)
+			})
+			costs = append(costs, (u.control-m.idle*u.seconds)/float64(done.Load()))
+		}
+		if len(costs) > 0 {
+			m.say("%s: the rounds took %.2f", action, costs)
+			m.report(action+figureCall, median(costs))
+		}
+	}
+	cost("DescribeInstances", others, 0, func(caller, _ int) error {
+		_, err := callers[caller].call("DescribeInstances", "MaxResults=100")
+		return err
+	})
+	cost("AuthorizeSecurityGroupIngress", others, 0, func(caller, n int) error {
+		_, err := callers[caller].call("AuthorizeSecurityGroupIngress",
+			"GroupId=%s&IpProtocol=tcp&FromPort=%d&ToPort=%[2]d&CidrIp=10.0.0.0/8", callers[caller].group, n+1)
+		return err
+	})
+	ids := make([]string, len(callers)*launches**rounds)
+	cost("RunInstances", launches, 1, func(caller, n int) (err error) {
+		ids[n*len(callers)+caller], err = callers[caller].launch(1, "")
+		return err
+	})
+	cost("TerminateInstances", launches, -1, func(caller, n int) error {
+		_, err := callers[caller].call("TerminateInstances", "InstanceId.1=%s", ids[n*len(callers)+caller])
+		return err
+	})
+}
+
+func (m *measurement) measureRestart() {
+	m.avoidFigures(30 * time.Second) // real hosts would not take the control node's cores for them
+	before := m.leases(0)
+	m.report("leases that have run out before kill -9", float64(before.Lapses))
+	killed := fence.Now()
+	m.front.Kill()
+	testutil.Must(m.t, m.front.Launch())
+	m.control.Store(int64(m.front.PID()))
+	var serves time.Duration
+	var client sync.WaitGroup
+	client.Go(func() {
+		m.expect("the API after kill -9", poll(func() error {
+			_, err := m.accounts[0].client.Do(tenant.Query("ec2", "DescribeInstances", "MaxResults=100"))
+			return err
 		}))
-		r.awaitVMs(size)
+		serves = fence.Now() - killed
 	})
-	r.awaitConsistent(size)
-	known := 0.0
-	for _, h := range r.hosts {
-		known += float64(len(h.interfaces()))
-	}
-	report("launch: seconds", launch.seconds)
-	report("launch: control node, ms of CPU per instance", launch.control/float64(size))
-	report("launch: hosts, ms of CPU per instance", launch.hosts/float64(size))
-	report("host: interfaces that it must know", known/hosts)
-	report("host: KiB received per such interface", launch.received/known)
-
-	commits := func() float64 { return testutil.MustGet(control.Metric("aureole_store_commits_total"))(b) }
-	committed := commits()
-	idle := r.during(func() { time.Sleep(*rest) })
-	report("at rest: commits a second", (commits()-committed)/idle.seconds)
-	report("at rest: control node, % of a core", idle.control/idle.seconds/10)
-	report("at rest: KiB a second to a host", idle.received/idle.seconds/hosts)
-	report("host: MiB of heap when empty", (empty-before)/hosts/1024)
-	report("host: further KiB of heap per interface", (liveHeap()-empty)/known)
-	report("control node: MiB of RSS", float64(testutil.MustGet(control.Usage())(b).RSS>>20))
-
-	// The cost of a call includes what the hosts ask of the control node to carry it out.
-	cost := func(action string, settle func(), call func(n int, a *account)) {
-		u := r.during(func() {
-			for n := range *calls {
-				call(n, r.accounts[n%len(r.accounts)])
-			}
-			settle()
-		})
-		report(action+": control node, ms of CPU", (u.control-idle.control/idle.seconds*u.seconds)/float64(*calls))
-	}
-	ids := make([]string, *calls)
-	cost("DescribeInstances", func() {}, func(_ int, a *account) { a.must("DescribeInstances", "MaxResults=100") })
-	cost("AuthorizeSecurityGroupIngress", func() { time.Sleep(time.Second / 2) }, func(n int, a *account) {
-		a.must("AuthorizeSecurityGroupIngress", "GroupId=%s&IpProtocol=tcp&FromPort=%d&ToPort=%[2]d&CidrIp=10.0.0.0/8",
-			a.group, n+1)
-	})
-	cost("RunInstances", func() { r.awaitVMs(size + *calls) }, func(n int, a *account) {
-		ids[n] = testutil.MustGet(a.launch(1, ""))(b)
-	})
-	cost("TerminateInstances", func() { r.awaitVMs(size) }, func(n int, a *account) {
-		a.must("TerminateInstances", "InstanceId.1=%s", ids[n])
-	})
-
-	control.Kill()
-	begun := time.Now()
-	testutil.Must(b, control.Start())
-	report("after kill -9: seconds until ready", time.Since(begun).Seconds())
-	r.awaitConsistent(size)
-	log := string(testutil.MustGet(os.ReadFile(control.LogFile))(b))
-	if lost := strings.Count(log, "a host is lost"); lost > 0 {
-		b.Errorf("%d leases of healthy hosts have ended", lost)
+	m.expect("the leases after kill -9", poll(func() error {
+		if m.leases(0).Oldest < killed+time.Second { // an earlier response may be from the killed process
+			return errors.New("some are not renewed")
+		}
+		return nil
+	}))
+	m.report("after kill -9: seconds until all leases are renewed", (fence.Now() - killed).Seconds())
+	client.Wait()
+	m.report("after kill -9: seconds until the API serves", serves.Seconds())
+	m.verify("after kill -9: checker, seconds")
+	m.report("after kill -9: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
+	after, lost := m.leases(0), m.lostHosts()
+	m.report("after kill -9: leases that have run out", float64(after.Lapses-before.Lapses))
+	m.report("least seconds that any lease had left", after.Margin.Seconds())
+	if after.Lapses+lost > 0 {
+		m.expect("leases", fmt.Errorf("%d have run out, and %d hosts were declared lost", after.Lapses, lost))
 	}
 }

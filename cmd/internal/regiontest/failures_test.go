@@ -1,10 +1,8 @@
-//go:build long
-
 package regiontest
 
 import (
 	"flag"
-	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -16,81 +14,84 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var failureSize = flag.Int("region.failure-size", 1000, "instances in the test with failures; at least 1000")
+var failureSize = flag.Int("region.failure-size", 0, "instances in the test with failures, at least 1000; 0 is quick")
 
-// The leader is killed during launches. Then a fifth of the hosts lose their servers at once, and come back.
+// The leader is killed during launches. Then a fifth of the hosts lose their servers at once, and come back. Their
+// guests go on meanwhile, as behind a broken switch, so only the fence keeps a recovered instance from running twice.
 func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
-	size := *failureSize
-	r := newRegion(t, 3, size/perHost, agent.DefaultLease)
-	for range size / perAccount {
-		r.addAccount()
+	size, hosts, lease, quick := *failureSize, *failureSize/perHost, agent.DefaultLease, *failureSize == 0
+	if quick {
+		size, hosts, lease = 300, 5, 3*time.Second
 	}
-	status := func() cluster.Status { return testutil.MustGet(r.admin.Cluster(t.Context()))(t) }
-	testutil.MustGet(r.stores[0].ClusterWhen(*timeout, harness.Cluster.Settled))(t)
-	at := slices.IndexFunc(status().Nodes, func(n cluster.NodeStatus) bool { return n.Coordinator })
-	survivor := r.stores[(at+1)%3]
-	r.admin = adminOf(t, survivor.Data[0])
-	var launches atomic.Int64
-	testutil.Must(t, r.eachAccount(func(a *account) (err error) {
-		a.client.Target.Endpoint = survivor.Endpoint
-		for n, params := 0, mirrored; n < 10 && err == nil; n, params = n+1, "" {
-			if launches.Add(1) == int64(5*len(r.accounts)) {
-				r.stores[at].Kill()
-			}
-			err = testutil.Poll(*timeout, func() error { // as an SDK retries
-				_, err := a.launch(perAccount/10, fmt.Sprintf("ClientToken=%d&%s", n, params))
-				return err
-			})
-		}
-		return err
-	}))
-	r.awaitConsistent(size)
+	r, dead, begun := newStores(t, 3), hosts/5, time.Now()
+	note := func(format string, args ...any) {
+		t.Helper()
+		t.Logf("%.0f s: "+format, append([]any{time.Since(begun).Seconds()}, args...)...)
+	}
+	testutil.MustGet(r.front.ClusterWhen(*timeout, harness.Cluster.Settled))(t)
+	r.spawnRacks(hosts, RackConfig{Lease: lease, History: true, LogLevel: slog.LevelError})
+	r.startHosts(hosts)
+	r.addAccounts(size / perAccount)
+	note("%d hosts have joined, and %d accounts exist", hosts, len(r.accounts))
+	r.launchWhileLeaderDies(quick)
+	testutil.Must(t, r.awaitVMs(size))
+	before := r.awaitConsistent(size)
+	note("%d instances run after the leader was killed; %d calls were repeated", size, r.retries.Load())
 
-	// Simulated guests have no fence. But a start marks an instance with mirrors as recoverable.
-	for _, action := range []string{"StopInstances", "StartInstances"} {
-		for _, a := range r.accounts {
-			a.must(action, "%s", a.idsOfFirstLaunch())
-		}
-		r.awaitConsistent(map[string]int{"StopInstances": size * 9 / 10, "StartInstances": size}[action])
+	numbers, paused, due := map[string]int{}, map[string]int{}, 0
+	for n, h := range before.hosts {
+		numbers[h.ID] = n
 	}
-	dead := r.hosts[:len(r.hosts)/5]
-	isDead := func(id string) bool { return slices.ContainsFunc(dead, func(h *host) bool { return h.id == id }) }
-	recoverable := func() (n int) {
-		for _, h := range status().Hosts {
-			if !isDead(h.ID) && h.State != "up" {
-				t.Fatalf("the healthy host %s is %s", h.Name, h.State)
-			}
-			for _, i := range h.Instances {
-				if isDead(h.ID) && i.RecoversOn != "" && !isDead(i.RecoversOn) {
-					n++
-				}
-			}
+	for m := range before.mirrors {
+		if on := numbers[m.Host]; on < dead && numbers[m.MirrorHost] < dead { // has to wait for either host
+			paused[m.Instance] = on
+		} else if on < dead {
+			due++
 		}
-		return n
 	}
-	due, begun := recoverable(), time.Now()
 	if due == 0 {
 		t.Fatal("the hosts that are to die have no recoverable instance")
 	}
-	stop(dead)
-	r.eventually("the instances are recovered", func() error {
-		if left := recoverable(); left > 0 {
-			return fmt.Errorf("%d of %d are left", left, due)
-		}
-		return nil
-	})
-	r.awaitConsistent(size)
-	t.Logf("%d instances of %d hosts ran again after %v", due, len(dead), time.Since(begun))
-	for _, h := range dead {
-		h.start(t)
+	askRacks[bool](r, "Stop", dead)
+	note("%d hosts have died; %d instances can be recovered, and %d have lost both copies", dead, due, len(paused))
+	testutil.Must(t, r.awaitVMs(size+due)) // the fenced VMs are still there
+	note("these instances run again")
+	testutil.MustGet(r.settle(size, paused))(t)
+	note("all live hosts agree with the store, and have new mirrors")
+
+	r.startHosts(dead)
+	if after := r.awaitConsistent(size); len(after.mirrors) != len(before.mirrors) {
+		t.Errorf("%d volumes have a mirror, want %d", len(after.mirrors), len(before.mirrors))
 	}
-	r.awaitConsistent(size)
+	note("the hosts are back, and agree with the store")
+	// The short lease of the quick run need not outlast an election on a busy machine.
+	if lapses, lost := r.leases(dead).Lapses, r.lostHosts(); !quick && (lapses > 0 || lost != dead) {
+		t.Errorf("%d leases of healthy hosts have ended, and %d hosts were lost; want 0 and %d", lapses, lost, dead)
+	}
 }
 
-// idsOfFirstLaunch returns the parameters that name the instances with the client token 0.
-func (a *account) idsOfFirstLaunch() (params string) {
-	for n, i := range testutil.MustGet(a.instances("Filter.1.Name=client-token&Filter.1.Value.1=0"))(a.region.t) {
-		params += fmt.Sprintf("InstanceId.%d=%s&", n+1, i.ID)
-	}
-	return params
+// launchWhileLeaderDies fills all accounts, and kills the leader halfway. A tenth of the instances are mirrored, or
+// all.
+func (r *region) launchWhileLeaderDies(allMirrored bool) {
+	t := r.t
+	nodes := testutil.MustGet(r.admin.Cluster(t.Context()))(t).Nodes
+	nodes = slices.DeleteFunc(nodes, func(n cluster.NodeStatus) bool { return n.ComputeOnly })
+	at := slices.IndexFunc(nodes, func(n cluster.NodeStatus) bool { return n.Coordinator })
+	r.front = r.stores[(at+1)%len(r.stores)]
+	r.admin = adminOf(t, r.front.Data[0])
+	var launches atomic.Int64
+	testutil.Must(t, inParallel(len(r.accounts), func(n int) (err error) {
+		a, params := r.accounts[n], mirrored
+		defer a.disconnect()
+		a.client.Target.Endpoint = r.front.Endpoint
+		for call := 0; call < 10 && err == nil; call++ {
+			if launches.Add(1) == int64(5*len(r.accounts)) {
+				r.stores[at].Kill()
+			}
+			if _, err = a.launch(perAccount/10, params); !allMirrored {
+				params = ""
+			}
+		}
+		return err
+	}))
 }

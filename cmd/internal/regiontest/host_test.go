@@ -2,10 +2,10 @@ package regiontest
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,56 +16,88 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/hypervisor"
-	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
 
-// host is a compute-only server. Its VMs and its network outlive the server, as on a machine.
+// host is a compute-only node. Its VMs, its fence and its network outlive the server, as on a machine.
 type host struct {
+	rack    *Rack
 	cfg     config.Config
 	id      string
 	address netip.Addr // for the overlay; no packet goes there
-	vms     hypervisor.Driver
+	vms     *machine
 	kernel  kernel
 	records *network.Service // what the server has in memory
-	stop    func()           // nil while the server does not run
+	compute *controlplane.Services
+	stop    func() // nil while the server does not run
 }
 
-func newHost(t testing.TB, n int, token string, lease time.Duration) *host {
+// addressOf returns the overlay address of the host with a number.
+func addressOf(n int) netip.Addr {
+	return netip.AddrFrom4([4]byte{169, 254, byte((n + 1) >> 8), byte(n + 1)})
+}
+
+func (k *Rack) newHost(n int, token string) *host {
 	h := &host{
-		cfg: config.Default(), address: netip.AddrFrom4([4]byte{169, 254, byte(n >> 8), byte(n)}),
-		vms: memory.NewHost().Driver("host"), kernel: kernel{networks: map[string]netfw.Network{}},
+		rack: k, cfg: config.Default(), address: addressOf(n), vms: newMachine(&k.running, k.cfg.History),
+		kernel: kernel{networks: map[string]netfw.Network{}},
 	}
 	c := &h.cfg
-	c.Data, c.Join, c.ComputeOnly, c.Hypervisor = []string{filepath.Join(t.TempDir(), "data")}, token, true, "test"
-	c.Listen, c.ClusterAddress, c.AdminListen, c.ConsoleListen = "127.0.0.1:0", "127.0.0.1:0", "off", "off"
-	c.NodeName, c.ElectionTimeout, c.HostLease = h.address.String(), *election, lease
+	c.Data, c.Join, c.ComputeOnly, c.Hypervisor = []string{filepath.Join(k.cfg.Dir, fmt.Sprint(n))}, token, true, "test"
+	// One port for all, because thousands of listeners would use up the ports for connections.
+	c.ClusterAddress = fmt.Sprintf("127.1.%d.%d:%d", n/250, n%250+1, k.cfg.Port)
+	c.Listen, c.AdminListen, c.ConsoleListen = "127.0.0.1:0", "off", "off"
+	c.NodeName, c.ElectionTimeout, c.HostLease = h.address.String(), k.cfg.Election, k.cfg.Lease
 	return h
 }
 
-func (h *host) start(t testing.TB) {
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
-	s := testutil.MustGet(server.Open(t.Context(), h.cfg, log, func(c *agent.Config) {
-		c.Hypervisor, c.Address, h.records = h.vms, h.address.String, c.Network
-		c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
-		c.Net = func(metadata imds.Source, _ bool) (hostnet.Driver, error) {
-			return &h.kernel, h.kernel.locked(func() { h.kernel.metadata = metadata })
-		}
-	}))(t)
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, nil) }()
-	h.id, h.stop = s.Dir().ID(), func() {
-		cancel()
-		if h.stop = nil; <-ended != nil {
-			t.Errorf("the host %s did not stop cleanly", h.address)
+func (h *host) simulate(c *agent.Config) {
+	h.id, h.records, h.compute = c.Host, c.Network, c.Compute
+	c.Hypervisor, c.Fence, c.Address = h.vms, h.vms, h.address.String
+	c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
+	c.Net = func(metadata imds.Source, _ bool) (hostnet.Driver, error) {
+		return &h.kernel, h.kernel.locked(func() {
+			h.kernel.metadata = metadata
+			clear(h.kernel.networks) // netfw sweeps away what a new process does not apply again
+		})
+	}
+}
+
+func (h *host) start(t testing.TB) { testutil.Must(t, h.open()) }
+
+func (h *host) open() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	open := server.OpenAgent
+	if h.rack.cfg.WholeServers {
+		open = openWholeServer
+	}
+	stop, err := open(ctx, h.cfg, h.rack.log.With("host", h.cfg.NodeName), h.simulate)
+	if err == nil {
+		h.stop = func() {
+			if h.stop = nil; stop() != nil {
+				h.rack.unclean.Add(1)
+			}
 		}
 	}
-	testutil.Must(t, s.PrepareEphemeral(t.Context()))
+	return err
+}
+
+func openWholeServer(
+	ctx context.Context, cfg config.Config, log *slog.Logger, simulate func(*agent.Config),
+) (stop func() error, err error) {
+	s, err := server.Open(ctx, cfg, log, simulate)
+	if err != nil {
+		return nil, err
+	}
+	life, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(life, nil) }()
+	return func() error { cancel(); return <-ended }, s.PrepareEphemeral(ctx)
 }
 
 // kernel keeps what a host would give to netfw.

@@ -1,14 +1,18 @@
 package regiontest
 
 import (
+	"bufio"
+	"bytes"
 	"context"
-	"encoding/xml"
+	"crypto/rand"
+	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net"
-	"net/netip"
-	"slices"
-	"sync"
+	"net/http"
+	"net/rpc"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,6 +31,7 @@ import (
 
 var (
 	election = flag.Duration("region.election", time.Second, "--election-timeout of all nodes")
+	clients  = flag.Int("region.clients", 8, "calls in progress, and hosts that join at a time")
 	timeout  = flag.Duration("region.timeout", 3*time.Minute, "how long to wait for one condition")
 )
 
@@ -38,13 +43,16 @@ const mirrored = "TagSpecification.1.ResourceType=volume&TagSpecification.1.Tag.
 	"TagSpecification.1.Tag.1.Value=true"
 
 type region struct {
-	t         testing.TB
-	stores    []*harness.Server // the last one serves the clients
-	admin     *adminapi.Client
-	hosts     []*host
-	accounts  []*account
-	image     string
-	responses atomic.Int64 // bytes that clients have received
+	t        testing.TB
+	stores   []*harness.Server
+	front    *harness.Server // serves the clients
+	admin    *adminapi.Client
+	racks    []rackClient // host n is in rack n modulo their number
+	size     int          // in hosts
+	hosts    []*host      // only those in this process
+	accounts []*account
+	image    string
+	retries  atomic.Int64 // of calls
 }
 
 // account has one VPC with one subnet.
@@ -61,17 +69,31 @@ func adminOf(t testing.TB, dir string) *adminapi.Client {
 	return c
 }
 
+// newRegion returns a region whose hosts are whole servers in this process.
 func newRegion(t testing.TB, stores, hosts int, lease time.Duration) *region {
-	r := &region{t: t}
-	token := func() string {
-		return testutil.MustGet(r.admin.Invite(t.Context(), cluster.Invitation{Valid: time.Hour}))(t).Token
+	r, local := newStores(t, stores), new(Rack)
+	client, server := net.Pipe()
+	go local.serve(server)
+	r.racks = []rackClient{{Client: rpc.NewClient(client)}}
+	cfg := RackConfig{Dir: t.TempDir(), Lease: lease, WholeServers: true, History: true, LogLevel: slog.LevelError}
+	t.Cleanup(func() { testutil.Must(t, errors.Join(local.Stop(hosts, nil), client.Close())) })
+	r.configureRacks(cfg)
+	r.startHosts(hosts)
+	for n := range hosts {
+		r.hosts = append(r.hosts, local.host(n))
 	}
+	return r
+}
+
+// newStores returns a region without hosts.
+func newStores(t testing.TB, stores int, flags ...string) *region {
+	r := &region{t: t}
 	for n := range stores {
 		address := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
-		args := []string{"--hypervisor", "off", "--cluster-address", address, "--console-listen", "off",
-			"--election-timeout", election.String(), "--pprof"}
+		args := append([]string{"--hypervisor", "off", "--cluster-address", address, "--console-listen", "off",
+			"--election-timeout", election.String(), "--pprof"}, flags...)
 		if n > 0 {
-			args = append(args, "--join", token())
+			args = append(args, "--join", testutil.MustGet(r.token())(t))
 		}
 		s := testutil.MustGet(harness.New(harness.Options{Dir: t.TempDir(), Args: args, StartWait: *timeout}))(t)
 		t.Cleanup(func() {
@@ -79,33 +101,47 @@ func newRegion(t testing.TB, stores, hosts int, lease time.Duration) *region {
 				t.Logf("the end of the log of node %d:\n%s", n, s.LogTail(2<<10))
 			}
 		})
-		r.stores, r.admin = append(r.stores, s), adminOf(t, s.Data[0])
+		r.stores, r.front, r.admin = append(r.stores, s), s, adminOf(t, s.Data[0])
 	}
-	t.Cleanup(func() { stop(r.hosts) })
-	for n := range hosts {
-		r.hosts = append(r.hosts, newHost(t, n+1, token(), lease))
-		r.hosts[n].start(t)
-	}
-	s := r.stores[0]
-	r.image = r.clientOf(s.AccessKey, s.SecretKey).publishImage()
 	return r
 }
 
-// stop stops the servers of hosts, all at once.
-func stop(hosts []*host) {
-	var all sync.WaitGroup
-	for _, h := range hosts {
-		if h.stop != nil {
-			all.Go(h.stop)
+func (r *region) token() (string, error) {
+	in, err := r.admin.Invite(r.t.Context(), cluster.Invitation{Valid: time.Hour})
+	return in.Token, err
+}
+
+// startHosts starts the hosts with the numbers below count. Those that are new join the cluster.
+func (r *region) startHosts(count int) {
+	start := func(n int) (err error) {
+		h := HostConfig{Number: n}
+		if n >= r.size {
+			if h.Token, err = r.token(); err != nil {
+				return err
+			}
 		}
+		return r.racks[n%len(r.racks)].Call("Rack.Start", h, nil)
 	}
-	all.Wait()
+	testutil.Must(r.t, start(0)) // may found the cluster
+	testutil.Must(r.t, inParallel(count-1, func(n int) error { return start(n + 1) }))
+	if r.size = max(r.size, count); r.image == "" {
+		r.image = r.clientOf(r.front.AccessKey, r.front.SecretKey).publishImage()
+	}
+}
+
+// inParallel calls f with the numbers below count, for some at a time, until a call fails.
+func inParallel(count int, f func(n int) error) error {
+	all, ctx := errgroup.WithContext(context.Background())
+	all.SetLimit(*clients)
+	for n := 0; n < count && ctx.Err() == nil; n++ {
+		all.Go(func() error { return f(n) })
+	}
+	return all.Wait()
 }
 
 func (r *region) clientOf(key, secret string) *account {
-	s := r.stores[len(r.stores)-1]
 	a := &account{region: r}
-	a.client.Target = wire.Target{Endpoint: s.Endpoint, Region: s.Region, Access: key, Secret: secret}
+	a.client.Target = wire.Target{Endpoint: r.front.Endpoint, Region: r.front.Region, Access: key, Secret: secret}
 	r.t.Cleanup(a.client.Close)
 	return a
 }
@@ -124,23 +160,57 @@ func (a *account) publishImage() string {
 }
 
 func (r *region) addAccount() *account {
-	n := len(r.accounts)
-	root := testutil.MustGet(r.admin.CreateAccount(r.t.Context(), adminapi.NewAccount{Name: fmt.Sprint("a", n)}))(r.t)
-	a := r.clientOf(root.AccessKeyID, root.SecretAccessKey)
-	a.id, a.vpc = root.AccountID, a.must("CreateVpc", "CidrBlock=10.%d.0.0/16", n%256).Text("vpcId")
-	a.subnet = a.must("CreateSubnet", "VpcId=%s&CidrBlock=10.%d.0.0/20", a.vpc, n%256).Text("subnetId")
-	a.group = a.must("DescribeSecurityGroups", "Filter.1.Name=vpc-id&Filter.1.Value.1=%s", a.vpc).Text("groupId")
-	r.accounts = append(r.accounts, a)
-	return a
+	r.addAccounts(1)
+	return r.accounts[len(r.accounts)-1]
 }
 
-// call makes a call of EC2, on a new connection, because there may be thousands of accounts.
+func (r *region) addAccounts(count int) {
+	first := len(r.accounts)
+	r.accounts = append(r.accounts, make([]*account, count)...)
+	testutil.Must(r.t, inParallel(count, func(n int) (err error) {
+		r.accounts[first+n], err = r.newAccount(first + n)
+		return err
+	}))
+}
+
+func (r *region) newAccount(n int) (*account, error) {
+	root, err := r.admin.CreateAccount(r.t.Context(), adminapi.NewAccount{Name: fmt.Sprint("a", n)})
+	a := r.clientOf(root.AccessKeyID, root.SecretAccessKey)
+	defer a.disconnect()
+	call := func(action, params string, args ...any) (body tenant.Body) {
+		if err == nil {
+			body, err = a.call(action, params, args...)
+		}
+		return body
+	}
+	a.id, a.vpc = root.AccountID, call("CreateVpc", "CidrBlock=10.%d.0.0/16", n%256).Text("vpcId")
+	a.subnet = call("CreateSubnet", "VpcId=%s&CidrBlock=10.%d.0.0/20", a.vpc, n%256).Text("subnetId")
+	a.group = call("DescribeSecurityGroups", "Filter.1.Name=vpc-id&Filter.1.Value.1=%s", a.vpc).Text("groupId")
+	return a, err
+}
+
+// disconnect frees the connection and its buffers, because there may be thousands of accounts.
+func (a *account) disconnect() {
+	a.client.Close()
+	a.client = tenant.Client{Target: a.client.Target}
+}
+
+// call makes a call of EC2. As an SDK does, it tries again without a response, and after 503, the status of throttling.
 func (a *account) call(action, params string, args ...any) (tenant.Body, error) {
-	c := tenant.Client{Target: a.client.Target}
-	defer c.Close()
-	body, err := c.Do(tenant.Query("ec2", action, params, args...))
-	a.region.responses.Add(int64(len(body)))
-	return body, err
+	call, begun := tenant.Query("ec2", action, params, args...), time.Now()
+	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		reply, err := a.client.Send(call)
+		if err == nil && reply.Status == http.StatusOK {
+			return reply.Body, nil
+		} else if err == nil {
+			err = fmt.Errorf("status %d: %.500s", reply.Status, reply.Body)
+		}
+		if reply != nil && reply.Status != http.StatusServiceUnavailable || time.Since(begun) > *timeout {
+			return nil, fmt.Errorf("%s: %w", action, err)
+		}
+		a.region.retries.Add(1)
+		time.Sleep(pause)
+	}
 }
 
 func (a *account) must(action, params string, args ...any) tenant.Body {
@@ -150,30 +220,49 @@ func (a *account) must(action, params string, args ...any) tenant.Body {
 
 // launch returns the id of the first instance.
 func (a *account) launch(count int, params string) (string, error) {
-	body, err := a.call("RunInstances", "ImageId=%s&InstanceType=t3.nano&SubnetId=%s&MinCount=%d&MaxCount=%[3]d&%s",
-		a.region.image, a.subnet, count, params)
+	body, err := a.call("RunInstances",
+		"ImageId=%s&InstanceType=t3.nano&SubnetId=%s&ClientToken=%s&MinCount=%d&MaxCount=%[4]d&%s",
+		a.region.image, a.subnet, rand.Text(), count, params)
 	return body.Text("instanceId"), err
 }
 
-// eachAccount calls f for all accounts, for four at a time.
-func (r *region) eachAccount(f func(*account) error) error {
-	var all errgroup.Group
-	all.SetLimit(4)
-	for _, a := range r.accounts {
-		all.Go(func() error { return f(a) })
+// poll calls try until it succeeds or the timeout has passed, and returns its last error.
+func poll(try func() error) error {
+	for begun := time.Now(); ; time.Sleep(50*time.Millisecond + min(time.Since(begun)/20, time.Second)) {
+		if err := try(); err == nil || time.Since(begun) > *timeout {
+			return err
+		}
 	}
-	return all.Wait()
 }
 
 func (r *region) eventually(what string, try func() error) {
 	r.t.Helper()
-	for begun := time.Now(); ; time.Sleep(50*time.Millisecond + time.Since(begun)/10) {
-		if err := try(); err == nil {
-			return
-		} else if time.Since(begun) > *timeout {
-			r.t.Fatalf("waited %v until %s: %v", *timeout, what, err)
-		}
+	if err := poll(try); err != nil {
+		r.t.Fatalf("waited %v until %s: %v", *timeout, what, err)
 	}
+}
+
+// awaitVMs waits until a number of VMs run. It asks no node, so that waiting costs the nodes nothing.
+func (r *region) awaitVMs(want int) error {
+	return poll(func() error {
+		if got := r.load().Running; got != want {
+			return fmt.Errorf("%d VMs run, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// lostHosts returns how often a node has declared a host lost.
+func (r *region) lostHosts() (n int) {
+	for _, s := range r.stores {
+		log := testutil.MustGet(os.Open(s.LogFile))(r.t)
+		lines := bufio.NewScanner(log)
+		for lines.Buffer(make([]byte, 1<<20), 64<<20); lines.Scan(); {
+			n += bytes.Count(lines.Bytes(), []byte("a host is lost"))
+		}
+		testutil.Must(r.t, errors.Join(lines.Err(), log.Close()))
+	}
+	return n
 }
 
 // running returns the names of the VMs that run on a host.
@@ -184,100 +273,4 @@ func (h *host) running(t testing.TB) (names []string) {
 		}
 	}
 	return names
-}
-
-// instance is an instance as DescribeInstances shows it.
-type instance struct {
-	ID         string `xml:"instanceId"`
-	State      string `xml:"instanceState>name"`
-	Interfaces []struct {
-		ID      string     `xml:"networkInterfaceId"`
-		VPC     string     `xml:"vpcId"`
-		Private netip.Addr `xml:"privateIpAddress"`
-	} `xml:"networkInterfaceSet>item"`
-}
-
-func (a *account) instances(params string) ([]instance, error) {
-	var out struct {
-		Instances []instance `xml:"reservationSet>item>instancesSet>item"`
-	}
-	body, err := a.call("DescribeInstances", "%s", params)
-	if err == nil {
-		err = xml.Unmarshal(body, &out)
-	}
-	return out.Instances, err
-}
-
-// check returns an error unless the store has a number of running instances, no address twice in a VPC, and each live
-// host runs exactly its instances, and knows exactly the interfaces of their VPCs, with their addresses and hosts.
-func (r *region) check(count int) error {
-	status, err := r.admin.Cluster(r.t.Context())
-	if err != nil {
-		return err
-	}
-	hostOf := map[string]string{} // the address, by instance
-	for _, h := range status.Hosts {
-		for _, i := range h.Instances {
-			hostOf[i.ID] = h.Address
-		}
-	}
-	vms, vpcs, interfaces := map[string][]string{}, map[string][]string{}, map[string][]string{}
-	given, running := map[string]bool{}, 0
-	for _, a := range r.accounts {
-		all, err := a.instances("")
-		if err != nil {
-			return err
-		}
-		for _, i := range all {
-			if i.State == "terminated" || i.State == "stopped" {
-				continue
-			} else if i.State != "running" {
-				return fmt.Errorf("%s is %s", i.ID, i.State)
-			}
-			on := hostOf[i.ID]
-			vms[on], running = append(vms[on], i.ID), running+1
-			for _, e := range i.Interfaces {
-				if given[e.VPC+e.Private.String()] {
-					r.t.Fatalf("%s was given out twice in %s", e.Private, e.VPC)
-				}
-				given[e.VPC+e.Private.String()], vpcs[on] = true, append(vpcs[on], e.VPC)
-				interfaces[e.VPC] = append(interfaces[e.VPC], fmt.Sprintln(e.ID, e.Private, on))
-			}
-		}
-	}
-	if running != count {
-		return fmt.Errorf("%d instances are running, want %d", running, count)
-	}
-	for _, h := range r.hosts {
-		var want []string
-		for _, vpc := range slices.Compact(slices.Sorted(slices.Values(vpcs[h.address.String()]))) {
-			want = append(want, interfaces[vpc]...)
-		}
-		got, want := append(h.running(r.t), h.interfaces()...), append(want, vms[h.address.String()]...)
-		slices.Sort(got)
-		if slices.Sort(want); h.stop != nil && !slices.Equal(got, want) {
-			return fmt.Errorf("the host %s has %d VMs and interfaces, want %d:\n%.600s\nwant\n%.600s", h.address,
-				len(got), len(want), fmt.Sprint(got), fmt.Sprint(want))
-		}
-	}
-	return nil
-}
-
-// interfaces returns a line with the id, the address and the host of each interface that a host knows.
-func (h *host) interfaces() (all []string) {
-	networks, _ := h.kernel.state()
-	for _, n := range networks {
-		for _, e := range n.Interfaces {
-			all = append(all, fmt.Sprintln(e.ID, e.Addresses[0].IP, h.address))
-		}
-		for _, e := range n.Remote {
-			all = append(all, fmt.Sprintln(e.ID, e.Addresses[0].IP, e.Host))
-		}
-	}
-	return all
-}
-
-func (r *region) awaitConsistent(count int) {
-	r.t.Helper()
-	r.eventually("the hosts agree with the store", func() error { return r.check(count) })
 }

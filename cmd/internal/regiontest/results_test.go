@@ -1,0 +1,83 @@
+package regiontest
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"text/tabwriter"
+)
+
+// The names of the figures that are plotted.
+const (
+	figureSize     = "instances"
+	figureLaunch   = "launch: control node, ms of CPU per instance"
+	figureReceived = "host: KiB received per known interface"
+	figureMemory   = "host: KiB of memory per known interface"
+	figureRest     = "at rest: control node, % of a core"
+	figurePeak     = "control node: MiB of peak RSS"
+	figureCall     = ": ms of CPU" // of the control node; follows the action
+)
+
+// results are the figures of each size, by their names.
+type results struct {
+	names   []string
+	columns []map[string]float64
+}
+
+// add adds a figure of the last size.
+func (r *results) add(name string, value float64) {
+	if r.columns[len(r.columns)-1][name] = value; !slices.Contains(r.names, name) {
+		r.names = append(r.names, name)
+	}
+}
+
+func (r *results) print(to io.Writer) error {
+	table := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	for _, name := range r.names {
+		fmt.Fprint(table, name)
+		for _, column := range r.columns {
+			fmt.Fprint(table, "\t")
+			if value, ok := column[name]; ok {
+				fmt.Fprintf(table, "%.2f", value)
+			}
+		}
+		fmt.Fprint(table, "\t")
+		if first, last := r.columns[0][name], r.columns[len(r.columns)-1][name]; first*last != 0 {
+			fmt.Fprintf(table, "last to first: %.2f", last/first)
+		}
+		fmt.Fprintln(table)
+	}
+	return table.Flush()
+}
+
+// plot returns nine curves as SVG. The sizes are on a logarithmic axis, and the values begin at zero.
+func (r *results) plot() []byte {
+	svg := []byte(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 900 570" font-family="sans-serif" ` +
+		`font-size="12" text-anchor="middle"><rect width="900" height="570" fill="#fff"/>` +
+		`<text x="450" y="560">Instances in the region. The CPU of calls is that of the control node.</text>` + "\n")
+	for n, name := range []string{
+		"RunInstances" + figureCall, "TerminateInstances" + figureCall, "DescribeInstances" + figureCall,
+		"AuthorizeSecurityGroupIngress" + figureCall, figureMemory, figureReceived, figureLaunch, figureRest,
+		figurePeak,
+	} {
+		svg = fmt.Appendf(svg, `<g transform="translate(%d %d)"><text x="150" y="18">%s</text>`+
+			`<path d="M20 30V150H280" fill="none" stroke="#888"/>`, n%3*300, n/3*180, name)
+		top, span, points := 0.0, 1.0, ""
+		decades := func(c map[string]float64) float64 { return math.Log10(c[figureSize] / r.columns[0][figureSize]) }
+		for _, c := range r.columns {
+			top, span = max(top, c[name]), max(span, decades(c))
+		}
+		for _, c := range r.columns {
+			if value, ok := c[name]; ok {
+				x, y := 45+210*decades(c)/span, 150-100*value/top
+				points += fmt.Sprintf("%.0f,%.0f ", x, y)
+				svg = fmt.Appendf(svg, `<text x="%.0f" y="166">%.0f</text><circle cx="%.0[1]f" cy="%.0[3]f" r="3"/>`+
+					`<text x="%.0[1]f" y="%.0[3]f" dy="-9">%.4[4]g</text>`, x, c[figureSize], y,
+					math.Round(value*100)/100)
+			}
+		}
+		svg = fmt.Appendf(svg, `<polyline points="%s" fill="none" stroke="#1d4ed8" stroke-width="2"/></g>`+"\n", points)
+	}
+	return append(svg, "</svg>\n"...)
+}
