@@ -55,6 +55,9 @@ type NodeConfig struct {
 
 	Shares share.Rules // which rows each compute-only node follows
 
+	// NewGuard limits what compute-only nodes read and write. It may be nil.
+	NewGuard membership.NewGuard
+
 	// CreateSharedFiles is called on the first node before it reads the files that it hands to new nodes.
 	CreateSharedFiles func() error
 }
@@ -375,7 +378,7 @@ func (n *Node) connect() (*membership.Node, error) {
 		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
 		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },
 		ProtectedRows: []string{iam.RowPrefix, kms.RowPrefix, delivery.RowPrefix},
-		Shares:        n.cfg.Shares, HeartbeatRows: records.LeasePrefix,
+		Shares:        n.cfg.Shares, HeartbeatRows: records.LeasePrefix, NewGuard: n.cfg.NewGuard,
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server

@@ -7,11 +7,11 @@
 //
 //   - the user data and the role credentials of an instance that the store assigns to the calling host;
 //   - the private key of a certificate that a load balancer on the calling host uses;
-//   - the data key of a volume or a snapshot;
+//   - the data key of a volume that the calling host uses, or of a snapshot that the host reads or writes for it;
 //   - data keys under kms.ManagedKey, because images and snapshots are objects, which may be encrypted with that key.
 //
 // So the secrets of access keys, the material of KMS keys and the data keys of SSE-KMS stay on the nodes with the
-// store. The package trusts the records of EC2, which hosts can write; SECURITY.md says what follows from that.
+// store. The package trusts the records of EC2, which package hostaccess protects.
 package hostsecrets
 
 import (
@@ -70,6 +70,8 @@ type Server struct {
 	Instances metadata.Instances
 	// NeedsKey reports whether a sealed secret is the private key of a load balancer on a host. nil means never.
 	NeedsKey func(ctx context.Context, host, sealContext string, sealed []byte) (bool, error)
+	// NeedsDataKey reports whether a host needs the data key that was made for a volume or a snapshot.
+	NeedsDataKey func(ctx context.Context, host, id string) (bool, error)
 	// CatchUp returns once IAM and KMS have applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
 }
@@ -122,6 +124,13 @@ func (s Server) perform(ctx context.Context, host string, r *request) (out respo
 		}
 	case r.Op == opOpenKey &&
 		(r.KeyID == kms.ManagedKey || strings.HasPrefix(context, "vol-") || strings.HasPrefix(context, "snap-")):
+		if r.KeyID != kms.ManagedKey {
+			if needs, err := s.NeedsDataKey(ctx, host, context); err != nil {
+				return out, err
+			} else if !needs { // not errs.Denied, for which a host marks the volume as failed
+				return out, errs.New(errs.Unavailable, "", "This compute-only node has no work on %.64s.", context)
+			}
+		}
 		key, err = s.KMS.Open(ctx, r.KeyID, r.Sealed, r.Context)
 		return response{Plain: key[:]}, err
 	case r.Op == opGenerateKey && r.KeyID == kms.ManagedKey:

@@ -39,6 +39,7 @@ func open(t *testing.T, on instances) (server, host node, client hostsecrets.Cli
 			NeedsKey: func(_ context.Context, _, sealContext string, _ []byte) (bool, error) {
 				return sealContext == "key of its balancer", nil
 			},
+			NeedsDataKey: func(_ context.Context, _, id string) (bool, error) { return id != "vol-2", nil },
 		}.Serve(ctx, new(peer.Conn), request)
 	}
 	with := func(sealer *iam.Sealer) (n node) {
@@ -73,7 +74,7 @@ func TestHostOpensOnlyTheDataKeysOfDisks(t *testing.T) {
 	ctx := t.Context()
 	_, root := server.iam.Root()
 	key := testutil.MustGet(server.kms.CreateKey(ctx, kms.NewKey{Account: root.Principal.AccountID}))(t)
-	for context, allowed := range map[string]bool{"vol-1": true, "snap-1": true, "s3 object": false} {
+	for context, allowed := range map[string]bool{"vol-1": true, "snap-1": true, "vol-2": false, "s3 object": false} {
 		want, sealed, err := server.kms.Generate(ctx, key.ID, []byte(context))
 		testutil.Must(t, err)
 		if got, err := host.kms.Open(ctx, key.ID, sealed, []byte(context)); (got == want) != allowed {

@@ -22,6 +22,9 @@ const (
 
 // resumeIntents completes or undoes the changes that a crash interrupted.
 func (s *BucketService) resumeIntents(ctx context.Context) error {
+	if kv.ShareOf(s.kv) != nil { // a compute-only node changes no buckets
+		return nil
+	}
 	view, err := s.kv.View(ctx, kv.Control)
 	if err != nil {
 		return err

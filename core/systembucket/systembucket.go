@@ -52,6 +52,8 @@ type Config struct {
 	Uploads Uploads
 	Alone   bool // the server is not part of a cluster
 	NoIndex bool // the external index is unavailable, so interrupted uploads stay until the next start
+
+	ComputeOnly bool // the other nodes create the bucket and abort its uploads
 }
 
 // Bucket is the bucket of the system.
@@ -62,6 +64,9 @@ type Bucket struct {
 }
 
 var _ diskfile.Objects = (*Bucket)(nil)
+
+// Name is the name of the bucket.
+const Name = systemBucket
 
 const (
 	systemAccount = quota.SystemAccount
@@ -79,7 +84,7 @@ func system() iam.Principal {
 // Open opens the bucket, which it creates on the first start.
 func Open(ctx context.Context, c Config) (*Bucket, error) {
 	s := &Bucket{buckets: c.Buckets, objects: c.Objects, uploads: c.Uploads}
-	if c.NoIndex {
+	if c.NoIndex || c.ComputeOnly {
 		return s, nil
 	}
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
@@ -17,6 +18,7 @@ import (
 
 // clean revives all hosts, deletes all instances and volumes, and fails if anything of them is left.
 func (r *region) clean(t testing.TB) {
+	defer r.wantNoRefusals(t)
 	if t.Failed() {
 		return
 	}
@@ -92,4 +94,13 @@ func (h *host) awaitEmpty(t testing.TB) {
 		}
 		return nil
 	})
+}
+
+// wantNoRefusals checks that compute-only hosts were allowed all that they have asked of the store.
+func (r *region) wantNoRefusals(t testing.TB) {
+	for _, h := range r.stores {
+		if _, rest, ok := strings.Cut(h.LogTail(16<<20), "a request of a compute-only node was refused"); ok {
+			t.Errorf("%s has refused a request of a host: %.300s", h.name, rest)
+		}
+	}
 }

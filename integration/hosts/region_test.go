@@ -182,7 +182,7 @@ func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...strin
 // prepare creates the resources that launches need.
 func (r *region) prepare(t testing.TB) {
 	var err error
-	r.image, err = importTiny(r.alive().Server)
+	r.image, err = importTiny(slices.Concat(r.stores, r.hosts)[0].Server) // a compute-only node cannot
 	testutil.Must(t, err)
 	r.allowSSH(t)
 }

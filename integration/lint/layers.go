@@ -51,6 +51,8 @@ var layers = map[string][]string{
 		"core/quota", "storage/blobpool", "storage/keys", "storage/kv"},
 	"core/masterkey": {"core/controller", "core/controlstore", "core/errs", "core/iam", "storage/cluster",
 		"storage/keys", "storage/kv", "storage/peer"},
+	"core/hostaccess": {"core/balancer", "core/compute/records", "core/controlstore", "core/network",
+		"core/object/rows", "core/quota", "storage/cluster", "storage/keys", "storage/kv", "storage/kv/share"},
 	"core/hostsecrets": {"core/agent/metadata", "core/compute/records", "core/errs", "core/iam", "core/kms",
 		"netfw/imds", "storage/peer"},
 	"core/connect":   {"core/compute/records", "core/errs"},

@@ -89,8 +89,10 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 // followShare lets a restricted node follow only its share of the control shard, if all servers can make one. Otherwise
 // the node gets every commit until its next start.
 func (n *Node) followShare(ctx context.Context) error {
-	version, err := n.clusterVersion(ctx)
-	if err != nil || !n.cfg.Self.Restricted || version < kv.EighthVersion {
+	if !n.cfg.Self.Restricted {
+		return nil
+	}
+	if shared, err := n.chooseShare(ctx); err != nil || !shared {
 		return err
 	}
 	n.store.remote.Load().FollowShare(n.cfg.Shares)

@@ -38,6 +38,7 @@ type Config struct {
 	// Shares divides the control shard among the restricted nodes. HeartbeatRows is remote.ServerConfig.Heartbeats.
 	Shares        share.Rules
 	HeartbeatRows string
+	NewGuard      NewGuard // may be nil
 	// MasterKeys returns the versions of the master key for a new node, including all that were committed before.
 	MasterKeys func(context.Context) ([][]byte, error)
 	Peers      []string // further addresses at which nodes that do not respond are looked for; see moved.go
@@ -232,9 +233,13 @@ func (n *Node) start() error {
 	n.tasks.Go(n.followLiveness)
 	router := share.NewRouter(n.store.Store, n.cfg.Shares)
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
+	var guard remote.Guard
+	if n.cfg.NewGuard != nil {
+		guard = n.cfg.NewGuard(n.store, router)
+	}
 	remote.Serve(n.Node, engine, remote.ServerConfig{
 		Timeout: 3 * n.cfg.Election, Protected: append([]string{rosterPrefix}, n.cfg.ProtectedRows...),
-		Heartbeats: n.cfg.HeartbeatRows, Router: router,
+		Heartbeats: n.cfg.HeartbeatRows, Router: router, Guard: guard,
 	})
 	n.Refresh()
 	n.tasks.Go(func() {

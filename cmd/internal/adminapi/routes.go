@@ -105,10 +105,13 @@ func Routes() []Route {
 // callIAM is the action whose calls IAM's front end records itself.
 const callIAM = "CallIAM"
 
-// needsAccounts reports whether the route needs more of IAM than who the root is.
-func (rt *Route) needsAccounts() bool {
+// needsAllRecords reports whether the route needs records that a compute-only node may not read.
+func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
-	return slices.Contains([]string{"accounts", "iam", "import", "keys", "policies", "quotas", "usage"}, first)
+	return slices.Contains([]string{
+		"accounts", "compute", "iam", "images", "import", "keys", "migrations", "policies", "quotas", "targets",
+		"usage",
+	}, first)
 }
 
 // wildcards returns the names of the wildcards of the path, by their position in the whole path.

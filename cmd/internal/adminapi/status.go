@@ -62,6 +62,9 @@ func (h *handler) status(r *http.Request) (any, error) {
 		return s, nil
 	}
 	s.Devices = h.describeRing(ctx).Devices
+	if h.HasShare {
+		return s, nil
+	}
 	compute, err := h.describeCompute(ctx)
 	if err != nil {
 		add("The instances cannot be read: "+message(err), "")

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/hostaccess"
 	"github.com/aureole-cloud/aureole/core/hostsecrets"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -29,6 +30,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Address: s.cfg.ClusterAddress, EndpointIP: endpoint,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: shares(),
+		NewGuard:          s.newHostGuard,
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})
 	if err != nil {
@@ -41,7 +43,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 
 // shares returns the rules for what compute-only hosts follow. The changes of all other rows reach every host.
 func shares() share.Rules {
-	return slices.Concat(network.Shares(records.InstanceRow), records.Shares(), iam.Shares(),
+	return slices.Concat(network.Shares(records.InstanceRow), records.Shares(), iam.Shares(), hostaccess.Withheld(),
 		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
 		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
 			"elb.c",
@@ -72,7 +74,7 @@ func (s *Server) activateNode(ctx context.Context) error {
 	s.node.ServeFlowLogs(s.flowLogs.Deliver)
 	s.node.ServeSecrets(hostsecrets.Server{
 		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,
-		NeedsKey: s.balancers.HostNeedsKey,
+		NeedsKey: s.balancers.HostNeedsKey, NeedsDataKey: s.hostNeedsDataKey,
 	})
 	s.cluster.Start(ctx)
 	s.onClose("coordinator", func() error { s.cluster.Stop(); return nil })

@@ -4,6 +4,7 @@ import (
 	"net"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // ServeGuests serves a listener in place of netfw.Endpoint, which needs root.
@@ -12,3 +13,6 @@ func (s *Server) ServeGuests(l net.Listener) error {
 		Name: "api", Additional: true, Listener: vpcListener{l}, Limit: s.clients.Listener, Refusal: s.s3.Unreachable(),
 	})
 }
+
+// Cluster returns what whoever controls the server can use to call other nodes.
+func (s *Server) Cluster() (kv.Store, *cluster.Node) { return s.store, s.node }

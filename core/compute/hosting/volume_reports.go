@@ -109,16 +109,23 @@ func (s *Service) reportVolumes(
 	})
 }
 
+// errLeft ends a report without a commit, because a host may not write what has left it.
+var errLeft = errors.New("hosting: the volume has left the host")
+
 // reportVolume changes a volume, unless it is gone or has left the host that has seen it.
 func (s *Service) reportVolume(
 	ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error,
 ) error {
-	return s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
+	err := s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
 		if d.Host != observed.Host {
-			return nil
+			return errLeft
 		}
 		return f(tx, d)
 	})
+	if errors.Is(err, errLeft) {
+		return nil
+	}
+	return err
 }
 
 // VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.

@@ -1,0 +1,202 @@
+// Package hostaccess decides what a compute-only host may read and write in the store, from kv.NinthVersion on.
+//
+// # Guarantees
+//
+//   - A host reads its share and the families of rows in read.go. Of any other instance or volume, it learns only
+//     where that is, so that a host can clean up after what has left it. No row that exists appears to be absent.
+//   - A host changes only what hosts report, and only of its own resources. Each change is compared with the revision
+//     that the commit requires, so a replica that lags allows no more.
+//   - The outcome of a commit does not depend on a condition on a row that the host may not read.
+//   - The renewal of a lease reads nothing. The report of an instance's state reads that instance.
+//
+// SECURITY.md lists what a hostile host can still do.
+//
+// # Dependencies
+//
+// The package knows the keys and records of all rows that hosts use. It may not know how nodes call each other.
+package hostaccess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// ErrRefused means that a host has asked for more than its work needs. Nothing was read or changed.
+var ErrRefused = errors.New("a compute-only node may not")
+
+func refuse(verb string, key []byte) error {
+	return fmt.Errorf("%w %s the row %.80q; use a node that has the store", ErrRefused, verb, key)
+}
+
+// Replica is this node's copy of the store, which may lag.
+type Replica interface {
+	Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error)
+	View(ctx context.Context, s kv.Shard) (kv.View, error)
+	Index(kv.Shard) kv.Index
+}
+
+// Config holds what a Guard needs.
+type Config struct {
+	Store   kv.Store
+	Replica Replica
+	Router  *share.Router
+	Bucket  string // the name of the bucket with images and snapshots
+	Logger  *slog.Logger
+}
+
+// Guard implements remote.Guard. It is safe for concurrent use.
+type Guard struct {
+	cfg      Config
+	readable []family
+	writable []writeRule
+	bucket   atomic.Uint64 // the ID of Config.Bucket; 0 until first needed
+
+	refusals, exemptions rate.Sometimes // of the log
+	refused              atomic.Int64
+}
+
+// New returns a Guard.
+func New(c Config) *Guard {
+	return &Guard{
+		cfg: c, readable: families(c.Bucket), writable: writeRules(),
+		refusals:   rate.Sometimes{First: 10, Interval: 10 * time.Second},
+		exemptions: rate.Sometimes{Interval: time.Hour},
+	}
+}
+
+func (g *Guard) enforced() bool { return kv.Reached(g.cfg.Store, kv.NinthVersion) }
+
+// call is one request of a host. As a records.Reader, it reads the control shard without any check.
+type call struct {
+	*Guard
+	ctx     context.Context
+	host    string
+	shard   kv.Shard
+	control kv.View // if nil, the call reads the replica
+}
+
+func (c *call) Get(key []byte) (kv.Value, error) {
+	if c.control != nil {
+		return c.control.Get(key)
+	}
+	return c.cfg.Replica.Get(c.ctx, kv.Control, key)
+}
+
+// exempt reports whether the host keeps all rows in memory until its next start; see cluster.UnsharedRow.
+func (c *call) exempt() (bool, error) {
+	_, err := c.Get(cluster.UnsharedRow(c.host))
+	if err == nil {
+		c.exemptions.Do(func() {
+			c.cfg.Logger.Warn("a compute-only node can read all records until it is restarted", "node", c.host)
+		})
+	}
+	return err == nil, records.IgnoreNotFound(err)
+}
+
+// verdict returns the error for the host, given that of a check.
+func (c *call) verdict(err error) error {
+	if err == nil {
+		return nil
+	}
+	if exempt, failed := c.exempt(); exempt || failed != nil {
+		return failed
+	}
+	if errors.Is(err, ErrRefused) {
+		total := c.refused.Add(1)
+		c.refusals.Do(func() {
+			c.cfg.Logger.Warn("a request of a compute-only node was refused", "node", c.host, "shard", c.shard,
+				"err", err, "total", total)
+		})
+	}
+	return err
+}
+
+// Commit returns nil if a host may commit a batch, a *kv.ConditionError if the batch is out of date, or ErrRefused.
+func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch) error {
+	if !g.enforced() {
+		return nil
+	}
+	c := call{Guard: g, ctx: ctx, host: host, shard: s}
+	if err := b.Validate(); err != nil || c.checkBatch(b) == nil {
+		return err
+	}
+	return kv.Read(ctx, g.cfg.Store, kv.Control, func(v kv.View) error { // the replica may be behind the host
+		c.control = v
+		return c.verdict(c.checkBatch(b))
+	})
+}
+
+// Get reads a row for a host, or returns ErrRefused.
+func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (kv.Value, error) {
+	v, err := g.cfg.Store.Get(ctx, s, key) // first, because the replica then has all that the host knows
+	if !g.enforced() {
+		return v, err
+	}
+	return (&call{Guard: g, ctx: ctx, host: host, shard: s}).filter(key, v, err)
+}
+
+// Events returns ErrRefused, because a host follows its share.
+func (g *Guard) Events(ctx context.Context, host string, s kv.Shard, events []kv.Event) ([]kv.Event, error) {
+	if g.enforced() {
+		c := call{Guard: g, ctx: ctx, host: host, shard: s}
+		if err := c.verdict(fmt.Errorf("%w watch all commits", ErrRefused)); err != nil {
+			return nil, err
+		}
+	}
+	return events, nil
+}
+
+// View returns a view whose reads fail with ErrRefused unless the host may make them. A scan is refused as a whole.
+func (g *Guard) View(ctx context.Context, host string, s kv.Shard, v kv.View) kv.View {
+	if !g.enforced() {
+		return v
+	}
+	guarded := &view{v, call{Guard: g, ctx: ctx, host: host, shard: s}}
+	if s == kv.Control {
+		guarded.call.control = v
+	}
+	return guarded
+}
+
+type view struct {
+	kv.View
+	call call
+}
+
+func (v *view) Get(key []byte) (kv.Value, error) {
+	value, err := v.View.Get(key)
+	return v.call.filter(key, value, err)
+}
+
+func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
+	if err := v.call.verdict(v.call.checkScan(o)); err != nil {
+		return failedScan{err}
+	}
+	return v.View.Scan(o)
+}
+
+// failedScan is an iterator without rows.
+type failedScan struct{ err error }
+
+func (failedScan) First() bool        { return false }
+func (failedScan) Last() bool         { return false }
+func (failedScan) Next() bool         { return false }
+func (failedScan) Prev() bool         { return false }
+func (failedScan) SeekGE([]byte) bool { return false }
+func (failedScan) SeekLT([]byte) bool { return false }
+func (failedScan) Valid() bool        { return false }
+func (failedScan) Key() []byte        { return nil }
+func (failedScan) Value() []byte      { return nil }
+func (failedScan) Revision() kv.Index { return 0 }
+func (f failedScan) Close() error     { return f.err }

@@ -1,0 +1,63 @@
+package hostaccess
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// markerRow says whether an index shard is frozen or has moved to a database; see package index.
+	markerRow, markerFrozen = "\x00index", "frozen"
+	// bucketSpan is the length of the family and the bucket at the start of a key.
+	bucketSpan = 1 + 8
+	// chunkObjects begins the keys of the objects that hold the blocks of snapshots.
+	chunkObjects = "chunks/"
+)
+
+// inSystemBucket reports whether a row of an index shard belongs to Config.Bucket.
+func (c *call) inSystemBucket(key []byte) (bool, error) {
+	if c.bucket.Load() == 0 {
+		var b rows.Bucket
+		v, err := c.cfg.Store.Get(c.ctx, kv.Control, rows.NameKey(c.cfg.Bucket))
+		if err == nil {
+			err = rows.Decode(v.Data, &b)
+		}
+		if err != nil { // not wrapped: kv.ErrNotFound would be taken for the absence of the host's row
+			return false, fmt.Errorf("%w: the bucket of images: %v", kv.ErrUnavailable, err)
+		}
+		c.bucket.Store(b.ID)
+	}
+	return len(key) >= bucketSpan && binary.BigEndian.Uint64(key[1:]) == c.bucket.Load(), nil
+}
+
+// declaredInIndex is declared for an index shard.
+func (c *call) declaredInIndex(key []byte) (ok bool, span int, err error) {
+	switch {
+	case len(key) < bucketSpan:
+		return string(key) == markerRow, 0, nil
+	case key[0] == rows.FamCounter: // a host learns the random IDs of buckets only for its accounts
+		return true, bucketSpan, nil
+	}
+	ok, err = c.inSystemBucket(key)
+	return ok, bucketSpan, err
+}
+
+// indexRow lets a host store the blocks of snapshots.
+func (w *write) indexRow(op kv.Op) bool {
+	if string(op.Key) == markerRow { // any writer ends a cutover that takes too long
+		v, err := w.cfg.Store.Get(w.ctx, w.shard, op.Key)
+		return op.Kind == kv.OpDelete && w.unchanged(op.Key, v, err) && string(v.Data) == markerFrozen
+	}
+	switch op.Key[0] {
+	case rows.FamGarbage: // the blobs of a write that has failed
+		return op.Kind == kv.OpPut
+	case rows.FamCounter:
+		return op.Kind == kv.OpAdd && w.holds(w.inSystemBucket(op.Key))
+	case rows.FamObject, rows.FamBody:
+		return w.holds(w.inSystemBucket(op.Key)) && hasPrefix(op.Key[bucketSpan:], chunkObjects)
+	}
+	return false
+}
