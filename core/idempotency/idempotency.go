@@ -107,9 +107,9 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 
 // Sweep removes the records that are older than a given time, in small commits, and returns their number.
 func Sweep(ctx context.Context, s kv.Store, before time.Time) (int, error) {
-	total := 0
+	total, from := 0, []byte(rowToken)
 	for {
-		n, err := sweepSome(ctx, s, before)
+		n, err := sweepSome(ctx, s, before, &from)
 		total += n
 		if err != nil || n < sweepBatch {
 			return total, err
@@ -117,13 +117,14 @@ func Sweep(ctx context.Context, s kv.Store, before time.Time) (int, error) {
 	}
 }
 
-func sweepSome(ctx context.Context, s kv.Store, before time.Time) (n int, err error) {
+// sweepSome removes one batch of records from a key on, and advances that key.
+func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (n int, err error) {
 	v, err := s.View(ctx, kv.Control)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	it := v.Scan(kv.ScanOptions{Lower: []byte(rowToken), Upper: keys.PrefixEnd([]byte(rowToken))})
+	it := v.Scan(kv.ScanOptions{Lower: *from, Upper: keys.PrefixEnd([]byte(rowToken))})
 	var b kv.Batch
 	for ok := it.First(); ok && n < sweepBatch; ok = it.Next() {
 		r, err := decode(it.Value())
@@ -134,7 +135,7 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time) (n int, err er
 			k := append([]byte(nil), it.Key()...)
 			b.IfRevision(k, it.Revision())
 			b.Delete(k)
-			n++
+			n, *from = n+1, k
 		}
 	}
 	if err := it.Close(); err != nil || n == 0 {
