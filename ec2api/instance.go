@@ -369,6 +369,7 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 		find: func(ids []string, yield func(instanceView) bool) error {
 			return s.cfg.Compute.EachOf(ctx, c.Account(), ids, show(yield))
 		},
+		selective: s.selective(ctx, c, ids.Instance),
 		candidates: map[string]func(string) []string{
 			"instance-id": one, "instance.group-id": ofGroup, "network-interface.group-id": ofGroup,
 			"network-interface.network-interface-id": func(id string) []string { return s.network.Holders(id) },

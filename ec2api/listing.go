@@ -43,6 +43,8 @@ type source[T any] struct {
 	// candidates maps the name of a filter to an index. For a value, the index returns the IDs of all items that can
 	// match, in any order. It may return others too, because the filters are applied to them afterwards.
 	candidates map[string]func(value string) []string
+	// selective, if set, is like candidates for the other filters, but may decline. It serves filters with one value.
+	selective func(name, value string) (ids []string, ok bool)
 }
 
 // page returns the page of items that the request asks for, and the token of the next page. It looks up the IDs of the
@@ -106,6 +108,9 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	return page, next, cmp.Or(err, match.Err())
 }
 
+// maxSelective is for how many filters of a request source.selective is asked.
+const maxSelective = 4
+
 // indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It
 // returns false if no index can be used.
 func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
@@ -123,6 +128,11 @@ func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) 
 		}
 		if plain && (!ok || len(all) < len(best)) {
 			best, ok = all, true
+		}
+	}
+	for _, f := range filters[:min(len(filters), maxSelective)] {
+		if !ok && l.source.selective != nil && len(f.Values) == 1 && filter.Plain(f.Values[0]) {
+			best, ok = l.source.selective(model.Val(f.Name), f.Values[0])
 		}
 	}
 	slices.Sort(best)

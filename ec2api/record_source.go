@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -51,4 +52,11 @@ func filteredOwners(filters []model.Filter) []string {
 		}
 	}
 	return nil
+}
+
+// selective returns source.selective for instances or volumes.
+func (s *Server) selective(ctx context.Context, c *Call, kind ids.Kind) func(name, value string) ([]string, bool) {
+	return func(name, value string) ([]string, bool) {
+		return s.cfg.Compute.Candidates(ctx, c.Account(), kind, name, value)
+	}
 }

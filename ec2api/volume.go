@@ -65,8 +65,10 @@ func (s *Server) describeVolumes(
 	ctx context.Context, c *Call, in *model.DescribeVolumesRequest,
 ) (*model.DescribeVolumesResult, error) {
 	show := func(v *compute.VolumeDescription, _ tags.Set) (model.Volume, bool) { return s.encodeVolume(v), true }
+	volumes := recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show)
+	volumes.selective = s.selective(ctx, c, ids.Volume)
 	page, next, err := listing[model.Volume]{
-		source: recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show),
+		source: volumes,
 		id:     func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
 		filters:   volumeFilters,
 		exclusive: "volumeSet",

@@ -1,13 +1,17 @@
 package compute_test
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // A listing returns the account's instances with their tags, in the order of their ids, from any starting point. It
@@ -134,5 +138,33 @@ func BenchmarkEach(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestFiltersOfALargeAccountFindFewCandidates(t *testing.T) {
+	t.Parallel()
+	c, _ := openRegion(t, 3)
+	ctx, account, block := t.Context(), c.who.AccountID, netip.MustParsePrefix("10.0.0.0/24")
+	many := testutil.MustGet(c.Run(ctx, c.who, c.input(1000, 1000)))(t).Instances
+	vpc := testutil.MustGet(c.nets.CreateVPC(ctx, account, network.VPCSpec{CIDR: block}))(t)
+	subnet := testutil.MustGet(c.nets.CreateSubnet(ctx, account, network.SubnetSpec{VPC: vpc.ID, CIDR: block}))(t)
+	in, name := c.input(1, 1), tags.Set{{Key: "Name", Value: "web"}}
+	in.Interfaces[0].Subnet, in.InstanceTags, in.VolumeTags = subnet.ID, name, name
+	i := testutil.MustGet(c.Run(ctx, c.who, in))(t).Instances[0]
+	volume := i.Disks[0].Volume
+	for want, filters := range map[string]map[string]string{
+		i.ID: {"vpc-id": vpc.ID, "subnet-id": subnet.ID, "private-ip-address": i.PrivateIP, "tag:Name": "web",
+			"block-device-mapping.volume-id": volume},
+		volume: {"volume-id": volume, "attachment.instance-id": i.ID, "tag:Name": "web"},
+	} {
+		kind, _ := ids.KindOf(want)
+		for filter, value := range filters {
+			if got, ok := c.Candidates(ctx, account, kind, filter, value); !ok || !slices.Equal(got, []string{want}) {
+				t.Errorf("the candidates for %s=%s are %v, %t; want %s", filter, value, got, ok, want)
+			}
+		}
+	}
+	if got, ok := c.Candidates(ctx, account, ids.Instance, "vpc-id", many[0].VPC); ok {
+		t.Errorf("the VPC with nearly all instances has %d candidates, want the index declined", len(got))
 	}
 }

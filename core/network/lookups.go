@@ -2,8 +2,12 @@ package network
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"slices"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // InterfaceIndex selects an index by which InterfaceIDs finds interfaces.
@@ -90,4 +94,19 @@ func (st *state) vpcAtPublic(address string) string {
 		holder = e.Interface
 	}
 	return st.nics.vpcOf(holder)
+}
+
+// InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of some subnets.
+func InterfacesAt(v kv.View, subnets []*Subnet, a netip.Addr) (all []string, _ error) {
+	for _, sub := range subnets {
+		if !sub.CIDR.Contains(a) {
+			continue
+		}
+		if row, err := v.Get(rowKey(tagPrivate, privateName(sub.ID, a))); err == nil {
+			all = append(all, controlstore.Field("i")(nil, row.Data))
+		} else if !errors.Is(err, kv.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return all, nil
 }

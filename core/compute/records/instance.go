@@ -226,3 +226,8 @@ func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 func (i *Instance) DevicesChanging() bool {
 	return len(i.CardChanges) > 0 || slices.ContainsFunc(i.Disks, func(d Disk) bool { return d.State != "" })
 }
+
+// CountInstances returns how many instances of an account are not terminated.
+func CountInstances(r Reader, account string) (int64, error) {
+	return GetCounter(r, instanceCountRow(account))
+}
