@@ -41,7 +41,8 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 			n.logged[i.ID] = true
 		}
 		t := nft.Tap{Name: TapName(n.host.cfg.Prefix, i.ID), MAC: i.MAC, Groups: i.Groups, AnySource: i.AnySource,
-			Subnet: i.Subnet, FlowLog: i.FlowLog, Addrs: make([]nft.Translation, 0, len(i.Addresses))}
+			Subnet: i.Subnet, FlowLog: i.FlowLog, NATGateway: i.NATGateway,
+			Addrs: make([]nft.Translation, 0, len(i.Addresses))}
 		for _, a := range i.Addresses {
 			tr := nft.Translation{IP: a.IP}
 			if !n.host.cfg.Isolated && a.IP.Is4() {

@@ -106,7 +106,7 @@ type Status struct {
 // Counters counts the traffic of an interface.
 type Counters struct {
 	// InBytes, OutBytes, InPackets and OutPackets count the traffic since the interface was plugged. "In" is what the
-	// guest received.
+	// guest received. For a NAT gateway, only Host.Traffic includes the packets of offloaded connections.
 	InBytes, OutBytes, InPackets, OutPackets uint64
 	// DeniedIn and DeniedOut count the packets that no security group rule allowed, since the interface was applied.
 	DeniedIn, DeniedOut uint64

@@ -14,9 +14,10 @@ import (
 // interface's tap. So the ACL and the routes of its subnet, its public addresses and its flow logs work as they do for
 // any other guest.
 type natGateway struct {
-	ns      *link.Namespace
-	table   *nft.Table
-	applied link.NATGateway // the zero value if it is to be configured again
+	ns        *link.Namespace
+	table     *nft.Table
+	applied   link.NATGateway // the zero value if it is to be configured again
+	offloader *offloader
 }
 
 // ensureGateways creates, changes and removes the namespaces of NAT gateways.
@@ -61,7 +62,12 @@ func (n *network) ensureGateway(want *Network, i Interface) error {
 		if err != nil {
 			return err
 		}
-		g = &natGateway{ns: ns, table: nft.New(tableName, ns.FD())}
+		o, err := n.startOffloader(i.ID, ns)
+		if err != nil {
+			ns.Close()
+			return err
+		}
+		g = &natGateway{ns: ns, table: nft.New(tableName, ns.FD()), offloader: o}
 		n.gateways[i.ID] = g
 	}
 	if err := g.table.ApplyNAT(spec.Addrs); err != nil {
@@ -88,6 +94,7 @@ func (g *natGateway) verify() (changed bool, _ error) {
 }
 
 func (g *natGateway) close() {
+	g.offloader.close()
 	g.table.Close()
 	g.ns.Close()
 }

@@ -59,7 +59,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string,
 		err := n.ns.EndFlows(func(f link.Flow) bool {
 			return slices.ContainsFunc(i.Addresses, func(a Address) bool { return f.Has(a.IP) })
 		})
-		if err != nil {
+		if err := errors.Join(err, n.table.EndOffloads()); err != nil {
 			return "", err
 		}
 	}

@@ -41,7 +41,7 @@ func (h *Host) Traffic(_ context.Context, networkID string) (map[string]Traffic,
 		}
 		t := Traffic{BytesIn: s.TxBytes, BytesOut: s.RxBytes, PacketsIn: s.TxPackets, PacketsOut: s.RxPackets}
 		if g := n.gateways[id]; g != nil {
-			if failed := g.count(&t); failed != nil {
+			if failed := errors.Join(g.count(&t), n.addOffloaded(l.Attrs().Name, &t)); failed != nil {
 				err = errors.Join(err, fmt.Errorf("%s: %w", id, failed))
 				continue
 			}
@@ -61,4 +61,17 @@ func (g *natGateway) count(t *Traffic) (err error) {
 	}
 	t.Connections, err = flows.Value()
 	return errors.Join(err, flows.Close())
+}
+
+// addOffloaded counts the packets that have skipped a gateway as if the gateway had received and sent them.
+func (n *network) addOffloaded(tap string, t *Traffic) error {
+	const ethernetHeader = 14
+	c, err := n.table.Offloaded(tap)
+	t.NAT.Packets, t.NAT.ReplyPackets = t.NAT.Packets+c.Packets, t.NAT.ReplyPackets+c.ReplyPackets
+	t.NAT.Bytes, t.NAT.ReplyBytes = t.NAT.Bytes+c.Bytes, t.NAT.ReplyBytes+c.ReplyBytes
+	packets := c.Packets + c.ReplyPackets
+	bytes := c.Bytes + c.ReplyBytes + ethernetHeader*packets
+	t.PacketsIn, t.PacketsOut = t.PacketsIn+packets, t.PacketsOut+packets
+	t.BytesIn, t.BytesOut = t.BytesIn+bytes, t.BytesOut+bytes
+	return err
 }

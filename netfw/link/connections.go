@@ -20,6 +20,9 @@ const (
 	ctaNATProto  = 3
 	ctaNATPort   = 1    // CTA_PROTONAT_PORT_MIN
 	tcpBeLiberal = 0x08 // sequence numbers are not checked, because the kernel does not export them
+
+	tcpUnacknowledged = 0x10 // shortens the timeout
+	tcpMaxAckSet      = 0x20 // resets are compared with the last acknowledgement
 )
 
 // Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
@@ -180,4 +183,64 @@ func encodeNAT(to netip.AddrPort) func(*netlink.AttributeEncoder) error {
 		})
 		return nil
 	}
+}
+
+// ErrNotEstablished means that a table has no established TCP connection with the given ends.
+var ErrNotEstablished = errors.New("no such established connection")
+
+// TranslatedSource returns the source that the packets of a TCP connection over IPv4 leave with. It returns
+// ErrNotEstablished also if dst began the connection, if dst is translated, or if the connection passes a balancer.
+func (t *FlowTable) TranslatedSource(src, dst netip.AddrPort) (netip.AddrPort, error) {
+	attrs, err := t.request(ctGet, 0, src, dst, netlink.NewAttributeEncoder())
+	c, _ := parseConnection(attrs)
+	if err == nil &&
+		(c.State != nl.TCP_CONNTRACK_ESTABLISHED || c.Src != src || c.ReplySrc != dst || c.Balancer.IsValid()) {
+		err = ErrNotEstablished
+	}
+	return c.ReplyDst, err
+}
+
+// IgnoreWindow makes the kernel disregard the sequence numbers of a TCP connection over IPv4, so that the entry stays
+// valid although it misses packets. It returns ErrNotEstablished if there is no entry.
+func (t *FlowTable) IgnoreWindow(src, dst netip.AddrPort) error {
+	flagsAndMask := []byte{tcpBeLiberal, tcpBeLiberal | tcpUnacknowledged | tcpMaxAckSet}
+	ae := netlink.NewAttributeEncoder()
+	ae.Nested(nl.CTA_PROTOINFO, func(ae *netlink.AttributeEncoder) error {
+		ae.Nested(nl.CTA_PROTOINFO_TCP, func(ae *netlink.AttributeEncoder) error {
+			ae.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, flagsAndMask)
+			ae.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_REPLY, flagsAndMask)
+			return nil
+		})
+		return nil
+	})
+	_, err := t.request(ctNew, netlink.Acknowledge, src, dst, ae)
+	return err
+}
+
+// request sends a request about a TCP connection, and returns the attributes of the only response.
+func (t *FlowTable) request(
+	kind uint16, flags netlink.HeaderFlags, src, dst netip.AddrPort, ae *netlink.AttributeEncoder,
+) ([]byte, error) {
+	ae.ByteOrder = binary.BigEndian
+	ae.Nested(ctaOrig, encodeTuple(unix.IPPROTO_TCP, src, dst))
+	attrs, err := ae.Encode()
+	if err == nil {
+		_, err = t.dumps.Send(ctMessage(kind, flags, unix.AF_INET, attrs))
+	}
+	if err != nil {
+		return nil, err
+	}
+	// The kernel marks its response as one of several, so the library would wait for more.
+	got, err := t.receive(t.dumps, false)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(got) != 1 || len(got[0].Data) < 4:
+		return nil, unix.EBADMSG
+	case got[0].Header.Type != unix.NLMSG_ERROR:
+		return got[0].Data[4:], nil
+	case errors.Is(errorIn(got[0]), unix.ENOENT):
+		return nil, ErrNotEstablished
+	}
+	return nil, errorIn(got[0])
 }

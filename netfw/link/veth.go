@@ -81,7 +81,8 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 	err := errors.Join(own.EnsureName(), own.EnsureRouter(), own.EnsureLocal(g.Addrs), own.Do(func() error {
 		return set([]Sysctl{
 			{"ipv6/conf/default/disable_ipv6", "1"},
-			{"netfilter/nf_conntrack_tcp_timeout_established", "350"}, // seconds, as at AWS
+			// 350 seconds as at AWS, and 5 for which the gateway may not have seen an offloaded connection.
+			{"netfilter/nf_conntrack_tcp_timeout_established", "355"},
 		})
 	}))
 	if err != nil {

@@ -2,6 +2,7 @@ package nft
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables/expr"
@@ -54,4 +55,15 @@ func compileEntries(entries []ACLEntry, ingress bool, reject string) (rules []ru
 		rules = append(rules, r)
 	}
 	return append(rules, verdict("all else", goTo(reject), one(&expr.Counter{})))
+}
+
+// allowsTCP reports what the rules of compileEntries decide for a TCP packet to a port.
+func allowsTCP(entries []ACLEntry, peer netip.Addr, port uint16) bool {
+	for _, e := range entries {
+		if e.CIDR.Contains(peer) &&
+			(e.Protocol == Any || e.Protocol == TCP && e.From <= int(port) && int(port) <= e.To) {
+			return e.Allow
+		}
+	}
+	return false
 }

@@ -90,6 +90,9 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	if len(f.Balancers) > 0 {
 		u.addBalancing(slots)
 	}
+	if addrs := gatewayAddrs(f.Taps); len(addrs) > 0 {
+		u.addOffloading(addrs, f.Blocks)
+	}
 	if f.Overlay {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
 	}

@@ -224,7 +224,7 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 
 // kindOf returns the name of a set without the number or generation at its end, if it has one.
 func kindOf(set string) string {
-	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets, balancerMaps} {
+	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets, balancerMaps, offloadMaps} {
 		if strings.HasPrefix(set, kind) {
 			return kind
 		}
@@ -253,6 +253,15 @@ func shape(o object) *nftables.Set {
 		if version := o.name[len(flowSets)]; version != '_' {
 			addr := addrType(version == '4')
 			s.KeyType = concat(nftables.TypeIFName, addr, addr, nftables.TypeMark, nftables.TypeMark)
+		}
+	case offloadMaps:
+		s.IsMap, s.Dynamic, s.HasTimeout, s.Timeout, s.Size = true, true, true, offloadLifetime, maxOffloads
+		key := []nftables.SetDatatype{nftables.TypeIPAddr, nftables.TypeIPAddr, nftables.TypeMark}
+		if o.name == offloadOut {
+			key = slices.Insert(key, 0, nftables.TypeIFName, nftables.TypeEtherAddr)
+		}
+		if s.KeyType, s.DataType = concat(key...), nftables.TypeMark; o.name == offloadGuests {
+			s.DataType = nftables.TypeIPAddr
 		}
 	case hosts6:
 		s.KeyType = nftables.TypeIP6Addr

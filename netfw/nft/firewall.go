@@ -91,6 +91,8 @@ type Tap struct {
 	AnySource bool   // do not check the source address
 	Subnet    string // one of Policy.Subnets; empty means neither an ACL nor routes
 	FlowLog   bool   // count its packets for Flows
+	// NATGateway says that the guest is a NAT gateway, whose connections may be offloaded.
+	NATGateway bool
 }
 
 // Translation is an address of a tap and its translation.
@@ -103,7 +105,7 @@ type Translation struct {
 func (t *Tap) equal(o *Tap) bool {
 	return t.Name == o.Name && t.AnySource == o.AnySource && slices.Equal(t.MAC, o.MAC) &&
 		slices.Equal(t.Addrs, o.Addrs) && slices.Equal(t.Groups, o.Groups) && t.Subnet == o.Subnet &&
-		t.FlowLog == o.FlowLog
+		t.FlowLog == o.FlowLog && t.NATGateway == o.NATGateway
 }
 
 func (t *Tap) clone() Tap {

@@ -35,12 +35,30 @@ func (t *Table) ApplyNAT(addrs []netip.Addr) error {
 			tracked(expr.CtStateBitNEW), count))
 	}
 	forward = append(forward, drops(natDrops, count))
-	return t.applyWhole(desiredObjects{chains: []chain{
-		regular(format),
-		filter("local", nftables.ChainHookInput, 0, nftables.ChainPolicyDrop),
-		filter("forward", nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, forward...),
-		translation("translate", nftables.ChainHookPostrouting, 100, translate...),
-	}})
+	apply := func(forward []rule) error {
+		return t.applyWhole(desiredObjects{chains: []chain{
+			regular(format),
+			filter("local", nftables.ChainHookInput, 0, nftables.ChainPolicyDrop),
+			filter("forward", nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, forward...),
+			translation("translate", nftables.ChainHookPostrouting, 100, translate...),
+		}})
+	}
+	if apply(append([]rule{sampleRule()}, forward...)) == nil {
+		return nil
+	}
+	return apply(forward) // a kernel without NFLOG offloads nothing
+}
+
+// SampleGroup is the NFLOG group in a NAT gateway's namespace that gets samples of the TCP segments from its guests.
+const SampleGroup = 4
+
+func sampleRule() rule {
+	const oneIn, perSecond = 32, 200
+	return rule{text: fmt.Sprintf("sample 1 in %d, up to %d a second", oneIn, perSecond), exprs: join(
+		match{&expr.Numgen{Register: reg, Modulus: oneIn, Type: unix.NFT_NG_RANDOM}, equal(native32(0))},
+		ipv4(), protocol(TCP), established(), original(), match{
+			&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Burst: perSecond, Unit: expr.LimitTimeSecond},
+			&expr.Log{Key: 1 << unix.NFTA_LOG_GROUP, Group: SampleGroup}})}
 }
 
 // The texts of the rules whose counters are not about forwarded packets from the source.
@@ -62,30 +80,38 @@ type NATCounters struct {
 func (t *Table) NATCounters() (sum NATCounters, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	err := t.eachCounter("forward", func(text string, c *expr.Counter) {
+		switch text {
+		case natReplies:
+			sum.ReplyPackets, sum.ReplyBytes = c.Packets, c.Bytes
+		case natAttempts:
+			sum.Attempts = c.Packets
+		case natDrops:
+			sum.Dropped = c.Packets
+		default:
+			sum.Packets, sum.Bytes = sum.Packets+c.Packets, sum.Bytes+c.Bytes
+		}
+	})
+	return sum, err
+}
+
+// eachCounter calls f with the counters of a chain and the texts of their rules.
+func (t *Table) eachCounter(chain string, f func(text string, c *expr.Counter)) error {
 	conn, err := t.dial()
 	if err != nil {
-		return sum, err
+		return err
 	}
-	rules, err := conn.GetRules(&nftables.Table{Family: inet, Name: t.name}, &nftables.Chain{Name: "forward"})
+	rules, err := conn.GetRules(&nftables.Table{Family: inet, Name: t.name}, &nftables.Chain{Name: chain})
 	if err != nil {
 		t.closeConn()
-		return sum, fmt.Errorf("read counters of a NAT gateway: %w", err)
+		return fmt.Errorf("read counters of a NAT gateway: %w", err)
 	}
 	for _, r := range rules {
 		for _, e := range r.Exprs {
-			c, ok := e.(*expr.Counter)
-			switch text := comment(r.UserData); {
-			case !ok:
-			case text == natReplies:
-				sum.ReplyPackets, sum.ReplyBytes = c.Packets, c.Bytes
-			case text == natAttempts:
-				sum.Attempts = c.Packets
-			case text == natDrops:
-				sum.Dropped = c.Packets
-			default:
-				sum.Packets, sum.Bytes = sum.Packets+c.Packets, sum.Bytes+c.Bytes
+			if c, ok := e.(*expr.Counter); ok {
+				f(comment(r.UserData), c)
 			}
 		}
 	}
-	return sum, nil
+	return nil
 }

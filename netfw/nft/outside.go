@@ -143,7 +143,14 @@ func (o Outside) toUplinks() rule {
 
 // throughHost returns the rules for the packets that the host forwards.
 func throughHost(o Outside) []rule {
-	rules := []rule{overLimit(expr.MetaKeyOIFNAME), o.toUplinks()}
+	const rst = 0x04
+	rules := []rule{
+		// Only the host sees all segments of an offloaded connection, and so can tell a reset that was sent blindly.
+		drops("an invalid reset, to uplinks "+o.Uplinks+" except "+o.Hosts, tracked(expr.CtStateBitINVALID), ipv4(),
+			protocol(TCP), maskedEqual(load(expr.PayloadBaseTransportHeader, tcpFlags, 1), rst, rst),
+			named(expr.MetaKeyOIFNAME, o.Uplinks), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(o.Hosts))}),
+		overLimit(expr.MetaKeyOIFNAME), o.toUplinks(),
+	}
 	if o.Masquerade || o.IPv6 != nil {
 		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
 			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),

@@ -55,7 +55,7 @@ func (t *Table) readAll() (*kernelState, error) {
 			if s.Anonymous {
 				continue // an anonymous set of a rule
 			}
-			if s.Name == rates || s.Name == sought || kindOf(s.Name) == flowSets { // its elements are the kernel's
+			if slices.Contains([]string{rates, sought, flowSets, offloadMaps}, kindOf(s.Name)) { // volatile elements
 				m.sets[object{fam, s.Name}] = map[string]string{}
 				continue
 			}

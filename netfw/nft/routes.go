@@ -75,6 +75,17 @@ func flatten(routes []Route, v4 bool) (out []routeSpan) {
 	return out
 }
 
+// markOf returns the mark that the chains of compileRoutes give to a packet.
+func markOf(routes []Route, dst netip.Addr) uint32 {
+	best := Route{Mark: Blackhole}
+	for _, r := range routes {
+		if r.Destination.Bits() >= best.Destination.Bits() && r.Destination.Contains(dst) {
+			best = r
+		}
+	}
+	return best.Mark
+}
+
 // compileRoutes returns the chains of a route table. The first marks and accepts a packet. The second returns if the
 // source of an IPv6 packet may begin a connection from the outside.
 //

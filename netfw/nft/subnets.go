@@ -1,6 +1,7 @@
 package nft
 
 import (
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -156,7 +157,7 @@ func (t *Table) Update(groups []Group, policy Policy) error {
 	unitKind[Group]{"members", t.mu.members, sameMembers, compileMembers}.changes(p, members) // removes none
 	removals := t.policyChanges(p, policy)
 	p.changes = append(p.changes, removals...)
-	err := t.commit(p)
+	err := errors.Join(t.endOffloads(), t.commit(p))
 	t.mu.clean = err == nil
 	return err
 }

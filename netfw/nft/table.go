@@ -43,6 +43,8 @@ type Table struct {
 		members        map[string]Group // the groups that have Remote
 		flowGeneration string           // of the sets that count flows; empty if none do
 		logs           bool             // a tap has FlowLog
+		gateways       []gatewayAddr    // that the base supports
+		noOffloads     bool             // the kernel is known to have no offloaded connections
 	}
 }
 
@@ -84,7 +86,7 @@ func (t *Table) apply(f Firewall) error {
 		return err
 	}
 	p, errs := t.changes(f)
-	if err := t.run(p); err != nil {
+	if err := errors.Join(t.endOffloads(), t.run(p)); err != nil {
 		errs = append(errs, err)
 	}
 	t.mu.clean = len(errs) == 0
@@ -104,7 +106,7 @@ func (t *Table) ensureLoaded() error {
 	t.mu.policy = Policy{Subnets: map[string]Subnet{}, ACLs: map[string]ACL{}, Routes: map[string][]Route{}}
 	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{},
 		map[string]desiredObjects{}
-	t.mu.balancers = map[string]Balancer{}
+	t.mu.balancers, t.mu.noOffloads = map[string]Balancer{}, false
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
 }
@@ -144,16 +146,19 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	p := &plan{}
 	t.mu.round++
 	t.flowLogChanges(p, f.Taps)
-	slots := slots(f.Taps)
+	slots, gateways := slots(f.Taps), gatewayAddrs(f.Taps)
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
 		b.EndpointPort != f.EndpointPort || (len(b.Balancers) > 0) != (len(f.Balancers) > 0) ||
-		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots {
+		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots ||
+		!slices.Equal(t.mu.gateways, gateways) {
 		u := compileBase(f, slots)
 		base := Firewall{
 			Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS),
 			Blocks: slices.Clone(f.Blocks), EndpointPort: f.EndpointPort, Balancers: f.Balancers,
 		}
-		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
+		p.changes = append(p.changes, change{"base", &u, func() {
+			t.mu.base, t.mu.slots, t.mu.gateways = &base, slots, gateways
+		}})
 	}
 	removals := t.policyChanges(p, f.Policy)
 	errs := t.groupChanges(p, f.Groups)

@@ -9,8 +9,8 @@ mutant() { # name, file, sed script, which witness must disagree with the model
 	echo "$1" | grep -Eq "$only" || return 0
 	sed "$3" "$2" >"$tmp/mutant.go"
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
-	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ./core/dataplane/truthtable \
-		-run "${test:-TestTruthTable}" -table.networks 100 >"$tmp/log" 2>&1 || true
+	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ${package:-./core/dataplane/truthtable -table.networks 100} \
+		-run "${test:-TestTruthTable}" >"$tmp/log" 2>&1 || true
 	if grep -Eq " (${4:-wire|flow log}): " "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
 }
 
@@ -37,4 +37,9 @@ test=TestNetworkBalancer
 mutant 'a balancer skips the groups of its client' $nft/balancer.go '/"the sender first"/d' "the client's group"
 mutant 'a balancer admits its own group' $nft/balancer.go 's/, match{loadMeta(expr.MetaKeyOIF), differs(native32(0))}//' 'group, in'
 mutant 'the replies of a balancer skip its ACL' $nft/balancer.go '/"replies into "/d' 'egress false'
+test=TestChangesApplyToOffloaded package=./netfw
+mutant 'an offload outlives a change' $nft/subnets.go 's/t.endOffloads(), //' offload
+mutant 'an offload ignores the ACL for replies' $nft/offload.go '/p.receives(outer, c.Remote/d' offload
+mutant 'an offload ignores routes' $nft/offload.go 's/route == mark/route >= Direct/' offload
+mutant 'an offload ignores flow logs' $nft/offload.go 's/!gateway.FlowLog && //' offload
 exit $missed

@@ -1,0 +1,117 @@
+package netfw
+
+import (
+	"errors"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// offloader finds the busy TCP connections of a NAT gateway in samples of its packets, and lets them skip the gateway.
+// A connection works without that, so a failure costs only speed.
+type offloader struct {
+	network *network
+	id      string // of the gateway's interface
+	samples *link.PacketLog
+	// The tracked connections of the network and of the gateway.
+	outer, inner *link.FlowTable
+	running      sync.WaitGroup
+	closed       atomic.Bool
+}
+
+// startOffloader starts the offloader of the gateway with the given interface and namespace. The caller closes it.
+func (n *network) startOffloader(id string, ns *link.Namespace) (o *offloader, err error) {
+	o = &offloader{network: n, id: id}
+	if o.outer, err = link.OpenFlows(n.ns); err != nil {
+		return nil, err
+	}
+	if o.inner, err = link.OpenFlows(ns); err == nil {
+		err = ns.Do(func() (err error) { o.samples, err = link.OpenPacketLog(nft.SampleGroup); return err })
+		if err == nil {
+			o.running.Go(o.run)
+			return o, nil
+		}
+		o.inner.Close()
+	}
+	o.outer.Close()
+	return nil, err
+}
+
+func (o *offloader) close() {
+	o.closed.Store(true)
+	_ = o.samples.Close()
+	o.running.Wait()
+	o.inner.Close()
+	o.outer.Close()
+}
+
+// run offloads the connections that are sampled twice within a second.
+func (o *offloader) run() {
+	n, sampled := o.network, map[[2]netip.AddrPort]int{}
+	var since, logged time.Time
+	err := o.samples.ServeTCP(func(src, dst netip.AddrPort) {
+		if time.Since(since) > time.Second {
+			clear(sampled)
+			since = time.Now()
+		}
+		key := [2]netip.AddrPort{src, dst}
+		// The holder of the lock may be waiting in close, and a busy connection is soon sampled again.
+		if sampled[key]++; sampled[key]%2 != 0 || !n.mu.TryLock() {
+			return
+		}
+		defer n.mu.Unlock()
+		err := o.offload(src, dst)
+		if err != nil && !errors.Is(err, link.ErrNotEstablished) && time.Since(logged) > time.Hour {
+			logged = time.Now()
+			n.host.log.Warn("a connection of a NAT gateway was not offloaded", "interface", o.id, "err", err)
+		}
+	})
+	if !o.closed.Load() {
+		n.host.log.Warn("the connections of a NAT gateway are not offloaded", "interface", o.id, "err", err)
+	}
+}
+
+// offload offloads a connection if that is allowed. The caller holds the network's lock.
+func (o *offloader) offload(src, dst netip.AddrPort) error {
+	n := o.network
+	v, gateway := n.view.Load(), n.plugged[o.id]
+	guest, here := n.plugged[v.byAddr[src.Addr()]]
+	mark, routed := n.routing.marks[o.id]
+	if !here || guest.Standby || !routed || gateway.Mbps > 0 || v.network.contains(dst.Addr()) ||
+		n.damaged || n.staleFlows || !n.linksApplied {
+		return nil
+	}
+	sources, err := o.sources(src, dst)
+	if err != nil || sources[0] != src {
+		return err
+	}
+	c := nft.NATConnection{GuestTap: TapName(n.host.cfg.Prefix, guest.ID), GatewayTap: TapName(n.host.cfg.Prefix, o.id),
+		Mark: mark, Guest: src, Gateway: sources[1], Public: sources[2], Remote: dst}
+	ignoreWindows := func() error {
+		return errors.Join(o.outer.IgnoreWindow(src, dst), o.inner.IgnoreWindow(src, dst),
+			o.outer.IgnoreWindow(c.Gateway, dst))
+	}
+	if done, err := n.table.Offload(c, ignoreWindows); !done {
+		return err
+	}
+	// Meanwhile, packets have left sequence numbers in the entries again, or another connection has taken the ports.
+	if now, err := o.sources(src, dst); errors.Join(err, ignoreWindows()) != nil || now != sources {
+		return n.table.EndOffloads()
+	}
+	return nil
+}
+
+// sources returns the source of a connection after each of its steps: the network, the gateway and the network again.
+func (o *offloader) sources(src, dst netip.AddrPort) (after [3]netip.AddrPort, err error) {
+	for k, table := range []*link.FlowTable{o.outer, o.inner, o.outer} {
+		if src, err = table.TranslatedSource(src, dst); err != nil {
+			return after, err
+		}
+		after[k] = src
+	}
+	return after, nil
+}
