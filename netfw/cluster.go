@@ -29,14 +29,18 @@ const MaxVNI = 1<<24 - 1
 // publicVNI identifies the overlay that carries packets for the public addresses of other hosts.
 const publicVNI = 0
 
+// maxClosed is the number of addresses in Cluster.Closed.
+const maxClosed = 1 << 20
+
 // Cluster describes the other hosts of the cluster. Self and Hosts are IPv4 addresses.
 type Cluster struct {
 	// Self is the address at which the other hosts reach this host. It cannot change while the Host is open.
 	Self netip.Addr
-	// Hosts are the addresses of the other hosts.
+	// Hosts are the addresses of the other hosts with which this host exchanges packets.
 	Hosts []netip.Addr
-	// Closed are further addresses of the other hosts. Guests can reach only the same services there as on this host.
-	Closed []netip.Addr
+	// Closed has the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all. Guests
+	// can reach only the same services there as on this host.
+	Closed [][2]netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
 	// MayHaveMoved is called before each ARP reply for a public address of this host. It reports that the address may
@@ -49,7 +53,7 @@ type cluster struct {
 	sync.Mutex
 	mayHaveMoved atomic.Pointer[link.MovedFunc]
 	hosts        []netip.Addr
-	closed       []netip.Addr
+	closed       [][2]netip.Addr
 	public       *link.Overlay  // nil until the host has joined
 	tunnel       *tunnel.Tunnel // nil without encryption
 	rekeying     sync.WaitGroup
@@ -93,12 +97,21 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 
 // admit lets the given hosts send to this one. The rules are in force before a VXLAN socket is opened.
 func (h *Host) admit(ctx context.Context, want Cluster) error {
-	rules := &nft.Cluster{
-		Self: want.Self, Port: OverlayPort, Closed: slices.Clone(want.Closed), Hosts: map[netip.Addr]net.HardwareAddr{},
-	}
+	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
 	for _, a := range want.Hosts {
 		rules.Hosts[a] = link.HostMAC(a)
 	}
+	for _, r := range want.Closed {
+		for a := r[0]; a.IsValid() && a.Compare(r[1]) <= 0; a = a.Next() {
+			if len(rules.Closed) == maxClosed {
+				return fmt.Errorf("%w: the hosts have more than %d addresses", ErrInvalid, maxClosed)
+			} else if a != want.Self && rules.Hosts[a] == nil {
+				rules.Closed = append(rules.Closed, a)
+			}
+		}
+	}
+	slices.SortFunc(rules.Closed, netip.Addr.Compare)
+	rules.Closed = slices.Compact(rules.Closed)
 	if h.cfg.TunnelSecret != nil {
 		rules.Tunnel = tunnelName(h.cfg.Prefix)
 	}

@@ -250,7 +250,9 @@ func (r *region) apply() {
 		for _, other := range r.hosts {
 			if other != m {
 				c.Cluster.Hosts = append(c.Cluster.Hosts, other.addr)
-				c.Cluster.Closed = append(c.Cluster.Closed, other.further...)
+				for _, a := range other.further {
+					c.Cluster.Closed = append(c.Cluster.Closed, [2]netip.Addr{a, a})
+				}
 			}
 		}
 		for _, g := range r.guests {

@@ -35,6 +35,8 @@ import (
 
 // Agent runs the instances of one host. Close it before the services that its Config names. The VMs keep running.
 type Agent struct {
+	lastEvent kv.Index // only for enqueueChanged
+
 	cfg Config
 	log *slog.Logger
 

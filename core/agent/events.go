@@ -40,14 +40,15 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 			a.volumes.Enqueue(volume.ID(id), true)
 		} else if _, ok := records.ObsoleteVolumeOn(a.cfg.Host, p.Key); ok {
 			a.volumes.VolumeDeparted()
-		} else if records.IsHost(p.Key) {
-			a.volumes.HostsChanged()
+		} else if records.IsHost(p.Key) && ev.Revision(n) > a.lastEvent || string(p.Key) == records.HostsChangedRow {
+			a.volumes.HostsChanged() // but not for an old record, which has entered the share with a new mirror
 		} else if records.IsFastRestore(p.Key) {
 			a.images.FastRestoresChanged()
 		} else if id, ok := records.ImageOf(p.Key); ok {
 			a.images.Enqueue(imagecache.ImageID(id), true)
 		}
 	}
+	a.lastEvent = ev.Index
 	return nil
 }
 

@@ -60,7 +60,7 @@ func families(bucket string) (all []family) {
 	add(ownRow, records.LeasePrefix, cluster.UnsharedPrefix)
 	add(ownRows, records.AssignmentPrefix, records.VolumeWorkPrefix, records.ObsoleteVolumePrefix)
 	add(allRows, "cluster.", "ring.", records.HostPrefix, records.ImagePrefix, records.FastRestorePrefix, chunkPrefix,
-		"compute.A", limitsPrefix, string(rows.ConfigPrefix(bucket)))
+		records.HostDigestPrefix, limitsPrefix, string(rows.ConfigPrefix(bucket)))
 	add(oneRow, rows.CtlShards, rows.CtlSpread, rows.CtlName+bucket, rows.CtlAccess+quota.SystemAccount)
 	add(byAccount, records.CounterPrefix, records.RulePrefix, records.GroupPrefix, tagPrefix, targetStatePrefix,
 		balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix, certificatePrefix,

@@ -13,6 +13,13 @@ func MemberTopic(vpc string) string { return share.Topic("member", vpc) }
 // vpcTopic has what the hosts of a VPC and the hosts of its peers need.
 func vpcTopic(vpc string) string { return share.Topic("vpc", vpc) }
 
+// NeighborTopic returns the topic of the hosts that exchange packets with the hosts of a VPC.
+func NeighborTopic(vpc string) string { return vpcTopic(vpc) }
+
+// AllHostsTopic has the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
+// NeighborTopic of their VPC, or may get packets from any host.
+const AllHostsTopic = "hosts"
+
 // vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
 func vniTopic(digits string) string { return share.Topic("vni", digits) }
 
@@ -68,6 +75,9 @@ func routeInterface(key, value []byte, to *share.Routes, instanceRow func(accoun
 		topic = share.Everybody
 	}
 	to.Add(key, topic)
+	if topic == share.Everybody || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
+		to.Link(topic, AllHostsTopic)
+	}
 	if nic.NATGateway != "" {
 		to.Add(rowKey(tagNAT, nic.NATGateway), topic)
 	}

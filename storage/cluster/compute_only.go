@@ -95,7 +95,11 @@ func (n *Node) followShare(ctx context.Context) error {
 	if shared, err := n.chooseShare(ctx); err != nil || !shared {
 		return err
 	}
-	n.store.remote.Load().FollowShare(n.cfg.Shares)
+	version, err := n.clusterVersion(ctx)
+	if err != nil {
+		return err
+	}
+	n.store.remote.Load().FollowShare(rulesOfFollower(n.cfg.Shares, version))
 	for {
 		if _, err := n.store.Share().Sync(ctx); !errors.Is(err, kv.ErrUnavailable) || n.Removed() {
 			return err

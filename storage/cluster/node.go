@@ -231,7 +231,7 @@ func (n *Node) start() error {
 	n.HandleRestricted(methodLookup, n.serveLookup)
 	n.Handle(methodSilent, n.serveSilent)
 	n.tasks.Go(n.followLiveness)
-	router := share.NewRouter(n.store.Store, n.cfg.Shares)
+	router := share.NewRouter(n.store.Store, rulesOfServer(n.cfg.Shares))
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
 	var guard remote.Guard
 	if n.cfg.NewGuard != nil {

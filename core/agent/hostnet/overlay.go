@@ -7,39 +7,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// hostAddresses returns the addresses of the hosts that overlays can connect, or nil if this host is not among them.
-// Nodes at loopback addresses share one host.
-func (h *Network) hostAddresses() map[string]netip.Addr {
-	if h.locations == nil {
-		return nil
-	}
-	all := map[string]netip.Addr{}
-	for id, list := range h.locations.Addresses() {
-		if addr, err := netip.ParseAddr(list[0]); err == nil && addr.Is4() && !addr.IsLoopback() {
-			all[id] = addr
+// hostAddresses returns the addresses of hosts, or nil if no overlay can connect this host.
+func (h *Network) hostAddresses() *hosting.HostAddresses {
+	if h.locations != nil {
+		if all := h.locations.Addresses(); all.ByID[h.cfg.Host].IsValid() {
+			return all
 		}
 	}
-	if !all[h.cfg.Host].IsValid() {
-		return nil
-	}
-	return all
-}
-
-// closedAddresses returns the further addresses of the other hosts.
-func (h *Network) closedAddresses() (all []netip.Addr) {
-	for id, list := range h.locations.Addresses() {
-		for _, text := range list[1:] {
-			if addr, err := netip.ParseAddr(text); err == nil && id != h.cfg.Host {
-				all = append(all, addr)
-			}
-		}
-	}
-	slices.SortFunc(all, netip.Addr.Compare)
-	return slices.Compact(all)
+	return nil
 }
 
 // versions returns numbers that grow with every change of the cloud's network, and of the places of instances.
@@ -50,9 +30,13 @@ func (h *Network) versions() (ofNetwork, ofLocations uint64) {
 	return h.cfg.Network.Version(), ofLocations
 }
 
-// takeBaseline returns what the last batch has derived. flipped are the endpoints that have joined or left since then,
-// and addresses are those of the hosts. The caller holds h.mu.
-func (h *Network) takeBaseline(flipped []network.Key, addresses map[string]netip.Addr) network.Baseline {
+// takeBaseline returns what the last batch has derived. flipped are the endpoints that have joined or left since then.
+// hosts may be nil. The caller holds h.mu.
+func (h *Network) takeBaseline(flipped []network.Key, hosts *hosting.HostAddresses) network.Baseline {
+	var addresses map[string]netip.Addr
+	if hosts != nil {
+		addresses = hosts.ByID
+	}
 	b, valid := network.Baseline{Version: h.version, Moved: flipped}, h.version != 0
 	if h.locations != nil {
 		moved, complete := h.locations.TakeMoved()
@@ -81,13 +65,13 @@ func addressHolders(v *network.DesiredVPC) map[netip.Addr]string {
 }
 
 // applyCluster connects this host with the others, if there are any, and adds their interfaces to d.
-func (h *Network) applyCluster(ctx context.Context, d *network.Desired, addresses map[string]netip.Addr) error {
-	if addresses == nil {
+func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *hosting.HostAddresses) error {
+	if hosts == nil {
 		return nil
 	}
-	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: h.closedAddresses()}
-	c.Hosts = slices.SortedFunc(maps.Values(addresses), netip.Addr.Compare)
-	c.Hosts = slices.DeleteFunc(c.Hosts, func(addr netip.Addr) bool { return addr == c.Self })
+	addresses := hosts.ByID
+	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: hosts.Ranges}
+	c.Hosts = slices.DeleteFunc(slices.Clone(hosts.Sorted), func(addr netip.Addr) bool { return addr == c.Self })
 	other := func(host string) netip.Addr {
 		if h.resolved[host] = addresses[host]; addresses[host] == c.Self {
 			return netip.Addr{}

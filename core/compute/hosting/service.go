@@ -54,5 +54,8 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 	m.wakeGateways = job("nat-gateways", func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 		return s.PlaceNATGateways(ctx, time.Now())
 	})
-	return all
+	return append(all, controller.New(controller.Config[controller.Singleton]{
+		Name: "host-digest", Reconcile: s.digestHosts, Logger: s.log, Metrics: metrics,
+		Sources: []controller.Source[controller.Singleton]{s.store.OnPut(records.HostPrefix)},
+	}).Run)
 }

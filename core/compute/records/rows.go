@@ -55,7 +55,8 @@ const (
 func Families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
-		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, PoolPrefix, StatePrefix, UsePrefix)
+		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, PoolPrefix, StatePrefix, UsePrefix,
+		HostDigestPrefix)
 	for _, prefix := range []string{ImagePrefix, UnusedImagePrefix, SnapshotPrefix} {
 		all = append(all, controlstore.Family{
 			Prefix: prefix, Weight: controlstore.Indexed, Owner: controlstore.Field("ac"),

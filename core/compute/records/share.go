@@ -13,7 +13,7 @@ import (
 )
 
 // Shares says which rows a compute-only host follows: its own instances and volumes, and its work. The changes of
-// hosts, images, snapshots and fast restores have no rule, and so reach all hosts.
+// images, snapshots and fast restores have no rule, and so reach all hosts.
 func Shares() share.Rules {
 	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
 		BlockSumPrefix, LeasePrefix, ImageNamePrefix, TerminatedPrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
@@ -27,7 +27,7 @@ func Shares() share.Rules {
 	}
 	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance},
 		{Prefix: VolumePrefix, Route: routeVolume}},
-		all...)
+		append(all, hostShares()...)...)
 }
 
 func routeInstance(key, value []byte, to *share.Routes) error {
@@ -38,6 +38,7 @@ func routeInstance(key, value []byte, to *share.Routes) error {
 	for _, host := range i.AssignedTo() {
 		to.Add(key, share.Node(host))
 		to.Link(share.Node(host), network.MemberTopic(i.VPC))
+		to.AddSummary(HostRow(host), network.NeighborTopic(i.VPC))
 	}
 	switch i.State {
 	case Terminated: // its host keeps the console while that row exists
@@ -53,6 +54,11 @@ func routeVolume(key, value []byte, to *share.Routes) error {
 	var d Volume
 	err := Schema.Decode(value, &d)
 	to.Add(key, share.Node(d.Host), share.Node(d.MirrorHost))
+	if d.MirrorHost != "" {
+		to.Link(share.Node(d.Host), hostTopic(d.MirrorHost))
+	} else if d.Mirrored {
+		to.Link(share.Node(d.Host), placingTopic)
+	}
 	return err
 }
 

@@ -16,6 +16,8 @@
 // The package stores nothing, and knows neither what rows mean nor how nodes call each other.
 package share
 
+import "github.com/aureole-cloud/aureole/storage/kv"
+
 // Everybody is the topic that all nodes get.
 const Everybody = "*"
 
@@ -40,6 +42,8 @@ type Rule struct {
 	Transient bool
 	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share.
 	ByNode bool
+	// Since is the cluster version from which the rule may narrow a share; 0 is any. Package cluster applies it.
+	Since kv.Version
 }
 
 // Rules are all rules of a cluster. No prefix may begin with another.

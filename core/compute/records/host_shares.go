@@ -1,0 +1,55 @@
+package records
+
+import (
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// From kv.NinthVersion on, the coordinator keeps these rows, so that a host need not follow all other hosts.
+const (
+	HostDigestPrefix = "compute.A"
+	// HostRangesRow has all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
+	HostRangesRow = HostDigestPrefix + "r"
+	// HostsChangedRow is empty, and is written some time after the record of any host.
+	HostsChangedRow = HostDigestPrefix + "c"
+)
+
+// placingTopic is for the hosts that may be waiting for any host to take a volume or a mirror.
+const placingTopic = "placing"
+
+// hostTopic has the record of a host, for that host and for the hosts whose volumes it mirrors.
+func hostTopic(id string) string { return share.Topic("host", id) }
+
+func hostShares() share.Rules {
+	return share.Rules{
+		{Prefix: HostPrefix, Since: kv.NinthVersion, Route: routeHost},
+		{Prefix: HostDigestPrefix, Since: kv.NinthVersion, Route: func(key, _ []byte, to *share.Routes) error {
+			if string(key) == HostsChangedRow {
+				to.Add(key, placingTopic)
+			} else {
+				to.Add(key, share.Everybody)
+			}
+			return nil
+		}},
+	}
+}
+
+func routeHost(key, value []byte, to *share.Routes) error {
+	var h Host
+	if err := Schema.Decode(value, &h); err != nil {
+		return err
+	}
+	id := string(key[len(HostPrefix):])
+	to.Add(key, hostTopic(id))
+	to.Link(share.Node(id), hostTopic(id))
+	if h.State != HostUp || h.Draining || h.Removed {
+		to.Link(hostTopic(id), placingTopic)
+	}
+	// a Host with only the field Address
+	to.Summary = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader([]byte{byte(Schema)}, 1), "ad"), h.Address)
+	to.AddSummary(key, network.AllHostsTopic)
+	return nil
+}
