@@ -98,6 +98,8 @@ func (i *identity) server() *tls.Config {
 // client accepts a server if verify accepts its certificates, of which there is at least one.
 func (i *identity) client(verify func([]*x509.Certificate) error) *tls.Config {
 	c := i.config()
+	// Go has assembly for P-256, but not for X25519. Thousands of nodes make handshakes when their server returns.
+	c.CurvePreferences = []tls.CurveID{tls.SecP256r1MLKEM768, tls.CurveP256}
 	c.InsecureSkipVerify = true // VerifyConnection replaces the check of host names and times
 	c.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
 	return c

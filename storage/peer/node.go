@@ -7,7 +7,7 @@
 //   - Clients without that proof cannot keep a node from connecting, unless they flood from that node's address.
 //   - A call is sent at most once. After [ErrUnreachable] it was not sent; after any other error it may have been.
 //   - No call waits long for an unreachable node: when a node responds to no ping for Config.Timeout, the calls to it
-//     end, and new calls fail at once until the node responds again.
+//     end, and new calls fail at once until the node responds again. [Pings] has the exceptions.
 //
 // # Dependencies
 //
