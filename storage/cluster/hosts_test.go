@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -48,19 +49,40 @@ func (c *testCluster) wantUp(when, id string, want bool) {
 	}
 }
 
+func (c *testCluster) getsNarrowedRow(id string) bool {
+	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
+	defer cancel()
+	store := c.running[id].store
+	w, err := store.Watch(ctx, kv.Control, store.Share().Index())
+	c.check("watch", err)
+	defer w.Close()
+	var b kv.Batch
+	b.Put([]byte("narrowed"), nil)
+	_, err = c.running["a"].store.Commit(ctx, kv.Control, &b)
+	c.check("commit", err)
+	for {
+		ev, err := w.Next(ctx)
+		if err != nil || slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return string(p.Key) == "narrowed" }) {
+			return err == nil
+		}
+	}
+}
+
 func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
 	withCluster(t, kv.EighthVersion, func(c *testCluster) {
 		c.addRestricted(kv.EighthVersion, "r1")
-		c.upgrade(kv.NinthVersion, "r1", "a", "b", "c", "host")
+		c.upgrade(kv.NinthVersion, "r1", "a", "b", "c")
+		before := c.getsNarrowedRow("r1")
+		c.upgrade(kv.NinthVersion, "host")
+		if after := c.getsNarrowedRow("r1"); !before || after {
+			t.Errorf("a row that version 9 withholds arrives before that version: %t, and with it: %t", before, after)
+		}
 		c.wantVersion("after the upgrade", kv.NinthVersion)
 		c.addRestricted(kv.NinthVersion, "r2", "r3")
-		for _, n := range c.running { // without jobs the response is an error, which ends its connection
-			n.Handle(methodWorks, func(context.Context, *peer.Conn, []byte) ([]byte, error) { return nil, nil })
-		}
 		c.wantUp("after the start", "r3", true)
-		dials := c.net.Dials()
-		if c.wantUp("at rest", "r1", true); c.net.Dials() != dials {
-			t.Errorf("%d connections were dialed at rest", c.net.Dials()-dials)
+		dials := c.net.Dials("r1", "r2", "r3")
+		if c.wantUp("at rest", "r1", true); c.net.Dials("r1", "r2", "r3") != dials {
+			t.Errorf("%d connections were dialed at rest", c.net.Dials("r1", "r2", "r3")-dials)
 		}
 		if r := c.running["r2"]; len(r.Connected()) != 1 || r.Roster().Find("r1") != nil {
 			t.Errorf("at rest a node is connected to %v and knows %v", r.Connected(), r.Roster().Nodes)

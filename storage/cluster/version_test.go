@@ -13,6 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
@@ -71,6 +72,7 @@ func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node,
 	n := newNode(c.openStore(id, program), Config{
 		Self: describe(id), Election: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 		OpenLog: func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
+		Shares:  share.Rules{{Prefix: "narrowed", Since: kv.NinthVersion}},
 		Founded: func() error { return nil },
 	}, p)
 	if program == kv.FirstVersion {

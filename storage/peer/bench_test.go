@@ -52,7 +52,10 @@ func BenchmarkRestartOfAServer(b *testing.B) {
 					n.AwaitUp(b.Context(), "s")
 					_, err = n.CallMultiplexed(b.Context(), "s", echo, nil)
 				}
-				polls.Go(func() { _, _ = n.CallMultiplexed(b.Context(), "s", echo+1, nil) }) // keeps the connection in use
+				polls.Go(func() {
+					_,
+						_ = n.CallMultiplexed(b.Context(), "s", echo+1, nil)
+				}) // keeps the connection in use
 			})
 		}
 		calls.Wait()

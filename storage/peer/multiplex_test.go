@@ -36,7 +36,7 @@ func TestMultiplexedCallsShareOneConnection(t *testing.T) {
 		var network peertest.Network
 		a, _ := pair(t, &network, time.Second)
 		synctest.Wait()
-		before, start := network.Dials(), time.Now()
+		before, start := network.Dials("a"), time.Now()
 		var all sync.WaitGroup
 		for i := range 600 {
 			all.Go(func() {
@@ -60,7 +60,7 @@ func TestMultiplexedCallsShareOneConnection(t *testing.T) {
 		if got, err := a.CallMultiplexed(t.Context(), "b", echo, []byte("next")); string(got) != "next" {
 			t.Errorf("the next call: %q, %v", got, err)
 		}
-		if n := network.Dials() - before; n != 1 {
+		if n := network.Dials("a") - before; n != 1 {
 			t.Errorf("%d connections were dialed, want 1", n)
 		}
 	})
@@ -107,7 +107,7 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 			}
 		}
 		call(3)
-		dials, writes := network.Dials(), network.Writes()
+		dials, writes := network.Dials("a"), network.Writes()
 		if call(20); network.Writes()-writes != 40 || !b.Calling("a") {
 			t.Errorf("20 calls took %d writes, want 40; calling: %t", network.Writes()-writes, b.Calling("a"))
 		}
@@ -122,8 +122,8 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		}
 		network.Cut(nil)
 		a.AwaitUp(t.Context(), "b")
-		if call(1); network.Dials() != dials {
-			t.Errorf("%d further connections were dialed, want none", network.Dials()-dials)
+		if call(1); network.Dials("a") != dials {
+			t.Errorf("%d further connections were dialed, want none", network.Dials("a")-dials)
 		}
 	})
 }

@@ -107,6 +107,7 @@ type kernel struct {
 	mu       sync.Mutex
 	networks map[string]netfw.Network
 	public   map[netip.Addr]netip.Addr
+	cluster  netfw.Cluster
 	metadata imds.Source
 }
 
@@ -147,7 +148,7 @@ func (k *kernel) Remove(_ context.Context, id string) error {
 }
 
 func (k *kernel) ApplyCluster(_ context.Context, c netfw.Cluster) error {
-	return k.locked(func() { k.public = c.Public })
+	return k.locked(func() { k.public, k.cluster = c.Public, c })
 }
 
 func (k *kernel) PrepareTap(ctx context.Context, vpc, iface string) (string, error) {

@@ -23,12 +23,20 @@ type Network struct {
 	listeners map[string]*listener
 	cut       func(from, to string) bool
 	changed   chan struct{}
+	dials     map[string]int // by the id of either end
 
-	dials, writes atomic.Int64
+	writes atomic.Int64
 }
 
-// Dials returns the number of attempts to connect so far.
-func (n *Network) Dials() int { return int(n.dials.Load()) }
+// Dials returns the number of attempts to connect from or to some nodes so far.
+func (n *Network) Dials(ids ...string) (sum int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, id := range ids {
+		sum += n.dials[id]
+	}
+	return sum
+}
 
 // Writes returns the number of writes to all connections so far.
 func (n *Network) Writes() int { return int(n.writes.Load()) }
@@ -59,7 +67,7 @@ func (n *Network) NodeWith(cfg peer.Config) (*peer.Node, error) {
 	l.life, l.cancel = context.WithCancel(context.Background())
 	n.mu.Lock()
 	if n.listeners == nil {
-		n.listeners = make(map[string]*listener)
+		n.listeners, n.dials = make(map[string]*listener), make(map[string]int)
 	}
 	n.listeners[id] = l
 	n.mu.Unlock()
@@ -93,7 +101,10 @@ func (n *Network) pass(ctx context.Context, from, to string) error {
 }
 
 func (n *Network) dial(ctx context.Context, own *listener, from, to string) (net.Conn, error) {
-	n.dials.Add(1)
+	n.mu.Lock()
+	n.dials[from]++
+	n.dials[to]++
+	n.mu.Unlock()
 	if err := n.pass(ctx, from, to); err != nil {
 		return nil, err
 	}
