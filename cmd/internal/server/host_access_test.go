@@ -37,7 +37,7 @@ func newHostile(t *testing.T, firstIP, secondIP string) *hostile {
 	h.alice = h.server.newResident("alice", 1)
 	second.Join, second.ComputeOnly = token(t, first), true
 	h.host = startCloud(t, second)
-	if cli.Main([]string{"cluster", "cordon", "first", "--data", first.Data[0]}, nil, nil, os.Stdout, os.Stdout) != 0 {
+	if cli.Main([]string{"cluster", "cordon", "first", "--data", second.Data[0]}, nil, nil, os.Stdout, os.Stdout) != 0 {
 		t.Fatal("the first node cannot be cordoned")
 	}
 	h.bob = h.server.newResident("bob", 1)
