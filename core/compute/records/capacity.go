@@ -27,8 +27,8 @@ const (
 	fewHosts         = 32
 	poolHosts        = 8
 	instancesPerPool = 128
-	// A pool grows by the emptiest of this many random hosts. The emptiest of all would be the choice of every
-	// concurrent launch.
+	// A pool grows by the emptiest of this many random hosts, from at most half of the region. The emptiest of all
+	// would be the choice of every concurrent launch.
 	sampledHosts = 8
 
 	capacityTimeout = 30 * time.Second // how long a launch waits for a capacityIndex that is behind the store
@@ -211,7 +211,8 @@ func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 			}
 		}
 		growth := max(min(size-len(own), missing), 0)
-		others := x.sample(fmt.Sprint(tx.Account, len(pool)), sampledHosts*growth, func(h *schedule.Host) bool {
+		sampled := max(growth, min(sampledHosts*growth, len(x.hosts)/2))
+		others := x.sample(fmt.Sprint(tx.Account, len(pool)), sampled, func(h *schedule.Host) bool {
 			if !further(h) {
 				return false
 			}
