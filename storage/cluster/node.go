@@ -101,7 +101,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume rejoins the cluster, and waits until all shards can be read. seeds are the addresses of nodes by their ids,
+// Resume rejoins the cluster, and waits until the store can be read. seeds are the addresses of nodes by their ids,
 // and are used until this node has the roster. If the cluster has a version that this program does not know, the error
 // is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
@@ -128,9 +128,13 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		return err
 	}
 	n.HandleRestricted(peer.Join, n.serveJoin)
+	shards := n.store.Shards()
+	if n.cfg.Self.ComputeOnly { // until the node follows its share, each concurrent call costs a TLS handshake
+		shards = 1
+	}
 	for told := time.Now(); ; {
 		n.announce(ctx)
-		switch err := n.Check(ctx); {
+		switch err := n.check(ctx, shards); {
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err
@@ -149,13 +153,16 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 }
 
 // Check returns nil if this node can read all shards now. It takes less than a second.
-func (n *Node) Check(ctx context.Context) error {
+func (n *Node) Check(ctx context.Context) error { return n.check(ctx, n.store.Shards()) }
+
+// check is Check for a number of shards, beginning with the control shard.
+func (n *Node) check(ctx context.Context, shards int) error {
 	if n.Removed() {
 		return peer.ErrRemoved
 	}
 	ctx, cancel := context.WithTimeout(ctx, 800*time.Millisecond)
 	defer cancel()
-	failures := make([]error, n.store.Shards())
+	failures := make([]error, shards)
 	var all sync.WaitGroup
 	for s := range failures {
 		all.Go(func() { _, failures[s] = n.store.latest(ctx, kv.Shard(s)) })
