@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		m.Run()
 		return
 	}
-	signal.Ignore(os.Interrupt) // the end of the parent ends the connection
+	signal.Ignore(os.Interrupt, unix.SIGTERM) // the end of the parent ends the connection
 	parent, err := net.FileConn(os.Stdin)
 	if err != nil {
 		panic(err)
