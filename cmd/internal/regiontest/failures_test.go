@@ -19,7 +19,7 @@ var failureSize = flag.Int("region.failure-size", 0, "instances in the test with
 // The leader is killed during launches. Then a fifth of the hosts lose their servers at once, and come back. Their
 // guests go on meanwhile, as behind a broken switch, so only the fence keeps a recovered instance from running twice.
 func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
-	size, hosts, lease, quick := *failureSize, *failureSize/perHost, agent.DefaultLease, *failureSize == 0
+	size, hosts, lease, quick := *failureSize, hostsFor(*failureSize), agent.DefaultLease, *failureSize == 0
 	if quick {
 		size, hosts, lease = 300, 5, 3*time.Second
 	}
