@@ -205,8 +205,11 @@ func (r *region) survey() (*census, error) {
 	return c, err
 }
 
-// addAccount adds what the store has of an account. paused has the hosts of the guests that rightly do not execute.
-func (c *census) addAccount(instances []instance, paused map[string]int) error {
+// stranded has the numbers of two dead hosts: those of an instance and of its mirror.
+type stranded struct{ host, mirror int }
+
+// addAccount adds what the store has of an account. paused has the guests that rightly do not execute.
+func (c *census) addAccount(instances []instance, paused map[string]stranded) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	given := map[iface]bool{}
@@ -215,10 +218,13 @@ func (c *census) addAccount(instances []instance, paused map[string]int) error {
 			continue
 		}
 		on, found := c.hostOf[xxhash.Sum64String(i.id)]
-		if !found {
-			on, found = paused[i.id]
-		}
-		if c.running++; !found || i.state != "running" {
+		c.running++
+		switch at, waits := paused[i.id]; {
+		case waits && !found && i.state == "running":
+			on = at.host
+		case waits && !found && i.state == "pending": // it was recovered before its mirror's host was known to be lost
+			on = at.mirror
+		case !found || i.state != "running":
 			return fmt.Errorf("%s is %s, and its guest executes: %t", i.id, i.state, found)
 		}
 		for _, e := range i.interfaces {
@@ -235,7 +241,7 @@ func (c *census) addAccount(instances []instance, paused map[string]int) error {
 // check returns an error unless the store has a number of running instances and no address twice in a VPC; exactly
 // their guests execute, each on its own host; each mirror is in sync on a second live host; and each live host knows
 // exactly the interfaces of its VPCs, with their addresses and hosts. The census is valid even with an error.
-func (r *region) check(count int, paused map[string]int) (*census, error) {
+func (r *region) check(count int, paused map[string]stranded) (*census, error) {
 	c, err := r.survey()
 	if err != nil {
 		return c, err
@@ -271,7 +277,7 @@ func (r *region) check(count int, paused map[string]int) (*census, error) {
 }
 
 // settle repeats check until the hosts have caught up.
-func (r *region) settle(count int, paused map[string]int) (c *census, err error) {
+func (r *region) settle(count int, paused map[string]stranded) (c *census, err error) {
 	_ = poll(func() error {
 		if c, err = r.check(count, paused); errors.Is(err, errIllegal) {
 			return nil

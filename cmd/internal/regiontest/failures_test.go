@@ -38,13 +38,13 @@ func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
 	before := r.awaitConsistent(size)
 	note("%d instances run after the leader was killed; %d calls were repeated", size, r.retries.Load())
 
-	numbers, paused, due := map[string]int{}, map[string]int{}, 0
+	numbers, paused, due := map[string]int{}, map[string]stranded{}, 0
 	for n, h := range before.hosts {
 		numbers[h.ID] = n
 	}
 	for m := range before.mirrors {
 		if on := numbers[m.Host]; on < dead && numbers[m.MirrorHost] < dead { // has to wait for either host
-			paused[m.Instance] = on
+			paused[m.Instance] = stranded{on, numbers[m.MirrorHost]}
 		} else if on < dead {
 			due++
 		}
