@@ -32,7 +32,7 @@ type follower struct {
 
 	mu             sync.Mutex
 	floor          kv.Index           // the last commit that this node has seen
-	due, succeeded uint64             // calls of sync: the first after something else that it has seen, and the last good one
+	due, succeeded uint64             // calls of sync: the first after saw(0), and the last good one
 	listings       []listing          // that wait for their rows
 	interrupt      context.CancelFunc // ends the wait for a delta
 }
@@ -71,8 +71,8 @@ func (st *Store) follower(s kv.Shard) *follower {
 	return st.share.Load()
 }
 
-// hurry says that somebody waits for the next delta.
-func (f *follower) hurry() {
+// fetchNow says that somebody waits for the next delta.
+func (f *follower) fetchNow() {
 	select {
 	case f.awaited <- struct{}{}:
 	default:
@@ -224,7 +224,7 @@ func (f *follower) sync(ctx context.Context) error {
 		if target = cmp.Or(target, index); f.Index() >= target {
 			return nil
 		}
-		f.hurry()
+		f.fetchNow()
 		select {
 		case <-moved: // perhaps by a delta that was on its way before the call
 		case <-ctx.Done():
@@ -258,7 +258,7 @@ func (f *follower) List(ctx context.Context, prefix string) (kv.View, error) {
 		f.interrupt()
 	}
 	f.mu.Unlock()
-	f.hurry()
+	f.fetchNow()
 	select {
 	case v := <-l.rows:
 		return v, nil

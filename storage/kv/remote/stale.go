@@ -45,7 +45,7 @@ func (f *follower) commit(b *kv.Batch) (kv.Result, error) {
 		if index >= result.Index {
 			break
 		}
-		f.hurry()
+		f.fetchNow()
 		select {
 		case <-moved:
 		case <-late:

@@ -253,8 +253,8 @@ func (c *Copy) Get(key []byte) (kv.Value, error) {
 	return view{rows: c.rows}.Get(key)
 }
 
-// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the watcher
-// may miss changes of the rows without a rule, and so outlasts any break.
+// Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the
+// watcher may miss changes of the rows without a rule, and so outlasts any break.
 func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watcher, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -74,7 +74,7 @@ func (c *recentValues) get(sum uint64) (kv.Value, bool) {
 	return v, ok
 }
 
-// maxPassed is the number of keys at which passedRows begins anew.
+// maxPassed is the number of keys at which passedRows begins again.
 const maxPassed = 4096
 
 // passedRows holds the keys of the rows without a rule that have changed after the commit floor.
