@@ -137,6 +137,8 @@ func (k *kernel) Update(_ context.Context, id string, d netfw.Delta) error {
 			if at := slices.IndexFunc(n.Groups, func(o netfw.Group) bool { return o.ID == g.ID }); at >= 0 {
 				g.Remote = n.Groups[at].Remote
 				n.Groups[at] = g
+			} else {
+				n.Groups = append(n.Groups, g)
 			}
 		}
 		k.networks[id] = n
