@@ -110,7 +110,11 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 
 	// An instance without a mirror waits for its host until the host is given up.
 	c.powerCut(t)
-	awaitText(t, "node "+c.name+" at "+c.ip+":9002 does not respond", r.hosts[0].readiness)
+	storing := r.hosts[0]
+	if len(r.stores) > 0 { // a compute-only node does not know all hosts
+		storing = r.stores[0]
+	}
+	awaitText(t, "node "+c.name+" at "+c.ip+":9002 does not respond", storing.readiness)
 	awaitText(t, "running impaired", on[c].checks)
 	r.launch(t, nil).await(t, "running")
 	r.cluster(t, "remove", "--force", c.name)
