@@ -39,9 +39,11 @@ func newOffloading(t *testing.T) *offloading {
 	return &offloading{guest: c.behindNAT(n), n: n, far: far}
 }
 
+// offloaded looks only for the latest connection. Earlier ones still retransmit, and may be offloaded again.
 func (o *offloading) offloaded() bool {
+	ports := binary.BigEndian.AppendUint32(nil, uint32(portOf(o.ends[0].LocalAddr()))<<16|farPort)
 	return strings.Contains(shell(o.t, &link.Namespace{Name: "au-ba"}, "nft list map inet aureole offload_out"),
-		"expires")
+		fmt.Sprintf(". 0x%08x ", binary.NativeEndian.Uint32(ports)))
 }
 
 func (o *offloading) exchange(size int) {
@@ -242,9 +244,11 @@ func TestChangesApplyToOffloadedConnectionsAtOnce(t *testing.T) {
 		for range 400 { // so that the connection is sampled again
 			o.send(o.frame(64, flagACK, 0, ""))
 		}
-		if carry(o.ends[test.from], o.ends[1-test.from], []byte("x"), 50*time.Millisecond) == nil ||
-			test.name != "public address" && o.offloaded() {
+		if carry(o.ends[test.from], o.ends[1-test.from], []byte("x"), 50*time.Millisecond) == nil {
 			t.Errorf("%s: offload: the connection still passes", test.name)
+		}
+		if test.name != "public address" && o.offloaded() {
+			t.Errorf("%s: offload: the connection is still offloaded", test.name)
 		}
 	}
 	for k, passes := range []uint64{4, 2} { // the gateway, the guest
