@@ -299,7 +299,7 @@ test('an object above 5 GiB is copied in parts', { tag: '@long' }, async ({ ui, 
   await ui.act('Copy');
   await ui.fill('Destination key', 'copy');
   await ui.submit('Copy');
-  await expect(page.getByText('Copied to s3://large/copy')).toBeVisible({ timeout: 600_000 });
+  await expect(page.getByText('Copied to s3://large/copy').first()).toBeVisible({ timeout: 600_000 });
   expect(await bucket.head('copy')).toMatchObject({ ...settings, ContentLength: 82 * block });
   expect((await s3.getObjectTagging({ Bucket, Key: 'copy' })).TagSet).toEqual([{ Key: 'team', Value: 'a b' }]);
   for (let start = 0; start < 82 * block; start += 251 << 20) {

@@ -77,7 +77,7 @@ test('files and directories are picked, dropped, retried and canceled', async ({
   page.on('request', (request) => repeated.push(...(request.url().match(/partNumber=\d+/) ?? [])));
   await ui.act('Retry', ui.row('in/first'));
   await ui.act('Cancel', ui.row('in/second'));
-  await expect(page.getByText('Uploads: 1 completed, 1 canceled')).toBeVisible();
+  await expect(page.getByRole('region', { name: 'Notices' })).toContainText('Uploads: 1 completed, 1 canceled');
   expect(await digestOf(bucket, 'in/first')).toBe(first.digest);
   expect(repeated).toEqual(['partNumber=2']);
   expect(await bucket.unfinished()).toEqual([]);
@@ -199,7 +199,7 @@ proxied('an upload is canceled while it is under way', { tag: '@long' }, async (
   await ui.inspect('uploading');
   expect(await bucket.unfinished()).toEqual(['disk.raw']);
   await ui.act('Cancel', ui.row('disk.raw'));
-  await expect(page.getByText('Uploads: 1 canceled')).toBeVisible();
+  await expect(page.getByRole('region', { name: 'Notices' })).toContainText('Uploads: 1 canceled');
   expect([await bucket.keys(), await bucket.unfinished()]).toEqual([[], []]);
 });
 
