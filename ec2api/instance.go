@@ -29,7 +29,7 @@ type instanceView struct {
 // EC2.
 func (i *instanceView) interfaces() []*network.Interface {
 	if i.net == nil && i.core.State != records.Terminated {
-		i.net = i.srv.network.InterfacesOf(i.core.ID)
+		i.net = i.srv.network.AttachedTo(i.core.Account, i.core.ID)
 	}
 	return i.net
 }
@@ -364,9 +364,15 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 	ofGroup := func(id string) []string { return s.network.Holders(s.network.InterfaceIDs(network.InGroup, id)...) }
 	return &source[instanceView]{
 		walk: func(after string, yield func(instanceView) bool) error {
+			if err := s.network.LoadInterfaces(c.Account()); err != nil {
+				return err
+			}
 			return s.cfg.Compute.Each(ctx, c.Account(), after, show(yield))
 		},
 		find: func(ids []string, yield func(instanceView) bool) error {
+			if err := s.network.LoadInterfaces(c.Account()); err != nil {
+				return err
+			}
 			return s.cfg.Compute.EachOf(ctx, c.Account(), ids, show(yield))
 		},
 		selective: s.selective(ctx, c, ids.Instance),

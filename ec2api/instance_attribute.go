@@ -58,7 +58,7 @@ func (s *Server) describeInstanceAttribute(
 		out.ProductCodes = []model.ProductCode{}
 	case "sourceDestCheck":
 		out.SourceDestCheck = yes(true)
-		for _, e := range s.cfg.Network.InterfacesOf(id) {
+		for _, e := range s.cfg.Network.AttachedTo(i.Account, id) {
 			out.SourceDestCheck = yes(e.SourceDestCheck)
 			break
 		}

@@ -377,7 +377,7 @@ func (s *Server) getLaunchTemplateData(
 	if i.CPUCredits != "" {
 		data.CreditSpecification = &model.CreditSpecification{CpuCredits: &i.CPUCredits}
 	}
-	for _, e := range s.network.InterfacesOf(i.ID) {
+	for _, e := range s.network.AttachedTo(i.Account, i.ID) {
 		data.NetworkInterfaces = append(data.NetworkInterfaces,
 			model.LaunchTemplateInstanceNetworkInterfaceSpecification{
 				DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,

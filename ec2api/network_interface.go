@@ -203,7 +203,7 @@ func (s *Server) describeNetworkInterfaces(
 		return []string{s.network.ZoneID(model.Val(n.AvailabilityZone))}
 	}
 	page, next, err := listing[model.NetworkInterface]{
-		source: s.interfaceSource().source(ctx, s, c), id: func(n *model.NetworkInterface) string {
+		source: s.interfaceSource(c.Account()).source(ctx, s, c), id: func(n *model.NetworkInterface) string {
 			return model.Val(n.NetworkInterfaceId)
 		}, kind: ids.NetworkInterface,
 		asked: in.NetworkInterfaceIds, filters: filters, exclusive: "networkInterfaceIdSet",
@@ -214,7 +214,7 @@ func (s *Server) describeNetworkInterfaces(
 	return &model.DescribeNetworkInterfacesResult{NetworkInterfaces: page, NextToken: next}, nil
 }
 
-func (s *Server) interfaceSource() networkSource[network.Interface, model.NetworkInterface] {
+func (s *Server) interfaceSource(account string) networkSource[network.Interface, model.NetworkInterface] {
 	by := func(x network.InterfaceIndex) func(string) []string {
 		return func(value string) []string { return s.network.InterfaceIDs(x, value) }
 	}
@@ -224,7 +224,12 @@ func (s *Server) interfaceSource() networkSource[network.Interface, model.Networ
 		candidates: map[string]func(string) []string{
 			"network-interface-id": func(id string) []string { return []string{id} },
 			"group-id":             by(network.InGroup), "subnet-id": by(network.InSubnet), "vpc-id": by(network.InVPC),
-			"attachment.instance-id": by(network.OfInstance),
+			"attachment.instance-id": func(id string) (all []string) {
+				for _, nic := range s.network.AttachedTo(account, id) {
+					all = append(all, nic.ID)
+				}
+				return all
+			},
 		},
 	}
 }

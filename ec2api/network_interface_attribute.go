@@ -97,7 +97,7 @@ func (s *Server) modifyPrimaryInterface(
 	if _, err := s.cfg.Compute.Instance(ctx, c.Account(), id); err != nil {
 		return err
 	}
-	enis := s.cfg.Network.InterfacesOf(id)
+	enis := s.cfg.Network.AttachedTo(c.Account(), id)
 	switch {
 	case len(enis) == 0:
 		return queryerr.New("IncorrectInstanceState", "The instance '%s' has no network interface.", id)

@@ -119,7 +119,7 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 				"'%s' is not a valid instance type for instance '%s' of architecture '%s'.",
 				t.Name, i.ID, i.Architecture)
 		}
-		if err := t.checkInterfaces(len(s.store.Network().InterfacesOf(i.ID))); err != nil {
+		if err := t.checkInterfaces(len(s.store.Network().AttachedTo(i.Account, i.ID))); err != nil {
 			return err
 		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB

@@ -44,7 +44,7 @@ func (s *Service) AttachInterface(
 }
 
 func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interface) error {
-	have, index := s.store.Network().InterfacesOf(i.ID), nic.Attachment.DeviceIndex
+	have, index := s.store.Network().AttachedTo(i.Account, i.ID), nic.Attachment.DeviceIndex
 	switch {
 	case i.State != records.Running && i.State != records.Stopped:
 		return errs.New(errs.Conflict, records.IncorrectState,

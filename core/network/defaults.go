@@ -12,13 +12,13 @@ import (
 func defaultCIDR() netip.Prefix { return netip.MustParsePrefix("172.31.0.0/16") }
 
 // Ensure creates the default VPC of an account, with its subnets and gateway, unless the account has had one before. In
-// that case it reads only memory, so every request of an account may call it first.
+// that case it is like LoadInterfaces, so every request of an account may call it first.
 func (s *Service) Ensure(ctx context.Context, account string) error {
-	s.mu.RLock()
+	err := s.rlockLoaded(only(account))
 	known := s.mu.state.defaults.get(account) != nil
 	s.mu.RUnlock()
-	if known {
-		return nil
+	if known || err != nil {
+		return err
 	}
 	if account == "" {
 		return &errs.E{Op: "network.Ensure", Kind: errs.Internal, Msg: "no account"}

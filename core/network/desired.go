@@ -111,7 +111,18 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 // Desired returns the network that a host needs for the given interfaces. It ignores unknown ids.
 // It claims no public addresses: a host calls [Service.DesiredFor].
 func (s *Service) Desired(interfaces []string) Desired {
-	s.mu.RLock()
+	vpcs := map[string]bool{}
+	for _, id := range interfaces {
+		if nic := s.Interface(id); nic != nil {
+			vpcs[nic.VPC] = true
+		}
+	}
+	s.rlockWith(func(st *state) (accounts []string) {
+		for id := range vpcs { // a rule may name a group of a peer
+			st.withPeers(id, func(vpc string) { accounts = append(accounts, st.vpcs.orZero(vpc).Account) })
+		}
+		return accounts
+	})
 	defer s.mu.RUnlock()
 	nics, byVPC := s.mu.state.nics, map[string][]slot{}
 	for _, id := range interfaces {

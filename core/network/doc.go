@@ -16,6 +16,8 @@
 //   - Reads use only memory. That copy follows the store through a watch, and it includes a change of this Service when
 //     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
 //     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
+//   - With Config.CachedInterfaces, the copy has the interfaces of the accounts that were used lately. A call for
+//     another account first reads the interfaces of that account, and gives the same result.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.
 //
 // # For core/compute: interfaces in the commit of an instance

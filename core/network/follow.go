@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -9,10 +10,14 @@ import (
 
 // load replaces the state with the rows of a snapshot.
 func (s *Service) load(it kv.Iterator, index kv.Index) error {
-	st := newState()
+	st, skipped := newState(), []byte{tagPrivate, tagCounter}
+	if limit := s.conf.CachedInterfaces; limit > 0 {
+		st.cache = newInterfaceCache(st.nics, limit)
+		st.byTag[tagInterface], skipped = st.cache, append(skipped, tagInterface)
+	}
 	for ok := it.First(); ok; {
-		if key := it.Key(); len(key) > len(rowPrefix) && key[len(rowPrefix)] == tagPrivate {
-			ok = it.SeekGE(rowKey(tagPrivate+1, ""))
+		if key := it.Key(); len(key) > len(rowPrefix) && slices.Contains(skipped, key[len(rowPrefix)]) {
+			ok = it.SeekGE(rowKey(key[len(rowPrefix)]+1, ""))
 			continue
 		}
 		if _, err := st.put(it.Key(), it.Value(), it.Revision()); err != nil {

@@ -190,14 +190,17 @@ func (s FrontendService) domain() string {
 // DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
 // would resolve outside the VPCs, so the name of a public balancer is its first public address.
 func (s FrontendService) DNSName(id string) string {
-	s.net.mu.RLock()
+	s.net.rlockWith(func(st *state) []string { return []string{st.frontends.orZero(id).Account} })
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	switch f := st.frontends.get(id); {
 	case f == nil:
 		return ""
 	case !f.Internal && s.net.conf.PublicDomain == "":
-		return st.interfaces.get(f.Interfaces[0]).Addresses[0].Public.String()
+		if nic := st.interfaces.get(f.Interfaces[0]); nic != nil {
+			return nic.Addresses[0].Public.String()
+		}
+		return ""
 	default:
 		return f.label() + "." + s.domain()
 	}
@@ -210,7 +213,12 @@ func (s FrontendService) Resolve(name string) (all []netip.Addr) {
 	if domain != s.domain() {
 		return nil
 	}
-	s.net.mu.RLock()
+	s.net.rlockWith(func(st *state) (accounts []string) {
+		for id := range st.frontendNames.ids(label) {
+			accounts = append(accounts, st.frontends.get(id).Account)
+		}
+		return accounts
+	})
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	for id := range st.frontendNames.ids(label) {
@@ -225,7 +233,7 @@ func (s FrontendService) Resolve(name string) (all []netip.Addr) {
 // Locate returns the zone of a private IPv4 address of a VPC, and the interface that has the address, if any. The zone
 // is empty if the address is in no subnet, or is reserved there.
 func (s FrontendService) Locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
-	s.net.mu.RLock()
+	s.net.rlockWith(ownerOfVPC(vpc))
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	for id := range st.inVPC.subnets.ids(vpc) {

@@ -12,19 +12,17 @@ import (
 )
 
 // Interfaces returns the interfaces of an account.
-func (s *Service) Interfaces(account string) []*Interface {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.nics.after(account, "", 0)
-}
+func (s *Service) Interfaces(account string) []*Interface { return s.InterfacesAfter(account, "", 0) }
 
 // InterfaceOfAttachment returns the interface of an attachment.
 func (s *Service) InterfaceOfAttachment(account, attachment string) (*Interface, error) {
 	if err := checkID(ids.InterfaceAttachment, attachment); err != nil {
 		return nil, err
 	}
-	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(only(account)); err != nil {
+		return nil, err
+	}
 	nic := s.mu.state.nics.ofAttachment(account, attachment)
 	if nic == nil {
 		return nil, attachmentNotFound(attachment)

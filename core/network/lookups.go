@@ -15,24 +15,19 @@ type InterfaceIndex int
 
 // The indexes.
 const (
-	InGroup    InterfaceIndex = iota // by security group
-	InSubnet                         // by subnet
-	InVPC                            // by VPC
-	OfInstance                       // by instance
+	InGroup  InterfaceIndex = iota // by security group
+	InSubnet                       // by subnet
+	InVPC                          // by VPC
 )
 
 // InterfaceIDs returns the ids of the interfaces that the index x lists for the id of. They may belong to any account
 // and have no order.
 func (s *Service) InterfaceIDs(x InterfaceIndex, of string) (all []string) {
-	s.mu.RLock()
+	s.rlockWith(func(st *state) []string {
+		return []string{st.groups.orZero(of).Account, st.subnets.orZero(of).Account, st.vpcs.orZero(of).Account}
+	})
 	defer s.mu.RUnlock()
 	nics := s.mu.state.nics
-	if x == OfInstance {
-		for _, nic := range nics.ofInstance(of) {
-			all = append(all, nic.ID)
-		}
-		return all
-	}
 	by := [...]memberLists{InGroup: nics.inGroup, InSubnet: nics.inSubnet, InVPC: nics.inVPC}[x]
 	for _, k := range by.of(of).slots {
 		all = append(all, nics.compact(k).interfaceID())
@@ -50,11 +45,9 @@ func (s *Service) GroupIDs(vpc string) []string {
 // Holders returns the ids of the instances that the given interfaces are attached to. It may return an id several
 // times.
 func (s *Service) Holders(interfaces ...string) []string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	all := make([]string, 0, len(interfaces))
 	for _, id := range interfaces {
-		if nic := s.mu.state.interfaces.get(id); nic != nil && nic.Attachment != nil {
+		if nic := s.Interface(id); nic != nil && nic.Attachment != nil {
 			all = append(all, nic.Attachment.Instance)
 		}
 	}
@@ -64,7 +57,7 @@ func (s *Service) Holders(interfaces ...string) []string {
 // InterfacesAfter returns at most n interfaces of an account, sorted by id, whose ids are greater than after. If n is
 // less than 1, it returns all of them.
 func (s *Service) InterfacesAfter(account, after string, n int) []*Interface {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.nics.after(account, after, n)
 }
@@ -79,21 +72,26 @@ func (s *Service) GroupsAfter(account, after string, n int) []*Group {
 
 // VPCAt returns the id of the VPC that has a public IPv4 address or an IPv6 address, or an empty string.
 func (s *Service) VPCAt(a netip.Addr) string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	st := s.mu.state
 	if a.Is6() {
-		return cmp.Or(st.ipv6Blocks.get(netip.PrefixFrom(a, vpcIPv6Bits).Masked().String()), &holderRecord{}).ID
+		blocks := func(st *state) *table[holderRecord] { return st.ipv6Blocks }
+		return cmp.Or(lookUp(s, netip.PrefixFrom(a, vpcIPv6Bits).Masked().String(), blocks), &holderRecord{}).ID
 	}
-	return st.vpcAtPublic(a.String())
+	s.mu.RLock()
+	id := s.mu.state.interfaceAtPublic(a.String())
+	s.mu.RUnlock()
+	return cmp.Or(s.Interface(id), &Interface{}).VPC
 }
 
 func (st *state) vpcAtPublic(address string) string {
+	return st.nics.vpcOf(st.interfaceAtPublic(address))
+}
+
+func (st *state) interfaceAtPublic(address string) string {
 	holder := st.public.orZero(address).ID
 	if e := st.elasticIPs.get(holder); e != nil {
-		holder = e.Interface
+		return e.Interface
 	}
-	return st.nics.vpcOf(holder)
+	return holder
 }
 
 // InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of some subnets.

@@ -63,9 +63,21 @@ func BenchmarkOpen(b *testing.B) {
 			return err
 		}))
 	}
+	b.Run("all interfaces", func(b *testing.B) { benchmarkOpen(b, s.conf, accounts*each) })
+	c := s.conf
+	c.CachedInterfaces, c.Replica = each, s.store
+	b.Run("on demand", func(b *testing.B) { benchmarkOpen(b, c, accounts*each) })
+	b.Run("first call of an account", func(b *testing.B) {
+		for cold, k := openWith(b, c), 0; b.Loop(); k++ {
+			testutil.Must(b, cold.LoadInterfaces(fmt.Sprintf("%012d", k%accounts)))
+		}
+	})
+}
+
+func benchmarkOpen(b *testing.B, c Config, interfaces float64) {
 	var last *Service
 	for b.Loop() {
-		last = testutil.MustGet(Open(ctx, s.conf))(b)
+		last = testutil.MustGet(Open(b.Context(), c))(b)
 		last.Close()
 	}
 	heap := func() float64 {
@@ -77,5 +89,5 @@ func BenchmarkOpen(b *testing.B) {
 	}
 	with := heap()
 	last.mu.state = nil
-	b.ReportMetric((with-heap())/accounts/each, "live-B/interface")
+	b.ReportMetric((with-heap())/interfaces, "live-B/interface")
 }

@@ -24,7 +24,7 @@ func (s *Service) TableAssociations(table string) []*Subnet {
 
 // TargetExists reports whether the target of a route exists. If not, the route is a black hole.
 func (s *Service) TargetExists(vpc string, r *Route) bool {
-	s.mu.RLock()
+	s.rlockWith(ownerOfVPC(vpc))
 	defer s.mu.RUnlock()
 	return s.mu.state.resolveRoute(vpc, r).Kind != TargetBlackhole
 }

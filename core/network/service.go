@@ -29,6 +29,10 @@ type Config struct {
 	PublicDomain  string
 	AddressAsName bool
 	Limits        Limits
+	// CachedInterfaces, if positive, makes the Service read the interfaces of an account from Replica when a call needs
+	// them, and keep about that many. Such a Service cannot serve the agent of a host. 0 keeps all interfaces.
+	CachedInterfaces int
+	Replica          kv.Store // this node's copy of Store, which can be read without a quorum
 }
 
 // Zone is an availability zone.
@@ -81,6 +85,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Store == nil:
 		return errors.New("network: no store")
+	case c.CachedInterfaces > 0 && c.Replica == nil:
+		return errors.New("network: no replica to read interfaces from")
 	case c.Region == "":
 		return errors.New("network: no region")
 	case len(c.Zones) == 0 || len(c.Zones) > maxZones:
@@ -249,7 +255,11 @@ func listOwned[T any](s *Service, account string, t func(*state) *table[T]) []*T
 
 // Interface returns an interface of any account, or nil if there is none.
 func (s *Service) Interface(id string) *Interface {
-	return lookUp(s, id, func(st *state) *table[Interface] { return st.interfaces })
+	nic := lookUp(s, id, func(st *state) *table[Interface] { return st.interfaces })
+	if nic == nil && id != "" && s.conf.CachedInterfaces > 0 {
+		return uncachedInterface(s, id)
+	}
+	return nic
 }
 
 // Group returns a security group of any account, or nil if there is none.
@@ -267,7 +277,14 @@ func (s *Service) VPC(id string) *VPC {
 	return lookUp(s, id, func(st *state) *table[VPC] { return st.vpcs })
 }
 
-// InterfacesOf returns the interfaces of an instance, sorted by device index.
+// AttachedTo returns the interfaces of an account's instance, sorted by device index.
+func (s *Service) AttachedTo(account, instance string) []*Interface {
+	s.rlockWith(only(account))
+	defer s.mu.RUnlock()
+	return slices.DeleteFunc(s.mu.state.interfacesOf(instance), func(n *Interface) bool { return n.Account != account })
+}
+
+// InterfacesOf is like AttachedTo, for the agent of a host: Config.CachedInterfaces must be 0.
 func (s *Service) InterfacesOf(instance string) []*Interface {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -17,6 +17,7 @@ type state struct {
 	groups       *table[Group]
 	interfaces   *table[Interface] // the records are in nics
 	nics         *interfaceSet
+	cache        *interfaceCache // nil if nics has the interfaces of all accounts
 	tables       *table[RouteTable]
 	gateways     *table[Gateway]
 	acls         *table[ACL]

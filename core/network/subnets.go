@@ -28,7 +28,7 @@ func (s *Service) Subnets(account string) []*Subnet {
 
 // FreeAddresses returns the number of free addresses in a subnet.
 func (s *Service) FreeAddresses(sub *Subnet) int {
-	s.mu.RLock()
+	s.rlockWith(only(sub.Account))
 	defer s.mu.RUnlock()
 	return usable(sub.CIDR) - len(s.mu.state.nics.inSubnet.of(sub.ID).addresses)
 }

@@ -67,10 +67,13 @@ func (s *Service) Begin(b *kv.Batch, account string) *Tx {
 		rows: map[string]*txRow{}, counters: map[string]*txCounter{}, tagged: map[string]tags.Set{}}
 }
 
-// locked calls decide with the memory locked for reading. It is for the methods that other packages call.
+// locked calls decide with the memory locked for reading. It is for the methods that other packages call. The
+// interfaces of other accounts may be absent.
 func (tx *Tx) locked(decide func() error) error {
-	tx.s.mu.RLock()
 	defer tx.s.mu.RUnlock()
+	if err := tx.s.rlockLoaded(only(tx.account)); err != nil {
+		return err
+	}
 	return decide()
 }
 

@@ -69,7 +69,7 @@ func (s *Service) terminal(ctx context.Context, account, id string, addr netip.A
 		if _, err := s.cfg.Instance(ctx, account, id); err != nil {
 			return t, err
 		}
-		t.interfaces, found = nets.InterfacesOf(id), true
+		t.interfaces, found = nets.AttachedTo(account, id), true
 	case ids.NetworkInterface:
 		if n := nets.Interface(id); n != nil && n.Account == account {
 			t.interfaces, found = append(t.interfaces, n), true

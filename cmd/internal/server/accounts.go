@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
@@ -48,7 +49,7 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 
 // interfacesOf returns the ids of the network interfaces of an account.
 func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string, err error) {
-	err = s.networks.CatchUp(ctx)
+	err = errors.Join(s.networks.CatchUp(ctx), s.networks.LoadInterfaces(account))
 	for _, e := range s.networks.Interfaces(account) {
 		ids = append(ids, e.ID)
 	}

@@ -29,6 +29,9 @@ func (s *Server) openQuotas(ctx context.Context) (err error) {
 	return err
 }
 
+// cachedInterfaces is how many network interfaces a node without guests keeps in memory.
+const cachedInterfaces = 250_000
+
 // openNetwork opens the virtual networks and creates the default VPC of the root account.
 func (s *Server) openNetwork(ctx context.Context) (err error) {
 	c := network.Config{Store: s.store, Logger: s.log.With("part", "network"), Region: s.cfg.Region}
@@ -40,6 +43,9 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	}
 	c.PublicPool, c.PublicDomain = prefixes(s.cfg.PublicAddresses), s.publicNames().Domain
 	c.AddressAsName, c.IPv6Pool = s.cfg.PublicDomain == "", s.cfg.IPv6Pool()
+	if s.cfg.Hypervisor == "off" && !s.node.ComputeOnly() {
+		c.CachedInterfaces, c.Replica = cachedInterfaces, s.store.Store
+	}
 	if s.networks, err = network.Open(ctx, c); err != nil {
 		return err
 	}
