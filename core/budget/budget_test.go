@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/tinylib/msgp/msgp"
 
@@ -144,4 +145,33 @@ func TestUsageIsTheSameAfterARestart(t *testing.T) {
 			t.Errorf("%s a restart the rows count for %d bytes, want %d", when, got, want)
 		}
 	}
+}
+
+func TestAccountsTakeTurnsAtBeingCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, localtest.Open(t, vfs.NewMem()))
+		for n := range 3 {
+			testutil.Must(t, w.put(t.Context(), ann, n, 100))
+		}
+		counted := make(chan string)
+		l := testutil.MustGet(budget.Open(t.Context(), budget.Config{
+			Store: w.store, Limit: func(string) int64 { return limit }, Logger: slog.New(slog.DiscardHandler),
+			Numerous: []budget.Numerous{{Prefix: "new.r", IDs: func(_ context.Context, id string) ([]string, error) {
+				counted <- id
+				return nil, context.Canceled // so each call counts again, as for an account with very many rows
+			}}},
+			Remembered: 1,
+		}))(t)
+		defer l.Close()
+		callers := []string{ann, ann, ann, ann, bob}
+		for _, account := range callers {
+			go func() { _, _ = l.Used(t.Context(), account) }()
+			synctest.Wait()
+		}
+		for n := range callers {
+			if <-counted == bob && n > 1 {
+				t.Errorf("an account has waited for %d counts of another, want 1", n)
+			}
+		}
+	})
 }

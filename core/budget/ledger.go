@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -37,9 +38,9 @@ type Config struct {
 // Ledger knows how many bytes each account's rows count for. It is safe for concurrent use. Close it before its store.
 type Ledger struct {
 	cfg      Config
-	families [256][]family // by the first byte; the longest prefixes first
-	usual    family        // of the rows without a declaration
-	counting chan struct{} // held by count
+	families [256][]family     // by the first byte; the longest prefixes first
+	usual    family            // of the rows without a declaration
+	counting *controller.Turns // held by count
 	seed     maphash.Seed
 	follower *controlstore.Follower
 
@@ -80,7 +81,7 @@ type charge struct {
 // Open reads the rows of the control shard once, but not all that are [Numerous], and then follows the store.
 func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	c.Remembered = cmp.Or(c.Remembered, defaultRemembered)
-	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: make(chan struct{}, 1)}
+	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: controller.NewTurns(1, 0)}
 	declare := func(f family) {
 		all := append([]family{f}, l.families[f.Prefix[0]]...)
 		slices.SortStableFunc(all, func(a, b family) int { return len(b.Prefix) - len(a.Prefix) })

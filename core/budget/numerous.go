@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -74,14 +75,17 @@ func (l *Ledger) forget() {
 	l.book.numerous, l.book.spared = kept, len(kept)
 }
 
-// count makes the sum of an account exact, and returns the sum. Commits go on meanwhile.
+// count makes the sum of an account exact, and returns the sum. Commits go on meanwhile. Accounts take turns,
+// because an account with more rows than the Ledger remembers can have them counted again and again.
 func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
-	select {
-	case l.counting <- struct{}{}:
-		defer func() { <-l.counting }()
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	}
+	err = l.counting.Do(controller.ForAccount(ctx, id), func() (err error) {
+		used, err = l.countInTurn(ctx, id)
+		return err
+	})
+	return used, err
+}
+
+func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.book.account(id).accuracy != exact { // more than once only if the book is replaced
