@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -173,4 +175,76 @@ func BenchmarkLaunchInLargeRegion(b *testing.B) {
 		testutil.Must(b, c.services.Records.Commit(b.Context(), &running))
 		b.StartTimer()
 	}
+}
+
+func TestBacklogOfOneAccountThrottlesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ids := openRegion(t, 100)
+		pending := func(tenants, each int) {
+			var b kv.Batch
+			for n := range tenants * each {
+				i := &records.Instance{ID: fmt.Sprint("i-", n), Account: tenantID(n / each), Host: ids[n%len(ids)]}
+				b.Put(records.InstanceRow(i.Account, i.ID), records.Schema.Encode(i))
+			}
+			testutil.Must(t, c.services.Records.Commit(t.Context(), &b))
+			time.Sleep(time.Second)
+		}
+		admits := func(tenant, n int) bool {
+			return c.services.Records.AdmitStarts(t.Context(), tenantID(tenant), n) == nil
+		}
+		pending(1, 5000)
+		if pending(50, 1); admits(0, 1) || !admits(98, 100) {
+			t.Error("while one account has the backlog, want only that account to be throttled")
+		}
+		if pending(50, 100); admits(99, 100) || !admits(99, 10) {
+			t.Error("while many accounts have a backlog, want a further account to get just its part")
+		}
+	})
+}
+
+func TestLostHostIsTriedAgainAtGrowingIntervals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ids := openRegion(t, 2)
+		ctx, lost, mirror := t.Context(), ids[0], ids[1]
+		var metrics controller.Metrics
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		for _, run := range c.services.Hosting.Controllers(&metrics) {
+			running.Go(func() { run(ctx) })
+		}
+		synctest.Wait()
+		setState := func(b *kv.Batch, id, state string) {
+			b.Put(records.HostRow(id), records.Schema.Encode(&records.Host{ID: id, State: state}))
+			testutil.Must(t, c.services.Records.Commit(ctx, b))
+		}
+		setState(new(kv.Batch), mirror, records.HostDown)
+		var b kv.Batch
+		for n := range 200 { // these wait for the host of their mirrors
+			d := &records.Volume{ID: fmt.Sprint("vol-", n), Account: tenantID(0), Host: lost}
+			d.HasFiles, d.Mirror = true, records.Mirror{Mirrored: true, MirrorHost: mirror, InSync: true}
+			b.Put(records.VolumeRow(d.Account, d.ID), records.Schema.Encode(d))
+		}
+		b.Put(records.UseRow(lost, tenantID(0)), nil)
+		setState(&b, lost, records.HostLost)
+		time.Sleep(250 * time.Millisecond) // so that no period ends at the moment of an attempt
+		attempts := func(when string, period time.Duration, want int64) {
+			t.Helper()
+			before := metrics.Stats()["hosts"].Reconciles
+			time.Sleep(period)
+			if got := metrics.Stats()["hosts"].Reconciles - before; got != want {
+				t.Errorf("%s, %v had %d attempts, want %d", when, period, got, want)
+			}
+		}
+		attempts("at first", 2*time.Second, 3)
+		attempts("while the intervals double", 14*time.Second, 3)
+		attempts("at the longest interval", time.Minute, 6)
+		setState(new(kv.Batch), mirror, records.HostUp)
+		time.Sleep(11 * time.Second)
+		for _, d := range testutil.MustGet(c.Volumes(ctx, tenantID(0)))(t) {
+			if d.Host != mirror {
+				t.Fatalf("one interval after the return of its mirror, %s is on %s, want %s", d.ID, d.Host, mirror)
+			}
+		}
+		attempts("with nothing left to do", time.Minute, 0)
+	})
 }

@@ -32,6 +32,8 @@ type backlog struct {
 	summed    time.Time
 	total     int
 	byAccount map[string]int
+	largest   string // the account with the most starts
+	others    int    // total without that account
 }
 
 type start struct {
@@ -82,7 +84,8 @@ func ProgressOf(value []byte) (p Progress, err error) {
 
 // AdmitStarts returns nil once an account may launch or start n instances. While the hosts are behind, an account may
 // have only its equal part of MaxBacklog pending, and at least one instance. After two seconds without room, the error
-// has the reason RequestLimitExceeded.
+// has the reason RequestLimitExceeded. The largest backlog counts only against its own account, so that a single
+// account cannot get the others throttled.
 func (s *Store) AdmitStarts(ctx context.Context, account string, n int) error {
 	for waited := time.Duration(0); s.capacity != nil && !s.admits(account, n); waited += backlogTick {
 		if waited >= backlogWait || ctx.Err() != nil {
@@ -101,23 +104,33 @@ func (s *Store) admits(account string, n int) bool {
 		return true
 	}
 	if now := time.Now(); now.Sub(b.summed) >= backlogTick {
-		b.summed, b.total, b.byAccount = now, 0, map[string]int{}
-		byHost := map[string]int{}
+		b.summed, b.total, b.others, b.byAccount = now, 0, 0, map[string]int{}
+		byHost, ofLargest := map[string]int{}, map[string]int{}
 		for name, one := range b.starts {
 			if now.Sub(one.since) > backlogAge {
 				delete(b.starts, name)
 				continue
 			}
 			byHost[one.host]++
-			b.byAccount[name[:AccountIDLength]]++
+			owner := name[:AccountIDLength]
+			if b.byAccount[owner]++; b.byAccount[owner] > b.byAccount[b.largest] {
+				b.largest = owner
+			}
+		}
+		for name, one := range b.starts {
+			if name[:AccountIDLength] == b.largest {
+				ofLargest[one.host]++
+			}
 		}
 		for id, pending := range byHost {
 			if at, ok := x.find(id); ok && x.hosts[at].Up && !s.unresponsive(id) {
 				b.total += min(pending, hostBacklog)
+				b.others += min(pending-ofLargest[id], hostBacklog)
 			}
 		}
 	}
-	if b.total >= MaxBacklog && b.byAccount[account]+n > max(MaxBacklog/(len(b.byAccount)+1), 1) {
+	behind := b.others >= MaxBacklog || account == b.largest && b.total >= MaxBacklog
+	if behind && b.byAccount[account]+n > max(MaxBacklog/(len(b.byAccount)+1), 1) {
 		return false
 	}
 	b.byAccount[strings.Clone(account)] += n
