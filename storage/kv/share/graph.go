@@ -154,6 +154,7 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 		g.passed.note(name, g.index)
 		for _, s := range g.sessions {
 			s.mark(name)
+			s.schedule(len(g.sessions))
 		}
 		return 0
 	}
@@ -249,7 +250,7 @@ func (g *graph) countLink(a arrow, n int) {
 	if g.use(a.to, n); before == 0 || before+n == 0 {
 		for _, s := range t.sessions {
 			s.relinked = true
-			s.notify()
+			s.schedule(len(t.sessions))
 		}
 	}
 }
@@ -269,6 +270,7 @@ func (g *graph) mark(a arrow) {
 		key := g.rows.key(a.to)
 		for _, s := range sessions {
 			s.mark(key)
+			s.schedule(len(sessions))
 		}
 	}
 }

@@ -150,7 +150,12 @@ func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.session(node, token)
-	return s != nil && r.replay(ctx, r.graph.index, index, r.graph.apply) == nil && s.current()
+	if s == nil || r.replay(ctx, r.graph.index, index, r.graph.apply) != nil {
+		return false
+	} else if !s.current() {
+		s.schedule(1) // the node waits for these changes
+	}
+	return s.current()
 }
 
 // Wait returns true when there is a reason to call Next, and false when ctx is done.
@@ -158,22 +163,28 @@ func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
 	if r.Load(ctx) != nil {
 		return false
 	}
-	r.mu.Lock()
-	s := r.session(node, token)
-	if s == nil || !s.current() {
+	for {
+		r.mu.Lock()
+		s := r.session(node, token)
+		if s == nil || (!s.current() || !s.due.IsZero()) && time.Until(s.due) <= 0 {
+			r.mu.Unlock()
+			return true
+		}
+		var due <-chan time.Time
+		if !s.due.IsZero() {
+			due = time.After(time.Until(s.due))
+		}
+		if s.wake == nil {
+			s.wake = make(chan struct{})
+		}
+		wake := s.wake
 		r.mu.Unlock()
-		return true
-	}
-	if s.wake == nil {
-		s.wake = make(chan struct{})
-	}
-	wake := s.wake
-	r.mu.Unlock()
-	select {
-	case <-wake:
-		return true
-	case <-ctx.Done():
-		return false
+		select {
+		case <-wake:
+		case <-due:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 
@@ -195,7 +206,7 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 
 // issue returns the Delta with all changes of a session. The caller holds r.mu.
 func (r *Router) issue(s *session, changes []Change) Delta {
-	s.token, s.seen, s.changed = rand.Uint64()|1, time.Now(), nil
+	s.token, s.seen, s.changed, s.due = rand.Uint64()|1, time.Now(), nil, time.Time{}
 	s.notify() // a further call with the old token must fail
 	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}
 }

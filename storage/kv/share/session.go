@@ -15,7 +15,8 @@ type session struct {
 	topics   map[ref]bool
 	relinked bool            // topics is out of date
 	changed  map[string]bool // keys, since the last Delta
-	wake     chan struct{}   // closed by the next change; nil if nobody waits
+	due      time.Time       // when Wait reports the changes; zero if there were none
+	wake     chan struct{}   // closed by notify; nil if nobody waits
 }
 
 func (s *session) current() bool { return !s.relinked && len(s.changed) == 0 }
@@ -27,6 +28,24 @@ func (s *session) notify() {
 	}
 }
 
+// Tenants can change rows that concern all nodes, and each change would cost a Delta for every node. So a change for
+// more than fewNodes is due only pausePerNode for each of these after a node's last Delta. Changes for the same nodes
+// then cause at most 2,000 deltas a second.
+const fewNodes, pausePerNode = 100, 500 * time.Microsecond
+
+// schedule makes a Delta due for a change that concerns a number of nodes.
+func (s *session) schedule(nodes int) {
+	due := s.seen
+	if nodes > fewNodes {
+		due = due.Add(time.Duration(nodes) * pausePerNode)
+	}
+	if s.due.IsZero() || due.Before(s.due) {
+		s.due = due
+		s.notify()
+	}
+}
+
+// mark adds a row to the next Delta, which the caller must schedule or issue.
 func (s *session) mark(key string) {
 	if s.token == 0 {
 		return
@@ -35,7 +54,6 @@ func (s *session) mark(key string) {
 		s.changed = map[string]bool{}
 	}
 	s.changed[key] = true
-	s.notify()
 }
 
 // begin replaces the session of a node.
