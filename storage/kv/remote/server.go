@@ -86,6 +86,8 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 				return refusal(err), nil
 			}
 			return orFailure(sv.commit(ctx, c, s, b)), nil
+		} else if errors.Is(d.Err, kv.ErrTooLarge) {
+			return orFailure(nil, d.Err), nil
 		}
 	case opGet:
 		response := sv.get(ctx, c, s, d)

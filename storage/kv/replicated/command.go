@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -118,13 +119,23 @@ func decodeCommand(e *raft.Log, b *kv.Batch) (command, error) {
 		return c, d.Err
 	}
 	c.batch = b
-	DecodeBatch(&d, b)
+	decodeBatch(&d, b, math.MaxInt)
 	return c, d.Err
 }
 
 // DecodeBatch replaces the content of b with what AppendBatch has appended. The batch shares the memory of the message.
-func DecodeBatch(d *peer.Decoder, b *kv.Batch) {
-	n := d.Len()
+// If a list is longer than kv.MaxBatchSize, d.Err is kv.ErrTooLarge: an entry takes far more memory than its encoding.
+func DecodeBatch(d *peer.Decoder, b *kv.Batch) { decodeBatch(d, b, kv.MaxBatchSize) }
+
+func decodeBatch(d *peer.Decoder, b *kv.Batch, limit int) {
+	length := func() int {
+		if n := d.Len(); n <= limit {
+			return n
+		}
+		d.Rest, d.Err = nil, kv.ErrTooLarge
+		return 0
+	}
+	n := length()
 	conds := slices.Grow(b.Conds[:0], n)[:n]
 	for i := range conds {
 		conds[i] = kv.Cond{
@@ -132,7 +143,7 @@ func DecodeBatch(d *peer.Decoder, b *kv.Batch) {
 			Value: d.Bytes(),
 		}
 	}
-	n = d.Len()
+	n = length()
 	ops := slices.Grow(b.Ops[:0], n)[:n]
 	for i := range ops {
 		ops[i] = kv.Op{Kind: kv.OpKind(d.Uint()), Delta: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
