@@ -6,6 +6,7 @@
 //     where that is, so that a host can clean up after what has left it. No row that exists appears to be absent.
 //   - A host changes only what hosts report, and only of its own resources. Each change is compared with the revision
 //     that the commit requires, so a replica that lags allows no more.
+//   - Rows outlast the removal of their host. So the rows that the nodes' own jobs read must be well formed.
 //   - The outcome of a commit does not depend on a condition on a row that the host may not read.
 //   - The renewal of a lease reads nothing. The report of an instance's state reads that instance.
 //

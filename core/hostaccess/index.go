@@ -3,6 +3,7 @@ package hostaccess
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -53,11 +54,25 @@ func (w *write) indexRow(op kv.Op) bool {
 	}
 	switch op.Key[0] {
 	case rows.FamGarbage: // the blobs of a write that has failed
-		return op.Kind == kv.OpPut
+		g, err := rows.DecodeGarbage(op.Value) // for another kind, the collector would delete rows of any bucket
+		return op.Kind == kv.OpPut && err == nil && g.Kind == rows.GarbageRefs &&
+			len(op.Key) == len(rows.GarbageKey(time.Time{}, rows.VersionID{}))
 	case rows.FamCounter:
 		return op.Kind == kv.OpAdd && w.holds(w.inSystemBucket(op.Key))
 	case rows.FamObject, rows.FamBody:
-		return w.holds(w.inSystemBucket(op.Key)) && hasPrefix(op.Key[bucketSpan:], chunkObjects)
+		return w.holds(w.inSystemBucket(op.Key)) && hasPrefix(op.Key[bucketSpan:], chunkObjects) &&
+			(op.Kind == kv.OpDelete || op.Kind == kv.OpPut && (op.Key[0] == rows.FamBody || isSmallObject(op.Value)))
 	}
 	return false
+}
+
+// isSmallObject reports whether a record is readable and names all its blobs itself. A backup fails at a record whose
+// blobs it cannot list.
+func isSmallObject(value []byte) bool {
+	var r rows.Version
+	if r.Decode(value) != nil || r.Is(rows.FlagManifest) || r.Detail.Annotations != nil {
+		return false
+	}
+	_, err := rows.DecodeRefs(r.Detail.Blobs)
+	return err == nil
 }

@@ -9,12 +9,22 @@ import (
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Limits in bytes, far above what hosts need. Many nodes keep or receive what a host writes, and the rows count for
+// the quotas of tenants.
+const (
+	maxRecord  = 256 << 10 // of a host, an instance or a volume
+	maxText    = 64 << 10  // of an error in another record
+	maxName    = 255
+	maxPadding = 512 // what a record may have besides the fields that this program would encode
 )
 
 // writeRule decides about the operations on the rows with a prefix. rest is the key without the prefix.
@@ -68,7 +78,9 @@ func writeRules() []writeRule {
 			return op.Kind == kv.OpDelete && host == w.host
 		}},
 		{records.FreeChunksRow, func(_ *write, op kv.Op, rest string) bool { return rest == "" && isMark(op) }},
-		{chunkPrefix, func(*write, kv.Op, string) bool { return true }}, // snapshots share their chunks
+		{chunkPrefix, func(_ *write, op kv.Op, _ string) bool { // snapshots share their chunks
+			return op.Kind == kv.OpDelete || op.Kind == kv.OpPut && chunk.WellFormed(op.Key, op.Value)
+		}},
 	}
 }
 
@@ -197,8 +209,8 @@ func puts[T any, P record[T]](op kv.Op, want P) bool {
 		return op.Kind == kv.OpPut
 	}
 	got := P(new(T)) // an empty list may be encoded or left out
-	return records.Schema.Decode(op.Value, got) == nil && bytes.Equal(records.Schema.Encode(got), encoded) &&
-		hasDistinctFields(op.Value[1:])
+	return len(op.Value) <= len(encoded)+maxPadding && records.Schema.Decode(op.Value, got) == nil &&
+		bytes.Equal(records.Schema.Encode(got), encoded) && hasDistinctFields(op.Value[1:])
 }
 
 // hasDistinctFields reports whether all readers agree on a record: some take the first of equal fields, some the last.

@@ -3,16 +3,23 @@ package hostaccess
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// lease also decodes the row, because one unreadable lease would keep the coordinator from reading the others.
+// lease also checks the value. One unreadable lease would keep the coordinator from reading the others, and what a
+// removed host had is recovered only once the coordinator has ended its lease.
 func (w *write) lease(op kv.Op, host string) bool {
-	return host == w.host && op.Kind == kv.OpPut &&
-		(!hasPrefix(op.Key, records.LeasePrefix) || records.Schema.Decode(op.Value, new(records.HostLease)) == nil)
+	if own := host == w.host && op.Kind == kv.OpPut; !own || !hasPrefix(op.Key, records.LeasePrefix) {
+		return own
+	}
+	const longest = time.Hour // that the setting host-lease allows
+	var l records.HostLease
+	return len(op.Value) <= maxPadding && records.Schema.Decode(op.Value, &l) == nil && !l.Expired &&
+		0 <= l.Millis && l.Millis <= longest.Milliseconds()
 }
 
 func (w *write) hostRecord(op kv.Op, host string) bool {
@@ -24,7 +31,7 @@ func (w *write) hostRecord(op kv.Op, host string) bool {
 	}
 	h.ID, h.Cordoned, h.Draining, h.Removed = host, before.Cordoned, before.Draining, before.Removed
 	h.DrainedAt, h.LostAt = before.DrainedAt, before.LostAt
-	return puts(op, &h)
+	return len(op.Value) <= maxRecord && len(h.Address) <= maxName && puts(op, &h)
 }
 
 func (w *write) instance(op kv.Op, _ string) bool {
@@ -44,7 +51,13 @@ func (w *write) instance(op kv.Op, _ string) bool {
 	i.Host, i.MoveTo, i.MoveNumber, i.MoveError = to.Host, to.MoveTo, to.MoveNumber, to.MoveError
 	i.FailedDrain, i.Restart, i.Disks, i.CardChanges = to.FailedDrain, to.Restart, to.Disks, to.CardChanges
 	w.instances, w.accounts = append(w.instances, c), append(w.accounts, i.Account)
-	return puts(op, &i)
+	return len(op.Value) <= maxRecord && isState(i.State) && isState(i.Desired) && puts(op, &i)
+}
+
+func isState(s records.State) bool {
+	return slices.Contains([]records.State{
+		records.Pending, records.Running, records.ShuttingDown, records.Terminated, records.Stopping, records.Stopped,
+	}, s)
 }
 
 func sameDisk(a, b records.Disk) bool {
@@ -73,7 +86,9 @@ func (w *write) volume(op kv.Op, rest string) bool {
 		w.deleted = append(w.deleted, rest)
 		return true
 	}
-	if to.Host != d.Host && (to.Host != d.MirrorHost || to.Host == "") || strings.Contains(to.MirrorHost, "/") ||
+	if to.Host != d.Host && (to.Host != d.MirrorHost || to.Host == "") || len(op.Value) > maxRecord ||
+		to.MirrorHost != d.MirrorHost && to.MirrorHost != "" &&
+			!w.load(records.HostRow(to.MirrorHost), new(records.Host)) ||
 		!isSubset(to.Instances(), d.Instances(), equal) || !isSubset(to.OtherInstances, d.OtherInstances, equal) ||
 		!isSubset(to.PendingSnapshots, d.PendingSnapshots, sameSnapshot) ||
 		!isSubset([]records.Freeze{to.LastSnapshot}, append(d.PendingSnapshots, d.LastSnapshot), sameSnapshot) {
@@ -207,7 +222,7 @@ func (w *write) snapshot(op kv.Op, id string) bool {
 		p.From, p.Disk = records.Content{}, records.Blob{}
 	}
 	w.snapshots, w.accounts = append(w.snapshots, p), append(w.accounts, p.Account)
-	return puts(op, p)
+	return len(p.State)+len(p.Message) <= maxText && puts(op, p)
 }
 
 func (w *write) snapshotCopy(op kv.Op, id string) bool {
@@ -228,12 +243,12 @@ func (w *write) image(op kv.Op, id string) bool {
 		img.State, img.Reason = c.after.State, c.after.Reason
 	}
 	if f, to := img.FastLaunch, c.after.FastLaunch; f != nil && to != nil {
-		if f.State == records.FastFailed && to.State != f.State {
+		if f.State == records.FastFailed && to.State != f.State || len(to.State)+len(to.Problem) > maxText {
 			return false
 		} else if to.State == records.FastFailed && to.State != f.State {
 			w.released = map[string]int64{quota.SavedMemoryBytes.String() + "/" + img.Account: int64(f.MemoryMiB) << 20}
 		}
 		f.State, f.Problem, f.Changed = to.State, to.Problem, to.Changed
 	}
-	return puts(op, img)
+	return len(img.State)+img.Reason.Msgsize() <= maxText && puts(op, img)
 }

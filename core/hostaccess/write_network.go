@@ -41,6 +41,9 @@ func (w *write) networkInterface(op kv.Op, id string) bool {
 		at.State, nic.Attachment = c.after.Attachment.State, &at
 	}
 	nic.Addresses = c.after.Addresses
+	if len(at.State) > maxName {
+		return false
+	}
 	return puts(op, &nic) && slices.EqualFunc(c.before.Addresses, nic.Addresses, func(a, b network.Address) bool {
 		return a == b || a.Allocation == "" && b == network.Address{Private: a.Private}
 	})
@@ -140,7 +143,7 @@ func (w *write) natGateway(op kv.Op, _ string) bool {
 
 func (w *write) frontend(op kv.Op, _ string) bool {
 	c, ok := changeOf[network.Frontend](w, op)
-	if !ok || c.after == nil || c.before.Host != w.host {
+	if !ok || c.after == nil || c.before.Host != w.host || len(c.after.Failure) > maxText {
 		return false
 	}
 	if c.before.Failure = c.after.Failure; c.after.ServedBy == w.host {
