@@ -22,6 +22,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -179,23 +180,38 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 }
 
 // CatchUp returns once the caches include every commit of the control shard before the call. Every request begins with
-// CatchUp, so that an access key that was deleted through another node is refused here.
+// CatchUp, so that an access key that was deleted through another node is refused here. A single server waits too, or a
+// client that has seen an instance terminated could still find that instance's interface.
 func (s *Store) CatchUp(ctx context.Context) error {
 	if s.Alone() {
+		if s.Store != nil && !s.awaitCaches(ctx, s.Index(kv.Control), time.Second) {
+			return ctx.Err() // a stuck cache does not stop the server, whose writers have waited for their caches
+		}
 		return nil
 	}
 	index, err := s.latest(ctx, kv.Control)
 	if err != nil {
 		return err
 	}
+	if !s.awaitCaches(ctx, index, 9*time.Second) {
+		return fmt.Errorf("%w: a cache of this node is behind", kv.ErrUnavailable)
+	}
+	return s.checkVersion()
+}
+
+// awaitCaches reports whether each cache includes the commit index within about a timeout.
+func (s *Store) awaitCaches(ctx context.Context, index kv.Index, timeout time.Duration) bool {
 	for _, sub := range *s.caches.Load() {
+		if sub.Applied() < index {
+			runtime.Gosched() // as a rule the cache is only waiting for a thread
+		}
 		for pause := 50 * time.Microsecond; sub.Applied() < index; pause += pause / 2 {
-			if pause > 3*time.Second || !peer.Sleep(ctx, pause) {
-				return fmt.Errorf("%w: a cache of this node is behind", kv.ErrUnavailable)
+			if pause > timeout/3 || !peer.Sleep(ctx, pause) {
+				return false
 			}
 		}
 	}
-	return s.checkVersion()
+	return true
 }
 
 // Coordinate implements kv.Shared. The coordinator is the leader of the control shard.
