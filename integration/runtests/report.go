@@ -39,6 +39,7 @@ type report struct {
 	packages, tests []timing
 	passed          int
 	failed          []string
+	reasons         []string // the first lines of each failed test, for those who see only the end of the output
 }
 
 func newReport(out io.Writer, verbose bool) *report {
@@ -114,6 +115,7 @@ func (r *report) add(e event) {
 			r.passed++
 		} else { // also a skip: a test that does not run shows nothing
 			r.failed = append(r.failed, pkg+" "+test)
+			r.reasons = append(r.reasons, fmt.Sprintf("\n%s began with:\n%.600s\n", test, output))
 		}
 		if e.Action != "pass" || r.verbose {
 			fmt.Fprint(r.out, output)
@@ -163,6 +165,7 @@ func (r *report) summarize(ran tier.Tier, took time.Duration) {
 		}
 	}
 	fmt.Fprintf(r.out, "  make %s: see CONTRIBUTING.md\n", strings.Join(others, ", "))
+	fmt.Fprint(r.out, strings.Join(r.reasons[:min(len(r.reasons), 3)], ""))
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "\nFailed:\n  %s\n", strings.Join(r.failed, "\n  "))
 	}
