@@ -52,13 +52,13 @@ func Job(run func(context.Context) error) func(context.Context, Singleton) (Resu
 	return func(ctx context.Context, _ Singleton) (Result, error) { return Result{}, run(ctx) }
 }
 
-// PacedJob is like Job, but rests after each run for nine times as long as the run took, and at most for ten seconds.
+// PacedJob is like Job, but rests after each run for nine times as long as the run took, within 0.2 to 10 seconds.
 // Use it for a job that reads the rows of all accounts, if a tenant can start it at will.
 func PacedJob(run func(context.Context) error) func(context.Context, Singleton) (Result, error) {
 	return Job(func(ctx context.Context) error {
 		began := time.Now()
 		err := run(ctx)
-		Sleep(ctx, min(9*time.Since(began), 10*time.Second))
+		Sleep(ctx, min(max(9*time.Since(began), 200*time.Millisecond), 10*time.Second))
 		return err
 	})
 }
