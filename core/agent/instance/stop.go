@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // stop stops the VM of an instance, removes it from the hypervisor and reports it as stopped.
@@ -103,10 +104,11 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 	if err := c.cfg.Directories.saveConsole(i.ID); err != nil {
 		c.log.Warn("the console of an instance that ends is lost", "instance", i.ID, "err", err)
 	}
-	if err := c.clear(ctx, i.ID, m); err != nil {
+	stale := kv.AllowStale(ctx, true) // a termination is never taken back, and the report has conditions
+	if err := c.clear(stale, i.ID, m); err != nil {
 		return err
 	}
-	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedGone}); err != nil {
+	if err := c.report(stale, i, records.Observation{Kind: records.ObservedGone}); err != nil {
 		return err
 	}
 	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report

@@ -93,13 +93,10 @@ func (s *Store) Commit(ctx context.Context, b *kv.Batch) error {
 
 // Volume returns a volume of an account, even if the volume is in the Recycle Bin.
 func (s *Store) Volume(ctx context.Context, account, id string) (d *Volume, err error) {
-	err = controlstore.View(ctx, s.kv, "compute.Volume", func(v kv.View) (err error) {
-		if d, _, err = GetVolume(v, account, id); errors.Is(err, kv.ErrNotFound) {
-			err = VolumeNotFoundError(id)
-		}
-		return err
-	})
-	return d, err
+	if d, _, err = GetVolume(s.Latest(ctx), account, id); errors.Is(err, kv.ErrNotFound) {
+		err = VolumeNotFoundError(id)
+	}
+	return d, controlstore.Failed("compute.Volume", err)
 }
 
 // EvictInstance removes the instance of a deleted row from the cache.
