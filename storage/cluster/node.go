@@ -239,6 +239,7 @@ func (n *Node) start() error {
 	n.Handle(methodSilent, n.serveSilent)
 	n.tasks.Go(n.followLiveness)
 	router := share.NewRouter(n.store.Store, rulesOfServer(n.cfg.Shares))
+	router.Busy = n.Crowded // the hosts need their leases before their shares
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
 	var guard remote.Guard
 	if n.cfg.NewGuard != nil {

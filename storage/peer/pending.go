@@ -18,6 +18,9 @@ const (
 	unauthenticatedFrame   = 64 << 10
 )
 
+// crowd is the number of handshakes at a time from which [Node.Crowded] is true.
+const crowd = 64
+
 // pending holds connections that have not proved to come from a node. When it is full, a new connection displaces the
 // oldest connection of the source that has the most. So idle connections keep nobody out, and a flood from one source
 // displaces only its own connections.
@@ -25,6 +28,7 @@ type pending struct {
 	mu       sync.Mutex
 	count    int
 	added    uint64
+	crowded  time.Time                    // when count was last at crowd or above
 	bySource map[netip.Addr][]pendingConn // the oldest first
 }
 
@@ -58,7 +62,10 @@ func (p *pending) add(source netip.Addr, c net.Conn, limit int) (remove func()) 
 	p.added++
 	number := p.added
 	p.bySource[source] = append(p.bySource[source], pendingConn{c, number})
-	if p.count++; p.count > limit {
+	if p.count++; p.count >= crowd {
+		p.crowded = time.Now()
+	}
+	if p.count > limit {
 		most := source
 		for s, conns := range p.bySource {
 			have := p.bySource[most]
@@ -89,7 +96,9 @@ func (p *pending) drop(source netip.Addr, number uint64) {
 	copy(conns[1:], conns[:at]) // old connections tend to leave first
 	conns[0] = pendingConn{}
 	rest := conns[1:]
-	p.count--
+	if p.count--; p.count >= crowd {
+		p.crowded = time.Now()
+	}
 	if p.bySource[source] = rest; len(rest) == 0 {
 		delete(p.bySource, source)
 	}
@@ -103,6 +112,13 @@ func (n *Node) addPending(raw net.Conn) (remove func()) {
 		return n.pendingOfNodes.add(ip, raw, maxPendingOfNodes+len(t.Nodes))
 	}
 	return n.pendingOfStrangers.add(sourceOf(ip), raw, maxPendingOfStrangers)
+}
+
+// Crowded reports whether many nodes were connecting within the last second, as after a restart of this node.
+func (n *Node) Crowded() bool {
+	n.pendingOfNodes.mu.Lock()
+	defer n.pendingOfNodes.mu.Unlock()
+	return time.Since(n.pendingOfNodes.crowded) < time.Second
 }
 
 func sourcesOf(nodes map[string]Trusted) map[netip.Addr]bool {

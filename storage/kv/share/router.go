@@ -20,6 +20,8 @@ const (
 	// maxResumes is how many whole shares a Router reads at a time. When all nodes reconnect at once, the others wait,
 	// and leases and requests still get their turn.
 	maxResumes = 2
+	// maxPause is for Router.Busy, which is asked once for rowsPerStep rows.
+	maxPause, rowsPerStep = 10 * time.Second, 1024
 )
 
 // ErrNoSession means that a Router does not know a token. The caller must call Resume.
@@ -27,6 +29,9 @@ var ErrNoSession = fmt.Errorf("%w: the session of the share has ended", kv.ErrCo
 
 // Router makes the deltas for all nodes. It reads nothing until the first node asks, and is safe for concurrent use.
 type Router struct {
+	// Busy, if it is set before Run, pauses the reading of the rows while it returns true, for up to ten seconds.
+	Busy func() bool
+
 	store   kv.Store
 	rules   Rules
 	resumes chan struct{} // holds a value for each call of Resume in progress
@@ -59,12 +64,15 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 }
 
 func (r *Router) list(ctx context.Context) error {
-	g := newGraph(r.rules)
+	g, rows, latest := newGraph(r.rules), 0, time.Now().Add(maxPause)
 	err := kv.Read(ctx, r.store, kv.Control, func(v kv.View) (err error) {
 		g.index, g.passed.floor = v.Index(), v.Index()
 		for _, rule := range r.rules {
 			it := v.Scan(kv.ScanOptions{Lower: []byte(rule.Prefix), Upper: keys.PrefixEnd([]byte(rule.Prefix))})
 			for ok := rule.Route != nil && it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+				for rows++; rows%rowsPerStep == 1 && r.Busy != nil && r.Busy() && time.Now().Before(latest); {
+					time.Sleep(maxPause / 200)
+				}
 				g.set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
 			}
 			err = errors.Join(err, it.Close())
