@@ -28,7 +28,7 @@ import (
 var (
 	sizes  = flag.String("region.sizes", "10000,100000,1000000", "numbers of instances, each a multiple of 200")
 	limit  = flag.Duration("region.limit", time.Hour, "after this time, or SIGUSR1, measure the size that was reached")
-	rounds = flag.Int("region.rounds", 3, "measurements of each call, 0 to 5; the median counts")
+	rounds = flag.Int("region.rounds", 3, "measurements of each call, 1 to 5; the median counts")
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
 	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
 	flags  = flag.String("region.flags", "--cache-size 256MiB", "further flags of the control node")
@@ -39,6 +39,8 @@ var (
 const (
 	// beat is a multiple of the periods of leases and status checks. Each measurement lasts whole beats.
 	beat = 5 * time.Second
+	// steadyTime is the part of a beat over which the calls of a round are spread.
+	steadyTime = 3200 * time.Millisecond
 	// Hosts deliver the figures of their instances for CloudWatch within figuresTime after each figuresPeriod.
 	figuresPeriod, figuresTime = 5 * time.Minute, 20 * time.Second
 )
@@ -143,11 +145,14 @@ func (m *measurement) showProgress(ctx context.Context) {
 		for _, k := range m.racks {
 			rss += mebibytes(status(k.pid), "VmRSS")
 		}
+		leases := m.leases(0)
 		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-		m.say("... hosts %d, launched %d, running %d, retries %d, lapses %d | cores: control %.2f, hosts %.2f, "+
-			"clients %.2f | MiB: control %.0f, hosts %.0f (live %d), free %.0f | control's files %d",
-			l.Hosts, m.launched.Load(), l.Running, m.retries.Load(), m.leases(0).Lapses, max(0, u.control/ms),
-			u.hosts/ms, u.clients/ms, mebibytes(status(pid), "VmRSS"), rss, l.Live>>20, available(), len(files))
+		m.say("... hosts %d, launched %d, running %d, retries %d, lapses %d, margin %.1f s, stall %.1f s | "+
+			"cores: control %.2f, hosts %.2f, clients %.2f | "+
+			"MiB: control %.0f, hosts %.0f (live %d), free %.0f | control's files %d",
+			l.Hosts, m.launched.Load(), l.Running, m.retries.Load(), leases.Lapses, leases.Margin.Seconds(),
+			leases.Stall.Seconds(), max(0, u.control/ms), u.hosts/ms, u.clients/ms,
+			mebibytes(status(pid), "VmRSS"), rss, l.Live>>20, available(), len(files))
 	}
 }
 
@@ -202,7 +207,8 @@ func (m *measurement) run(b *testing.B, size int, awaitFigures bool) {
 	m.report("host: the same, less an empty host", (full-empty)/known)
 
 	atRest := m.measureRest()
-	if m.measureCalls(); awaitFigures && m.figures.seconds == 0 {
+	m.measureCalls()
+	if awaitFigures && m.figures.seconds == 0 {
 		m.avoidFigures(figuresPeriod)
 	}
 	if f := m.figures; f.seconds > 0 {
@@ -239,7 +245,7 @@ func (m *measurement) launchAll(ctx context.Context) {
 		if m.expect("a launch", err); err != nil && failures.Add(1) >= 100 {
 			return errors.New("too many launches have failed")
 		}
-		return nil
+		return m.awaitRacks(&m.launched)
 	}))
 	m.accounts = slices.DeleteFunc(used, func(a *account) bool { return a == nil })
 	m.expect("launching", m.awaitVMs(int(m.launched.Load())))
@@ -293,8 +299,11 @@ func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[le
 
 // measureCalls has the same number of accounts make the same calls at each size. The cost of a call includes what the
 // hosts ask of the control node to carry it out, and excludes the use at rest.
+//
+// The calls come at a steady rate, and in a last round as a burst. A burst is cheaper in a small region, where all
+// calls concern the same few hosts, which then get many changes in one delta.
 func (m *measurement) measureCalls() {
-	const launches, others = 5, 10 // calls of an account in a round
+	const launches, others = 4, 10 // calls of an account in a round
 	callers := make([]*account, min(100, len(m.accounts)))
 	for n := range callers {
 		callers[n] = m.accounts[n*len(m.accounts)/len(callers)]
@@ -304,7 +313,7 @@ func (m *measurement) measureCalls() {
 	// call gets the number of the caller and of its call. added is how many instances a call adds.
 	cost := func(action string, calls, added int, call func(caller, n int) error) {
 		var costs []float64
-		for round := range *rounds {
+		for round := range *rounds + 1 {
 			m.avoidFigures(2 * beat)
 			running := m.load().Running
 			var done atomic.Int64
@@ -312,6 +321,10 @@ func (m *measurement) measureCalls() {
 				begun := time.Now()
 				for n := range calls {
 					m.expect(action, inParallel(len(callers), func(caller int) error {
+						if round < *rounds {
+							step := steadyTime / time.Duration(calls*len(callers))
+							time.Sleep(time.Until(begun.Add(step * time.Duration(n*len(callers)+caller))))
+						}
 						err := call(caller, round*calls+n)
 						if err == nil {
 							done.Add(1)
@@ -328,10 +341,9 @@ func (m *measurement) measureCalls() {
 			})
 			costs = append(costs, (u.control-m.idle*u.seconds)/float64(done.Load()))
 		}
-		if len(costs) > 0 {
-			m.say("%s: the rounds took %.2f", action, costs)
-			m.report(action+figureCall, median(costs))
-		}
+		m.say("%s: the rounds took %.2f", action, costs)
+		m.report(action+figureCall, median(costs[:*rounds]))
+		m.report(action+": the same in a burst", costs[*rounds])
 	}
 	cost("DescribeInstances", others, 0, func(caller, _ int) error {
 		_, err := callers[caller].call("DescribeInstances", "MaxResults=100")
@@ -342,7 +354,7 @@ func (m *measurement) measureCalls() {
 			"GroupId=%s&IpProtocol=tcp&FromPort=%d&ToPort=%[2]d&CidrIp=10.0.0.0/8", callers[caller].group, n+1)
 		return err
 	})
-	ids := make([]string, len(callers)*launches**rounds)
+	ids := make([]string, len(callers)*launches*(*rounds+1))
 	cost("RunInstances", launches, 1, func(caller, n int) (err error) {
 		ids[n*len(callers)+caller], err = callers[caller].launch(1, "")
 		return err
@@ -354,7 +366,9 @@ func (m *measurement) measureCalls() {
 }
 
 func (m *measurement) measureRestart() {
-	m.avoidFigures(30 * time.Second) // real hosts would not take the control node's cores for them
+	// Real hosts would not take the control node's cores for their garbage and their figures.
+	m.liveKiB()
+	m.avoidFigures(30 * time.Second)
 	before := m.leases(0)
 	m.report("leases that have run out before kill -9", float64(before.Lapses))
 	killed := fence.Now()
@@ -384,6 +398,7 @@ func (m *measurement) measureRestart() {
 	after, lost := m.leases(0), m.lostHosts()
 	m.report("after kill -9: leases that have run out", float64(after.Lapses-before.Lapses))
 	m.report("least seconds that any lease had left", after.Margin.Seconds())
+	m.report("longest stall of a rack, seconds", after.Stall.Seconds())
 	if after.Lapses+lost > 0 {
 		m.expect("leases", fmt.Errorf("%d have run out, and %d hosts were declared lost", after.Lapses, lost))
 	}

@@ -1,6 +1,7 @@
 package regiontest
 
 import (
+	"cmp"
 	"flag"
 	"log/slog"
 	"slices"
@@ -64,8 +65,10 @@ func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
 		t.Errorf("%d volumes have a mirror, want %d", len(after.mirrors), len(before.mirrors))
 	}
 	note("the hosts are back, and agree with the store")
+	leases := r.leases(dead)
+	note("healthy hosts had at least %v of their leases left; racks stalled for up to %v", leases.Margin, leases.Stall)
 	// The short lease of the quick run need not outlast an election on a busy machine.
-	if lapses, lost := r.leases(dead).Lapses, r.lostHosts(); !quick && (lapses > 0 || lost != dead) {
+	if lapses, lost := leases.Lapses, r.lostHosts(); !quick && (lapses > 0 || lost != dead) {
 		t.Errorf("%d leases of healthy hosts have ended, and %d hosts were lost; want 0 and %d", lapses, lost, dead)
 	}
 }
@@ -79,7 +82,7 @@ func (r *region) launchWhileLeaderDies(allMirrored bool) {
 	at := slices.IndexFunc(nodes, func(n cluster.NodeStatus) bool { return n.Coordinator })
 	r.front = r.stores[(at+1)%len(r.stores)]
 	r.admin = adminOf(t, r.front.Data[0])
-	var launches atomic.Int64
+	var launches, launched atomic.Int64
 	testutil.Must(t, inParallel(len(r.accounts), func(n int) (err error) {
 		a, params := r.accounts[n], mirrored
 		defer a.disconnect()
@@ -92,6 +95,7 @@ func (r *region) launchWhileLeaderDies(allMirrored bool) {
 				params = ""
 			}
 		}
-		return err
+		launched.Add(perAccount)
+		return cmp.Or(err, r.awaitRacks(&launched))
 	}))
 }

@@ -29,8 +29,8 @@ import (
 
 var (
 	isRack     = flag.Bool("region.rack", false, "internal: be a child process that serves a Rack on standard input")
-	rackHosts  = flag.Int("region.rack-hosts", 1250, "the most hosts in one process")
-	hostMemory = flag.Float64("region.host-mib", 3, "MiB for each host at which its process collects garbage")
+	rackHosts  = flag.Int("region.rack-hosts", 625, "the most hosts in one process")
+	hostMemory = flag.Float64("region.host-mib", 3.2, "MiB for each host at which its process collects garbage")
 )
 
 func TestMain(m *testing.M) {
@@ -111,6 +111,9 @@ func (k *Rack) Configure(cfg RackConfig, profiles *string) error {
 		return nil
 	}
 	debug.SetGCPercent(-1)
+	// Some kernels give huge pages only on request. The heap reuses these addresses.
+	_ = unix.Madvise(make([]byte, cfg.Memory*9/10), unix.MADV_HUGEPAGE)
+	runtime.GC()
 	debug.SetMemoryLimit(cfg.Memory)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err == nil {
@@ -202,18 +205,29 @@ type Leases struct {
 	Lapses int
 	Oldest time.Duration // of the hosts' last renewals
 	Margin time.Duration // the least time that a lease had left when it was renewed
+	// Stall is the longest sampled time for which a goroutine of a rack has waited for a thread. A renewal needs
+	// several goroutines in a row, so a stall of seconds means that the simulation itself endangers leases.
+	Stall time.Duration
 }
 
 func (l *Leases) add(o Leases) {
-	*l = Leases{l.Lapses + o.Lapses, min(l.Oldest, o.Oldest), min(l.Margin, o.Margin)}
+	*l = Leases{l.Lapses + o.Lapses, min(l.Oldest, o.Oldest), min(l.Margin, o.Margin), max(l.Stall, o.Stall)}
 }
 
 // Leases sums up the hosts with the numbers from first on.
 func (k *Rack) Leases(first int, l *Leases) error {
-	*l = Leases{0, forever, forever}
+	*l = Leases{Oldest: forever, Margin: forever}
+	m := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
+	metrics.Read(m)
+	waits := m[0].Value.Float64Histogram()
+	for n, count := range waits.Counts {
+		if count > 0 {
+			l.Stall = time.Duration(waits.Buckets[n] * float64(time.Second))
+		}
+	}
 	for n, h := range k.all() {
 		if h.vms.lock(); n >= first {
-			l.add(Leases{h.vms.lapses, h.vms.renewed, h.vms.margin})
+			l.add(Leases{h.vms.lapses, h.vms.renewed, h.vms.margin, 0})
 		}
 		h.vms.mu.Unlock()
 	}
@@ -237,7 +251,7 @@ func (r *region) spawnRacks(hosts int, cfg RackConfig) []string {
 		pair := testutil.MustGet(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
 		near, far := os.NewFile(uintptr(pair[0]), "rack"), os.NewFile(uintptr(pair[1]), "parent")
 		// Otherwise the racks would outnumber the threads of the control node, which has cores of its own in real life.
-		child := exec.Command("nice", "-n", "4", testutil.MustGet(os.Executable())(t), "-region.rack")
+		child := exec.Command("nice", "-n", "7", testutil.MustGet(os.Executable())(t), "-region.rack")
 		child.Env = append(os.Environ(), fmt.Sprint("GOMAXPROCS=", max(1, runtime.NumCPU()/count)))
 		child.Stdin, child.Stderr = far, os.Stderr
 		testutil.Must(t, child.Start())
@@ -246,7 +260,7 @@ func (r *region) spawnRacks(hosts int, cfg RackConfig) []string {
 		t.Cleanup(func() { _, _, _ = child.Process.Kill(), child.Wait(), c.Close() })
 		r.racks = append(r.racks, rackClient{c, child.Process.Pid})
 	}
-	cfg.Memory = int64(128+*hostMemory*float64(hosts/count)) << 20
+	cfg.Memory = int64(64+*hostMemory*float64(hosts/count)) << 20
 	return r.configureRacks(cfg)
 }
 
@@ -277,7 +291,7 @@ func sumLoads(all []Load) (sum Load) {
 }
 
 func (r *region) leases(firstHost int) Leases {
-	sum := Leases{0, forever, forever}
+	sum := Leases{Oldest: forever, Margin: forever}
 	for _, l := range askRacks[Leases](r, "Leases", firstHost) {
 		sum.add(l)
 	}

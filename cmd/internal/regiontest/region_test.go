@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/rpc"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ import (
 var (
 	election = flag.Duration("region.election", time.Second, "--election-timeout of all nodes")
 	clients  = flag.Int("region.clients", 8, "calls in progress, and hosts that join at a time")
+	pending  = flag.Int("region.pending", 1000, "instances that may be on their way when a client launches more")
 	timeout  = flag.Duration("region.timeout", 3*time.Minute, "how long to wait for one condition")
 )
 
@@ -53,6 +55,9 @@ type region struct {
 	accounts []*account
 	image    string
 	retries  atomic.Int64 // of calls
+
+	polling sync.Mutex
+	running int // VMs, as awaitRacks has last seen them
 }
 
 // account has one VPC with one subnet.
@@ -247,6 +252,22 @@ func (r *region) awaitVMs(want int) error {
 	return poll(func() error {
 		if got := r.load().Running; got != want {
 			return fmt.Errorf("%d VMs run, want %d", got, want)
+		}
+		return nil
+	})
+}
+
+// awaitRacks waits until few of the launched instances do not run yet. Real hosts have cores of their own. In a rack, a
+// long queue of starts would delay the heartbeats of all other hosts.
+func (r *region) awaitRacks(launched *atomic.Int64) error {
+	r.polling.Lock()
+	defer r.polling.Unlock()
+	return poll(func() error {
+		if int(launched.Load())-r.running > *pending {
+			r.running = r.load().Running
+		}
+		if behind := int(launched.Load()) - r.running; behind > *pending {
+			return fmt.Errorf("%d instances do not run yet", behind)
 		}
 		return nil
 	})
