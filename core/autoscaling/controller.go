@@ -80,9 +80,12 @@ func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(str
 }
 
 func addGroupOf(instance []byte, add func(string)) {
+	if !bytes.Contains(instance, []byte(membership.Owner(""))) {
+		return // most instances need no decoding
+	}
 	var i records.Instance
-	if !bytes.Contains(instance, []byte(membership.Owner(""))) || records.Schema.Decode(instance, &i) != nil {
-		return // most instances need no decoding, and whoever reads a damaged one reports that
+	if records.Schema.Decode(instance, &i) != nil {
+		return // whoever reads a damaged instance reports that
 	}
 	if name, ok := membership.Group(i.Fleet); ok {
 		add(i.Account + name)
