@@ -305,11 +305,17 @@ func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[le
 func (m *measurement) measureCalls() {
 	const launches, others = 4, 10 // calls of an account in a round
 	callers := make([]*account, min(100, len(m.accounts)))
-	for n := range callers {
-		callers[n] = m.accounts[n*len(m.accounts)/len(callers)]
-		_, err := callers[n].call("DescribeInstances", "MaxResults=100") // connects, and warms the caches
-		m.expect("DescribeInstances", err)
-	}
+	m.avoidFigures(beat)
+	first := m.during(func() { // connects, and fills the caches, which hold all accounts only in a small region
+		begun := time.Now()
+		for n := range callers {
+			callers[n] = m.accounts[n*len(m.accounts)/len(callers)]
+			_, err := callers[n].call("DescribeInstances", "MaxResults=100")
+			m.expect("DescribeInstances", err)
+		}
+		time.Sleep(beat - time.Since(begun)%beat)
+	})
+	m.report("DescribeInstances: an account's first, ms", (first.control-m.idle*first.seconds)/float64(len(callers)))
 	// call gets the number of the caller and of its call. added is how many instances a call adds.
 	cost := func(action string, calls, added int, call func(caller, n int) error) {
 		var costs []float64
