@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -273,5 +275,21 @@ func TestTableKeepsManyKeysApart(t *testing.T) {
 	}
 	if len(all.byHash)+len(all.prefixes.refs) > 0 {
 		t.Errorf("an empty table keeps %v and %v", all.byHash, all.prefixes.refs)
+	}
+}
+
+func TestBusyNodePutsOffReadingForALimitedTime(t *testing.T) {
+	for busy, want := range map[time.Duration]time.Duration{0: 0, time.Second: time.Second, time.Hour: 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			store := localtest.Open(t, vfs.NewMem())
+			var b kv.Batch
+			b.Put([]byte("r0"), []byte("x"))
+			testutil.MustGet(store.Commit(t.Context(), kv.Control, &b))(t)
+			r, begun := NewRouter(store, rules), time.Now()
+			r.Busy = func() bool { return time.Since(begun) < busy }
+			if testutil.Must(t, r.list(t.Context())); time.Since(begun) != want {
+				t.Errorf("a node that is busy for %v has read its rows after %v, want %v", busy, time.Since(begun), want)
+			}
+		})
 	}
 }
