@@ -32,6 +32,7 @@ import (
 
 	"github.com/tinylib/msgp/msgp"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -105,19 +106,22 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 	b.Put(k, encode(record{hash: t.Hash, time: t.Time, ids: ids}))
 }
 
-// Sweep removes the records that are older than a given time, in small commits, and returns their number.
+// Sweep removes the records that are older than a given time, and returns their number. It reads one page at
+// a time, and rests between pages, so that it takes at most a tenth of a core.
 func Sweep(ctx context.Context, s kv.Store, before time.Time) (int, error) {
 	total, from := 0, []byte(rowToken)
 	for {
+		began := time.Now()
 		n, err := sweepSome(ctx, s, before, &from)
 		total += n
-		if err != nil || n < sweepBatch {
+		if err != nil || from == nil {
 			return total, err
 		}
+		controller.Sleep(ctx, 9*time.Since(began))
 	}
 }
 
-// sweepSome removes one batch of records from a key on, and advances that key.
+// sweepSome removes the old records of the page that begins at a key, and advances that key, to nil after the end.
 func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (n int, err error) {
 	v, err := s.View(ctx, kv.Control)
 	if err != nil {
@@ -126,7 +130,8 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) 
 	defer func() { err = errors.Join(err, v.Close()) }()
 	it := v.Scan(kv.ScanOptions{Lower: *from, Upper: keys.PrefixEnd([]byte(rowToken))})
 	var b kv.Batch
-	for ok := it.First(); ok && n < sweepBatch; ok = it.Next() {
+	ok := it.First()
+	for read := 0; ok && read < sweepBatch; read, ok = read+1, it.Next() {
 		r, err := decode(it.Value())
 		if err != nil {
 			return 0, errors.Join(err, it.Close())
@@ -135,8 +140,11 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) 
 			k := append([]byte(nil), it.Key()...)
 			b.IfRevision(k, it.Revision())
 			b.Delete(k)
-			n, *from = n+1, k
+			n++
 		}
+	}
+	if *from = nil; ok {
+		*from = append(*from, it.Key()...)
 	}
 	if err := it.Close(); err != nil || n == 0 {
 		return 0, err

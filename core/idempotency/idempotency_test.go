@@ -2,6 +2,7 @@ package idempotency_test
 
 import (
 	"errors"
+	"strconv"
 	"testing"
 	"time"
 
@@ -82,5 +83,23 @@ func TestTokenIdentifiesARepeatedRequest(t *testing.T) {
 	}
 	if _, seen, _ := lookup(t, s, tok); !seen {
 		t.Error("the new record is gone")
+	}
+}
+
+func TestSweepPassesPagesWithoutOldRecords(t *testing.T) {
+	s, now := open(t), time.Now()
+	var b kv.Batch
+	for n := range 1500 {
+		tok := idempotency.Token{Account: account, Action: "RunInstances", Token: strconv.Itoa(1000 + n), Time: now}
+		if n >= 600 {
+			tok.Time = now.Add(-time.Hour)
+		}
+		tok.Record(&b)
+	}
+	if _, err := s.Commit(t.Context(), kv.Control, &b); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute)); n != 900 || err != nil {
+		t.Errorf("Sweep = %d, %v, want 900 records removed", n, err)
 	}
 }
