@@ -53,6 +53,7 @@ type record struct {
 	Earlier  []byte            `json:"earlier"`           // the other keys one after the other, sealed with the newest
 	Rotated  time.Time         `json:"rotated"`
 	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
+	Settled  bool              `json:"settled,omitempty"`  // so has a pass that began settleTime after the rotation
 
 	revision kv.Index
 }

@@ -311,3 +311,22 @@ func TestRefusedRotationChangesNothing(t *testing.T) {
 		t.Errorf("the status is %+v, %v; want version 1", status, err)
 	}
 }
+
+func TestRestartAfterASettledRotationReadsNoSecret(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, false)
+		a := s.node("a")
+		s.fill(a.Keyring.Sealer())
+		testutil.MustGet(a.Rotate(t.Context(), 0))(t)
+		for start, wantReads := range []bool{true, false} {
+			restarted, reads := s.node("a"), false
+			restarted.Rows = append(restarted.Rows, iam.SealedRows{Prefix: iam.RowPrefix,
+				Rewrite: func(_, _ []byte, _ func(string, *[]byte)) ([]byte, error) { reads = true; return nil, nil }})
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Second)
+			restarted.Run(ctx, quiet, nil)
+			if cancel(); reads != wantReads {
+				t.Errorf("start %d has read secrets: %t, want %t", start, reads, wantReads)
+			}
+		}
+	})
+}

@@ -185,7 +185,7 @@ func (t *Rotator) Run(ctx context.Context, log *slog.Logger, metrics *controller
 				return err
 			}
 			settled := time.Since(r.Rotated).Abs() > settleTime
-			if r.Resealed && (!settled || checked == len(r.Versions)) {
+			if r.Resealed && (!settled || r.Settled || checked == len(r.Versions)) {
 				return nil
 			}
 			if err = t.reseal(ctx); err == nil && settled {
@@ -205,6 +205,7 @@ func (t *Rotator) reseal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	settled := time.Since(began.Rotated) > settleTime && kv.Reached(k.cfg.Store, kv.NinthVersion)
 	for _, rows := range t.Rows {
 		err = errors.Join(err, t.resealRows(ctx, rows))
 	}
@@ -213,10 +214,10 @@ func (t *Rotator) reseal(ctx context.Context) error {
 	}
 	return controlstore.Update(ctx, k.cfg.Store, "masterkey.reseal", func(b *kv.Batch) error {
 		r, err := k.load(ctx, k.cfg.Store)
-		if err != nil || r.Resealed || len(r.Versions) != len(began.Versions) {
+		if err != nil || r.Resealed && (r.Settled || !settled) || len(r.Versions) != len(began.Versions) {
 			return err
 		}
-		r.Resealed = true
+		r.Resealed, r.Settled = true, settled
 		return r.put(b, r.revision)
 	})
 }
