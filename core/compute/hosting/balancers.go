@@ -8,10 +8,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/network"
 )
 
-// PlaceBalancers gives each load balancer a host in one of its zones, and moves the balancers of hosts that are
+// placeBalancers gives each load balancer a host in one of its zones, and moves the balancers of hosts that are
 // draining, lost or removed.
-func (s *Service) PlaceBalancers(ctx context.Context) error {
-	nets := s.store.Network()
+func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
+	nets := m.store.Network()
 	if err := nets.CatchUp(ctx); err != nil {
 		return err
 	}
@@ -19,16 +19,12 @@ func (s *Service) PlaceBalancers(ctx context.Context) error {
 	if len(all) == 0 {
 		return nil
 	}
-	hosts, err := s.Hosts(ctx)
-	if err != nil {
-		return err
-	}
 	load := map[string]int{}
 	for _, f := range all {
 		load[f.Host]++
 	}
 	for _, f := range controller.InTurns(all, func(f *network.Frontend) string { return f.Account }) {
-		if host := chooseHost(served{f.Zones, f.Host, f.ServedBy}, hosts, load); host != f.Host {
+		if host := m.chooseHost(served{f.Zones, f.Host, f.ServedBy}, load); host != f.Host {
 			load[host]++
 			err = errors.Join(err, nets.Frontends.Place(ctx, f, host))
 		}

@@ -34,6 +34,7 @@ type hostMonitor struct {
 
 	mu       sync.Mutex
 	hosts    map[string]*watchedHost
+	listed   bool      // hosts is complete; a placement before that would take gateways from their hosts
 	checked  time.Time // the last tick
 	due      time.Time // of the next tick
 	starved  time.Time // when a tick last came late
@@ -49,6 +50,9 @@ type watchedHost struct {
 	renewed       bool          // since the last tick
 	silent        time.Duration // since the first tick after the last renewal
 	lost, removed bool
+
+	record         *records.Host // nil until the row has been read
+	recordRevision kv.Index
 }
 
 func (h *watchedHost) length() time.Duration { return time.Duration(h.lease.Millis) * time.Millisecond }
@@ -56,8 +60,6 @@ func (h *watchedHost) length() time.Duration { return time.Duration(h.lease.Mill
 // list reads all hosts and leases.
 func (m *hostMonitor) list(ctx context.Context) error {
 	defer m.wakeSelf()
-	m.wakeGateways()
-	m.wakeBalancers()
 	return m.store.View(ctx, func(v kv.View) (err error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -67,6 +69,10 @@ func (m *hostMonitor) list(ctx context.Context) error {
 				m.put(it.Key(), it.Value(), it.Revision())
 			}
 			err = errors.Join(err, it.Close())
+		}
+		if m.listed = m.listed || err == nil; m.listed {
+			m.wakeGateways()
+			m.wakeBalancers()
 		}
 		return err
 	})
@@ -99,6 +105,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 		if revision <= h.revision {
 			return
 		}
+		m.changed = m.changed || h.lease.Expired // the host may be usable again
 		late := !h.lease.Expired && h.lease.Millis > 0 && h.silent > h.length()*3/4
 		h.lease, h.revision, h.renewed, h.silent = records.HostLease{}, revision, true, 0
 		if records.Schema.Decode(value, &h.lease) == nil && late && !h.lease.Expired && m.late >= manyOverdue {
@@ -110,6 +117,9 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 			return
 		}
 		h := m.host(rest)
+		if revision > h.recordRevision { // the watch may repeat what the list has seen
+			h.record, h.recordRevision = &now, revision
+		}
 		if h.lost || now.State == records.HostLost || now.Draining {
 			m.wakeHost(now.ID)
 		}
@@ -152,7 +162,7 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 	if m.checked = now; !m.due.IsZero() && now.Sub(m.due) > 2*hostTick {
 		m.starved = now
 	}
-	if m.changed {
+	if m.changed && m.listed {
 		m.changed = false
 		m.wakeGateways()
 		m.wakeBalancers()

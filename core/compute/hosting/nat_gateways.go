@@ -1,11 +1,10 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"sort"
-	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -17,10 +16,10 @@ import (
 // its host.
 const natHostTimeout, natReportTimeout = 15 * time.Second, 5 * time.Minute
 
-// PlaceNATGateways gives each NAT gateway a host of its zone, and moves the gateways of hosts that are draining, lost
+// placeNATGateways gives each NAT gateway a host of its zone, and moves the gateways of hosts that are draining, lost
 // or removed. A gateway that was never in force fails after a timeout; any other gateway waits for a host.
-func (s *Service) PlaceNATGateways(ctx context.Context, now time.Time) (result controller.Result, _ error) {
-	nets := s.store.Network()
+func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (result controller.Result, err error) {
+	nets := m.store.Network()
 	if err := nets.CatchUp(ctx); err != nil {
 		return result, err
 	}
@@ -28,16 +27,12 @@ func (s *Service) PlaceNATGateways(ctx context.Context, now time.Time) (result c
 	if len(gateways) == 0 {
 		return result, nil
 	}
-	hosts, err := s.Hosts(ctx)
-	if err != nil {
-		return result, err
-	}
 	load := map[string]int{}
 	for _, g := range gateways {
 		load[g.Host]++
 	}
 	for _, g := range controller.InTurns(gateways, func(g *network.NATGateway) string { return g.Account }) {
-		host := chooseHost(served{[]string{g.Zone}, g.Host, g.ServedBy}, hosts, load)
+		host := m.chooseHost(served{[]string{g.Zone}, g.Host, g.ServedBy}, load)
 		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:
@@ -62,30 +57,43 @@ type served struct {
 	Host, ServedBy string
 }
 
-// chooseHost returns the host that should serve g, or "". load is the number of such resources by host.
-func chooseHost(g served, hosts []records.HostUsage, load map[string]int) string {
+// How well a host suits a NAT gateway or a load balancer, the best first.
+const rankStay, rankOpen, rankStayDraining, rankCordoned, rankUnusable = 0, 1, 2, 3, 4
+
+func (g served) rank(w *watchedHost) int {
+	if w == nil || w.record == nil {
+		return rankUnusable
+	}
+	h := w.record
+	inZone := slices.ContainsFunc(g.Zones, func(zone string) bool { return slices.Contains(h.Zones, zone) })
+	up := h.State == records.HostUp
 	// A move breaks connections, so a host keeps what it serves, even while its hypervisor is down.
-	const stay, open, stayDraining, cordoned, unusable = 0, 1, 2, 3, 4
-	best, bestRank := "", unusable
-	// The search begins at the present host, where it usually ends. The hosts are sorted by id.
-	first, _ := sort.Find(len(hosts), func(n int) int { return strings.Compare(g.Host, hosts[n].ID) })
-	for n := 0; n < len(hosts) && bestRank != stay; n++ {
-		h, rank := &hosts[(first+n)%len(hosts)], unusable
-		inZone := slices.ContainsFunc(g.Zones, func(zone string) bool { return slices.Contains(h.Zones, zone) })
-		up := h.State == records.HostUp
-		switch keeps := h.ID == g.Host && (up || h.ID == g.ServedBy); {
-		case h.Removed || h.Expired || h.State == records.HostLost || !inZone:
-		case keeps && !h.Draining:
-			rank = stay
-		case keeps:
-			rank = stayDraining
-		case up && !h.Cordoned:
-			rank = open
-		case up && g.ServedBy != "": // better than an outage
-			rank = cordoned
-		}
-		if rank < bestRank || rank == bestRank && rank != unusable && load[h.ID] < load[best] {
-			best, bestRank = h.ID, rank
+	switch keeps := h.ID == g.Host && (up || h.ID == g.ServedBy); {
+	case h.Removed || w.lease.Expired || h.State == records.HostLost || !inZone:
+	case keeps && !h.Draining:
+		return rankStay
+	case keeps:
+		return rankStayDraining
+	case up && !h.Cordoned:
+		return rankOpen
+	case up && g.ServedBy != "": // better than an outage
+		return rankCordoned
+	}
+	return rankUnusable
+}
+
+// chooseHost returns the host that should serve g, or "". load is the number of such resources by host.
+func (m *hostMonitor) chooseHost(g served, load map[string]int) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if g.rank(m.hosts[g.Host]) == rankStay {
+		return g.Host
+	}
+	best, bestRank := "", rankUnusable
+	for id, h := range m.hosts {
+		rank := g.rank(h)
+		if rank != rankUnusable && cmp.Or(rank-bestRank, load[id]-load[best], cmp.Compare(id, best)) < 0 {
+			best, bestRank = id, rank
 		}
 	}
 	return best

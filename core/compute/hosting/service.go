@@ -50,9 +50,9 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		return func() { c.AddNow(controller.Singleton{}) }
 	}
 	m.wakeSelf = job("host-leases", m.reconcile)
-	m.wakeBalancers = job("balancer-hosts", controller.Job(s.PlaceBalancers))
+	m.wakeBalancers = job("balancer-hosts", controller.Job(m.placeBalancers))
 	m.wakeGateways = job("nat-gateways", func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-		return s.PlaceNATGateways(ctx, time.Now())
+		return m.placeNATGateways(ctx, time.Now())
 	})
 	return append(all, controller.New(controller.Config[controller.Singleton]{
 		Name: "host-digest", Reconcile: s.digestHosts, Logger: s.log, Metrics: metrics,
