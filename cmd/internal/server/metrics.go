@@ -10,7 +10,7 @@ import (
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
 	r, ring := s.registry, s.devices.Manager
-	if !s.hasShare() { // each scrape reads all instances
+	if !s.hasShare() { // the counts are those of the region
 		if err := r.Register(observe.Instances{Count: s.compute.Instances.Count}); err != nil {
 			return err
 		}
