@@ -35,9 +35,9 @@ type row struct {
 
 type topic struct {
 	name     string
-	users    int         // edges and sessions
-	rows     []ref       // the edges to rows
-	links    map[ref]int // the number of edges, by topic
+	users    int          // edges and sessions
+	rows     []ref        // the edges to rows
+	links    map[ref]link // by topic
 	sessions []*session
 }
 
@@ -47,8 +47,16 @@ type arrow struct {
 	kind     Kind
 }
 
-// linked is the kind of an arrow to a topic.
-const linked = Passed + 1
+// The kinds of arrows to topics.
+const (
+	linked = Passed + 1 + iota
+	cut
+)
+
+// link counts the edges from one topic to another, by their kind.
+type link struct{ linked, cut int32 }
+
+func (l link) open() bool { return l.linked > 0 && l.cut == 0 }
 
 // edge is an arrow that one row declares.
 type edge struct {
@@ -207,7 +215,7 @@ func (g *graph) declare(r *row, arrows []arrow) {
 
 func (g *graph) connect(id ref) {
 	e := g.edges.at(id)
-	if g.use(e.from, 1); e.kind == linked {
+	if g.use(e.from, 1); e.kind >= linked {
 		g.countLink(e.arrow, 1)
 		return
 	}
@@ -221,7 +229,7 @@ func (g *graph) disconnect(id ref) {
 	e := g.edges.at(id)
 	defer g.edges.remove(id)
 	defer g.use(e.from, -1)
-	if e.kind == linked {
+	if e.kind >= linked {
 		g.countLink(e.arrow, -1)
 		return
 	}
@@ -241,13 +249,19 @@ func (g *graph) disconnect(id ref) {
 func (g *graph) countLink(a arrow, n int) {
 	t := g.topics.at(a.from)
 	if t.links == nil {
-		t.links = map[ref]int{}
+		t.links = map[ref]link{}
 	}
 	before := t.links[a.to]
-	if t.links[a.to] += n; before+n == 0 {
+	after := before
+	if a.kind == cut {
+		after.cut += int32(n)
+	} else {
+		after.linked += int32(n)
+	}
+	if t.links[a.to] = after; after == (link{}) {
 		delete(t.links, a.to)
 	}
-	if g.use(a.to, n); before == 0 || before+n == 0 {
+	if g.use(a.to, n); before.open() != after.open() {
 		for _, s := range t.sessions {
 			s.relinked = true
 			s.schedule(len(t.sessions))

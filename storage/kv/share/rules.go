@@ -112,10 +112,15 @@ func (r *Routes) add(key []byte, topics []string, kind Kind) {
 }
 
 // Link gives further topics to the nodes that get the topic from.
-func (r *Routes) Link(from string, topics ...string) {
+func (r *Routes) Link(from string, topics ...string) { r.link(from, topics, linked) }
+
+// Cut suspends the links from one topic to others, whichever rows declare those links.
+func (r *Routes) Cut(from string, topics ...string) { r.link(from, topics, cut) }
+
+func (r *Routes) link(from string, topics []string, kind Kind) {
 	for _, name := range topics {
 		if from != "" && name != "" {
-			r.arrows = append(r.arrows, arrow{r.graph.topic(from), r.graph.topic(name), linked})
+			r.arrows = append(r.arrows, arrow{r.graph.topic(from), r.graph.topic(name), kind})
 		}
 	}
 }

@@ -85,8 +85,10 @@ func (g *graph) relink(s *session) {
 	visit = func(t ref) {
 		if !reached[t] {
 			reached[t] = true
-			for next := range g.topics.at(t).links {
-				visit(next)
+			for next, l := range g.topics.at(t).links {
+				if l.open() {
+					visit(next)
+				}
 			}
 		}
 	}

@@ -36,6 +36,8 @@ func route(_, value []byte, to *Routes) error {
 			to.AddSummary([]byte(f[2]), f[1])
 		case "link":
 			to.Link(f[1], f[2])
+		case "cut":
+			to.Cut(f[1], f[2])
 		}
 	}
 	return nil
@@ -68,7 +70,8 @@ func shareOf(node string, rows map[string]string) map[string]string {
 	text, reached := fmt.Sprint(rows), map[string]bool{Everybody: true, Node(node): true}
 	declared := func(verb, target string) (found bool) {
 		for topic := range reached {
-			found = found || strings.Contains(text, verb+","+topic+","+target)
+			found = found || strings.Contains(text, verb+","+topic+","+target) &&
+				!strings.Contains(text, "cut,"+topic+","+target)
 		}
 		return found
 	}
@@ -94,6 +97,9 @@ func randomBatch(random *rand.Rand) *kv.Batch {
 		key, value := fmt.Append(nil, "r", n), pick("", "x", "y")
 		for range random.IntN(3) {
 			value += fmt.Sprintf(" %s,%s,r%d", pick("add", "summary"), pick(topics...), random.IntN(10))
+		}
+		if random.IntN(2) == 0 {
+			value += " cut," + pick(topics...) + "," + pick(topics[3:]...)
 		}
 		switch random.IntN(12) {
 		case 0, 1:
