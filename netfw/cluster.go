@@ -43,6 +43,10 @@ type Cluster struct {
 	Closed [][2]netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
+	// Relays maps blocks of public addresses to Self or to one of Hosts. That host has all addresses of the block in
+	// its Public, and gets the packets for those that this host lacks. A block that overlaps a subnet of this host is
+	// ignored.
+	Relays map[netip.Prefix]netip.Addr
 	// MayHaveMoved is called before each ARP reply for a public address of this host. It reports that the address may
 	// have moved without this host's knowledge. Nil means never.
 	MayHaveMoved link.MovedFunc
@@ -54,6 +58,7 @@ type cluster struct {
 	mayHaveMoved atomic.Pointer[link.MovedFunc]
 	hosts        []netip.Addr
 	closed       [][2]netip.Addr
+	hasRelays    bool
 	public       *link.Overlay  // nil until the host has joined
 	tunnel       *tunnel.Tunnel // nil without encryption
 	rekeying     sync.WaitGroup
@@ -77,21 +82,27 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 		return fmt.Errorf("%w: the address of the host changed from %s to %s", ErrInvalid, u.Self, want.Self)
 	}
 	c.mayHaveMoved.Store(&want.MayHaveMoved)
-	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) {
+	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) ||
+		c.hasRelays != (len(want.Relays) > 0) {
 		if err := h.admit(ctx, want); err != nil {
 			return err
 		}
-		c.hosts, c.closed = slices.Clone(want.Hosts), slices.Clone(want.Closed)
+		c.hosts, c.closed, c.hasRelays = slices.Clone(want.Hosts), slices.Clone(want.Closed), len(want.Relays) > 0
 	}
 	public, ipv6 := maps.Clone(withoutTaken(h, want.Public)), false
 	maps.DeleteFunc(public, func(a, _ netip.Addr) bool {
 		ipv6 = ipv6 || a.Is6()
 		return a.Is6() && !h.hasIPv6
 	})
-	err := errors.Join(h.prepare(ipv6), c.public.Route(public))
+	relays, subnets := maps.Clone(want.Relays), h.topology.Load().Addresses
+	maps.DeleteFunc(relays, func(block netip.Prefix, relay netip.Addr) bool {
+		ipv6 = ipv6 || block.Addr().Is6() && relay != want.Self
+		return relay == want.Self || block.Addr().Is6() && !h.hasIPv6 || slices.ContainsFunc(subnets, block.Overlaps)
+	})
+	err := errors.Join(h.prepare(ipv6), c.public.RouteWithRelays(public, relays))
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.elsewhere = public
+	h.elsewhere, h.relays = public, relays
 	return errors.Join(err, h.announce())
 }
 
@@ -100,6 +111,9 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
 	for _, a := range want.Hosts {
 		rules.Hosts[a] = link.HostMAC(a)
+	}
+	if len(want.Relays) > 0 {
+		rules.RelayGateways = link.RelayGateways()
 	}
 	for _, r := range want.Closed {
 		for a := r[0]; a.IsValid() && a.Compare(r[1]) <= 0; a = a.Next() {

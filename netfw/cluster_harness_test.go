@@ -42,6 +42,7 @@ type Call struct {
 	Prefix             string
 	Secret             []byte
 	Masquerade         bool
+	Pool               []netip.Prefix
 	Cluster            netfw.Cluster
 	Networks           []netfw.Network
 	Network, Interface string
@@ -71,7 +72,7 @@ func (m *HostRPC) Open(c Call, _ *Call) (err error) {
 		secret = func() ([]byte, <-chan struct{}) { s := m.secret.Load(); return s.value, s.changed }
 	}
 	m.host, err = netfw.Open(context.Background(),
-		netfw.Config{Prefix: c.Prefix, TunnelSecret: secret, Masquerade: c.Masquerade,
+		netfw.Config{Prefix: c.Prefix, TunnelSecret: secret, Masquerade: c.Masquerade, Pool: c.Pool,
 			Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
 	return err
 }
@@ -122,6 +123,9 @@ type region struct {
 	groups []netfw.Group
 	acls   map[string]netfw.ACL
 	guests []*clusterGuest
+
+	dualStack bool      // network N has 2001:db8:N::/56
+	relay     *testHost // of all ranges of the pool; no other host then knows where public addresses are
 }
 
 // The hosts' addresses are also those of the networks' router and resolver, which must not matter.
@@ -256,8 +260,19 @@ func (r *region) apply() {
 			}
 		}
 		for _, g := range r.guests {
-			if public := g.iface.Addresses[0].Public; public.IsValid() && g.host != m {
-				c.Cluster.Public[public] = g.host.addr
+			for _, a := range g.iface.Addresses {
+				if a.Public.IsValid() && g.host != m && (r.relay == nil || r.relay == m) {
+					c.Cluster.Public[a.Public] = g.host.addr
+				}
+			}
+		}
+		if r.relay != nil {
+			c.Networks = slices.DeleteFunc(c.Networks, func(n netfw.Network) bool {
+				return m == r.hosts[2] && len(n.Interfaces) == 0 // a relay needs no network
+			})
+			c.Cluster.Relays = map[netip.Prefix]netip.Addr{}
+			for _, block := range m.settings.Pool {
+				c.Cluster.Relays[block] = r.relay.addr
 			}
 		}
 		if m.client != nil && !m.cut {
@@ -294,6 +309,10 @@ func (r *region) network(m *testHost, vni int) netfw.Network {
 	}
 	n.Subnets = []netfw.Subnet{{ID: "subnet-1", CIDR: n.CIDRs[0]}, {ID: "subnet-2", CIDR: secondSubnet}}
 	n.CIDRs, n.ACLs = []netip.Prefix{n.CIDRs[0], secondSubnet}, r.acls
+	if r.dualStack {
+		base := netip.MustParseAddr(fmt.Sprintf("2001:db8:%d::", vni))
+		n.CIDRs, n.Subnets[0].IPv6 = append(n.CIDRs, netip.PrefixFrom(base, 56)), netip.PrefixFrom(base, 64)
+	}
 	return n
 }
 

@@ -168,12 +168,12 @@ func (h *Host) hold(of holder, public map[netip.Addr]bool) error {
 	return err
 }
 
-// endPublicFlows deletes the host's tracked connections of some addresses. An address that has moved to another host
-// keeps those with this host and its guests.
-func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
+// acrossHosts returns a function that reports whether the first of two addresses may be on another host, while the
+// second belongs to this host or to one of its guests.
+func (h *Host) acrossHosts() (func(a, other netip.Addr) bool, error) {
 	subnets, err := link.Addresses()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	local := map[netip.Addr]bool{}
 	for _, s := range subnets {
@@ -183,11 +183,22 @@ func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
 	for a := range h.holders {
 		local[a] = true
 	}
-	elsewhere := h.elsewhere
+	elsewhere, relayed := h.elsewhere, slices.Collect(maps.Keys(h.relays))
 	h.allocate.Unlock()
-	ends := func(a, other netip.Addr) bool {
-		return byAddress(lost, a) && (!byAddress(elsewhere, a).IsValid() || !byAddress(local, other))
+	return func(a, other netip.Addr) bool {
+		return byAddress(local, other) && (byAddress(elsewhere, a).IsValid() ||
+			!byAddress(local, a) && slices.ContainsFunc(relayed, func(p netip.Prefix) bool { return p.Contains(a) }))
+	}, nil
+}
+
+// endPublicFlows deletes the host's tracked connections of some addresses. An address that may have moved to another
+// host keeps those with this host and its guests.
+func (h *Host) endPublicFlows(lost map[netip.Addr]bool) error {
+	across, err := h.acrossHosts()
+	if err != nil {
+		return err
 	}
+	ends := func(a, other netip.Addr) bool { return byAddress(lost, a) && !across(a, other) }
 	var host *link.Namespace
 	return host.EndFlowsOf(slices.Collect(maps.Keys(lost)), func(f link.Flow) bool {
 		return ends(f.Src, f.Dst) || ends(f.Dst, f.Src)
@@ -231,10 +242,14 @@ func (h *Host) endStrayFlows() (err error) {
 	if err != nil || len(pool) == 0 {
 		return err
 	}
-	free := func(a netip.Addr) bool {
+	across, err := h.acrossHosts()
+	if err != nil {
+		return err
+	}
+	free := func(a, other netip.Addr) bool {
 		return byAddress(routed, a) == "" &&
-			slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) })
+			slices.ContainsFunc(pool, func(p netip.Prefix) bool { return p.Contains(a) }) && !across(a, other)
 	}
 	var host *link.Namespace
-	return host.EndFlows(func(f link.Flow) bool { return free(f.Src) || free(f.Dst) })
+	return host.EndFlows(func(f link.Flow) bool { return free(f.Src, f.Dst) || free(f.Dst, f.Src) })
 }

@@ -61,6 +61,7 @@ type Host struct {
 	holders map[netip.Addr]holder
 	// elsewhere is Cluster.Public. allocate guards it, and it is replaced as a whole.
 	elsewhere map[netip.Addr]netip.Addr
+	relays    map[netip.Prefix]netip.Addr // the routed part of Cluster.Relays; kept like elsewhere
 	// inherited has the routes of public addresses that Open has found, until the first Sweep. allocate guards it.
 	inherited map[netip.Addr]string
 	// strayFlows says that the host may track connections of free addresses, after a crash or an error.

@@ -101,11 +101,14 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 		tunnelErr = link.EnsureTunnel(tunnelName(h.cfg.Prefix), mark, OverlayPort)
 	}
 	h.allocate.Lock()
-	public := h.elsewhere
+	public, relays := h.elsewhere, h.relays
 	h.allocate.Unlock()
 	want := []link.Object{{Kind: link.KindLink, Link: name}}
 	for a := range public {
 		want = append(want, link.PathTo(name, a)...)
+	}
+	for block, relay := range relays {
+		want = append(want, link.PathToBlock(name, block, relay)...)
 	}
 	o, lost := outside.Lacks(want)
 	if !lost {
@@ -114,7 +117,7 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	f.Losses = append(f.Losses, Loss{What: o.String()})
 	device, err := link.EnsureOverlay(nil, name, mark, link.Segment{VNI: publicVNI}, *h.underlay.Load())
 	if err == nil {
-		c.public, err = device, device.Route(public)
+		c.public, err = device, device.RouteWithRelays(public, relays)
 	}
 	return errors.Join(tunnelErr, err)
 }

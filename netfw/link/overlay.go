@@ -49,6 +49,7 @@ type Overlay struct {
 	hosts      map[netip.Addr]bool       // forwarding entries
 	neighbours map[netip.Addr]netip.Addr // address -> host
 	routes     map[netip.Addr]bool
+	blocks     map[netip.Prefix]netip.Addr // block -> next hop
 }
 
 // EnsureOverlay opens a VXLAN device, and makes it unless there is one with these settings. Its UDP socket is in the
@@ -157,15 +158,23 @@ func (o *Overlay) read() error {
 	routes, err := o.handle.RouteListFiltered(netlink.FAMILY_ALL,
 		&netlink.Route{LinkIndex: o.index, Protocol: protocol, Table: cmp.Or(int(o.Table), unix.RT_TABLE_MAIN)},
 		netlink.RT_FILTER_OIF|netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
+	o.blocks = map[netip.Prefix]netip.Addr{}
 	for _, r := range routes {
-		o.routes[addressOf(r)] = true
+		if r.Priority == relayMetric {
+			o.blocks[fromIPNet(r.Dst)] = fromIP(r.Gw)
+		} else {
+			o.routes[addressOf(r)] = true
+		}
 	}
 	return err
 }
 
 // Route sends the packets for each address in want to its host, and no others. It changes only what differs: one
 // neighbour entry for an address that moves from one host to another.
-func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
+func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error { return o.RouteWithRelays(want, nil) }
+
+// RouteWithRelays is like Route, and sends the packets for the other addresses of each block to the host in relays.
+func (o *Overlay) RouteWithRelays(want map[netip.Addr]netip.Addr, relays map[netip.Prefix]netip.Addr) error {
 	used := make(map[netip.Addr]bool, len(o.hosts))
 	ofPrefixes := map[netip.Addr]bool{}
 	var failed error // a route that cannot be added must not keep others from being added or removed
@@ -177,8 +186,11 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 			failed = fmt.Errorf("route %s to host %s: %w", a, host, err)
 		}
 	}
+	for block, relay := range relays {
+		used[relay], ofPrefixes[relayGateway(block, relay)] = true, true
+	}
 	unused := func(a netip.Addr) bool { return !want[a].IsValid() && !ofPrefixes[a] }
-	return errors.Join(failed,
+	return errors.Join(failed, o.routeBlocks(relays),
 		prune(o.routes, unused, func(a netip.Addr) error { return o.handle.RouteDel(o.route(a)) }),
 		prune(o.neighbours, unused, func(a netip.Addr) error {
 			return o.handle.NeighDel(o.neighbor(a, o.neighbours[a]))
@@ -188,18 +200,25 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 		}))
 }
 
-func (o *Overlay) add(a, host netip.Addr) error {
+func (o *Overlay) addNeighbour(via, host netip.Addr) error {
 	if !o.hosts[host] && host != ThisHost() {
 		if err := o.handle.NeighSet(o.forwarding(host)); err != nil {
 			return err
 		}
 		o.hosts[host] = true
 	}
-	if via := neighbourOf(a); o.neighbours[via] != host {
+	if o.neighbours[via] != host {
 		if err := o.handle.NeighSet(o.neighbor(via, host)); err != nil {
 			return err
 		}
 		o.neighbours[via] = host
+	}
+	return nil
+}
+
+func (o *Overlay) add(a, host netip.Addr) error {
+	if err := o.addNeighbour(neighbourOf(a), host); err != nil {
+		return err
 	}
 	if !o.routes[a] {
 		if err := o.handle.RouteReplace(o.route(a)); err != nil {
@@ -211,13 +230,13 @@ func (o *Overlay) add(a, host netip.Addr) error {
 }
 
 // prune removes the unused addresses of have, from the kernel and from the map.
-func prune[V any](have map[netip.Addr]V, unused func(netip.Addr) bool, remove func(netip.Addr) error) error {
+func prune[K comparable, V any](have map[K]V, unused func(K) bool, remove func(K) error) error {
 	for a := range have {
 		if !unused(a) {
 			continue
 		}
 		if err := remove(a); err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("remove %s from the overlay: %w", a, err)
+			return fmt.Errorf("remove %v from the overlay: %w", a, err)
 		}
 		delete(have, a)
 	}

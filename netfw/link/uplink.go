@@ -149,7 +149,7 @@ func Public() (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	names := map[int]string{}
 	for _, r := range routes {
-		if r.Dst == nil || r.Type != unix.RTN_UNICAST {
+		if r.Dst == nil || r.Type != unix.RTN_UNICAST || r.Priority == relayMetric {
 			continue
 		}
 		name, ok := names[r.LinkIndex]

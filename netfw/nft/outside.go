@@ -95,6 +95,9 @@ func compileOutside(o Outside) desiredObjects {
 			&expr.Fib{Register: reg, FlagSADDR: true, ResultOIFNAME: true}, equal([]byte(o.Uplinks)),
 		}),
 	}
+	if o.hasRelays() { // a relay sees one direction of a connection, and no limit of a tenant covers its table
+		guard = append(guard, verdict("in transit by "+o.Hosts+", not tracked", &expr.Notrack{}, o.inTransit()))
+	}
 	var u desiredObjects
 	if o.Cluster != nil {
 		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)
@@ -151,6 +154,9 @@ func throughHost(o Outside) []rule {
 			named(expr.MetaKeyOIFNAME, o.Uplinks), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(o.Hosts))}),
 		overLimit(expr.MetaKeyOIFNAME), o.toUplinks(),
 	}
+	if o.hasRelays() {
+		rules = append(o.noSecondRelay(), rules...)
+	}
 	if o.Masquerade || o.IPv6 != nil {
 		rules = append(rules, rule{text: "from uplinks " + o.Uplinks, exprs: append(
 			named(expr.MetaKeyIIFNAME, o.Uplinks), loadMeta(expr.MetaKeyMARK),
@@ -185,6 +191,9 @@ func toHost(o Outside) []rule {
 		}},
 		{text: "replies", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
 		overLimit(expr.MetaKeyIIFNAME),
+	}
+	if o.hasRelays() {
+		rules = append(rules, accepts("in transit by "+o.Hosts, o.inTransit()))
 	}
 	if o.Cluster != nil {
 		rules = append(rules, o.Cluster.toHosts(o.Services)...)

@@ -79,6 +79,9 @@ type Cluster struct {
 	Closed []netip.Addr
 	// Tunnel is the only interface on which VXLAN packets may arrive and leave. Empty means any but the uplinks.
 	Tunnel string
+	// RelayGateways is the zero value unless the cluster has relays. It is the range, in whole bytes, of their
+	// addresses as IPv6 next hops. For IPv4 those are the addresses of Hosts.
+	RelayGateways netip.Prefix
 }
 
 // Sets of the host's table in a cluster.
