@@ -138,6 +138,7 @@ deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
+	$(GO) test -tags system,long -timeout 1h -v -run TestVPCSpansHosts ./integration/hosts -hosts.stores 1 -hosts.relay-above 1
 	sh integration/hosts/mutants.sh
 
 damage: ## damage the files of a store and of a data directory at thousands of places: every loss must be reported

@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // registerHost stores the capacity of the host. It reports whether the instances were last started in an earlier boot.
@@ -20,8 +23,8 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	h := records.Host{
 		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind,
 		State: records.HostUp, VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(),
-		Address: cfg.Address(), OtherAddresses: furtherAddresses(cfg),
 	}
+	setAddresses(cfg, &h)
 	if h.VCPUs == 0 {
 		h.VCPUs = int64(float64(have.VCPUs) * cfg.Overcommit)
 	}
@@ -59,32 +62,41 @@ const maxFurther = 1024
 
 // storeAddresses brings the addresses in the record of this host up to date.
 func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
-	address, further := cfg.Address(), furtherAddresses(cfg)
-	if h.Address == address && slices.Equal(h.OtherAddresses, further) {
+	stored := h
+	if setAddresses(cfg, &h); reflect.DeepEqual(h, stored) {
 		return nil
 	}
-	h.Address, h.OtherAddresses = address, further
 	_, err := cfg.Compute.Hosting.SetHost(ctx, h)
 	return err
 }
 
-// furtherAddresses returns the addresses of a node besides that of the cluster.
-func furtherAddresses(cfg *Config) (all []string) {
-	self := net.ParseIP(cfg.Address())
+// setAddresses sets the fields of a host's record that follow from the addresses of this machine.
+func setAddresses(cfg *Config, h *records.Host) {
+	h.Address, h.OtherAddresses, h.LANs, h.NoIPv6 = cfg.Address(), nil, nil, false
+	h.CanRelay = h.Address != "" && cfg.Net != nil && kv.Reached(cfg.Store, kv.NinthVersion)
+	self, _ := netip.ParseAddr(h.Address)
 	if !self.IsGlobalUnicast() {
-		return nil
+		return
 	}
 	found, err := net.InterfaceAddrs()
 	if err != nil {
 		cfg.Logger.Warn("the addresses of the host cannot be read, and are open to the guests of other hosts",
 			"err", err)
 	}
+	h.NoIPv6 = h.CanRelay
 	for _, f := range found {
-		if n, ok := f.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && !n.IP.Equal(self) {
-			all = append(all, n.IP.String())
+		subnet, _ := netip.ParsePrefix(f.String())
+		a := subnet.Addr()
+		h.NoIPv6 = h.NoIPv6 && !a.Is6()
+		if a.IsGlobalUnicast() && a != self && len(h.OtherAddresses) < maxFurther {
+			h.OtherAddresses = append(h.OtherAddresses, a.String())
+		}
+		if h.CanRelay && slices.ContainsFunc(cfg.Network.Relays.Pool, subnet.Overlaps) {
+			h.LANs = append(h.LANs, subnet.Masked().String())
 		}
 	}
-	all = all[:min(len(all), maxFurther)]
-	slices.Sort(all)
-	return all
+	slices.Sort(h.OtherAddresses)
+	slices.Sort(h.LANs)
+	h.OtherAddresses, h.LANs = slices.Compact(h.OtherAddresses), slices.Compact(h.LANs)
+	h.LANs = h.LANs[:min(len(h.LANs), records.MaxLANs)]
 }

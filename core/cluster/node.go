@@ -84,6 +84,8 @@ type Node struct {
 	listener  net.Listener
 	address   string
 	onConnect []func(*membership.Node)
+
+	balancerNames nameCache
 }
 
 // Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the

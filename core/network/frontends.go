@@ -187,6 +187,12 @@ func (s FrontendService) domain() string {
 	return "elb." + cmp.Or(s.net.conf.PublicDomain, s.net.PrivateDomain())
 }
 
+// InDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
+func (s FrontendService) InDomain(name string) bool {
+	_, domain, _ := strings.Cut(name, ".")
+	return domain == s.domain()
+}
+
 // DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
 // would resolve outside the VPCs, so the name of a public balancer is its first public address.
 func (s FrontendService) DNSName(id string) string {
@@ -207,7 +213,8 @@ func (s FrontendService) DNSName(id string) string {
 }
 
 // Resolve returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot. As at
-// AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name.
+// AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A host
+// that lacks some of the balancer's interfaces in its share gets no address.
 func (s FrontendService) Resolve(name string) (all []netip.Addr) {
 	label, domain, _ := strings.Cut(name, ".")
 	if domain != s.domain() {
@@ -222,7 +229,11 @@ func (s FrontendService) Resolve(name string) (all []netip.Addr) {
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	for id := range st.frontendNames.ids(label) {
-		for _, nic := range st.interfaces.pick(slices.Values(st.frontends.get(id).Interfaces)) {
+		nics := st.interfaces.pick(slices.Values(st.frontends.get(id).Interfaces))
+		if len(nics) < len(st.frontends.get(id).Interfaces) {
+			return nil
+		}
+		for _, nic := range nics {
 			a := nic.Addresses[0]
 			all = append(all, cmp.Or(a.Public, a.Private))
 		}

@@ -24,6 +24,8 @@ type Config struct {
 	PublicPool []netip.Prefix
 	// IPv6Pool is the range that the IPv6 blocks of VPCs come from. If it is the zero value, VPCs get none.
 	IPv6Pool netip.Prefix
+	// RelayAbove is the number of hosts above which the blocks of the [Pool] get relays. 0 means never.
+	RelayAbove int
 	// PublicDomain is the domain of public host names. If it is empty, public addresses have no names, unless
 	// AddressAsName makes each address its own name, which needs no resolver.
 	PublicDomain  string
@@ -117,6 +119,7 @@ type Service struct {
 
 	NAT          NATService
 	Frontends    FrontendService
+	Relays       RelayConfig
 	Peerings     PeeringService
 	PrefixLists  PrefixListService
 	Endpoints    EndpointService
@@ -152,7 +155,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	}
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
 	s.NAT.net, s.Peerings.net, s.PrefixLists.net, s.Endpoints.net, s.Reservations.net, s.IPv6.net = s, s, s, s, s, s
-	s.FlowLogs.net, s.Frontends.net = s, s
+	s.FlowLogs.net, s.Frontends.net, s.Relays = s, s, s.conf.relays()
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{

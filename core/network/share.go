@@ -26,7 +26,7 @@ func vniTopic(digits string) string { return share.Topic("vni", digits) }
 // Shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
-func Shares(instanceRow func(account, id string) []byte) share.Rules {
+func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
 	return share.Rules{{Prefix: rowPrefix, Transient: true, Route: func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
@@ -45,10 +45,11 @@ func Shares(instanceRow func(account, id string) []byte) share.Rules {
 			to.Add(key, vpcTopic(field("v")))
 			to.Link(share.Node(field("h")), MemberTopic(field("v")))
 		case tagFrontend: // the name of a balancer resolves in all VPCs
-			to.Add(key, share.Everybody)
+			to.Add(key, vpcTopic(field("v")), balancersTopic)
+			to.Link(share.Everybody, balancersTopic)
 			to.Link(share.Node(field("h")), MemberTopic(field("v")))
 		case tagInterface:
-			return routeInterface(key, value, to, instanceRow)
+			return pool.routeInterface(key, value, to, instanceRow)
 		case tagPeering:
 			return routePeering(key, value, to)
 		case tagPublic:
@@ -65,24 +66,29 @@ func Shares(instanceRow func(account, id string) []byte) share.Rules {
 	}}}
 }
 
-func routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {
+func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {
 	var nic Interface
 	if err := schema.Decode(value, &nic); err != nil {
 		return err
 	}
-	topic := vpcTopic(nic.VPC)
-	if len(nic.RoutedAddresses()) > 0 || nic.Balancer != "" { // each host sends to such addresses directly
-		topic = share.Everybody
+	topics := append(make([]string, 0, 4), vpcTopic(nic.VPC))
+	for _, a := range nic.RoutedAddresses() {
+		topics = p.appendTopic(topics, a, to)
 	}
-	to.Add(key, topic)
-	if topic == share.Everybody || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
-		to.Link(topic, AllHostsTopic)
+	if len(topics) > 1 {
+		to.Link(share.Everybody, AllHostsTopic)
+	} else if nic.Balancer != "" || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
+		to.Link(topics[0], AllHostsTopic)
+	}
+	if to.Add(key, topics...); nic.Balancer != "" {
+		to.Add(key, balancersTopic)
+		to.Add(rowKey(tagFrontend, nic.Balancer), topics...)
 	}
 	if nic.NATGateway != "" {
-		to.Add(rowKey(tagNAT, nic.NATGateway), topic)
+		to.Add(rowKey(tagNAT, nic.NATGateway), topics...)
 	}
 	if at := nic.Attachment; at != nil {
-		to.AddSummary(instanceRow(nic.Account, at.Instance), topic)
+		to.AddSummary(instanceRow(nic.Account, at.Instance), topics...)
 		if at.DeviceIndex != 0 { // an instance names only the VPC of its primary interface
 			to.Link(controlstore.AccountTopic(nic.Account), MemberTopic(nic.VPC))
 		}

@@ -31,6 +31,7 @@ var (
 	lease  = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
 	stores = flag.Int("hosts.stores", 0,
 		"nodes that have the store and no hypervisor; if there are any, the hosts are compute-only")
+	relayAbove  = flag.String("hosts.relay-above", "256", "--relay-above of the servers; matters with -hosts.stores")
 	waitTimeout = flag.Duration("hosts.timeout", 3*time.Minute, "how long a test waits for one condition")
 )
 
@@ -206,7 +207,8 @@ func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
 }
 
 func (r *region) join(t testing.TB, hypervisor string, args ...string) *host {
-	args = append([]string{"--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
+	args = append([]string{"--host-lease", lease.String(), "--election-timeout", "1s", "--relay-above", *relayAbove},
+		args...)
 	if len(r.hosts)+len(r.stores) > 0 {
 		inviter := r.alive()
 		if at := slices.IndexFunc(r.stores, (*host).alive); at >= 0 { // compute-only nodes make no tokens

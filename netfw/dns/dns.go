@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/time/rate"
 )
 
 // Zone holds the names that the resolver knows. Do not change it after it was passed to a Server.
@@ -42,6 +43,8 @@ const (
 	ttl        = 60  // time to live of answers, in seconds
 	timeout    = 2 * time.Second
 	maxUDPSize = 4096
+
+	lookupRate, lookupBurst = 20, 100 // calls of PublicNames.Balancers that may ask another machine, per second
 )
 
 // Sockets holds the sockets that a resolver listens on.
@@ -82,6 +85,7 @@ type Server struct {
 	zone     func() *Zone
 	upstream func() []string
 	slots    chan struct{}
+	lookups  *rate.Limiter
 	udp, tcp *dns.Server
 	done     context.Context
 	stop     context.CancelFunc
@@ -100,7 +104,7 @@ func New(s Sockets, zone func() *Zone, upstream func() []string, limits Limits) 
 	}
 	srv := &Server{
 		limits: limits, zone: zone, upstream: upstream, slots: make(chan struct{}, inFlight), closeUDP: s.UDP.Close,
-		closeTCP: s.TCP.Close,
+		closeTCP: s.TCP.Close, lookups: rate.NewLimiter(lookupRate, lookupBurst),
 	}
 	srv.done, srv.stop = context.WithCancel(context.Background())
 	h := dns.HandlerFunc(srv.serve)
@@ -190,7 +194,9 @@ func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 	z := s.zone()
 	name := strings.ToLower(strings.TrimSuffix(ask.Name, "."))
 	head := dns.RR_Header{Name: ask.Name, Class: dns.ClassINET, Ttl: ttl}
-	if addrs, ok := z.addresses(name); ok {
+	if addrs, ok, err := s.addresses(z, name); err != nil {
+		return m.SetRcode(q, dns.RcodeServerFailure)
+	} else if ok {
 		m.Authoritative = true
 		for _, a := range addrs {
 			switch {

@@ -241,3 +241,12 @@ func FuzzUpstream(f *testing.F) {
 		}
 	})
 }
+
+func TestFailedLookupOfABalancerDoesNotDenyItsName(t *testing.T) {
+	z := zone()
+	z.Public.Balancers = func(context.Context, string, func() bool) ([]netip.Addr, error) { return nil, net.ErrClosed }
+	s := &Server{zone: func() *Zone { return z }}
+	if m := s.Respond(new(dns.Msg).SetQuestion("web.elb."+z.Domain+".", dns.TypeA)); m.Rcode != dns.RcodeServerFailure {
+		t.Errorf("the response is %v, want SERVFAIL", m)
+	}
+}

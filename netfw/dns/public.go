@@ -17,8 +17,9 @@ import (
 type PublicNames struct {
 	Domain string // in lower case, without a final dot; empty means no names
 	Pool   []netip.Prefix
-	// Balancers returns the addresses of the load balancer with a name, if there is one. It may be nil.
-	Balancers func(name string) []netip.Addr
+	// Balancers returns the addresses of the load balancer with a name, if there is one. It may be nil. Before it
+	// asks another machine, it must call mayAsk, which limits the rate for each Server. An error becomes SERVFAIL.
+	Balancers func(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error)
 }
 
 // address returns the address of a name.
@@ -33,25 +34,25 @@ func (p PublicNames) address(name string) (netip.Addr, bool) {
 }
 
 // addresses returns the addresses of a name, and whether the zone has the name.
-func (z *Zone) addresses(name string) ([]netip.Addr, bool) {
+func (s *Server) addresses(z *Zone, name string) ([]netip.Addr, bool, error) {
 	if addrs, ok := z.Names[name]; ok {
-		return addrs, true
+		return addrs, true, nil
 	}
 	if a, ok := z.Public.address(name); ok {
-		return []netip.Addr{a}, true
+		return []netip.Addr{a}, true, nil
 	}
 	if z.Public.Balancers != nil {
-		if addrs := z.Public.Balancers(name); len(addrs) > 0 {
+		if addrs, err := z.Public.Balancers(s.done, name, s.lookups.Allow); err != nil || len(addrs) > 0 {
 			rand.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
-			return addrs, true
+			return addrs, true, err
 		}
 		if z.Domain != "" && name == "elb."+z.Domain { // NXDOMAIN would deny the names below too (RFC 8020)
-			return nil, true
+			return nil, true, nil
 		}
 	}
 	_, parent, _ := strings.Cut(name, ".")
 	addrs, ok := z.Names["*."+parent]
-	return addrs, ok
+	return addrs, ok, nil
 }
 
 // publicConnections is the number of TCP connections that a server of ListenPublic has at a time.

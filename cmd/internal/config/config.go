@@ -93,6 +93,7 @@ type Config struct {
 	LibvirtSocket  string        // path of libvirtd's socket
 	HostPrefix     string        // prefix for the names of taps, namespaces and nftables tables on the host
 	HostServices   []string      // ports of this host that instances may reach besides the endpoint
+	RelayAbove     int           // hosts above which public addresses have relays; 0 means never
 	PublicRouted   bool          // public addresses are reached from outside, so they are not masqueraded
 	EncryptOverlay bool          // packets of instances are encrypted between hosts
 	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
@@ -186,6 +187,7 @@ func Default() Config {
 		RepairShare:       repair.DefaultConfig().BusyShare,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
+		RelayAbove:      256,
 		IPv6Addresses:   "fda0:7e01:e600::/40",
 		GuestEndpoint:   "on",
 		ElectionTimeout: 500 * time.Millisecond,
@@ -383,6 +385,8 @@ func (c *Config) validateInstances() error {
 	switch {
 	case c.VCPUOvercommit < 1 || c.VCPUOvercommit > 1000:
 		return fmt.Errorf("vcpu-overcommit: %v is outside 1 to 1000", c.VCPUOvercommit)
+	case c.RelayAbove < 0:
+		return fmt.Errorf("relay-above: %d is negative; 0 turns relays off", c.RelayAbove)
 	case c.HostConnections != 0 && (c.HostConnections < 1024 || c.HostConnections > 1<<30):
 		return fmt.Errorf("host-connections: %d is outside 1024 to 2^30; 0 takes the kernel's limit", c.HostConnections)
 	case c.HostMemory < 0:

@@ -169,3 +169,8 @@ func (k *kernel) Plug(_ context.Context, vpc, iface string) error {
 func (*kernel) Verify(context.Context) (netfw.Findings, error)  { return netfw.Findings{}, nil }
 func (*kernel) Sweep(context.Context) ([]netfw.Leftover, error) { return nil, nil }
 func (*kernel) Close() error                                    { return nil }
+
+// A load balancer gets its interfaces, but no proxy.
+func (*kernel) InBalancer(string, string, func() error) error      { return netfw.ErrUnsupported }
+func (*kernel) KillProxies(string, string) error                   { return nil }
+func (*kernel) Balanced(string) (map[string]netfw.Balanced, error) { return nil, nil }

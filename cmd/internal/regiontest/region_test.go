@@ -75,8 +75,8 @@ func adminOf(t testing.TB, dir string) *adminapi.Client {
 }
 
 // newRegion returns a region whose hosts are whole servers in this process.
-func newRegion(t testing.TB, stores, hosts int, lease time.Duration) *region {
-	r, local := newStores(t, stores), new(Rack)
+func newRegion(t testing.TB, stores, hosts int, lease time.Duration, flags ...string) *region {
+	r, local := newStores(t, stores, flags...), new(Rack)
 	client, server := net.Pipe()
 	go local.serve(server)
 	r.racks = []rackClient{{Client: rpc.NewClient(client)}}

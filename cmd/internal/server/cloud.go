@@ -29,6 +29,10 @@ func (s *Server) openQuotas(ctx context.Context) (err error) {
 	return err
 }
 
+func (s *Server) addressPool() network.Pool {
+	return append(prefixes(s.cfg.PublicAddresses), s.cfg.IPv6Pool())
+}
+
 // cachedInterfaces is how many network interfaces a node without guests keeps in memory.
 const cachedInterfaces = 250_000
 
@@ -42,7 +46,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		c.Zones = append(c.Zones, network.Zone{Name: name, ID: network.ZoneID(s.cfg.Region, i)})
 	}
 	c.PublicPool, c.PublicDomain = prefixes(s.cfg.PublicAddresses), s.publicNames().Domain
-	c.AddressAsName, c.IPv6Pool = s.cfg.PublicDomain == "", s.cfg.IPv6Pool()
+	c.AddressAsName, c.IPv6Pool, c.RelayAbove = s.cfg.PublicDomain == "", s.cfg.IPv6Pool(), s.cfg.RelayAbove
 	if s.cfg.Hypervisor == "off" && !s.node.ComputeOnly() {
 		c.CachedInterfaces, c.Replica = cachedInterfaces, s.store.Store
 	}

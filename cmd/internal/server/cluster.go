@@ -29,7 +29,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
 		Address: s.cfg.ClusterAddress, EndpointIP: endpoint,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
-		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: shares(),
+		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.shares(),
 		NewGuard:          s.newHostGuard,
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})
@@ -42,8 +42,9 @@ func (s *Server) join(ctx context.Context) (err error) {
 }
 
 // shares returns the rules for what compute-only hosts follow. The changes of all other rows reach every host.
-func shares() share.Rules {
-	return slices.Concat(network.Shares(records.InstanceRow), records.Shares(), iam.Shares(), hostaccess.Withheld(),
+func (s *Server) shares() share.Rules {
+	return slices.Concat(network.Shares(s.addressPool(), records.InstanceRow),
+		records.Shares(), iam.Shares(), hostaccess.Withheld(),
 		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
 		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
 			"elb.c",
@@ -71,6 +72,7 @@ func (s *Server) openCluster(ctx context.Context) error {
 // activateNode is the last step of startup: the node begins to work for the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
 	s.hostCalls.Serve()
+	s.node.ServeBalancerNames(s.networks.Frontends.Resolve)
 	s.node.ServeFlowLogs(s.flowLogs.Deliver)
 	s.node.ServeSecrets(hostsecrets.Server{
 		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,

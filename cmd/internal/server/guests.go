@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // guestEndpoint is the endpoint as the guests of this host see it. The zero value means that they have none.
@@ -115,11 +116,21 @@ func (s *Server) withEndpoint(source imds.Source) imds.Source {
 
 // publicNames returns the settings for the names of public addresses.
 func (s *Server) publicNames() dns.PublicNames {
-	names := dns.PublicNames{Balancers: func(name string) []netip.Addr { return s.networks.Frontends.Resolve(name) }}
+	names := dns.PublicNames{Balancers: s.resolveBalancer}
 	if s.cfg.PublicDomain != "off" {
 		names.Domain, names.Pool = s.cfg.PublicDomain, prefixes(s.cfg.PublicAddresses)
 	}
 	return names
+}
+
+// resolveBalancer implements dns.PublicNames.Balancers. In a large region, a host's share lacks most load balancers.
+func (s *Server) resolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
+	addrs := s.networks.Frontends.Resolve(name)
+	if len(addrs) > 0 || !s.hasShare() || !s.networks.Frontends.InDomain(name) ||
+		!kv.Reached(s.store, kv.NinthVersion) {
+		return addrs, nil
+	}
+	return s.node.ResolveBalancer(ctx, name, mayAsk)
 }
 
 // openDNS starts the name server for the names of public addresses, if the settings ask for it.

@@ -146,7 +146,7 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source, bool) (h
 			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
 			TunnelSecret: secret, Connections: s.cfg.HostConnections,
-			Pool: append(prefixes(s.cfg.PublicAddresses), s.cfg.IPv6Pool()), Log: s.log.With("part", "netfw"),
+			Pool: s.addressPool(), Log: s.log.With("part", "netfw"),
 		})
 	}
 }

@@ -69,6 +69,7 @@ type Network struct {
 	log       *slog.Logger
 	driver    Driver                    // nil if VMs have no network
 	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
+	hasShare  bool                      // the host follows only its share of the records
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
 	life      context.Context           // for batches, which several callers wait for
 	flowLogs  *flowlog.Collector
@@ -109,6 +110,7 @@ func New(life context.Context, driver Driver, cfg Config) *Network {
 // FollowLocations begins to track on which hosts the instances are. Call it before any instance joins the network.
 func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err error) {
 	if h.driver != nil {
+		h.hasShare = kv.ShareOf(store) != nil
 		h.locations, err = hosting.FollowLocations(ctx, store, h.log)
 	}
 	return err

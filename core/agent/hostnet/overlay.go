@@ -90,7 +90,10 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 				"vpc", v.VPC.ID)
 		}
 	}
-	c.Public = d.Public
+	if c.Public, c.Relays = d.Public, hosts.Relays; !h.hasShare { // Public is complete
+		c.Relays = maps.Clone(c.Relays)
+		maps.DeleteFunc(c.Relays, func(_ netip.Prefix, relay netip.Addr) bool { return relay != c.Self })
+	}
 	c.MayHaveMoved = func(public netip.Addr, claimed time.Time) bool {
 		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the
 		// store.

@@ -20,6 +20,8 @@ type HostAddresses struct {
 	Sorted []netip.Addr
 	// Ranges has the first and the last address of ranges with all further addresses of all hosts.
 	Ranges [][2]netip.Addr
+	// Relays has the cluster address of the relay of each block that has one; see network.Pool.
+	Relays map[netip.Prefix]netip.Addr
 }
 
 // hostAddresses is the part of Locations that concerns hosts.
@@ -27,7 +29,8 @@ type hostAddresses struct {
 	known    map[string]knownHost
 	index    kv.Index        // the last commit that known includes
 	ranges   [][2]netip.Addr // of records.HostRangesRow
-	snapshot *HostAddresses  // nil after a change
+	relays   map[netip.Prefix]string
+	snapshot *HostAddresses // nil after a change
 }
 
 type knownHost struct {
@@ -66,6 +69,12 @@ func (l *Locations) Addresses() *HostAddresses {
 		}
 		all.Sorted = slices.SortedFunc(maps.Values(all.ByID), netip.Addr.Compare)
 		all.Ranges = append(slices.Clip(l.hosts.ranges), mergeAddresses(others)...)
+		all.Relays = make(map[netip.Prefix]netip.Addr, len(l.hosts.relays))
+		for block, id := range l.hosts.relays {
+			if addr, ok := all.ByID[id]; ok {
+				all.Relays[block] = addr
+			}
+		}
 		l.hosts.snapshot = all
 	}
 	return l.hosts.snapshot
@@ -153,22 +162,37 @@ func (l *Locations) afterHosts(m controlstore.Memory) controlstore.Memory {
 	return m
 }
 
-func (l *Locations) rangeMemory() controlstore.Memory {
-	put := func(rows []kv.KV) {
+func (l *Locations) digestMemory() controlstore.Memory {
+	put := func(rows []kv.KV, changed bool) {
 		for _, row := range rows {
 			if string(row.Key) == records.HostRangesRow {
-				l.mu.Lock()
-				l.hosts.ranges = decodeRanges(row.Value)
-				l.addressesChanged()
-				l.mu.Unlock()
+				l.hosts.ranges, changed = decodeRanges(row.Value), true
 			}
 		}
+		if putRelays(l.hosts.relays, rows) || changed {
+			l.addressesChanged()
+		}
 	}
-	return controlstore.Memory{Prefix: records.HostRangesRow, What: "ranges of hosts", Awaited: true,
+	return controlstore.Memory{Prefix: records.HostDigestPrefix, What: "ranges of hosts, and relays", Awaited: true,
 		Load: func(it kv.Iterator, _ kv.Index) error {
 			rows, err := readRows(it)
-			put(rows)
+			if err == nil {
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.hosts.relays = map[netip.Prefix]string{}
+				put(rows, true)
+			}
 			return err
 		},
-		Apply: func(ev kv.Event) { put(ev.Puts) }}
+		Apply: func(ev kv.Event) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			before := len(l.hosts.relays)
+			for _, key := range ev.Deletes {
+				if block, ok := records.RelayedBlock(key); ok {
+					delete(l.hosts.relays, block)
+				}
+			}
+			put(ev.Puts, len(l.hosts.relays) < before)
+		}}
 }

@@ -29,10 +29,15 @@ func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (cont
 	var hosts []knownHost
 	err := s.store.Update(ctx, "compute.DigestHosts", func(v kv.View, b *kv.Batch) error {
 		hosts = nil
+		relays := relayCandidates{lans: map[netip.Prefix]bool{}}
 		err := s.store.EachHost(v, func(h *records.Host) error {
 			hosts = append(hosts, addressesOf(h))
+			relays.add(h)
 			return nil
 		})
+		if err == nil {
+			err = s.placeRelays(v, b, &relays)
+		}
 		if err != nil || len(hosts) < 2 {
 			return err
 		}

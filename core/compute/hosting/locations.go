@@ -26,7 +26,7 @@ type Locations struct {
 func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Locations, error) {
 	l := &Locations{log: log, changed: make(chan struct{}, 1)}
 	for _, m := range []controlstore.Memory{
-		l.hostMemory(), l.rangeMemory(), l.afterHosts(l.instanceMemory()),
+		l.hostMemory(), l.digestMemory(), l.afterHosts(l.instanceMemory()),
 	} {
 		f, err := controlstore.Follow(ctx, store, log, m)
 		if err != nil {

@@ -1,6 +1,9 @@
 package records
 
 import (
+	"bytes"
+	"net/netip"
+
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/network"
@@ -15,7 +18,25 @@ const (
 	HostRangesRow = HostDigestPrefix + "r"
 	// HostsChangedRow is empty, and is written some time after the record of any host.
 	HostsChangedRow = HostDigestPrefix + "c"
+	// RelayPrefix is followed by a block of the network.Pool. The value is the id of the block's relay.
+	RelayPrefix = HostDigestPrefix + "p"
 )
+
+// MaxLANs is the length of Host.LANs.
+const MaxLANs = 64
+
+// RelayRow returns the key of the row that names the relay of a block.
+func RelayRow(block netip.Prefix) []byte { return block.AppendTo([]byte(RelayPrefix)) }
+
+// RelayedBlock is the inverse of RelayRow. It returns false for any other key.
+func RelayedBlock(key []byte) (netip.Prefix, bool) {
+	text, ok := bytes.CutPrefix(key, []byte(RelayPrefix))
+	if !ok {
+		return netip.Prefix{}, false
+	}
+	block, err := netip.ParsePrefix(string(text))
+	return block, err == nil
+}
 
 // placingTopic is for the hosts that may be waiting for any host to take a volume or a mirror.
 const placingTopic = "placing"
@@ -26,8 +47,10 @@ func hostTopic(id string) string { return share.Topic("host", id) }
 func hostShares() share.Rules {
 	return share.Rules{
 		{Prefix: HostPrefix, Since: kv.NinthVersion, Route: routeHost},
-		{Prefix: HostDigestPrefix, Since: kv.NinthVersion, Route: func(key, _ []byte, to *share.Routes) error {
-			if string(key) == HostsChangedRow {
+		{Prefix: HostDigestPrefix, Since: kv.NinthVersion, Route: func(key, value []byte, to *share.Routes) error {
+			if block, ok := RelayedBlock(key); ok {
+				network.RouteRelay(key, block, string(value), to)
+			} else if string(key) == HostsChangedRow {
 				to.Add(key, placingTopic)
 			} else {
 				to.Add(key, share.Everybody)

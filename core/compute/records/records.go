@@ -347,6 +347,11 @@ type Host struct {
 	OtherAddresses []string `msg:"fa,omitempty"`
 	Disk           HostDisk `msg:"dk,omitzero"` // from cluster version 3
 
+	// For the choice of relays, from cluster version 9; see network.Pool.
+	CanRelay bool     `msg:"rl,omitempty"`
+	NoIPv6   bool     `msg:"n6,omitempty"`
+	LANs     []string `msg:"ln,omitempty"` // its subnets that overlap the pool, at most MaxLANs
+
 	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
 	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances
 	Draining  bool  `msg:"dg,omitempty"` // and its instances leave

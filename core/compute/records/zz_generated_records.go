@@ -955,8 +955,8 @@ func (z GroupPlace) Msgsize() (s int) {
 func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(17)
-	var zb0001Mask uint32 /* 17 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Problem == "" {
 		zb0001Len--
@@ -978,25 +978,37 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Cordoned == false {
+	if z.CanRelay == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Draining == false {
+	if z.NoIPv6 == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Removed == false {
+	if z.LANs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.DrainedAt == 0 {
+	if z.Cordoned == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.LostAt == 0 {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
+	}
+	if z.Removed == false {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if z.DrainedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.LostAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1080,26 +1092,44 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "rl"
+			o = append(o, 0xa2, 0x72, 0x6c)
+			o = msgp.AppendBool(o, z.CanRelay)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "n6"
+			o = append(o, 0xa2, 0x6e, 0x36)
+			o = msgp.AppendBool(o, z.NoIPv6)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "ln"
+			o = append(o, 0xa2, 0x6c, 0x6e)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.LANs)))
+			for za0003 := range z.LANs {
+				o = msgp.AppendString(o, z.LANs[za0003])
+			}
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendBool(o, z.Cordoned)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "dg"
 			o = append(o, 0xa2, 0x64, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.Removed)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "dt"
 			o = append(o, 0xa2, 0x64, 0x74)
 			o = msgp.AppendInt64(o, z.DrainedAt)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, z.LostAt)
@@ -1275,6 +1305,41 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "rl":
+			z.CanRelay, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CanRelay")
+				return
+			}
+		case "n6":
+			z.NoIPv6, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NoIPv6")
+				return
+			}
+		case "ln":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LANs")
+				return
+			}
+			if zb0005 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.LANs) >= int(zb0005) {
+				z.LANs = (z.LANs)[:zb0005]
+			} else {
+				z.LANs = make([]string, zb0005)
+			}
+			for za0003 := range z.LANs {
+				z.LANs[za0003], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LANs", za0003)
+					return
+				}
+			}
 		case "co":
 			z.Cordoned, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1327,7 +1392,11 @@ func (z *Host) Msgsize() (s int) {
 	for za0002 := range z.OtherAddresses {
 		s += msgp.StringPrefixSize + len(z.OtherAddresses[za0002])
 	}
-	s += 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s += 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.LANs {
+		s += msgp.StringPrefixSize + len(z.LANs[za0003])
+	}
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

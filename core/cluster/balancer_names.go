@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// methodBalancerName has the DNS name of a load balancer. The response is a JSON list of its addresses.
+const methodBalancerName peer.Method = 27
+
+// Limits of a nameCache.
+const (
+	maxCachedNames = 4096
+	nameLifetime   = 5 * time.Second
+	nameTimeout    = 2 * time.Second
+)
+
+var errTooManyLookups = errors.New("cluster: too many lookups of load balancers")
+
+// ServeBalancerNames resolves the names of load balancers for compute-only nodes, if this node has the store.
+func (n *Node) ServeBalancerNames(resolve func(name string) []netip.Addr) {
+	if n.computeOnly {
+		return
+	}
+	n.OnConnect(func(p *membership.Node) {
+		p.HandleRestricted(methodBalancerName, func(_ context.Context, _ *peer.Conn, name []byte) ([]byte, error) {
+			return json.Marshal(resolve(string(name)))
+		})
+	})
+}
+
+// ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless a response of the last
+// five seconds is known, it asks a node with the store, which needs kv.NinthVersion. If mayAsk returns false or the
+// call fails, it returns the last known addresses, or else an error.
+func (n *Node) ResolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
+	return n.balancerNames.resolve(name, mayAsk, func() (addrs []netip.Addr, _ error) {
+		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
+		defer cancel()
+		response, err := n.Peer().CallStoring(ctx, methodBalancerName, []byte(name))
+		if err == nil {
+			err = json.Unmarshal(response, &addrs)
+		}
+		return addrs, err
+	})
+}
+
+// nameCache holds only names that exist, so that invented names displace nothing. The zero value is empty.
+type nameCache struct {
+	mu    sync.Mutex
+	names map[string]cachedName
+}
+
+type cachedName struct {
+	addrs []netip.Addr
+	asked time.Time
+}
+
+func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip.Addr, error)) ([]netip.Addr, error) {
+	c.mu.Lock()
+	last, known := c.names[name]
+	due := time.Since(last.asked) >= nameLifetime && mayAsk()
+	if due && known { // other callers do not wait for the response
+		c.names[name] = cachedName{last.addrs, time.Now()}
+	}
+	c.mu.Unlock()
+	addrs, err := last.addrs, errTooManyLookups
+	if due {
+		addrs, err = ask()
+	}
+	if err == nil {
+		c.put(name, slices.Clone(addrs))
+	} else if known {
+		return slices.Clone(last.addrs), nil
+	}
+	return addrs, err
+}
+
+func (c *nameCache) put(name string, addrs []netip.Addr) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if delete(c.names, name); len(addrs) == 0 {
+		return
+	}
+	if c.names == nil {
+		c.names = map[string]cachedName{}
+	}
+	for other := range c.names { // in random order
+		if len(c.names) < maxCachedNames {
+			break
+		}
+		delete(c.names, other)
+	}
+	c.names[name] = cachedName{addrs, time.Now()}
+}
