@@ -26,7 +26,10 @@ func TestSingleServerWaitsForACacheUnlessItIsStuck(t *testing.T) {
 			var applied atomic.Bool
 			cache := kv.Subscription{
 				Store: s, Logger: slog.Default(), Cache: true, List: func(context.Context) error { return nil },
-				Apply: func(ctx context.Context, _ kv.Event) error { applied.Store(peer.Sleep(ctx, delay)); return nil },
+				Apply: func(ctx context.Context, _ kv.Event) error {
+					applied.Store(peer.Sleep(ctx, delay))
+					return nil
+				},
 			}
 			go cache.Run(t.Context())
 			synctest.Wait()

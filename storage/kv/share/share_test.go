@@ -285,7 +285,8 @@ func TestTableKeepsManyKeysApart(t *testing.T) {
 }
 
 func TestBusyNodePutsOffReadingForALimitedTime(t *testing.T) {
-	for busy, want := range map[time.Duration]time.Duration{0: 0, time.Second: time.Second, time.Hour: 10 * time.Second} {
+	for busy, want := range map[time.Duration]time.Duration{0: 0, time.Second: time.Second,
+		time.Hour: 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			store := localtest.Open(t, vfs.NewMem())
 			var b kv.Batch
@@ -294,7 +295,8 @@ func TestBusyNodePutsOffReadingForALimitedTime(t *testing.T) {
 			r, begun := NewRouter(store, rules), time.Now()
 			r.Busy = func() bool { return time.Since(begun) < busy }
 			if testutil.Must(t, r.list(t.Context())); time.Since(begun) != want {
-				t.Errorf("a node that is busy for %v has read its rows after %v, want %v", busy, time.Since(begun), want)
+				t.Errorf("a node that is busy for %v has read its rows after %v, want %v", busy, time.Since(begun),
+					want)
 			}
 		})
 	}
