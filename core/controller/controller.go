@@ -189,6 +189,7 @@ func (c *Controller[Key]) Enqueue(key Key, urgent bool) {
 
 // serve reconciles one key until the key has to wait, or nothing more is asked for it.
 func (c *Controller[Key]) serve(ctx context.Context, key Key, e *entry) {
+	growStack(false)
 	for again := true; again; {
 		var backoff time.Duration
 		result, err := c.call(ctx, key, e)
@@ -197,6 +198,17 @@ func (c *Controller[Key]) serve(ctx context.Context, key Key, e *entry) {
 			c.log.Warn("reconciling failed; trying again", "key", key, "in", backoff, "err", err)
 		}
 		again = c.schedule(ctx, key, e, backoff, cmp.Or(backoff, result.AgainAfter))
+	}
+}
+
+// growStack gives a new goroutine the stack that a typical call of Reconcile needs. The runtime would copy the stack
+// three times during that call, with ever more frames. use must be false.
+//
+//go:noinline
+func growStack(use bool) {
+	if use {
+		var frame [10 << 10]byte
+		runtime.KeepAlive(&frame)
 	}
 }
 
