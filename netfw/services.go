@@ -140,7 +140,7 @@ func (n *Network) domain() string {
 
 // hostLabel returns the default host name of an address, such as ip-10-0-0-5.
 func hostLabel(a netip.Addr) string {
-	return "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(a.StringExpanded())
+	return "ip-" + strings.ReplaceAll(strings.ReplaceAll(a.StringExpanded(), ".", "-"), ":", "-")
 }
 
 // zone returns the names and addresses that the DNS resolver knows.

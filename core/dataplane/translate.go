@@ -139,8 +139,12 @@ func (p *Plan) addRemote(nets *network.Service, old *Plan) {
 
 // translateRemote converts an interface of the same VPC on another host. The result keeps no part of e in memory.
 func translateRemote(nets *network.Service, e *network.Interface, v *network.VPC) netfw.Remote {
+	addresses := translateAddresses(nets, e, v)
+	for k := range addresses {
+		addresses[k].Name = "" // the default is the same name
+	}
 	return netfw.Remote{
-		ID: strings.Clone(e.ID), Addresses: translateAddresses(nets, e, v), AnySource: !e.SourceDestCheck,
+		ID: strings.Clone(e.ID), Addresses: addresses, AnySource: !e.SourceDestCheck,
 		NATGateway: e.NATGateway != "", Balancer: e.OfNetworkBalancer(),
 	}
 }
