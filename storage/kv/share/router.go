@@ -204,9 +204,11 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 		r.mu.Unlock()
 		return Delta{}, ErrNoSession
 	}
-	if changes, complete := r.graph.changes(s); complete {
-		defer r.mu.Unlock()
-		return r.issue(s, changes), nil
+	if !s.relinked { // a new topic has old rows, which only the store has
+		if changes, complete := r.graph.changes(s); complete {
+			defer r.mu.Unlock()
+			return r.issue(s, changes), nil
+		}
 	}
 	r.mu.Unlock()
 	return r.read(ctx, func() *session { return r.session(node, token) })
