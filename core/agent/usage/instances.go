@@ -84,13 +84,18 @@ func (r *round) collectInstances(ctx context.Context) {
 		return
 	}
 	var readings []reading
+	if len(r.instances) > 0 && r.due(r.instances[0].Instance) {
+		readings = make([]reading, 0, len(r.instances))
+	}
 	for _, s := range r.instances {
 		if r.due(s.Instance) || s.at.IsZero() {
 			readings = append(readings, reading{Instance: s.Instance, state: s})
 		}
-		r.recordStatus(s)
 	}
 	r.read(ctx, readings)
+	for _, s := range r.instances {
+		r.recordStatus(s)
+	}
 	for _, now := range readings {
 		switch s := now.state; {
 		case errors.Is(now.err, hypervisor.ErrState), errors.Is(now.err, hypervisor.ErrNotFound): // has just stopped
@@ -152,16 +157,17 @@ func (r *round) recordStatus(s *instanceState) {
 	failing := s.GuestFailed || s.VolumesFailed
 	if failing || s.GuestPassed && (s.failing || r.due(s.Instance)) {
 		s.failing = failing
-		r.record(s.Instance, r.minute, metric.One("StatusCheckFailed", "Count", count(s.GuestFailed)),
+		r.record(s.Instance, r.minute, append(r.values[:0],
+			metric.One("StatusCheckFailed", "Count", count(s.GuestFailed)),
 			metric.One("StatusCheckFailed_Instance", "Count", count(s.GuestFailed)),
 			metric.One("StatusCheckFailed_AttachedEBS", "Count", count(s.VolumesFailed)),
-			metric.One("StatusCheckFailed_System", "Count", 0))
+			metric.One("StatusCheckFailed_System", "Count", 0))...)
 	}
 }
 
 // recordUsage records what an instance has done since the readings in s, and replaces those.
 func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) {
-	values := r.appendTraffic(ctx, make([]metric.Value, 0, 9), now.ID, s)
+	values := r.appendTraffic(ctx, r.values[:0], now.ID, s)
 	last, at := *s, r.minute
 	s.known, s.from, s.at, s.stats = true, r.minute.Add(time.Minute), now.at, now.stats
 	if !last.known {

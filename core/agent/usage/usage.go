@@ -61,6 +61,7 @@ type round struct {
 	minute  time.Time
 	traffic map[string]map[string]netfw.Traffic // by VPC and interface
 	groups  map[group][]metric.Value
+	values  [9]metric.Value // room for those of one instance
 	problem error
 }
 

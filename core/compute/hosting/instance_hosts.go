@@ -39,17 +39,16 @@ func (x *instanceHosts) set(instance network.Key, host string) bool {
 // instanceMemory keeps l.instances up to date.
 func (l *Locations) instanceMemory() controlstore.Memory {
 	const idOffset = len(records.InstancePrefix) + records.AccountIDLength
-	var i records.Instance                                   // large, and so allocated once
 	set := func(into *instanceHosts, key, row []byte) bool { // a nil row was deleted
 		if len(key) < idOffset || !bytes.HasPrefix(key, []byte(records.InstancePrefix)) {
 			return false
 		}
 		host := ""
-		if i = (records.Instance{}); row != nil {
-			if err := records.Schema.Decode(row, &i); err != nil {
+		if row != nil {
+			if i, err := records.ProgressOf(row); err != nil {
 				l.log.Error("the location in a row is unreadable", "id", string(key[idOffset:]), "err", err)
 			} else if i.State != records.Stopped && i.State != records.Terminated {
-				host = i.Host
+				host = string(i.Host)
 			}
 		}
 		return into.set(network.KeyOf(string(key[idOffset:])), host)

@@ -27,14 +27,11 @@ func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, e
 
 // VolumeWithWork returns a volume by its id alone, or nil if its host has nothing to do for it.
 func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error) {
-	if _, err := s.store.Latest(ctx).Get(records.VolumeWorkRow(host, id)); err != nil { // most have none
+	d, _, err = volumeWithWork(s.store.Latest(ctx), host, id)
+	if err != nil || d.Host != host { // it may have left between the two reads
 		return nil, records.IgnoreNotFound(err)
 	}
-	err = s.store.HostView(ctx, host, func(v kv.View) (err error) {
-		d, _, err = volumeWithWork(v, host, id)
-		return records.IgnoreNotFound(err)
-	})
-	return d, err
+	return d, nil
 }
 
 // VolumeAccount returns the account of a volume, or "" if its host has nothing to do for it.

@@ -152,7 +152,7 @@ func PrefixRange(prefix string) kv.ScanOptions {
 
 // SplitAssignment parses the key of an assignment.
 func SplitAssignment(row []byte) (host, instance string, ok bool) {
-	rest, ok := strings.CutPrefix(string(row), AssignmentPrefix)
+	rest, ok := cutPrefix(row, AssignmentPrefix)
 	if !ok {
 		return "", "", false
 	}
@@ -214,7 +214,7 @@ func GetCounter(r Reader, row []byte) (int64, error) {
 const BlockAllSharing = "block-all-sharing"
 
 // ImageOf returns the id of the image that a row holds.
-func ImageOf(row []byte) (id string, ok bool) { return strings.CutPrefix(string(row), ImagePrefix) }
+func ImageOf(row []byte) (id string, ok bool) { return cutPrefix(row, ImagePrefix) }
 
 // FastRestoreRow is the key of a snapshot's fast restore in a zone.
 func FastRestoreRow(account, snapshot, zone string) []byte {
@@ -225,11 +225,11 @@ func FastRestoreRow(account, snapshot, zone string) []byte {
 func IsFastRestore(row []byte) bool { return bytes.HasPrefix(row, []byte(FastRestorePrefix)) }
 
 // IsHost reports whether a row is the record of a host. Renewals of leases do not write it.
-func IsHost(row []byte) bool { return strings.HasPrefix(string(row), HostPrefix) }
+func IsHost(row []byte) bool { return bytes.HasPrefix(row, []byte(HostPrefix)) }
 
 // IsInstanceOrVolume reports whether a row is the record of an instance or a volume.
 func IsInstanceOrVolume(row []byte) bool {
-	return strings.HasPrefix(string(row), InstancePrefix) || strings.HasPrefix(string(row), VolumePrefix)
+	return bytes.HasPrefix(row, []byte(InstancePrefix)) || bytes.HasPrefix(row, []byte(VolumePrefix))
 }
 
 // AssignmentOn returns the instance that a committed row assigns to host; ok is false for other rows. A host uses it to
@@ -278,16 +278,26 @@ func GetSettings(r Reader, account string) (Settings, kv.Index, error) {
 
 // ObsoleteVolumeOn returns the volume whose files a committed row tells host to remove; ok is false for other rows.
 func ObsoleteVolumeOn(host string, row []byte) (volume string, ok bool) {
-	return strings.CutPrefix(string(row), ObsoleteVolumePrefix+host+"/")
+	return cutPrefix(row, ObsoleteVolumePrefix, host, "/")
 }
 
 // VolumeWorkOn returns the volume that a committed row tells host to work on; ok is false for other rows. A host
 // watches these rows as well as its assignments.
 func VolumeWorkOn(host string, row []byte) (volume string, ok bool) {
-	return strings.CutPrefix(string(row), VolumeWorkPrefix+host+"/")
+	return cutPrefix(row, VolumeWorkPrefix, host, "/")
 }
 
 // ObsoleteVolumeRow is the key of the row that tells a former host of a volume to remove the files.
 func ObsoleteVolumeRow(host, volume string) []byte {
 	return []byte(ObsoleteVolumePrefix + host + "/" + volume)
+}
+
+// cutPrefix returns what follows some parts in a key. It allocates nothing for a key that begins otherwise.
+func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
+	for _, part := range parts {
+		if row, found = bytes.CutPrefix(row, []byte(part)); !found {
+			return "", false
+		}
+	}
+	return string(row), true
 }
