@@ -165,7 +165,7 @@ func (a *Agent) compose(ctx context.Context) error {
 	}
 	a.checks = statuscheck.New(statuscheck.Config{
 		Host: cfg.Host, Inventory: a.inventory.Snapshot, Report: cfg.Compute.Hosting.ReportStatus, VMs: cfg.Hypervisor,
-		Probe: probe, Logger: a.log, Metrics: cfg.Controllers,
+		Probe: probe, Interval: cfg.CheckEvery, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	a.images = imagecache.New(imagecache.Config{
 		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images,

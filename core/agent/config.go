@@ -64,6 +64,8 @@ type Config struct {
 	MeasureDisk func() (free, size int64, err error)
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
 	SweepEvery time.Duration
+	// CheckEvery is the interval of status checks; see statuscheck.Config.
+	CheckEvery time.Duration
 
 	// Address returns the IP address by which other hosts reach this host, or "" while the node is not in a cluster.
 	Address func() string

@@ -37,12 +37,10 @@ var (
 )
 
 const (
-	// beat is a multiple of the periods of leases and status checks. Each measurement lasts whole beats.
+	// beat is a multiple of the period of heartbeats. Each measurement lasts whole beats.
 	beat = 5 * time.Second
-	// steadyTime is the part of a beat over which the calls of a round are spread.
-	steadyTime = 3200 * time.Millisecond
 	// Hosts deliver the figures of their instances for CloudWatch within figuresTime after each figuresPeriod.
-	figuresPeriod, figuresTime = 5 * time.Minute, 20 * time.Second
+	figuresPeriod, figuresTime = 5 * time.Minute, statsSpread + 2*beat
 )
 
 func hostsFor(size int) int { return size/perHost + *spare }
@@ -50,12 +48,18 @@ func hostsFor(size int) int { return size/perHost + *spare }
 // BenchmarkRegion builds a region of each size, and prints what its parts cost. It goes on after a failed check.
 func BenchmarkRegion(b *testing.B) {
 	var all results
-	list := strings.Split(*sizes, ",")
-	for n, size := range list {
-		b.Run(size, func(b *testing.B) {
-			all.columns = append(all.columns, map[string]float64{})
-			m := &measurement{results: &all, name: size, begun: time.Now()}
-			m.run(b, testutil.MustGet(strconv.Atoi(size))(b), *wait && n == len(list)-1)
+	var list []int
+	for size := range strings.SplitSeq(*sizes, ",") {
+		list = append(list, testutil.MustGet(strconv.Atoi(size))(b))
+	}
+	for _, size := range list {
+		b.Run(strconv.Itoa(size), func(b *testing.B) {
+			m := newMeasurement(b, &all, size)
+			if size == slices.Max(list) {
+				m.run(b, size, slices.Min(list), *wait)
+			} else {
+				m.run(b, size, size, false)
+			}
 		})
 	}
 	testutil.Must(b, all.print(os.Stdout))
@@ -65,6 +69,8 @@ func BenchmarkRegion(b *testing.B) {
 type measurement struct {
 	*region
 	results  *results
+	column   map[string]float64
+	callers  []*caller
 	name     string
 	begun    time.Time
 	control  atomic.Int64 // the pid of the control node
@@ -79,7 +85,7 @@ func (m *measurement) say(format string, args ...any) {
 
 func (m *measurement) report(name string, value float64) {
 	m.say("%s: %.2f", name, value)
-	if m.results.add(name, value); *plot != "" {
+	if m.results.add(m.column, name, value); *plot != "" {
 		m.expect("the plot", os.WriteFile(*plot, m.results.plot(), 0o644))
 	}
 }
@@ -169,12 +175,33 @@ func (m *measurement) liveKiB() (sum float64) {
 	return sum
 }
 
-func (m *measurement) run(b *testing.B, size int, awaitFigures bool) {
+// newMeasurement starts the processes for a size.
+func newMeasurement(b *testing.B, all *results, size int) *measurement {
+	m := &measurement{results: all, column: all.addColumn(size), name: strconv.Itoa(size), begun: time.Now()}
 	m.region = newStores(b, 1, strings.Fields(*flags)...)
 	m.control.Store(int64(m.front.PID()))
-	profiles := m.spawnRacks(hostsFor(size), RackConfig{Lease: agent.DefaultLease, LogLevel: slog.LevelWarn})
+	profiles := m.spawnRacks(hostsFor(size),
+		RackConfig{Lease: agent.DefaultLease, Large: true, LogLevel: slog.LevelWarn})
 	m.say("pid %d; log %s; profiles of the control node %s/debug/pprof, of hosts %s", os.Getpid(), m.front.LogFile,
 		m.front.Admin, profiles)
+	return m
+}
+
+// newReference returns a full region to compare the costs of calls with.
+func newReference(b *testing.B, size int) *measurement {
+	m := newMeasurement(b, new(results), size)
+	m.startHosts(hostsFor(size))
+	m.addAccounts(size / perAccount)
+	m.launchAll(b.Context())
+	m.awaitConsistent(size)
+	time.Sleep(beat)
+	u := m.during(func() { time.Sleep(beat) })
+	m.idle = u.control / u.seconds
+	return m
+}
+
+// run builds the region and measures it, beside one of the size reference if that is smaller.
+func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) {
 	var progress sync.WaitGroup
 	progress.Go(func() { m.showProgress(b.Context()) })
 	b.Cleanup(progress.Wait)
@@ -207,7 +234,12 @@ func (m *measurement) run(b *testing.B, size int, awaitFigures bool) {
 	m.report("host: the same, less an empty host", (full-empty)/known)
 
 	atRest := m.measureRest()
-	m.measureCalls()
+	var small *measurement
+	if reference < size {
+		m.avoidFigures(8 * beat)
+		small = newReference(b, reference)
+	}
+	m.measureCalls(small)
 	if awaitFigures && m.figures.seconds == 0 {
 		m.avoidFigures(figuresPeriod)
 	}
@@ -251,14 +283,14 @@ func (m *measurement) launchAll(ctx context.Context) {
 	m.expect("launching", m.awaitVMs(int(m.launched.Load())))
 }
 
-// verify runs the checker. A check of a large region takes a minute, so it is repeated only within half a minute.
+// verify runs the checker until the hosts have caught up.
 func (m *measurement) verify(figure string) *census {
 	for begun := time.Now(); ; time.Sleep(beat) {
 		c, err := m.check(int(m.launched.Load()), nil)
 		if want := len(m.accounts) * perAccount / 10; err == nil && len(c.mirrors) != want {
 			err = fmt.Errorf("%d volumes have a mirror, want %d", len(c.mirrors), want)
 		}
-		if err == nil || errors.Is(err, errIllegal) || time.Since(begun) > 30*time.Second {
+		if err == nil || errors.Is(err, errIllegal) || time.Since(begun) > *timeout {
 			m.expect("the checker", err)
 			m.report(figure, time.Since(begun).Seconds())
 			return c
@@ -296,80 +328,6 @@ func (m *measurement) measureRest() float64 {
 }
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-
-// measureCalls has the same number of accounts make the same calls at each size. The cost of a call includes what the
-// hosts ask of the control node to carry it out, and excludes the use at rest.
-//
-// The calls come at a steady rate, and in a last round as a burst. A burst is cheaper in a small region, where all
-// calls concern the same few hosts, which then get many changes in one delta.
-func (m *measurement) measureCalls() {
-	const launches, others = 4, 10 // calls of an account in a round
-	callers := make([]*account, min(100, len(m.accounts)))
-	m.avoidFigures(beat)
-	first := m.during(func() { // connects, and fills the caches, which hold all accounts only in a small region
-		begun := time.Now()
-		for n := range callers {
-			callers[n] = m.accounts[n*len(m.accounts)/len(callers)]
-			_, err := callers[n].call("DescribeInstances", "MaxResults=100")
-			m.expect("DescribeInstances", err)
-		}
-		time.Sleep(beat - time.Since(begun)%beat)
-	})
-	m.report("DescribeInstances: an account's first, ms", (first.control-m.idle*first.seconds)/float64(len(callers)))
-	// call gets the number of the caller and of its call. added is how many instances a call adds.
-	cost := func(action string, calls, added int, call func(caller, n int) error) {
-		var costs []float64
-		for round := range *rounds + 1 {
-			m.avoidFigures(2 * beat)
-			running := m.load().Running
-			var done atomic.Int64
-			u := m.during(func() {
-				begun := time.Now()
-				for n := range calls {
-					m.expect(action, inParallel(len(callers), func(caller int) error {
-						if round < *rounds {
-							step := steadyTime / time.Duration(calls*len(callers))
-							time.Sleep(time.Until(begun.Add(step * time.Duration(n*len(callers)+caller))))
-						}
-						err := call(caller, round*calls+n)
-						if err == nil {
-							done.Add(1)
-						}
-						return err
-					}))
-				}
-				if m.launched.Add(int64(added) * done.Load()); added != 0 {
-					m.expect(action, m.awaitVMs(running+added*int(done.Load())))
-					time.Sleep(time.Second) // for the first status checks
-				}
-				time.Sleep(time.Second / 2)
-				time.Sleep(beat - time.Since(begun)%beat)
-			})
-			costs = append(costs, (u.control-m.idle*u.seconds)/float64(done.Load()))
-		}
-		m.say("%s: the rounds took %.2f", action, costs)
-		m.report(action+figureCall, median(costs[:*rounds]))
-		m.report(action+": the same in a burst", costs[*rounds])
-	}
-	cost("DescribeInstances", others, 0, func(caller, _ int) error {
-		_, err := callers[caller].call("DescribeInstances", "MaxResults=100")
-		return err
-	})
-	cost("AuthorizeSecurityGroupIngress", others, 0, func(caller, n int) error {
-		_, err := callers[caller].call("AuthorizeSecurityGroupIngress",
-			"GroupId=%s&IpProtocol=tcp&FromPort=%d&ToPort=%[2]d&CidrIp=10.0.0.0/8", callers[caller].group, n+1)
-		return err
-	})
-	ids := make([]string, len(callers)*launches*(*rounds+1))
-	cost("RunInstances", launches, 1, func(caller, n int) (err error) {
-		ids[n*len(callers)+caller], err = callers[caller].launch(1, "")
-		return err
-	})
-	cost("TerminateInstances", launches, -1, func(caller, n int) error {
-		_, err := callers[caller].call("TerminateInstances", "InstanceId.1=%s", ids[n*len(callers)+caller])
-		return err
-	})
-}
 
 func (m *measurement) measureRestart() {
 	// Real hosts would not take the control node's cores for their garbage and their figures.

@@ -30,7 +30,7 @@ func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
 		t.Logf("%.0f s: "+format, append([]any{time.Since(begun).Seconds()}, args...)...)
 	}
 	testutil.MustGet(r.front.ClusterWhen(*timeout, harness.Cluster.Settled))(t)
-	r.spawnRacks(hosts, RackConfig{Lease: lease, History: true, LogLevel: slog.LevelError})
+	r.spawnRacks(hosts, RackConfig{Lease: lease, Large: !quick, History: true, LogLevel: slog.LevelError})
 	r.startHosts(hosts)
 	r.addAccounts(size / perAccount)
 	note("%d hosts have joined, and %d accounts exist", hosts, len(r.accounts))

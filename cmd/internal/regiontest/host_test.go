@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -59,6 +60,9 @@ func (h *host) simulate(c *agent.Config) {
 	h.id, h.records, h.compute = c.Host, c.Network, c.Compute
 	c.Hypervisor, c.Fence, c.Address = h.vms, h.vms, h.address.String
 	c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
+	if h.rack.cfg.Large {                                   // a million simulated guests share two cores
+		c.CheckEvery, h.vms.statsAt = time.Minute, rand.N(statsSpread)
+	}
 	c.Net = func(metadata imds.Source, _ bool) (hostnet.Driver, error) {
 		return &h.kernel, h.kernel.locked(func() {
 			h.kernel.metadata = metadata
@@ -76,15 +80,20 @@ func (h *host) open() error {
 	if h.rack.cfg.WholeServers {
 		open = openWholeServer
 	}
+	served, end := context.WithCancel(context.Background())
+	h.vms.served = served
 	stop, err := open(ctx, h.cfg, h.rack.log.With("host", h.cfg.NodeName), h.simulate)
-	if err == nil {
-		h.stop = func() {
-			if h.stop = nil; stop() != nil {
-				h.rack.unclean.Add(1)
-			}
+	if err != nil {
+		end()
+		return err
+	}
+	h.stop = func() {
+		end()
+		if h.stop = nil; stop() != nil {
+			h.rack.unclean.Add(1)
 		}
 	}
-	return err
+	return nil
 }
 
 func openWholeServer(

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
@@ -21,7 +22,9 @@ const forever = time.Duration(math.MaxInt64)
 // agent lives or not. Only a guest that the agent has guarded stops at the end of the lease.
 type machine struct {
 	hypervisor.Driver
-	running *atomic.Int64 // VMs of the rack
+	running *atomic.Int64   // VMs of the rack
+	statsAt time.Duration   // see Stats
+	served  context.Context // done when the server of the host stops
 
 	mu       sync.Mutex
 	guarded  map[string]bool   // whether the fence has stopped the guest, by VM
@@ -96,6 +99,18 @@ func (m *machine) Stop(ctx context.Context, vm string, grace time.Duration) erro
 
 func (m *machine) Destroy(ctx context.Context, vm string) error { return m.Stop(ctx, vm, 0) }
 func (m *machine) Kill(vm string)                               { _ = m.Destroy(context.Background(), vm) }
+
+// statsSpread is the time in which all machines return their statistics.
+const statsSpread = 45 * time.Second
+
+// Stats returns no sooner than statsAt after a full minute. If all hosts of a rack computed their figures at the same
+// moment, their heartbeats would wait for many seconds.
+func (m *machine) Stats(ctx context.Context, vm string) (hypervisor.Stats, error) {
+	if wait := time.Until(time.Now().Truncate(time.Minute).Add(m.statsAt)); wait > 0 {
+		controller.Sleep(m.served, wait)
+	}
+	return m.Driver.Stats(context.WithoutCancel(ctx), vm)
+}
 
 func (m *machine) Extend(_ context.Context, deadline time.Duration) error {
 	now := m.lock()

@@ -30,7 +30,7 @@ import (
 var (
 	isRack     = flag.Bool("region.rack", false, "internal: be a child process that serves a Rack on standard input")
 	rackHosts  = flag.Int("region.rack-hosts", 625, "the most hosts in one process")
-	hostMemory = flag.Float64("region.host-mib", 3.2, "MiB for each host at which its process collects garbage")
+	hostMemory = flag.Float64("region.host-mib", 3.5, "MiB for each host at which its process collects garbage")
 )
 
 func TestMain(m *testing.M) {
@@ -67,6 +67,7 @@ type RackConfig struct {
 	Port            int
 	Lease, Election time.Duration
 	WholeServers    bool
+	Large           bool  // the hosts spread their periodic work
 	History         bool  // keep the times in which each guest has executed
 	Memory          int64 // bytes at which the process collects garbage; 0 leaves that to the runtime
 	LogLevel        slog.Level

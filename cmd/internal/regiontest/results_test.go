@@ -1,6 +1,7 @@
 package regiontest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -25,9 +26,16 @@ type results struct {
 	columns []map[string]float64
 }
 
-// add adds a figure of the last size.
-func (r *results) add(name string, value float64) {
-	if r.columns[len(r.columns)-1][name] = value; !slices.Contains(r.names, name) {
+// addColumn returns the figures of a further size.
+func (r *results) addColumn(size int) map[string]float64 {
+	column := map[string]float64{figureSize: float64(size)}
+	r.columns = append(r.columns, column)
+	slices.SortFunc(r.columns, func(a, b map[string]float64) int { return cmp.Compare(a[figureSize], b[figureSize]) })
+	return column
+}
+
+func (r *results) add(column map[string]float64, name string, value float64) {
+	if column[name] = value; !slices.Contains(r.names, name) {
 		r.names = append(r.names, name)
 	}
 }

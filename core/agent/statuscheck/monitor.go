@@ -1,6 +1,7 @@
 package statuscheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -39,9 +40,10 @@ type Config struct {
 	Report    func(context.Context, []hosting.StatusReport) error // see hosting.Service.ReportStatus
 	VMs       VMs
 	// Probe is nil if the VMs are simulated. In that simulation a guest replies while its VM runs.
-	Probe   Probe
-	Logger  *slog.Logger
-	Metrics *controller.Metrics
+	Probe    Probe
+	Interval time.Duration // between the checks of guests that have booted; 0 means five seconds
+	Logger   *slog.Logger
+	Metrics  *controller.Metrics
 }
 
 // Monitor checks the running instances of a host and reports changes.
@@ -58,6 +60,7 @@ type Monitor struct {
 
 // New returns a Monitor that does nothing until Run is called.
 func New(cfg Config) *Monitor {
+	cfg.Interval = cmp.Or(cfg.Interval, probeInterval)
 	m := &Monitor{cfg: cfg}
 	m.rounds = controller.New(controller.Config[controller.Singleton]{
 		Name: "status-checks", Reconcile: m.reconcile, Logger: cfg.Logger, Metrics: cfg.Metrics,
@@ -89,7 +92,7 @@ func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ cont
 	now := time.Now()
 	all := !m.next.After(now)
 	if all {
-		m.next = now.Add(probeInterval - now.Sub(now.Truncate(probeInterval)))
+		m.next = now.Add(m.cfg.Interval - now.Sub(now.Truncate(m.cfg.Interval)))
 	}
 	due := make([]*instanceChecks, 0, len(m.instances))
 	for n := range m.instances {
