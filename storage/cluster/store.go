@@ -54,6 +54,7 @@ type Store struct {
 
 	mu                sync.Mutex
 	caches            atomic.Pointer[[]*kv.Subscription]
+	overdue           atomic.Uint64   // the last commit for which a single server has waited in vain
 	coordinating      context.Context // done while this server is not the coordinator
 	stopCoordinating  context.CancelFunc
 	becameCoordinator chan struct{} // closed and replaced when it becomes the coordinator
@@ -184,8 +185,11 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 // client that has seen an instance terminated could still find that instance's interface.
 func (s *Store) CatchUp(ctx context.Context) error {
 	if s.Alone() {
-		if s.Store != nil && !s.awaitCaches(ctx, s.Index(kv.Control), time.Second) {
-			return ctx.Err() // a stuck cache does not stop the server, whose writers have waited for their caches
+		// A stuck cache delays only the first requests. Writers have waited for their caches in any case.
+		if s.Store != nil && s.awaitCaches(ctx, kv.Index(s.overdue.Load()), 0) {
+			if index := s.Index(kv.Control); !s.awaitCaches(ctx, index, time.Second) && ctx.Err() == nil {
+				s.overdue.Store(uint64(index))
+			}
 		}
 		return nil
 	}

@@ -39,6 +39,9 @@ func TestSingleServerWaitsForACacheUnlessItIsStuck(t *testing.T) {
 			if err := s.CatchUp(t.Context()); err != nil || applied.Load() != want {
 				t.Errorf("with a delay of %v: CatchUp = %v, applied = %t; want nil, %t", delay, err, applied.Load(), want)
 			}
+			if begun := time.Now(); s.CatchUp(t.Context()) != nil || time.Since(begun) > 0 {
+				t.Errorf("with a delay of %v, the second call failed or waited", delay)
+			}
 		})
 	}
 }
