@@ -106,6 +106,8 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 // is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
+	release := n.HoldCrowd()
+	defer release()
 	n.store.setCoordinator(false)
 	if n.cfg.Self.ComputeOnly { // until the node has a roster
 		pings := make(map[string]peer.Pings)
@@ -134,7 +136,8 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 	}
 	for told := time.Now(); ; {
 		n.announce(ctx)
-		switch err := n.check(ctx, shards); {
+		err := n.check(ctx, shards)
+		switch release(); { // the other nodes with the store may be among those that wait
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err

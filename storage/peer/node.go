@@ -90,6 +90,8 @@ type Config struct {
 
 // Node is the local end of all connections. It is safe for concurrent use.
 type Node struct {
+	starting atomic.Pointer[context.Context] // see HoldCrowd
+
 	cfg          Config
 	identity     *identity
 	handlers     [math.MaxUint8 + 1]atomic.Pointer[Handler]
@@ -276,11 +278,14 @@ func (n *Node) Close() {
 }
 
 func (n *Node) accept() {
-	for n.life.Err() == nil {
+	for accepted := 0; n.life.Err() == nil; accepted++ {
 		raw, err := n.cfg.Listener.Accept()
 		if err != nil {
 			Sleep(n.life, 50*time.Millisecond) // out of file descriptors, or closed
 			continue
+		}
+		if starting := n.starting.Load(); starting != nil && accepted >= crowd {
+			<-(*starting).Done()
 		}
 		known := n.addPending(raw)
 		n.tasks.Go(func() { n.serve(raw, known) })

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
@@ -197,4 +198,25 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestStartingNodeHoldsOnlyACrowd(t *testing.T) {
+	for released, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var network peertest.Network
+			a, b := testutil.MustGet(network.Node("a", time.Hour))(t), testutil.MustGet(network.Node("b", time.Hour))(t)
+			defer a.Close()
+			defer b.Close()
+			begun := time.Now()
+			defer time.AfterFunc(released, b.HoldCrowd()).Stop()
+			for n := range 64 { // each call dials
+				if !a.Reaches("b", "b") || time.Since(begun) > 0 {
+					t.Fatalf("connection %d has failed or waited", n)
+				}
+			}
+			if reached := a.Reaches("b", "b"); !reached || time.Since(begun) != want {
+				t.Errorf("a further connection: %t after %v, want true after %v", reached, time.Since(begun), want)
+			}
+		})
+	}
 }

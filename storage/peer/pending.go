@@ -2,6 +2,7 @@ package peer
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -119,6 +120,14 @@ func (n *Node) Crowded() bool {
 	n.pendingOfNodes.mu.Lock()
 	defer n.pendingOfNodes.mu.Unlock()
 	return time.Since(n.pendingOfNodes.crowded) < time.Second
+}
+
+// HoldCrowd lets all but the node's first connections wait until release is called, for up to five seconds. Thousands
+// of handshakes, and of calls that cannot be served yet, would make the start of a node ten times as long.
+func (n *Node) HoldCrowd() (release func()) {
+	starting, release := context.WithTimeout(n.life, 5*time.Second)
+	n.starting.Store(&starting)
+	return release
 }
 
 func sourcesOf(nodes map[string]Trusted) map[netip.Addr]bool {

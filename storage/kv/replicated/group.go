@@ -78,7 +78,8 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	c.LocalID, c.Logger, c.NoLegacyTelemetry = raft.ServerID(st.id), hclog.NewNullLogger(), true
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = st.cfg.Election, st.cfg.Election, st.cfg.Election
 	c.LeaderLeaseTimeout = st.cfg.Election - 1 // see checkLeader
-	c.SnapshotThreshold, c.SnapshotInterval = st.cfg.Kept, 4*st.cfg.Election
+	// A snapshot costs a sync. At each start the library reads the entries after the snapshot twice.
+	c.SnapshotThreshold, c.SnapshotInterval = min(st.cfg.Kept, 256), 4*st.cfg.Election
 	c.TrailingLogs = math.MaxUint64 // see trimLogs
 	c.NoSnapshotRestoreOnStart, c.ShutdownOnRemove = true, false
 	if g.raft, err = raft.NewRaft(c, machine{g}, g.log, g.log, g.log, transport{g}); err != nil {
