@@ -38,8 +38,8 @@ func (n *Node) ServeBalancerNames(resolve func(name string) []netip.Addr) {
 }
 
 // ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless a response of the last
-// five seconds is known, it asks a node with the store, which needs kv.NinthVersion. If mayAsk returns false or the
-// call fails, it returns the last known addresses, or else an error.
+// five seconds is known, it asks a node with the store, which needs kv.NinthVersion. For an unknown name, mayAsk must
+// allow that. If it cannot ask, it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
 	return n.balancerNames.resolve(name, mayAsk, func() (addrs []netip.Addr, _ error) {
 		ctx, cancel := context.WithTimeout(ctx, nameTimeout)
@@ -66,8 +66,8 @@ type cachedName struct {
 func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip.Addr, error)) ([]netip.Addr, error) {
 	c.mu.Lock()
 	last, known := c.names[name]
-	due := time.Since(last.asked) >= nameLifetime && mayAsk()
-	if due && known { // other callers do not wait for the response
+	due := time.Since(last.asked) >= nameLifetime && (known || mayAsk()) // invented names freeze no other
+	if due && known {                                                    // other callers do not wait for the response
 		c.names[name] = cachedName{last.addrs, time.Now()}
 	}
 	c.mu.Unlock()

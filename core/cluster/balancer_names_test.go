@@ -21,8 +21,8 @@ func TestNamesOfBalancersAreCachedAndOutlastFailures(t *testing.T) {
 			err            error
 		}{
 			{limited: true, stored: a, fails: true}, {err: io.EOF, fails: true}, {}, {stored: a, want: a},
-			{stored: b, want: a}, {after: nameLifetime, limited: true, stored: b, want: a}, {err: io.EOF, want: a},
-			{after: nameLifetime, stored: b, want: b}, {after: nameLifetime}, {err: io.EOF, fails: true},
+			{stored: b, want: a}, {after: nameLifetime, err: io.EOF, want: a}, {stored: b, want: a},
+			{after: nameLifetime, limited: true, stored: b, want: b}, {after: nameLifetime}, {err: io.EOF, fails: true},
 		} {
 			time.Sleep(step.after)
 			got, err := c.resolve("web", func() bool { return !step.limited },
