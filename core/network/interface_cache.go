@@ -208,8 +208,8 @@ func readInterfaces(s *Service, subnets []*Subnet) (rows []interfaceRow, _ error
 	return rows, s.Await(ctx, v.Index())
 }
 
-// uncachedInterface finds the account of an interface in the store, and loads that account. The result is nil if there
-// is no such interface.
+// uncachedInterface reads an interface from the store, or returns nil if there is none. It loads no account, because
+// the id may be from another tenant.
 func uncachedInterface(s *Service, id string) *Interface {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
@@ -224,9 +224,5 @@ func uncachedInterface(s *Service, id string) *Interface {
 		}
 		return nil
 	}
-	defer s.mu.RUnlock()
-	if s.rlockLoaded(only(stored.Account)) != nil {
-		return stored // the conditions of policies must not miss an interface that exists
-	}
-	return s.mu.state.interfaces.get(id)
+	return stored
 }

@@ -45,7 +45,10 @@ func (s *Service) CreateInterface(
 	if err != nil {
 		return nil, err
 	}
-	return created(s, id, func(st *state) *table[Interface] { return st.interfaces })
+	if nic := s.Interface(id); nic != nil {
+		return nic, nil
+	}
+	return nil, ids.NotFound(ids.NetworkInterface, id)
 }
 
 // DeleteInterface deletes an interface. It fails if the interface is attached.
