@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/integration/tenant"
@@ -32,6 +31,7 @@ var (
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
 	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
 	flags  = flag.String("region.flags", "--cache-size 256MiB", "further flags of the control node")
+	lease  = flag.Duration("region.lease", 40*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
 	spare  = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
 	plot   = flag.String("region.plot", "", "write the curves to this SVG file")
 )
@@ -181,7 +181,7 @@ func newMeasurement(b *testing.B, all *results, size int) *measurement {
 	m.region = newStores(b, 1, strings.Fields(*flags)...)
 	m.control.Store(int64(m.front.PID()))
 	profiles := m.spawnRacks(hostsFor(size),
-		RackConfig{Lease: agent.DefaultLease, Large: true, LogLevel: slog.LevelWarn})
+		RackConfig{Lease: *lease, Large: true, LogLevel: slog.LevelWarn})
 	m.say("pid %d; log %s; profiles of the control node %s/debug/pprof, of hosts %s", os.Getpid(), m.front.LogFile,
 		m.front.Admin, profiles)
 	return m
