@@ -297,6 +297,9 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		if err == nil {
 			delta, err = sv.Router.Next(ctx, node, token)
 		}
+		if errors.Is(err, share.ErrNoSession) {
+			err = sv.Router.AwaitTurn(waiting, node)
+		}
 	case opResume:
 		after, sums := kv.Index(d.Uint()), []uint64(nil)
 		for len(d.Rest) > 0 && d.Err == nil {

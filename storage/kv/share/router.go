@@ -35,6 +35,7 @@ type Router struct {
 	store   kv.Store
 	rules   Rules
 	resumes chan struct{} // holds a value for each call of Resume in progress
+	turns   queue
 
 	needed, loaded chan struct{} // closed by need and by load
 	need, load     func()
@@ -224,6 +225,7 @@ func (r *Router) issue(s *session, changes []Change) Delta {
 // Resume begins a new session. It returns what a Copy lacks that has the given sums as of the commit after, which the
 // replica must have. Resume reads only those rows from the replica.
 func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums []uint64) (Delta, error) {
+	defer r.turns.end(node)
 	if err := r.Load(ctx); err != nil {
 		return Delta{}, err
 	}
