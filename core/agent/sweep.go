@@ -36,12 +36,13 @@ func (a *Agent) newSweeper() *controller.Controller[controller.Singleton] {
 			},
 		},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-			missed := a.missed.Swap(false)
-			err := a.enqueueAll(ctx, missed)
-			if missed && err != nil {
-				a.missed.Store(true)
+			var err error
+			if a.missed.Swap(false) {
+				if err = a.images.EnqueueAll(ctx, true); err != nil {
+					a.missed.Store(true)
+				}
 			}
-			err = errors.Join(err, a.network.Join(ctx), a.sweep(ctx))
+			err = errors.Join(err, a.enqueueAll(ctx, false), a.network.Join(ctx), a.sweep(ctx))
 			return controller.Result{AgainAfter: period}, err
 		},
 		MaxBackoff: period,
