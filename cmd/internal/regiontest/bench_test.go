@@ -357,6 +357,10 @@ func (m *measurement) measureRestart() {
 	m.report("after kill -9: seconds until all leases are renewed", (fence.Now() - killed).Seconds())
 	client.Wait()
 	m.report("after kill -9: seconds until the API serves", serves.Seconds())
+	m.expect("the shares after kill -9", inParallel(m.size, func(n int) error {
+		return poll(func() error { return m.racks[n%len(m.racks)].Call("Rack.Sync", n, nil) })
+	}))
+	m.report("after kill -9: seconds until all hosts follow again", (fence.Now() - killed).Seconds())
 	m.verify("after kill -9: checker, seconds")
 	m.report("after kill -9: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
 	after, lost := m.leases(0), m.lostHosts()

@@ -76,6 +76,12 @@ func (k *Rack) State(n int, s *HostState) error {
 	return h.compute.Records.HostView(ctx, h.id, func(v kv.View) error { return s.compare(v, guarded) })
 }
 
+// Sync returns nil once the share of a host is current.
+func (k *Rack) Sync(n int, _ *bool) error {
+	h := k.host(n)
+	return h.compute.Records.HostView(context.Background(), h.id, func(kv.View) error { return nil })
+}
+
 // compare checks that the VMs are assigned to the host, and that those with mirrors are fenced. It adds the mirrors.
 func (s *HostState) compare(v kv.View, guarded map[string]bool) error {
 	for _, vm := range s.VMs {
