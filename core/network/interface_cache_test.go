@@ -60,7 +60,7 @@ func encodeAll(nics ...*Interface) (rows []string) {
 	return rows
 }
 
-func TestEachReadLoadsItsAccountOnce(t *testing.T) {
+func TestEachReadLoadsItsAccountAtMostOnce(t *testing.T) {
 	full := open(t)
 	nic := launch(t, full, InterfaceSpec{SecondaryN: 2})
 	testutil.MustGet(launchFor(t.Context(), full, bob))(t)
@@ -91,8 +91,12 @@ func TestEachReadLoadsItsAccountOnce(t *testing.T) {
 				t.Errorf("%s: read %q, want %q", name, got, want)
 			}
 		}
-		if n := len(s.mu.state.nics.byID); loads != 1 || n != 1 {
-			t.Errorf("%s: %d loads and %d interfaces in memory, want 1 and 1", name, loads, n)
+		want := 1
+		if name == "by id" || name == "holders" || name == "public" { // any tenant can name these
+			want = 0
+		}
+		if n := len(s.mu.state.nics.byID); loads != want || n != want {
+			t.Errorf("%s: %d loads and %d interfaces in memory, want %d of each", name, loads, n, want)
 		}
 	}
 }
