@@ -264,10 +264,14 @@ func (j *journey) leave(n *nic) {
 		j.step("no receiver")
 		return
 	}
-	if !j.filter(n, true) {
+	allowed := j.filter(n, true)
+	hop, _ := target.(*nic)
+	if contains(v.blocks[:], dst) && v.running(dst) == nil && (hop == nil || hop.stopped || !hop.noCheck) {
+		j.records = j.records[:len(j.records)-1] // nor does such a packet on a route that leads nowhere
+	}
+	if !allowed {
 		return
 	}
-	hop, _ := target.(*nic)
 	switch {
 	case local:
 		j.enter(v.running(dst))
