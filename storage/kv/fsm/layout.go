@@ -15,7 +15,7 @@
 //	shard (2 bytes, big endian) | class (1 byte) | key
 //
 // Class 0 is for records of the shard itself, class 1 for the keys of users. The shard number 0xFFFF is for data about
-// the whole store: its [Format]. A value in Pebble is
+// the whole store: its [Format], and the keys with [DerivedPrefix]. A value in Pebble is
 //
 //	revision (8 bytes, big endian) | data
 //
@@ -50,6 +50,9 @@ const (
 	MaxShards = 4096
 
 	storeShard = 0xFFFF // shard number for data about the whole store
+
+	// DerivedPrefix begins the Pebble keys of what a node computes for itself: the class 2 of that shard number.
+	DerivedPrefix = "\xff\xff\x02"
 )
 
 // ErrCorrupt means that a stored value is not in the format of this package.

@@ -36,6 +36,11 @@ type Config struct {
 	WatchBatches int
 	WatchBytes   int
 
+	// DerivedBytes is the memory of each table of package derived. A table that needs more is stored.
+	DerivedBytes int
+	// Program identifies the code that computes those tables. Empty means a checksum of the executable.
+	Program string
+
 	CloseTimeout time.Duration // how long Close waits for running operations and open views
 
 	OpenFiles int // maximum number of open tables; 0 is 1,000
@@ -55,6 +60,7 @@ func Default(dir string) Config {
 		SpaceInterval: 500 * time.Millisecond,
 		WatchBatches:  4096,
 		WatchBytes:    4 << 20,
+		DerivedBytes:  4 << 20,
 		CloseTimeout:  10 * time.Second,
 	}
 }

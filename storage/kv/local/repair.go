@@ -85,6 +85,9 @@ func repairable(cfg Config) (*Store, error) {
 
 func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	cfg := &st.cfg
+	if err := discardDerived(cfg.FS, cfg.Dir); err != nil { // a repair can change rows without a commit
+		return nil, err
+	}
 	repaired, err := pebbledb.Repair(cfg.FS, cfg.Dir, o.Accept, st.log)
 	if err != nil {
 		return nil, err
@@ -103,19 +106,20 @@ func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return r, err
 	}
-	// First only read. Copy the store only if data is lost and that is accepted.
-	if err := st.readable(r, o.Row); err != nil {
+	// First only read. Copy the store if a loss is accepted, or if only derived tables are damaged.
+	whole, err := st.readable(r, o.Row)
+	if err != nil {
 		return r, err
 	}
 	r.Damaged = st.Damaged()
-	if len(r.Lost) == 0 || !o.Accept {
+	if whole || r.Lossy() && !o.Accept {
 		return r, nil
 	}
 	return r, st.replace(r)
 }
 
 // readable reads all rows and records the ranges that cannot be read.
-func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) error {
+func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) (whole bool, _ error) {
 	lost, err := eachReadable(st.db, func(key, value []byte) error {
 		s, user, ok := fsm.SplitKey(key)
 		if !ok {
@@ -134,7 +138,7 @@ func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) e
 	for _, l := range lost {
 		r.Lost = append(r.Lost, l.byShard(format.Shards)...)
 	}
-	return err
+	return len(lost) == 0, err
 }
 
 // replace copies the readable rows to a new store and replaces this one with it.

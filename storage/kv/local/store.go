@@ -75,6 +75,7 @@ type Store struct {
 	closeErr error
 	tasks    sync.WaitGroup
 
+	derived  derivedState
 	damage   damageLog
 	onDamage atomic.Pointer[func(error) error]
 	space    spaceState
@@ -163,6 +164,7 @@ func (st *Store) open() error {
 			return err
 		}
 	}
+	st.openDerived()
 	st.measureSpace()
 	return st.guard.Err()
 }

@@ -1,0 +1,118 @@
+package derived
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A Table on a Disk is written at least once in saveEvery commits. A Disk must know the changes of the last JournalLen
+// commits, which leaves room for those that a node applies before its tables are loaded.
+const saveEvery, JournalLen = 2048, 32 << 10
+
+// Source says what a Table is computed from.
+type Source struct {
+	// Ranges has the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
+	Ranges []kv.ScanOptions
+	// Set brings the entries for one row up to date. The revision 0 means that the row does not exist. Set may get the
+	// same state again, and must not keep its arguments. If Ranges is sorted, the rows of one Load are too.
+	Set func(key []byte, v kv.Value)
+}
+
+// Prefix returns the range of the keys with a prefix.
+func Prefix(p string) kv.ScanOptions {
+	return kv.ScanOptions{Lower: []byte(p), Upper: keys.PrefixEnd([]byte(p))}
+}
+
+func (s Source) has(key []byte) bool {
+	return slices.ContainsFunc(s.Ranges, func(r kv.ScanOptions) bool {
+		return bytes.Compare(key, r.Lower) >= 0 && (r.Upper == nil || bytes.Compare(key, r.Upper) < 0)
+	})
+}
+
+// Load brings the Table to the commit of a snapshot: by [Table.Resume] if possible, and otherwise by deleting all
+// entries and reading all rows.
+func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
+	if err := t.Resume(ctx, v, s); !errors.Is(err, kv.ErrCompacted) {
+		return err
+	}
+	t.changes.Clear(false)
+	t.spilled, t.bytes, t.index = false, 0, 0
+	t.failure.Store(nil)
+	for _, r := range s.Ranges {
+		it := v.Scan(r)
+		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+			s.Set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
+			t.saveIfDue()
+		}
+		t.Fail(cmp.Or(it.Close(), ctx.Err()))
+	}
+	return t.finish(v)
+}
+
+// Resume is like Load, but reads only the rows that have changed. If it cannot know those rows, it changes nothing and
+// returns kv.ErrCompacted.
+func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
+	changed := map[string]bool{}
+	if t.Err() != nil || t.index == 0 || t.Changed(t.index, v.Index(), func(key []byte, _ kv.Index) {
+		if s.has(key) {
+			changed[string(key)] = true
+		}
+	}) != nil {
+		return kv.ErrCompacted
+	}
+	for _, key := range slices.Sorted(maps.Keys(changed)) {
+		value, err := v.Get([]byte(key))
+		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, kv.ErrNotFound) {
+			t.Fail(err)
+			break
+		}
+		s.Set([]byte(key), value)
+		t.saveIfDue() // with the old index, so that the same rows are read again after a crash
+	}
+	return t.finish(v)
+}
+
+func (t *Table) finish(v kv.View) error {
+	if t.index = v.Index(); t.spilled {
+		t.save()
+	}
+	return t.Err()
+}
+
+// Changed is like that of a [Disk].
+func (t *Table) Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)) error {
+	if t.disk == nil {
+		return kv.ErrCompacted
+	}
+	return t.disk.Changed(after, upTo, f)
+}
+
+// Advance says that the entries include a commit. The owner calls Advance after each commit.
+func (t *Table) Advance(index kv.Index) {
+	t.index = index
+	t.saveIfDue()
+}
+
+func (t *Table) saveIfDue() {
+	if t.disk != nil && (t.bytes > t.disk.Limit() || t.spilled && t.index >= t.saved+saveEvery) {
+		t.save()
+	}
+}
+
+// save moves the changes to the Disk. If the Disk is full or has failed, they stay in memory.
+func (t *Table) save() {
+	all := t.changes.Ascend(btreemap.Min[string](), btreemap.Max[string]())
+	if t.Err() == nil && t.disk.Write(all, t.index, !t.spilled) == nil {
+		t.changes.Clear(false)
+		t.spilled, t.bytes, t.saved = true, 0, t.index
+	}
+}

@@ -1,0 +1,171 @@
+// Package derived holds what a node computes from the rows of the control shard, such as a secondary index.
+//
+// A small [Table] is only in memory, and is computed at each start. A large Table is on the node's own [Disk], with the
+// index of the last commit that it includes. After a restart, only the rows that have changed since then are read.
+//
+// # Guarantees
+//
+//   - The memory of a Table that has a Disk is bounded while that Disk takes writes.
+//   - After [Table.Load], the owner has been told the current state of each row that has changed, however the last
+//     process has ended.
+//   - A Table is computed again if another program or other settings have made it, or if changes may have been missed.
+//     So its encoding is no stored format, and needs no cluster version.
+//
+// # Dependencies
+//
+// The package knows neither what rows mean nor how a Disk stores entries.
+package derived
+
+import (
+	"iter"
+	"strings"
+	"sync/atomic"
+
+	"github.com/RaduBerinde/btreemap"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Disk is the place of one Table beside a replica. After a crash it has the writes up to some moment, and the replica
+// has at least the commits that were visible at that moment.
+type Disk interface {
+	// Limit returns how many bytes of changes the Table should collect for one Write.
+	Limit() int
+	// Saved returns the last commit that the entries include. It returns 0 if there are no complete entries that this
+	// program has written with these settings.
+	Saved() kv.Index
+	// Get returns the value of an entry, or nil.
+	Get(key string) ([]byte, error)
+	// Scan calls f with the entries that have a prefix, from the key prefix+from on, until f returns false.
+	Scan(prefix, from string, f func(key, value []byte) bool) error
+	// Write stores the changes and the result of Saved atomically. A nil value deletes an entry. If replace is true,
+	// all earlier entries are deleted.
+	Write(changes iter.Seq2[string, []byte], saved kv.Index, replace bool) error
+	// Changed calls f with the keys of the rows that the commits in (after, upTo] have put or deleted. It returns
+	// kv.ErrCompacted if it does not know all of these commits.
+	Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)) error
+	// Close lets another Table use the place.
+	Close()
+}
+
+// entryOverhead is about what an entry takes in memory besides its key and its value.
+const entryOverhead = 64
+
+// Table is a sorted map. Get, Scan and Err may be called concurrently with each other; other calls need exclusive use.
+//
+// After a failed read, reads may find nothing, and Err returns the cause until the next Load. So the owner must call
+// Err before it acts on what it has read.
+type Table struct {
+	disk    Disk // may be nil
+	spilled bool // disk has entries, which changes overrides
+	changes *btreemap.BTreeMap[string, []byte]
+	bytes   int      // of changes
+	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
+	saved   kv.Index // the same for disk
+	failure atomic.Pointer[error]
+}
+
+// Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
+// the rows and the program on which the entries depend. The Table stays in memory if the store has no Disk for it.
+func Open(store kv.Store, name, settings string) *Table {
+	t := &Table{changes: btreemap.New[string, []byte](16, strings.Compare)}
+	if replica, ok := store.(interface {
+		Derived(name, settings string) Disk
+	}); ok && kv.ShareOf(store) == nil {
+		t.disk = replica.Derived(name, settings)
+	}
+	if t.disk != nil {
+		t.saved = t.disk.Saved()
+		t.index, t.spilled = t.saved, t.saved != 0
+	}
+	return t
+}
+
+// Close releases the Disk. Nothing needs to be written.
+func (t *Table) Close() {
+	if t.disk != nil {
+		t.disk.Close()
+	}
+}
+
+// Err returns the first error since the last Load began.
+func (t *Table) Err() error {
+	if err := t.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Fail makes Err return err, unless err is nil.
+func (t *Table) Fail(err error) {
+	if err != nil {
+		t.failure.CompareAndSwap(nil, new(err))
+	}
+}
+
+// Get returns the value of an entry, which must not be modified, or nil.
+func (t *Table) Get(key string) []byte {
+	_, value, changed := t.changes.Get(key)
+	if changed || !t.spilled {
+		return value
+	}
+	value, err := t.disk.Get(key)
+	t.Fail(err)
+	return value
+}
+
+// Set replaces an entry, or deletes it if value is nil. The Table keeps value.
+func (t *Table) Set(key string, value []byte) {
+	var old []byte
+	var had bool
+	if value == nil && !t.spilled {
+		_, old, had = t.changes.Delete(key)
+	} else {
+		_, old, had = t.changes.ReplaceOrInsert(key, value)
+		t.bytes += entryOverhead + len(key) + len(value)
+	}
+	if had {
+		t.bytes -= entryOverhead + len(key) + len(old)
+	}
+}
+
+// Scan returns the entries with a prefix in order, from the key prefix+from on. Keys come without the prefix, and are
+// valid like their values until the next entry. The Table must not be changed meanwhile.
+func (t *Table) Scan(prefix, from string) iter.Seq2[[]byte, []byte] {
+	return func(yield func(rest, value []byte) bool) {
+		next, changed := t.firstChange(prefix, btreemap.GE(prefix+from))
+		var buf []byte
+		more := true
+		yieldChange := func() {
+			buf = append(buf[:0], next[len(prefix):]...)
+			if more = changed == nil || yield(buf, changed); more {
+				next, changed = t.firstChange(prefix, btreemap.GT(next))
+			}
+		}
+		if t.spilled {
+			t.Fail(t.disk.Scan(prefix, from, func(key, value []byte) bool {
+				replaced := false
+				for more && next != "" && next <= string(key) {
+					replaced = next == string(key)
+					yieldChange()
+				}
+				more = more && (replaced || yield(key[len(prefix):], value))
+				return more
+			}))
+		}
+		for more && next != "" {
+			yieldChange()
+		}
+	}
+}
+
+// firstChange returns the first change from a bound on, or "" if that change lacks the prefix.
+func (t *Table) firstChange(prefix string, from btreemap.LowerBound[string]) (key string, value []byte) {
+	t.changes.AscendFunc(from, btreemap.Max[string](), func(k string, v []byte) bool {
+		if strings.HasPrefix(k, prefix) {
+			key, value = k, v
+		}
+		return false
+	})
+	return key, value
+}
