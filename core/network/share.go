@@ -2,6 +2,7 @@ package network
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
@@ -27,7 +28,7 @@ func vniTopic(digits string) string { return share.Topic("vni", digits) }
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
 func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
-	return share.Rules{{Prefix: rowPrefix, Transient: true, Route: func(key, value []byte, to *share.Routes) error {
+	route := func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
 		case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
@@ -63,7 +64,8 @@ func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 			return errors.ErrUnsupported
 		}
 		return nil
-	}}}
+	}
+	return share.Rules{{Prefix: rowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)}}
 }
 
 func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {

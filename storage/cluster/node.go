@@ -257,6 +257,9 @@ func (n *Node) start() error {
 		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {
 			n.store.setCoordinator(engine.Leads(kv.Control))
 			n.Refresh()
+			if slices.ContainsFunc(n.Roster().Nodes, func(m NodeInfo) bool { return m.ComputeOnly }) {
+				router.Need() // so that this node is ready when another fails
+			}
 			if engine.NeedsRefill() {
 				n.store.setCoordinator(false)
 				n.cfg.Damaged()

@@ -16,7 +16,7 @@ import (
 // images, snapshots and fast restores have no rule, and so reach all hosts.
 func Shares() share.Rules {
 	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
-		BlockSumPrefix, LeasePrefix, ImageNamePrefix, TerminatedPrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
+		BlockSumPrefix, LeasePrefix, ImageNamePrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
 		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix, PoolPrefix, StatePrefix, UsePrefix)
 	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
 		all = append(all, share.Rule{Prefix: prefix, ByNode: true, Route: func(key, _ []byte, to *share.Routes) error {
@@ -26,7 +26,9 @@ func Shares() share.Rules {
 		}})
 	}
 	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance},
-		{Prefix: VolumePrefix, Route: routeVolume}},
+		{Prefix: VolumePrefix, Route: routeVolume},
+		// routeInstance adds these rows.
+		{Prefix: TerminatedPrefix, Route: func(_, _ []byte, _ *share.Routes) error { return nil }}},
 		append(all, hostShares()...)...)
 }
 

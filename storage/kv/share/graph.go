@@ -1,49 +1,42 @@
 package share
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// graph holds what all rows have declared as of one commit, and what each node has yet to be told. Of the values it has
-// only the latest.
+// graph holds what all rows have declared as of one commit, and what each node has yet to be told. The declarations are
+// in a table, which a large region has on the disk. Only the topics of the sessions and two caches are in memory.
 type graph struct {
-	rules     Rules
-	index     kv.Index
-	rows      table[row]
-	edges     slab[edge]
-	topics    slab[topic]
-	named     map[string]ref // the topics
-	summaries interned
-	recent    recentValues
-	passed    passedRows
-	sessions  map[string]*session // by node
-	routes    Routes              // scratch of set
+	rules    Rules
+	index    kv.Index
+	table    *derived.Table
+	rows     rowCache
+	topics   map[string]*topic // those that have sessions
+	recent   recentValues
+	passed   passedRows
+	sessions map[string]*session // by node
+	routes   Routes              // scratch of set
 }
 
-func newGraph(rules Rules) *graph {
-	return &graph{rules: rules, rows: newTable[row](), named: map[string]ref{}, sessions: map[string]*session{}}
-}
-
-type row struct {
-	sum      uint64 // see sumOf; 0 if the row does not exist, or was not read
-	declared ref    // the first edge that the row declares
-	in       ref    // the first edge to the row
-	summary  ref
+func newGraph(rules Rules, table *derived.Table) *graph {
+	return &graph{rules: rules, table: table, topics: map[string]*topic{}, sessions: map[string]*session{}}
 }
 
 type topic struct {
 	name     string
-	users    int          // edges and sessions
-	rows     []ref        // the edges to rows
-	links    map[ref]link // by topic
+	links    []string // the topics to which a link is open
 	sessions []*session
 }
 
-// arrow leads from a topic to a row, whose kind is Held or Summarized, or else to another topic.
+// arrow leads from a topic to a row, whose kind is Held or Summarized, or else to another topic. An empty target is the
+// row that declares the arrow.
 type arrow struct {
-	from, to ref
+	from, to string
 	kind     Kind
 }
 
@@ -52,18 +45,6 @@ const (
 	linked = Passed + 1 + iota
 	cut
 )
-
-// link counts the edges from one topic to another, by their kind.
-type link struct{ linked, cut int32 }
-
-func (l link) open() bool { return l.linked > 0 && l.cut == 0 }
-
-// edge is an arrow that one row declares.
-type edge struct {
-	arrow
-	nextDeclared, nextIn ref
-	position             uint32 // in topic.rows
-}
 
 // recentLen is about half of the bytes that recentValues holds.
 const recentLen = 8 << 20
@@ -82,7 +63,7 @@ func (c *recentValues) get(sum uint64) (kv.Value, bool) {
 	return v, ok
 }
 
-// maxPassed is the number of keys at which passedRows begins again.
+// maxPassed is the number of keys at which passedRows begins again, and the number of commits that it looks back.
 const maxPassed = 4096
 
 // passedRows holds the keys of the rows without a rule that have changed after the commit floor.
@@ -96,42 +77,6 @@ func (p *passedRows) note(key string, index kv.Index) {
 		p.changed = map[string]kv.Index{}
 	}
 	p.changed[key] = max(p.changed[key], index)
-}
-
-func (p *passedRows) add(rules Rules, ev kv.Event) {
-	for _, put := range ev.Puts {
-		if find(rules, put.Key) == nil {
-			p.note(string(put.Key), ev.Index)
-		}
-	}
-	for _, key := range ev.Deletes {
-		if find(rules, key) == nil {
-			p.note(string(key), ev.Index)
-		}
-	}
-}
-
-func (g *graph) topic(name string) ref {
-	t := g.named[name]
-	if t == 0 {
-		t = g.topics.add(topic{name: name})
-		g.named[name] = t
-	}
-	return t
-}
-
-func (g *graph) use(id ref, n int) {
-	t := g.topics.at(id)
-	if t.users += n; t.users == 0 {
-		delete(g.named, t.name)
-		g.topics.remove(id)
-	}
-}
-
-func (g *graph) dropIfUnused(id ref) {
-	if r := g.rows.at(id); r.declared|r.in|r.summary == 0 {
-		g.rows.remove(id)
-	}
 }
 
 func (g *graph) apply(ev kv.Event) {
@@ -151,14 +96,18 @@ func (g *graph) apply(ev kv.Event) {
 			g.recent.young[sum] = v
 		}
 	}
+	g.table.Advance(ev.Index)
 }
 
 // set takes note of a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the
 // graph does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
+	if rule != nil && rule.Route == nil {
+		return 0
+	}
+	name := string(key)
 	if rule == nil {
-		name := string(key)
 		g.passed.note(name, g.index)
 		for _, s := range g.sessions {
 			s.mark(name)
@@ -167,124 +116,98 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 		return 0
 	}
 	routes := &g.routes
-	*routes = Routes{graph: g, arrows: routes.arrows[:0]}
-	if v.Revision != 0 && rule.Route != nil && rule.Route(key, v.Data, routes) != nil {
+	*routes = Routes{key: name, arrows: routes.arrows[:0]}
+	if v.Revision != 0 && rule.Route(key, v.Data, routes) != nil {
 		routes.Add(key, Everybody)
 	}
-	if len(routes.arrows)+len(routes.Summary) == 0 && g.rows.find(key) == 0 {
+	before := g.row(name)
+	if len(routes.arrows)+len(routes.Summary) == 0 && before.empty() {
 		return 0
 	}
 	if v.Revision != 0 {
 		sum = sumOf(key, v)
 	}
-	id, summary := g.rows.insert(key), g.summaries.acquire(routes.Summary)
-	r := g.rows.at(id)
-	for at := r.in; at != 0; at = g.edges.at(at).nextIn {
-		if e := g.edges.at(at); e.kind == Held || summary != r.summary {
-			g.mark(e.arrow)
-		}
+	after := row{sum: sum, summary: routes.Summary, declared: encodeArrows(routes.arrows), in: before.in}
+	if !bytes.Equal(before.declared, after.declared) {
+		g.count(&after, routes.arrows, 1) // first, so that an arrow which stays changes nothing
+		g.count(&after, decodeArrows(before.declared), -1)
 	}
-	g.summaries.release(r.summary)
-	r.sum, r.summary = sum, summary
-	g.declare(r, routes.arrows)
-	g.dropIfUnused(id)
+	g.replace(name, before, after, true)
 	return sum
 }
 
-// declare replaces the edges that a row declares.
-func (g *graph) declare(r *row, arrows []arrow) {
-	at, same := r.declared, 0
-	for at != 0 && same < len(arrows) && g.edges.at(at).arrow == arrows[same] {
-		at, same = g.edges.at(at).nextDeclared, same+1
+// count adds the arrows that a row declares if n is 1, and removes them if n is -1.
+func (g *graph) count(declarer *row, arrows []arrow, n int) {
+	for _, a := range arrows {
+		switch {
+		case a.kind >= linked:
+			g.countLink(a, n)
+		case a.to == "":
+			*declarer = declarer.with(a, n)
+		default:
+			before := g.row(a.to)
+			g.replace(a.to, before, before.with(a, n), false)
+		}
 	}
-	if at == 0 && same == len(arrows) {
-		return
-	}
-	var first ref
-	for _, a := range slices.Backward(arrows) { // first, so that an edge which stays changes nothing
-		first = g.edges.add(edge{arrow: a, nextDeclared: first})
-		g.connect(first)
-	}
-	for at := r.declared; at != 0; {
-		next := g.edges.at(at).nextDeclared
-		g.disconnect(at)
-		at = next
-	}
-	r.declared = first // last, so that disconnect does not drop r
 }
 
-func (g *graph) connect(id ref) {
-	e := g.edges.at(id)
-	if g.use(e.from, 1); e.kind >= linked {
-		g.countLink(e.arrow, 1)
-		return
+// replace stores a row, and tells the sessions for which the row has changed. written says that its value has.
+func (g *graph) replace(key string, before, after row, written bool) {
+	g.putRow(key, after)
+	newSummary := !bytes.Equal(before.summary, after.summary)
+	for in := range eachOfEither(before.in, after.in) {
+		was, is := before.kindBy(in[0]), after.kindBy(in[1])
+		if was == is && !(is == Held && written) && !(is == Summarized && newSummary) {
+			continue
+		}
+		name := cmp.Or(in[0].topic, in[1].topic)
+		g.table.Set(membersOf(name)+key, after.asMember(key, is))
+		if t := g.topics[name]; t != nil {
+			for _, s := range t.sessions {
+				s.mark(key)
+				s.schedule(len(t.sessions))
+			}
+		}
 	}
-	g.markUnlessPresent(e.arrow)
-	t, r := g.topics.at(e.from), g.rows.at(e.to)
-	e.position, t.rows = uint32(len(t.rows)), append(t.rows, id)
-	e.nextIn, r.in = r.in, id
-}
-
-func (g *graph) disconnect(id ref) {
-	e := g.edges.at(id)
-	defer g.edges.remove(id)
-	defer g.use(e.from, -1)
-	if e.kind >= linked {
-		g.countLink(e.arrow, -1)
-		return
-	}
-	t, link := g.topics.at(e.from), &g.rows.at(e.to).in
-	last := t.rows[len(t.rows)-1]
-	t.rows[e.position], g.edges.at(last).position = last, e.position
-	t.rows = t.rows[:len(t.rows)-1]
-	for *link != id {
-		link = &g.edges.at(*link).nextIn
-	}
-	*link = e.nextIn
-	g.markUnlessPresent(e.arrow)
-	g.dropIfUnused(e.to)
 }
 
 // countLink adds an arrow to a topic if n is 1, and removes the arrow if n is -1.
 func (g *graph) countLink(a arrow, n int) {
-	t := g.topics.at(a.from)
-	if t.links == nil {
-		t.links = map[ref]link{}
-	}
-	before := t.links[a.to]
+	key := linksOf(a.from) + a.to
+	before := decodeLink(g.table.Get(key))
 	after := before
 	if a.kind == cut {
-		after.cut += int32(n)
+		after.cut += n
 	} else {
-		after.linked += int32(n)
+		after.linked += n
 	}
-	if t.links[a.to] = after; after == (link{}) {
-		delete(t.links, a.to)
+	g.table.Set(key, after.encode())
+	t := g.topics[a.from]
+	if t == nil || before.open() == after.open() {
+		return
 	}
-	if g.use(a.to, n); before.open() != after.open() {
-		for _, s := range t.sessions {
-			s.relinked = true
-			s.schedule(len(t.sessions))
-		}
+	if after.open() {
+		t.links = append(t.links, a.to)
+	} else {
+		t.links = slices.DeleteFunc(t.links, func(name string) bool { return name == a.to })
+	}
+	for _, s := range t.sessions {
+		s.relinked = true
+		s.schedule(len(t.sessions))
 	}
 }
 
-func (g *graph) markUnlessPresent(a arrow) {
-	for at := g.rows.at(a.to).in; at != 0; at = g.edges.at(at).nextIn {
-		if g.edges.at(at).arrow == a {
-			return
+// topic returns a topic, to which the caller must add a session.
+func (g *graph) topic(name string) *topic {
+	t := g.topics[name]
+	if t == nil {
+		t = &topic{name: name}
+		for to, value := range g.table.Scan(linksOf(name), "") {
+			if decodeLink(value).open() {
+				t.links = append(t.links, string(to))
+			}
 		}
+		g.topics[name] = t
 	}
-	g.mark(a)
-}
-
-// mark tells the sessions of an arrow's topic that the arrow's row has changed.
-func (g *graph) mark(a arrow) {
-	if sessions := g.topics.at(a.from).sessions; len(sessions) > 0 {
-		key := g.rows.key(a.to)
-		for _, s := range sessions {
-			s.mark(key)
-			s.schedule(len(sessions))
-		}
-	}
+	return t
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
@@ -26,7 +27,7 @@ func TestFewNodesResumeAtATime(t *testing.T) {
 			}
 		}
 		ask("0", ErrQueued) // until the rows are read
-		testutil.Must(t, r.list(t.Context()))
+		testutil.Must(t, r.list(t.Context(), derived.Open(r.store, "test", "")))
 		for n := range 2 * maxTurns { // a second call takes no further turn
 			ask(fmt.Sprint(n/2), ErrNoSession)
 		}

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
 const (
@@ -27,9 +28,9 @@ const (
 // ErrNoSession means that a Router does not know a token. The caller must call Resume.
 var ErrNoSession = fmt.Errorf("%w: the session of the share has ended", kv.ErrCompacted)
 
-// Router makes the deltas for all nodes. It reads nothing until the first node asks, and is safe for concurrent use.
+// Router makes the deltas for all nodes. It reads nothing until it is needed, and is safe for concurrent use.
 type Router struct {
-	// Busy, if it is set before Run, pauses the reading of the rows while it returns true, for up to ten seconds.
+	// Busy, if it is set before Run, pauses the Router while it returns true, within ten seconds after Need.
 	Busy func() bool
 
 	store   kv.Store
@@ -37,59 +38,108 @@ type Router struct {
 	resumes chan struct{} // holds a value for each call of Resume in progress
 	turns   queue
 
-	needed, loaded chan struct{} // closed by need and by load
-	need, load     func()
+	need     sync.Once
+	needed   chan struct{} // closed by Need
+	neededAt time.Time
 
 	mu      sync.Mutex
-	graph   *graph
-	expired time.Time // when sessions were last looked at
+	graph   *graph        // has no table and no sessions during a load
+	loaded  chan struct{} // closed while graph has a table
+	expired time.Time     // when sessions were last looked at
 }
 
 // NewRouter returns the Router for a node's own replica. The caller must call Run.
 func NewRouter(replica kv.Store, rules Rules) *Router {
-	r := &Router{
+	return &Router{
 		store: replica, rules: rules, resumes: make(chan struct{}, maxResumes), graph: new(graph),
 		needed: make(chan struct{}), loaded: make(chan struct{}),
 	}
-	r.need, r.load = sync.OnceFunc(func() { close(r.needed) }), sync.OnceFunc(func() { close(r.loaded) })
-	return r
+}
+
+// Need makes the Router follow the replica even if no node has asked for its share.
+func (r *Router) Need() {
+	r.need.Do(func() {
+		r.neededAt = time.Now()
+		close(r.needed)
+	})
 }
 
 // Run follows the replica until ctx is done.
 func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	select {
 	case <-r.needed:
-		(&kv.Subscription{Store: r.store, Logger: log, List: r.list, Apply: r.apply}).Run(ctx)
 	case <-ctx.Done():
+		return
+	}
+	var settings []byte
+	for _, rule := range r.rules {
+		settings = derived.AppendField(derived.AppendField(settings, rule.Prefix), rule.Settings)
+	}
+	table := derived.Open(r.store, "shares", string(settings))
+	defer table.Close()
+	list := func(ctx context.Context) error { return r.list(ctx, table) }
+	(&kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply}).Run(ctx)
+}
+
+func (r *Router) pause() {
+	for r.Busy != nil && time.Since(r.neededAt) < maxPause && r.Busy() {
+		time.Sleep(maxPause / 200)
 	}
 }
 
-func (r *Router) list(ctx context.Context) error {
-	g, rows, latest := newGraph(r.rules), 0, time.Now().Add(maxPause)
-	err := kv.Read(ctx, r.store, kv.Control, func(v kv.View) (err error) {
-		g.index, g.passed.floor = v.Index(), v.Index()
-		for _, rule := range r.rules {
-			it := v.Scan(kv.ScanOptions{Lower: []byte(rule.Prefix), Upper: keys.PrefixEnd([]byte(rule.Prefix))})
-			for ok := rule.Route != nil && it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-				for rows++; rows%rowsPerStep == 1 && r.Busy != nil && r.Busy() && time.Now().Before(latest); {
-					time.Sleep(maxPause / 200)
-				}
-				g.set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
-			}
-			err = errors.Join(err, it.Close())
+// catchUp brings a graph whose watcher has fallen behind to the last commit, so that the sessions go on. If that is not
+// possible, catchUp gives the graph up and returns false.
+func (r *Router) catchUp(ctx context.Context) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.graph
+	if g.table == nil {
+		return false
+	}
+	if kv.Read(ctx, r.store, kv.Control, func(v kv.View) error {
+		if r.advance(ctx, v.Index()) == nil {
+			return nil
 		}
-		return errors.Join(err, ctx.Err())
-	})
-	if err != nil {
+		g.index = v.Index()
+		return g.table.Resume(ctx, v, derived.Source{
+			Ranges: []kv.ScanOptions{{}}, Set: func(key []byte, v kv.Value) { g.set(key, v) },
+		})
+	}) == nil {
+		return true
+	}
+	for _, s := range g.sessions {
+		s.notify()
+	}
+	r.graph, r.loaded = new(graph), make(chan struct{})
+	return false
+}
+
+func (r *Router) list(ctx context.Context, table *derived.Table) error {
+	if r.catchUp(ctx) {
+		return nil
+	}
+	g, rows := newGraph(r.rules, table), 0
+	routed := derived.Source{Set: func(key []byte, v kv.Value) {
+		if rows++; rows%rowsPerStep == 1 {
+			r.pause()
+		}
+		g.set(key, v)
+	}}
+	for _, rule := range r.rules {
+		if rule.Route != nil {
+			routed.Ranges = append(routed.Ranges, derived.Prefix(rule.Prefix))
+		}
+	}
+	if err := kv.Read(ctx, r.store, kv.Control, func(v kv.View) error {
+		g.index, g.passed.floor = v.Index(), v.Index()
+		return table.Load(ctx, v, routed)
+	}); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, s := range r.graph.sessions {
-		s.notify()
-	}
 	r.graph = g
-	r.load()
+	close(r.loaded)
 	return nil
 }
 
@@ -107,7 +157,15 @@ func (r *Router) apply(_ context.Context, ev kv.Event) error {
 			}
 		}
 	}
-	return nil
+	return r.graph.table.Err()
+}
+
+// advance makes the graph include a commit, which the replica must have. The caller holds r.mu.
+func (r *Router) advance(ctx context.Context, index kv.Index) error {
+	if r.graph.table == nil {
+		return ErrNoSession
+	}
+	return cmp.Or(r.replay(ctx, r.graph.index, index, r.graph.apply), r.graph.table.Err())
 }
 
 // replay calls f with the commits in (after, upTo], which the replica must have.
@@ -140,18 +198,26 @@ func (r *Router) session(node string, token uint64) *session {
 
 // Load returns once the Router has read the rows.
 func (r *Router) Load(ctx context.Context) error {
-	select {
-	case <-r.loaded:
-		return nil
-	default:
-		r.need()
+	err := r.lockLoaded(ctx)
+	if err == nil {
+		r.mu.Unlock()
 	}
-	select {
-	case <-r.loaded:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	return err
+}
+
+// lockLoaded is like Load, and locks r.mu unless it returns an error.
+func (r *Router) lockLoaded(ctx context.Context) error {
+	r.Need()
+	for r.mu.Lock(); r.graph.table == nil; r.mu.Lock() {
+		loaded := r.loaded
+		r.mu.Unlock()
+		select {
+		case <-loaded:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
+	return nil
 }
 
 // Unchanged reports whether the Delta with a token is also the node's share as of index, which the replica must have.
@@ -159,7 +225,7 @@ func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.session(node, token)
-	if s == nil || r.replay(ctx, r.graph.index, index, r.graph.apply) != nil {
+	if s == nil || r.advance(ctx, index) != nil {
 		return false
 	} else if !s.current() {
 		s.schedule(1) // the node waits for these changes
@@ -169,11 +235,10 @@ func (r *Router) Unchanged(ctx context.Context, node string, token uint64, index
 
 // Wait returns true when there is a reason to call Next, and false when ctx is done.
 func (r *Router) Wait(ctx context.Context, node string, token uint64) bool {
-	if r.Load(ctx) != nil {
-		return false
-	}
 	for {
-		r.mu.Lock()
+		if r.lockLoaded(ctx) != nil {
+			return false
+		}
 		s := r.session(node, token)
 		if s == nil || (!s.current() || !s.due.IsZero()) && time.Until(s.due) <= 0 {
 			r.mu.Unlock()
@@ -208,7 +273,7 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 	if !s.relinked { // a new topic has old rows, which only the store has
 		if changes, complete := r.graph.changes(s); complete {
 			defer r.mu.Unlock()
-			return r.issue(s, changes), nil
+			return r.issue(s, changes)
 		}
 	}
 	r.mu.Unlock()
@@ -216,10 +281,13 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 }
 
 // issue returns the Delta with all changes of a session. The caller holds r.mu.
-func (r *Router) issue(s *session, changes []Change) Delta {
+func (r *Router) issue(s *session, changes []Change) (Delta, error) {
+	if err := r.graph.table.Err(); err != nil {
+		return Delta{}, err
+	}
 	s.token, s.seen, s.changed, s.due = rand.Uint64()|1, time.Now(), nil, time.Time{}
 	s.notify() // a further call with the old token must fail
-	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}
+	return Delta{Index: r.graph.index, Token: s.token, Changes: changes}, nil
 }
 
 // Resume begins a new session. It returns what a Copy lacks that has the given sums as of the commit after, which the
@@ -235,6 +303,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 	case <-ctx.Done():
 		return Delta{}, ctx.Err()
 	}
+	r.pause()
 	stale := make(map[uint64]bool, len(sums))
 	for _, sum := range sums {
 		stale[sum] = true
@@ -266,7 +335,23 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 // The caller holds r.mu.
 func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) bool {
 	p := &r.graph.passed
-	if after == 0 || r.replay(ctx, after, p.floor, func(ev kv.Event) { p.add(r.rules, ev) }) != nil {
+	note := func(key []byte, index kv.Index) {
+		if find(r.rules, key) == nil {
+			p.note(string(key), index)
+		}
+	}
+	if after == 0 || after+maxPassed < p.floor {
+		return false
+	}
+	// Only a large region has a journal, and only the journal outlasts a restart.
+	if r.replay(ctx, after, p.floor, func(ev kv.Event) {
+		for _, put := range ev.Puts {
+			note(put.Key, ev.Index)
+		}
+		for _, key := range ev.Deletes {
+			note(key, ev.Index)
+		}
+	}) != nil && r.graph.table.Changed(after, p.floor, note) != nil {
 		return false
 	}
 	p.floor = min(p.floor, after)
@@ -285,7 +370,7 @@ func (r *Router) read(ctx context.Context, find func() *session) (d Delta, err e
 	unlock := sync.OnceFunc(r.mu.Unlock)
 	defer unlock()
 	err = kv.Read(ctx, r.store, kv.Control, func(v kv.View) error {
-		if err := r.replay(ctx, r.graph.index, v.Index(), r.graph.apply); err != nil {
+		if err := r.advance(ctx, v.Index()); err != nil {
 			return err
 		}
 		s := find()
@@ -293,7 +378,9 @@ func (r *Router) read(ctx context.Context, find func() *session) (d Delta, err e
 			return ErrNoSession
 		}
 		changes, _ := r.graph.changes(s)
-		d = r.issue(s, changes)
+		if d, err = r.issue(s, changes); err != nil {
+			return err
+		}
 		unlock()
 		for i := range d.Changes {
 			if c := &d.Changes[i]; c.Kind == Held && c.Revision == 0 || c.Kind == Passed {
@@ -318,27 +405,26 @@ type Scope struct {
 // Inspect calls f with the scope of a node as of index or a later commit. The replica must have index. f must not
 // block. Inspect waits like Load.
 func (r *Router) Inspect(ctx context.Context, node string, index kv.Index, f func(Scope)) error {
-	if err := r.Load(ctx); err != nil {
+	if err := r.lockLoaded(ctx); err != nil {
 		return err
 	}
-	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.graph.sessions[node]
 	if s == nil {
 		s = r.graph.begin(node)
 	}
-	if err := r.replay(ctx, r.graph.index, index, r.graph.apply); err != nil {
+	if err := r.advance(ctx, index); err != nil {
 		return err
 	}
 	r.graph.relink(s)
 	f(Scope{r.graph, s})
-	return nil
+	return r.graph.table.Err()
 }
 
 // HasTopic reports whether the node gets a topic.
-func (s Scope) HasTopic(name string) bool { return s.session.topics[s.graph.named[name]] }
+func (s Scope) HasTopic(name string) bool { return s.session.topics[name] }
 
 // HasRow reports whether the node gets the whole row with a key, if that row exists.
 func (s Scope) HasRow(key []byte) bool {
-	return s.graph.kindOf(s.session, s.graph.rows.find(key)) == Held
+	return s.session.kindOf(s.graph.row(string(key))) == Held
 }

@@ -13,7 +13,7 @@
 //
 // # Dependencies
 //
-// The package stores nothing, and knows neither what rows mean nor how nodes call each other.
+// A Router keeps its topics in a derived.Table. The package knows neither what rows mean nor how nodes call each other.
 package share
 
 import "github.com/aureole-cloud/aureole/storage/kv"
@@ -35,9 +35,11 @@ func Topic(kind, id string) string {
 // Rule says whom the rows with a prefix concern.
 type Rule struct {
 	Prefix string
-	// Route must depend only on the row. If Route is nil, a row is only in the topics to which other rows add it. A row
+	// Route must depend only on the row and on Settings. If Route is nil, the rows reach no node. A row
 	// for which Route fails goes to Everybody, so that no node mistakes an unreadable row for an absent one.
 	Route func(key, value []byte, to *Routes) error
+	// Settings describes the configuration on which Route depends, if there is any.
+	Settings string
 	// Transient says that a Copy passes the values to its watchers without keeping them, as it does with summaries.
 	Transient bool
 	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share.
@@ -90,23 +92,27 @@ func find[K string | []byte](all Rules, key K) *Rule {
 // Routes collects what one row declares. The declarations hold until the row changes.
 type Routes struct {
 	// Summary is what a node gets instead of the value if the row is in its share only by AddSummary. If Summary is
-	// empty, such a node does not get the row. Many rows should have equal summaries, because each is kept in memory.
+	// empty, such a node does not get the row. The Router keeps the slice.
 	Summary []byte
 
-	graph  *graph
+	key    string // of the row
 	arrows []arrow
 }
 
-// Add puts the row with a key, which must have a rule and need not exist, into topics.
+// Add puts the row with a key, which must have a rule with a Route and need not exist, into topics.
 func (r *Routes) Add(key []byte, topics ...string) { r.add(key, topics, Held) }
 
 // AddSummary is like Add for the Summary of that row.
 func (r *Routes) AddSummary(key []byte, topics ...string) { r.add(key, topics, Summarized) }
 
 func (r *Routes) add(key []byte, topics []string, kind Kind) {
+	target := ""
+	if string(key) != r.key {
+		target = string(key)
+	}
 	for _, name := range topics {
 		if name != "" {
-			r.arrows = append(r.arrows, arrow{r.graph.topic(name), r.graph.rows.insert(key), kind})
+			r.arrows = append(r.arrows, arrow{name, target, kind})
 		}
 	}
 }
@@ -120,7 +126,7 @@ func (r *Routes) Cut(from string, topics ...string) { r.link(from, topics, cut) 
 func (r *Routes) link(from string, topics []string, kind Kind) {
 	for _, name := range topics {
 		if from != "" && name != "" {
-			r.arrows = append(r.arrows, arrow{r.graph.topic(from), r.graph.topic(name), kind})
+			r.arrows = append(r.arrows, arrow{from, name, kind})
 		}
 	}
 }

@@ -1,10 +1,10 @@
 package share
 
 import (
+	"hash/maphash"
+	"maps"
 	"slices"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // session is what a Router knows of one node.
@@ -12,7 +12,7 @@ type session struct {
 	node     string
 	token    uint64 // of the last Delta; while it is 0, the session collects no changes
 	seen     time.Time
-	topics   map[ref]bool
+	topics   map[string]bool
 	relinked bool            // topics is out of date
 	changed  map[string]bool // keys, since the last Delta
 	due      time.Time       // when Wait reports the changes; zero if there were none
@@ -80,57 +80,57 @@ func (g *graph) relink(s *session) {
 	if !s.relinked {
 		return
 	}
-	reached := make(map[ref]bool, len(s.topics))
-	var visit func(ref)
-	visit = func(t ref) {
-		if !reached[t] {
-			reached[t] = true
-			for next, l := range g.topics.at(t).links {
-				if l.open() {
-					visit(next)
-				}
+	reached := make(map[string]bool, len(s.topics))
+	var visit func(string)
+	visit = func(name string) {
+		if !reached[name] {
+			t := g.topic(name)
+			reached[t.name] = true
+			for _, next := range t.links {
+				visit(next)
 			}
 		}
 	}
-	visit(g.topic(Everybody))
-	visit(g.topic(Node(s.node)))
+	visit(Everybody)
+	visit(Node(s.node))
 	g.subscribe(s, reached)
 }
 
 // subscribe replaces the topics of a session, and marks the rows of those that the session gains or loses.
-func (g *graph) subscribe(s *session, topics map[ref]bool) {
-	change := func(all, except map[ref]bool, n int) {
-		for id := range all {
-			if except[id] {
-				continue
-			}
-			t := g.topics.at(id)
-			for k := 0; s.token != 0 && k < len(t.rows); k++ {
-				s.mark(g.rows.key(g.edges.at(t.rows[k]).to))
-			}
-			if n > 0 {
-				t.sessions = append(t.sessions, s)
-			} else {
-				t.sessions = slices.DeleteFunc(t.sessions, func(other *session) bool { return other == s })
-			}
-			g.use(id, n)
+func (g *graph) subscribe(s *session, topics map[string]bool) {
+	for name := range topics {
+		if !s.topics[name] {
+			g.topics[name].sessions = append(g.topics[name].sessions, s)
+			g.markMembers(s, name)
 		}
 	}
-	change(topics, s.topics, 1)
-	change(s.topics, topics, -1)
+	for name := range s.topics {
+		if !topics[name] {
+			t := g.topics[name]
+			t.sessions = slices.DeleteFunc(t.sessions, func(other *session) bool { return other == s })
+			if len(t.sessions) == 0 {
+				delete(g.topics, name)
+			}
+			g.markMembers(s, name)
+		}
+	}
 	s.topics, s.relinked = topics, false
 }
 
-// kindOf says how a row, which may be 0, is in the share of a session.
-func (g *graph) kindOf(s *session, id ref) Kind {
-	kind := Removed
-	if id == 0 {
-		return kind
+func (g *graph) markMembers(s *session, topic string) {
+	if s.token != 0 {
+		for key := range g.table.Scan(membersOf(topic), "") {
+			s.mark(string(key))
+		}
 	}
-	r := g.rows.at(id)
-	for at := r.in; at != 0 && kind != Held; at = g.edges.at(at).nextIn {
-		if e := g.edges.at(at); s.topics[e.from] && (e.kind == Held || r.summary != 0) {
-			kind = e.kind
+}
+
+// kindOf says how a row is in the share of a session.
+func (s *session) kindOf(r row) Kind {
+	kind := Removed
+	for _, m := range r.in {
+		if k := r.kindBy(m); kind != Held && k != Removed && s.topics[m.topic] {
+			kind = k
 		}
 	}
 	return kind
@@ -139,25 +139,19 @@ func (g *graph) kindOf(s *session, id ref) Kind {
 // markMissing marks the rows of a session's share whose sums are not among the keys of stale. For the sums that it
 // finds, it sets stale to false.
 func (g *graph) markMissing(s *session, stale map[uint64]bool) {
-	var key, summary []byte
-	for t := range s.topics {
-		for _, e := range g.topics.at(t).rows {
-			id := g.edges.at(e).to
-			sum, kind := g.rows.at(id).sum, g.kindOf(s, id)
-			if kind == Removed {
-				continue
-			} else if kind == Summarized {
-				key = g.rows.appendKey(key[:0], id)
-				summary = append(summary[:0], g.summaries.text(g.rows.at(id).summary)...)
-				sum = sumOf(key, kv.Value{Data: summary})
-			}
-			if _, has := stale[sum]; has && sum != 0 {
-				stale[sum] = false
-			} else {
-				s.mark(g.rows.key(id))
+	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // by the hash of the key
+	for topic := range s.topics {
+		for key, value := range g.table.Scan(membersOf(topic), "") {
+			kind, sum := decodeMember(value)
+			if _, has := stale[sum]; !has || sum == 0 {
+				s.mark(string(key))
+			} else if stale[sum] = false; kind == Held {
+				whole[maphash.Bytes(seed, key)] = true
 			}
 		}
 	}
+	// A node that has a row needs no summary of that row.
+	maps.DeleteFunc(s.changed, func(key string, _ bool) bool { return whole[maphash.String(seed, key)] })
 }
 
 // changes returns what a session has yet to be told. Unless complete is true, some changes of the kinds Held and Passed
@@ -165,18 +159,17 @@ func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 func (g *graph) changes(s *session) (all []Change, complete bool) {
 	g.relink(s)
 	all, complete = make([]Change, 0, len(s.changed)), true
-	var buf []byte
 	for key := range s.changed {
-		buf = append(buf[:0], key...)
-		id := g.rows.find(buf)
-		c, known := Change{Key: key, Kind: g.kindOf(s, id)}, true
-		switch {
-		case c.Kind == Held:
-			c.Value, known = g.recent.get(g.rows.at(id).sum)
-		case c.Kind == Summarized:
-			c.Data = []byte(g.summaries.text(g.rows.at(id).summary))
-		case !g.rules.Covers(key):
+		c, known := Change{Key: key}, true
+		if !g.rules.Covers(key) {
 			c.Kind, known = Passed, false
+		} else {
+			r := g.row(key)
+			if c.Kind = s.kindOf(r); c.Kind == Held {
+				c.Value, known = g.recent.get(r.sum)
+			} else if c.Kind == Summarized {
+				c.Data = r.summary
+			}
 		}
 		all, complete = append(all, c), complete && known
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
@@ -185,9 +186,13 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 	for id := range nodes {
 		testutil.Must(t, routers[0].Inspect(ctx, fmt.Sprint(id), index, func(Scope) {}))
 	}
-	if g := routers[0].graph; g.rows.entries.len()+g.edges.len()+len(g.summaries.refs) > 0 ||
-		g.topics.len() != 1+len(nodes) {
-		t.Errorf("the router of an empty store keeps %v and %v", g.rows.byHash, g.named)
+	routers[0].mu.Lock()
+	defer routers[0].mu.Unlock()
+	if g := routers[0].graph; len(g.topics) != 1+len(nodes) {
+		t.Errorf("the router of an empty store keeps the topics %v", g.topics)
+	}
+	for key := range routers[0].graph.table.Scan("", "") {
+		t.Errorf("the router of an empty store keeps the entry %q", key)
 	}
 }
 
@@ -272,7 +277,7 @@ func TestTableKeepsManyKeysApart(t *testing.T) {
 	}
 	for _, n := range rand.New(rand.NewPCG(testutil.Seed(t, 0), 0)).Perm(keys) {
 		r := all.find(key(n))
-		if r == 0 || *all.at(r) != n || all.key(r) != string(key(n)) {
+		if r == 0 || *all.at(r) != n || string(all.appendKey(nil, r)) != string(key(n)) {
 			t.Fatalf("%s has the entry %+v", key(n), all.entries.at(r))
 		}
 		if all.remove(r); all.find(key(n)) != 0 {
@@ -294,7 +299,8 @@ func TestBusyNodePutsOffReadingForALimitedTime(t *testing.T) {
 			testutil.MustGet(store.Commit(t.Context(), kv.Control, &b))(t)
 			r, begun := NewRouter(store, rules), time.Now()
 			r.Busy = func() bool { return time.Since(begun) < busy }
-			if testutil.Must(t, r.list(t.Context())); time.Since(begun) != want {
+			r.Need()
+			if testutil.Must(t, r.list(t.Context(), derived.Open(store, "test", ""))); time.Since(begun) != want {
 				t.Errorf("a node that is busy for %v has read its rows after %v, want %v", busy, time.Since(begun),
 					want)
 			}

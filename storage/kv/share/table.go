@@ -5,8 +5,8 @@ import (
 	"iter"
 )
 
-// A Router knows millions of rows. The containers in this file have no pointer for each item, so they are small, and
-// the garbage collector need not visit them.
+// A Copy knows thousands of rows of which it keeps only a sum. The containers in this file have no pointer for each
+// item, so they are small, and the garbage collector need not visit them.
 
 // ref is the place of an item in a slab. The zero value refers to nothing.
 type ref uint32
@@ -112,8 +112,6 @@ func (t *table[V]) appendKey(to []byte, r ref) []byte {
 	e := t.entries.at(r)
 	return append(append(to, t.prefixes.text(e.prefix)...), e.suffix[:e.length]...)
 }
-
-func (t *table[V]) key(r ref) string { return string(t.appendKey(make([]byte, 0, 128), r)) }
 
 // find returns 0 if the table lacks the key.
 func (t *table[V]) find(key []byte) ref {
