@@ -19,6 +19,10 @@ type Memory struct {
 	// unchanged. So Load must close the iterator before it replaces the copy, because only closing distinguishes an
 	// error from the end of the rows.
 	Load func(rows kv.Iterator, index kv.Index) error
+	// LoadView, if set, is called instead of Load. It is for a copy in a derived.Table.
+	LoadView func(context.Context, kv.View) error
+	// Err, if set, is called after Apply. After an error, the copy is loaded again.
+	Err func() error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
 	Apply func(kv.Event)
 	// Awaited says that whoever needs a current copy calls [Follower.Await]. Otherwise every request to a node of a
@@ -74,14 +78,21 @@ func (f *Follower) list(ctx context.Context) error {
 	v, err := f.view(ctx)
 	if err == nil {
 		f.listed = v.Index()
-		it := v.Scan(kv.ScanOptions{Lower: []byte(f.mem.Prefix), Upper: keys.PrefixEnd([]byte(f.mem.Prefix))})
-		err = errors.Join(f.mem.Load(it, f.listed), it.Close(), v.Close())
+		err = errors.Join(f.load(ctx, v), v.Close())
 	}
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", f.mem.What, err)
 	}
 	f.advance(f.listed)
 	return nil
+}
+
+func (f *Follower) load(ctx context.Context, v kv.View) error {
+	if f.mem.LoadView != nil {
+		return f.mem.LoadView(ctx, v)
+	}
+	it := v.Scan(kv.ScanOptions{Lower: []byte(f.mem.Prefix), Upper: keys.PrefixEnd([]byte(f.mem.Prefix))})
+	return errors.Join(f.mem.Load(it, v.Index()), it.Close())
 }
 
 func (f *Follower) view(ctx context.Context) (kv.View, error) {
@@ -96,6 +107,9 @@ func (f *Follower) apply(_ context.Context, ev kv.Event) error {
 	if ev.Index > f.listed {
 		f.mem.Apply(ev)
 		f.advance(ev.Index)
+	}
+	if f.mem.Err != nil {
+		return f.mem.Err()
 	}
 	return nil
 }

@@ -1,21 +1,23 @@
 package controlstore
 
 import (
-	"cmp"
+	"bytes"
 	"context"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/RaduBerinde/btreemap"
-
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>".
+// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms
+// and ids with a NUL are left out.
 type Entry struct {
 	ID    string
 	Terms []string
@@ -25,10 +27,11 @@ type Entry struct {
 type Indexer func(rest string, value []byte) ([]Entry, error)
 
 // Index finds rows by something other than their keys, such as their account, so that a call need not read the rows of
-// all accounts. An Index lives in memory and follows the store. It therefore covers the rows of older versions of this
-// program, also while they still write. It is safe for concurrent use. Close it before its store.
+// all accounts. An Index is a derived.Table that follows the store. It therefore covers the rows of older versions of
+// this program, also while they still write. It is safe for concurrent use. Close it before its store.
 type Index struct {
 	indexers map[string]Indexer
+	prefixes []string // the keys of indexers, sorted
 	log      *slog.Logger
 	store    kv.Store
 	what     string
@@ -36,41 +39,27 @@ type Index struct {
 	opening sync.Mutex
 	rows    *Follower // nil until the rows have been read
 
-	mu   sync.RWMutex
-	copy postings
+	mu    sync.RWMutex
+	table *derived.Table
 }
 
-// postings are the entries of all rows, sorted by term and id.
-type postings struct {
-	sorted *btreemap.BTreeMap[posting, struct{}]
-	byRow  map[string][]*indexed
-}
+// The entries of the table.
+const (
+	rowEntry     = "r" // row -> the keys of its postings
+	postingEntry = "p" // term, slash, NUL, id, NUL, row -> nothing
+)
 
-// indexed is an Entry with its row. Each of its terms ends in a slash.
-type indexed struct {
-	Entry
-	row string
-}
-
-type posting struct {
-	term string
-	of   *indexed
-}
-
-func comparePostings(a, b posting) int {
-	if order := strings.Compare(a.term, b.term); order != 0 {
-		return order
-	}
-	return cmp.Or(strings.Compare(a.of.ID, b.of.ID), strings.Compare(a.of.row, b.of.row))
-}
+// posting lists an id under a term, which ends in a slash.
+type posting struct{ term, id string }
 
 // OpenIndex indexes the rows whose keys begin with the prefixes in indexers. No prefix may begin with another. what
-// says what the rows hold, for logs. A row that cannot be decoded is logged and left out. A node with a
-// kv.Share serves no listings, so it reads the rows only when it first needs them; the rows must have no share.Rule.
+// says what the rows hold, and must differ for each Index. Indexers must depend only on their arguments. A row that
+// cannot be decoded is logged and left out. A node with a kv.Share serves no listings, so it reads the rows only when
+// it first needs them; the rows must have no share.Rule.
 func OpenIndex(
 	ctx context.Context, store kv.Store, log *slog.Logger, what string, indexers map[string]Indexer,
 ) (x *Index, err error) {
-	x = &Index{indexers: indexers, log: log, store: store, what: what}
+	x = &Index{indexers: indexers, prefixes: slices.Sorted(maps.Keys(indexers)), log: log, store: store, what: what}
 	if kv.ShareOf(store) == nil {
 		if err := x.open(ctx); err != nil {
 			return nil, err
@@ -82,8 +71,15 @@ func OpenIndex(
 func (x *Index) open(ctx context.Context) (err error) {
 	x.opening.Lock()
 	defer x.opening.Unlock()
-	if x.rows == nil {
-		x.rows, err = Follow(ctx, x.store, x.log, Memory{What: x.what, Load: x.load, Apply: x.apply, Awaited: true})
+	if x.rows != nil {
+		return nil
+	}
+	x.table = derived.Open(x.store, x.what, "")
+	x.rows, err = Follow(ctx, x.store, x.log, Memory{
+		What: x.what, LoadView: x.load, Apply: x.apply, Err: x.table.Err, Awaited: true,
+	})
+	if err != nil {
+		x.table.Close()
 	}
 	return err
 }
@@ -94,47 +90,30 @@ func (x *Index) Close() {
 	defer x.opening.Unlock()
 	if x.rows != nil {
 		x.rows.Close()
+		x.table.Close()
 	}
 }
 
-func (x *Index) load(it kv.Iterator, _ kv.Index) error {
-	all := postings{sorted: btreemap.New[posting, struct{}](16, comparePostings), byRow: map[string][]*indexed{}}
-	for _, prefix := range slices.Sorted(maps.Keys(x.indexers)) {
-		for ok := it.SeekGE([]byte(prefix)); ok && hasPrefix(it.Key(), prefix); ok = it.Next() {
-			all.set(string(it.Key()), x.entries(prefix, it.Key(), it.Value()))
-		}
-	}
-	if err := it.Close(); err != nil {
-		return err
+func (x *Index) load(ctx context.Context, v kv.View) error {
+	source := derived.Source{Set: x.set}
+	for _, prefix := range x.prefixes {
+		source.Ranges = append(source.Ranges, derived.Prefix(prefix))
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.copy = all
-	return nil
+	return x.table.Load(ctx, v, source)
 }
 
 func (x *Index) apply(ev kv.Event) {
-	changed := map[string][]Entry{}
-	for prefix := range x.indexers {
-		for _, row := range ev.Deletes {
-			if hasPrefix(row, prefix) {
-				changed[string(row)] = nil
-			}
-		}
-		for _, put := range ev.Puts {
-			if hasPrefix(put.Key, prefix) {
-				changed[string(put.Key)] = x.entries(prefix, put.Key, put.Value)
-			}
-		}
-	}
-	if len(changed) == 0 {
-		return
-	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for row, entries := range changed {
-		x.copy.set(row, entries)
+	for _, row := range ev.Deletes {
+		x.set(row, kv.Value{})
 	}
+	for _, put := range ev.Puts {
+		x.set(put.Key, kv.Value{Data: put.Value, Revision: ev.Index})
+	}
+	x.table.Advance(ev.Index)
 }
 
 func hasPrefix(row []byte, prefix string) bool {
@@ -150,32 +129,55 @@ func (x *Index) entries(prefix string, row, value []byte) []Entry {
 	return entries
 }
 
-// set replaces the entries of a row.
-func (p *postings) set(row string, entries []Entry) {
-	for _, old := range p.byRow[row] {
-		for _, term := range old.Terms {
-			p.sorted.Delete(posting{term, old})
+// set replaces the postings of a row, which was deleted if the revision is 0.
+func (x *Index) set(row []byte, v kv.Value) {
+	at := sort.Search(len(x.prefixes), func(n int) bool { return x.prefixes[n] > string(row) }) - 1
+	if at < 0 || !hasPrefix(row, x.prefixes[at]) {
+		return
+	}
+	var postings []byte
+	if v.Revision != 0 {
+		for _, e := range x.entries(x.prefixes[at], row, v.Data) {
+			for _, term := range e.Terms {
+				if p := term + "/\x00" + e.ID; strings.Count(p, "\x00") == 1 {
+					postings = derived.AppendField(postings, p)
+				}
+			}
 		}
 	}
-	delete(p.byRow, row)
-	for _, e := range entries {
-		of := &indexed{Entry{e.ID, make([]string, len(e.Terms))}, row}
-		for i, term := range e.Terms {
-			of.Terms[i] = term + "/"
-			p.sorted.ReplaceOrInsert(posting{of.Terms[i], of}, struct{}{})
+	setAll := func(all derived.Fields, value []byte) {
+		for len(all) > 0 {
+			x.table.Set(postingEntry+string(all.Next())+"\x00"+string(row), value)
 		}
-		p.byRow[row] = append(p.byRow[row], of)
+	}
+	if old := x.table.Get(rowEntry + string(row)); !bytes.Equal(old, postings) {
+		setAll(old, nil)
+		setAll(postings, []byte{})
+		x.table.Set(rowEntry+string(row), postings)
 	}
 }
 
-// first returns the first posting from a term and an id on.
-func (p *postings) first(term, id string) (found posting, ok bool) {
-	for found = range p.sorted.Ascend(btreemap.GE(posting{term, &indexed{Entry: Entry{ID: id}}}),
-		btreemap.Max[posting]()) {
-		return found, true
+// postings returns the postings whose keys begin with prefix, from the key prefix+from on. The caller holds x.mu.
+func (x *Index) postings(prefix, from string) iter.Seq[posting] {
+	return func(yield func(posting) bool) {
+		for rest := range x.table.Scan(postingEntry+prefix, from) {
+			term, id, _ := strings.Cut(prefix+string(rest), "\x00")
+			if id, _, _ = strings.Cut(id, "\x00"); !yield(posting{term, id}) {
+				return
+			}
+		}
 	}
-	return found, false
 }
+
+func (x *Index) first(prefix, from string) (posting, bool) {
+	for p := range x.postings(prefix, from) {
+		return p, true
+	}
+	return posting{}, false
+}
+
+// next returns the first posting of a term after an id.
+func (x *Index) next(term, id string) (posting, bool) { return x.first(term+"\x00", id+"\x01") }
 
 // indexTimeout is how long a read waits for an Index that is behind the store.
 const indexTimeout = 30 * time.Second
@@ -187,55 +189,78 @@ const indexTimeout = 30 * time.Second
 // The index includes all that v does, and perhaps later commits. So f must read the row from v, and skip the row if it
 // is absent or not what the term says. A row of v is missed only if a later commit has taken its term away.
 func (x *Index) Each(v kv.View, paths []string, after string, f func(id string) (bool, error)) error {
-	ctx, cancel := context.WithTimeout(context.Background(), indexTimeout)
-	defer cancel()
-	err := x.open(ctx)
-	if err == nil {
-		err = x.rows.Await(ctx, v.Index())
+	if err := x.await(context.Background(), v.Index()); err != nil {
+		return err
 	}
-	if err != nil {
-		return Failed("controlstore.Index", err)
-	}
-	for heads := x.heads(paths, after); len(heads) > 0; {
-		id := heads[0].of.ID
+	heads, err := x.heads(paths, after)
+	for err == nil && len(heads) > 0 {
+		id := heads[0].id
 		if more, err := f(id); !more || err != nil {
 			return err
 		}
-		heads = x.advance(heads, id)
+		heads, err = x.advance(heads, id)
 	}
-	return nil
+	return Failed("controlstore.Index", err)
 }
 
-func compareIDs(a, b posting) int { return strings.Compare(a.of.ID, b.of.ID) }
+// IDs returns the ids that are listed under a path or below it as of the commit index or a later commit, once each and
+// in ascending order.
+func (x *Index) IDs(ctx context.Context, index kv.Index, path string) (ids []string, _ error) {
+	if err := x.await(ctx, index); err != nil {
+		return nil, err
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for p := range x.postings(path+"/", "") {
+		ids = append(ids, p.id)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), Failed("controlstore.Index", x.table.Err())
+}
+
+func (x *Index) await(ctx context.Context, index kv.Index) error {
+	ctx, cancel := context.WithTimeout(ctx, indexTimeout)
+	defer cancel()
+	err := x.open(ctx)
+	if err == nil {
+		err = x.rows.Await(ctx, index)
+	}
+	return Failed("controlstore.Index", err)
+}
+
+func compareIDs(a, b posting) int { return strings.Compare(a.id, b.id) }
 
 // heads returns for each term at or below the paths its first posting after an id, sorted by id.
-func (x *Index) heads(paths []string, after string) (heads []posting) {
+func (x *Index) heads(paths []string, after string) (heads []posting, _ error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
-		path += "/"
-		for p, ok := x.copy.first(path, ""); ok && strings.HasPrefix(p.term, path); {
-			if head, ok := x.copy.first(p.term, after+"\x00"); ok && head.term == p.term {
+		if path += "/"; strings.Contains(path, "\x00") { // from a client
+			continue
+		}
+		for p, ok := x.first(path, ""); ok; p, ok = x.first(path, p.term[len(path):]+"\x01") {
+			if p.id > after {
+				heads = append(heads, p)
+			} else if head, ok := x.next(p.term, after); ok {
 				heads = append(heads, head)
 			}
-			p, ok = x.copy.first(p.term+"\x00", "")
 		}
 	}
 	slices.SortFunc(heads, compareIDs)
-	return heads
+	return heads, x.table.Err()
 }
 
 // advance replaces the heads that have an id by the next postings of their terms.
-func (x *Index) advance(heads []posting, id string) []posting {
+func (x *Index) advance(heads []posting, id string) ([]posting, error) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	for len(heads) > 0 && heads[0].of.ID == id {
+	for len(heads) > 0 && heads[0].id == id {
 		term := heads[0].term
 		heads = slices.Delete(heads, 0, 1)
-		if next, ok := x.copy.first(term, id+"\x00"); ok && next.term == term {
+		if next, ok := x.next(term, id); ok {
 			at, _ := slices.BinarySearchFunc(heads, next, compareIDs)
 			heads = slices.Insert(heads, at, next)
 		}
 	}
-	return heads
+	return heads, x.table.Err()
 }

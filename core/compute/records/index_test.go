@@ -134,7 +134,8 @@ func TestSharingTakesAtMostTwiceTheMemoryThatItCountsFor(t *testing.T) {
 			ledger := testutil.MustGet(budget.Open(ctx,
 				budget.Config{Store: store, Families: records.Families(), Logger: log}))(t)
 			defer ledger.Close()
-			s, before := records.NewStore(records.Config{Store: store}), heap()
+			inMemory := struct{ kv.Store }{store} // the worst case: the index cannot move to the disk
+			s, before := records.NewStore(records.Config{Store: inMemory}), heap()
 			testutil.Must(t, s.OpenIndex(ctx, log))
 			defer s.Close()
 			taken, counted := heap()-before, testutil.MustGet(ledger.Used(ctx, ann))(t)
