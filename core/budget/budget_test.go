@@ -147,6 +147,28 @@ func TestUsageIsTheSameAfterARestart(t *testing.T) {
 	}
 }
 
+func TestRestartReadsOnlyTheRowsThatHaveChanged(t *testing.T) {
+	store, read := localtest.Open(t, vfs.NewMem()), 0
+	var fill, change kv.Batch
+	for n := range 100 {
+		fill.Put(fmt.Appendf(nil, "app.%02d", n), []byte(ann))
+	}
+	change.Delete([]byte("app.00"))
+	change.Put([]byte("app.01"), []byte(bob))
+	for n, b := range []*kv.Batch{&fill, &change} {
+		testutil.MustGet(store.Commit(t.Context(), kv.Control, b))(t)
+		l := testutil.MustGet(budget.Open(t.Context(), budget.Config{
+			Store: store, Logger: slog.New(slog.DiscardHandler), Families: []controlstore.Family{
+				{Prefix: "app.", Owner: func(_, value []byte) string { read++; return string(value) }},
+			},
+		}))(t)
+		got, want := testutil.MustGet(l.Used(t.Context(), ann))(t), int64((100-2*n)*(budget.RowOverhead+18))
+		if testutil.Must(t, l.Close()); got != want || read != 100+n {
+			t.Errorf("start %d: %d bytes after %d rows were read, want %d after %d", n, got, read, want, 100+n)
+		}
+	}
+}
+
 func TestAccountsTakeTurnsAtBeingCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, localtest.Open(t, vfs.NewMem()))

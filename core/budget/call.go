@@ -9,9 +9,10 @@
 //   - Such a call cannot write a row whose owner is unknown. See controlstore.Family.
 //   - A commit that does not add to an account's bytes is never refused, nor is a call that reads, stops, revokes or
 //     deletes, nor the server's own work.
-//   - The ledger is computed from the rows and follows the store. It stores nothing, cannot drift, and covers the rows
+//   - The ledger is computed from the rows and follows the store. It adds no rows, cannot drift, and covers the rows
 //     that older versions of this program have written or still write.
-//   - Neither the memory of the ledger nor its start grows with the rows that are [Numerous].
+//   - Neither the memory of the ledger nor its start grows with the rows: it holds a sum for each account, and a
+//     derived.Table.
 //
 // The package knows no kind of record: the packages that own the rows declare their families.
 package budget

@@ -3,19 +3,18 @@ package budget
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
 // RowOverhead is what each row counts for besides its key and its value: about its entries in maps and indexes.
@@ -51,13 +50,25 @@ type Ledger struct {
 
 // book holds the charges for all rows that have an owner.
 type book struct {
-	rows     map[uint64]charge // by the hash of the key, which takes a fraction of the key's memory
+	table    *derived.Table // see rowEntry
 	accounts map[string]*account
 
-	numerous map[uint64]charge // like rows, for those numerous rows that are remembered
+	numerous map[uint64]charge // those numerous rows that are remembered, by the hash of the key
 	spared   int               // how many of them the last call of forget has kept
 	initial  accuracy          // of the accounts that are not in the book
-	changes  map[uint64]charge // the rows that have changed during a count; nil at other times
+	changes  map[uint64]charge // the numerous rows that have changed during a count; nil at other times
+}
+
+// The entries of the table, which has the rows that are not numerous.
+const (
+	rowEntry = "r" // key -> the bytes and the account of its charge
+	sumEntry = "s" // account -> the sum of these bytes
+)
+
+// rowID has the hash of the key for a numerous row, and otherwise the key.
+type rowID struct {
+	hash uint64
+	key  string
 }
 
 type family struct {
@@ -78,7 +89,7 @@ type charge struct {
 	numerous bool
 }
 
-// Open reads the rows of the control shard once, but not all that are [Numerous], and then follows the store.
+// Open loads the charges, and then follows the store.
 func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	c.Remembered = cmp.Or(c.Remembered, defaultRemembered)
 	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: controller.NewTurns(1, 0)}
@@ -95,10 +106,13 @@ func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 		f.Prefix, f.numerous = n.Prefix, true
 		declare(f)
 	}
+	table := derived.Open(c.Store, "budget", "")
+	l.book = &book{table: table}
 	l.follower, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
-		What: "the sizes of records", Load: l.load, Apply: l.apply, Awaited: true,
+		What: "the sizes of records", LoadView: l.load, Apply: l.apply, Err: table.Err, Awaited: true,
 	})
 	if err != nil {
+		table.Close()
 		return nil, fmt.Errorf("budget: %w", err)
 	}
 	return l, nil
@@ -107,6 +121,7 @@ func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 // Close stops following the store.
 func (l *Ledger) Close() error {
 	l.follower.Close()
+	l.book.table.Close()
 	return nil
 }
 
@@ -143,20 +158,45 @@ func (b *book) account(id string) *account {
 	return b.accounts[id]
 }
 
+func (b *book) get(row rowID) charge {
+	if row.key == "" {
+		return b.numerous[row.hash]
+	} else if f := derived.Fields(b.table.Get(rowEntry + row.key)); f != nil {
+		return charge{bytes: int32(f.Uint()), to: b.account(string(f.Next()))}
+	}
+	return charge{}
+}
+
 // set replaces the charge for a row. The zero charge removes it.
-func (b *book) set(row uint64, c charge) {
-	old := cmp.Or(b.numerous[row], b.rows[row])
+func (b *book) set(row rowID, c charge) {
+	old := b.get(row)
 	old.addTimes(-1)
 	c.addTimes(1)
 	switch {
-	case c.to == nil:
-		delete(b.rows, row)
-		delete(b.numerous, row)
+	case c == old:
 	case c.numerous:
-		b.numerous[row] = c
+		b.numerous[row.hash] = c
+	case row.key == "":
+		delete(b.numerous, row.hash)
 	default:
-		b.rows[row] = c
+		var value []byte
+		if old.to != nil {
+			b.addToSum(old.to, -old.bytes)
+		}
+		if c.to != nil {
+			b.addToSum(c.to, c.bytes)
+			value = derived.AppendField(binary.AppendUvarint(nil, uint64(c.bytes)), c.to.id)
+		}
+		b.table.Set(rowEntry+row.key, value)
 	}
+}
+
+func (b *book) addToSum(a *account, bytes int32) {
+	var value []byte
+	if sum, _ := binary.Varint(b.table.Get(sumEntry + a.id)); sum+int64(bytes) != 0 {
+		value = binary.AppendVarint(nil, sum+int64(bytes))
+	}
+	b.table.Set(sumEntry+a.id, value)
 }
 
 // addTimes adds a multiple of the charge to its account, if it has one.
@@ -170,6 +210,13 @@ func (c charge) addTimes(n int64) {
 }
 
 func (l *Ledger) hash(key []byte) uint64 { return maphash.Bytes(l.seed, key) }
+
+func (l *Ledger) idOf(f *family, key []byte) rowID {
+	if f.numerous {
+		return rowID{hash: l.hash(key)}
+	}
+	return rowID{key: string(key)}
+}
 
 func (l *Ledger) family(key []byte) *family {
 	if len(key) == 0 {
@@ -187,15 +234,18 @@ func (l *Ledger) family(key []byte) *family {
 
 // price returns the charge for a row, which is zero if the row counts for no account. known is false if the row should
 // have an owner and has none. same holds the charges for other rows of the same commit.
-func (l *Ledger) price(b *book, same map[uint64]charge, f *family, key, value []byte) (c charge, known bool) {
+func (l *Ledger) price(b *book, same map[rowID]charge, f *family, key, value []byte) (c charge, known bool) {
 	if f.Unowned || len(value) == kv.CounterLen { // watchers do not see counters
 		return charge{}, true
 	}
 	owner := ""
 	switch {
 	case f.Parent != nil:
-		parent := l.hash(f.Parent(key, value))
-		if c.to = cmp.Or(same[parent].to, b.rows[parent].to); c.to == nil {
+		parent := rowID{key: string(f.Parent(key, value))}
+		if c.to = same[parent].to; c.to == nil {
+			c.to = b.get(parent).to
+		}
+		if c.to == nil {
 			return charge{}, true // the parent is gone
 		}
 	case f.Owner != nil:
@@ -217,10 +267,12 @@ func (l *Ledger) price(b *book, same map[uint64]charge, f *family, key, value []
 
 // charges returns the new charges for the rows of a commit, and the key of a row whose owner is unknown, if there is
 // one. The caller holds l.mu.
-func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[uint64]charge, unknown []byte) {
-	all = map[uint64]charge{}
+func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[rowID]charge, unknown []byte) {
+	all = map[rowID]charge{}
 	for _, key := range deletes {
-		all[l.hash(key)] = charge{}
+		if f := l.family(key); !f.Unowned {
+			all[l.idOf(f, key)] = charge{}
+		}
 	}
 	for _, children := range []bool{false, true} {
 		for _, put := range puts {
@@ -229,7 +281,7 @@ func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[uint64]charge,
 				continue
 			}
 			c, known := l.price(l.book, all, f, put.Key, put.Value)
-			if all[l.hash(put.Key)] = c; !known {
+			if all[l.idOf(f, put.Key)] = c; !known {
 				unknown = put.Key
 			}
 		}
@@ -237,50 +289,16 @@ func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[uint64]charge,
 	return all, unknown
 }
 
-func (l *Ledger) load(it kv.Iterator, _ kv.Index) error {
-	b := &book{rows: map[uint64]charge{}, numerous: map[uint64]charge{}, accounts: map[string]*account{}}
-	for ok := it.First(); ok; {
-		f := l.family(it.Key())
-		if f.numerous && len(b.numerous) >= l.cfg.Remembered {
-			b.initial = uncounted
-		}
-		if (f.Unowned || f.numerous && b.initial == uncounted) && !l.subdivided(f) { // there may be millions
-			ok = it.SeekGE(keys.PrefixEnd([]byte(f.Prefix)))
-			continue
-		}
-		c, _ := l.price(b, nil, f, it.Key(), it.Value())
-		b.set(l.hash(it.Key()), c)
-		ok = it.Next()
-	}
-	for _, a := range b.accounts {
-		a.accuracy = b.initial
-	}
-	if err := it.Close(); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.book = b
-	return nil
-}
-
-// subdivided reports whether some rows with the prefix of f belong to another family.
-func (l *Ledger) subdivided(f *family) bool {
-	return slices.ContainsFunc(l.families[f.Prefix[0]], func(other family) bool {
-		return other.Prefix != f.Prefix && strings.HasPrefix(other.Prefix, f.Prefix)
-	})
-}
-
 func (l *Ledger) apply(ev kv.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all, _ := l.charges(ev.Puts, ev.Deletes)
 	for row, c := range all {
-		l.book.set(row, c)
+		if l.book.set(row, c); l.book.changes != nil && row.key == "" {
+			l.book.changes[row.hash] = c
+		}
 	}
-	if l.book.changes != nil {
-		maps.Copy(l.book.changes, all)
-	}
+	l.book.table.Advance(ev.Index)
 	if len(l.book.numerous) > l.book.spared+l.cfg.Remembered {
 		l.forget()
 	}
@@ -348,12 +366,15 @@ func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact s
 	}
 	growth := map[string]int64{}
 	for row, now := range all {
-		if old := cmp.Or(l.book.numerous[row], l.book.rows[row]); old.to != nil {
+		if old := l.book.get(row); old.to != nil {
 			growth[old.to.id] -= int64(old.bytes)
 		}
 		if now.to != nil {
 			growth[now.to.id] += int64(now.bytes)
 		}
+	}
+	if err := l.book.table.Err(); err != nil {
+		return nil, "", err
 	}
 	for id, more := range growth {
 		switch a, limit := l.book.account(id), l.cfg.Limit(id); {

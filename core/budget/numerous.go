@@ -16,7 +16,7 @@ const defaultRemembered = 200_000
 
 // Numerous describes rows of which a region may have millions. The Ledger remembers only some of them. It takes a row
 // that it has forgotten for a new one, so its sum for an account may be too high, but never too low. Before the Ledger
-// refuses a call, it counts the rows of that account again. Such rows cannot be the Parent of others.
+// refuses a call, it counts the rows of that account again. Such rows cannot have or be a Parent.
 type Numerous struct {
 	Prefix string
 	// IDs returns what follows Prefix in the keys of an account's rows, as of the call or later. It is nil if the
@@ -103,7 +103,7 @@ func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
 		for row, c := range rows {
 			if c.to == a && c.numerous {
 				delete(b.numerous, row)
-				b.set(row, c)
+				b.set(rowID{hash: row}, c)
 			}
 		}
 	}
