@@ -200,6 +200,13 @@ func newReference(b *testing.B, size int) *measurement {
 	return m
 }
 
+func (m *measurement) kill() {
+	for _, k := range m.racks {
+		_ = unix.Kill(k.pid, unix.SIGKILL)
+	}
+	m.front.Kill()
+}
+
 // run builds the region and measures it, beside one of the size reference if that is smaller.
 func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) {
 	var progress sync.WaitGroup
@@ -239,7 +246,9 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) 
 		m.avoidFigures(8 * beat)
 		small = newReference(b, reference)
 	}
-	m.measureCalls(small)
+	if m.measureCalls(small); small != nil {
+		small.kill() // a large region needs the memory
+	}
 	if awaitFigures && m.figures.seconds == 0 {
 		m.avoidFigures(figuresPeriod)
 	}
