@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,7 +17,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
 const (
@@ -244,4 +247,20 @@ func TestUseOfAKeyForAllAccountsIsNotCollectedForItsOwner(t *testing.T) {
 			return nil
 		}, kms.Use{Principal: &who, Action: "kms:Decrypt", Via: "s3"}))
 	}
+}
+
+func TestMaintenanceReadsNoKeyThatIsNotDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := &kvtest.Counting{Store: localtest.Open(t, vfs.NewMem())}
+		s := service(t, st, 1)
+		defer s.Close()
+		for range 20 {
+			testutil.MustGet(s.CreateKey(ctx, kms.NewKey{Account: account}))(t)
+		}
+		synctest.Wait()
+		st.Rows.Store(0)
+		if err := s.Maintain(ctx, time.Now()); err != nil || st.Rows.Load() != 0 {
+			t.Errorf("Maintain has read %d rows, error %v; want none", st.Rows.Load(), err)
+		}
+	})
 }

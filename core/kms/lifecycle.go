@@ -128,11 +128,7 @@ func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metric
 
 // Maintain deletes and rotates the keys that are due at the given time. The Service calls it every hour.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
-	due := func(r *keyRecord) bool {
-		return r.Deletion != 0 && r.Deletion <= now.Unix() ||
-			!r.Disabled && r.NextRotation != 0 && r.NextRotation <= now.Unix()
-	}
-	return s.rows(ctx, due, func(k *key) error {
+	return s.eachDue(ctx, now.Unix(), func(k *key) error {
 		var b kv.Batch
 		if k.Deletion != 0 {
 			k.remove(&b)
@@ -148,6 +144,38 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 			return controlstore.Failed("kms.Maintain", err)
 		}
 		return nil // the key has changed; the next pass decides again
+	})
+}
+
+// due returns when a key is to be deleted or rotated, in seconds since 1970, or 0 for never.
+func (r *keyRecord) due() int64 {
+	if r.Deletion != 0 || r.Disabled {
+		return r.Deletion
+	}
+	return r.NextRotation
+}
+
+// eachDue calls f with the keys that are due by now, in seconds since 1970.
+func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) error {
+	until := sortable(now)
+	return controlstore.View(ctx, s.store, "kms.eachDue", func(v kv.View) error {
+		return s.index.Each(v, []string{keysDue}, "", func(entry string) (bool, error) {
+			at, id := entry[:len(until)], entry[len(until):]
+			if at > until {
+				return false, nil
+			}
+			row, err := v.Get(keyRow(id))
+			if errors.Is(err, kv.ErrNotFound) {
+				return true, nil
+			} else if err != nil {
+				return false, err
+			}
+			k, err := s.decode(id, row.Data, row.Revision)
+			if err != nil || sortable(k.due()) != at { // the index may be ahead of v
+				return true, err
+			}
+			return true, f(k)
+		})
 	})
 }
 

@@ -3,6 +3,7 @@ package kms
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -14,6 +15,7 @@ import (
 const (
 	keysOwnedBy     = "a/" // <account>
 	keysRetirableBy = "r/" // <ARN of the retiring principal of a grant>
+	keysDue         = "d"  // an id is the time of a deletion or a rotation, followed by the id of the key
 )
 
 func indexKey(id string, value []byte) ([]controlstore.Entry, error) {
@@ -28,8 +30,15 @@ func indexKey(id string, value []byte) ([]controlstore.Entry, error) {
 		}
 	}
 	slices.Sort(terms)
-	return []controlstore.Entry{{ID: id, Terms: slices.Compact(terms)}}, nil
+	entries := []controlstore.Entry{{ID: id, Terms: slices.Compact(terms)}}
+	if at := rec.due(); at != 0 {
+		entries = append(entries, controlstore.Entry{ID: sortable(at) + id, Terms: []string{keysDue}})
+	}
+	return entries, nil
 }
+
+// sortable returns seconds since 1970 as text of a fixed length.
+func sortable(seconds int64) string { return fmt.Sprintf("%016x", seconds) }
 
 // KeyIDs returns the sorted ids of an account's keys, without reading the keys.
 func (s *Service) KeyIDs(ctx context.Context, account string) (ids []string, err error) {
@@ -48,7 +57,7 @@ func (s *Service) ListKeys(ctx context.Context, account string) (all []Key, err 
 	if account != "" {
 		all, err = s.keysUnder(ctx, keysOwnedBy+account)
 	} else {
-		err = s.rows(ctx, func(*keyRecord) bool { return true }, func(k *key) error {
+		err = s.rows(ctx, func(k *key) error {
 			all = append(all, s.describe(k))
 			return nil
 		})

@@ -86,6 +86,7 @@ type Service struct {
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
+	added  atomic.Uint64 // counts what was put into cached
 
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -168,8 +169,14 @@ func (s *Service) key(ctx context.Context, id string) (*key, error) {
 	return k, nil
 }
 
+// maxCached is after how many new entries the cache is emptied.
+const maxCached = 16 << 10
+
 // keep caches a value, unless the cache was cleared since gen was read.
 func (s *Service) keep(gen uint64, row string, value any) {
+	if s.added.Add(1)%maxCached == 0 {
+		s.cached.Clear()
+	}
 	s.cached.Store(row, value)
 	if s.gen.Load() != gen {
 		s.cached.CompareAndDelete(row, value)
@@ -245,8 +252,8 @@ func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
 	return k, nil
 }
 
-// rows calls fn for every key whose record is wanted. It reads the keys of all accounts, so it is not for their calls.
-func (s *Service) rows(ctx context.Context, wanted func(*keyRecord) bool, fn func(*key) error) error {
+// rows calls fn for every key. It reads the keys of all accounts, so it is not for their calls.
+func (s *Service) rows(ctx context.Context, fn func(*key) error) error {
 	view, err := s.store.View(ctx, kv.Control)
 	if err != nil {
 		return controlstore.Failed("kms.rows", err)
@@ -254,10 +261,6 @@ func (s *Service) rows(ctx context.Context, wanted func(*keyRecord) bool, fn fun
 	defer view.Close()
 	it := view.Scan(kv.ScanOptions{Lower: []byte(rowKey), Upper: keys.PrefixEnd([]byte(rowKey))})
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		var rec keyRecord
-		if err = schema.Decode(it.Value(), &rec); err != nil || !wanted(&rec) {
-			continue
-		}
 		var k *key
 		if k, err = s.decode(string(it.Key()[len(rowKey):]), it.Value(), it.Revision()); err == nil {
 			err = fn(k)
