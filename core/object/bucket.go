@@ -38,7 +38,12 @@ func (b *bucket) counter(which byte) []byte {
 type bucketCache struct {
 	gen atomic.Uint64 // incremented by every invalidation: what was loaded before one must not be cached after it
 	m   sync.Map      // name -> *bucket
+
+	added atomic.Uint64 // counts what was put into m
 }
+
+// maxCachedBuckets is after how many new entries the cache is emptied.
+const maxCachedBuckets = 64 << 10
 
 func (c *bucketCache) get(name string) *bucket {
 	if b, ok := c.m.Load(name); ok {
@@ -49,6 +54,9 @@ func (c *bucketCache) get(name string) *bucket {
 
 // put caches b, unless something was invalidated since gen was read.
 func (c *bucketCache) put(gen uint64, b *bucket) {
+	if c.added.Add(1)%maxCachedBuckets == 0 {
+		c.m.Clear()
+	}
 	c.m.Store(b.Name, b)
 	if c.gen.Load() != gen {
 		c.m.CompareAndDelete(b.Name, b)
