@@ -49,6 +49,8 @@ const (
 	schema   = 1
 	// sweepBatch bounds one commit of Sweep.
 	sweepBatch = 512
+	// sweepKept bounds the records that one call of Sweep reads and keeps.
+	sweepKept = 50_000
 )
 
 // Token is a call's token. The zero value is a call without one.
@@ -106,15 +108,18 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 	b.Put(k, encode(record{hash: t.Hash, time: t.Time, ids: ids}))
 }
 
-// Sweep removes the records that are older than a given time, and returns their number. It reads one page at
-// a time, and rests between pages, so that it takes at most a tenth of a core.
-func Sweep(ctx context.Context, s kv.Store, before time.Time) (int, error) {
-	total, from := 0, []byte(rowToken)
-	for {
+// Sweep removes the records that are older than a given time, and returns their number. It reads one page at a time,
+// and rests between pages, so that it takes at most a tenth of a core. It stops after about 50,000 records that stay.
+// from holds the position for the next call; nil is the beginning.
+func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int, error) {
+	if *from == nil {
+		*from = []byte(rowToken)
+	}
+	for total, read := 0, sweepBatch; ; read += sweepBatch {
 		began := time.Now()
-		n, err := sweepSome(ctx, s, before, &from)
+		n, err := sweepSome(ctx, s, before, from)
 		total += n
-		if err != nil || from == nil {
+		if err != nil || *from == nil || read-total >= sweepKept {
 			return total, err
 		}
 		controller.Sleep(ctx, 9*time.Since(began))

@@ -10,7 +10,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
@@ -75,7 +77,7 @@ func TestTokenIdentifiesARepeatedRequest(t *testing.T) {
 	if err := record(t, s, old); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute)); n != 1 || err != nil {
+	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute), new([]byte)); n != 1 || err != nil {
 		t.Errorf("Sweep = %d, %v, want 1 record removed", n, err)
 	}
 	if _, seen, _ := lookup(t, s, old); seen {
@@ -99,7 +101,29 @@ func TestSweepPassesPagesWithoutOldRecords(t *testing.T) {
 	if _, err := s.Commit(t.Context(), kv.Control, &b); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute)); n != 900 || err != nil {
+	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute), new([]byte)); n != 900 || err != nil {
 		t.Errorf("Sweep = %d, %v, want 900 records removed", n, err)
+	}
+}
+
+func TestSweepOfManyTokensGoesOnInTheNextCall(t *testing.T) {
+	s, now := &kvtest.Counting{Store: open(t)}, time.Now()
+	for part := range 52 {
+		var b kv.Batch
+		for n := range 1000 {
+			tok := idempotency.Token{Account: account, Token: strconv.Itoa(10_000 + 1000*part + n), Time: now}
+			if part == 51 {
+				tok.Time = now.Add(-time.Hour)
+			}
+			tok.Record(&b)
+		}
+		testutil.MustGet(s.Commit(t.Context(), kv.Control, &b))(t)
+	}
+	var position []byte
+	for _, want := range []int{0, 1000} {
+		n := testutil.MustGet(idempotency.Sweep(t.Context(), s, now.Add(-time.Minute), &position))(t)
+		if read := s.Rows.Swap(0); n != want || read > 51_000 {
+			t.Errorf("Sweep has read %d records and removed %d, want at most 51,000 and %d", read, n, want)
+		}
 	}
 }

@@ -12,11 +12,12 @@ import (
 // RunSweeper removes expired records at once and then every hour, until ctx is done. One node of a cluster does this
 // for all.
 func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *controller.Metrics) {
+	var position []byte
 	sweeper := controller.New(controller.Config[controller.Singleton]{
 		Name: "client-tokens", Logger: log, Metrics: metrics,
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		Reconcile: controller.Job(func(ctx context.Context) error {
-			_, err := Sweep(ctx, store, time.Now().Add(-Retention))
+			_, err := Sweep(ctx, store, time.Now().Add(-Retention), &position)
 			return err
 		}),
 	})
