@@ -3,6 +3,7 @@ package observe
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"time"
@@ -25,7 +26,8 @@ type events struct {
 	rows   *records.Store
 	log    *slog.Logger
 	since  int64             // changes before this time are no news
-	states map[string]string // by row: the last state of each snapshot
+	states map[string]string // by row: the last states of at most maxRemembered snapshots
+	forgot bool              // states lacks some snapshots
 
 	// The last states of the instances that were written lately, by row. Of any other instance, only a change from the
 	// time horizon on is news.
@@ -38,7 +40,7 @@ type instanceState struct {
 	changed int64
 }
 
-// maxRemembered is how many instances list reads, and how many fit into events.young.
+// maxRemembered is how many instances and snapshots list reads, and how many fit into each map of events.
 const maxRemembered = 32 << 10
 
 // isNews remembers the state of an instance, and reports whether that has yet to be logged.
@@ -66,22 +68,23 @@ func (e *events) list(ctx context.Context) error {
 		if first {
 			e.states = map[string]string{}
 		}
-		present := map[string]bool{}
 		for _, prefix := range []string{records.InstancePrefix, records.SnapshotPrefix} {
 			it := v.Scan(records.PrefixRange(prefix))
 			for n, ok := 0, it.First(); ok; n, ok = n+1, it.Next() {
-				if n == maxRemembered && prefix == records.InstancePrefix {
+				if n == maxRemembered {
+					if prefix == records.SnapshotPrefix {
+						e.forgot = true
+					}
 					break
 				}
-				present[string(it.Key())] = true
-				e.put(it.Key(), it.Value(), first)
+				e.put(it.Key(), it.Value(), first || e.forgot)
 			}
 			if err := it.Close(); err != nil {
 				return err
 			}
 		}
 		for row := range e.states {
-			if !present[row] {
+			if _, err := v.Get([]byte(row)); errors.Is(err, kv.ErrNotFound) {
 				e.deleted(row)
 			}
 		}
@@ -100,11 +103,25 @@ func (e *events) apply(_ context.Context, commit kv.Event) error {
 }
 
 // put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it.
-func (e *events) put(row, value []byte, firstList bool) {
+// mayBeOld says that the row need not have changed since the log began.
+func (e *events) put(row, value []byte, mayBeOld bool) {
 	isNews := func(state string, changed int64) bool {
-		before := e.states[string(row)]
+		before, known := e.states[string(row)]
+		if !known && len(e.states) >= maxRemembered {
+			for other := range e.states { // any
+				delete(e.states, other)
+				break
+			}
+			e.forgot = true
+		}
 		e.states[string(row)] = state
-		return before != state && (!firstList || changed >= e.since)
+		switch {
+		case known:
+			return before != state
+		case e.forgot && (mayBeOld || state == records.SnapshotCompleted):
+			return changed >= max(e.since, records.Millis(time.Now().Add(-time.Minute)))
+		}
+		return !mayBeOld || changed >= e.since
 	}
 	switch {
 	case bytes.HasPrefix(row, []byte(records.InstancePrefix)):
@@ -154,7 +171,7 @@ func (e *events) logSnapshot(s *records.Snapshot, state string) {
 }
 
 func (e *events) deleted(row string) {
-	if id, ok := strings.CutPrefix(row, records.SnapshotPrefix); ok && e.states[row] != "" {
+	if id, ok := strings.CutPrefix(row, records.SnapshotPrefix); ok && (e.states[row] != "" || e.forgot) {
 		e.log.Info("snapshot deleted", "snapshot", id)
 	}
 	delete(e.states, row)
