@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/metric"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -20,6 +23,19 @@ const methodFigures peer.Method = 70
 // A report that has waited for reportWait is refused, and its host sends it again after a minute.
 const maxReports, reportWait = 16, 15 * time.Second
 
+// A listing, which a host sends for each new source of metrics, costs about 80 µs. So a node takes listingRate of them
+// a second for each core, which is a fifth of its time. A report with at most fewListings does not wait for that.
+const listingRate, fewListings = 2500, 16
+
+// paceListings waits until the listings of a report may be stored, or fails at once if that would be after the
+// deadline of ctx. It does not decode the report, so that a refusal is cheap.
+func paceListings(ctx context.Context, pace *rate.Limiter, report []byte) error {
+	if n := bytes.Count(report, []byte(`"Until":`)); n > fewListings {
+		return pace.WaitN(ctx, min(n, pace.Burst()))
+	}
+	return nil
+}
+
 // ShareFigures returns how this node delivers its metrics. A compute-only node passes them to a node that has the
 // store. Every other node calls local, also for the reports of compute-only nodes.
 func (n *Node) ShareFigures(local metric.Deliver) metric.Deliver {
@@ -27,11 +43,16 @@ func (n *Node) ShareFigures(local metric.Deliver) metric.Deliver {
 		return n.passFigures
 	}
 	turns := semaphore.NewWeighted(maxReports)
+	pace := rate.NewLimiter(rate.Limit(listingRate*runtime.GOMAXPROCS(0)), listingRate)
 	n.OnConnect(func(p *membership.Node) {
 		p.HandleRestricted(methodFigures, func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 			waiting, cancel := context.WithTimeout(ctx, reportWait)
 			defer cancel()
-			if err := turns.Acquire(waiting, 1); err != nil {
+			err := paceListings(waiting, pace, request)
+			if err == nil {
+				err = turns.Acquire(waiting, 1)
+			}
+			if err != nil {
 				return nil, fmt.Errorf("the node is busy with the metrics of other hosts: %w", err)
 			}
 			defer turns.Release(1)
