@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
-	"time"
 
-	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -52,23 +49,9 @@ func (s *Service) readVersion(v kv.View, row []byte, version *Version) (kv.Index
 	return revision, nil
 }
 
-// RunSealer seals the user data that was stored before version 3, as soon as all nodes can open the result. It returns
-// when ctx is done. One node of a cluster does the work for all.
-func (s *Service) RunSealer(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
-	done := false
-	c := controller.Config[controller.Singleton]{Logger: log, Metrics: metrics}
-	c.Name, c.Sources = "template-user-data", []controller.Source[controller.Singleton]{controller.Every(time.Minute)}
-	c.Reconcile = controller.Job(func(ctx context.Context) (err error) {
-		if !done && kv.Reached(s.store, kv.ThirdVersion) {
-			err = s.sealUserData(ctx)
-			done = err == nil
-		}
-		return err
-	})
-	kv.Coordinate(ctx, s.store, controller.New(c).Run)
-}
-
-func (s *Service) sealUserData(ctx context.Context) error {
+// SealUserData seals the user data that was stored before version 3, which the cluster must have reached. It reads all
+// versions of all templates.
+func (s *Service) SealUserData(ctx context.Context) error {
 	var plain [][]byte
 	err := s.view(ctx, func(v kv.View) error {
 		it := v.Scan(kv.ScanOptions{Lower: []byte(versionPrefix), Upper: keys.PrefixEnd([]byte(versionPrefix))})

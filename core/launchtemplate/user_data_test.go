@@ -36,6 +36,6 @@ func TestUserDataIsSealedInTheStore(t *testing.T) {
 		b.Put(row, encode(version)) // as an older program wrote it
 		return nil
 	}))
-	testutil.Must(t, s.sealUserData(ctx))
+	testutil.Must(t, s.SealUserData(ctx))
 	check("after the upgrade")
 }

@@ -75,7 +75,7 @@ var layers = map[string][]string{
 	"core/fleet": {"core/budget", "core/compute/records", "core/controller", "core/controlstore", "core/ec2policy",
 		"core/errs", "core/iam", "core/idempotency", "core/ids", "core/launch", "core/quota", "core/tags",
 		"storage/kv"},
-	"core/launchtemplate": {"core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency",
+	"core/launchtemplate": {"core/controlstore", "core/errs", "core/iam", "core/idempotency",
 		"core/ids", "core/tags", "storage/keys", "storage/kv"},
 
 	// The workers of core/object. None of them imports core/object, which implements their interfaces.

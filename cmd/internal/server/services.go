@@ -88,7 +88,6 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		s.networks.RunSweeper(ctx, &s.controllers)
 	})
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store, s.sealer)
-	s.background("user data", func(ctx context.Context) { templates.RunSealer(ctx, c.Logger, &s.controllers) })
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
 	analyzer := reachability.NewService(reachability.ServiceConfig{
 		Store: s.store, Quotas: s.quotas, Network: s.networks, Instance: s.compute.Instances.Instance,

@@ -58,6 +58,9 @@ type Config struct {
 	Inspector diskfile.Inspector
 	Scratch   diskspace.Disk // its Dir is for temporary files
 
+	// SealTemplates seals the user data that older programs have left in launch templates. It may be nil.
+	SealTemplates func(context.Context) error
+
 	Logger      *slog.Logger        // nil discards the log
 	Controllers *controller.Metrics // nil counts nothing
 }
@@ -113,7 +116,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
 	}
 	if kv.Alone(c.Store) {
-		_, _ = s.upgrader()(ctx, controller.Singleton{}) // before the first request; the controller reports an error
+		_, _ = s.upgrader(c.SealTemplates)(ctx, controller.Singleton{}) // before the first request; the controller reports an error
 	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
@@ -128,15 +131,16 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
-		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, log, c.Controllers) })
+		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, log, &c) })
 	})
 	return s, nil
 }
 
 // runControllers runs all controllers until ctx is done.
-func (s *Services) runControllers(ctx context.Context, log *slog.Logger, m *controller.Metrics) {
+func (s *Services) runControllers(ctx context.Context, log *slog.Logger, c *Config) {
+	m := c.Controllers
 	upgrade := controller.New(controller.Config[controller.Singleton]{
-		Name: "record-upgrade", Reconcile: s.upgrader(), Logger: log, Metrics: m,
+		Name: "record-upgrade", Reconcile: s.upgrader(c.SealTemplates), Logger: log, Metrics: m,
 	})
 	upgrade.Add(controller.Singleton{})
 	controller.RunAll(ctx,
@@ -146,7 +150,9 @@ func (s *Services) runControllers(ctx context.Context, log *slog.Logger, m *cont
 
 // upgrader returns the job that does what older programs have left undone, each step as soon as no node runs such a
 // program. The steps read all records, and are never repeated once the last has completed.
-func (s *Services) upgrader() func(context.Context, controller.Singleton) (controller.Result, error) {
+func (s *Services) upgrader(
+	sealTemplates func(context.Context) error,
+) func(context.Context, controller.Singleton) (controller.Result, error) {
 	counted := false
 	return func(ctx context.Context, _ controller.Singleton) (none controller.Result, _ error) {
 		if done, err := records.Indexed(s.Records.Latest(ctx)); done || err != nil {
@@ -154,6 +160,9 @@ func (s *Services) upgrader() func(context.Context, controller.Singleton) (contr
 		}
 		if !counted && s.Records.Reached(kv.ThirdVersion) {
 			_, err := s.Records.Recount(ctx)
+			if sealTemplates != nil {
+				err = errors.Join(err, sealTemplates(ctx))
+			}
 			if err := errors.Join(err, s.Instances.SealUserData(ctx)); err != nil {
 				return none, err
 			}
