@@ -281,8 +281,10 @@ func (s *Server) describeImages(
 		}
 	}
 	show := func(img *records.Image, tagged tags.Set) (imageView, bool) { return encodeImage(img, tagged), true }
+	images := recordSource(ctx, c, in.Owners, s.cfg.Images.Each, show)
+	images.candidates, images.selective = byID("image-id"), s.selective(ctx, c, ids.Image)
 	page, next, err := listing[imageView]{
-		source: recordSource(ctx, c, in.Owners, s.cfg.Images.Each, show),
+		source: images,
 		id:     func(i *imageView) string { return i.core.ID }, kind: ids.Image, asked: in.ImageIds,
 		filters:   imageFilters,
 		exclusive: "imagesSet", hidden: func(i *imageView) bool {

@@ -43,8 +43,8 @@ type source[T any] struct {
 	// candidates maps the name of a filter to an index. For a value, the index returns the IDs of all items that can
 	// match, in any order. It may return others too, because the filters are applied to them afterwards.
 	candidates map[string]func(value string) []string
-	// selective, if set, is like candidates for the other filters, but may decline. It serves filters with one value.
-	selective func(name, value string) (ids []string, ok bool)
+	// selective, if set, is like candidates for the other filters, but may decline.
+	selective func(name string, values []string) (ids []string, ok bool)
 }
 
 // page returns the page of items that the request asks for, and the token of the next page. It looks up the IDs of the
@@ -74,6 +74,10 @@ func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
 	return l.cut(c, page)
 }
 
+// maxExamined is how many items a request for a page reads without a match. As in EC2, a page can therefore be short or
+// empty and still have a token.
+const maxExamined = 10_000
+
 // stream returns a page of a source. It reads no items before the page, and after it only until it finds one more
 // match, because then there is a next page.
 func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
@@ -86,9 +90,13 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 		return nil, nil, err
 	}
 	page = []T{}
+	examined := 0
 	take := func(item T) bool {
 		if l.hidden != nil && l.hidden(&item) || !match.Match(&item) {
-			return match.Err() == nil
+			if examined++; size > 0 && examined == maxExamined {
+				next = new(sealToken(c, l.id(&item)))
+			}
+			return next == nil && match.Err() == nil
 		}
 		if size > 0 && len(page) == size {
 			next = new(sealToken(c, l.id(&page[size-1])))
@@ -116,27 +124,29 @@ const maxSelective = 4
 func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
 	for i := range filters {
 		lookUp := l.source.candidates[model.Val(filters[i].Name)]
-		if lookUp == nil {
+		if lookUp == nil || !allPlain(filters[i].Values) {
 			continue
 		}
 		var all []string
-		plain := true
 		for _, v := range filters[i].Values {
-			if plain = plain && filter.Plain(v); plain {
-				all = append(all, lookUp(v)...)
-			}
+			all = append(all, lookUp(v)...)
 		}
-		if plain && (!ok || len(all) < len(best)) {
+		if !ok || len(all) < len(best) {
 			best, ok = all, true
 		}
 	}
 	for _, f := range filters[:min(len(filters), maxSelective)] {
-		if !ok && l.source.selective != nil && len(f.Values) == 1 && filter.Plain(f.Values[0]) {
-			best, ok = l.source.selective(model.Val(f.Name), f.Values[0])
+		if !ok && l.source.selective != nil && allPlain(f.Values) {
+			best, ok = l.source.selective(model.Val(f.Name), f.Values)
 		}
 	}
 	slices.Sort(best)
 	return slices.Compact(best), ok
+}
+
+// allPlain reports whether a filter has values, and none of them has a wildcard.
+func allPlain(values []string) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(v string) bool { return !filter.Plain(v) })
 }
 
 // named returns the items with the IDs in the request, without duplicates.

@@ -219,3 +219,22 @@ func TestActionTableMatchesTheModel(t *testing.T) {
 		t.Error(a.note)
 	}
 }
+
+func TestPageOfARareMatchReadsALimitedNumberOfItems(t *testing.T) {
+	handed := 0
+	l := things(25_000).streamed(&handed)
+	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
+	c.common.MaxResults, c.common.Filters = new(100), []model.Filter{{Name: new("id"), Values: []string{"*000"}}}
+	var all []string
+	for more := true; more; more, handed = c.common.NextToken != nil, 0 {
+		page, next, err := l.page(c)
+		if err != nil || handed > 10_100 {
+			t.Fatalf("a page has read %d items, error %v; want at most 10,100", handed, err)
+		}
+		all, c.common.NextToken = append(all, page...), next
+	}
+	c.common.MaxResults = nil
+	if want, next, err := l.page(c); err != nil || next != nil || len(want) != 7 || !slices.Equal(all, want) {
+		t.Errorf("the pages have %v, and a call without a limit %v, error %v; want the same 7", all, want, err)
+	}
+}

@@ -2,12 +2,10 @@ package ec2api
 
 import (
 	"context"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
-	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -46,17 +44,21 @@ func recordSource[R, T any](
 // that other accounts share with the caller need not be read.
 func filteredOwners(filters []model.Filter) []string {
 	for _, f := range filters {
-		if model.Val(f.Name) == "owner-id" &&
-			!slices.ContainsFunc(f.Values, func(v string) bool { return !filter.Plain(v) }) {
+		if model.Val(f.Name) == "owner-id" && allPlain(f.Values) {
 			return f.Values
 		}
 	}
 	return nil
 }
 
-// selective returns source.selective for instances or volumes.
-func (s *Server) selective(ctx context.Context, c *Call, kind ids.Kind) func(name, value string) ([]string, bool) {
-	return func(name, value string) ([]string, bool) {
-		return s.cfg.Compute.Candidates(ctx, c.Account(), kind, name, value)
+// selective returns source.selective for instances, volumes, snapshots or images.
+func (s *Server) selective(ctx context.Context, c *Call, kind ids.Kind) func(string, []string) ([]string, bool) {
+	return func(name string, values []string) ([]string, bool) {
+		return s.cfg.Compute.Candidates(ctx, c.Account(), kind, name, values...)
 	}
+}
+
+// byID returns source.candidates with only the filter whose values are the IDs of the items.
+func byID(name string) map[string]func(string) []string {
+	return map[string]func(string) []string{name: func(id string) []string { return []string{id} }}
 }

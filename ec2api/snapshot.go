@@ -67,8 +67,10 @@ func (s *Server) describeSnapshots(
 		}
 		return encodeSnapshot(p, tagged, c.Time), true
 	}
+	snapshots := recordSource(ctx, c, in.OwnerIds, s.cfg.Snapshots.Each, show)
+	snapshots.candidates, snapshots.selective = byID("snapshot-id"), s.selective(ctx, c, ids.Snapshot)
 	page, next, err := listing[model.Snapshot]{
-		source: recordSource(ctx, c, in.OwnerIds, s.cfg.Snapshots.Each, show),
+		source: snapshots,
 		id:     func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot,
 		asked: in.SnapshotIds, filters: snapshotFilters, hidden: func(p *model.Snapshot) bool {
 			return unwanted[*p.SnapshotId]

@@ -66,7 +66,7 @@ func (s *Server) describeVolumes(
 ) (*model.DescribeVolumesResult, error) {
 	show := func(v *compute.VolumeDescription, _ tags.Set) (model.Volume, bool) { return s.encodeVolume(v), true }
 	volumes := recordSource(ctx, c, nil, s.cfg.Compute.EachVolume, show)
-	volumes.selective = s.selective(ctx, c, ids.Volume)
+	volumes.candidates, volumes.selective = byID("volume-id"), s.selective(ctx, c, ids.Volume)
 	page, next, err := listing[model.Volume]{
 		source: volumes,
 		id:     func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,

@@ -155,7 +155,7 @@ func TestFiltersOfALargeAccountFindFewCandidates(t *testing.T) {
 	for want, filters := range map[string]map[string]string{
 		i.ID: {"vpc-id": vpc.ID, "subnet-id": subnet.ID, "private-ip-address": i.PrivateIP, "tag:Name": "web",
 			"block-device-mapping.volume-id": volume},
-		volume: {"volume-id": volume, "attachment.instance-id": i.ID, "tag:Name": "web"},
+		volume: {"attachment.instance-id": i.ID, "tag:Name": "web"},
 	} {
 		kind, _ := ids.KindOf(want)
 		for filter, value := range filters {
@@ -163,6 +163,10 @@ func TestFiltersOfALargeAccountFindFewCandidates(t *testing.T) {
 				t.Errorf("the candidates for %s=%s are %v, %t; want %s", filter, value, got, ok, want)
 			}
 		}
+	}
+	got, ok := c.Candidates(ctx, account, ids.Instance, "private-ip-address", i.PrivateIP, many[0].PrivateIP)
+	if want := []string{i.ID, many[0].ID}; !ok || !slices.Equal(got, want) {
+		t.Errorf("the candidates for two addresses are %v, %t; want %v", got, ok, want)
 	}
 	if got, ok := c.Candidates(ctx, account, ids.Instance, "vpc-id", many[0].VPC); ok {
 		t.Errorf("the VPC with nearly all instances has %d candidates, want the index declined", len(got))

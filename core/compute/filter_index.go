@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -17,30 +18,42 @@ import (
 // with at least largeAccount instances, and only for a value that has at most fewMatches.
 const largeAccount, fewMatches = 1000, 200
 
-// filterIndex returns the ids of all items that can have a value for a filter, and perhaps others. ok is false if the
-// filter has no index, or if that cannot be read: the listing then reads all items, and reports a lasting error.
-type filterIndex func(v kv.View, account, name, value string) (ids []string, ok bool)
-
-// Candidates returns the ids of all instances or volumes of an account that can match a value without wildcards of one
-// of EC2's filters, and perhaps others. If ok is false, the caller must read all of the account's instead.
+// Candidates returns the ids of all instances, volumes, snapshots or images that, for an account, can match one of the
+// values of one of EC2's filters, and perhaps others. The values have no wildcards. ok is false if the filter has no
+// index, or if that cannot be read: the caller must then read all items, and so meets a lasting error.
 func (s *Service) Candidates(
-	ctx context.Context, account string, kind ids.Kind, filter, value string,
+	ctx context.Context, account string, kind ids.Kind, filter string, values ...string,
 ) (found []string, ok bool) {
-	var index filterIndex = indexedVolumes
-	if kind == ids.Instance {
-		index = s.indexedInstances
+	key, byTag := strings.CutPrefix(filter, "tag:")
+	index := s.indexedInstances
+	if kind == ids.Volume && filter == "attachment.instance-id" {
+		index = attachedVolumes
+	} else if kind != ids.Instance && !byTag {
+		return nil, false
 	}
 	err := s.store.View(ctx, func(v kv.View) error {
-		if n, err := records.CountInstances(v, account); err != nil || n < largeAccount {
-			return err
+		if kind == ids.Instance {
+			if n, err := records.CountInstances(v, account); err != nil || n < largeAccount {
+				return err
+			}
 		}
-		found, ok = index(v, account, filter, value)
+		if byTag {
+			found, ok = indexedByTag(v, account, kind, key, values)
+			return nil
+		}
+		for _, value := range values {
+			var some []string
+			some, ok = index(v, account, filter, value)
+			if found = append(found, some...); !ok || len(found) > fewMatches {
+				break
+			}
+		}
 		return nil
 	})
 	return found, ok && err == nil && len(found) <= fewMatches
 }
 
-// indexedInstances is the filterIndex of instances.
+// indexedInstances returns the candidates for one value of a filter of instances.
 func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]string, bool) {
 	var interfaces []string
 	var err error
@@ -59,7 +72,7 @@ func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]st
 		}
 		return d.Instances(), true
 	default:
-		return indexedByTag(v, account, ids.Instance, name, value)
+		return nil, false
 	}
 	if err != nil || len(interfaces) > fewMatches {
 		return nil, false
@@ -67,30 +80,23 @@ func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]st
 	return s.store.Network().Holders(interfaces...), true
 }
 
-// indexedVolumes is the filterIndex of volumes.
-func indexedVolumes(v kv.View, account, name, value string) (found []string, ok bool) {
-	switch name {
-	case "volume-id":
-		return []string{value}, true
-	case "attachment.instance-id":
-		i, _, err := records.GetInstance(v, account, value)
-		for n := 0; err == nil && n < len(i.Disks); n++ {
-			found = append(found, i.Disks[n].Volume)
-		}
-		return found, err == nil
+// attachedVolumes returns the candidates for one value of the filter attachment.instance-id.
+func attachedVolumes(v kv.View, account, _, instance string) (found []string, ok bool) {
+	i, _, err := records.GetInstance(v, account, instance)
+	for n := 0; err == nil && n < len(i.Disks); n++ {
+		found = append(found, i.Disks[n].Volume)
 	}
-	return indexedByTag(v, account, ids.Volume, name, value)
+	return found, err == nil
 }
 
 // indexedByTag serves a filter "tag:<key>". It reads the tags of the account's resources of a kind, but no resource.
-func indexedByTag(v kv.View, account string, kind ids.Kind, name, value string) (found []string, ok bool) {
-	key, ok := strings.CutPrefix(name, "tag:")
-	if !ok {
-		return nil, false
-	}
+func indexedByTag(v kv.View, account string, kind ids.Kind, key string, values []string) (found []string, ok bool) {
 	tagged, prefix := tags.NewCursor(v, account), string(kind)+"-"
+	if kind == ids.Image {
+		prefix = "a" // also kernels and RAM disks: ami-, aki-, ari-
+	}
 	err := tagged.Each(prefix, func(id string, set tags.Set) bool {
-		if has, ok := set.Get(key); ok && has == value && strings.HasPrefix(id, prefix) {
+		if has, ok := set.Get(key); ok && slices.Contains(values, has) && strings.HasPrefix(id, prefix) {
 			found = append(found, id)
 		}
 		return strings.HasPrefix(id, prefix) && len(found) <= fewMatches
