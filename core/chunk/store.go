@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -157,10 +156,17 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 	return nil
 }
 
-// Maps returns the ids of all maps, including those whose deletion was interrupted.
-func (s *Store) Maps(ctx context.Context) (all []string, err error) {
+// Maps returns the ids of at most limit maps, including those whose deletion was interrupted. It begins after an id,
+// and goes on with the first map after the last.
+func (s *Store) Maps(ctx context.Context, after string, limit int) (all []string, err error) {
 	err = s.view(ctx, func(t *tx) {
-		for _, row := range t.list(rowHead, "", math.MaxInt) {
+		rows := t.list(rowHead, rowHead+after+"\x00", limit)
+		for _, row := range t.list(rowHead, "", limit-len(rows)) {
+			if row <= rowHead+after {
+				rows = append(rows, row)
+			}
+		}
+		for _, row := range rows {
 			all = append(all, row[len(rowHead):])
 		}
 	})

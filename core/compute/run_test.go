@@ -27,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
@@ -103,6 +104,7 @@ func (o *objects) len() int {
 
 type cloud struct {
 	*compute.Service
+	reads    *kvtest.Counting
 	services *controlplane.Services
 	store    kv.Store
 	quotas   *quota.Service
@@ -147,10 +149,11 @@ func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	}
 	t.Cleanup(nets.Close)
 	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
+	c.reads = &kvtest.Counting{Store: store}
 	c.quotas = testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Defaults: defaults}))(t)
 	t.Cleanup(func() { c.quotas.Close() })
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
+		Store: c.reads, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Quotas: c.quotas, Inspector: rawDisks{}, Upload: c.objects,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},

@@ -112,23 +112,19 @@ func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err err
 // removePartial removes incomplete downloads that a crash left. It must not run during a download.
 func (c *cache) removePartial() error { return hostfs.RemovePartial(c.dir) }
 
-// prune removes the files whose hashes are not in needed.
-func (c *cache) prune(needed map[string]bool) (removed []string, err error) {
-	entries, err := os.ReadDir(c.dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		name := strings.TrimSuffix(e.Name(), hostfs.Partial)
+// prune removes those of some files whose hashes are not in needed.
+func (c *cache) prune(files []string, needed map[string]bool) (removed []string, err error) {
+	for _, file := range files {
+		name := strings.TrimSuffix(file, hostfs.Partial)
 		if needed[name] {
 			continue
 		}
 		// With the singleflight group no download of this file runs at the same time. A later request downloads it
 		// again.
 		_, ferr, _ := c.flight.Do(name,
-			func() (any, error) { return nil, hostfs.Remove(filepath.Join(c.dir, e.Name())) })
+			func() (any, error) { return nil, hostfs.Remove(filepath.Join(c.dir, file)) })
 		err = errors.Join(err, ferr)
-		removed = append(removed, e.Name())
+		removed = append(removed, file)
 	}
 	return removed, err
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -30,8 +32,8 @@ type Files interface {
 	removeWarm(ctx context.Context, id string) error
 	// list returns the names of the cached files.
 	list() ([]string, error)
-	// prune removes the cached files whose names are not in needed, and returns the names of the removed files.
-	prune(needed map[string]bool) ([]string, error)
+	// prune removes those of some cached files that are not in needed, and returns the names of the removed files.
+	prune(files []string, needed map[string]bool) ([]string, error)
 }
 
 // NoFiles is the cache of a host whose instances have no guests. It holds nothing.
@@ -42,7 +44,7 @@ func (NoFiles) listWarm() ([]string, error)                          { return ni
 func (NoFiles) isWarm(*records.Image) bool                           { return false }
 func (NoFiles) removeWarm(context.Context, string) error             { return nil }
 func (NoFiles) list() ([]string, error)                              { return nil, nil }
-func (NoFiles) prune(map[string]bool) ([]string, error)              { return nil, nil }
+func (NoFiles) prune([]string, map[string]bool) ([]string, error)    { return nil, nil }
 
 func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
 	return errs.New(errs.Invalid, "", "Test instances have no guests")
@@ -128,11 +130,9 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 		return nil
 	}
 	c.RecordDeleted()
-	all, err := c.cfg.Images.AllImages(ctx)
+	all, err := c.cfg.Images.ImagesWith(ctx, records.FastLaunchTrait)
 	for _, img := range all {
-		if img.FastLaunch != nil {
-			c.Enqueue(ImageID(img.ID), urgent)
-		}
+		c.Enqueue(ImageID(img.ID), urgent)
 	}
 	return err
 }
@@ -224,7 +224,11 @@ func (c *Controller) Prune(
 	if err != nil || len(others) == 0 || slices.Equal(others, c.kept) {
 		return err
 	}
-	all, err := c.cfg.Images.AllImages(ctx)
+	var names []string
+	for _, file := range others {
+		names = append(names, strings.TrimSuffix(file, hostfs.Partial))
+	}
+	all, err := c.cfg.Images.ImagesWith(ctx, names...)
 	if err != nil {
 		return err
 	}
@@ -243,8 +247,8 @@ func (c *Controller) Prune(
 	for _, f := range fast {
 		needed[f.From.Snapshot] = true
 	}
-	c.kept = slices.DeleteFunc(others, func(name string) bool { return !needed[name] })
-	removed, err := c.cfg.Files.prune(needed)
+	c.kept = slices.DeleteFunc(slices.Clone(others), func(name string) bool { return !needed[name] })
+	removed, err := c.cfg.Files.prune(others, needed)
 	for _, name := range removed {
 		c.log.Info("a cached image that nothing needs was removed", "file", name)
 	}

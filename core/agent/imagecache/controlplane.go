@@ -8,7 +8,7 @@ import (
 
 // Images reads the records of images, and takes the reports about warm images. *image.Service implements it.
 type Images interface {
-	AllImages(ctx context.Context) ([]*records.Image, error)
+	ImagesWith(ctx context.Context, traits ...string) ([]*records.Image, error)
 	ImageWarmed(ctx context.Context, seen *records.Image, problem string) error
 	WarmImage(ctx context.Context, id string) (img *records.Image, root *records.Volume, err error)
 }

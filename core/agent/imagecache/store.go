@@ -173,7 +173,9 @@ func (s *Store) copySnapshot(ctx context.Context, from *records.Content) error {
 	return err
 }
 
-func (s *Store) prune(needed map[string]bool) ([]string, error) { return s.cache.prune(needed) }
+func (s *Store) prune(files []string, needed map[string]bool) ([]string, error) {
+	return s.cache.prune(files, needed)
+}
 
 func (s *Store) list() (names []string, err error) {
 	entries, err := os.ReadDir(s.cache.dir)

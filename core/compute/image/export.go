@@ -22,7 +22,6 @@ import (
 
 const (
 	maxBucketName, maxPrefix, maxObjectTags = 63, 900, 10
-	exportVisible                           = 31 * 24 * time.Hour
 	forgetBatch                             = 500 // the most rows that one commit removes
 	exportPacked                            = 70  // the progress in percent once the file is ready for the upload
 )
@@ -156,19 +155,19 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 
 func (s *Service) forgetExports(ctx context.Context) error {
 	return s.store.Update(ctx, "compute.forgetExports", func(v kv.View, b *kv.Batch) error {
-		return records.Scan(v, records.ExportPrefix, func(_ []byte, t *records.Export) error {
-			if t.Status == records.ImportActive || time.Since(records.Time(t.Created)) < exportVisible ||
-				len(b.Ops) >= forgetBatch {
-				return nil
+		return s.store.EachDue(v, records.ExportPrefix, time.Now(), func(row []byte) (bool, error) {
+			var t records.Export
+			rev, err := records.Get(v, row, &t)
+			if err != nil || t.Status == records.ImportActive ||
+				time.Since(records.Time(t.Created)) < records.ExportVisible {
+				return true, records.IgnoreNotFound(err)
 			}
-			row := records.ExportRow(t.Account, t.ID)
-			val, err := v.Get(row)
-			b.IfRevision(row, val.Revision)
+			b.IfRevision(row, rev)
 			b.Delete(row)
 			if t.ID != t.Image {
 				tags.Delete(b, t.Account, t.ID)
 			}
-			return err
+			return len(b.Ops) < forgetBatch, nil
 		})
 	})
 }

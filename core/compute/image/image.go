@@ -277,22 +277,55 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 // DeleteUnused deletes the objects of deregistered images that nothing needs any more. An object stops counting against
 // the quotas of its account earlier, when only other accounts or other images need it. So no account can keep another's
 // quota in use. An image counts its kernel itself, and a volume its whole size.
+//
+// A call ends once it has checked unusedPerPass images that must stay. The next call goes on from there.
 func (s *Service) DeleteUnused(ctx context.Context) error {
-	var deregistered []*records.Image
-	var needed map[need]bool
-	err := s.store.View(ctx, func(v kv.View) error {
-		err := records.Scan(v, records.UnusedImagePrefix, func(_ []byte, img *records.Image) error {
-			deregistered = append(deregistered, img)
-			return nil
+	next := s.nextUnused.Load()
+	defer func() { s.nextUnused.Store(next) }()
+	for left := unusedPerPass; ; {
+		var page []*records.Image
+		var needed map[need]bool
+		err := s.store.View(ctx, func(v kv.View) (err error) {
+			if page, next, err = unusedPage(v, next); err == nil {
+				needed, err = s.neededBlobs(v, page)
+			}
+			return err
 		})
-		if err == nil && len(deregistered) > 0 {
-			needed, err = neededBlobs(v, deregistered)
+		if err != nil {
+			return err
 		}
-		return err
-	})
-	if err != nil {
-		return err
+		stay, err := s.deleteBlobs(ctx, page, needed)
+		if left -= stay; err != nil || next == nil || left <= 0 {
+			return err
+		}
 	}
+}
+
+const unusedPerPass = 200
+
+// unusedPage returns unusedPerPass deregistered images from a row on, and the following row. nil stands for the first
+// row, and for the end.
+func unusedPage(v kv.View, from *[]byte) (page []*records.Image, next *[]byte, err error) {
+	bounds := records.PrefixRange(records.UnusedImagePrefix)
+	if from != nil {
+		bounds.Lower = *from
+	}
+	it := v.Scan(bounds)
+	ok := it.First()
+	for ; ok && err == nil && len(page) < unusedPerPass; ok = it.Next() {
+		img := new(records.Image)
+		page, err = append(page, img), records.Schema.Decode(it.Value(), img)
+	}
+	if ok {
+		next = new(slices.Clone(it.Key()))
+	}
+	return page, next, errors.Join(err, it.Close())
+}
+
+// deleteBlobs deletes the objects and rows that are not needed, and returns how many of the images stay.
+func (s *Service) deleteBlobs(
+	ctx context.Context, deregistered []*records.Image, needed map[need]bool,
+) (stay int, _ error) {
 	for _, img := range deregistered {
 		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Each
 		freed := false
@@ -303,11 +336,14 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 			if neededBy(anybody) {
 				kept = true
 			} else if err := s.objects.Delete(ctx, blob.Key); err != nil {
-				return err
+				return stay, err
 			}
 			if !neededBy(img.Account) {
 				freed, blob.Size = freed || blob.Size > 0, 0 // it no longer counts against the account's quotas
 			}
+		}
+		if kept {
+			stay++
 		}
 		if kept && !freed {
 			continue
@@ -322,10 +358,10 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 			return nil
 		})
 		if err != nil {
-			return err
+			return stay, err
 		}
 	}
-	return nil
+	return stay, nil
 }
 
 // need says that an account needs an object, or the objects of an image.
@@ -336,7 +372,7 @@ const anybody = ""
 
 // neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.
 // It looks only for one user of each deregistered image, and for one in the account of the image.
-func neededBlobs(v kv.View, deregistered []*records.Image) (map[need]bool, error) {
+func (s *Service) neededBlobs(v kv.View, deregistered []*records.Image) (map[need]bool, error) {
 	needed := map[need]bool{}
 	add := func(account string, keysOrImages ...string) {
 		for _, what := range keysOrImages {
@@ -344,6 +380,20 @@ func neededBlobs(v kv.View, deregistered []*records.Image) (map[need]bool, error
 		}
 	}
 	for _, img := range deregistered {
+		if len(img.OwnBlobs()) == 0 {
+			continue
+		}
+		others, err := s.store.ImagesWith(v, img.ID)
+		copies, unread := s.store.CopiesOf(v, img.ID)
+		if err := errors.Join(err, unread); err != nil {
+			return nil, err
+		}
+		for _, other := range others {
+			add(anybody, other.Source.Kernel.Key, other.Source.Initrd.Key)
+		}
+		for _, p := range copies {
+			add(p.Account, p.Disk.Key)
+		}
 		users, err := records.Users(v, img.ID)
 		for account, among := range map[string][]string{img.Account: {img.Account}, anybody: users} {
 			settled := func() bool {
@@ -369,28 +419,16 @@ func neededBlobs(v kv.View, deregistered []*records.Image) (map[need]bool, error
 			return nil, err
 		}
 	}
-	return needed, errors.Join(
-		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-			add(anybody, img.Source.Kernel.Key, img.Source.Initrd.Key)
-			return nil
-		}),
-		records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error {
-			add(p.Account, p.Disk.Key)
-			return nil
-		}))
+	return needed, nil
 }
 
-// AllImages returns the images of all accounts. Hosts use it to keep copies of the image files.
-func (s *Service) AllImages(ctx context.Context) ([]*records.Image, error) {
-	var all []*records.Image
-	err := s.store.View(ctx, func(v kv.View) error {
-		all = nil
-		return records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
-			all = append(all, img)
-			return nil
-		})
+// ImagesWith is [records.Store.ImagesWith]. Hosts use it to keep copies of the image files.
+func (s *Service) ImagesWith(ctx context.Context, traits ...string) (all []*records.Image, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		all, err = s.store.ImagesWith(v, traits...)
+		return err
 	})
-	return all, controlstore.Failed("compute.AllImages", err)
+	return all, controlstore.Failed("compute.ImagesWith", err)
 }
 
 // readableSize returns the size of an object, or an error if who may not read it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
@@ -43,6 +44,8 @@ type Service struct {
 	scratch   *diskfile.Scratch
 	visible   time.Duration
 	log       *slog.Logger
+
+	nextUnused atomic.Pointer[[]byte] // the row with which DeleteUnused goes on; nil for the first
 }
 
 // New returns a Service.

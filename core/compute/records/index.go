@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -22,12 +24,10 @@ const (
 	warmImages  = "w/" // <owner>: images with fast launch
 )
 
-// OpenIndex reads all images, snapshots and hosts once, and then follows their changes until [Store.Close] is called.
+// OpenIndex opens the indexes of images, snapshots, tasks and hosts, which follow the store until [Store.Close].
 // It must precede all other calls.
 func (s *Store) OpenIndex(ctx context.Context, log *slog.Logger) (err error) {
-	s.index, err = controlstore.OpenIndex(ctx, s.kv, log, "images and snapshots", map[string]controlstore.Indexer{
-		ImagePrefix: indexImage, SnapshotPrefix: indexSnapshot,
-	})
+	s.index, err = controlstore.OpenIndex(ctx, s.kv, log, "images and snapshots", s.indexers())
 	if err == nil && !s.HasShare() {
 		if s.capacity, err = openCapacity(ctx, s.kv, log); err != nil {
 			s.index.Close()
@@ -43,10 +43,23 @@ func (s *Store) Close() {
 	}
 }
 
-func indexImage(id string, value []byte) ([]controlstore.Entry, error) {
-	var img Image
-	if err := Schema.Decode(value, &img); err != nil || img.Recycled {
-		return nil, err
+// indexer returns an Indexer that decodes each row for entries.
+func indexer[T any, P interface {
+	*T
+	msgp.Unmarshaler
+}](entries func(rest string, record P) []controlstore.Entry) controlstore.Indexer {
+	return func(rest string, value []byte) ([]controlstore.Entry, error) {
+		record := P(new(T))
+		if err := Schema.Decode(value, record); err != nil {
+			return nil, err
+		}
+		return entries(rest, record), nil
+	}
+}
+
+func listImage(id string, img *Image) []controlstore.Entry {
+	if img.Recycled {
+		return nil
 	}
 	viewers := viewersOf(img.Account, img.Public, img.Shared)
 	terms := visibleTerms(visibleImages, viewers, img.Account)
@@ -73,16 +86,15 @@ func indexImage(id string, value []byte) ([]controlstore.Entry, error) {
 			ID: p.ID, Terms: visibleTerms(visibleSnapshots, viewersOf(p.Account, p.Public, p.Shared), p.Account),
 		})
 	}
-	return entries, nil
+	return entries
 }
 
-func indexSnapshot(id string, value []byte) ([]controlstore.Entry, error) {
-	var p Snapshot
-	if err := Schema.Decode(value, &p); err != nil || p.Recycled {
-		return nil, err
+func listSnapshot(id string, p *Snapshot) []controlstore.Entry {
+	if p.Recycled {
+		return nil
 	}
 	terms := visibleTerms(visibleSnapshots, viewersOf(p.Account, p.Public, p.Shared), p.Account)
-	return []controlstore.Entry{{ID: id, Terms: terms}}, nil
+	return []controlstore.Entry{{ID: id, Terms: terms}}
 }
 
 func viewersOf(owner string, public bool, shared []string) []string {

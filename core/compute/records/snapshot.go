@@ -109,8 +109,11 @@ func (t *Tier) InArchive(now time.Time) bool { return t.Archived != 0 && t.Resto
 
 // TimedOut reports whether a snapshot of StartSnapshot has received no block for longer than its timeout.
 func (p *Snapshot) TimedOut(now time.Time) bool {
-	return p.State == SnapshotPending && p.Timeout > 0 &&
-		now.Sub(Time(max(p.Started, p.Written))) > time.Duration(p.Timeout+1)*time.Minute
+	return p.State == SnapshotPending && p.Timeout > 0 && now.After(p.deadline())
+}
+
+func (p *Snapshot) deadline() time.Time {
+	return Time(max(p.Started, p.Written)).Add(time.Duration(p.Timeout+1) * time.Minute)
 }
 
 // SourceSnapshot returns a snapshot whose content the commit is going to need, and makes the commit fail if it is

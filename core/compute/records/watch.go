@@ -11,18 +11,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// WatchRows returns a source for a controller with one key for each row that begins with prefix: the rest of the row's
-// key. The source adds the keys of all rows at first, and then the key of each row that is written or deleted. A write
-// does not end the backoff of its key, because a task that records its progress before it fails would then never back
-// off.
+// WatchRows returns a source for a controller with one key for each row with ImportPrefix, ExportPrefix or CopyPrefix:
+// the rest of the row's key. The source adds the keys of the active tasks at first, and then the key of each row that
+// is written or deleted. A write does not end the backoff of its key, because a task that records its progress before
+// it fails would then never back off.
 func (s *Store) WatchRows(prefix string) controller.Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return s.View(ctx, func(v kv.View) error {
-			it := v.Scan(PrefixRange(prefix))
-			for ok := it.First(); ok; ok = it.Next() {
-				add(string(it.Key()[len(prefix):]))
-			}
-			return it.Close()
+			return s.index.Each(v, []string{activeTasks + prefix}, "", func(key string) (bool, error) {
+				add(key)
+				return true, nil
+			})
 		})
 	}
 	return func(ctx context.Context, c *controller.Controller[string]) {

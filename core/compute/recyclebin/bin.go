@@ -108,11 +108,13 @@ func restoreImage(tx *records.Tx, img *records.Image, rev kv.Index) error {
 func (s *Service) DeleteExpired(ctx context.Context, now time.Time) error {
 	var over []*records.Recycled
 	failed := s.store.View(ctx, func(v kv.View) error {
-		return records.Scan(v, records.RecycledPrefix, func(_ []byte, stay *records.Recycled) error {
-			if stay.Exits <= records.Millis(now) {
+		return s.store.EachDue(v, records.RecycledPrefix, now, func(row []byte) (bool, error) {
+			stay := new(records.Recycled)
+			_, err := records.Get(v, row, stay)
+			if err == nil && stay.Exits <= records.Millis(now) {
 				over = append(over, stay)
 			}
-			return nil
+			return true, records.IgnoreNotFound(err)
 		})
 	})
 	for _, stay := range over {

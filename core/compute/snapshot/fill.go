@@ -208,59 +208,6 @@ func (s *Service) ImportFile(ctx context.Context, id string, key chunk.Key, path
 	})
 }
 
-// FreeChunks deletes the maps that no snapshot, copy or volume needs, and their chunks. It also ends the snapshots of
-// StartSnapshot whose time is up.
-func (s *Service) FreeChunks(ctx context.Context) error {
-	all, err := s.chunks.Maps(ctx) // first: a map is made after the row of its snapshot
-	if err != nil {
-		return err
-	}
-	needed, used := map[string]bool{}, map[string]bool{}
-	var late []string
-	err = s.store.View(ctx, func(v kv.View) error {
-		err := records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error {
-			if p.State != records.SnapshotError {
-				needed[p.ID], needed[p.From.Snapshot] = true, true
-			}
-			if p.TimedOut(time.Now()) {
-				late = append(late, p.ID)
-			}
-			return nil
-		})
-		for _, id := range all {
-			if err != nil || needed[id] {
-				continue
-			}
-			var users []string
-			if users, err = records.Users(v, id); err == nil && len(users) > 0 {
-				used[id] = true
-				needed[id], err = records.Find(v, records.VolumePrefix, users, id, func(d *records.Volume) bool {
-					return d.From.Snapshot == id && (d.Creating || d.Filling || d.Overlay)
-				})
-			}
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for _, id := range late {
-		err = errors.Join(err, s.FailSnapshot(ctx, id, "The snapshot was not completed within its timeout."))
-	}
-	for _, id := range all {
-		if needed[id] {
-			continue
-		}
-		if used[id] {
-			var b kv.Batch
-			records.ForgetUsers(&b, id)
-			err = errors.Join(err, s.store.Commit(ctx, &b))
-		}
-		err = errors.Join(err, s.chunks.Delete(ctx, id))
-	}
-	return errors.Join(err, s.chunks.Collect(ctx))
-}
-
 // updateImageState makes the image of a snapshot that has ended fail with it, or makes it available if it waits for no
 // other.
 func updateImageState(tx *records.Tx, p *records.Snapshot) error {

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -12,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/ids"
 )
 
 // Config holds what a Service needs.
@@ -36,11 +38,14 @@ type Service struct {
 	log       *slog.Logger
 	raising   singleflight.Group // by snapshot; see chargeBlock
 	copying   *controller.Turns  // for copies that move data, whether a call or a controller makes them
+
+	queued  chan string            // the maps that the next call of FreeChunks checks out of turn
+	checked atomic.Pointer[string] // the last map whose turn it was
 }
 
 // New returns a Service.
 func New(c Config) *Service {
-	return &Service{
+	s := &Service{
 		store:     c.Records,
 		keys:      c.Keys,
 		chunks:    c.Chunks,
@@ -49,7 +54,10 @@ func New(c Config) *Service {
 		scratch:   c.Scratch,
 		log:       c.Logger,
 		copying:   controller.NewTurns(1, controller.SpareSlots),
+		queued:    make(chan string, maxQueued),
 	}
+	s.checked.Store(new(ids.New(ids.Snapshot))) // at random, so that frequent restarts leave no map out
+	return s
 }
 
 // sweepInterval is the time between two runs of a job that looks for things to remove.
@@ -66,7 +74,7 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "unused-chunks", Reconcile: controller.PacedJob(s.FreeChunks), Logger: s.log, Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{
-				controller.Every(sweepInterval), s.store.OnPut(records.FreeChunksRow),
+				controller.Every(sweepInterval), s.watchReleases,
 			},
 		}).Run,
 	}
