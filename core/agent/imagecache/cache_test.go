@@ -73,10 +73,11 @@ func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 	if left, err := os.ReadDir(c.dir); err != nil || len(left) != 1 || left[0].Name() != blob.SHA256 {
 		t.Errorf("after what a crash left was removed: %v, %v", left, err)
 	}
-	if removed, err := c.prune([]string{blob.SHA256}, map[string]bool{blob.SHA256: true}); err != nil || len(removed) != 0 {
+	files := []string{blob.SHA256}
+	if removed, err := c.prune(files, map[string]bool{blob.SHA256: true}); err != nil || len(removed) != 0 {
 		t.Errorf("pruned %v: %v", removed, err)
 	}
-	if removed, err := c.prune([]string{blob.SHA256}, nil); err != nil || len(removed) != 1 {
+	if removed, err := c.prune(files, nil); err != nil || len(removed) != 1 {
 		t.Errorf("pruned %v: %v", removed, err)
 	}
 }

@@ -116,7 +116,8 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
 	}
 	if kv.Alone(c.Store) {
-		_, _ = s.upgrader(c.SealTemplates)(ctx, controller.Singleton{}) // before the first request; the controller reports an error
+		// Before the first request. The controller reports an error.
+		_, _ = s.upgrader(c.SealTemplates)(ctx, controller.Singleton{})
 	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
