@@ -361,18 +361,14 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 		}
 	}
 	one := func(id string) []string { return []string{id} }
-	ofGroup := func(id string) []string { return s.network.Holders(s.network.InterfaceIDs(network.InGroup, id)...) }
+	ofGroup := func(id string) []string {
+		return s.network.Holders(s.network.InterfaceIDs(c.Account(), network.InGroup, id)...)
+	}
 	return &source[instanceView]{
 		walk: func(after string, yield func(instanceView) bool) error {
-			if err := s.network.LoadInterfaces(c.Account()); err != nil {
-				return err
-			}
 			return s.cfg.Compute.Each(ctx, c.Account(), after, show(yield))
 		},
 		find: func(ids []string, yield func(instanceView) bool) error {
-			if err := s.network.LoadInterfaces(c.Account()); err != nil {
-				return err
-			}
 			return s.cfg.Compute.EachOf(ctx, c.Account(), ids, show(yield))
 		},
 		selective: s.selective(ctx, c, ids.Instance),

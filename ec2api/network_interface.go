@@ -216,7 +216,7 @@ func (s *Server) describeNetworkInterfaces(
 
 func (s *Server) interfaceSource(account string) networkSource[network.Interface, model.NetworkInterface] {
 	by := func(x network.InterfaceIndex) func(string) []string {
-		return func(value string) []string { return s.network.InterfaceIDs(x, value) }
+		return func(value string) []string { return s.network.InterfaceIDs(account, x, value) }
 	}
 	return networkSource[network.Interface, model.NetworkInterface]{
 		after: s.network.InterfacesAfter, get: s.network.Interface, show: s.encodeInterface,

@@ -283,7 +283,7 @@ func (s *Server) describeSecurityGroups(
 		return nil, err
 	}
 	l := listing[model.SecurityGroup]{
-		source: s.groupSource().source(ctx, s, c), id: func(g *model.SecurityGroup) string {
+		source: s.groupSource(c.Account()).source(ctx, s, c), id: func(g *model.SecurityGroup) string {
 			return model.Val(g.GroupId)
 		},
 		kind: ids.SecurityGroup, asked: in.GroupIds, filters: groupFilters,
@@ -302,12 +302,13 @@ func (s *Server) describeSecurityGroups(
 	return &model.DescribeSecurityGroupsResult{SecurityGroups: page, NextToken: next}, nil
 }
 
-func (s *Server) groupSource() networkSource[network.Group, model.SecurityGroup] {
+func (s *Server) groupSource(account string) networkSource[network.Group, model.SecurityGroup] {
 	return networkSource[network.Group, model.SecurityGroup]{
 		after: s.network.GroupsAfter, get: s.network.Group, show: s.encodeGroup,
 		id: func(g *network.Group) (string, string) { return g.ID, g.Account },
 		candidates: map[string]func(string) []string{
-			"group-id": func(id string) []string { return []string{id} }, "vpc-id": s.network.GroupIDs,
+			"group-id": func(id string) []string { return []string{id} },
+			"vpc-id":   func(id string) []string { return s.network.GroupIDs(account, id) },
 		},
 	}
 }

@@ -51,6 +51,11 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
 			config := r.SpotFleetRequestConfig
 			c.common.ClientToken, c.common.TagSpecifications = config.ClientToken, config.TagSpecifications
 		}
+		held, err := s.network.Hold(c.Account())
+		if err != nil {
+			return nil, err
+		}
+		defer held.Release()
 		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}

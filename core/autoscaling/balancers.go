@@ -41,6 +41,11 @@ func (s *Service) Attach(ctx context.Context, ref Ref, names []string) error {
 }
 
 func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
+	held, err := s.cfg.Records.Network().Hold(e.Account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	for _, name := range sortedSet(names) {
 		a, prefix := Attachment{Name: name, State: adding}, "Provided Target Groups may not be valid. "
 		if a.IsClassic() {

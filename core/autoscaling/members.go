@@ -152,6 +152,11 @@ func (g *Group) requireLaunch() error {
 // AttachInstances makes running instances members, and raises the desired capacity. The caller must be allowed to
 // terminate the instances, because the group will.
 func (s *Service) AttachInstances(ctx context.Context, caller ec2policy.Caller, ref Ref, instances []string) error {
+	held, err := s.cfg.Records.Network().Hold(ref.Account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	return s.change(ctx, ref, func(e *edit) error {
 		err := cmp.Or(checkNamed(instances), e.requireLaunch())
 		for _, id := range sortedSet(instances) {

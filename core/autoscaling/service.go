@@ -182,6 +182,11 @@ const maxSubnets = 50
 
 // place sets where a group launches.
 func (s *Service) place(e *edit, zones, subnets []string) error {
+	held, err := s.cfg.Records.Network().Hold(e.Account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	network, zones := s.cfg.Records.Network(), sortedSet(zones)
 	if len(subnets) > 0 {
 		e.Subnets = nil

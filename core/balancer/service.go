@@ -62,6 +62,11 @@ func NewService(c Config) *Service {
 
 // View calls f with a snapshot of an account's resources. What f changes is dropped.
 func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) error {
+	held, err := s.cfg.Network.Hold(account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	return controlstore.View(ctx, s.cfg.Store, "balancer.View", func(v kv.View) error {
 		return f(s.begin(v, new(kv.Batch), account))
 	})
@@ -70,6 +75,11 @@ func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) e
 // Update calls f, checks the records that f has changed, and commits all of them or none. After a conflict with another
 // change, Update calls f again.
 func (s *Service) Update(ctx context.Context, account string, f func(*Tx) error) error {
+	held, err := s.cfg.Network.Hold(account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	return controlstore.UpdateView(ctx, s.cfg.Store, "balancer.Update", func(v kv.View, b *kv.Batch) error {
 		tx := s.begin(v, b, account)
 		if err := f(tx); err != nil {

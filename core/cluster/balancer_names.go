@@ -26,13 +26,17 @@ const (
 var errTooManyLookups = errors.New("cluster: too many lookups of load balancers")
 
 // ServeBalancerNames resolves the names of load balancers for compute-only nodes, if this node has the store.
-func (n *Node) ServeBalancerNames(resolve func(name string) []netip.Addr) {
+func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name string) ([]netip.Addr, error)) {
 	if n.computeOnly {
 		return
 	}
 	n.OnConnect(func(p *membership.Node) {
-		p.HandleRestricted(methodBalancerName, func(_ context.Context, _ *peer.Conn, name []byte) ([]byte, error) {
-			return json.Marshal(resolve(string(name)))
+		p.HandleRestricted(methodBalancerName, func(ctx context.Context, _ *peer.Conn, name []byte) ([]byte, error) {
+			addrs, err := resolve(ctx, string(name))
+			if err != nil {
+				return nil, err
+			}
+			return json.Marshal(addrs)
 		})
 	})
 }

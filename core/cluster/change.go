@@ -156,11 +156,11 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 		return cmp.Or(err, refuse(fmt.Sprintf("still has %d instances and %d volumes; see aureole cluster status",
 			instances, volumes)))
 	}
-	if n := s.hosts.BalancersOn(m.ID); n > 0 {
-		return refuse(fmt.Sprintf("still serves %d load balancers; see aureole cluster status", n))
+	if n, err := s.hosts.BalancersOn(ctx, m.ID); err != nil || n > 0 {
+		return cmp.Or(err, refuse(fmt.Sprintf("still serves %d load balancers; see aureole cluster status", n)))
 	}
-	if n := s.hosts.NATGatewaysOn(m.ID); n > 0 {
-		return refuse(fmt.Sprintf("still serves %d NAT gateways; see aureole cluster status", n))
+	if n, err := s.hosts.NATGatewaysOn(ctx, m.ID); err != nil || n > 0 {
+		return cmp.Or(err, refuse(fmt.Sprintf("still serves %d NAT gateways; see aureole cluster status", n)))
 	}
 	for _, shard := range s.store.Engine().Status() {
 		if slices.Contains(shard.Voters, m.ID) {

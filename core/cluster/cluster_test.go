@@ -44,8 +44,8 @@ func (h *hosts) called(call string) bool {
 
 func (*hosts) Hosts(context.Context) ([]records.HostUsage, error)               { return nil, nil }
 func (*hosts) InstancesOn(context.Context, string) ([]*records.Instance, error) { return nil, nil }
-func (*hosts) BalancersOn(string) int                                           { return 0 }
-func (*hosts) NATGatewaysOn(string) int                                         { return 0 }
+func (*hosts) BalancersOn(context.Context, string) (int, error)                 { return 0, nil }
+func (*hosts) NATGatewaysOn(context.Context, string) (int, error)               { return 0, nil }
 
 func (*hosts) VolumeCounts(context.Context, ...string) (map[string]int, error)      { return nil, nil }
 func (*hosts) ObsoleteVolumes(context.Context, string) (map[string]kv.Index, error) { return nil, nil }

@@ -94,7 +94,9 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 	instances, err := s.hosts.InstancesOn(ctx, h.ID)
 	shown := briefStatus(name, h)
 	shown.Brief, shown.Volumes = false, volumes
-	shown.NATGateways, shown.Balancers = s.hosts.NATGatewaysOn(h.ID), s.hosts.BalancersOn(h.ID)
+	gateways, gerr := s.hosts.NATGatewaysOn(ctx, h.ID)
+	balancers, berr := s.hosts.BalancersOn(ctx, h.ID)
+	shown.NATGateways, shown.Balancers, err = gateways, balancers, errors.Join(err, gerr, berr)
 	if h.State == records.HostUp {
 		// a host is not empty until it has removed the files of volumes that have moved to other hosts
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)

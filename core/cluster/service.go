@@ -20,8 +20,8 @@ type Hosts interface {
 	Hosts(ctx context.Context) ([]records.HostUsage, error)
 	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
 	RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error)
-	NATGatewaysOn(host string) int
-	BalancersOn(host string) int
+	NATGatewaysOn(ctx context.Context, host string) (int, error)
+	BalancersOn(ctx context.Context, host string) (int, error)
 	VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error)
 	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
 	CordonHost(ctx context.Context, id string, cordoned bool) error

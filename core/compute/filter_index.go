@@ -59,9 +59,9 @@ func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]st
 	var err error
 	switch name {
 	case "vpc-id", "network-interface.vpc-id":
-		interfaces = s.store.Network().InterfaceIDs(network.InVPC, value)
+		interfaces = s.store.Network().InterfaceIDs(account, network.InVPC, value)
 	case "subnet-id", "network-interface.subnet-id":
-		interfaces = s.store.Network().InterfaceIDs(network.InSubnet, value)
+		interfaces = s.store.Network().InterfaceIDs(account, network.InSubnet, value)
 	case "private-ip-address", "network-interface.addresses.private-ip-address":
 		address, _ := netip.ParseAddr(value) // no subnet contains the zero value
 		interfaces, err = network.InterfacesAt(v, s.store.Network().Subnets(account), address)

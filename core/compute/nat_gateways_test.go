@@ -45,8 +45,8 @@ func TestNATGatewayLeavesDrainedLostAndRemovedHosts(t *testing.T) {
 
 		testutil.Must(t, hosts.DrainHost(ctx, "host-1", false))
 		want("after a drain", "host-2", "available")
-		before := hosts.NATGatewaysOn("host-1")
-		if serve(); before != 1 || hosts.NATGatewaysOn("host-1") != 0 {
+		before := testutil.MustGet(hosts.NATGatewaysOn(ctx, "host-1"))(t)
+		if serve(); before != 1 || testutil.MustGet(hosts.NATGatewaysOn(ctx, "host-1"))(t) != 0 {
 			t.Error("the drain does not last exactly until the new host reports the gateway")
 		}
 

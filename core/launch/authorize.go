@@ -33,6 +33,11 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	if caller.Root {
 		return s.cfg.Policy.Authorize(ctx, caller, action)
 	}
+	held, err := s.cfg.Network.Hold(caller.AccountID)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
 	resources, err := s.Resources(ctx, caller.AccountID, l)
 	if err != nil {
 		return err

@@ -14,14 +14,14 @@ import (
 
 // ACLs returns the network ACLs of an account.
 func (s *Service) ACLs(account string) []*ACL {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.acls.of(account)
 }
 
 // ACLAssociations returns the subnets that an ACL is associated with.
 func (s *Service) ACLAssociations(acl string) []*Subnet {
-	s.mu.RLock()
+	s.rlockWith(ownerOf(s, acl, func(st *state) *table[ACL] { return st.acls }))
 	defer s.mu.RUnlock()
 	return s.mu.state.subnets.pick(s.mu.state.withACL.ids(acl))
 }

@@ -31,6 +31,9 @@ func (st *state) withPeers(vpc string, f func(vpc string)) {
 // markChanged records a version for the VPCs whose desired state depends on a row. Call it before and after the row
 // changes.
 func (st *state) markChanged(key []byte, version uint64) {
+	if st.cache != nil { // such a state serves no host
+		return
+	}
 	mark := func(vpc string) {
 		st.withPeers(vpc, func(vpc string) {
 			if v := st.vpcs.get(vpc); v != nil {

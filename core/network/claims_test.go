@@ -21,6 +21,7 @@ func openSmallPool(t *testing.T) *Service {
 // gets.
 func claim(t *testing.T, s *Service, host string, nic *Interface) netip.Addr {
 	t.Helper()
+	defer testutil.MustGet(s.Hold(nic.Account))(t).Release() // a host has all that it needs in memory
 	d, err := s.DesiredFor(t.Context(), host, slices.Values([]string{nic.Attachment.Instance}))
 	testutil.Must(t, err)
 	return d.VPCs[0].Interfaces[0].Addresses[0].Public

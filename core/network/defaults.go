@@ -12,7 +12,7 @@ import (
 func defaultCIDR() netip.Prefix { return netip.MustParsePrefix("172.31.0.0/16") }
 
 // Ensure creates the default VPC of an account, with its subnets and gateway, unless the account has had one before. In
-// that case it is like LoadInterfaces, so every request of an account may call it first.
+// that case it only loads the account, so every request of an account may call it first.
 func (s *Service) Ensure(ctx context.Context, account string) error {
 	err := s.rlockLoaded(only(account))
 	known := s.mu.state.defaults.get(account) != nil
@@ -23,38 +23,43 @@ func (s *Service) Ensure(ctx context.Context, account string) error {
 	if account == "" {
 		return &errs.E{Op: "network.Ensure", Kind: errs.Internal, Msg: "no account"}
 	}
+	id, err := newOverlayID(ctx, s, ids.VPC)
+	if err != nil {
+		return err
+	}
 	return s.commit(ctx, "network.Ensure", account, nil, func(tx *Tx) error {
 		if tx.state().defaults.get(account) != nil {
 			return nil // another request made it
 		}
-		return tx.createDefaultVPCRows()
+		return tx.createDefaultVPCRows(id)
 	})
 }
 
 // CreateDefaultVPC creates a new default VPC after the old one was deleted.
 func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, error) {
-	var id string
-	err := s.change(ctx, "network.CreateDefaultVPC", account, func(tx *Tx) error {
+	id, err := newOverlayID(ctx, s, ids.VPC)
+	if err != nil {
+		return nil, err
+	}
+	err = s.change(ctx, "network.CreateDefaultVPC", account, func(tx *Tx) error {
 		d := read(tx, tx.state().defaults, account)
 		if d.VPC != "" {
 			return errs.New(errs.Exists, DefaultVPCExists,
 				"A Default VPC already exists for this account in this region.").On(d.VPC)
 		}
-		err := tx.createDefaultVPCRows()
-		id = peek(tx, tx.state().defaults, account).VPC
-		return err
+		return tx.createDefaultVPCRows(id)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return s.VPC(id), nil
+	return created(s, id, vpcTable)
 }
 
 // createDefaultVPCRows creates the default VPC with its subnets, internet gateway and route, and records that it
 // exists.
-func (tx *Tx) createDefaultVPCRows() error {
+func (tx *Tx) createDefaultVPCRows(id string) error {
 	st := tx.state()
-	vpc, err := tx.createVPCRows(VPCSpec{CIDR: defaultCIDR()}, true)
+	vpc, err := tx.createVPCRows(id, VPCSpec{CIDR: defaultCIDR()}, true)
 	if err != nil {
 		return err
 	}
@@ -81,7 +86,7 @@ func anywhere4() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(),
 
 // createVPCRows creates a VPC with what every VPC has: a main route table, a default ACL, a default security group and
 // the account's default DHCP options.
-func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
+func (tx *Tx) createVPCRows(id string, spec VPCSpec, isDefault bool) (*VPC, error) {
 	st := tx.state()
 	if isDefault {
 		tx.count(quotaOf(tx.account, quotaVPCs), 1)
@@ -90,7 +95,7 @@ func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
 		return nil, err
 	}
 	vpc := &VPC{
-		ID: st.newVPCID(), Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault,
+		ID: id, Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault,
 		Created:   tx.now,
 		CIDRs:     []CIDRAssociation{{ID: ids.New(ids.VPCCIDRAssociation), CIDR: spec.CIDR}},
 		MainTable: ids.New(ids.RouteTable), MainAssociate: ids.New(ids.RouteTableAssociation),

@@ -111,15 +111,15 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 // Desired returns the network that a host needs for the given interfaces. It ignores unknown ids.
 // It claims no public addresses: a host calls [Service.DesiredFor].
 func (s *Service) Desired(interfaces []string) Desired {
-	vpcs := map[string]bool{}
+	vpcs := map[string]string{}
 	for _, id := range interfaces {
 		if nic := s.Interface(id); nic != nil {
-			vpcs[nic.VPC] = true
+			vpcs[nic.VPC] = nic.Account
 		}
 	}
 	s.rlockWith(func(st *state) (accounts []string) {
-		for id := range vpcs { // a rule may name a group of a peer
-			st.withPeers(id, func(vpc string) { accounts = append(accounts, st.vpcs.orZero(vpc).Account) })
+		for id, account := range vpcs { // a rule may name a group of a peer
+			accounts = append(append(accounts, account), st.peerAccounts(id)...)
 		}
 		return accounts
 	})

@@ -28,7 +28,7 @@ const (
 
 // DHCPOptionSets returns the sets of DHCP options of an account.
 func (s *Service) DHCPOptionSets(account string) []*DHCPOptions {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.dhcps.of(account)
 }

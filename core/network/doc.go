@@ -16,8 +16,10 @@
 //   - Reads use only memory. That copy follows the store through a watch, and it includes a change of this Service when
 //     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
 //     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
-//   - With Config.CachedInterfaces, the copy has the interfaces of the accounts that were used lately. A call for
-//     another account first reads the interfaces of that account, and gives the same result.
+//   - With Config.CachedRecords, the copy has the accounts that were used lately, and the addresses from the pools. A
+//     call for another account first loads that account, and gives the same result; see [Service.Hold] for failures.
+//     A look-up by id, a sweep and a placement read single rows and load no account. A call loads a further account
+//     only across a peering that this account has requested or accepted.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.
 //
 // # For core/compute: interfaces in the commit of an instance

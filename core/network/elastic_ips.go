@@ -13,7 +13,7 @@ import (
 
 // ElasticIPs returns the Elastic IPs of an account.
 func (s *Service) ElasticIPs(account string) []*ElasticIP {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.elasticIPs.of(account)
 }
@@ -43,8 +43,10 @@ func (s *Service) AllocateAddress(ctx context.Context, account string, tagged ta
 
 // FindAllocation returns the allocation id of a public address.
 func (s *Service) FindAllocation(account string, public string) (string, error) {
-	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(only(account)); err != nil {
+		return "", err
+	}
 	a, err := netip.ParseAddr(public)
 	if err != nil {
 		return "", invalid("Invalid value '%.64s' for publicIp. Not an IPv4 address.", public)

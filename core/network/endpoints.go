@@ -33,16 +33,20 @@ func (s EndpointService) List(account string) []*Endpoint {
 	return listOwned(s.net, account, endpointTable)
 }
 
-// Get returns an endpoint of any account and its parsed policy. Both are nil if there is no such endpoint.
-func (s EndpointService) Get(id string) (*Endpoint, *policy.Document) {
-	s.net.mu.RLock()
+// Get returns an endpoint of any account, or nil if there is none.
+func (s EndpointService) Get(id string) *Endpoint { return lookUp(s.net, id, endpointTable) }
+
+// Policy returns the parsed policy of the endpoint that a request has come through. The result is nil, which allows
+// nothing, if the endpoint is absent or unreadable.
+func (s EndpointService) Policy(id string) *policy.Document {
+	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
 	defer s.net.mu.RUnlock()
-	return s.net.mu.state.endpoints.get(id), s.net.mu.state.endpointPolicies[id]
+	return s.net.mu.state.endpointPolicies[id]
 }
 
 // RouteTables returns the sorted ids of the route tables that have a route to an endpoint.
 func (s EndpointService) RouteTables(id string) []string {
-	s.net.mu.RLock()
+	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
 	defer s.net.mu.RUnlock()
 	return slices.Sorted(s.net.mu.state.routedTo.ids(id))
 }

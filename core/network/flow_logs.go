@@ -116,7 +116,7 @@ func (tx *Tx) dropFlowLogsOf(resource string) {
 // Report records why a file of a flow log was refused. An empty failure means that a file was stored. Report commits
 // nothing if the record says the same, or is gone.
 func (s FlowLogService) Report(ctx context.Context, id, failure string) error {
-	return s.net.commit(ctx, "network.ReportFlowLog", "", nil, func(tx *Tx) error {
+	return commitRows(ctx, s.net, "network.ReportFlowLog", []string{rowName(tagFlowLog, id)}, func(tx *Tx) error {
 		if l := *cmp.Or(read(tx, tx.state().flowLogs, id), &FlowLog{}); l.ID != "" && l.Failure != failure {
 			l.Failure = failure
 			update(tx, tx.state().flowLogs, id, &l)

@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -10,13 +9,13 @@ import (
 
 // load replaces the state with the rows of a snapshot.
 func (s *Service) load(it kv.Iterator, index kv.Index) error {
-	st, skipped := newState(), []byte{tagPrivate, tagCounter}
-	if limit := s.conf.CachedInterfaces; limit > 0 {
-		st.cache = newInterfaceCache(st.nics, limit)
-		st.byTag[tagInterface], skipped = st.cache, append(skipped, tagInterface)
+	st, skipped := newState(), func(tag byte) bool { return tag == tagPrivate || tag == tagCounter }
+	if limit := s.conf.CachedRecords; limit > 0 {
+		st.cache = newAccountCache(st, limit)
+		skipped = func(tag byte) bool { return tag != tagPublic && tag != tagIPv6Block } // the pools limit these
 	}
 	for ok := it.First(); ok; {
-		if key := it.Key(); len(key) > len(rowPrefix) && slices.Contains(skipped, key[len(rowPrefix)]) {
+		if key := it.Key(); len(key) > len(rowPrefix) && skipped(key[len(rowPrefix)]) {
 			ok = it.SeekGE(rowKey(key[len(rowPrefix)]+1, ""))
 			continue
 		}
@@ -57,6 +56,9 @@ func (s *Service) apply(ev kv.Event) {
 		}
 		changed = ours || changed
 	}
+	if st.cache != nil {
+		st.cache.evict()
+	}
 	if s.applied(ev.Index, changed); changed {
 		s.mu.journal.note(s.mu.version, replaced, further)
 	}
@@ -92,6 +94,21 @@ func (s *Service) change(ctx context.Context, op, account string, decide func(*T
 // commit is like change, but does not create the default VPC. It calls prepare, unless that is nil, before each
 // attempt, without the lock.
 func (s *Service) commit(ctx context.Context, op, account string, prepare func() error, decide func(*Tx) error) error {
+	return commitWith(ctx, s, op, account, only(account), prepare, decide)
+}
+
+// changeWithPeers is like change, for a decision that also reads the rows of the accounts that peers returns.
+func changeWithPeers(ctx context.Context, s *Service, op, account string, peers owners, decide func(*Tx) error) error {
+	if err := s.Ensure(ctx, account); err != nil {
+		return err
+	}
+	needed := func(st *state) []string { return append([]string{account}, peers(st)...) }
+	return commitWith(ctx, s, op, account, needed, nil, decide)
+}
+
+func commitWith(
+	ctx context.Context, s *Service, op, account string, needed owners, prepare func() error, decide func(*Tx) error,
+) error {
 	return controlstore.Update(ctx, s.store, op, func(b *kv.Batch) error {
 		if prepare != nil {
 			if err := prepare(); err != nil {
@@ -99,7 +116,7 @@ func (s *Service) commit(ctx context.Context, op, account string, prepare func()
 			}
 		}
 		tx := s.Begin(b, account)
-		if err := tx.locked(func() error { return decide(tx) }); err != nil {
+		if err := tx.lockedWith(needed, func() error { return decide(tx) }); err != nil {
 			return err
 		}
 		tx.Flush()

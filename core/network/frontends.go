@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // FrontendService manages the frontends of load balancers. core/balancer creates and deletes them with a [Tx].
@@ -165,10 +167,10 @@ func (st *state) indexFrontend(f *Frontend, edit func(x index, key, id string)) 
 
 // Get returns the frontend of a balancer of any account, or nil if there is none.
 func (s FrontendService) Get(id string) *Frontend {
-	return lookUp(s.net, id, func(st *state) *table[Frontend] { return st.frontends })
+	return lookUp(s.net, id, frontendTable)
 }
 
-// All returns the frontends of all accounts, sorted by ID.
+// All returns the frontends of all accounts, sorted by ID. Config.CachedRecords must be 0.
 func (s FrontendService) All() []*Frontend {
 	s.net.mu.RLock()
 	defer s.net.mu.RUnlock()
@@ -176,11 +178,19 @@ func (s FrontendService) All() []*Frontend {
 	return t.pick(maps.Keys(t.rows))
 }
 
-// On returns the frontends that a host is to serve, sorted by ID.
+// On returns the frontends that a host is to serve, sorted by ID. Config.CachedRecords must be 0.
 func (s FrontendService) On(host string) []*Frontend {
 	s.net.mu.RLock()
 	defer s.net.mu.RUnlock()
 	return s.net.mu.state.frontends.pick(s.net.mu.state.frontendsOn.ids(host))
+}
+
+// CountOn returns the number of frontends that a host is to serve.
+func (s FrontendService) CountOn(ctx context.Context, host string) (int, error) {
+	found, err := listedAt(ctx, s.net, string(tagFrontend)+termOn, host, func(st *state) index {
+		return st.frontendsOn
+	})
+	return len(found), err
 }
 
 func (s FrontendService) domain() string {
@@ -196,7 +206,7 @@ func (s FrontendService) InDomain(name string) bool {
 // DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
 // would resolve outside the VPCs, so the name of a public balancer is its first public address.
 func (s FrontendService) DNSName(id string) string {
-	s.net.rlockWith(func(st *state) []string { return []string{st.frontends.orZero(id).Account} })
+	s.net.rlockWith(ownerOf(s.net, id, frontendTable))
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	switch f := st.frontends.get(id); {
@@ -215,36 +225,33 @@ func (s FrontendService) DNSName(id string) string {
 // Resolve returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot. As at
 // AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A host
 // that lacks some of the balancer's interfaces in its share gets no address.
-func (s FrontendService) Resolve(name string) (all []netip.Addr) {
+func (s FrontendService) Resolve(ctx context.Context, name string) (all []netip.Addr, _ error) {
 	label, domain, _ := strings.Cut(name, ".")
 	if domain != s.domain() {
-		return nil
+		return nil, nil
 	}
-	s.net.rlockWith(func(st *state) (accounts []string) {
-		for id := range st.frontendNames.ids(label) {
-			accounts = append(accounts, st.frontends.get(id).Account)
-		}
-		return accounts
-	})
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	for id := range st.frontendNames.ids(label) {
-		nics := st.interfaces.pick(slices.Values(st.frontends.get(id).Interfaces))
-		if len(nics) < len(st.frontends.get(id).Interfaces) {
-			return nil
+	named, err := listedAt(ctx, s.net, termLabel, label, func(st *state) index { return st.frontendNames })
+	if err != nil {
+		return nil, err
+	}
+	frontends, err := findAll(s.net, named, frontendTable)
+	for _, f := range frontends {
+		nics, err := findAll(s.net, slices.Sorted(slices.Values(f.Interfaces)), interfaceTable)
+		if err != nil || len(nics) < len(f.Interfaces) && kv.ShareOf(s.net.store) != nil {
+			return nil, err
 		}
 		for _, nic := range nics {
 			a := nic.Addresses[0]
 			all = append(all, cmp.Or(a.Public, a.Private))
 		}
 	}
-	return all
+	return all, err
 }
 
 // Locate returns the zone of a private IPv4 address of a VPC, and the interface that has the address, if any. The zone
 // is empty if the address is in no subnet, or is reserved there.
 func (s FrontendService) Locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
-	s.net.rlockWith(ownerOfVPC(vpc))
+	s.net.rlockWith(ownerOf(s.net, vpc, vpcTable))
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	for id := range st.inVPC.subnets.ids(vpc) {
@@ -276,8 +283,8 @@ func (s FrontendService) Report(ctx context.Context, observed *Frontend, failure
 }
 
 func (s FrontendService) replace(ctx context.Context, op string, observed, f *Frontend) error {
-	return s.net.commit(ctx, op, f.Account, nil, func(tx *Tx) error {
-		if t := tx.state().frontends; read(tx, t, f.ID) == observed {
+	return commitRows(ctx, s.net, op, []string{rowName(tagFrontend, f.ID)}, func(tx *Tx) error {
+		if t := tx.state().frontends; unchanged(read(tx, t, f.ID), observed) {
 			update(tx, t, f.ID, f)
 			drop(tx, t, "") // a full store accepts small batches that delete a row
 		}

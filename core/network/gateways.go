@@ -13,7 +13,7 @@ import (
 
 // Gateways returns the internet gateways of an account.
 func (s *Service) Gateways(account string) []*Gateway {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.gateways.of(account)
 }

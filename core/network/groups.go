@@ -20,7 +20,7 @@ type GroupSpec struct {
 
 // Groups returns the security groups of an account.
 func (s *Service) Groups(account string) []*Group {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.groups.of(account)
 }
@@ -82,8 +82,10 @@ func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpe
 
 // FindGroup returns the id of a security group. The group is given by its id or, in the default VPC, by its name.
 func (s *Service) FindGroup(account, id, name string) (string, error) {
-	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(only(account)); err != nil {
+		return "", err
+	}
 	st := s.mu.state
 	switch {
 	case id != "":
@@ -181,7 +183,7 @@ func (s *Service) Authorize(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, tagged tags.Set,
 ) ([]Rule, error) {
 	var added []Rule
-	err := s.change(ctx, "network.Authorize", account, func(tx *Tx) error {
+	err := changeRules(ctx, s, "network.Authorize", account, id, specs, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
 			return err
@@ -231,7 +233,7 @@ func (s *Service) Revoke(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, ruleIDs []string,
 ) ([]Rule, error) {
 	var gone []Rule
-	err := s.change(ctx, "network.Revoke", account, func(tx *Tx) error {
+	err := changeRules(ctx, s, "network.Revoke", account, id, specs, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
 			return err
@@ -279,7 +281,11 @@ type RuleChange struct {
 
 // ModifyRules replaces the content of rules, of all of them or of none. The rules keep their ids and directions.
 func (s *Service) ModifyRules(ctx context.Context, account, id string, changes []RuleChange) error {
-	return s.change(ctx, "network.ModifyRules", account, func(tx *Tx) error {
+	specs := make([]RuleSpec, len(changes))
+	for i := range changes {
+		specs[i] = changes[i].Spec
+	}
+	return changeRules(ctx, s, "network.ModifyRules", account, id, specs, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
 			return err
@@ -334,7 +340,7 @@ type RuleDescription struct {
 func (s *Service) DescribeRules(
 	ctx context.Context, account, id string, egress bool, specs []RuleSpec, byID []RuleDescription,
 ) error {
-	return s.change(ctx, "network.DescribeRules", account, func(tx *Tx) error {
+	return changeRules(ctx, s, "network.DescribeRules", account, id, specs, func(tx *Tx) error {
 		g, err := tx.ownGroup(id)
 		if err != nil {
 			return err

@@ -45,10 +45,7 @@ func (s *Service) CreateInterface(
 	if err != nil {
 		return nil, err
 	}
-	if nic := s.Interface(id); nic != nil {
-		return nic, nil
-	}
-	return nil, ids.NotFound(ids.NetworkInterface, id)
+	return created(s, id, interfaceTable)
 }
 
 // DeleteInterface deletes an interface. It fails if the interface is attached.

@@ -48,8 +48,10 @@ const ResourceName = "resource-name"
 
 // DefaultSubnet returns the subnet for a launch that names none. An empty zone means the first that has one.
 func (s *Service) DefaultSubnet(account, zone string) (*Subnet, error) {
-	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(only(account)); err != nil {
+		return nil, err
+	}
 	return s.defaultSubnet(account, zone)
 }
 

@@ -20,25 +20,28 @@ const (
 	InVPC                          // by VPC
 )
 
-// InterfaceIDs returns the ids of the interfaces that the index x lists for the id of. They may belong to any account
-// and have no order.
-func (s *Service) InterfaceIDs(x InterfaceIndex, of string) (all []string) {
-	s.rlockWith(func(st *state) []string {
-		return []string{st.groups.orZero(of).Account, st.subnets.orZero(of).Account, st.vpcs.orZero(of).Account}
-	})
+// InterfaceIDs returns the ids of an account's interfaces that the index x lists for the id of, in no order.
+func (s *Service) InterfaceIDs(account string, x InterfaceIndex, of string) (all []string) {
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	nics := s.mu.state.nics
 	by := [...]memberLists{InGroup: nics.inGroup, InSubnet: nics.inSubnet, InVPC: nics.inVPC}[x]
 	for _, k := range by.of(of).slots {
+		if nics.shared(k).Account != account {
+			return nil
+		}
 		all = append(all, nics.compact(k).interfaceID())
 	}
 	return all
 }
 
-// GroupIDs returns the ids of the security groups of a VPC. They may belong to any account and have no order.
-func (s *Service) GroupIDs(vpc string) []string {
-	s.mu.RLock()
+// GroupIDs returns the ids of the security groups of an account's VPC, in no order.
+func (s *Service) GroupIDs(account, vpc string) []string {
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
+	if s.mu.state.vpcs.orZero(vpc).Account != account {
+		return nil
+	}
 	return slices.Collect(s.mu.state.inVPC.groups.ids(vpc))
 }
 
@@ -65,7 +68,7 @@ func (s *Service) InterfacesAfter(account, after string, n int) []*Interface {
 // GroupsAfter returns at most n security groups of an account, sorted by id, whose ids are greater than after. If n is
 // less than 1, it returns all of them.
 func (s *Service) GroupsAfter(account, after string, n int) []*Group {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.groups.after(account, after, n)
 }
@@ -79,6 +82,9 @@ func (s *Service) VPCAt(a netip.Addr) string {
 	s.mu.RLock()
 	id := s.mu.state.interfaceAtPublic(a.String())
 	s.mu.RUnlock()
+	if e := lookUp(s, id, func(st *state) *table[ElasticIP] { return st.elasticIPs }); e != nil { // not in memory
+		id = e.Interface
+	}
 	return cmp.Or(s.Interface(id), &Interface{}).VPC
 }
 

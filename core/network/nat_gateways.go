@@ -251,7 +251,7 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 // NATRowPrefix begins the keys of the rows of NAT gateways, for controllers that watch them.
 const NATRowPrefix = rowPrefix + string(tagNAT)
 
-// Live returns the NAT gateways of all accounts that have not ended, in no order.
+// Live returns the NAT gateways of all accounts that have not ended, in no order. Config.CachedRecords must be 0.
 func (s NATService) Live() (all []*NATGateway) {
 	s.net.mu.RLock()
 	defer s.net.mu.RUnlock()
@@ -264,18 +264,22 @@ func (s NATService) Live() (all []*NATGateway) {
 }
 
 // On returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
-func (s NATService) On(host string) []*NATGateway {
-	s.net.mu.RLock()
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	return slices.DeleteFunc(st.nats.pick(st.natsOn.ids(host)), func(g *NATGateway) bool { return !g.Ended.IsZero() })
+func (s NATService) On(ctx context.Context, host string) ([]*NATGateway, error) {
+	found, err := listedAt(ctx, s.net, string(tagNAT)+termOn, host, func(st *state) index { return st.natsOn })
+	if err != nil {
+		return nil, err
+	}
+	all, err := findAll(s.net, found, natTable)
+	return slices.DeleteFunc(all, (*NATGateway).hasEnded), err
 }
+
+func (g *NATGateway) hasEnded() bool { return !g.Ended.IsZero() }
 
 // Place gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
 // observed.
 func (s NATService) Place(ctx context.Context, observed *NATGateway, host string) error {
-	return s.net.commit(ctx, "network.PlaceNATGateway", observed.Account, nil, func(tx *Tx) error {
-		if g := *observed; read(tx, tx.state().nats, g.ID) == observed {
+	return commitRows(ctx, s.net, "network.PlaceNAT", []string{rowName(tagNAT, observed.ID)}, func(tx *Tx) error {
+		if g := *observed; unchanged(read(tx, tx.state().nats, g.ID), observed) {
 			g.Host = host
 			update(tx, tx.state().nats, g.ID, &g)
 			drop(tx, tx.state().nats, "") // a full store accepts small batches that delete a row
@@ -288,7 +292,7 @@ func (s NATService) Place(ctx context.Context, observed *NATGateway, host string
 // does nothing if the gateway has changed since it was observed.
 func (s NATService) Fail(ctx context.Context, observed *NATGateway, message string) error {
 	return s.net.commit(ctx, "network.FailNATGateway", observed.Account, nil, func(tx *Tx) error {
-		if read(tx, tx.state().nats, observed.ID) == observed {
+		if unchanged(read(tx, tx.state().nats, observed.ID), observed) {
 			tx.endNATGateway(*observed, message)
 		}
 		return nil

@@ -53,11 +53,9 @@ var errTokenUsed = errors.New("network: client token seen")
 
 // created returns the resource that createIdempotent created, or an error if it was deleted since.
 func created[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	t := in(s.mu.state)
-	if v := t.get(id); v != nil {
-		return v, nil
+	if v, err := find(s, id, in); v != nil || err != nil {
+		return v, err
 	}
-	return nil, ids.NotFound(t.kind, id)
+	kind, _ := ids.KindOf(id)
+	return nil, ids.NotFound(kind, id)
 }

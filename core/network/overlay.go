@@ -38,14 +38,30 @@ func (r *Remote) HasResourceName() bool {
 // vniDigits returns the last six digits of a VPC's id, which are its VXLAN network identifier.
 func vniDigits(vpc string) string { return vpc[max(0, len(vpc)-6):] }
 
-// newVPCID returns an id whose VNI is free.
-func (st *state) newVPCID() string {
+// newOverlayID returns an id for a VPC or a peering whose VNIs are free. The caller must not hold s.mu.
+func newOverlayID(ctx context.Context, s *Service, kind ids.Kind) (string, error) {
 	for {
-		id := ids.New(ids.VPC)
-		if st.freeVNI(vniDigits(id)) {
-			return id
+		id := ids.New(kind)
+		d := peeringDigits(id)
+		free, err := isFreeVNI(ctx, s, d[0])
+		if free && kind == ids.Peering {
+			free, err = isFreeVNI(ctx, s, d[1])
+		}
+		if err != nil || free && d[0] != d[1] {
+			return id, err
 		}
 	}
+}
+
+func isFreeVNI(ctx context.Context, s *Service, digits string) (bool, error) {
+	if s.index != nil {
+		if users, err := listed(ctx, s, termVNI+digits); err != nil || len(users) > 0 {
+			return false, err
+		}
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.state.freeVNI(digits), nil
 }
 
 func (st *state) freeVNI(digits string) bool {
@@ -55,16 +71,6 @@ func (st *state) freeVNI(digits string) bool {
 // peeringDigits returns the digits of a peering's id that are the VNIs at which the requester and the accepter receive.
 func peeringDigits(id string) [2]string {
 	return [2]string{vniDigits(id), vniDigits(id[:max(0, len(id)-6)])}
-}
-
-// newPeeringID returns an id whose VNIs are free.
-func (st *state) newPeeringID() string {
-	for {
-		id := ids.New(ids.Peering)
-		if d := peeringDigits(id); d[0] != d[1] && st.freeVNI(d[0]) && st.freeVNI(d[1]) {
-			return id
-		}
-	}
 }
 
 // vni returns the VNI of a VPC, or 0 if an older VPC has the same VNI. That happens to one in 16 million pairs of VPCs

@@ -65,11 +65,11 @@ func BenchmarkOpen(b *testing.B) {
 	}
 	b.Run("all interfaces", func(b *testing.B) { benchmarkOpen(b, s.conf, accounts*each) })
 	c := s.conf
-	c.CachedInterfaces, c.Replica = each, s.store
+	c.CachedRecords, c.Replica = each, s.store
 	b.Run("on demand", func(b *testing.B) { benchmarkOpen(b, c, accounts*each) })
 	b.Run("first call of an account", func(b *testing.B) {
 		for cold, k := openWith(b, c), 0; b.Loop(); k++ {
-			testutil.Must(b, cold.LoadInterfaces(fmt.Sprintf("%012d", k%accounts)))
+			testutil.Must(b, cold.Ensure(ctx, fmt.Sprintf("%012d", k%accounts)))
 		}
 	})
 }

@@ -47,11 +47,19 @@ func (p *Peering) visibleTo(account string) bool {
 	return p != nil && (p.Account == account || p.PeerAccount == account && !p.Misaddressed)
 }
 
+// accounts returns the requester, and the other account that sees the peering, if any.
+func (p *Peering) accounts() [2]string {
+	if p.Misaddressed || p.PeerAccount == p.Account {
+		return [2]string{p.Account}
+	}
+	return [2]string{p.Account, p.PeerAccount}
+}
+
 func peeringTable(st *state) *table[Peering] { return st.peerings }
 
 // List returns the peerings of which an account is the requester or the accepter.
 func (s PeeringService) List(account string) []*Peering {
-	s.net.mu.RLock()
+	s.net.rlockWith(only(account))
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	return append(st.peerings.of(account), st.peerings.pick(st.offeredTo.ids(account))...)
@@ -67,7 +75,7 @@ func (s PeeringService) Get(account, id string) *Peering {
 
 // Between returns the active peering of two VPCs, or nil.
 func (s PeeringService) Between(a, b string) *Peering {
-	s.net.mu.RLock()
+	s.net.rlockWith(ownerOf(s.net, a, vpcTable))
 	defer s.net.mu.RUnlock()
 	return s.net.mu.state.peeringBetween(a, b)
 }
@@ -86,9 +94,17 @@ func (st *state) acceptedPeerings(vpc string) []*Peering {
 	return slices.DeleteFunc(all, func(p *Peering) bool { return p.State != PeeringActive })
 }
 
+// peerAccounts returns the accounts on both sides of the active peerings of a VPC, perhaps several times.
+func (st *state) peerAccounts(vpc string) (all []string) {
+	for _, p := range st.acceptedPeerings(vpc) {
+		all = append(all, p.Account, p.PeerAccount)
+	}
+	return all
+}
+
 // ReferringTo returns the active peerings whose other VPC has a rule that refers to g.
 func (s PeeringService) ReferringTo(g *Group) []*Peering {
-	s.net.mu.RLock()
+	s.net.rlockWith(func(st *state) []string { return append(st.peerAccounts(g.VPC), g.Account) })
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	return slices.DeleteFunc(st.acceptedPeerings(g.VPC), func(p *Peering) bool {
@@ -143,13 +159,20 @@ func (s PeeringService) Create(ctx context.Context, account string, spec Peering
 	if len(peerAccount) != 12 || strings.Trim(peerAccount, "0123456789") != "" {
 		return nil, invalid("Value (%s) for parameter peerOwnerId is invalid.", errs.Clip(peerAccount))
 	}
+	id, err := newOverlayID(ctx, s.net, ids.Peering)
+	if err != nil {
+		return nil, err
+	}
+	peer, err := find(s.net, spec.PeerVPC, vpcTable)
+	if err != nil {
+		return nil, err
+	}
 	err = s.net.change(ctx, "network.CreatePeering", account, func(tx *Tx) error {
 		st := tx.state()
 		vpc, err := tx.ownVPC(spec.VPC)
 		if err := cmp.Or(err, checkID(ids.VPC, spec.PeerVPC), tx.requireUpgrade("VPC peering")); err != nil {
 			return err
 		}
-		peer := st.vpcs.get(spec.PeerVPC)
 		misaddressed := peer == nil || peer.Account != peerAccount
 		switch {
 		case spec.VPC == spec.PeerVPC:
@@ -164,7 +187,7 @@ func (s PeeringService) Create(ctx context.Context, account string, spec Peering
 			}
 		}
 		p = &Peering{
-			ID: st.newPeeringID(), Account: account, VPC: vpc.ID, PeerAccount: peerAccount, PeerVPC: spec.PeerVPC,
+			ID: id, Account: account, VPC: vpc.ID, PeerAccount: peerAccount, PeerVPC: spec.PeerVPC,
 			State: PeeringPending, Created: tx.now, Misaddressed: misaddressed,
 		}
 		create(tx, st.peerings, p.ID, p)
@@ -249,7 +272,13 @@ func (tx *Tx) offeredPeering(id, verb string) (*Peering, error) {
 
 // Accept activates a peering and returns it. It fails if the VPCs overlap. Calling it again has no effect.
 func (s PeeringService) Accept(ctx context.Context, account, id string) (p *Peering, err error) {
-	err = s.net.change(ctx, "network.AcceptPeering", account, func(tx *Tx) (err error) {
+	requester := func(st *state) []string {
+		if p := st.peerings.get(id); p.visibleTo(account) && p.State == PeeringPending {
+			return []string{p.Account}
+		}
+		return nil
+	}
+	err = changeWithPeers(ctx, s.net, "network.AcceptPeering", account, requester, func(tx *Tx) (err error) {
 		st := tx.state()
 		if p, err = tx.offeredPeering(id, "accept"); err != nil || p.State == PeeringActive {
 			return err

@@ -96,15 +96,17 @@ func (tx *Tx) ownList(id string) (*PrefixList, error) {
 
 // List returns the prefix lists of an account and that of S3.
 func (s PrefixListService) List(account string) []*PrefixList {
-	s.net.mu.RLock()
+	s.net.rlockWith(only(account))
 	defer s.net.mu.RUnlock()
 	return append(s.net.mu.state.prefixLists.of(account), s.ofS3())
 }
 
 // Get returns a version of a list of the account or of S3's list. Nil means the current version.
 func (s PrefixListService) Get(account, id string, version *int64) (*PrefixList, error) {
-	s.net.mu.RLock()
 	defer s.net.mu.RUnlock()
+	if err := s.net.rlockLoaded(only(account)); err != nil {
+		return nil, err
+	}
 	l := s.net.mu.state.prefixLists.get(id)
 	if id == S3PrefixList {
 		l = s.ofS3()
@@ -130,7 +132,7 @@ func (st *state) listVersion(l *PrefixList, version int64) (*PrefixList, error) 
 
 // Users returns the ids of the account's groups and route tables that refer to a list.
 func (s PrefixListService) Users(account, id string) (users []string) {
-	s.net.mu.RLock()
+	s.net.rlockWith(only(account))
 	defer s.net.mu.RUnlock()
 	st := s.net.mu.state
 	for _, g := range st.groups.of(account) {

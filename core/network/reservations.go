@@ -63,7 +63,7 @@ func (all reservations) pickPrefix(block netip.Prefix, bits int, free func(netip
 
 // List returns the CIDR reservations of a subnet of any account.
 func (s ReservationService) List(subnet string) []*Reservation {
-	s.net.mu.RLock()
+	s.net.rlockWith(ownerOf(s.net, subnet, subnetTable))
 	defer s.net.mu.RUnlock()
 	return s.net.mu.state.reservationsOf(subnet)
 }

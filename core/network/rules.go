@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"strconv"
@@ -160,6 +161,31 @@ func (tx *Tx) rule(g *Group, egress bool, spec *RuleSpec) (Rule, error) {
 	return r, err
 }
 
+// changeRules is like [Service.change], for a decision that calls [Tx.rule] with specs. It loads the account of a group
+// that a spec names only if an active peering leads there from the caller's group.
+func changeRules(
+	ctx context.Context, s *Service, op, account, group string, specs []RuleSpec, decide func(*Tx) error,
+) error {
+	var named []string
+	for i := range specs {
+		if id := specs[i].Group; id != "" && s.index != nil {
+			named = append(named, id[strings.IndexByte(id, '/')+1:])
+		}
+	}
+	others, err := findAll(s, named, groupTable)
+	if err != nil {
+		return err
+	}
+	return changeWithPeers(ctx, s, op, account, func(st *state) (peers []string) {
+		for _, other := range others {
+			if g := st.groups.orZero(group); g.Account == account && st.peeringBetween(g.VPC, other.VPC) != nil {
+				peers = append(peers, other.Account)
+			}
+		}
+		return peers
+	}, decide)
+}
+
 // setPeerGroup looks up the group that the rule r of g refers to. It also accepts the group of a stale rule of g, so
 // that such a rule can be revoked.
 func (tx *Tx) setPeerGroup(g *Group, r *Rule, spec *RuleSpec) error {
@@ -203,7 +229,12 @@ func (tx *Tx) setPeerGroup(g *Group, r *Rule, spec *RuleSpec) error {
 
 // IsStale reports whether a rule of g refers to a group of another VPC that is deleted or no longer peered.
 func (s PeeringService) IsStale(g *Group, r *Rule) bool {
-	s.net.mu.RLock()
+	s.net.rlockWith(func(st *state) []string {
+		if st.peeringBetween(g.VPC, r.GroupVPC) == nil {
+			return []string{g.Account}
+		}
+		return []string{g.Account, r.GroupAccount}
+	})
 	defer s.net.mu.RUnlock()
 	return s.net.mu.state.isStale(g, r)
 }

@@ -31,10 +31,11 @@ type Config struct {
 	PublicDomain  string
 	AddressAsName bool
 	Limits        Limits
-	// CachedInterfaces, if positive, makes the Service read the interfaces of an account from Replica when a call needs
-	// them, and keep about that many. Such a Service cannot serve the agent of a host. 0 keeps all interfaces.
-	CachedInterfaces int
-	Replica          kv.Store // this node's copy of Store, which can be read without a quorum
+	// CachedRecords, if positive, makes the Service read the records of an account from Replica when a call needs them,
+	// and keep about that many. An interface counts once, and another record once for each 128 bytes. Such a Service
+	// cannot serve the agent of a host. 0 keeps all records.
+	CachedRecords int
+	Replica       kv.Store // this node's copy of Store, which can be read without a quorum
 }
 
 // Zone is an availability zone.
@@ -87,8 +88,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Store == nil:
 		return errors.New("network: no store")
-	case c.CachedInterfaces > 0 && c.Replica == nil:
-		return errors.New("network: no replica to read interfaces from")
+	case c.CachedRecords > 0 && c.Replica == nil:
+		return errors.New("network: no replica to read accounts from")
 	case c.Region == "":
 		return errors.New("network: no region")
 	case len(c.Zones) == 0 || len(c.Zones) > maxZones:
@@ -133,6 +134,7 @@ type Service struct {
 	limit Limits
 
 	rows            *controlstore.Follower
+	index           *controlstore.Index // nil unless Config.CachedRecords is set
 	private, public *picker
 
 	mu struct {
@@ -164,11 +166,21 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("network: %w", err)
 	}
+	if c.CachedRecords > 0 {
+		if s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "network rows", indexers()); err != nil {
+			s.rows.Close()
+			return nil, fmt.Errorf("network: %w", err)
+		}
+	}
 	return s, nil
 }
 
 // Close stops following the store. Reads still return what the Service has in memory.
-func (s *Service) Close() { s.rows.Close() }
+func (s *Service) Close() {
+	if s.rows.Close(); s.index != nil {
+		s.index.Close()
+	}
+}
 
 // Changed returns a channel that is closed when the network changes next.
 func (s *Service) Changed() <-chan struct{} {
@@ -242,42 +254,40 @@ func (s *Service) PublicName(v *VPC, a netip.Addr) string {
 	return ""
 }
 
-// lookUp returns a record of any account, or nil if there is none.
-func lookUp[T any](s *Service, id string, t func(*state) *table[T]) *T {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return t(s.mu.state).get(id)
+// lookUp is like find, for reads that return no error. See [Service.Hold].
+func lookUp[T any](s *Service, id string, in func(*state) *table[T]) *T {
+	v, err := find(s, id, in)
+	if err != nil {
+		s.log.Error("network row is unreadable", "err", err)
+	}
+	return v
 }
 
 // listOwned returns the records of an account, sorted by id.
 func listOwned[T any](s *Service, account string, t func(*state) *table[T]) []*T {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return t(s.mu.state).of(account)
 }
 
 // Interface returns an interface of any account, or nil if there is none.
 func (s *Service) Interface(id string) *Interface {
-	nic := lookUp(s, id, func(st *state) *table[Interface] { return st.interfaces })
-	if nic == nil && id != "" && s.conf.CachedInterfaces > 0 {
-		return uncachedInterface(s, id)
-	}
-	return nic
+	return lookUp(s, id, interfaceTable)
 }
 
 // Group returns a security group of any account, or nil if there is none.
 func (s *Service) Group(id string) *Group {
-	return lookUp(s, id, func(st *state) *table[Group] { return st.groups })
+	return lookUp(s, id, groupTable)
 }
 
 // Subnet returns a subnet of any account, or nil if there is none.
 func (s *Service) Subnet(id string) *Subnet {
-	return lookUp(s, id, func(st *state) *table[Subnet] { return st.subnets })
+	return lookUp(s, id, subnetTable)
 }
 
 // VPC returns a VPC of any account, or nil if there is none.
 func (s *Service) VPC(id string) *VPC {
-	return lookUp(s, id, func(st *state) *table[VPC] { return st.vpcs })
+	return lookUp(s, id, vpcTable)
 }
 
 // AttachedTo returns the interfaces of an account's instance, sorted by device index.
@@ -287,7 +297,7 @@ func (s *Service) AttachedTo(account, instance string) []*Interface {
 	return slices.DeleteFunc(s.mu.state.interfacesOf(instance), func(n *Interface) bool { return n.Account != account })
 }
 
-// InterfacesOf is like AttachedTo, for the agent of a host: Config.CachedInterfaces must be 0.
+// InterfacesOf is like AttachedTo, for the agent of a host: Config.CachedRecords must be 0.
 func (s *Service) InterfacesOf(instance string) []*Interface {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -42,7 +42,16 @@ func config(st kv.Store) Config {
 	}
 }
 
-func openWith(t testing.TB, c Config) *Service {
+// openWith opens a Service. With -network.evict, that Service drops all accounts at each of its commits.
+func openWith(t testing.TB, c Config) (s *Service) {
+	t.Helper()
+	if *evictAlways && c.CachedRecords == 0 {
+		c.CachedRecords, c.Replica, c.Store = 1, c.Store, hookedCommits{c.Store, func() { evictAll(s) }}
+	}
+	return openExactly(t, c)
+}
+
+func openExactly(t testing.TB, c Config) *Service {
 	t.Helper()
 	s, err := Open(t.Context(), c)
 	if err != nil {
@@ -154,6 +163,9 @@ func audit(t testing.TB, s *Service) {
 		if !maps.Equal(have, holders[what]) {
 			t.Errorf("%s rows are\n%v\nwant\n%v", what, have, holders[what])
 		}
+	}
+	for account := range st.defaults.rows {
+		defer testutil.MustGet(s.Hold(account))(t).Release()
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -289,6 +301,21 @@ func fingerprint(st *state) string {
 	dump(&b, st.dhcps)
 	dump(&b, st.elasticIPs)
 	dump(&b, st.defaults)
+	dump(&b, st.nats)
+	dump(&b, st.frontends)
+	dump(&b, st.egressOnly)
+	dump(&b, st.peerings)
+	dump(&b, st.endpoints)
+	dump(&b, st.prefixLists)
+	dump(&b, st.oldLists)
+	dump(&b, st.reservations)
+	dump(&b, st.flowLogs)
+	dump(&b, st.public)
+	dump(&b, st.ipv6Blocks)
+	for _, name := range slices.Sorted(maps.Keys(st.names.rows)) {
+		fmt.Fprintln(&b, name, st.names.get(name).ID)
+	}
+	fmt.Fprintln(&b, st.offeredTo, st.peerReferrers, st.listUsers, st.withVNI, len(st.endpointPolicies))
 	nics := st.nics
 	for _, x := range []memberLists{nics.ofAccount, nics.inVPC, nics.inSubnet, nics.inGroup} {
 		for _, id := range slices.Sorted(maps.Keys(x)) {

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// state holds all rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with
+// state holds the rows in memory, with indexes for look-ups. It is not safe for concurrent use: Service guards it with
 // a lock.
 type state struct {
 	byTag  map[byte]rowSink      // all of the following
@@ -17,7 +17,7 @@ type state struct {
 	groups       *table[Group]
 	interfaces   *table[Interface] // the records are in nics
 	nics         *interfaceSet
-	cache        *interfaceCache // nil if nics has the interfaces of all accounts
+	cache        *accountCache // nil if the state has the rows of all accounts
 	tables       *table[RouteTable]
 	gateways     *table[Gateway]
 	acls         *table[ACL]
@@ -266,3 +266,9 @@ func (st *state) indexPeering(p *Peering, edit func(x index, key, id string)) {
 		edit(st.peeringVNIs, digits, p.ID)
 	}
 }
+
+func vpcTable(st *state) *table[VPC]             { return st.vpcs }
+func subnetTable(st *state) *table[Subnet]       { return st.subnets }
+func groupTable(st *state) *table[Group]         { return st.groups }
+func interfaceTable(st *state) *table[Interface] { return st.interfaces }
+func frontendTable(st *state) *table[Frontend]   { return st.frontends }

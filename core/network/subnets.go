@@ -21,7 +21,7 @@ type SubnetSpec struct {
 
 // Subnets returns the subnets of an account.
 func (s *Service) Subnets(account string) []*Subnet {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.subnets.of(account)
 }

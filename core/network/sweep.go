@@ -1,7 +1,10 @@
 package network
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -18,9 +21,21 @@ const sweepBatch = 200
 // Sweep ends the requests for peerings that have expired or whose VPC is gone, and deletes the records of NAT gateways
 // and peerings that ended more than an hour before now.
 func (s *Service) Sweep(ctx context.Context, now time.Time) error {
+	if s.index == nil {
+		return sweepRows(ctx, s, now, nil)
+	}
+	waiting, err := listed(ctx, s, termSweep)
+	for some := range slices.Chunk(waiting, sweepBatch) {
+		err = cmp.Or(err, sweepRows(ctx, s, now, strings.Fields(strings.Join(some, " "))))
+	}
+	return err
+}
+
+// sweepRows sweeps the named rows, or all rows if the state is complete.
+func sweepRows(ctx context.Context, s *Service, now time.Time, names []string) error {
 	old := func(ended time.Time) bool { return !ended.IsZero() && now.Sub(ended) > endedVisible }
 	for more := true; more; {
-		err := s.commit(ctx, "network.Sweep", "", nil, func(tx *Tx) error {
+		err := commitRows(ctx, s, "network.Sweep", names, func(tx *Tx) error {
 			st := tx.state()
 			tx.now = now
 			for id, row := range st.nats.rows {

@@ -128,6 +128,16 @@ func (t *table[T]) remove(id string) {
 	}
 }
 
+// weight returns what a record counts against Config.CachedRecords, or 0 if there is no such record.
+func (t *table[T]) weight(id string) int {
+	if v := t.get(id); v != nil {
+		return 1 + any(v).(msgp.Sizer).Msgsize()/128
+	}
+	return 0
+}
+
+func (t *table[T]) idsOf(account string) []string { return slices.Clone(t.byAccount[account]) }
+
 // of returns the records of an account, sorted by id.
 func (t *table[T]) of(account string) []*T { return t.after(account, "", 0) }
 

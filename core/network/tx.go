@@ -27,6 +27,7 @@ type Tx struct {
 	tagged   map[string]tags.Set // tags of new resources
 	untagged []string            // deleted resources
 	ipv6     []netip.Addr        // new addresses where a prefix could be delegated
+	partial  *state              // see commitRows
 }
 
 // txRow is a row that the transaction has read or writes.
@@ -68,16 +69,23 @@ func (s *Service) Begin(b *kv.Batch, account string) *Tx {
 }
 
 // locked calls decide with the memory locked for reading. It is for the methods that other packages call. The
-// interfaces of other accounts may be absent.
-func (tx *Tx) locked(decide func() error) error {
+// rows of other accounts may be absent.
+func (tx *Tx) locked(decide func() error) error { return tx.lockedWith(only(tx.account), decide) }
+
+func (tx *Tx) lockedWith(needed owners, decide func() error) error {
 	defer tx.s.mu.RUnlock()
-	if err := tx.s.rlockLoaded(only(tx.account)); err != nil {
+	if err := tx.s.rlockLoaded(needed); err != nil {
 		return err
 	}
 	return decide()
 }
 
-func (tx *Tx) state() *state { return tx.s.mu.state }
+func (tx *Tx) state() *state {
+	if tx.partial != nil {
+		return tx.partial
+	}
+	return tx.s.mu.state
+}
 
 // row returns what the transaction does with a row. The caller may change it.
 func (tx *Tx) row(tag byte, id string) *txRow {

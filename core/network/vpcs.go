@@ -62,14 +62,14 @@ func (v *VPC) Blocks() []netip.Prefix {
 
 // VPCs returns the VPCs of an account.
 func (s *Service) VPCs(account string) []*VPC {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	return s.mu.state.vpcs.of(account)
 }
 
 // DefaultVPC returns the default VPC of an account, or nil if it has none.
 func (s *Service) DefaultVPC(account string) *VPC {
-	s.mu.RLock()
+	s.rlockWith(only(account))
 	defer s.mu.RUnlock()
 	d := s.mu.state.defaults.get(account)
 	if d == nil {
@@ -83,9 +83,13 @@ func (s *Service) CreateVPC(ctx context.Context, account string, spec VPCSpec) (
 	if err := checkVPCRange(spec.CIDR); err != nil {
 		return nil, err
 	}
+	id, err := newOverlayID(ctx, s, ids.VPC)
+	if err != nil {
+		return nil, err
+	}
 	var vpc *VPC
-	err := s.change(ctx, "network.CreateVPC", account, func(tx *Tx) (err error) {
-		if vpc, err = tx.createVPCRows(spec, false); err == nil && spec.IPv6 {
+	err = s.change(ctx, "network.CreateVPC", account, func(tx *Tx) (err error) {
+		if vpc, err = tx.createVPCRows(id, spec, false); err == nil && spec.IPv6 {
 			vpc, err = tx.addIPv6Block(vpc)
 		}
 		return err
@@ -200,7 +204,15 @@ func set[T any](dst, src *T) {
 // AssociateCIDR adds an IPv4 range to a VPC.
 func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr netip.Prefix) (CIDRAssociation, error) {
 	assoc := CIDRAssociation{ID: ids.New(ids.VPCCIDRAssociation), CIDR: cidr}
-	err := s.change(ctx, "network.AssociateCIDR", account, func(tx *Tx) error {
+	peers := func(st *state) (all []string) { // what checkPeersAvoid reads
+		for _, p := range st.acceptedPeerings(id) {
+			if st.vpcs.orZero(id).Account == account {
+				all = append(all, st.peerAccounts(p.OtherVPC(id))...)
+			}
+		}
+		return all
+	}
+	err := changeWithPeers(ctx, s, "network.AssociateCIDR", account, peers, func(tx *Tx) error {
 		vpc, err := tx.ownVPC(id)
 		if err != nil {
 			return err

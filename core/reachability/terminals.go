@@ -86,7 +86,7 @@ func (s *Service) terminal(ctx context.Context, account, id string, addr netip.A
 			t.vpcs = []string{p.VPC, p.PeerVPC}
 		}
 	case ids.VPCEndpoint:
-		if e, _ := nets.Endpoints.Get(id); e != nil && e.Account == account {
+		if e := nets.Endpoints.Get(id); e != nil && e.Account == account {
 			t.vpcs, found = []string{e.VPC}, true
 		}
 	default:

@@ -65,8 +65,12 @@ type nic struct {
 // vpc returns nil if the VPC has no interface, or may not be read.
 func (t *Tracer) vpc(id string) *vpc {
 	v, ok := t.vpcs[id]
-	if nets := t.cfg.Network; !ok && t.mayRead(nets.VPC(id)) {
-		if d := nets.Desired(nets.InterfaceIDs(network.InVPC, id)); len(d.VPCs) > 0 {
+	if ok {
+		return v
+	}
+	nets := t.cfg.Network
+	if record := nets.VPC(id); record != nil && t.mayRead(record) {
+		if d := nets.Desired(nets.InterfaceIDs(record.Account, network.InVPC, id)); len(d.VPCs) > 0 {
 			v = indexVPC(dataplane.Translate(nets, &d.VPCs[0], nil))
 		}
 		t.vpcs[id] = v

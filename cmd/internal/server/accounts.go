@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
@@ -49,7 +48,12 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 
 // interfacesOf returns the ids of the network interfaces of an account.
 func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string, err error) {
-	err = errors.Join(s.networks.CatchUp(ctx), s.networks.LoadInterfaces(account))
+	held, err := s.networks.Hold(account)
+	if err != nil {
+		return nil, err
+	}
+	defer held.Release()
+	err = s.networks.CatchUp(ctx)
 	for _, e := range s.networks.Interfaces(account) {
 		ids = append(ids, e.ID)
 	}

@@ -34,8 +34,8 @@ func (s *Server) addressPool() network.Pool {
 	return append(prefixes(s.cfg.PublicAddresses), s.cfg.IPv6Pool())
 }
 
-// cachedInterfaces is how many network interfaces a node without guests keeps in memory.
-const cachedInterfaces = 250_000
+// cachedNetworkRecords is network.Config.CachedRecords for a node without guests.
+const cachedNetworkRecords = 400_000
 
 // openNetwork opens the virtual networks and creates the default VPC of the root account.
 func (s *Server) openNetwork(ctx context.Context) (err error) {
@@ -49,7 +49,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	c.PublicPool, c.PublicDomain = prefixes(s.cfg.PublicAddresses), s.publicNames().Domain
 	c.AddressAsName, c.IPv6Pool, c.RelayAbove = s.cfg.PublicDomain == "", s.cfg.IPv6Pool(), s.cfg.RelayAbove
 	if s.cfg.Hypervisor == "off" && !s.node.ComputeOnly() {
-		c.CachedInterfaces, c.Replica = cachedInterfaces, s.store.Store
+		c.CachedRecords, c.Replica = cachedNetworkRecords, s.store.Store
 	}
 	if s.networks, err = network.Open(ctx, c); err != nil {
 		return err

@@ -39,8 +39,7 @@ func (l vpcListener) Accept() (net.Conn, error) {
 }
 
 func (s *Server) endpointPolicy(id string) *policy.Document {
-	_, document := s.networks.Endpoints.Get(id)
-	return document
+	return s.networks.Endpoints.Policy(id)
 }
 
 // runsGuest keeps a compute-only node from speaking for the VPC endpoints of guests that the node does not have.
@@ -48,7 +47,7 @@ func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClien
 	if s.networks.CatchUp(ctx) != nil {
 		return false
 	}
-	endpoint, _ := s.networks.Endpoints.Get(guest.Endpoint)
+	endpoint := s.networks.Endpoints.Get(guest.Endpoint)
 	nic := s.networks.Interface(guest.Interface)
 	if endpoint == nil || nic == nil || nic.Attachment == nil || endpoint.VPC != guest.VPC || nic.VPC != guest.VPC {
 		return false

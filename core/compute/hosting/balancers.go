@@ -15,16 +15,12 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	if err := nets.CatchUp(ctx); err != nil {
 		return err
 	}
-	all := nets.Frontends.All()
-	if len(all) == 0 {
-		return nil
-	}
-	load := map[string]int{}
-	for _, f := range all {
-		load[f.Host]++
+	all, load, err := nets.Frontends.Unsettled(ctx, m.stays)
+	if err != nil {
+		return err
 	}
 	for _, f := range controller.InTurns(all, func(f *network.Frontend) string { return f.Account }) {
-		if host := m.chooseHost(served{f.Zones, f.Host, f.ServedBy}, load); host != f.Host {
+		if host := m.chooseHost(served(f.Placement()), load); host != f.Host {
 			load[host]++
 			err = errors.Join(err, nets.Frontends.Place(ctx, f, host))
 		}
@@ -33,4 +29,6 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 }
 
 // BalancersOn returns how many load balancers a host is to serve.
-func (s *Service) BalancersOn(host string) int { return len(s.store.Network().Frontends.On(host)) }
+func (s *Service) BalancersOn(ctx context.Context, host string) (int, error) {
+	return s.store.Network().Frontends.CountOn(ctx, host)
+}

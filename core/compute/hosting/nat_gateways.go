@@ -23,16 +23,14 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 	if err := nets.CatchUp(ctx); err != nil {
 		return result, err
 	}
-	gateways := nets.NAT.Live()
-	if len(gateways) == 0 {
-		return result, nil
-	}
-	load := map[string]int{}
-	for _, g := range gateways {
-		load[g.Host]++
+	gateways, load, err := nets.NAT.Unsettled(ctx, func(p network.Placement) bool {
+		return p.ServedBy != "" && m.stays(p)
+	})
+	if err != nil {
+		return result, err
 	}
 	for _, g := range controller.InTurns(gateways, func(g *network.NATGateway) string { return g.Account }) {
-		host := m.chooseHost(served{[]string{g.Zone}, g.Host, g.ServedBy}, load)
+		host := m.chooseHost(served(g.Placement()), load)
 		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:
@@ -52,10 +50,7 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 }
 
 // served is a NAT gateway or a load balancer.
-type served struct {
-	Zones          []string
-	Host, ServedBy string
-}
+type served network.Placement
 
 // How well a host suits a NAT gateway or a load balancer, the best first.
 const rankStay, rankOpen, rankStayDraining, rankCordoned, rankUnusable = 0, 1, 2, 3, 4
@@ -82,6 +77,13 @@ func (g served) rank(w *watchedHost) int {
 	return rankUnusable
 }
 
+// stays reports whether a NAT gateway or a load balancer keeps its host, whatever other hosts there are.
+func (m *hostMonitor) stays(p network.Placement) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return served(p).rank(m.hosts[p.Host]) == rankStay
+}
+
 // chooseHost returns the host that should serve g, or "". load is the number of such resources by host.
 func (m *hostMonitor) chooseHost(g served, load map[string]int) string {
 	m.mu.Lock()
@@ -101,11 +103,12 @@ func (m *hostMonitor) chooseHost(g served, load map[string]int) string {
 
 // NATGatewaysOn returns how many NAT gateways a host serves or is about to serve. A gateway that moves counts until
 // its new host has reported it.
-func (s *Service) NATGatewaysOn(host string) (n int) {
-	for _, g := range s.store.Network().NAT.On(host) {
+func (s *Service) NATGatewaysOn(ctx context.Context, host string) (n int, _ error) {
+	gateways, err := s.store.Network().NAT.On(ctx, host)
+	for _, g := range gateways {
 		if g.Host == host || g.Host != "" && g.ServedBy == host {
 			n++
 		}
 	}
-	return n
+	return n, err
 }
