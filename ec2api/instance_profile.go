@@ -3,6 +3,7 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -145,7 +146,7 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 	const service, usual = "vmie.amazonaws.com", "vmimport"
 	name := cmp.Or(model.Val(roleName), usual)
 	r, err := s.iam.Role(ctx, c.Account(), name)
-	if err != nil && model.Val(roleName) == "" {
+	if errs.KindOf(err) == errs.NotFound && model.Val(roleName) == "" {
 		return c.Who, nil
 	}
 	var session iam.Credential
@@ -158,7 +159,7 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 			Context: map[string][]string{"sts:externalid": {usual}},
 		})
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, iam.ErrUnreadable) {
 		err = queryerr.New("InvalidParameter",
 			"The service role %s provided does not exist or does not have sufficient permissions", errs.Clip(name))
 	}

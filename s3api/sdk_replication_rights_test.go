@@ -52,7 +52,7 @@ func (f *fixture) role(account string) *string {
 // replicateAs stores a configuration as servers without roles did when a user put it.
 func (f *fixture) replicateAs(user, src, dst string) {
 	f.t.Helper()
-	all := f.iam.Principals(f.t.Context(), testAccount)
+	all := testutil.MustGet(f.iam.Principals(f.t.Context(), testAccount))(f.t)
 	who := all[slices.IndexFunc(all, func(p iam.Principal) bool { return p.UserName == user })]
 	ref, err := json.Marshal(who.Ref())
 	testutil.Must(f.t, err)

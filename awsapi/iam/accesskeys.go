@@ -65,12 +65,12 @@ func (s *server) getAccessKeyLastUsed(
 	ctx context.Context, c *call, in *model.GetAccessKeyLastUsedRequest,
 ) (*model.GetAccessKeyLastUsedResponse, error) {
 	return &model.GetAccessKeyLastUsedResponse{
-		UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, *in.AccessKeyId),
+		UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, c, *in.AccessKeyId),
 	}, nil
 }
 
-func (s *server) lastUsed(ctx context.Context, key string) *model.AccessKeyLastUsed {
-	if u := s.iam.LastUsed(ctx, key)[0]; !u.Time.IsZero() {
+func (s *server) lastUsed(ctx context.Context, c *call, key string) *model.AccessKeyLastUsed {
+	if u := c.uses(ctx, key)[0]; !u.Time.IsZero() {
 		return &model.AccessKeyLastUsed{LastUsedDate: &u.Time, ServiceName: &u.Service, Region: &s.region}
 	}
 	return &model.AccessKeyLastUsed{ServiceName: new("N/A"), Region: new("N/A")}

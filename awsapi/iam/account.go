@@ -33,12 +33,31 @@ func (s *server) setSecurityTokenServicePreferences(
 		map[string]int{"v1Token": 1, "v2Token": 2}[*in.GlobalEndpointTokenVersion])
 }
 
+func (c *call) entities(ctx context.Context, k iam.Kind) []iam.Entity {
+	all, err := c.iam.Entities(ctx, k, c.Account())
+	c.note(err)
+	return all
+}
+
+func (c *call) managedPolicies(ctx context.Context) []iam.ManagedPolicy {
+	all, err := c.iam.ListManagedPolicies(ctx, c.Account())
+	c.note(err)
+	return all
+}
+
+func (c *call) uses(ctx context.Context, id string) []iam.Use {
+	all, err := c.iam.LastUsed(ctx, c.Account(), id)
+	c.note(err)
+	return all
+}
+
 // getAccountSummary counts what the account has, and returns its quotas.
 func (s *server) getAccountSummary(
 	ctx context.Context, c *call, _ *model.GetAccountSummaryRequest,
 ) (*model.GetAccountSummaryResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
-	root, _ := s.iam.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root") // the operator may have deleted it
+	root, absent := s.iam.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root") // the operator may have deleted it
+	c.note(absent)
 	m := map[string]int{
 		"GroupsPerUserQuota": iam.MaxGroupsOfUser, "AccessKeysPerUserQuota": iam.MaxAccessKeys,
 		"SigningCertificatesPerUserQuota": iam.MaxSigningCertificates, "PolicySizeQuota": iam.MaxManagedBytes,
@@ -47,7 +66,7 @@ func (s *server) getAccountSummary(
 		"GlobalEndpointTokenVersion": a.TokenVersion, "AccountAccessKeysPresent": min(len(root.AccessKeys), 1),
 		"AccountSigningCertificatesPresent": min(len(root.PublicKeys), 1), "AccountPasswordPresent": 0,
 		"AccountMFAEnabled": 0, "MFADevices": 0, "MFADevicesInUse": 0,
-		"Providers": len(s.iam.Entities(ctx, iam.KindProvider, a.ID)),
+		"Providers": len(c.entities(ctx, iam.KindProvider)),
 	}
 	if root.Login != nil {
 		m["AccountPasswordPresent"] = 1
@@ -56,13 +75,13 @@ func (s *server) getAccountSummary(
 		"Users": iam.KindUser, "Groups": iam.KindGroup, "Roles": iam.KindRole, "Policies": iam.KindPolicy,
 		"InstanceProfiles": iam.KindInstanceProfile, "ServerCertificates": iam.KindCertificate,
 	} {
-		m[name], m[name+"Quota"] = len(s.iam.Entities(ctx, k, a.ID)), k.Quota()
+		m[name], m[name+"Quota"] = len(c.entities(ctx, k)), k.Quota()
 		if k <= iam.KindRole {
 			m[k.Title()+"PolicySizeQuota"], m["AttachedPoliciesPer"+k.Title()+"Quota"] =
 				k.InlineQuota(), iam.MaxAttachedPolicies
 		}
 	}
-	for _, p := range s.iam.ListManagedPolicies(ctx, a.ID) {
+	for _, p := range c.managedPolicies(ctx) {
 		if !p.AWS {
 			m["PolicyVersionsInUse"] += p.Versions
 		}
@@ -79,10 +98,10 @@ func (s *server) getAccountAuthorizationDetails(
 	var all []iam.Entity
 	for k := iam.KindUser; k <= iam.KindRole; k++ {
 		if wanted(k.Title()) {
-			all = append(all, s.iam.Entities(ctx, k, c.Account())...)
+			all = append(all, c.entities(ctx, k)...)
 		}
 	}
-	for _, p := range s.iam.ListManagedPolicies(ctx, c.Account()) {
+	for _, p := range c.managedPolicies(ctx) {
 		if !p.AWS && wanted("LocalManagedPolicy") || p.AWS && p.Attached+p.Bounded > 0 && wanted("AWSManagedPolicy") {
 			all = append(all, p.Entity)
 		}
@@ -99,21 +118,23 @@ func (s *server) getAccountAuthorizationDetails(
 	return out, nil
 }
 
-// addDetail adds an entity to out. An error of core only means that the entity was deleted just now; its details are
-// then empty.
+// addDetail adds an entity to out. If the entity was deleted just now, its details are empty.
 func (s *server) addDetail(
 	ctx context.Context, c *call, out *model.GetAccountAuthorizationDetailsResponse, e iam.Entity,
 	profiles []iam.InstanceProfile,
 ) {
-	policies, _ := s.iam.ListPolicies(ctx, e.Holder())
-	arns, _ := s.iam.AttachedPolicies(ctx, e.Holder())
+	policies, absent := s.iam.ListPolicies(ctx, e.Holder())
+	c.note(absent)
+	arns, absent := s.iam.AttachedPolicies(ctx, e.Holder())
+	c.note(absent)
 	attached, tags := convert(arns, encodeAttached), convert(e.Tags, encodeTag)
 	inline := convert(policies, func(p iam.Policy) model.PolicyDetail {
 		return model.PolicyDetail{PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}
 	})
 	switch e.Kind {
 	case iam.KindUser:
-		u, _ := s.iam.User(ctx, e.AccountID, e.Name)
+		u, absent := s.iam.User(ctx, e.AccountID, e.Name)
+		c.note(absent)
 		out.UserDetailList = append(out.UserDetailList, model.UserDetail{
 			Path: &e.Path, UserName: &e.Name, UserId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
 			UserPolicyList: inline, GroupList: convert(u.Groups, same), AttachedManagedPolicies: attached,
@@ -125,15 +146,17 @@ func (s *server) addDetail(
 			GroupPolicyList: inline, AttachedManagedPolicies: attached,
 		})
 	case iam.KindRole:
-		r, _ := s.iam.Role(ctx, e.AccountID, e.Name)
+		r, absent := s.iam.Role(ctx, e.AccountID, e.Name)
+		c.note(absent)
 		out.RoleDetailList = append(out.RoleDetailList, model.RoleDetail{
 			Path: &e.Path, RoleName: &e.Name, RoleId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
 			AssumeRolePolicyDocument: encodeDocument(r.Trust), InstanceProfileList: convert(profiles, encodeProfile),
 			RolePolicyList: inline, AttachedManagedPolicies: attached, PermissionsBoundary: encodeBoundary(e.Boundary),
-			Tags: tags, RoleLastUsed: s.roleLastUsed(ctx, e.ID),
+			Tags: tags, RoleLastUsed: s.roleLastUsed(ctx, c, e.ID),
 		})
 	default:
-		p, versions, _ := s.iam.ManagedPolicy(ctx, c.Account(), e.ARN)
+		p, versions, absent := s.iam.ManagedPolicy(ctx, c.Account(), e.ARN)
+		c.note(absent)
 		slices.Reverse(versions)
 		out.Policies = append(out.Policies, model.ManagedPolicyDetail{
 			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default,

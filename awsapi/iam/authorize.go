@@ -48,8 +48,12 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 	missing := on.resolve(ctx, c)
 	c.ask.Context = c.conditionKeys()
 	if c.Action == "ChangePassword" {
-		a, _ := c.iam.Account(ctx, c.Account())
+		a, absent := c.iam.Account(ctx, c.Account())
+		c.note(absent)
 		c.ask.Granted = val(a.Passwords).UsersMayChange
+	}
+	if c.unread != nil {
+		return c.unread
 	}
 	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() &&
 		c.Input().Values("Tags.member.*.Key") != nil {
@@ -96,7 +100,8 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case on == "source":
 		k = kindOfARN(arn)
 	case on == "key":
-		key, _ := c.iam.AccessKey(ctx, c.Input().Get("AccessKeyId"))
+		key, absent := c.iam.AccessKey(ctx, c.Input().Get("AccessKeyId"))
+		c.note(absent)
 		if key.AccountID != c.Account() {
 			return errs.New(errs.Denied, iam.AccessDenied,
 				"User: %s is not authorized to perform iam:%s on resource: access key %s",
@@ -132,6 +137,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 		return nil
 	}
 	e, err := c.iam.Entity(ctx, c.on)
+	c.note(err)
 	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root is no user in IAM
 		return k.NotFound(c.on.Name)
 	}

@@ -153,10 +153,11 @@ func (s *server) getServerCertificate(
 func (s *server) listServerCertificates(
 	ctx context.Context, c *call, _ *model.ListServerCertificatesRequest,
 ) (*model.ListServerCertificatesResponse, error) {
+	all, err := s.iam.Certificates.ListServerCertificates(ctx, c.Account())
 	out := new(model.ListServerCertificatesResponse)
-	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c,
-		below(c, s.iam.Certificates.ListServerCertificates(ctx, c.Account())), byName, encodeServerCertificate)
-	return out, nil
+	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, below(c, all), byName,
+		encodeServerCertificate)
+	return out, err
 }
 
 func (s *server) updateServerCertificate(

@@ -3,7 +3,9 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/query"
@@ -72,20 +74,24 @@ func (c *call) delegate(ctx context.Context) error {
 	if err := c.requireServerRoot("DelegateAccount"); err != nil {
 		return err
 	}
-	for _, a := range c.iam.Accounts(ctx) {
-		if a.ID != name && a.Alias != name {
-			continue
-		}
-		for _, p := range c.iam.Principals(ctx, a.ID) {
-			if p.Root {
-				c.Who.Owners.Add(a.ID)
-				delegated := *c.Request
-				delegated.Who, c.Request = p, &delegated
-				return nil
-			}
+	var root iam.Principal
+	a, err := c.iam.FindAccount(ctx, name)
+	if err == nil {
+		var users []iam.Principal
+		users, err = c.iam.Principals(ctx, a.ID)
+		if i := slices.IndexFunc(users, func(p iam.Principal) bool { return p.Root }); i >= 0 {
+			root = users[i]
 		}
 	}
-	return errs.New(errs.NotFound, "NoSuchEntity", "The account %s cannot be found.", name)
+	if errors.Is(err, iam.ErrUnreadable) {
+		return err
+	} else if !root.Root {
+		return errs.New(errs.NotFound, "NoSuchEntity", "The account %s cannot be found.", name)
+	}
+	c.Who.Owners.Add(a.ID)
+	delegated := *c.Request
+	delegated.Who, c.Request = root, &delegated
+	return nil
 }
 
 // encoder is a result that has no type in the API model.
@@ -125,7 +131,13 @@ func (s *server) listAccounts(ctx context.Context, c *call, _ *listAccountsReque
 	if err := c.requireServerRoot(c.Action); err != nil {
 		return nil, err
 	}
-	all := s.iam.Accounts(ctx)
+	var all []iam.Account
+	for a, err := range s.iam.Accounts(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, a)
+	}
 	return new(encoder(func(w *queryxml.Writer) {
 		w.Open("Accounts")
 		for _, a := range all {

@@ -30,10 +30,10 @@ func (s *server) getInstanceProfile(
 func (s *server) listInstanceProfiles(
 	ctx context.Context, c *call, _ *model.ListInstanceProfilesRequest,
 ) (*model.ListInstanceProfilesResponse, error) {
+	all, err := s.iam.ListInstanceProfiles(ctx, c.Account())
 	out := new(model.ListInstanceProfilesResponse)
-	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListInstanceProfiles(ctx, c.Account())),
-		byName, encodeProfile)
-	return out, nil
+	out.InstanceProfiles, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeProfile)
+	return out, err
 }
 
 func (s *server) listInstanceProfilesForRole(
@@ -56,6 +56,7 @@ func (s *server) addRoleToInstanceProfile(
 	ctx context.Context, c *call, in *model.AddRoleToInstanceProfileRequest,
 ) (*done, error) {
 	r, missing := s.iam.Role(ctx, c.Account(), *in.RoleName)
+	c.note(missing)
 	arn := cmp.Or(r.ARN, iam.KindRole.ARN(c.Account(), "/", *in.RoleName))
 	if err := cmp.Or(s.iam.PassRole(ctx, c.Who, arn, "ec2.amazonaws.com", c.ConditionKeys("us-east-1")),
 		missing); err != nil {
@@ -72,7 +73,9 @@ func (s *server) removeRoleFromInstanceProfile(
 
 func (s *server) profilesByRole(ctx context.Context, c *call) map[string][]iam.InstanceProfile {
 	byRole := map[string][]iam.InstanceProfile{}
-	for _, p := range s.iam.ListInstanceProfiles(ctx, c.Account()) {
+	all, err := s.iam.ListInstanceProfiles(ctx, c.Account())
+	c.note(err)
+	for _, p := range all {
 		if p.Role != nil {
 			byRole[p.Role.Name] = append(byRole[p.Role.Name], p)
 		}

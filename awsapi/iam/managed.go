@@ -33,7 +33,7 @@ func (s *server) listPolicies(
 	ctx context.Context, c *call, in *model.ListPoliciesRequest,
 ) (*model.ListPoliciesResponse, error) {
 	scope, usage := val(in.Scope), val(in.PolicyUsageFilter)
-	all := slices.DeleteFunc(s.iam.ListManagedPolicies(ctx, c.Account()), func(p iam.ManagedPolicy) bool {
+	all := slices.DeleteFunc(c.managedPolicies(ctx), func(p iam.ManagedPolicy) bool {
 		return scope == "AWS" && !p.AWS || scope == "Local" && p.AWS ||
 			val(in.OnlyAttached) && p.Attached+p.Bounded == 0 ||
 			usage == "PermissionsBoundary" && p.Bounded == 0 || usage == "PermissionsPolicy" && p.Attached == 0
@@ -93,7 +93,10 @@ func (s *server) deletePolicyVersion(
 func (s *server) listEntitiesForPolicy(
 	ctx context.Context, c *call, in *model.ListEntitiesForPolicyRequest,
 ) (*model.ListEntitiesForPolicyResponse, error) {
-	all, bounded := s.iam.PolicyHolders(ctx, c.Account(), *in.PolicyArn)
+	all, bounded, err := s.iam.PolicyHolders(ctx, c.Account(), *in.PolicyArn)
+	if err != nil {
+		return nil, err
+	}
 	switch val(in.PolicyUsageFilter) {
 	case "PermissionsBoundary":
 		all = bounded

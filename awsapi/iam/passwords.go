@@ -68,6 +68,7 @@ func (s *server) getAccountPasswordPolicy(
 	ctx context.Context, c *call, _ *model.GetAccountPasswordPolicyRequest,
 ) (*model.GetAccountPasswordPolicyResponse, error) {
 	a, err := s.iam.Account(ctx, c.Account())
+	c.note(err)
 	p := a.Passwords
 	if p == nil {
 		return nil, errs.New(errs.NotFound, iam.NoSuchEntity,

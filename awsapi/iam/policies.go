@@ -100,6 +100,8 @@ func listAttached[In any](ctx context.Context, c *call, _ *In) (*model.ListAttac
 	for _, arn := range arns {
 		if p, err := c.iam.Entity(ctx, iam.Holder{Kind: iam.KindPolicy, Account: c.Account(), Name: arn}); err == nil {
 			all = append(all, p)
+		} else {
+			c.note(err)
 		}
 	}
 	out := new(model.ListAttachedUserPoliciesResponse)

@@ -35,7 +35,7 @@ func (s *server) listOpenIDConnectProviders(
 		return model.OpenIDConnectProviderListEntry{Arn: &p.ARN}
 	}
 	return &model.ListOpenIDConnectProvidersResponse{
-		OpenIDConnectProviderList: convert(s.iam.Entities(ctx, iam.KindProvider, c.Account()), encode),
+		OpenIDConnectProviderList: convert(c.entities(ctx, iam.KindProvider), encode),
 	}, nil
 }
 

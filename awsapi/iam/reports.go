@@ -61,9 +61,9 @@ func (s *server) getCredentialReport(
 	rows := [][]string{strings.Split(reportColumns, ",")}
 	for _, u := range users {
 		if u.Owner {
-			rows = slices.Insert(rows, 1, s.reportRow(ctx, u, "<root_account>"))
+			rows = slices.Insert(rows, 1, s.reportRow(ctx, c, u, "<root_account>"))
 		} else {
-			rows = append(rows, s.reportRow(ctx, u, u.Name))
+			rows = append(rows, s.reportRow(ctx, c, u, u.Name))
 		}
 	}
 	var b bytes.Buffer
@@ -73,7 +73,7 @@ func (s *server) getCredentialReport(
 	}, err
 }
 
-func (s *server) reportRow(ctx context.Context, u iam.User, name string) []string {
+func (s *server) reportRow(ctx context.Context, c *call, u iam.User, name string) []string {
 	date := func(t time.Time) string {
 		if t.IsZero() {
 			return "N/A"
@@ -95,7 +95,8 @@ func (s *server) reportRow(ctx context.Context, u iam.User, name string) []strin
 	}
 	for _, id := range append(u.AccessKeys, "", "")[:2] {
 		k, err := s.iam.AccessKey(ctx, id)
-		last := s.lastUsed(ctx, id)
+		c.note(err)
+		last := s.lastUsed(ctx, c, id)
 		row = append(row, strconv.FormatBool(err == nil && !k.Off), date(k.Created), date(val(last.LastUsedDate)),
 			*last.Region, *last.ServiceName)
 	}
@@ -127,11 +128,12 @@ func (s *server) job(
 ) (of iam.Entity, actors []iam.Entity, created time.Time, err error) {
 	entity, at, _ := strings.Cut(id, "-")
 	millis, err := strconv.ParseInt(at, 10, 44)
-	of, ok := s.iam.EntityByID(ctx, c.Account(), entity)
-	if !ok || err != nil {
+	of, absent := s.iam.EntityByID(ctx, c.Account(), entity)
+	if c.note(absent); absent != nil || err != nil {
 		return of, nil, created, errs.New(errs.NotFound, iam.NoSuchEntity, "The job %s cannot be found.", id)
 	}
-	holders, _ := s.iam.PolicyHolders(ctx, c.Account(), of.ARN)
+	holders, _, absent := s.iam.PolicyHolders(ctx, c.Account(), of.ARN)
+	c.note(absent)
 	has := map[iam.Holder]bool{}
 	for _, e := range append(holders, of) {
 		if has[e.Holder()] = true; e.Kind == iam.KindRole {
@@ -149,8 +151,8 @@ func (s *server) job(
 	return of, actors, time.UnixMilli(millis), err
 }
 
-func (s *server) lastCall(ctx context.Context, e iam.Entity, service string) *time.Time {
-	for _, u := range s.iam.LastUsed(ctx, e.ID) {
+func (s *server) lastCall(ctx context.Context, c *call, e iam.Entity, service string) *time.Time {
+	for _, u := range c.uses(ctx, e.ID) {
 		if u.Service == service {
 			return optional(u.Time)
 		}
@@ -167,7 +169,8 @@ func (s *server) getServiceLastAccessedDetails(
 	}
 	allowed := slices.DeleteFunc(slices.Collect(maps.Keys(serviceNames)), func(service string) bool {
 		// an entity that was deleted just now has no users or roles
-		grants, _ := s.iam.Grants(ctx, of.Holder(), service)
+		grants, absent := s.iam.Grants(ctx, of.Holder(), service)
+		c.note(absent)
 		return grants == nil
 	})
 	out := &model.GetServiceLastAccessedDetailsResponse{
@@ -180,7 +183,7 @@ func (s *server) getServiceLastAccessedDetails(
 				ServiceName: new(serviceNames[service]), ServiceNamespace: &service, TotalAuthenticatedEntities: new(0),
 			}
 			for _, e := range actors {
-				if at := s.lastCall(ctx, e, service); at != nil {
+				if at := s.lastCall(ctx, c, e, service); at != nil {
 					if *m.TotalAuthenticatedEntities++; at.After(val(m.LastAuthenticated)) {
 						m.LastAuthenticated, m.LastAuthenticatedEntity, m.LastAuthenticatedRegion =
 							at, &e.ARN, &s.region
@@ -204,7 +207,7 @@ func (s *server) getServiceLastAccessedDetailsWithEntities(
 			info := &model.EntityInfo{
 				Arn: &e.ARN, Name: &e.Name, Type: new(strings.ToUpper(e.Kind.String())), Id: &e.ID, Path: &e.Path,
 			}
-			return model.EntityDetails{EntityInfo: info, LastAuthenticated: s.lastCall(ctx, e, *in.ServiceNamespace)}
+			return model.EntityDetails{EntityInfo: info, LastAuthenticated: s.lastCall(ctx, c, e, *in.ServiceNamespace)}
 		})
 	return out, err
 }

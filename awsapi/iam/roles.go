@@ -21,14 +21,15 @@ func (s *server) createRole(
 func (s *server) getRole(ctx context.Context, c *call, _ *model.GetRoleRequest) (*model.GetRoleResponse, error) {
 	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
 	out := encodeWholeRole(r)
-	out.RoleLastUsed = s.roleLastUsed(ctx, r.ID)
+	out.RoleLastUsed = s.roleLastUsed(ctx, c, r.ID)
 	return &model.GetRoleResponse{Role: out}, err
 }
 
 func (s *server) listRoles(ctx context.Context, c *call, _ *model.ListRolesRequest) (*model.ListRolesResponse, error) {
+	all, err := s.iam.ListRoles(ctx, c.Account())
 	out := new(model.ListRolesResponse)
-	out.Roles, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListRoles(ctx, c.Account())), byName, encodeRole)
-	return out, nil
+	out.Roles, out.IsTruncated, out.Marker = page(c, below(c, all), byName, encodeRole)
+	return out, err
 }
 
 func (s *server) deleteRole(ctx context.Context, c *call, _ *model.DeleteRoleRequest) (*done, error) {
@@ -59,8 +60,8 @@ func (s *server) updateRoleDescription(
 	return &model.UpdateRoleDescriptionResponse{Role: out}, err
 }
 
-func (s *server) roleLastUsed(ctx context.Context, id string) *model.RoleLastUsed {
-	if u := s.iam.LastUsed(ctx, id)[0]; !u.Time.IsZero() {
+func (s *server) roleLastUsed(ctx context.Context, c *call, id string) *model.RoleLastUsed {
+	if u := c.uses(ctx, id)[0]; !u.Time.IsZero() {
 		return &model.RoleLastUsed{LastUsedDate: &u.Time, Region: &s.region}
 	}
 	return new(model.RoleLastUsed)

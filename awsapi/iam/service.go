@@ -6,6 +6,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -57,6 +58,7 @@ type call struct {
 	entity iam.Entity  // the same, as it was when the request was authorized
 	ask    iam.Request // what was authorized
 	after  []byte      // the decoded marker
+	unread error       // see note
 
 	remoteAdmin bool // see awshttp.Config
 }
@@ -67,7 +69,19 @@ type action = func(context.Context, *call) (queryserver.Result, error)
 func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
 	h func(context.Context, *call, *In) (*Out, error), on resource,
 ) action {
-	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit, h)
+	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit,
+		func(ctx context.Context, c *call, in *In) (*Out, error) {
+			out, err := h(ctx, c, in)
+			return out, cmp.Or(c.unread, err)
+		})
+}
+
+// note is for the error of a lookup whose entity may be absent. If the store could not be read, the call fails whatever
+// its handler returns.
+func (c *call) note(err error) {
+	if errors.Is(err, iam.ErrUnreadable) {
+		c.unread = err
+	}
 }
 
 // done is the result type of actions that have no result. Their handlers return nil.

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/organizations/model"
@@ -52,7 +51,13 @@ func (s *service) authorize(ctx context.Context, r *awsjson.Request, resource st
 	return r.Authorize(ctx, iam.Request{Resource: resource})
 }
 
-func (s *service) member(account string) bool { return s.iam.Organization(account) != "" }
+// member returns an account of the organization. For another account the error is absent.
+func (s *service) member(ctx context.Context, id string, absent error) (iam.Account, error) {
+	if is, err := s.iam.InOrganization(ctx, id); !is {
+		return iam.Account{}, cmp.Or(err, absent)
+	}
+	return s.iam.Account(ctx, id)
+}
 
 func (s *service) arn(kind string) string {
 	return "arn:aws:organizations::" + s.management + ":" + kind + "/" + s.id
@@ -68,8 +73,8 @@ func refusal(exception errs.Reason, reason, message string) error {
 func (s *service) describeOrganization(
 	ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest,
 ) (*model.DescribeOrganizationResponse, error) {
-	if !s.member(r.Who.AccountID) {
-		return nil, cmp.Or[error](r.Authorize(ctx, iam.Request{}),
+	if is, err := s.iam.InOrganization(ctx, r.Who.AccountID); !is {
+		return nil, cmp.Or[error](err, r.Authorize(ctx, iam.Request{}),
 			errs.New(errs.Invalid, "AWSOrganizationsNotInUseException",
 				"Your account is not a member of an organization."))
 	}
@@ -132,10 +137,11 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 			Id: &id, State: new("FAILED"), FailureReason: new("EMAIL_ALREADY_EXISTS"),
 		}}, nil
 	}
-	a, err := s.iam.Account(ctx, strings.TrimPrefix(id, requestPrefix))
-	if err != nil || !s.member(a.ID) {
-		return nil, errs.New(errs.NotFound, "CreateAccountStatusNotFoundException",
-			"You specified a create account request that doesn't exist.")
+	a, err := s.member(ctx, strings.TrimPrefix(id, requestPrefix),
+		errs.New(errs.NotFound, "CreateAccountStatusNotFoundException",
+			"You specified a create account request that doesn't exist."))
+	if err != nil {
+		return nil, err
 	}
 	return &model.CreateAccountResponse{CreateAccountStatus: &model.CreateAccountStatus{
 		Id: &id, State: new("SUCCEEDED"), AccountId: &a.ID, AccountName: &a.DisplayName,
@@ -148,11 +154,8 @@ func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (i
 	if err := s.authorize(ctx, r, s.accountARN(id)); err != nil {
 		return iam.Account{}, err
 	}
-	a, err := s.iam.Account(ctx, id)
-	if err != nil || !s.member(id) {
-		err = errs.New(errs.NotFound, "AccountNotFoundException", "You specified an account that doesn't exist.")
-	}
-	return a, err
+	return s.member(ctx, id,
+		errs.New(errs.NotFound, "AccountNotFoundException", "You specified an account that doesn't exist."))
 }
 
 func (s *service) encodeAccount(a iam.Account) model.Account {
@@ -179,9 +182,21 @@ func (s *service) listAccounts(
 	if err := s.authorize(ctx, r, "*"); err != nil {
 		return nil, err
 	}
-	members := slices.DeleteFunc(s.iam.Accounts(ctx), func(a iam.Account) bool { return !s.member(a.ID) })
-	page, next, ok := awsjson.Page(members, func(a iam.Account) string { return a.ID },
-		awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 20))
+	token, limit := awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 20)
+	after, _ := awsjson.PageStart(token) // Page refuses a wrong token
+	var members []iam.Account
+	for a, err := range s.iam.Accounts(ctx, after) {
+		is, unread := s.iam.InOrganization(ctx, a.ID)
+		if err := cmp.Or(err, unread); err != nil {
+			return nil, err
+		} else if is {
+			members = append(members, a)
+		}
+		if len(members) > limit {
+			break
+		}
+	}
+	page, next, ok := awsjson.Page(members, func(a iam.Account) string { return a.ID }, token, limit)
 	if !ok {
 		return nil, refusal(invalidInput, "INVALID_NEXT_TOKEN", "You specified an invalid value for nextToken.")
 	}

@@ -100,7 +100,7 @@ func unauthenticated(err error) error {
 		x.code, x.message = "UnrecognizedClientException", "The security token included in the request is invalid."
 	case errors.Is(err, iam.ErrExpired):
 		x.code, x.message = "ExpiredTokenException", "The security token included in the request is expired"
-	case !ok:
+	case !ok, errors.Is(err, iam.ErrUnreadable):
 		return err
 	case e.Reason == sigv4.SignatureDoesNotMatch:
 		x.code, x.message = "InvalidSignatureException",

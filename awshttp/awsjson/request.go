@@ -118,18 +118,25 @@ type None struct{}
 // Page sorts items by their unique names, and returns at most limit of those after token. next is the token for the
 // rest, or empty. ok is false if token does not come from Page.
 func Page[T any](items []T, name func(T) string, token string, limit int) (page []T, next string, ok bool) {
-	const prefix = "after:"
-	text, err := base64.RawURLEncoding.DecodeString(token)
-	after, ok := strings.CutPrefix(string(text), prefix)
-	if token != "" && (err != nil || !ok) {
+	after, ok := PageStart(token)
+	if !ok {
 		return nil, "", false
 	}
 	page = slices.DeleteFunc(append([]T{}, items...), func(item T) bool { return name(item) <= after })
 	slices.SortFunc(page, func(a, b T) int { return strings.Compare(name(a), name(b)) })
 	if len(page) > limit {
-		page, next = page[:limit], base64.RawURLEncoding.EncodeToString([]byte(prefix+name(page[limit-1])))
+		page, next = page[:limit], base64.RawURLEncoding.EncodeToString([]byte(pagePrefix+name(page[limit-1])))
 	}
 	return page, next, true
+}
+
+const pagePrefix = "after:"
+
+// PageStart returns the name after which the page of a token begins, and false if [Page] has not made the token.
+func PageStart(token string) (after string, ok bool) {
+	text, err := base64.RawURLEncoding.DecodeString(token)
+	after, ok = strings.CutPrefix(string(text), pagePrefix)
+	return after, token == "" || err == nil && ok
 }
 
 // Value returns the value of an optional member, or the zero value.

@@ -47,7 +47,7 @@ func authError(err error) *queryerr.Error {
 		return failure(403, "ExpiredToken", "The security token included in the request is expired", nil)
 	}
 	var e *errs.E
-	if !errors.As(err, &e) {
+	if !errors.As(err, &e) || errors.Is(err, iam.ErrUnreadable) {
 		return failure(500, "InternalFailure", "An internal error has occurred.", err)
 	}
 	switch e.Reason {

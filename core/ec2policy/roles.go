@@ -3,6 +3,7 @@ package ec2policy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -17,6 +18,7 @@ func (a *Authorizer) findProfile(ctx context.Context, account string, ref Profil
 	p, err := a.cfg.IAM.InstanceProfile(ctx, account, cmp.Or(ref.ARN, ref.Name))
 	const invalid = "Value (%s) for parameter iamInstanceProfile.%s is invalid. Invalid IAM Instance Profile %s"
 	switch { // Terraform's provider and Packer recognize these messages
+	case errors.Is(err, iam.ErrUnreadable):
 	case ref.ARN != "" && (err != nil || p.ARN != ref.ARN):
 		err = errs.New(errs.Invalid, "", invalid, errs.Clip(ref.ARN), "arn", "ARN")
 	case err != nil || ref.Name != "" && !strings.EqualFold(p.Name, ref.Name):

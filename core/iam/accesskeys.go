@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -26,23 +27,35 @@ func (k keyRecord) public() AccessKey {
 // NoAccessKey returns the error for an access key that does not exist.
 func NoAccessKey(id string) error { return notFound("The Access Key with id %s cannot be found.", id) }
 
-// planKey adds a new key to b. It generates the id and the secret if they are empty. The caller holds s.mu.
+// planKey adds a new key to b. It generates the id and the secret if they are empty. The caller has
+// locked the cache, and has checked a given id with keyUnused.
 func (s *Service) planKey(b *kv.Batch, account, user, id string, secret Secret) (key AccessKey, err error) {
 	if id == "" {
 		if id, err = s.make.accessKeyID(); err == nil {
 			secret, err = s.make.secret()
 		}
 	}
-	if _, taken := s.mu.dir.keys[id]; taken {
+	if _, taken := s.cache.dir.keys[id]; taken {
 		return key, exists("Access key", id)
 	}
 	k := keyRecord{
 		ID: id, Account: account, User: user, Sealed: s.sealer.Seal(rowKey+id, secret), Created: time.Now().Unix(),
 	}
+	b.IfAbsent(keyRow(id))
 	b.Put(keyRow(id), schema.Encode(&k))
 	key = k.public()
 	key.Secret = secret
 	return key, err
+}
+
+// keyUnused returns a check for update that no other account has an access key.
+func (c *cache) keyUnused(id, account string) func() error {
+	return func() error {
+		if k, err := c.key(id); err != nil || k.ID == "" || k.Account == account {
+			return err
+		}
+		return exists("Access key", id)
+	}
 }
 
 func deleteKey(b *kv.Batch, id string) {
@@ -66,21 +79,18 @@ func (s *Service) CreateAccessKey(
 		u.Keys = append(u.Keys, key.ID)
 		putRecord(b, u)
 		return err
-	})
+	}, s.cache.keyUnused(id, account))
 	return key, err
-}
-
-// accountOfKey returns the account of an access key, or "".
-func (s *Service) accountOfKey(id string) string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.dir.keys[id].Account
 }
 
 // DeleteAccessKey deletes an access key. Requests that it signs are refused from then on.
 func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
-	return s.updateFor(ctx, s.accountOfKey(id), "iam.DeleteAccessKey", func(b *kv.Batch) error {
-		d := s.mu.dir
+	key, err := s.cache.key(id)
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, key.Account, "iam.DeleteAccessKey", func(b *kv.Batch) error {
+		d := s.cache.dir
 		u, ok := d.lookup(Holder{KindUser, d.keys[id].Account, d.keys[id].User}).(*userRecord)
 		switch {
 		case !ok:
@@ -100,17 +110,21 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 // SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key
 // did not exist.
 func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
-	return s.updateFor(ctx, s.accountOfKey(id), "iam.SetAccessKey", func(b *kv.Batch) error {
-		k, ok := s.mu.dir.keys[id]
+	key, err := s.cache.key(id)
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, key.Account, "iam.SetAccessKey", func(b *kv.Batch) error {
+		k, ok := s.cache.dir.keys[id]
 		switch {
 		case !ok:
 			return NoAccessKey(id)
-		case id == s.mu.dir.root.Key && !on:
+		case id == s.cache.dir.root.Key && !on:
 			return errs.New(errs.Conflict, DeleteConflict,
 				"The key of the root of this cloud cannot be turned off.").On(id)
 		}
 		if k.Off = !on; k.Off { // activating the key again must not revive what a thief has begun with it
-			for other, r := range s.mu.dir.signIns[k.Account] {
+			for other, r := range s.cache.dir.signIns[k.Account] {
 				if r.Key == id {
 					b.Delete(signInRow(k.Account, other))
 				}
@@ -123,11 +137,9 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 
 // AccessKey returns an access key of any account, without its secret.
 func (s *Service) AccessKey(_ context.Context, id string) (AccessKey, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	k, ok := s.mu.dir.keys[id]
-	if !ok {
-		return AccessKey{}, NoAccessKey(id)
+	k, err := s.cache.key(id)
+	if err != nil || k.ID == "" {
+		return AccessKey{}, cmp.Or(err, NoAccessKey(id))
 	}
 	return k.public(), nil
 }

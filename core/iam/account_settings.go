@@ -31,16 +31,18 @@ func (a accountRecord) public() Account {
 }
 
 // updateAccount applies f to an account and commits the result.
-func (s *Service) updateAccount(ctx context.Context, op, id string, f func(*directory, *accountRecord) error) error {
-	return s.updateFor(ctx, id, op, func(b *kv.Batch) error {
-		a, ok := s.mu.dir.accounts[id]
+func (s *Service) updateAccount(
+	ctx context.Context, op, id string, f func(*directory, *accountRecord) error, checks ...func() error,
+) error {
+	return s.update(ctx, id, op, func(b *kv.Batch) error {
+		a, ok := s.cache.dir.accounts[id]
 		if !ok {
 			return noAccount(id)
 		}
-		err := f(s.mu.dir, &a)
+		err := f(s.cache.dir, &a)
 		b.Put(accountRow(id), schema.Encode(&a))
 		return err
-	})
+	}, checks...)
 }
 
 // SetAlias sets or replaces the alias of an account. Aliases are unique across accounts.
@@ -48,15 +50,10 @@ func (s *Service) SetAlias(ctx context.Context, account, alias string) error {
 	if CheckAccountID(alias) == nil {
 		return invalid("An account alias cannot be a number of 12 digits.")
 	}
-	return s.updateAccount(ctx, "iam.SetAlias", account, func(d *directory, a *accountRecord) error {
-		for _, other := range d.accounts {
-			if other.Alias == alias {
-				return exists("The account alias", alias)
-			}
-		}
+	return s.updateAccount(ctx, "iam.SetAlias", account, func(_ *directory, a *accountRecord) error {
 		a.Alias = alias
 		return nil
-	})
+	}, func() error { return s.cache.checkAlias(alias) })
 }
 
 // DeleteAlias deletes the alias of an account.

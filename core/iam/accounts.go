@@ -3,10 +3,8 @@ package iam
 import (
 	"cmp"
 	"context"
-	"maps"
+	"iter"
 	"regexp"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -22,16 +20,8 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 	if err := cmp.Or(checkText("display name", name), checkText("e-mail address", email)); err != nil {
 		return made, err
 	}
-	err = s.update(ctx, "iam.CreateAccount", func(b *kv.Batch) error {
-		d := s.mu.dir
-		if len(d.accounts) >= MaxAccounts {
-			return overQuota("Accounts", MaxAccounts)
-		}
-		for _, a := range d.accounts {
-			if strings.EqualFold(a.Email, email) {
-				return exists("An account with the address", email)
-			}
-		}
+	err = s.update(ctx, "", "iam.CreateAccount", func(b *kv.Batch) error {
+		d := s.cache.dir
 		a, err := s.newAccount(d, "", name, email, 0) // until an unused id is found
 		if err != nil {
 			return err
@@ -46,6 +36,11 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 		err = cmp.Or(err, s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession}))
 		putPolicy(b, h, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
+	}, s.cache.checkAccountQuota, func() error {
+		if ids, err := s.cache.withEmail(email); err != nil || len(ids) == 0 {
+			return err
+		}
+		return exists("An account with the address", email)
 	})
 	return made, err
 }
@@ -59,16 +54,8 @@ func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account,
 	if !tenantAlias.MatchString(alias) || CheckAccountID(alias) == nil {
 		return made, invalid("An account name has 3 to 63 lower-case letters, digits and hyphens, and is no account id.")
 	}
-	err = s.update(ctx, "iam.CreateTenant", func(b *kv.Batch) error {
-		d := s.mu.dir
-		if len(d.accounts) >= MaxAccounts {
-			return overQuota("Accounts", MaxAccounts)
-		}
-		for _, a := range d.accounts {
-			if alias != "" && a.Alias == alias {
-				return exists("The account alias", alias)
-			}
-		}
+	err = s.update(ctx, "", "iam.CreateTenant", func(b *kv.Batch) error {
+		d := s.cache.dir
 		a, err := s.newAccount(d, "", alias, "", time.Now().Unix())
 		if err != nil {
 			return err
@@ -82,31 +69,69 @@ func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account,
 			s.planEntity(b, admin, Options{}, &userRecord{}))
 		putPolicy(b, admin, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
-	})
+	}, s.cache.checkAccountQuota, func() error { return s.cache.checkAlias(alias) })
 	return made, err
 }
 
 // Organization returns the id of the organization that an account is in, or "" if the account is in none. The members
 // are the account of the server's root and those that CreateAccount created. All other accounts are unrelated tenants.
+//
+// If the store cannot be read, the error is logged and the result is "". So the result may only grant something.
 func (s *Service) Organization(account string) string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	// Only CreateAccount names a root after its account, and a root cannot be renamed.
-	if d := s.mu.dir; account != "" && (account == d.root.Account || d.owners[account] == account) {
-		return "o-" + d.root.Account
+	id, err := s.cache.organization(account)
+	if err != nil {
+		s.log.Error("the organization of an account is unknown", "account", account, "err", err)
 	}
-	return ""
+	return id
 }
 
-// Accounts returns all accounts, sorted by id.
-func (s *Service) Accounts(context.Context) []Account {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var all []Account
-	for _, id := range slices.Sorted(maps.Keys(s.mu.dir.accounts)) {
-		all = append(all, s.mu.dir.accounts[id].public())
+// InOrganization reports whether an account is a member of the organization.
+func (s *Service) InOrganization(_ context.Context, account string) (bool, error) {
+	id, err := s.cache.organization(account)
+	return id != "", err
+}
+
+// Accounts yields the accounts whose ids come after an id, which may be "", in ascending order. It reads a page at a
+// time and adds nothing to the cache. An error ends the sequence.
+func (s *Service) Accounts(ctx context.Context, after string) iter.Seq2[Account, error] {
+	const page = 1000
+	return func(yield func(Account, error) bool) {
+		for last, more := after, true; more; {
+			ids, err := s.cache.accountIDs(last, page)
+			if err != nil {
+				yield(Account{}, err)
+				return
+			}
+			for _, last = range ids {
+				if a, err := s.Account(ctx, last); !yield(a, err) || err != nil {
+					return
+				}
+			}
+			more = len(ids) == page
+		}
 	}
-	return all
+}
+
+// Owner returns the root of an account, and adds nothing to the cache. The error is of kind NotFound if the root was
+// deleted.
+func (s *Service) Owner(_ context.Context, a Account) (u User, err error) {
+	arn := "arn:aws:iam::" + a.ID + ":root"
+	look := func(d *directory) {
+		if r, ok := d.byARN[arn].(*userRecord); ok {
+			u = d.user(r)
+			u.Account = a
+		}
+	}
+	if !s.cache.ifCovered(a.ID, look) {
+		var names []string
+		if names, err = s.cache.indexed(term("owner", a.ID)); err == nil && len(names) > 0 {
+			err = s.cache.peek(kinds[KindUser].row, a.ID, names[0], look)
+		}
+	}
+	if !u.Owner {
+		return u, cmp.Or(err, KindUser.NotFound(arn))
+	}
+	return u, nil
 }
 
 // SetClosed closes or reopens an account. The keys and sessions of a closed account are refused, but its resources

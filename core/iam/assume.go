@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -106,10 +107,12 @@ func (o *SessionOptions) permissions(
 // passed as outsider. The error does not reveal whether the role exists.
 func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *policy.Principal) (*roleRecord, error) {
 	account, _ := SplitARN(a.Role)
-	si.iam.mu.RLock()
-	r, ok := si.iam.mu.dir.byARN[a.Role].(*roleRecord)
-	si.iam.mu.RUnlock()
-	if !ok {
+	found, err := si.iam.cache.byARN(a.Role)
+	if err != nil {
+		return nil, err
+	}
+	r, ok := found.(*roleRecord)
+	if !ok || r.arn != a.Role {
 		r = new(roleRecord) // trusts nobody
 	}
 	actions, keys := a.permissions(action, a.Context)
@@ -123,7 +126,9 @@ func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *po
 		if outsider != nil {
 			e.query.Principal = *outsider
 		}
-		if err := e.decide(); err != nil {
+		if err := e.decide(); errors.Is(err, ErrUnreadable) {
+			return nil, err
+		} else if err != nil {
 			return nil, trustError(DenialOf(err), outsider)
 		}
 	}
@@ -185,6 +190,8 @@ func (s *Service) PassRole(
 	maps.Copy(keys, given)
 	if r, err := s.Entity(ctx, Holder{KindRole, who.AccountID, roleARN}); err == nil {
 		AddResourceTags(keys, r.Tags)
+	} else if errors.Is(err, ErrUnreadable) { // a Deny may depend on the tags
+		return err
 	}
 	return s.Authorize(ctx, Request{Principal: who, Action: "iam:PassRole", Resource: roleARN, Context: keys})
 }

@@ -16,9 +16,9 @@ const MaxAttachedPolicies = 10
 // isARN distinguishes the ARN of a policy from the name of an inline one.
 func isARN(name string) bool { return strings.Contains(name, ":") }
 
-// checkAttachable returns an error if an account does not have a policy at every node. The caller holds s.mu.
+// checkAttachable returns an error if an account does not have a policy at every node. The caller has locked the cache.
 func (s *Service) checkAttachable(account, arn string) error {
-	p, ok := s.mu.dir.lookup(Holder{KindPolicy, account, arn}).(*managedRecord)
+	p, ok := s.cache.dir.lookup(Holder{KindPolicy, account, arn}).(*managedRecord)
 	if !ok || !isARN(arn) {
 		return notFound("Policy %s does not exist or is not attachable.", arn)
 	}
@@ -63,10 +63,12 @@ func (d *directory) attached(h Holder) []string {
 
 // PolicyHolders returns the entities of an account that have a managed policy attached, and those that have it as their
 // boundary, in no order.
-func (s *Service) PolicyHolders(_ context.Context, account, arn string) (attached, bounded []Entity) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	d := s.mu.dir
+func (s *Service) PolicyHolders(_ context.Context, account, arn string) (attached, bounded []Entity, err error) {
+	d, err := s.cache.lock(account)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer s.cache.RUnlock()
 	entities := func(holders map[Holder]bool) (all []Entity) {
 		for h := range holders {
 			if r := d.lookup(h); r != nil {
@@ -75,7 +77,7 @@ func (s *Service) PolicyHolders(_ context.Context, account, arn string) (attache
 		}
 		return all
 	}
-	return entities(d.holders[attachment{account, arn}]), entities(d.bounded[attachment{account, arn}])
+	return entities(d.holders[attachment{account, arn}]), entities(d.bounded[attachment{account, arn}]), nil
 }
 
 // SetBoundary sets the permissions boundary of a user or a role. An empty ARN removes it.

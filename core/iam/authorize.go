@@ -16,7 +16,7 @@ import (
 const AccessDenied errs.Reason = "AccessDenied"
 
 // Authorize returns nil if r.Principal may perform r.Action on r.Resource, and an *errs.E of kind Denied if not. Its
-// cause is a [Denial].
+// cause is a [Denial]. Any other error, such as [ErrUnreadable], means that there is no decision.
 //
 // It evaluates policies as IAM does:
 //
@@ -53,7 +53,7 @@ type evaluation struct {
 	docs  policy.Documents
 	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the keys that statements ask for
-	err   error               // of Existing
+	err   error               // of Existing or of the store; no decision is valid then
 	picks []pick              // in the order in which statements asked for their keys
 
 	service *Service
@@ -66,7 +66,7 @@ func (s *Service) evaluate(r *Request) *evaluation {
 	}
 	e.Request, e.service = *r, s
 	p := &e.Principal
-	e.docs = s.policiesOf(p)
+	e.docs, e.err = s.policiesOf(p)
 	e.docs.Resource, e.docs.Granted, e.docs.Required = r.Policy, r.Granted, r.PolicyRequired
 	e.query = policy.Request{
 		Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount,
@@ -77,6 +77,9 @@ func (s *Service) evaluate(r *Request) *evaluation {
 }
 
 func (e *evaluation) decide() error {
+	if e.err != nil {
+		return e.err
+	}
 	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName {
 		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
 	}
@@ -103,17 +106,25 @@ func (e *evaluation) decide() error {
 }
 
 // policiesOf returns the policies that a principal has now.
-func (s *Service) policiesOf(p *Principal) (docs policy.Documents) {
+func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
 	if p.Root || p.entity == nil {
-		return docs
+		return docs, nil
 	}
 	if r := s.resolved(p.session); r != nil {
-		return r.docs
+		return r.docs, nil
 	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	d := s.mu.dir
-	switch r := d.byID[p.entity.ID]; {
+	s.cache.RLock()
+	d := s.cache.dir
+	r := d.byID[p.entity.ID]
+	if r == nil { // the account may have been dropped during the request
+		s.cache.RUnlock()
+		if d, err = s.cache.lock(p.entity.Account); err != nil {
+			return policy.Documents{Identity: []*policy.Document{blanket(p.entity.arn, policy.Deny)}}, err
+		}
+		r = d.byID[p.entity.ID]
+	}
+	defer s.cache.RUnlock()
+	switch {
 	case r == nil: // deleted during the request
 		docs.Identity = []*policy.Document{blanket(p.entity.arn, policy.Deny)}
 	case isOwner(r): // a federated user of the root
@@ -127,7 +138,7 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents) {
 			docs.Session = append(docs.Session, d.managedDocument(arn))
 		}
 	}
-	return docs
+	return docs, nil
 }
 
 // Values implements policy.Keys. Values that the evaluation computes itself override the values in the request.
@@ -164,9 +175,9 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 	case "aws:resourceaccount":
 		return e.ResourceAccount, true
 	case "aws:principalorgid":
-		return e.service.Organization(p.AccountID), true
+		return e.organization(p.AccountID), true
 	case "aws:resourceorgid":
-		return e.service.Organization(e.ResourceAccount), true
+		return e.organization(e.ResourceAccount), true
 	case "aws:principalorgpaths", "aws:resourceorgpaths":
 		id, _ := e.globalKey(strings.TrimSuffix(key, "paths") + "id")
 		return when(id != "", id+rootPath)
@@ -201,6 +212,12 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 	return "", false
 }
 
+func (e *evaluation) organization(account string) string {
+	id, err := e.service.cache.organization(account)
+	e.err = cmp.Or(e.err, err)
+	return id
+}
+
 func (e *evaluation) requestKey(key string) []string {
 	p := &e.Principal
 	if name, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {
@@ -209,7 +226,7 @@ func (e *evaluation) requestKey(key string) []string {
 		}
 		return nil
 	}
-	if e.Existing != nil && strings.HasPrefix(key, ExistingObjectTag) {
+	if e.Existing != nil && e.err == nil && strings.HasPrefix(key, ExistingObjectTag) {
 		e.Context, e.err = e.Existing()
 		e.Existing = nil
 	}

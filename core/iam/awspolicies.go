@@ -92,8 +92,8 @@ func (a *AddedPolicies) Put(ctx context.Context, name, description string, docum
 		s.checkDocument(document, true)); err != nil {
 		return err
 	}
-	return s.update(ctx, "iam.PutAWSPolicy", func(b *kv.Batch) error {
-		d, p, now := s.mu.dir, newAWSPolicy(name), time.Now().Unix()
+	return s.update(ctx, "", "iam.PutAWSPolicy", func(b *kv.Batch) error {
+		d, p, now := s.cache.dir, newAWSPolicy(name), time.Now().Unix()
 		p.Description, p.Created, p.Updated, p.Default = description, now, now, 1
 		if old, ok := d.byARN[p.arn].(*managedRecord); ok {
 			p.ID, p.Created, p.Default = old.ID, old.Created, old.Default+1
@@ -110,10 +110,10 @@ func (a *AddedPolicies) Put(ctx context.Context, name, description string, docum
 // Delete undoes Put. If the policy has replaced one of the program, that one applies again. Otherwise
 // no account may still use the policy.
 func (a *AddedPolicies) Delete(ctx context.Context, name string) error {
-	s := a.iam
-	return s.update(ctx, "iam.DeleteAWSPolicy", func(b *kv.Batch) error {
-		d, arn := s.mu.dir, newAWSPolicy(name).arn
-		p, ok := d.byARN[arn].(*managedRecord)
+	s, arn := a.iam, newAWSPolicy(name).arn
+	var users []string
+	return s.update(ctx, "", "iam.DeleteAWSPolicy", func(b *kv.Batch) error {
+		p, ok := s.cache.dir.byARN[arn].(*managedRecord)
 		if !ok || p.builtIn != nil {
 			return notFound("The operator has not added a policy %s.", arn)
 		}
@@ -121,19 +121,23 @@ func (a *AddedPolicies) Delete(ctx context.Context, name string) error {
 		if original := awsPolicies()[p.Name]; original != nil && original.arn == arn {
 			return nil
 		}
-		for account := range d.accounts {
-			if at := (attachment{account, arn}); len(d.holders[at])+len(d.bounded[at]) > 0 {
-				return errs.New(errs.Conflict, DeleteConflict, "The account %s still uses the policy %s.", account, arn)
-			}
+		if len(users) > 0 {
+			return errs.New(errs.Conflict, DeleteConflict, "The account %s still uses the policy %s.", users[0], arn)
 		}
 		return nil
+	}, func() (err error) {
+		users, err = s.cache.search(func(d *directory, a accountRecord) bool {
+			return len(d.holders[attachment{a.ID, arn}])+len(d.bounded[attachment{a.ID, arn}]) > 0
+		}, term("uses", arn))
+		return err
 	})
 }
 
 // List returns the added policies, sorted by name.
 func (a *AddedPolicies) List(context.Context) (all []ManagedPolicy) {
 	itself := func(_ *directory, p *managedRecord) *managedRecord { return p }
-	for _, p := range list(a.iam, KindPolicy, awsAccount, itself) {
+	policies, _ := list(a.iam, KindPolicy, awsAccount, itself) // AWS's policies are always in memory
+	for _, p := range policies {
 		if p.builtIn == nil {
 			all = append(all, p.public(0, 0))
 		}

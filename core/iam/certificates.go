@@ -199,7 +199,7 @@ func (cs *Certificates) ServerCertificate(_ context.Context, h Holder) (ServerCe
 }
 
 // ListServerCertificates returns the server certificates of an account, sorted by name.
-func (cs *Certificates) ListServerCertificates(_ context.Context, account string) []ServerCertificate {
+func (cs *Certificates) ListServerCertificates(_ context.Context, account string) ([]ServerCertificate, error) {
 	return list(cs.iam, KindCertificate, account, serverCertificate)
 }
 

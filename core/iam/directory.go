@@ -13,9 +13,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// directory holds the decoded rows and the indexes derived from them. It is not safe for concurrent use: Service guards
+// directory holds the decoded rows and the indexes derived from them. It is not safe for concurrent use: cache guards
 // it with a lock.
 type directory struct {
+	residency
 	sealer   *Sealer
 	version  kv.Index // revision of rowVersion
 	root     rootRecord
@@ -23,8 +24,8 @@ type directory struct {
 	byCanon  map[string]string // canonical id -> account id
 	owners   map[string]string // name of an account's owner -> account id
 	keys     map[string]keyRecord
-	creds    map[string]Credential // by access key id, for keys that can be used
-	usage    map[string]*usage     // by the id of a key, a user or a role
+	creds    map[string]heldCredential // by access key id, for keys that can be used
+	usage    map[string]*usage         // by the id of a key, a user or a role
 
 	signIns index[string, string, *signInRecord] // by account and id
 
@@ -48,6 +49,11 @@ type scope struct {
 
 // attachment is a managed policy as one account has it. AWS's policies are in all accounts.
 type attachment struct{ account, arn string }
+
+type heldCredential struct {
+	Credential
+	account *resident // may be nil
+}
 
 type heldPolicy struct {
 	policyRecord
@@ -73,13 +79,27 @@ func (x *index[A, B, V]) delete(a A, b B) {
 	}
 }
 
-func newDirectory(s *Sealer) *directory {
-	d := &directory{
-		sealer: s, accounts: map[string]accountRecord{}, byCanon: map[string]string{}, owners: map[string]string{},
-		keys: map[string]keyRecord{}, creds: map[string]Credential{}, usage: map[string]*usage{},
-		byID: map[string]record{}, byARN: map[string]record{}, docs: map[Holder][]*policy.Document{},
-		stale: map[Holder]bool{},
+// merge adds the maps of an index that has none of the keys of x.
+func (x *index[A, B, V]) merge(other index[A, B, V]) {
+	if *x == nil {
+		*x = index[A, B, V]{}
 	}
+	maps.Copy(*x, other)
+}
+
+func emptyDirectory(s *Sealer) *directory {
+	return &directory{
+		sealer: s, accounts: map[string]accountRecord{}, byCanon: map[string]string{}, owners: map[string]string{},
+		keys: map[string]keyRecord{}, creds: map[string]heldCredential{}, usage: map[string]*usage{},
+		byID: map[string]record{}, byARN: map[string]record{}, docs: map[Holder][]*policy.Document{},
+		stale: map[Holder]bool{}, residency: residency{residents: map[string]*resident{}},
+	}
+}
+
+// newDirectory returns a directory with the policies of AWS that are part of the program.
+func newDirectory(s *Sealer) *directory {
+	d := emptyDirectory(s)
+	d.missed, d.unsaved = map[string][]kv.Event{}, map[string]*usage{}
 	for _, p := range awsPolicies() {
 		d.link(p)
 	}
@@ -102,20 +122,9 @@ func (d *directory) lookup(h Holder) record {
 	return d.folded[scope{h.Kind, h.Account}][strings.ToLower(h.Name)]
 }
 
-// find returns the entity that h names.
+// find returns the entity that h names. See cache.locate for an h without an account.
 func find[R record](d *directory, h Holder) (r R, err error) {
-	found, n := d.lookup(h), 0
-	if h.Account == "" {
-		for account := range d.accounts {
-			if one := d.lookup(Holder{h.Kind, account, h.Name}); one != nil {
-				found, n = one, n+1
-			}
-		}
-	}
-	if n > 1 {
-		return r, invalid("%d accounts have a %s %q: name one by --account ID.", n, h.Kind, h.Name)
-	}
-	r, ok := found.(R)
+	r, ok := d.lookup(h).(R)
 	if !ok {
 		return r, h.Kind.NotFound(h.Name)
 	}
@@ -382,7 +391,7 @@ func (d *directory) refresh(ids ...string) error {
 		}
 		p := d.principal(u)
 		p.AccessKeyID, p.usage = id, [2]*usage{d.usageOf(u.ID), d.usageOf(id)}
-		d.creds[id] = Credential{Secret: secret, Principal: p}
+		d.creds[id] = heldCredential{Credential{Secret: secret, Principal: p}, d.residents[k.Account]}
 	}
 	return nil
 }

@@ -3,7 +3,9 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -178,42 +180,60 @@ func (s *Service) Entity(_ context.Context, h Holder) (Entity, error) {
 }
 
 // Entities returns the entities of a kind in an account, without its root.
-func (s *Service) Entities(_ context.Context, k Kind, account string) (all []Entity) {
-	for _, r := range list(s, k, account, func(_ *directory, r record) record { return r }) {
+func (s *Service) Entities(_ context.Context, k Kind, account string) (all []Entity, err error) {
+	records, err := list(s, k, account, func(_ *directory, r record) record { return r })
+	for _, r := range records {
 		if !isOwner(r) {
 			all = append(all, r.common().entity())
 		}
 	}
-	return all
+	return all, err
 }
 
 // get looks up an entity and converts it with view.
 func get[R record, V any](s *Service, h Holder, view func(*directory, R) V) (v V, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	r, err := find[R](s.mu.dir, h)
+	if h, err = s.cache.locate(h); err != nil {
+		return v, err
+	}
+	d, err := s.cache.lock(h.Account)
 	if err != nil {
 		return v, err
 	}
-	return view(s.mu.dir, r), nil
+	defer s.cache.RUnlock()
+	r, err := find[R](d, h)
+	if err != nil {
+		return v, err
+	}
+	return view(d, r), nil
 }
 
 // list returns the entities of a kind, converted with view and sorted by account and name. An empty account means all
-// accounts.
-func list[R record, V any](s *Service, k Kind, account string, view func(*directory, R) V) (all []V) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	d, accounts := s.mu.dir, []string{account}
-	if account == "" {
-		accounts = slices.Sorted(maps.Keys(d.accounts))
-	}
-	for _, a := range accounts {
-		byName := d.entities[scope{k, a}]
+// accounts; those that are not in the cache stay out of it, and view then gets only the account and the entities.
+func list[R record, V any](s *Service, k Kind, account string, view func(*directory, R) V) (all []V, err error) {
+	collect := func(d *directory) {
+		byName := d.entities[scope{k, account}]
 		for _, name := range slices.Sorted(maps.Keys(byName)) {
 			all = append(all, view(d, byName[name].(R)))
 		}
 	}
-	return all
+	if account != "" {
+		err = s.cache.read(account, collect)
+		return all, err
+	}
+	accounts, err := s.cache.accountIDs("", math.MaxInt)
+	for _, account = range accounts {
+		if s.cache.ifCovered(account, collect) {
+			continue
+		}
+		d := emptyDirectory(s.sealer)
+		if err := s.cache.view(func(_ context.Context, v kv.View) error {
+			return errors.Join(d.readRow(v, rowAccount+account), d.readRows(v, kinds[k].row+account))
+		}); err != nil {
+			return nil, err
+		}
+		collect(d)
+	}
+	return all, err
 }
 
 // update applies f to an entity and commits the result.
@@ -235,42 +255,50 @@ func describe[R record](ctx context.Context, s *Service, h Holder, f func(R) err
 }
 
 // change calls plan with a copy of an entity and commits the resulting batch. It refuses service-linked roles.
-func change[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
+func change[R record](
+	ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error, checks ...func() error,
+) error {
 	return changeAny(ctx, s, h, func(d *directory, b *kv.Batch, r R) error {
 		if err := checkNotLinked(r); err != nil {
 			return err
 		}
 		return plan(d, b, r)
-	})
+	}, checks...)
 }
 
 // changeAny is like change, also for service-linked roles.
-func changeAny[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
-	return s.updateFor(ctx, h.Account, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
-		r, err := find[R](s.mu.dir, h)
+func changeAny[R record](
+	ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error, checks ...func() error,
+) error {
+	h, err := s.cache.locate(h)
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, h.Account, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
+		r, err := find[R](s.cache.dir, h)
 		if err != nil {
 			return err
 		}
 		if r.common().Account == awsAccount {
 			return h.Kind.NotFound(h.Name)
 		}
-		return plan(s.mu.dir, b, clone(r))
-	})
+		return plan(s.cache.dir, b, clone(r))
+	}, checks...)
 }
 
 // create sets the common fields of r and commits it as a new entity.
 func (s *Service) create(ctx context.Context, h Holder, o Options, r record) error {
-	return s.updateFor(ctx, h.Account, "iam.Create"+h.Kind.Title(), func(b *kv.Batch) error {
-		if _, ok := s.mu.dir.accounts[h.Account]; !ok {
+	return s.update(ctx, h.Account, "iam.Create"+h.Kind.Title(), func(b *kv.Batch) error {
+		if _, ok := s.cache.dir.accounts[h.Account]; !ok {
 			return noAccount(h.Account)
 		}
 		return s.planEntity(b, h, o, r)
 	})
 }
 
-// planEntity adds a new entity to b. The caller holds s.mu.
+// planEntity adds a new entity to b. The caller has locked the cache.
 func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
-	d := s.mu.dir
+	d := s.cache.dir
 	id, err := s.make.base32ID(kinds[h.Kind].idPrefix, 17)
 	*r.common() = entityRecord{
 		kind: h.Kind, Account: h.Account, Name: h.Name, ID: id, Created: time.Now().Unix(), Path: cmp.Or(o.Path, "/"),

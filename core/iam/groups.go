@@ -28,6 +28,9 @@ func (s *Service) CreateGroup(ctx context.Context, account, name, path string) (
 // ListGroups returns the groups of an account, sorted by account and name. An empty account means all accounts.
 func (s *Service) ListGroups(ctx context.Context, account string) ([]Group, error) {
 	users, err := s.ListUsers(ctx, account)
+	if err != nil {
+		return nil, err
+	}
 	members := map[Holder][]string{} // collected in one pass, because there may be many groups and users
 	for _, u := range users {
 		for _, g := range u.Groups {
@@ -37,7 +40,7 @@ func (s *Service) ListGroups(ctx context.Context, account string) ([]Group, erro
 	}
 	return list(s, KindGroup, account, func(_ *directory, g *groupRecord) Group {
 		return Group{g.entity(), members[g.holder()]}
-	}), err
+	})
 }
 
 // AddToGroup adds a user to a group of the same account. It is no error if the user is a member already.

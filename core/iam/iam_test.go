@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -24,7 +25,25 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// cacheBytes is the Config.CacheBytes of the present run of the tests.
+var cacheBytes int
+
+// bothCaches runs all tests with the default cache, and again with a cache that drops every account that it can.
+type bothCaches struct{ *testing.M }
+
+func (m bothCaches) Run() int {
+	code := m.M.Run()
+	if code != 0 || flag.Lookup("test.fuzz").Value.String()+flag.Lookup("test.bench").Value.String() != "" {
+		return code
+	}
+	cacheBytes = 1
+	if code = m.M.Run(); code != 0 {
+		fmt.Println("these tests have failed only with the smallest cache")
+	}
+	return code
+}
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(bothCaches{m}) }
 
 // cloud is a store that outlives the service, so that tests can restart the service.
 type cloud struct {
@@ -43,7 +62,9 @@ func (c *cloud) config(t testing.TB, st kv.Store) iam.Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return iam.Config{Store: st, Sealer: sealer, Logger: slog.New(slog.NewTextHandler(&c.log, nil))}
+	return iam.Config{
+		Store: st, Sealer: sealer, Logger: slog.New(slog.NewTextHandler(&c.log, nil)), CacheBytes: cacheBytes,
+	}
 }
 
 func open(t testing.TB, cfg iam.Config) *iam.Service {

@@ -68,18 +68,18 @@ func (l *LinkedRoles) Create(ctx context.Context, account, service, suffix, desc
 	}
 	path, name := LinkedRoleName(service, suffix)
 	h := Holder{KindRole, account, name}
-	err := s.updateFor(ctx, account, "iam.CreateServiceLinkedRole", func(b *kv.Batch) error {
-		if _, ok := s.mu.dir.accounts[account]; !ok {
+	err := s.update(ctx, account, "iam.CreateServiceLinkedRole", func(b *kv.Batch) error {
+		if _, ok := s.cache.dir.accounts[account]; !ok {
 			return noAccount(account)
 		}
-		if s.mu.dir.lookup(h) != nil {
+		if s.cache.dir.lookup(h) != nil {
 			return invalidInput("Service role name %s has been taken in this account, please try a different suffix.",
 				name)
 		}
 		putPolicy(b, h, KindPolicy.ARN(awsAccount, linkedPath, template.policy), nil)
 		return s.planEntity(b, h, Options{Path: path}, r)
 	})
-	return Role{r.entity(), description, trust, r.MaxSession}, err
+	return Role{r.entity(), description, trust, r.MaxSession, nil}, err
 }
 
 // Delete deletes a role with its policy, and returns the ID of the finished task. The task is not stored: its ID is the

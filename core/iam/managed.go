@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -88,9 +89,20 @@ func (s *Service) ManagedPolicy(
 }
 
 // ListManagedPolicies returns the managed policies of an account, then those of AWS.
-func (s *Service) ListManagedPolicies(_ context.Context, account string) []ManagedPolicy {
-	view := func(d *directory, r *managedRecord) ManagedPolicy { return d.managed(account, r) }
-	return append(list(s, KindPolicy, account, view), list(s, KindPolicy, awsAccount, view)...)
+func (s *Service) ListManagedPolicies(_ context.Context, account string) ([]ManagedPolicy, error) {
+	d, err := s.cache.lock(account)
+	if err != nil {
+		return nil, err
+	}
+	defer s.cache.RUnlock()
+	var all []ManagedPolicy
+	for _, owner := range []string{account, awsAccount} {
+		byName := d.entities[scope{KindPolicy, owner}]
+		for _, name := range slices.Sorted(maps.Keys(byName)) {
+			all = append(all, d.managed(account, byName[name].(*managedRecord)))
+		}
+	}
+	return all, nil
 }
 
 func (d *directory) managed(account string, r *managedRecord) ManagedPolicy {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func document(effect, action string) []byte {
@@ -113,7 +114,7 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		rights(s) != "" {
 		t.Errorf("a new user may %s, %v", rights(s), err)
 	}
-	if holders, err := s.PolicyHolders(ctx, account, p.ARN); err != nil || len(holders) != 0 {
+	if holders, bounded, err := s.PolicyHolders(ctx, account, p.ARN); err != nil || len(holders)+len(bounded) != 0 {
 		t.Errorf("PolicyHolders = %+v, %v, want none", holders, err)
 	}
 }
@@ -170,7 +171,8 @@ func TestAWSManagedPolicies(t *testing.T) {
 		"AmazonS3ReadOnlyAccess": "++------", "AmazonEC2FullAccess": "---++---", "AmazonEC2ReadOnlyAccess": "---+----",
 		"ViewOnlyAccess": "-+-+---+",
 	}
-	all := slices.DeleteFunc(s.ListManagedPolicies(ctx, account), func(p iam.ManagedPolicy) bool {
+	all := testutil.MustGet(s.ListManagedPolicies(ctx, account))(t)
+	all = slices.DeleteFunc(all, func(p iam.ManagedPolicy) bool {
 		return want[p.Name] == ""
 	})
 	if len(all) != len(want) {

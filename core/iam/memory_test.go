@@ -60,6 +60,7 @@ func TestPoliciesTakeAtMostTwiceTheMemoryThatTheyCountFor(t *testing.T) {
 			counted := testutil.MustGet(ledger.Used(t.Context(), account))(t)
 			before := liveHeap()
 			restarted := open(t, c.config(t, store))
+			testutil.MustGet(restarted.User(t.Context(), account, "owner"))(t) // loads the account
 			taken := liveHeap() - before
 			runtime.KeepAlive(restarted)
 			t.Logf("%d bytes of memory, counted as %d", taken, counted)

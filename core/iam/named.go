@@ -15,37 +15,30 @@ import (
 
 // Named returns the ids of the users and roles that a policy names, by ARN, for [Request]. Principals that do not exist
 // are omitted.
-func (s *Service) Named(_ context.Context, doc *policy.Document) map[string]string {
-	ids, _ := s.named(doc)
-	return ids
+func (s *Service) Named(_ context.Context, doc *policy.Document) (map[string]string, error) {
+	ids, _, err := s.cache.named(doc)
+	return ids, err
 }
 
 // named implements Named. absent is the ARN of a named principal that does not exist, if there is one.
-func (s *Service) named(doc *policy.Document) (ids map[string]string, absent string) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+func (c *cache) named(doc *policy.Document) (ids map[string]string, absent string, err error) {
 	ids = map[string]string{}
 	for _, st := range doc.Statements {
 		for _, arn := range st.Principal.AWS {
-			var r record
-			account, resource := SplitARN(arn)
-			switch kind, name, _ := strings.Cut(resource, "/"); kind {
-			case "user", "role":
-				r = s.mu.dir.byARN[arn]
-			case "assumed-role":
-				name, _, _ = strings.Cut(name, "/")
-				r = s.mu.dir.entities[scope{KindRole, account}][name]
-			default: // a federated user, or an account, which need not exist on this server
-				continue
+			_, resource := SplitARN(arn)
+			if kind, _, _ := strings.Cut(resource, "/"); kind != "user" && kind != "role" && kind != "assumed-role" {
+				continue // a federated user, or an account, which need not exist on this server
 			}
-			if r == nil {
+			if r, err := c.byARN(arn); err != nil {
+				return nil, "", err
+			} else if r == nil {
 				absent = arn
 			} else {
 				ids[arn] = r.common().ID
 			}
 		}
 	}
-	return ids, absent
+	return ids, absent, nil
 }
 
 // SplitARN returns the last two parts of an ARN. They are empty if the argument is not an ARN.
@@ -61,25 +54,26 @@ var principalElement = regexp.MustCompile(`"AWS"\s*:\s*("[^"]*"|\[[^\]]*\])`)
 
 // WithPresentNames returns a document as AWS shows it: with the new ARN of a renamed user, and the id of a deleted user
 // or role. ids is what Named returned for it.
-func (s *Service) WithPresentNames(document string, ids map[string]string) string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.dir.withPresentNames(document, ids)
-}
-
-func (d *directory) withPresentNames(document string, ids map[string]string) string {
+func (s *Service) WithPresentNames(document string, ids map[string]string) (string, error) {
 	var pairs []string
 	for arn, id := range ids {
-		if r := d.byID[id]; r == nil {
+		r, err := s.cache.byARN(arn)
+		if account, _ := SplitARN(arn); err == nil && (r == nil || r.common().ID != id) {
+			err = s.cache.read(account, func(d *directory) { r = d.byID[id] })
+		}
+		if err != nil {
+			return "", err
+		}
+		if r == nil {
 			pairs = append(pairs, strconv.Quote(arn), strconv.Quote(id))
 		} else if e := r.common(); e.kind == KindUser && e.arn != arn {
 			pairs = append(pairs, strconv.Quote(arn), strconv.Quote(e.arn))
 		}
 	}
 	if pairs == nil {
-		return document
+		return document, nil
 	}
-	return principalElement.ReplaceAllStringFunc(document, strings.NewReplacer(pairs...).Replace)
+	return principalElement.ReplaceAllStringFunc(document, strings.NewReplacer(pairs...).Replace), nil
 }
 
 // namedIn returns the principal as a resource policy sees it. The result has no ARN if the policy refers to another

@@ -154,14 +154,15 @@ func (p *policyRecord) public() Policy {
 
 // Policy returns an inline policy.
 func (s *Service) Policy(_ context.Context, h Holder, name string) (Policy, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	r, err := find[record](s.mu.dir, h)
-	if err != nil {
+	var absent error
+	p, err := get(s, h, func(d *directory, r record) (p heldPolicy) {
+		p, absent = d.inline(r.common().holder(), name)
+		return p
+	})
+	if err := cmp.Or(err, absent); err != nil {
 		return Policy{}, err
 	}
-	p, err := s.mu.dir.inline(r.common().holder(), name)
-	return p.public(), err
+	return p.public(), nil
 }
 
 // ListPolicies returns the inline policies of a holder, sorted by name.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -39,16 +40,20 @@ func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, err
 		ref.Session = (&session{Parent: id, Name: name}).encode()
 	}
 	if ref.Session == "" {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		d := s.mu.dir
+		d, err := s.cache.lock(ref.AccountID)
+		if err != nil {
+			return Principal{}, err
+		}
+		defer s.cache.RUnlock()
 		if r := cmp.Or(d.byID[ref.UserID], d.byARN["arn:aws:iam::"+ref.UserID+":root"]); r != nil &&
 			d.accounts[ref.AccountID].Closed == 0 {
 			return d.principal(r), nil
 		}
-	} else if ses := s.parseSession([]byte(ref.Session)); ses != nil {
-		if p, ok := s.sessionPrincipal(ses); ok {
-			return p, nil
+	} else if ses, err := s.parseSession([]byte(ref.Session), ref.AccountID); err != nil {
+		return Principal{}, err
+	} else if ses != nil {
+		if p, err := s.sessionPrincipal(ses); !errors.Is(err, ErrToken) {
+			return p, err
 		}
 	}
 	e := errs.New(errs.Denied, AccessDenied, "Access Denied")
@@ -109,6 +114,6 @@ func (e deletedPrincipalError) Error() string {
 }
 
 // Principals returns the users of an account as principals. An empty account means all accounts.
-func (s *Service) Principals(_ context.Context, account string) []Principal {
+func (s *Service) Principals(_ context.Context, account string) ([]Principal, error) {
 	return list(s, KindUser, account, (*directory).principal)
 }

@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"strings"
 )
@@ -20,12 +21,17 @@ func (s *Service) CreateInstanceProfile(ctx context.Context, account, name strin
 
 // InstanceProfile returns an instance profile by its name or ARN.
 func (s *Service) InstanceProfile(_ context.Context, account, name string) (InstanceProfile, error) {
-	return get(s, Holder{KindInstanceProfile, account, name}, (*directory).profile)
+	p, err := get(s, Holder{KindInstanceProfile, account, name}, (*directory).profile)
+	return p, cmp.Or(err, p.Role.updateNames(s))
 }
 
 // ListInstanceProfiles returns the instance profiles of an account, sorted by name.
-func (s *Service) ListInstanceProfiles(_ context.Context, account string) []InstanceProfile {
-	return list(s, KindInstanceProfile, account, (*directory).profile)
+func (s *Service) ListInstanceProfiles(_ context.Context, account string) ([]InstanceProfile, error) {
+	all, err := list(s, KindInstanceProfile, account, (*directory).profile)
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = all[i].Role.updateNames(s)
+	}
+	return all, err
 }
 
 // AddRoleToProfile gives an instance profile its only role, by name or ARN.

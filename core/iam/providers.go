@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -99,18 +100,24 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	account, _ := SplitARN(a.Role)
 	_, root := si.iam.Root()
 	var p Provider
+	var unread error
 	id, err := si.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
+		if account == "" { // which would mean all accounts
+			return p.Provider, false
+		}
 		for _, url := range []string{issuer, strings.TrimSuffix(issuer, "/")} {
 			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil &&
 				found.AccountID == account && found.URL == url {
 				p = found
 				p.Local = p.Local && account == root.Principal.AccountID
 				return p.Provider, true
+			} else if errors.Is(err, ErrUnreadable) {
+				unread = err
 			}
 		}
 		return p.Provider, false
 	})
-	if err != nil {
+	if err := cmp.Or(unread, err); err != nil {
 		return c, who, err
 	}
 	r, kept, err := si.trustIdentity(&a, &p, id)

@@ -23,6 +23,8 @@ type Role struct {
 	Description string
 	Trust       string // policy that says who may assume the role, as JSON
 	MaxSession  int    // maximum length of a session in seconds
+
+	named map[string]string // for updateNames
 }
 
 // RoleOptions holds the optional parameters of CreateRole.
@@ -62,11 +64,11 @@ func (s *Service) checkTrust(document []byte) (map[string]string, error) {
 	if compactLen(document) > MaxTrustBytes {
 		return nil, overQuota("ACLSizePerRole", MaxTrustBytes)
 	}
-	ids, absent := s.named(doc)
+	ids, absent, err := s.cache.named(doc)
 	if absent != "" {
 		return malformed(`Invalid principal in policy: "AWS":%q`, absent)
 	}
-	return ids, nil
+	return ids, err
 }
 
 func (r *roleRecord) check() error {
@@ -85,17 +87,25 @@ func (s *Service) CreateRole(ctx context.Context, account, name string, trust []
 	if err = cmp.Or(r.check(), checkRolePath(o.Path), err); err == nil {
 		err = s.create(ctx, Holder{KindRole, account, name}, o.Options, r)
 	}
-	return Role{r.entity(), r.Description, string(trust), r.MaxSession}, err
+	return Role{r.entity(), r.Description, string(trust), r.MaxSession, nil}, err
 }
 
 // Role returns a role by its name or ARN.
 func (s *Service) Role(_ context.Context, account, name string) (Role, error) {
-	return get(s, Holder{KindRole, account, name}, (*directory).role)
+	r, err := get(s, Holder{KindRole, account, name}, (*directory).role)
+	if err == nil {
+		err = r.updateNames(s)
+	}
+	return r, err
 }
 
 // ListRoles returns the roles of an account, sorted by name.
-func (s *Service) ListRoles(_ context.Context, account string) []Role {
-	return list(s, KindRole, account, (*directory).role)
+func (s *Service) ListRoles(_ context.Context, account string) ([]Role, error) {
+	all, err := list(s, KindRole, account, (*directory).role)
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = all[i].updateNames(s)
+	}
+	return all, err
 }
 
 // UpdateRole changes the description and the maximum session length of a role. A nil argument leaves its field
@@ -123,5 +133,15 @@ func (s *Service) SetTrust(ctx context.Context, account, name string, trust []by
 }
 
 func (d *directory) role(r *roleRecord) Role {
-	return Role{r.entity(), r.Description, d.withPresentNames(string(r.Trust), r.Named), r.MaxSession}
+	return Role{r.entity(), r.Description, string(r.Trust), r.MaxSession, r.Named}
+}
+
+// updateNames gives the trust policy the present names of its principals. They may be in other accounts, so the cache
+// must not be locked. r may be nil.
+func (r *Role) updateNames(s *Service) (err error) {
+	if r != nil {
+		r.Trust, err = s.WithPresentNames(r.Trust, r.named)
+		r.named = nil
+	}
+	return err
 }

@@ -21,8 +21,9 @@ func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 		}
 		return nil
 	}
-	return s.update(ctx, "iam.Open", func(b *kv.Batch) error {
-		switch root := s.mu.dir.root; {
+	var holder string // the account that has the configured key
+	return s.update(ctx, "", "iam.Open", func(b *kv.Batch) error {
+		switch root := s.cache.dir.root; {
 		case root.Account == "":
 			u, key, err := s.planUser(b, rootName, CreateUserOptions{
 				AccountID: o.AccountID, AccessKeyID: o.AccessKeyID, Secret: o.Secret,
@@ -33,13 +34,20 @@ func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 			return errs.New(errs.Conflict, ValidationError, "The root account is %s already; it cannot become %s.",
 				root.Account, o.AccountID)
 		}
+		if holder != "" && holder != s.cache.dir.root.Account {
+			return exists("an access key", o.AccessKeyID)
+		}
 		return s.planRootKey(b, o)
+	}, func() error {
+		k, err := s.cache.key(o.AccessKeyID)
+		holder = k.Account
+		return err
 	})
 }
 
 // planRootKey replaces the root's access key with the key in o, if they differ.
 func (s *Service) planRootKey(b *kv.Batch, o RootOptions) error {
-	d := s.mu.dir
+	d := s.cache.dir
 	root, old := d.root, d.root.Key
 	if o.AccessKeyID == "" || o.AccessKeyID == old && d.creds[old].Secret == o.Secret {
 		return nil

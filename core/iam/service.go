@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,9 +10,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 
-	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam/attempts"
 	"github.com/aureole-cloud/aureole/core/iam/oidc"
@@ -25,6 +24,12 @@ type Config struct {
 	Logger *slog.Logger // nil discards the log
 	Root   RootOptions
 	Random io.Reader // source of ids and secrets; nil means crypto/rand
+
+	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.
+	Replica kv.Store
+	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row counts for its stored size and 256
+	// bytes, and an account for at most a quarter of the bound. A compute-only host keeps all that it follows.
+	CacheBytes int
 
 	PlainHTTP bool // also allow identity providers on other hosts without TLS
 	// ranges that providers of all accounts may use besides public addresses; the root's providers may use any address
@@ -43,6 +48,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.Store == nil:
 		return errors.New("iam: no store")
+	case c.CacheBytes < 0:
+		return errors.New("iam: the size of the cache is negative")
 	case c.Sealer == nil:
 		return errors.New("iam: no sealer")
 	case (c.Root.AccessKeyID == "") != c.Root.Secret.IsZero():
@@ -73,25 +80,18 @@ type Service struct {
 	log    *slog.Logger
 	make   maker
 
-	rows   *controlstore.Follower
-	writer chan struct{} // held during a change
-	// account -> chan struct{}, held while a change of the account waits for writer or holds it
-	writers    sync.Map
-	hashing    sync.Mutex // held while a password is hashed, which takes much memory
-	sessions   sessionCache
-	generation atomic.Uint64 // counts the changes of the directory; written under mu
-	stop       func()        // stops the writing of usage and waits for it
+	cache    *cache
+	writer   chan struct{} // held during a change
+	writers  turns         // held while a change of the account waits for writer or holds it
+	hashing  sync.Mutex    // held while a password is hashed, which takes much memory
+	sessions sessionCache
+	stop     func() // stops the writing of usage and waits for it
 
 	evaluations sync.Pool // of zeroed *evaluation
-
-	mu struct {
-		sync.RWMutex
-		dir *directory
-	}
 }
 
-// Open reads all accounts, users and keys, creates the root account on the first start, and then follows the store. It
-// returns ErrNodeKey if the secrets were encrypted with another key.
+// Open reads all accounts if they are few, and otherwise only the root's. It creates the root account on the first
+// start, and then follows the store. It returns ErrNodeKey if the secrets were encrypted with another key.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -108,15 +108,18 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
 	s.SignIns = &SignIns{s, attempts.NewLimiter(), attempts.NewLimiter()}
 	s.Certificates, s.LinkedRoles, s.AddedPolicies = &Certificates{s}, &LinkedRoles{s}, &AddedPolicies{s}
-	var err error
-	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
-		Prefix: rowPrefix, What: "accounts", Load: s.load, Apply: s.apply,
-	})
-	if err != nil {
+	s.cache = &cache{
+		store: c.Store, replica: cmp.Or(c.Replica, c.Store), sealer: c.Sealer, log: c.Logger,
+		slots: make(chan struct{}, maxLoads), saveSoon: make(chan struct{}, 1),
+	}
+	if kv.ShareOf(c.Store) == nil && !c.Sealer.Keyless() {
+		s.cache.limit = cmp.Or(c.CacheBytes, DefaultCacheBytes)
+	}
+	if err := s.cache.open(ctx); err != nil {
 		return nil, fmt.Errorf("iam: %w", err)
 	}
 	if err := s.ensureRoot(ctx, c.Root); err != nil {
-		s.rows.Close()
+		s.cache.close()
 		return nil, err
 	}
 	s.stop = s.startSavingUsage(ctx)
@@ -126,19 +129,29 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 // Close stops following the store. The Service still serves reads from its cache.
 func (s *Service) Close() {
 	s.stop()
-	s.rows.Close()
+	s.cache.close()
 }
 
 // Secret returns the credential of an access key. If there is no such key, the error is an *errs.E with the reason
 // InvalidAccessKeyID.
 func (s *Service) Secret(_ context.Context, accessKeyID string) (Credential, error) {
-	s.mu.RLock()
-	c, ok := s.mu.dir.creds[accessKeyID]
-	s.mu.RUnlock()
+	s.cache.RLock()
+	c, ok := s.cache.dir.creds[accessKeyID]
+	s.cache.RUnlock()
+	if !ok {
+		k, err := s.cache.key(accessKeyID)
+		if err == nil && k.ID != "" && !k.Off {
+			err = s.cache.read(k.Account, func(d *directory) { c, ok = d.creds[accessKeyID] })
+		}
+		if err != nil {
+			return Credential{}, err
+		}
+	}
 	if !ok || s.sealer.Keyless() {
 		return Credential{}, unknownKey(accessKeyID)
 	}
-	return c, nil
+	c.account.touch()
+	return c.Credential, nil
 }
 
 func unknownKey(id string) error {
@@ -151,30 +164,42 @@ func unknownKey(id string) error {
 
 // Root returns the root's access key id and credential.
 func (s *Service) Root() (accessKeyID string, c Credential) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	accessKeyID = s.mu.dir.root.Key
-	return accessKeyID, s.mu.dir.creds[accessKeyID]
+	s.cache.RLock()
+	defer s.cache.RUnlock()
+	accessKeyID = s.cache.dir.root.Key
+	return accessKeyID, s.cache.dir.creds[accessKeyID].Credential
 }
 
 // Account returns an account by its id.
 func (s *Service) Account(_ context.Context, id string) (Account, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	a, ok := s.mu.dir.accounts[id]
-	if !ok {
-		return Account{}, noAccount(id)
+	a, err := s.cache.account(id)
+	if a.ID == "" {
+		return Account{}, cmp.Or(err, noAccount(id))
 	}
 	return a.public(), nil
 }
 
+// FindAccount returns an account by its id or its alias.
+func (s *Service) FindAccount(ctx context.Context, idOrAlias string) (Account, error) {
+	id, err := s.cache.findAccount(idOrAlias)
+	if err != nil {
+		return Account{}, err
+	}
+	return s.Account(ctx, id)
+}
+
 // AccountByCanonicalID returns an account by its canonical id, which S3's grants use.
-func (s *Service) AccountByCanonicalID(_ context.Context, canonical string) (Account, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	a, ok := s.mu.dir.accounts[s.mu.dir.byCanon[canonical]]
-	if !ok {
-		return Account{}, noAccount(canonical)
+func (s *Service) AccountByCanonicalID(ctx context.Context, canonical string) (Account, error) {
+	var a accountRecord
+	id, err := s.cache.unlessCached(rowCanonical, canonical, func(d *directory) bool {
+		a = d.accounts[d.byCanon[canonical]]
+		return a.ID != ""
+	})
+	switch {
+	case id != nil:
+		return s.Account(ctx, string(id))
+	case a.ID == "":
+		return Account{}, cmp.Or(err, noAccount(canonical))
 	}
 	return a.public(), nil
 }
@@ -182,11 +207,18 @@ func (s *Service) AccountByCanonicalID(_ context.Context, canonical string) (Acc
 // AccountByEmail returns the account that was created with an e-mail address. The spelling must match exactly. If
 // several accounts have the address, none is found.
 func (s *Service) AccountByEmail(_ context.Context, address string) (Account, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	if address == "" {
+		return Account{}, noAccount(address)
+	}
+	ids, err := s.cache.withEmail(address)
+	if err != nil {
+		return Account{}, err
+	}
 	var found []accountRecord
-	for _, a := range s.mu.dir.accounts {
-		if a.Email == address && address != "" {
+	for _, id := range ids {
+		if a, err := s.cache.account(id); err != nil {
+			return Account{}, err
+		} else if a.Email == address {
 			found = append(found, a)
 		}
 	}

@@ -63,6 +63,7 @@ type session struct {
 
 	// parseSession sets these.
 	inline      []*policy.Document
+	account     string // of Parent
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
 
@@ -73,6 +74,7 @@ type session struct {
 // changes.
 type resolvedSession struct {
 	generation uint64
+	account    *resident // may be nil
 	credential Credential
 	docs       policy.Documents
 }
@@ -99,7 +101,10 @@ func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now
 	if token == "" {
 		return s.Secret(ctx, accessKeyID)
 	}
-	ses := s.openToken(token)
+	ses, err := s.openToken(token)
+	if err != nil {
+		return Credential{}, err
+	}
 	if ses == nil || ses.Key != accessKeyID {
 		if _, err := s.Secret(ctx, accessKeyID); err != nil && !strings.HasPrefix(accessKeyID, sessionPrefix) {
 			return Credential{}, err
@@ -110,18 +115,23 @@ func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now
 		return Credential{}, ErrExpired
 	}
 	if r := s.resolved(ses); r != nil {
+		r.account.touch()
 		return r.credential, nil
 	}
-	r := &resolvedSession{generation: s.generation.Load()} // first, so that a change from now on makes the result stale
-	p, ok := s.sessionPrincipal(ses)
-	if !ok {
-		return Credential{}, ErrToken
+	// The generation comes first, so that a change from now on makes the result stale.
+	r := &resolvedSession{generation: s.cache.generation.Load()}
+	p, err := s.sessionPrincipal(ses)
+	if err != nil {
+		return Credential{}, err
 	}
 	r.credential = Credential{
 		Secret: NewSecret(ses.Secret), SessionToken: NewSecret(strings.Clone(token)), Expires: unixTime(ses.Expires),
 		Principal: p,
 	}
-	r.docs = s.policiesOf(&p)
+	if r.docs, err = s.policiesOf(&p); err != nil {
+		return Credential{}, err
+	}
+	s.cache.ifCovered(ses.account, func(d *directory) { r.account = d.residents[ses.account] })
 	ses.resolved.Store(r)
 	return r.credential, nil
 }
@@ -132,32 +142,35 @@ func (s *Service) resolved(ses *session) *resolvedSession {
 	if ses == nil || ses.resolved == nil {
 		return nil
 	}
-	if r := ses.resolved.Load(); r != nil && r.generation == s.generation.Load() {
+	if r := ses.resolved.Load(); r != nil && r.generation == s.cache.generation.Load() {
 		return r
 	}
 	return nil
 }
 
 // openToken returns the content of a token, or nil if this cloud did not issue the token.
-func (s *Service) openToken(token string) *session {
+func (s *Service) openToken(token string) (*session, error) {
 	c := &s.sessions
 	c.RLock()
 	ses := c.byToken[token]
 	c.RUnlock()
 	if ses != nil || len(token) > maxToken || strings.ContainsAny(token, "\r\n") { // the decoder would skip line breaks
-		return ses
+		return ses, nil
 	}
 	sealed, err := base64.StdEncoding.Strict().DecodeString(token)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	content, err := s.sealer.open(sessionPlace, sealed)
 	text := []byte(content.Reveal())
 	if packed, ok := strings.CutPrefix(content.Reveal(), packedMark); ok {
 		text, err = decompress(packed)
 	}
-	if ses = s.parseSession(text); err != nil || ses == nil {
-		return nil
+	if err != nil {
+		return nil, nil
+	}
+	if ses, err = s.parseSession(text, ""); ses == nil {
+		return nil, err
 	}
 	ses.sealedBy = keyCheck(sealed[1:])
 	c.Lock()
@@ -166,21 +179,21 @@ func (s *Service) openToken(token string) *session {
 		c.byToken = map[string]*session{}
 	}
 	c.byToken[strings.Clone(token)] = ses // the token may share memory with a request
-	return ses
+	return ses, nil
 }
 
-// parseSession returns nil if the text is not a session, or if the session's parent was deleted.
-func (s *Service) parseSession(text []byte) *session {
+// parseSession returns nil if the text is not a session, or if the session's parent was deleted. account is that of
+// the parent, or "" if the caller does not know it.
+func (s *Service) parseSession(text []byte, account string) (*session, error) {
 	ses := &session{resolved: new(atomic.Pointer[resolvedSession])}
 	if json.Unmarshal(text, ses) != nil {
-		return nil
+		return nil, nil
 	}
-	s.mu.RLock()
-	r := s.mu.dir.byID[ses.Parent]
-	s.mu.RUnlock()
+	r, err := s.cache.byID(ses.Parent, cmp.Or(account, accountOfSessionKey(ses.Key)))
 	if r == nil {
-		return nil
+		return nil, err
 	}
+	ses.account = r.common().Account
 	if e := r.common(); e.kind == KindRole {
 		ses.arn, ses.userID = "arn:aws:sts::"+e.Account+":assumed-role/"+e.Name+"/"+ses.Name, e.ID+":"+ses.Name
 	} else if ses.Name != "" {
@@ -191,26 +204,32 @@ func (s *Service) parseSession(text []byte) *session {
 		doc, _ := parseStored("session", []byte(ses.Policy), policy.Identity) // after an error it denies everything
 		ses.inline = []*policy.Document{doc}
 	}
-	return ses
+	return ses, nil
 }
 
 func federatedARN(account, name string) string {
 	return "arn:aws:sts::" + account + ":federated-user/" + name
 }
 
-// sessionPrincipal returns the principal of a session, unless its role, its user or the user's key is gone.
-func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	d := s.mu.dir
+// sessionPrincipal returns the principal of a session, or ErrToken if its role, its user or the user's key is gone.
+func (s *Service) sessionPrincipal(ses *session) (p Principal, err error) {
+	if in, valid := ses.SignIn, false; in != nil { // the sign-in may be in another account than the role
+		if err := s.cache.read(in.Account, func(d *directory) { valid = d.signedIn(in) }); !valid {
+			return p, cmp.Or(err, ErrToken)
+		}
+	}
+	d, err := s.cache.lock(ses.account)
+	if err != nil {
+		return p, err
+	}
+	defer s.cache.RUnlock()
 	r := d.byID[ses.Parent]
 	if r == nil || d.accounts[r.common().Account].Closed != 0 ||
 		ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
-		return p, false
+		return p, ErrToken
 	}
-	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) ||
-		ses.SignIn != nil && !d.signedIn(ses.SignIn) {
-		return p, false
+	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) {
+		return p, ErrToken
 	}
 	p = d.principal(r)
 	p.AccessKeyID, p.session, p.usage[0] = ses.Key, ses, d.usage[ses.Parent]
@@ -223,7 +242,7 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 	if len(ses.Tags) > 0 {
 		p.Tags = mergeTags(p.Tags, ses.Tags, false)
 	}
-	return p, true
+	return p, nil
 }
 
 // proof returns the ParentProof for the secret that the parent key has now.
@@ -253,9 +272,11 @@ func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
 		return errs.New(errs.Invalid, invalidParameterValue, "%s", e.Msg)
 	}
 	for _, arn := range o.PolicyARNs {
-		si.iam.mu.RLock()
+		if _, err := si.iam.cache.lock(account); err != nil {
+			return err
+		}
 		err := si.iam.checkAttachable(account, arn)
-		si.iam.mu.RUnlock()
+		si.iam.cache.RUnlock()
 		if err != nil {
 			return errs.New(errs.Invalid, MalformedPolicyDocument,
 				"At least one policy ARN in the PolicyArns parameter does not match an existing IAM Managed Policy ARN")
@@ -285,9 +306,9 @@ func (si *SessionIssuer) issue(
 		ses.Expires = min(ses.Expires, ses.SignIn.Ends)
 	}
 	if ses.ParentKey != "" {
-		si.iam.mu.RLock()
-		ses.ParentProof = ses.proof(si.iam.mu.dir)
-		si.iam.mu.RUnlock()
+		if err := si.iam.cache.read(parent.Account, func(d *directory) { ses.ParentProof = ses.proof(d) }); err != nil {
+			return Credential{}, err
+		}
 	}
 	text := ses.encode()
 	if len(text) > 512 {
@@ -300,7 +321,9 @@ func (si *SessionIssuer) issue(
 		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge,
 			"Packed policies and tags consume %d%% of allotted space, please use smaller ones.", c.Utilization())
 	}
-	if c, err = si.iam.Credential(ctx, key, c.SessionToken.Reveal(), now); err != nil {
+	if c, err = si.iam.Credential(ctx, key, c.SessionToken.Reveal(), now); errors.Is(err, ErrUnreadable) {
+		return c, err
+	} else if err != nil {
 		// the parent was deleted just now
 		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err}
 	}
@@ -330,13 +353,21 @@ func (m maker) sessionKeyID(account string) (string, error) {
 
 // AccountOfKey returns the account of an access key of a user or of a session.
 func (s *Service) AccountOfKey(ctx context.Context, id string) (string, error) {
-	if k, err := s.AccessKey(ctx, id); err == nil {
-		return k.AccountID, nil
+	if k, err := s.AccessKey(ctx, id); err == nil || errors.Is(err, ErrUnreadable) {
+		return k.AccountID, err
 	}
+	if account := accountOfSessionKey(id); account != "" {
+		return account, nil
+	}
+	return "", invalid("Access key ID is not valid.")
+}
+
+// accountOfSessionKey returns the account in a result of sessionKeyID, or "".
+func accountOfSessionKey(id string) string {
 	rest, ok := strings.CutPrefix(id, sessionPrefix)
 	if b, err := base32.StdEncoding.DecodeString(rest); ok && err == nil && len(b) == 10 &&
 		binary.BigEndian.Uint64(b)>>24 < 1e12 {
-		return fmt.Sprintf("%012d", binary.BigEndian.Uint64(b)>>24), nil
+		return fmt.Sprintf("%012d", binary.BigEndian.Uint64(b)>>24)
 	}
-	return "", invalid("Access key ID is not valid.")
+	return ""
 }

@@ -59,7 +59,8 @@ func TestLastUseSurvivesRestart(t *testing.T) {
 	root.Principal.MarkUsed("s3", at.Add(-time.Hour))
 	root.Principal.MarkUsed("ec2", at)
 	s.Close()
-	if got := open(t, c.config(t, st)).LastUsed(t.Context(), id)[0]; got.Service != "ec2" || !got.Time.Equal(at) {
+	got := testutil.MustGet(open(t, c.config(t, st)).LastUsed(t.Context(), root.Principal.AccountID, id))(t)[0]
+	if got.Service != "ec2" || !got.Time.Equal(at) {
 		t.Errorf("last use after a restart: got %v, want ec2 at %v", got, at)
 	}
 }

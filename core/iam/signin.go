@@ -124,8 +124,8 @@ func (si *SignIns) begin(
 	s, in := si.iam, *ses.SignIn
 	in.ID, in.Ends, ses.SignIn = rand.Text(), time.Now().Add(lifetime).Unix(), &in
 	var parent record
-	err := s.updateFor(ctx, in.Account, "iam.SignIn", func(b *kv.Batch) error {
-		d := s.mu.dir
+	err := s.update(ctx, in.Account, "iam.SignIn", func(b *kv.Batch) error {
+		d := s.cache.dir
 		if parent = d.byID[ses.Parent]; parent == nil || !d.unchanged(&in) {
 			return authenticationFailed("The credentials have been changed or withdrawn.")
 		}
@@ -181,10 +181,8 @@ func (si *SignIns) sessionOfKey(who *Principal) (session, error) {
 		return session{}, errs.New(errs.Denied, AccessDenied, "Session credentials cannot begin a new sign-in.")
 	}
 	in := &signIn{Account: who.AccountID, Key: who.AccessKeyID}
-	si.iam.mu.RLock()
-	defer si.iam.mu.RUnlock()
-	in.Proof = si.iam.mu.dir.proofOf(in)
-	return session{Parent: who.entity.ID, SignIn: in}, nil
+	err := si.iam.cache.read(in.Account, func(d *directory) { in.Proof = d.proofOf(in) })
+	return session{Parent: who.entity.ID, SignIn: in}, err
 }
 
 // WithKey signs in the user or root who has signed a request with an access key.
@@ -209,9 +207,9 @@ func (si *SignIns) CreateLink(ctx context.Context, who Principal) (Secret, error
 func (si *SignIns) WithLink(ctx context.Context, token Secret) (Credential, error) {
 	var ses session
 	invalid := authenticationFailed("The link has been used, has expired, or is not from this server.")
-	use, ok := si.openGrant(linkGrant, token, &ses, invalid)
-	if !ok {
-		return Credential{}, invalid
+	use, err := si.openGrant(linkGrant, token, &ses, invalid)
+	if err != nil {
+		return Credential{}, err
 	}
 	return si.begin(ctx, ses, ses.Parent, SignInLifetime, use)
 }
@@ -222,7 +220,7 @@ func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 		return invalid("The credentials are not those of a sign-in.")
 	}
 	in := who.session.SignIn
-	return si.iam.updateFor(ctx, in.Account, "iam.SignOut", func(b *kv.Batch) error {
+	return si.iam.update(ctx, in.Account, "iam.SignOut", func(b *kv.Batch) error {
 		b.Delete(signInRow(in.Account, in.ID))
 		return nil
 	})
@@ -255,24 +253,23 @@ func (si *SignIns) storeGrant(
 		Holder: "grants of " + in.Key + in.Entity, Key: in.Key, Ends: time.Now().Add(lifetime).Unix(),
 		Grant: sealJSON(sealer, id, content),
 	}
-	return token, si.iam.updateFor(ctx, account, "iam.Grant", func(b *kv.Batch) error {
-		si.iam.mu.dir.planSignIn(b, account, id, r)
+	return token, si.iam.update(ctx, account, "iam.Grant", func(b *kv.Batch) error {
+		si.iam.cache.dir.planSignIn(b, account, id, r)
 		return nil
 	})
 }
 
 // openGrant decodes the content of a grant. The commit that uses the grant must call use, which returns used if another
-// commit was first.
+// commit was first. If there is no such grant, the error is used too.
 func (si *SignIns) openGrant(
 	k grantKind, token Secret, content any, used error,
-) (use func(*directory, *kv.Batch) error, ok bool) {
+) (use func(*directory, *kv.Batch) error, err error) {
 	account := token.Reveal()[:min(len(token.Reveal()), accountLen)]
 	id, sealer := k.derive(token)
-	si.iam.mu.RLock()
-	r := si.iam.mu.dir.signIns[account][id]
-	si.iam.mu.RUnlock()
+	var r *signInRecord
+	err = si.iam.cache.peek(rowSignIn, account, id, func(d *directory) { r = d.signIns[account][id] })
 	if r == nil || r.Ends <= time.Now().Unix() || si.ready() != nil || !openJSON(sealer, id, r.Grant, content) {
-		return nil, false
+		return nil, cmp.Or(err, used)
 	}
 	return func(d *directory, b *kv.Batch) error {
 		if d.signIns[account][id] == nil {
@@ -280,7 +277,7 @@ func (si *SignIns) openGrant(
 		}
 		b.Delete(signInRow(account, id))
 		return nil
-	}, true
+	}, nil
 }
 
 func sealJSON(s *Sealer, place string, content any) []byte {
@@ -293,17 +290,4 @@ func openJSON(s *Sealer, place string, sealed []byte, content any) bool {
 	text, err := s.open(place, sealed)
 	return err == nil && !s.retired(keyCheck(sealed[1:]), time.Now()) &&
 		json.Unmarshal([]byte(text.Reveal()), content) == nil
-}
-
-// findAccount returns the id of the account with an id or an alias. For an unknown account it returns its argument.
-func (d *directory) findAccount(idOrAlias string) (id string, ok bool) {
-	if _, ok := d.accounts[idOrAlias]; ok || idOrAlias == "" {
-		return idOrAlias, ok
-	}
-	for _, a := range d.accounts {
-		if a.Alias == idOrAlias {
-			return a.ID, true
-		}
-	}
-	return idOrAlias, false
 }

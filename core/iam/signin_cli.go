@@ -112,10 +112,13 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 		return c, Secret{}, ended
 	}
 	s := si.iam
-	s.mu.RLock()
-	parent, in := s.mu.dir.byID[d.Session.Parent], d.Session.SignIn
-	unchanged, signedIn := s.mu.dir.unchanged(in), s.mu.dir.signedIn(in)
-	s.mu.RUnlock()
+	in, unchanged, signedIn := d.Session.SignIn, false, false
+	parent, err := s.cache.byID(d.Session.Parent, in.Account)
+	if err := cmp.Or(err, s.cache.read(in.Account, func(d *directory) {
+		unchanged, signedIn = d.unchanged(in), d.signedIn(in)
+	})); err != nil {
+		return c, Secret{}, err
+	}
 	left := d.Session.Expires - time.Now().Unix()
 	if !unchanged {
 		return c, Secret{}, errs.New(errs.Denied, CredentialsChanged, "The credentials of the sign-in were changed.")
@@ -138,13 +141,16 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 func (si *SignIns) redeem(ctx context.Context, r *TokenRequest) (d delegation, err error) {
 	refused := errs.New(errs.Denied, CodeExpired,
 		"The authorization code has been used, has expired, or is for another request.")
-	use, ok := si.openGrant(codeGrant, r.Code, &d, refused)
-	if !ok || d.ClientID != r.ClientID || d.RedirectURI != r.RedirectURI ||
+	use, err := si.openGrant(codeGrant, r.Code, &d, refused)
+	if err != nil {
+		return d, err
+	}
+	if d.ClientID != r.ClientID || d.RedirectURI != r.RedirectURI ||
 		subtle.ConstantTimeCompare([]byte(oidc.Challenge(r.Verifier.Reveal())), []byte(d.Challenge)) != 1 {
 		return d, refused
 	}
 	d.Authorization, d.DPoPKey = Authorization{ClientID: d.ClientID}, r.DPoPKey
-	return d, si.iam.updateFor(ctx, d.Session.SignIn.Account, "iam.Redeem", func(b *kv.Batch) error {
-		return use(si.iam.mu.dir, b)
+	return d, si.iam.update(ctx, d.Session.SignIn.Account, "iam.Redeem", func(b *kv.Batch) error {
+		return use(si.iam.cache.dir, b)
 	})
 }

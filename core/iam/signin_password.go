@@ -29,9 +29,15 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 		return c, who, err
 	}
 	s := si.iam
-	s.mu.RLock()
-	d := s.mu.dir
-	account, known := d.findAccount(strings.ToLower(a.Account))
+	account, err := s.cache.findAccount(strings.ToLower(a.Account))
+	if err != nil {
+		return c, who, err
+	}
+	d, err := s.cache.lock(account)
+	if err != nil {
+		return c, who, err
+	}
+	_, known := d.accounts[account]
 	u, found := d.lookup(Holder{KindUser, account, a.User}).(*userRecord)
 	rules := *cmp.Or(d.accounts[account].Passwords, new(PasswordPolicy))
 	if found {
@@ -41,7 +47,7 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 	}
 	in := &signIn{Account: account, Entity: u.ID}
 	in.Proof = d.proofOf(in)
-	s.mu.RUnlock()
+	s.cache.RUnlock()
 
 	end, wait := si.passwords.Begin(account+" "+strings.ToLower(a.User), a.Source)
 	if end == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"maps"
 	"net/netip"
 	"regexp"
@@ -54,8 +55,10 @@ func (si *SignIns) StartWithProvider(ctx context.Context, account, callback stri
 	if err := si.ready(); err != nil {
 		return r, err
 	}
-	p, clientID, ok := si.consoleProvider(strings.ToLower(account))
-	if !ok {
+	p, clientID, err := si.consoleProvider(strings.ToLower(account))
+	if err != nil {
+		return r, err
+	} else if p.ID == "" {
 		return r, errs.New(errs.NotFound, NoSuchEntity,
 			"The account does not exist, or has no identity provider with the tag %s.", ConsoleClientTag)
 	}
@@ -65,22 +68,27 @@ func (si *SignIns) StartWithProvider(ctx context.Context, account, callback stri
 	return r, err
 }
 
-// consoleProvider returns the first provider of an account that has the ConsoleClientTag.
-func (si *SignIns) consoleProvider(idOrAlias string) (p Provider, clientID string, ok bool) {
-	si.iam.mu.RLock()
-	defer si.iam.mu.RUnlock()
-	d := si.iam.mu.dir
-	account, _ := d.findAccount(idOrAlias)
+// consoleProvider returns the first provider of an account that has the ConsoleClientTag, or the zero value.
+func (si *SignIns) consoleProvider(idOrAlias string) (p Provider, clientID string, err error) {
+	account, err := si.iam.cache.findAccount(idOrAlias)
+	if err != nil {
+		return p, "", err
+	}
+	d, err := si.iam.cache.lock(account)
+	if err != nil {
+		return p, "", err
+	}
+	defer si.iam.cache.RUnlock()
 	all := d.entities[scope{KindProvider, account}]
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		r := all[name].(*providerRecord)
 		if i := findTag(r.Tags, ConsoleClientTag); i >= 0 && d.accounts[account].Closed == 0 {
 			p = provider(d, r)
 			p.Local = p.Local && account == d.root.Account
-			return p, r.Tags[i].Value, true
+			return p, r.Tags[i].Value, nil
 		}
 	}
-	return p, "", false
+	return p, "", nil
 }
 
 func (si *SignIns) sealFlow(place string, f providerFlow, lifetime time.Duration) Secret {
@@ -100,7 +108,9 @@ func (si *SignIns) openToken(place string, token Secret, content any) bool {
 
 func (si *SignIns) openFlow(place string, token Secret) (f providerFlow, p Provider, err error) {
 	if si.openToken(place, token, &f) && time.Now().Unix() < f.Ends {
-		if p, clientID, ok := si.consoleProvider(f.Account); ok && p.ID == f.Provider && clientID == f.ClientID {
+		if p, clientID, err := si.consoleProvider(f.Account); err != nil {
+			return providerFlow{}, p, err
+		} else if p.ID == f.Provider && clientID == f.ClientID {
 			return f, p, nil
 		}
 	}
@@ -142,10 +152,16 @@ func (si *SignIns) RolesOfCode(
 	if err != nil {
 		return nil, token, "", err
 	}
-	for _, arn := range list(si.iam, KindRole, f.Account, func(_ *directory, r *roleRecord) string { return r.arn }) {
+	all, err := list(si.iam, KindRole, f.Account, func(_ *directory, r *roleRecord) string { return r.arn })
+	if err != nil {
+		return nil, token, f.Account, err
+	}
+	for _, arn := range all {
 		a := AssumeRole{Role: arn, Session: sessionName(id), Context: r.Context}
 		if _, _, err := si.iam.Sessions.trustIdentity(&a, &p, id); err == nil {
 			roles = append(roles, arn)
+		} else if errors.Is(err, ErrUnreadable) {
+			return nil, token, f.Account, err
 		}
 	}
 	if roles == nil {

@@ -153,12 +153,15 @@ func (s *Service) Grants(_ context.Context, h Holder, service string) ([]Grant, 
 	})
 }
 
-// EntityByID returns the entity of an id, if the account has it.
-func (s *Service) EntityByID(_ context.Context, account, id string) (Entity, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if r := s.mu.dir.byID[id]; r != nil && (r.common().Account == account || r.common().Account == awsAccount) {
-		return r.common().entity(), true
+// EntityByID returns the entity of an id. The error is of kind NotFound unless the account has the entity.
+func (s *Service) EntityByID(_ context.Context, account, id string) (Entity, error) {
+	d, err := s.cache.lock(account)
+	if err != nil {
+		return Entity{}, err
 	}
-	return Entity{}, false
+	defer s.cache.RUnlock()
+	if r := d.byID[id]; r != nil && (r.common().Account == account || r.common().Account == awsAccount) {
+		return r.common().entity(), nil
+	}
+	return Entity{}, notFound("The entity with id %s cannot be found.", id)
 }

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,18 +46,19 @@ type Use struct {
 	Time    time.Time
 }
 
-// LastUsed returns when the access key, user or role of an id last called each service, the latest first.
-func (s *Service) LastUsed(_ context.Context, id string) []Use {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	u, all := s.mu.dir.usage[id], make([]Use, len(services))
+// LastUsed returns when an access key, a user or a role of an account last called each service, the latest first.
+// The result has all services, also with an error.
+func (s *Service) LastUsed(_ context.Context, account, id string) ([]Use, error) {
+	var u *usage
+	err := s.cache.read(account, func(d *directory) { u = d.usage[id] })
+	all := make([]Use, len(services))
 	for i := range all {
 		if all[i].Service = services[i]; u != nil && u.millis[i].Load() != 0 {
 			all[i].Time = time.UnixMilli(u.millis[i].Load()).UTC()
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Use) int { return b.Time.Compare(a.Time) })
-	return all
+	return all, err
 }
 
 func (d *directory) usageOf(id string) *usage {
@@ -88,6 +90,7 @@ func (s *Service) startSavingUsage(ctx context.Context) (stop func()) {
 			select {
 			case <-quit:
 				last = true
+			case <-s.cache.saveSoon:
 			case <-time.After(usageInterval):
 			}
 			if err := s.saveUsage(ctx); err != nil {
@@ -105,9 +108,9 @@ func (s *Service) saveUsage(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the server may be waiting to stop
 	defer cancel()
 	saved := map[*usage]int64{}
-	err := s.update(ctx, "iam.SaveUsage", func(b *kv.Batch) error {
+	err := s.update(ctx, "", "iam.SaveUsage", func(b *kv.Batch) error {
 		clear(saved)
-		for id, u := range s.mu.dir.usage {
+		save := func(id string, u *usage) {
 			if latest := u.latest.Load(); latest > u.stored.Load() && len(saved) < kv.MaxBatchSize/2 {
 				r := usageRecord{Times: map[string]int64{}}
 				for i, name := range services {
@@ -117,6 +120,12 @@ func (s *Service) saveUsage(ctx context.Context) error {
 				saved[u] = latest
 			}
 		}
+		for id, u := range s.cache.dir.unsaved {
+			save(id, u)
+		}
+		for id, u := range s.cache.dir.usage {
+			save(id, u)
+		}
 		return nil
 	})
 	if err != nil {
@@ -125,5 +134,8 @@ func (s *Service) saveUsage(ctx context.Context) error {
 	for u, latest := range saved {
 		u.stored.Store(latest)
 	}
+	s.cache.Lock()
+	defer s.cache.Unlock()
+	maps.DeleteFunc(s.cache.dir.unsaved, func(_ string, u *usage) bool { return u.latest.Load() <= u.stored.Load() })
 	return nil
 }

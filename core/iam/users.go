@@ -58,30 +58,35 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 	if err := o.validate(name); err != nil {
 		return u, key, err
 	}
-	err = s.updateFor(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
-		if _, joins := s.mu.dir.accounts[o.AccountID]; !joins && name == o.AccountID { // see Organization
+	var owned string // the account whose root has the name
+	err = s.update(ctx, o.AccountID, "iam.CreateUser", func(b *kv.Batch) (err error) {
+		if _, joins := s.cache.dir.accounts[o.AccountID]; !joins && name == o.AccountID { // see Organization
 			return invalid("The name of an account must differ from its id.")
+		} else if !joins && owned != "" {
+			return exists("User with name", name)
 		}
 		u, key, err = s.planUser(b, name, o)
+		return err
+	}, s.cache.keyUnused(o.AccessKeyID, o.AccountID), func() (err error) {
+		owned, err = s.cache.ownedBy(name)
 		return err
 	})
 	return u, key, err
 }
 
-// planUser adds a new user to b, and its account if that is new. The caller holds s.mu.
+// planUser adds a new user to b, and its account if that is new. The caller has locked the cache.
 func (s *Service) planUser(b *kv.Batch, name string, o CreateUserOptions) (u User, key AccessKey, err error) {
-	d := s.mu.dir
+	d := s.cache.dir
 	a, joins := d.accounts[o.AccountID]
 	switch {
 	case joins && (o.DisplayName != "" || o.Email != ""):
 		return u, key, invalid("Display name and e-mail belong to the account: give them when it is made.")
-	case !joins && d.owners[name] != "":
-		return u, key, exists("User with name", name)
 	case !joins:
 		if a, err = s.newAccount(d, o.AccountID, cmp.Or(o.DisplayName, name), o.Email, time.Now().Unix()); err != nil {
 			return u, key, err
 		}
 		putAccount(b, a)
+		b.IfAbsent(ownerRow(name))
 		b.Put(ownerRow(name), []byte(a.ID))
 	}
 	r := &userRecord{Owner: !joins}
@@ -95,14 +100,14 @@ func (s *Service) planUser(b *kv.Batch, name string, o CreateUserOptions) (u Use
 	return u, key, err
 }
 
-// newAccount returns the record of a new account. The caller holds s.mu.
+// newAccount returns the record of a new account. The caller has locked the cache.
 func (s *Service) newAccount(d *directory, id, display, email string, now int64) (accountRecord, error) {
 	for id == "" {
 		drawn, err := s.make.accountID()
 		if err != nil {
 			return accountRecord{}, err
 		}
-		if _, taken := d.accounts[drawn]; !taken {
+		if _, taken := d.accounts[drawn]; !taken { // putAccount has a condition for the other accounts
 			id = drawn
 		}
 	}
@@ -147,7 +152,7 @@ func (s *Service) ListUsers(ctx context.Context, account string) ([]User, error)
 	if _, err := s.Account(ctx, account); err != nil && account != "" {
 		return nil, err
 	}
-	return list(s, KindUser, account, (*directory).user), nil
+	return list(s, KindUser, account, (*directory).user)
 }
 
 func (d *directory) user(r *userRecord) User {

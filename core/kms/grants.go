@@ -25,9 +25,13 @@ func NewGrantee(ctx context.Context, users *iam.Service, arn string) (Grantee, e
 	if m := accountName.FindStringSubmatch(arn); m != nil {
 		return AccountGrantee(m[1] + m[2]), nil
 	}
-	id := users.Named(ctx, &policy.Document{
+	ids, err := users.Named(ctx, &policy.Document{
 		Statements: []policy.Statement{{Principal: &policy.PrincipalSet{AWS: []string{arn}}}},
-	})[arn]
+	})
+	if err != nil {
+		return Grantee{}, err
+	}
+	id := ids[arn]
 	if id == "" {
 		return Grantee{}, errs.New(errs.Invalid, "InvalidArnException", "ARN does not refer to a valid principal: %s",
 			arn)

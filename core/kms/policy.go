@@ -29,7 +29,11 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 	if err != nil {
 		return Policy{}, errs.New(errs.Invalid, MalformedPolicy, "%s", err.Error())
 	}
-	p := Policy{text, doc, users.Named(ctx, doc)}
+	named, err := users.Named(ctx, doc)
+	if err != nil {
+		return Policy{}, err
+	}
+	p := Policy{text, doc, named}
 	for _, st := range doc.Statements {
 		for _, arn := range st.Principal.AWS {
 			if p.named[arn] == "" && strings.Contains(arn, "/") && !strings.Contains(arn, ":federated-user/") {

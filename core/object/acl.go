@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strings"
 
@@ -286,7 +287,9 @@ func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 		return errs.New(errs.Invalid, MalformedACL, "An access control list has at most %d grants", MaxGrants)
 	}
 	if in.Owner != "" {
-		if _, err := az.iam.AccountByCanonicalID(ctx, in.Owner); err != nil {
+		if _, err := az.iam.AccountByCanonicalID(ctx, in.Owner); errors.Is(err, iam.ErrUnreadable) {
+			return err
+		} else if err != nil {
 			return badGrantee(in, in.Owner)
 		}
 	}
@@ -298,7 +301,9 @@ func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 		if g.Group != NoGroup || g.CanonicalID == awsExec || g.CanonicalID == iam.AnonymousCanonicalID {
 			continue
 		}
-		if _, err := az.iam.AccountByCanonicalID(ctx, g.CanonicalID); err != nil {
+		if _, err := az.iam.AccountByCanonicalID(ctx, g.CanonicalID); errors.Is(err, iam.ErrUnreadable) {
+			return err
+		} else if err != nil {
 			return badGrantee(in, g.CanonicalID)
 		}
 	}

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -83,7 +84,8 @@ func (az *authorizer) allowedByACL(
 // not exist, the owner is the bucket's owner.
 func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (grantList, Owner, error) {
 	if q.owner != "" {
-		return nil, az.ownerOf(ctx, b, q.owner), nil
+		owner, err := az.findOwner(ctx, b, q.owner)
+		return nil, owner, err
 	}
 	f, err := q.find(ctx, az.index, b)
 	switch {
@@ -95,7 +97,8 @@ func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (g
 		return nil, b.Owner, nil
 	}
 	l, err := decodeGrants(f.Detail.ACL)
-	return l, az.ownerOf(ctx, b, f.Owner), err
+	owner, unread := az.findOwner(ctx, b, f.Owner)
+	return l, owner, cmp.Or(err, unread)
 }
 
 // writeGranted reports whether the list of a bucket lets a principal write. WRITE allows new objects only. Replacing or

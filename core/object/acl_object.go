@@ -57,7 +57,11 @@ func (s *Service) putObjectACL(
 				// the object may have changed since the first check
 				return err
 			}
-			l, err := s.access.grants(ctx, in, s.access.ownerOf(ctx, b, f.Owner), b.Owner)
+			owner, err := s.access.findOwner(ctx, b, f.Owner)
+			if err != nil {
+				return err
+			}
+			l, err := s.access.grants(ctx, in, owner, b.Owner)
 			if err != nil {
 				return err
 			}

@@ -247,7 +247,8 @@ func (s *ConfigService) BucketConfig(
 		return nil, failed("object.BucketConfig", bucket, err)
 	}
 	if k == ConfigPolicy {
-		return []byte(s.iam.WithPresentNames(string(b.settings.docs[k]), b.settings.named)), nil
+		text, err := s.iam.WithPresentNames(string(b.settings.docs[k]), b.settings.named)
+		return []byte(text), err
 	}
 	return b.settings.docs[k], nil
 }

@@ -73,7 +73,11 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 			return err
 		}
 	}
-	ids, err := json.Marshal(s.iam.Named(ctx, doc))
+	named, err := s.iam.Named(ctx, doc)
+	if err != nil {
+		return err
+	}
+	ids, err := json.Marshal(named)
 	if err != nil {
 		return err
 	}
@@ -108,8 +112,11 @@ func (s *ConfigService) addPolicyStatement(ctx context.Context, who *iam.Princip
 	if err != nil {
 		return err
 	}
-	text := cmp.Or(s.iam.WithPresentNames(string(b.settings.docs[ConfigPolicy]), b.settings.named),
-		`{"Version":"2012-10-17","Statement":[]}`)
+	text, err := s.iam.WithPresentNames(string(b.settings.docs[ConfigPolicy]), b.settings.named)
+	if err != nil {
+		return err
+	}
+	text = cmp.Or(text, `{"Version":"2012-10-17","Statement":[]}`)
 	var doc map[string]json.RawMessage
 	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""), ownPolicy(who, b, ConfigPolicy),
 		json.Unmarshal([]byte(text), &doc)); err != nil || strings.Contains(text, string(added)) {

@@ -26,8 +26,8 @@ type Authority interface {
 	replication.Authority
 	Account(ctx context.Context, id string) (iam.Account, error)
 	AccountByCanonicalID(ctx context.Context, canonical string) (iam.Account, error)
-	Named(ctx context.Context, doc *policy.Document) map[string]string
-	WithPresentNames(document string, named map[string]string) string
+	Named(ctx context.Context, doc *policy.Document) (map[string]string, error)
+	WithPresentNames(document string, named map[string]string) (string, error)
 }
 
 // Config configures a Service.

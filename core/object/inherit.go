@@ -49,7 +49,11 @@ func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 		if err != nil {
 			return err
 		}
-		if l.addConditions(conditions, az.ownerOf(ctx, b, r.Owner), b.Owner) != cannedBucketOwnerFull {
+		owner, err := az.findOwner(ctx, b, r.Owner)
+		if err != nil {
+			return err
+		}
+		if l.addConditions(conditions, owner, b.Owner) != cannedBucketOwnerFull {
 			further = append(further, actPutObjectACL)
 		}
 	}

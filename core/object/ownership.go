@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -104,19 +105,25 @@ func accountOf(who *iam.Principal) string {
 	return who.AccountID
 }
 
-// ownerOf returns the owner of an object by its account; "" is the owner of the bucket.
+// ownerOf is like findOwner, for showing an owner. After an error the result has only the id of the account.
 func (az *authorizer) ownerOf(ctx context.Context, b *bucket, account string) Owner {
+	owner, _ := az.findOwner(ctx, b, account)
+	return owner
+}
+
+// findOwner returns the owner of an object by its account; "" is the owner of the bucket.
+func (az *authorizer) findOwner(ctx context.Context, b *bucket, account string) (Owner, error) {
 	switch {
 	case account == "" || account == b.Owner.AccountID || !b.settings.ownership.aclsEnabled():
-		return b.Owner
+		return b.Owner, nil
 	case account == anonymousAccount:
-		return Owner{AccountID: anonymousAccount, CanonicalID: iam.AnonymousCanonicalID}
+		return Owner{AccountID: anonymousAccount, CanonicalID: iam.AnonymousCanonicalID}, nil
 	}
 	a, err := az.iam.Account(ctx, account)
-	if err != nil {
-		return Owner{AccountID: account}
+	if !errors.Is(err, iam.ErrUnreadable) {
+		err = nil
 	}
-	return Owner{AccountID: account, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName}
+	return Owner{AccountID: account, CanonicalID: a.CanonicalID, DisplayName: a.DisplayName}, err
 }
 
 // owners caches results of ownerOf for listings, whose entries mostly have the same few owners.
@@ -166,7 +173,10 @@ func (az *authorizer) resolveOwnerAndACL(
 	if in.IsZero() {
 		return newObject{owner: account}, nil
 	}
-	owner := az.ownerOf(ctx, b, account)
+	owner, err := az.findOwner(ctx, b, account)
+	if err != nil {
+		return newObject{}, err
+	}
 	if in.Canned != cannedBucketOwnerFull {
 		q := accessRequest{action: actPutObjectACL, key: key, owner: owner.AccountID}
 		if err := az.allowed(ctx, who, b, q); err != nil {

@@ -135,7 +135,7 @@ func TestAccountQuota(t *testing.T) {
 	w = openWorld(t, fs)
 	defer w.close()
 	reason(t, put("bkt-a", "m", 1), object.QuotaExceeded)
-	if all := w.accounts.Accounts(); len(all) != 2 {
+	if all := testutil.MustGet(w.accounts.Accounts(t.Context()))(t); len(all) != 2 {
 		t.Errorf("quotas = %+v, want 2", all)
 	}
 	u, err := w.accounts.Status(ctx, alice.AccountID)
@@ -165,7 +165,8 @@ func TestNamedConfigurationIsNotReadAsQuota(t *testing.T) {
 	}
 	testutil.Must(t, w.accounts.Set(ctx, "111122223333", quota.Limits{quota.Objects: 7}))
 	w.put("bkt", "k", []byte("x"))
-	if all := w.accounts.Accounts(); len(all) != 1 || w.accounts.Limit("111122223333", quota.Objects) != 7 {
+	if all := testutil.MustGet(w.accounts.Accounts(t.Context()))(t); len(all) != 1 ||
+		w.accounts.Limit("111122223333", quota.Objects) != 7 {
 		t.Errorf("account quotas = %+v, want only 7 objects for account 111122223333", all)
 	}
 	page, err := w.Configs.ListConfigEntries(ctx, alice, "bkt", object.NamedMetrics, "")

@@ -87,13 +87,15 @@ func (r *rules) Principal(_ context.Context, ref iam.PrincipalRef) (iam.Principa
 	return principal(ref.AccountID), nil
 }
 
-func (r *rules) Principals(_ context.Context, account string) []iam.Principal {
-	return []iam.Principal{principal(account)}
+func (r *rules) Principals(_ context.Context, account string) ([]iam.Principal, error) {
+	return []iam.Principal{principal(account)}, nil
 }
 
-func (r *rules) WithPresentNames(document string, _ map[string]string) string { return document }
+func (r *rules) WithPresentNames(document string, _ map[string]string) (string, error) {
+	return document, nil
+}
 
-func (r *rules) Named(context.Context, *policy.Document) map[string]string { return nil }
+func (r *rules) Named(context.Context, *policy.Document) (map[string]string, error) { return nil, nil }
 
 func (r *rules) AssumeServiceRole(_ context.Context, a iam.ServiceRole) (iam.Credential, error) {
 	return iam.Credential{Principal: principal(a.Account)}, nil

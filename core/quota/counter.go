@@ -19,7 +19,11 @@ func (s *Service) Charge(v kv.View, b *kv.Batch, account string, name Name, delt
 	if s == nil || delta == 0 {
 		return nil
 	}
-	row, limit := counterRow(account, name), s.Limit(account, name)
+	limit, err := s.limit(account, name)
+	if err != nil && delta > 0 {
+		return err
+	}
+	row := counterRow(account, name)
 	b.Add(row, delta)
 	if delta < 0 || limit == Unlimited {
 		return nil

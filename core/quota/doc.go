@@ -14,7 +14,9 @@
 //   - Only growth is refused. A lower quota removes nothing, and never stands in the way of a deletion.
 //   - Nodes of an older version do not keep the counters. So a counter is enforced only after [Service.Recount] has
 //     corrected it, which waits until all nodes keep it.
-//   - Limit takes no lock, allocates nothing and does not read the store.
+//   - Limit takes no lock, allocates nothing and does not read the store, while at most Config.Cached accounts have
+//     limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read from
+//     the node's replica at their first use, and cached.
 //
 // # Rows
 //

@@ -2,6 +2,7 @@ package quota_test
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -158,5 +159,31 @@ func TestRecountFindsTheRowsOfOlderNodesWhileOthersCommit(t *testing.T) {
 	}
 	if err := rows.add(ctx, s); errs.KindOf(err) != errs.Limit {
 		t.Errorf("adding an image beyond the quota returned %v, want a refusal", err)
+	}
+}
+
+func TestLimitsAndReservationsHoldBeyondTheCache(t *testing.T) {
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
+	account := func(n int64) string { return fmt.Sprintf("%012d", n+1) }
+	for round := range int64(2) { // the limits outgrow the cache, and then are too many at the start
+		s := testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Cached: 2}))(t)
+		defer s.Close()
+		for n := range int64(10) {
+			s.Limit(account(n), quota.Bytes) // caches the old limit
+			testutil.Must(t, s.Set(ctx, account(n), quota.Limits{quota.Bytes: n + round + 1}))
+			if done := testutil.MustGet(s.Reserve(ctx, account(n), quota.Bytes, n+round+1))(t); n%2 == 0 {
+				done(false)
+			}
+		}
+		for n := range int64(10) {
+			_, err := s.Reserve(ctx, account(n), quota.Bytes, 1)
+			if limit := s.Limit(account(n), quota.Bytes); limit != n+round+1 || (err == nil) != (n%2 == 0) {
+				t.Errorf("account %d has the limit %d and growth returns %v, want %d and a refusal if it is odd", n,
+					limit, err, n+round+1)
+			}
+		}
+		if all := testutil.MustGet(s.Accounts(ctx))(t); len(all) != 10 {
+			t.Errorf("the accounts with limits are %q, want 10", all)
+		}
 	}
 }

@@ -2,7 +2,9 @@ package quota
 
 import (
 	"context"
+	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -47,6 +49,8 @@ type usageKey struct {
 // reservations is what this node knows of the usage of one quota by one account. It is never less than the real usage,
 // as far as this node has admitted that.
 type reservations struct {
+	callers atomic.Int32 // the calls of Reserve that use the reservations now
+
 	mu   sync.Mutex
 	used int64     // the last sum, plus what was admitted since
 	open int64     // admitted, but not yet known to be committed or failed
@@ -63,11 +67,15 @@ func NothingReserved(committed bool) {}
 // outcome of the commit. The node takes [Service.Used] and adds all that it admits. It computes the sum again when that
 // is older than two seconds, and before it refuses a request. Without a limit, Reserve costs as much as Limit.
 func (s *Service) Reserve(ctx context.Context, account string, name Name, n int64) (done func(bool), err error) {
-	limit := s.Limit(account, name)
+	limit, err := s.limit(account, name)
+	if err != nil && n > 0 {
+		return nil, err
+	}
 	if n <= 0 || limit == Unlimited || s == nil {
 		return NothingReserved, nil
 	}
 	r := s.reservationsOf(usageKey{account, name})
+	defer r.callers.Add(-1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.at) > maxSumAge || n > limit-r.used {
@@ -94,11 +102,30 @@ func (s *Service) Reserve(ctx context.Context, account string, name Name, n int6
 	}, nil
 }
 
+// reservationsOf returns the reservations of a quota, and counts the caller. Whenever their number has doubled, it
+// drops those that are idle.
 func (s *Service) reservationsOf(key usageKey) *reservations {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.reservations[key] == nil {
-		s.reservations[key] = new(reservations)
+	r := s.reservations[key]
+	if r == nil {
+		if len(s.reservations) >= max(s.sweepAt, s.cached) {
+			maps.DeleteFunc(s.reservations, func(_ usageKey, r *reservations) bool { return r.idle() })
+			s.sweepAt = 2 * len(s.reservations)
+		}
+		r = new(reservations)
+		s.reservations[key] = r
 	}
-	return s.reservations[key]
+	r.callers.Add(1)
+	return r
+}
+
+// idle reports whether a new sum would know all that r does. The caller holds Service.mu.
+func (r *reservations) idle() bool {
+	if r.callers.Load() > 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.open == 0
 }

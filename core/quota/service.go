@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -22,6 +24,8 @@ const SystemAccount = "000000000000"
 // Config holds what a Service needs.
 type Config struct {
 	Store    kv.Store
+	Replica  kv.Store     // the node's own copy of Store, which can be read without a quorum; nil means Store
+	Cached   int          // most accounts whose limits are in memory; 0 means 16,384
 	Defaults Limits       // replace the built-in defaults, for all accounts
 	Logger   *slog.Logger // nil discards the log
 }
@@ -30,24 +34,31 @@ type Config struct {
 // counts nothing: it serves the tests of packages for which quotas do not matter.
 type Service struct {
 	store    kv.Store
+	replica  kv.Store
+	cached   int
 	log      *slog.Logger
 	defaults [numNames]int64
 	follower *controlstore.Follower
-	set      atomic.Pointer[map[string]Limits] // by account; a change replaces the map
+	set      atomic.Pointer[ownLimits] // a change replaces them
 
 	mu           sync.Mutex
 	meters       [numNames][]Meter
 	reservations map[usageKey]*reservations
+	sweepAt      int // number of reservations at which the idle ones are dropped
 }
 
-// Open reads the limits that the operator has set, and follows their changes until Close is called.
+// Open reads the limits that the operator has set if they are few, and follows their changes until Close is called.
 func Open(ctx context.Context, c Config) (_ *Service, err error) {
 	if err := c.Defaults.Validate(); err != nil {
 		return nil, err
 	}
 	s := &Service{
 		store: c.Store, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
-		reservations: map[usageKey]*reservations{},
+		reservations: map[usageKey]*reservations{}, replica: cmp.Or(c.Replica, c.Store),
+		cached: cmp.Or(c.Cached, 16384),
+	}
+	if kv.ShareOf(c.Store) != nil { // a compute-only host has no replica
+		s.cached = math.MaxInt
 	}
 	for name := range numNames {
 		s.defaults[name] = definitions[name].byDefault
@@ -69,59 +80,28 @@ func (s *Service) Close() error {
 	return nil
 }
 
-func (s *Service) load(rows kv.Iterator, _ kv.Index) error {
-	all := map[string]Limits{}
-	for ok := rows.First(); ok; ok = rows.Next() {
-		if account, ok := accountOf(rows.Key()); ok {
-			limits, err := decodeLimits(rows.Value())
-			if err != nil {
-				return fmt.Errorf("account %s: %w", account, err)
-			}
-			all[account] = limits
-		}
-	}
-	if err := rows.Close(); err != nil {
-		return err
-	}
-	s.set.Store(&all)
-	return nil
-}
-
-func (s *Service) apply(ev kv.Event) {
-	for _, put := range ev.Puts {
-		if account, ok := accountOf(put.Key); ok {
-			limits, err := decodeLimits(put.Value)
-			if err != nil {
-				s.log.Error("the quotas of an account cannot be read and stay as they were", "account", account,
-					"err", err)
-				continue
-			}
-			all := maps.Clone(*s.set.Load())
-			all[account] = limits
-			s.set.Store(&all)
-		}
-	}
-	for _, row := range ev.Deletes {
-		if account, ok := accountOf(row); ok {
-			all := maps.Clone(*s.set.Load())
-			delete(all, account)
-			s.set.Store(&all)
-		}
-	}
-}
-
-// Limit returns the limit of an account, which may be [Unlimited].
+// Limit returns the limit of an account, which may be [Unlimited]. If the account's own limits are not in memory and
+// cannot be read, Limit logs the error and returns the default.
 func (s *Service) Limit(account string, name Name) int64 {
+	limit, err := s.limit(account, name)
+	if err != nil {
+		s.log.Error("the quotas of an account cannot be read, so the defaults apply", "account", account, "err", err)
+	}
+	return limit
+}
+
+func (s *Service) limit(account string, name Name) (int64, error) {
 	switch {
 	case account == SystemAccount:
-		return Unlimited
+		return Unlimited, nil
 	case s == nil:
-		return definitions[name].byDefault
+		return definitions[name].byDefault, nil
 	}
-	if limit, ok := (*s.set.Load())[account][name]; ok {
-		return limit
+	own, err := s.limitsOf(account)
+	if limit, ok := own[name]; ok {
+		return limit, nil
 	}
-	return s.defaults[name]
+	return s.defaults[name], err
 }
 
 // Exceeded returns the error for a request that would take an account beyond a limit. Its kind is errs.Limit, and its
@@ -169,7 +149,21 @@ func (s *Service) Set(ctx context.Context, account string, limits Limits, reset 
 }
 
 // Accounts returns the accounts that have limits of their own, in ascending order.
-func (s *Service) Accounts() []string { return slices.Sorted(maps.Keys(*s.set.Load())) }
+func (s *Service) Accounts(ctx context.Context) (all []string, err error) {
+	if set := s.set.Load(); !set.partial {
+		return slices.Sorted(maps.Keys(set.byAccount)), nil
+	}
+	err = controlstore.View(ctx, s.replica, "quota.Accounts", func(v kv.View) error {
+		it := v.Scan(kv.ScanOptions{Lower: []byte(limitsPrefix), Upper: keys.PrefixEnd([]byte(limitsPrefix))})
+		for ok := it.First(); ok; ok = it.Next() {
+			if account, ok := accountOf(it.Key()); ok {
+				all = append(all, account)
+			}
+		}
+		return it.Close()
+	})
+	return all, err
+}
 
 // Status is one quota of an account.
 type Status struct {
@@ -182,12 +176,16 @@ type Status struct {
 // Status returns all quotas of an account, in the order of [Names]. Until the cluster has reached kv.ThirdVersion, it
 // returns only Objects and Bytes, because the other counters are not right before.
 func (s *Service) Status(ctx context.Context, account string) (all []Status, err error) {
+	own, err := s.limitsOf(account)
+	if err != nil {
+		return nil, err
+	}
 	for name := range numNames {
 		if !name.isOfS3() && !kv.Reached(s.store, kv.ThirdVersion) {
 			continue
 		}
 		q := Status{Name: name, Limit: s.Limit(account, name)}
-		_, q.Own = (*s.set.Load())[account][name]
+		_, q.Own = own[name]
 		if q.Used, err = s.Used(ctx, account, name); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"time"
@@ -55,6 +56,8 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
 		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.",
 			n.AccountID)
+	} else if errors.Is(err, iam.ErrUnreadable) {
+		return nil, err
 	}
 	if err := h.checkNoPublisher(ctx, n.AccountID); err != nil {
 		return nil, err
@@ -96,10 +99,15 @@ func (h *handler) deleteRoot(r *http.Request) (any, error) {
 func (h *handler) listAccounts(r *http.Request) (any, error) {
 	ctx := r.Context()
 	var all []Account
-	for _, a := range h.IAM.Accounts(ctx) {
+	for a, err := range h.IAM.Accounts(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
 		shown := Account{ID: a.ID, Name: a.DisplayName, Email: a.Email, Closed: a.Closed, CanonicalID: a.CanonicalID}
-		if u, err := h.IAM.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root"); err == nil {
+		if u, err := h.IAM.Owner(ctx, a); err == nil {
 			shown.Root = new(accountRoot(u))
+		} else if errors.Is(err, iam.ErrUnreadable) {
+			return nil, err
 		}
 		all = append(all, shown)
 	}

@@ -3,10 +3,12 @@ package adminapi
 import (
 	"context"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"net/url"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/migration"
 )
 
@@ -76,6 +78,9 @@ func (h *handler) checkAccessKey(r *http.Request) (any, error) {
 		return nil, err
 	}
 	c, err := h.IAM.Secret(r.Context(), k.AccessKeyID)
+	if errors.Is(err, iam.ErrUnreadable) {
+		return "", err
+	}
 	if err != nil || subtle.ConstantTimeCompare([]byte(c.Secret.Reveal()), []byte(k.SecretAccessKey)) == 0 {
 		return "", nil
 	}

@@ -139,10 +139,16 @@ func (h *handler) quota(r *http.Request) (any, error) {
 
 // listQuotas returns the quotas of the accounts and buckets that have limits of their own, or of every account.
 func (h *handler) listQuotas(ctx context.Context, everyAccount bool) ([]Quota, error) {
-	accounts := h.Quotas.Accounts()
+	accounts, err := h.Quotas.Accounts(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if everyAccount {
 		accounts = nil
-		for _, a := range h.IAM.Accounts(ctx) {
+		for a, err := range h.IAM.Accounts(ctx, "") {
+			if err != nil {
+				return nil, err
+			}
 			accounts = append(accounts, a.ID)
 		}
 	}

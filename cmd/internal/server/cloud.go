@@ -20,7 +20,7 @@ import (
 
 // openQuotas opens the quotas of accounts.
 func (s *Server) openQuotas(ctx context.Context) (err error) {
-	c := quota.Config{Store: s.store, Logger: s.log.With("part", "quota")}
+	c := quota.Config{Store: s.store, Replica: s.replica(), Logger: s.log.With("part", "quota")}
 	if c.Defaults, err = s.cfg.QuotaDefaults(); err != nil {
 		return err
 	}

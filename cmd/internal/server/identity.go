@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 func (s *Server) openIAM(ctx context.Context) error {
@@ -21,7 +22,7 @@ func (s *Server) openIAM(ctx context.Context) error {
 	s.sealer = s.node.Keyring().Sealer()
 	s.iam, err = iam.Open(ctx, iam.Config{
 		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
-		ProviderAddresses: prefixes(s.cfg.OIDCAddresses),
+		ProviderAddresses: prefixes(s.cfg.OIDCAddresses), Replica: s.replica(),
 		Root: iam.RootOptions{
 			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey),
 			AccountID: s.cfg.RootAccountID,
@@ -32,6 +33,14 @@ func (s *Server) openIAM(ctx context.Context) error {
 	}
 	s.onClose("identities", func() error { s.iam.Close(); return nil })
 	return s.iam.WriteCredentialsFile(s.dir.Credentials())
+}
+
+// replica returns the node's own copy of the store, which can be read without a quorum; nil on a compute-only node.
+func (s *Server) replica() kv.Store {
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	return s.store.Store
 }
 
 func (s *Server) openKeys(ctx context.Context) (err error) {

@@ -2,6 +2,7 @@ package image
 
 import (
 	"context"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -27,6 +28,8 @@ func (s *Service) checkOwner(ctx context.Context, account string, sp *Spec) erro
 	if _, err := s.iam.Account(ctx, sp.Owner); err == nil {
 		return errs.New(errs.Conflict, "", "%s is the id of an account, so it cannot be shown as the owner of "+
 			"the operator's images.", sp.Owner)
+	} else if errors.Is(err, iam.ErrUnreadable) {
+		return err
 	}
 	return nil
 }

@@ -2,8 +2,8 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -78,10 +78,16 @@ func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) 
 	if b.HasPolicy { // the policy may allow users of other accounts to put a configuration
 		account = ""
 	}
-	authors := slices.DeleteFunc(w.cfg.IAM.Principals(ctx, account), func(p iam.Principal) bool {
-		return b.Authorize(ctx, &p, Access{Action: actPutReplication}) != nil
-	})
-	return append([]iam.Principal{b.Owner}, authors...), nil
+	users, err := w.cfg.IAM.Principals(ctx, account)
+	all := []iam.Principal{b.Owner}
+	for _, p := range users {
+		if err := b.Authorize(ctx, &p, Access{Action: actPutReplication}); err == nil {
+			all = append(all, p)
+		} else if errors.Is(err, iam.ErrUnreadable) {
+			return nil, err
+		}
+	}
+	return all, err
 }
 
 // allowEach returns nil if all principals may do what q asks.
@@ -144,7 +150,7 @@ func (w *Worker) authorizeAnnotationReplication(
 		return nil, nil, err
 	}
 	err = allowEach(ctx, who, b, Access{Action: actReadReplicatedAnnotation, Key: v.Key, Version: v.ID.String()})
-	if !iam.ExplicitlyDenied(err) {
+	if !iam.ExplicitlyDenied(err) && !errors.Is(err, iam.ErrUnreadable) {
 		err = w.allowAtDestination(ctx, who, b, to, rule, actReplicateAnnotation, v.Key)
 	}
 	if errs.KindOf(err) == errs.Denied && !iam.ExplicitlyDenied(err) {

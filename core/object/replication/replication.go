@@ -52,7 +52,7 @@ type Objects interface {
 type Authority interface {
 	Authorize(ctx context.Context, r iam.Request) error
 	Principal(ctx context.Context, ref iam.PrincipalRef) (iam.Principal, error)
-	Principals(ctx context.Context, account string) []iam.Principal
+	Principals(ctx context.Context, account string) ([]iam.Principal, error)
 	PassRole(ctx context.Context, who iam.Principal, role, service string, keys map[string][]string) error
 	AssumeServiceRole(ctx context.Context, a iam.ServiceRole) (iam.Credential, error)
 }

@@ -1,0 +1,53 @@
+package iam
+
+import (
+	"context"
+	"strings"
+	"sync"
+)
+
+// turns is a lock for each account. Only a lock that is held or awaited takes memory.
+type turns struct {
+	mu        sync.Mutex
+	byAccount map[string]*turn
+}
+
+type turn struct {
+	held    chan struct{}
+	callers int
+}
+
+// take waits for the turn of an account. Unless there is an error, the caller must call done.
+func (t *turns) take(ctx context.Context, account string) (done func(), err error) {
+	t.mu.Lock()
+	own := t.byAccount[account]
+	if own == nil {
+		if own = (&turn{held: make(chan struct{}, 1)}); t.byAccount == nil {
+			t.byAccount = map[string]*turn{}
+		}
+		t.byAccount[strings.Clone(account)] = own
+	}
+	own.callers++
+	t.mu.Unlock()
+	leave := func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if own.callers--; own.callers == 0 {
+			delete(t.byAccount, account)
+		}
+	}
+	select {
+	case own.held <- struct{}{}:
+		return func() { <-own.held; leave() }, nil
+	case <-ctx.Done():
+		leave()
+		return nil, ctx.Err()
+	}
+}
+
+// taken reports whether anybody has or awaits the turn of an account.
+func (t *turns) taken(account string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byAccount[account] != nil
+}
