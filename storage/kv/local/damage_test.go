@@ -235,3 +235,31 @@ func removeObsoleteTables(t *testing.T, disk *vfs.MemFS) {
 	dir := testutil.MustGet(disk.OpenDir(damageDir))(t)
 	testutil.Must(t, errors.Join(dir.Sync(), dir.Close()))
 }
+
+func TestSeekPastDamageDoesNotHideTheError(t *testing.T) {
+	cfg := testConfig(vfs.NewMem())
+	st := open(t, cfg)
+	for n := range 100 { // several blocks
+		put(t, st, fmt.Sprint("key", n), strings.Repeat("x", 1000))
+	}
+	testutil.MustGet(st.Compact(t.Context()))(t)
+	testutil.Must(t, st.Close())
+	for _, name := range testutil.MustGet(cfg.FS.List(cfg.Dir))(t) {
+		if strings.HasSuffix(name, ".sst") {
+			f := testutil.MustGet(cfg.FS.OpenReadWrite(cfg.FS.PathJoin(cfg.Dir, name), vfs.WriteCategoryUnspecified))(t)
+			if size := testutil.MustGet(f.Stat())(t).Size(); size > 2000 {
+				testutil.MustGet(f.WriteAt([]byte("damage"), size/4))(t)
+			}
+			testutil.Must(t, f.Close())
+		}
+	}
+	v := testutil.MustGet(open(t, cfg).View(t.Context(), 0))(t)
+	defer v.Close()
+	it, rows := v.Scan(kv.ScanOptions{}), 0
+	for ok := it.First(); ok; ok = it.Next() {
+		rows++
+	}
+	if it.SeekGE([]byte("key99")); !errors.Is(it.Close(), local.ErrDamaged) {
+		t.Errorf("a scan has skipped %d rows without an error", 100-rows)
+	}
+}

@@ -130,7 +130,9 @@ func (i *iterator) SeekLT(key []byte) bool {
 }
 
 func (i *iterator) moved(ok bool) bool {
-	i.value = nil
+	if i.value = nil; !ok && i.err == nil {
+		i.err = i.it.Error() // Pebble forgets its error at the next seek
+	}
 	return ok && i.err == nil
 }
 
