@@ -18,6 +18,9 @@ import (
 // commits, which leaves room for those that a node applies before its tables are loaded.
 const saveEvery, JournalLen = 2048, 32 << 10
 
+// A Table that is computed from more than manyRows rows moves to its Disk even if it has few entries.
+const manyRows = 16 << 10
+
 // Source says what a Table is computed from.
 type Source struct {
 	// Ranges has the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
@@ -47,11 +50,15 @@ func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
 	t.changes.Clear(false)
 	t.spilled, t.bytes, t.index = false, 0, 0
 	t.failure.Store(nil)
+	rows := 0
 	for _, r := range s.Ranges {
 		it := v.Scan(r)
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 			s.Set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
-			t.saveIfDue()
+			if t.saveIfDue(); rows == manyRows && t.disk != nil {
+				t.save()
+			}
+			rows++
 		}
 		t.Fail(cmp.Or(it.Close(), ctx.Err()))
 	}
