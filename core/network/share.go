@@ -31,7 +31,7 @@ func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 	route := func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
-		case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
+		case tagCounter, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
 		case tagElasticIP: // see routeInterface
 		case tagVPC:
 			to.Add(key, vpcTopic(id), vniTopic(vniDigits(id)))
@@ -65,7 +65,8 @@ func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 		}
 		return nil
 	}
-	return share.Rules{{Prefix: rowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)}}
+	return append(share.Withheld(string(rowKey(tagPrivate, ""))),
+		share.Rule{Prefix: rowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)})
 }
 
 func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {

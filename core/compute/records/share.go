@@ -1,7 +1,6 @@
 package records
 
 import (
-	"bytes"
 	"context"
 	"errors"
 
@@ -19,11 +18,7 @@ func Shares() share.Rules {
 		BlockSumPrefix, LeasePrefix, ImageNamePrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
 		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix, PoolPrefix, StatePrefix, UsePrefix)
 	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
-		all = append(all, share.Rule{Prefix: prefix, ByNode: true, Route: func(key, _ []byte, to *share.Routes) error {
-			host, _, _ := bytes.Cut(key[len(prefix):], []byte("/"))
-			to.Add(key, share.Node(string(host)))
-			return nil
-		}})
+		all = append(all, share.Rule{Prefix: prefix, ByNode: true})
 	}
 	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance},
 		{Prefix: VolumePrefix, Route: routeVolume},

@@ -185,13 +185,22 @@ func (g *graph) row(key string) row {
 	if !ok {
 		r, ok = g.rows.old[key]
 	}
-	if !ok {
-		value := g.table.Get(rowEntry + key)
-		if r = decodeRow(value); value != nil {
-			g.rows.put(key, r, len(value))
-		}
+	if ok {
+		return r
+	} else if rule := find(g.rules, key); rule != nil && rule.ByNode {
+		return rowByNode(rule, key)
+	}
+	value := g.table.Get(rowEntry + key)
+	if r = decodeRow(value); value != nil {
+		g.rows.put(key, r, len(value))
 	}
 	return r
+}
+
+// rowByNode returns what the key tells of a row, which therefore needs no rowEntry.
+func rowByNode(rule *Rule, key string) row {
+	node, _, _ := strings.Cut(key[len(rule.Prefix):], "/")
+	return row{in: []membership{{topic: Node(node), held: 1}}}
 }
 
 func (g *graph) putRow(key string, r row) {

@@ -103,7 +103,7 @@ func (g *graph) apply(ev kv.Event) {
 // graph does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
-	if rule != nil && rule.Route == nil {
+	if rule != nil && !rule.routed() {
 		return 0
 	}
 	name := string(key)
@@ -115,6 +115,18 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 		}
 		return 0
 	}
+	if v.Revision != 0 {
+		sum = sumOf(key, v)
+	}
+	if rule.ByNode {
+		before, after := rowByNode(rule, name), row{}
+		if v.Revision != 0 {
+			after = row{sum: sum, in: before.in}
+		}
+		g.rows.put(name, after, 0)
+		g.updateTopics(name, before, after, true)
+		return sum
+	}
 	routes := &g.routes
 	*routes = Routes{key: name, arrows: routes.arrows[:0]}
 	if v.Revision != 0 && rule.Route(key, v.Data, routes) != nil {
@@ -124,15 +136,13 @@ func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	if len(routes.arrows)+len(routes.Summary) == 0 && before.empty() {
 		return 0
 	}
-	if v.Revision != 0 {
-		sum = sumOf(key, v)
-	}
 	after := row{sum: sum, summary: routes.Summary, declared: encodeArrows(routes.arrows), in: before.in}
 	if !bytes.Equal(before.declared, after.declared) {
 		g.count(&after, routes.arrows, 1) // first, so that an arrow which stays changes nothing
 		g.count(&after, decodeArrows(before.declared), -1)
 	}
-	g.replace(name, before, after, true)
+	g.putRow(name, after)
+	g.updateTopics(name, before, after, true)
 	return sum
 }
 
@@ -146,14 +156,15 @@ func (g *graph) count(declarer *row, arrows []arrow, n int) {
 			*declarer = declarer.with(a, n)
 		default:
 			before := g.row(a.to)
-			g.replace(a.to, before, before.with(a, n), false)
+			after := before.with(a, n)
+			g.putRow(a.to, after)
+			g.updateTopics(a.to, before, after, false)
 		}
 	}
 }
 
-// replace stores a row, and tells the sessions for which the row has changed. written says that its value has.
-func (g *graph) replace(key string, before, after row, written bool) {
-	g.putRow(key, after)
+// updateTopics tells the topics and sessions for which a row has changed. written says that its value has.
+func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
 	for in := range eachOfEither(before.in, after.in) {
 		was, is := before.kindBy(in[0]), after.kindBy(in[1])

@@ -126,7 +126,7 @@ func (r *Router) list(ctx context.Context, table *derived.Table) error {
 		g.set(key, v)
 	}}
 	for _, rule := range r.rules {
-		if rule.Route != nil {
+		if rule.routed() {
 			routed.Ranges = append(routed.Ranges, derived.Prefix(rule.Prefix))
 		}
 	}

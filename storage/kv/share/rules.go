@@ -35,20 +35,25 @@ func Topic(kind, id string) string {
 // Rule says whom the rows with a prefix concern.
 type Rule struct {
 	Prefix string
-	// Route must depend only on the row and on Settings. If Route is nil, the rows reach no node. A row
+	// Route must depend only on the row and on Settings. Without Route or ByNode, rows reach no node. A row
 	// for which Route fails goes to Everybody, so that no node mistakes an unreadable row for an absent one.
 	Route func(key, value []byte, to *Routes) error
 	// Settings describes the configuration on which Route depends, if there is any.
 	Settings string
 	// Transient says that a Copy passes the values to its watchers without keeping them, as it does with summaries.
 	Transient bool
-	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share.
+	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share, and in
+	// no other. Route must be nil.
 	ByNode bool
 	// Since is the cluster version from which the rule may narrow a share; 0 is any. Package cluster applies it.
 	Since kv.Version
 }
 
-// Rules are all rules of a cluster. No prefix may begin with another.
+// routed reports whether any node can get the rows of the rule.
+func (r *Rule) routed() bool { return r.Route != nil || r.ByNode }
+
+// Rules are all rules of a cluster. No prefix may begin with another, except that a rule from [Withheld] may
+// precede a rule with a shorter prefix.
 type Rules []Rule
 
 // Withheld returns the rules for rows that no node follows.

@@ -44,7 +44,7 @@ func route(_, value []byte, to *Routes) error {
 	return nil
 }
 
-var rules = Rules{{Prefix: "r", Route: route}}
+var rules = Rules{{Prefix: "r", Route: route}, {Prefix: "n", ByNode: true}}
 
 func startRouter(t *testing.T, store kv.Store) *Router {
 	r := NewRouter(store, rules)
@@ -83,7 +83,8 @@ func shareOf(node string, rows map[string]string) map[string]string {
 	}
 	want := map[string]string{}
 	for key, row := range rows {
-		if summary := strings.Split(row, " ")[1]; declared("add", key) || summary == "unreadable" {
+		if summary := strings.Split(row, " ")[1]; declared("add", key) || summary == "unreadable" ||
+			strings.HasPrefix(key, "n"+node+"/") {
 			want[key] = row
 		} else if declared("summary", key) && summary != "" {
 			want[key] = "0 " + summary
@@ -102,7 +103,7 @@ func randomBatch(random *rand.Rand) *kv.Batch {
 		if random.IntN(2) == 0 {
 			value += " cut," + pick(topics...) + "," + pick(topics[3:]...)
 		}
-		switch random.IntN(12) {
+		switch random.IntN(14) {
 		case 0, 1:
 			b.Delete(key)
 		case 2:
@@ -111,6 +112,10 @@ func randomBatch(random *rand.Rand) *kv.Batch {
 			b.Put(fmt.Append(nil, "p", n), nil)
 		case 4:
 			b.Delete(fmt.Append(nil, "p", n))
+		case 5:
+			b.Put(fmt.Appendf(nil, "n%d/%d", n%2, n), nil)
+		case 6:
+			b.Delete(fmt.Appendf(nil, "n%d/%d", n%2, n))
 		default:
 			b.Put(key, []byte(value+" link,"+pick(topics...)+","+pick(topics[3:]...)))
 		}
@@ -177,7 +182,7 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 		if got := rowsOf(t, listed); !maps.Equal(got, kept) {
 			t.Fatalf("step %d: node %s has\n%q, want\n%q of\n%q", step, id, got, kept, rows)
 		}
-		maps.DeleteFunc(rows, func(key, _ string) bool { return key[0] == 'r' })
+		maps.DeleteFunc(rows, func(key, _ string) bool { return key[0] != 'p' })
 		if maps.Copy(want, rows); !maps.Equal(n.watched, want) {
 			t.Fatalf("step %d: the watcher of node %s has\n%q, want\n%q", step, id, n.watched, want)
 		}
