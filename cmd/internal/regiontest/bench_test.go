@@ -30,7 +30,7 @@ var (
 	rounds = flag.Int("region.rounds", 3, "measurements of each call, 1 to 5; the median counts")
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
 	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
-	flags  = flag.String("region.flags", "--cache-size 256MiB", "further flags of the control node")
+	flags  = flag.String("region.flags", "--cache-size 512MiB", "further flags of the control node")
 	lease  = flag.Duration("region.lease", 40*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
 	spare  = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
 	plot   = flag.String("region.plot", "", "write the curves to this SVG file")
