@@ -109,7 +109,7 @@ func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	table := derived.Open(c.Store, "budget", "")
 	l.book = &book{table: table}
 	l.follower, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
-		What: "the sizes of records", LoadView: l.load, Apply: l.apply, Err: table.Err, Awaited: true,
+		What: "the sizes of records", LoadView: l.load, Apply: l.apply, Table: table, Awaited: true,
 	})
 	if err != nil {
 		table.Close()
@@ -131,10 +131,10 @@ func (l *Ledger) Used(ctx context.Context, account string) (int64, error) {
 		return 0, controlstore.Failed("budget.Used", err)
 	}
 	l.mu.Lock()
-	a := *l.book.account(account)
+	a, err := *l.book.account(account), l.book.table.Err()
 	l.mu.Unlock()
-	if a.accuracy == exact {
-		return a.used, nil
+	if a.accuracy == exact || err != nil {
+		return a.used, controlstore.Failed("budget.Used", err)
 	}
 	used, err := l.count(ctx, account)
 	return used, controlstore.Failed("budget.Used", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
 // Memory is a copy of rows that a Follower keeps up to date. The Follower calls one function at a time.
@@ -19,10 +20,9 @@ type Memory struct {
 	// unchanged. So Load must close the iterator before it replaces the copy, because only closing distinguishes an
 	// error from the end of the rows.
 	Load func(rows kv.Iterator, index kv.Index) error
-	// LoadView, if set, is called instead of Load. It is for a copy in a derived.Table.
+	// A copy in a Table has LoadView instead of Load, and is loaded again if the Table fails.
+	Table    *derived.Table
 	LoadView func(context.Context, kv.View) error
-	// Err, if set, is called after Apply. After an error, the copy is loaded again.
-	Err func() error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
 	Apply func(kv.Event)
 	// Awaited says that whoever needs a current copy calls [Follower.Await]. Otherwise every request to a node of a
@@ -55,14 +55,22 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 		Store: store, Logger: log.With("rows", mem.What), List: f.list, Apply: f.apply, Cache: !mem.Awaited,
 		Prefix: mem.Prefix,
 	}
-	if err := sub.Start(ctx); err != nil {
+	err := sub.Start(ctx)
+	if err != nil && mem.Table != nil && mem.Table.Err() != nil { // the rows may be intact
+		err = sub.Start(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f.cancel = cancel
 	go func() {
 		defer close(f.stopped)
-		sub.Run(run)
+		if mem.Table != nil {
+			mem.Table.Follow(run, &sub)
+		} else {
+			sub.Run(run)
+		}
 	}()
 	return f, nil
 }
@@ -107,9 +115,6 @@ func (f *Follower) apply(_ context.Context, ev kv.Event) error {
 	if ev.Index > f.listed {
 		f.mem.Apply(ev)
 		f.advance(ev.Index)
-	}
-	if f.mem.Err != nil {
-		return f.mem.Err()
 	}
 	return nil
 }

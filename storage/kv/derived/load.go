@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/RaduBerinde/btreemap"
 
@@ -35,16 +36,54 @@ func Prefix(p string) kv.ScanOptions {
 	return kv.ScanOptions{Lower: []byte(p), Upper: keys.PrefixEnd([]byte(p))}
 }
 
-func (s Source) has(key []byte) bool {
+// overlaps reports whether the Source has a key, or unless end is nil, any key in [key, end).
+func (s Source) overlaps(key, end []byte) bool {
 	return slices.ContainsFunc(s.Ranges, func(r kv.ScanOptions) bool {
-		return bytes.Compare(key, r.Lower) >= 0 && (r.Upper == nil || bytes.Compare(key, r.Upper) < 0)
+		return (bytes.Compare(key, r.Lower) >= 0 || bytes.Compare(end, r.Lower) > 0) &&
+			(r.Upper == nil || bytes.Compare(key, r.Upper) < 0)
 	})
+}
+
+// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription begins again.
+func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
+	for {
+		run, stop := context.WithCancel(ctx)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			sub.Run(run)
+		}()
+		err := t.awaitFailure(ended)
+		stop()
+		if <-ended; err == nil || ctx.Err() != nil || errors.Is(err, kv.ErrClosed) {
+			return
+		}
+		sub.Logger.Warn("a derived table is unreadable, and is computed again", "err", err)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// awaitFailure returns the next error that Load has not made good, or nil once ended is closed.
+func (t *Table) awaitFailure(ended <-chan struct{}) (err error) {
+	for err == nil {
+		select {
+		case <-ended:
+			return nil
+		case <-t.failed:
+			err = t.Err()
+		}
+	}
+	return err
 }
 
 // Load brings the Table to the commit of a snapshot: by [Table.Resume] if possible, and otherwise by deleting all
 // entries and reading all rows.
 func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
-	if err := t.Resume(ctx, v, s); !errors.Is(err, kv.ErrCompacted) {
+	if err := t.Resume(ctx, v, s); err == nil || ctx.Err() != nil {
 		return err
 	}
 	t.changes.Clear(false)
@@ -53,12 +92,11 @@ func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
 	rows := 0
 	for _, r := range s.Ranges {
 		it := v.Scan(r)
-		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+		for ok := it.First(); ok && ctx.Err() == nil && t.Err() == nil; ok = it.Next() {
 			s.Set(it.Key(), kv.Value{Data: it.Value(), Revision: it.Revision()})
-			if t.saveIfDue(); rows == manyRows && t.disk != nil {
-				t.save()
+			if rows++; t.due() || rows > manyRows && t.disk != nil && !t.spilled {
+				t.saveOrSlowDown()
 			}
-			rows++
 		}
 		t.Fail(cmp.Or(it.Close(), ctx.Err()))
 	}
@@ -68,35 +106,36 @@ func (t *Table) Load(ctx context.Context, v kv.View, s Source) error {
 // Resume is like Load, but reads only the rows that have changed. If it cannot know those rows, it changes nothing and
 // returns kv.ErrCompacted.
 func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
-	changed := map[string]bool{}
-	if t.Err() != nil || t.index == 0 || t.Changed(t.index, v.Index(), func(key []byte, _ kv.Index) {
-		if s.has(key) {
-			changed[string(key)] = true
+	changed, unnamed := map[string]bool{}, false
+	if t.Err() != nil || t.index == 0 || t.Changed(t.index, v.Index(), func(key, end []byte, _ kv.Index) {
+		if s.overlaps(key, end) {
+			changed[string(key)], unnamed = true, unnamed || end != nil
 		}
-	}) != nil {
+	}) != nil || unnamed {
 		return kv.ErrCompacted
 	}
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		value, err := v.Get([]byte(key))
-		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, kv.ErrNotFound) {
-			t.Fail(err)
-			break
+		if err = cmp.Or(ctx.Err(), t.Err(), err); err != nil && !errors.Is(err, kv.ErrNotFound) {
+			t.failure.Store(&err) // the entries are those of no commit
+			return err
 		}
-		s.Set([]byte(key), value)
-		t.saveIfDue() // with the old index, so that the same rows are read again after a crash
+		if s.Set([]byte(key), value); t.due() {
+			t.saveOrSlowDown() // with the old index, so that the same rows are read again after a crash
+		}
 	}
 	return t.finish(v)
 }
 
 func (t *Table) finish(v kv.View) error {
 	if t.index = v.Index(); t.spilled {
-		t.save()
+		t.saveOrSlowDown()
 	}
 	return t.Err()
 }
 
 // Changed is like that of a [Disk].
-func (t *Table) Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)) error {
+func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error {
 	if t.disk == nil {
 		return kv.ErrCompacted
 	}
@@ -105,21 +144,30 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)
 
 // Advance says that the entries include a commit. The owner calls Advance after each commit.
 func (t *Table) Advance(index kv.Index) {
-	t.index = index
-	t.saveIfDue()
-}
-
-func (t *Table) saveIfDue() {
-	if t.disk != nil && (t.bytes > t.disk.Limit() || t.spilled && t.index >= t.saved+saveEvery) {
-		t.save()
+	if t.index = index; t.due() {
+		_ = t.save()
 	}
 }
 
-// save moves the changes to the Disk. If the Disk is full or has failed, they stay in memory.
-func (t *Table) save() {
-	all := t.changes.Ascend(btreemap.Min[string](), btreemap.Max[string]())
-	if t.Err() == nil && t.disk.Write(all, t.index, !t.spilled) == nil {
+func (t *Table) due() bool {
+	return t.disk != nil && (t.bytes > t.disk.Limit() || t.spilled && t.index >= t.saved+saveEvery)
+}
+
+func (t *Table) saveOrSlowDown() {
+	if errors.Is(t.save(), ErrBusy) {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// save moves the changes to the Disk. After an error, they stay in memory.
+func (t *Table) save() error {
+	if err := t.Err(); err != nil {
+		return err
+	}
+	err := t.disk.Write(t.changes.Ascend(btreemap.Min[string](), btreemap.Max[string]()), t.index, !t.spilled)
+	if err == nil {
 		t.changes.Clear(false)
 		t.spilled, t.bytes, t.saved = true, 0, t.index
 	}
+	return err
 }

@@ -17,6 +17,7 @@
 package derived
 
 import (
+	"errors"
 	"iter"
 	"strings"
 	"sync/atomic"
@@ -39,14 +40,18 @@ type Disk interface {
 	// Scan calls f with the entries that have a prefix, from the key prefix+from on, until f returns false.
 	Scan(prefix, from string, f func(key, value []byte) bool) error
 	// Write stores the changes and the result of Saved atomically. A nil value deletes an entry. If replace is true,
-	// all earlier entries are deleted.
+	// all earlier entries are deleted. Write returns ErrBusy instead of waiting for compactions.
 	Write(changes iter.Seq2[string, []byte], saved kv.Index, replace bool) error
 	// Changed calls f with the keys of the rows that the commits in (after, upTo] have put or deleted. It returns
-	// kv.ErrCompacted if it does not know all of these commits.
-	Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)) error
+	// kv.ErrCompacted if it does not know all of these commits. Unless end is nil, a commit has deleted the rows in
+	// [key, end), which were too many to name.
+	Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error
 	// Close lets another Table use the place.
 	Close()
 }
+
+// ErrBusy means that a Disk will take a write later.
+var ErrBusy = errors.New("derived: the disk is busy")
 
 // entryOverhead is about what an entry takes in memory besides its key and its value.
 const entryOverhead = 64
@@ -63,12 +68,13 @@ type Table struct {
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
 	saved   kv.Index // the same for disk
 	failure atomic.Pointer[error]
+	failed  chan struct{} // gets a value when failure is set
 }
 
 // Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
 // the rows and the program on which the entries depend. The Table stays in memory if the store has no Disk for it.
 func Open(store kv.Store, name, settings string) *Table {
-	t := &Table{changes: btreemap.New[string, []byte](16, strings.Compare)}
+	t := &Table{changes: btreemap.New[string, []byte](16, strings.Compare), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {
 		Derived(name, settings string) Disk
 	}); ok && kv.ShareOf(store) == nil {
@@ -98,8 +104,11 @@ func (t *Table) Err() error {
 
 // Fail makes Err return err, unless err is nil.
 func (t *Table) Fail(err error) {
-	if err != nil {
-		t.failure.CompareAndSwap(nil, new(err))
+	if err != nil && t.failure.CompareAndSwap(nil, new(err)) {
+		select {
+		case t.failed <- struct{}{}:
+		default:
+		}
 	}
 }
 

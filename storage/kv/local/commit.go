@@ -70,7 +70,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		_ = pb.Close()
 		return 0, err
 	}
-	sh.journal(pb, index, event)
+	sh.journal(pb, index, b, event)
 	sh.sampleDeletes(b)
 	sh.removals.add(b, index, kv.Index(sh.durable.index.Load()))
 	sh.issued.Store(uint64(index))

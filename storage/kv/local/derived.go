@@ -3,7 +3,6 @@ package local
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -119,19 +118,35 @@ func journalKey(index kv.Index) []byte {
 }
 
 // journal notes the keys of a commit in its batch. The caller must hold the shard's lock.
-func (sh *shard) journal(pb *pebble.Batch, index kv.Index, e heldEvent) {
-	if sh.id == kv.Control && sh.st.derived.on.Load() && !e.lost {
+func (sh *shard) journal(pb *pebble.Batch, index kv.Index, b *kv.Batch, e heldEvent) {
+	if sh.id != kv.Control || !sh.st.derived.on.Load() {
+		return
+	} else if !e.lost {
 		addToJournal(pb, index, e.Event)
+		return
 	}
+	value := binary.BigEndian.AppendUint64(nil, uint64(index))
+	for _, o := range b.Ops {
+		if o.Kind == kv.OpDeleteRange {
+			value = appendChange(value, o.Key, o.Value)
+		} else if o.Kind != kv.OpAdd {
+			value = appendChange(value, o.Key, nil)
+		}
+	}
+	_ = pb.Set(journalKey(index), value, nil)
+}
+
+func appendChange(to, key, end []byte) []byte {
+	return derived.AppendField(derived.AppendField(to, key), end)
 }
 
 func addToJournal(pb *pebble.Batch, index kv.Index, ev kv.Event) {
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, 8+64*(len(ev.Puts)+len(ev.Deletes))), uint64(index))
 	for _, p := range ev.Puts {
-		value = derived.AppendField(value, p.Key)
+		value = appendChange(value, p.Key, nil)
 	}
 	for _, key := range ev.Deletes {
-		value = derived.AppendField(value, key)
+		value = appendChange(value, key, nil)
 	}
 	_ = pb.Set(journalKey(index), value, nil)
 }
@@ -215,8 +230,10 @@ func (d *derivedDisk) Write(changes iter.Seq2[string, []byte], saved kv.Index, r
 	if st.Full() {
 		return kv.ErrNoSpace
 	}
-	err := cmp.Or(st.Err(), st.throttle(context.Background()))
-	if err == nil && !st.derived.on.Load() {
+	err := st.Err()
+	if err == nil && st.pressure.wait.Load() != nil {
+		err = derived.ErrBusy
+	} else if err == nil && !st.derived.on.Load() {
 		err = st.startDerived()
 	}
 	if err != nil {
@@ -238,7 +255,7 @@ func (d *derivedDisk) Write(changes iter.Seq2[string, []byte], saved kv.Index, r
 	return st.db.Apply(pb, pebble.NoSync)
 }
 
-func (d *derivedDisk) Changed(after, upTo kv.Index, f func(key []byte, index kv.Index)) error {
+func (d *derivedDisk) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error {
 	if after > upTo {
 		return kv.ErrCompacted
 	}
@@ -249,7 +266,11 @@ func (d *derivedDisk) Changed(after, upTo kv.Index, f func(key []byte, index kv.
 			return cmp.Or(err, kv.ErrCompacted)
 		}
 		for fields := derived.Fields(changed); len(fields) > 0; {
-			f(fields.Next(), index)
+			if key, end := fields.Next(), fields.Next(); len(end) == 0 {
+				f(key, nil, index)
+			} else {
+				f(key, end, index)
+			}
 		}
 	}
 	return nil

@@ -28,6 +28,7 @@ type copier struct {
 func newCopier(t *testing.T) *copier {
 	c := &copier{t: t, cfg: local.Default("/kv"), want: map[string]string{}}
 	c.cfg.FS, c.cfg.Shards, c.cfg.DerivedBytes, c.cfg.Program = vfs.NewCrashableMem(), 1, 500, "first"
+	c.cfg.WatchBytes = 10_000
 	c.open()
 	c.load()
 	for n := range 100 {
@@ -57,6 +58,18 @@ func (c *copier) commit(key, value string, follow bool) {
 	if index := testutil.MustGet(c.store.Commit(c.t.Context(), kv.Control, &b))(c.t).Index; follow {
 		c.table.Set(key, data)
 		c.table.Advance(index)
+	}
+}
+
+// deleteMany puts rows with a prefix and deletes them by a range, in commits that are too large for watchers.
+func (c *copier) deleteMany(prefix string) {
+	var fill, wipe kv.Batch
+	for n := range c.cfg.WatchBytes / 100 {
+		fill.Put(fmt.Appendf(nil, "%s%0100d", prefix, n), nil)
+	}
+	wipe.DeleteRange([]byte(prefix), []byte(prefix+"z"))
+	for _, b := range []*kv.Batch{&fill, &wipe} {
+		testutil.MustGet(c.store.Commit(c.t.Context(), kv.Control, b))(c.t)
 	}
 }
 
@@ -96,6 +109,7 @@ func TestDerivedTableReadsOnlyTheChangesAfterAPowerLoss(t *testing.T) {
 				c.check(fmt.Sprint(random.IntN(100)))
 			}
 		}
+		c.deleteMany("other")
 		c.cfg.FS = c.cfg.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})
 		c.close()
 		// The table was five commits behind, and had up to seven entries in memory.
@@ -107,11 +121,9 @@ func TestDerivedTableReadsOnlyTheChangesAfterAPowerLoss(t *testing.T) {
 
 func TestDerivedTableIsComputedAgainIfItMayBeWrong(t *testing.T) {
 	for name, change := range map[string]func(*copier){
-		"another program": func(c *copier) { c.cfg.Program = "second" },
-		"other settings":  func(c *copier) { c.settings = "other" },
-		"a commit that is too large for the journal": func(c *copier) {
-			c.commit("r1", string(make([]byte, c.cfg.WatchBytes)), false)
-		},
+		"another program":                     func(c *copier) { c.cfg.Program = "second" },
+		"other settings":                      func(c *copier) { c.settings = "other" },
+		"a deletion of too many rows to name": func(c *copier) { c.deleteMany("rz") },
 		"more commits than the journal has": func(c *copier) {
 			for range derived.JournalLen {
 				c.commit("r1", "y", false)

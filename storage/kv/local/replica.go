@@ -52,7 +52,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 		return 0, st.readError(refusal)
 	}
 	if refusal == nil {
-		sh.journal(pb, index, event)
+		sh.journal(pb, index, b, event)
 		sh.sampleDeletes(b)
 	}
 	if err := sh.rows.write(b, func() error { return st.db.Apply(pb, pebble.NoSync) }); err != nil {

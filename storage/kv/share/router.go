@@ -78,7 +78,7 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	table := derived.Open(r.store, "shares", string(settings))
 	defer table.Close()
 	list := func(ctx context.Context) error { return r.list(ctx, table) }
-	(&kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply}).Run(ctx)
+	table.Follow(ctx, &kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply})
 }
 
 func (r *Router) pause() {
@@ -102,7 +102,7 @@ func (r *Router) catchUp(ctx context.Context) bool {
 		}
 		g.index = v.Index()
 		return g.table.Resume(ctx, v, derived.Source{
-			Ranges: []kv.ScanOptions{{}}, Set: func(key []byte, v kv.Value) { g.set(key, v) },
+			Ranges: r.rules.unlessWithheld(), Set: func(key []byte, v kv.Value) { g.set(key, v) },
 		})
 	}) == nil {
 		return true
@@ -157,7 +157,7 @@ func (r *Router) apply(_ context.Context, ev kv.Event) error {
 			}
 		}
 	}
-	return r.graph.table.Err()
+	return nil
 }
 
 // advance makes the graph include a commit, which the replica must have. The caller holds r.mu.
@@ -335,8 +335,9 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 // The caller holds r.mu.
 func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) bool {
 	p := &r.graph.passed
-	note := func(key []byte, index kv.Index) {
-		if find(r.rules, key) == nil {
+	unnamed := false
+	note := func(key, end []byte, index kv.Index) {
+		if unnamed = unnamed || end != nil; find(r.rules, key) == nil {
 			p.note(string(key), index)
 		}
 	}
@@ -346,12 +347,12 @@ func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) boo
 	// Only a large region has a journal, and only the journal outlasts a restart.
 	if r.replay(ctx, after, p.floor, func(ev kv.Event) {
 		for _, put := range ev.Puts {
-			note(put.Key, ev.Index)
+			note(put.Key, nil, ev.Index)
 		}
 		for _, key := range ev.Deletes {
-			note(key, ev.Index)
+			note(key, nil, ev.Index)
 		}
-	}) != nil && r.graph.table.Changed(after, p.floor, note) != nil {
+	}) != nil && r.graph.table.Changed(after, p.floor, note) != nil || unnamed {
 		return false
 	}
 	p.floor = min(p.floor, after)

@@ -16,7 +16,13 @@
 // A Router keeps its topics in a derived.Table. The package knows neither what rows mean nor how nodes call each other.
 package share
 
-import "github.com/aureole-cloud/aureole/storage/kv"
+import (
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/derived"
+)
 
 // Everybody is the topic that all nodes get.
 const Everybody = "*"
@@ -62,6 +68,18 @@ func Withheld(prefixes ...string) (all Rules) {
 		all = append(all, Rule{Prefix: prefix})
 	}
 	return all
+}
+
+// unlessWithheld returns the ranges of all keys except those that reach no node.
+func (all Rules) unlessWithheld() (ranges []kv.ScanOptions) {
+	var lower []byte
+	byPrefix := func(a, b Rule) int { return strings.Compare(a.Prefix, b.Prefix) }
+	for _, rule := range slices.SortedFunc(slices.Values(all), byPrefix) {
+		if withheld := derived.Prefix(rule.Prefix); !rule.routed() {
+			ranges, lower = append(ranges, kv.ScanOptions{Lower: lower, Upper: withheld.Lower}), withheld.Upper
+		}
+	}
+	return append(ranges, kv.ScanOptions{Lower: lower})
 }
 
 // Covers reports whether all keys with a prefix have a rule.
