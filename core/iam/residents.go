@@ -58,10 +58,10 @@ func (d *directory) admit(account string) *resident {
 	return d.residents[account]
 }
 
-// grow changes the size of a resident. An account counts for at most a quarter of the limit. Otherwise a single large
-// account would displace all others, and be read again for each of its requests.
+// grow changes the size of a resident. An account counts for at most a quarter of the limit, and at most 1 MiB.
+// Otherwise a few large accounts would displace all others and each other, and be read again for each request.
 func (d *directory) grow(r *resident, by int) {
-	most := max(d.limit/4, 1)
+	most := min(max(d.limit/4, 1), 1<<20)
 	d.size += min(r.size+by, most) - min(r.size, most)
 	r.size += by
 }
@@ -201,6 +201,7 @@ func (d *directory) trim(pinned func(account string) bool) (dropped bool) {
 		}
 		d.compile()
 		d.grow(r, -r.size)
+		r.rows = nil // cached sessions may still refer to r
 		delete(d.residents, account)
 		d.partial, dropped = true, true
 	}

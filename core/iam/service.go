@@ -28,7 +28,7 @@ type Config struct {
 	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.
 	Replica kv.Store
 	// CacheBytes bounds the accounts in memory; 0 means DefaultCacheBytes. A row counts for its stored size and 256
-	// bytes, and an account for at most a quarter of the bound. A compute-only host keeps all that it follows.
+	// bytes, and an account for at most 1 MiB. A compute-only host keeps all that it follows.
 	CacheBytes int
 
 	PlainHTTP bool // also allow identity providers on other hosts without TLS

@@ -21,7 +21,7 @@ const loadTimeout = 30 * time.Second
 type accountCache struct {
 	st       *state
 	tables   map[byte]ownedTable
-	weight   int // of the records in tables
+	weight   int // of the records in tables, less the excess of each account
 	limit    int // of weight, interfaces and accounts together
 	accounts map[string]*cachedAccount
 	loading  map[*cachedAccount]map[string]bool // the names of the rows that were deleted since each load began
@@ -62,6 +62,7 @@ func accountsOfRow(tag byte, id string, data []byte) [2]string {
 type cachedAccount struct {
 	id     string
 	loaded bool
+	excess int           // see weigh
 	done   chan struct{} // closed when the load has ended
 	err    error         // of the load; valid once done is closed
 	used   atomic.Bool   // since the last visit of evict
@@ -144,6 +145,22 @@ func (c *accountCache) remove(tag byte, id string) {
 
 func (c *accountCache) size() int { return c.weight + len(c.st.nics.byID) + len(c.queue) }
 
+// maxWeight is the most that an account counts for. Otherwise a large account would displace all others, and be
+// read again after each of their calls. The quota record-bytes limits the excess.
+const maxWeight = 8192
+
+// weigh brings the excess of an account over maxWeight up to date.
+func (c *accountCache) weigh(a *cachedAccount) {
+	weight := len(c.st.nics.ofAccount.of(a.id).slots)
+	for _, t := range c.tables {
+		for _, id := range t.idsOf(a.id) {
+			weight += t.weight(id)
+		}
+	}
+	excess := max(0, weight-maxWeight)
+	c.weight, a.excess = c.weight+a.excess-excess, excess
+}
+
 // lacks reports whether an account has yet to be loaded, and otherwise notes the use. A lock for reading is enough.
 func (c *accountCache) lacks(account string) bool {
 	a := c.accounts[account]
@@ -160,6 +177,7 @@ func (c *accountCache) evict() {
 		a := c.queue[0]
 		if c.queue = c.queue[1:]; a.used.Swap(false) || a.pins.Load() > 0 {
 			c.queue = append(c.queue, a)
+			c.weigh(a)
 		} else {
 			c.drop(a)
 		}
@@ -171,6 +189,7 @@ func (c *accountCache) drop(a *cachedAccount) {
 		c.st.nics.removeSlot(k)
 	}
 	delete(c.accounts, a.id)
+	c.weight += a.excess
 	for tag, t := range c.tables {
 		ids := t.idsOf(a.id)
 		if tag == tagPeering {
@@ -195,6 +214,7 @@ func (c *accountCache) finish(a *cachedAccount, rows []storedRow, err error) {
 	delete(c.loading, a)
 	if a.err, a.loaded = err, err == nil; a.loaded {
 		c.queue = append(c.queue, a)
+		c.weigh(a)
 		c.evict()
 	} else {
 		c.drop(a)

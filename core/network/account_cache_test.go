@@ -7,9 +7,11 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -144,6 +146,25 @@ func TestAFailedLoadIsNotAnEmptyAccount(t *testing.T) {
 	testutil.Must(t, terminateHolder(t.Context(), s, nic))
 	if audit(t, full); full.Interface(nic.ID) != nil {
 		t.Error("the interface has outlasted its instance")
+	}
+}
+
+func TestALargeAccountDisplacesNoOther(t *testing.T) {
+	full, loads, list := openComplete(t), 0, PrefixList{Name: "large", MaxEntries: 1000}
+	for n := range list.MaxEntries {
+		cidr := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", n/256, n%256))
+		list.Entries = append(list.Entries, PrefixListEntry{CIDR: cidr, Description: strings.Repeat("x", 255)})
+	}
+	for range 10 { // more than 20,000 units
+		testutil.MustGet(full.PrefixLists.Create(t.Context(), alice, list, nil, idempotency.Token{}))(t)
+	}
+	testutil.Must(t, full.Ensure(t.Context(), bob))
+	s := openCaching(t, full, 10_000, func() error { loads++; return nil })
+	for _, account := range []string{bob, alice, bob, alice, bob} {
+		testutil.MustGet(s.Hold(account))(t).Release()
+	}
+	if loads != 2 {
+		t.Errorf("two accounts were loaded %d times", loads)
 	}
 }
 
