@@ -117,7 +117,11 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 			ref := ec2policy.ProfileRef{
 				Name: c.first("IamInstanceProfile.Name"), ARN: c.first("IamInstanceProfile.Arn"),
 			}
-			k.Set("newinstanceprofile", s.cfg.Policy.ProfileARN(ctx, account, ref))
+			profile, err := s.cfg.Policy.ProfileARN(ctx, account, ref)
+			if err != nil {
+				return err
+			}
+			k.Set("newinstanceprofile", profile)
 		}
 	case "placement-group":
 		if k["ec2:placementgroupstrategy"] == nil {

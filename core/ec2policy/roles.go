@@ -28,9 +28,9 @@ func (a *Authorizer) findProfile(ctx context.Context, account string, ref Profil
 }
 
 // ProfileARN returns the ARN of an instance profile for condition keys, or "" if the profile does not exist.
-func (a *Authorizer) ProfileARN(ctx context.Context, account string, ref ProfileRef) string {
-	p, _ := a.findProfile(ctx, account, ref) // PassProfile reports the error
-	return p.ARN
+func (a *Authorizer) ProfileARN(ctx context.Context, account string, ref ProfileRef) (string, error) {
+	p, err := a.findProfile(ctx, account, ref)
+	return p.ARN, StoreFailure(err) // PassProfile reports other errors
 }
 
 // PassProfile returns an instance profile if the caller may pass its role to an instance, which may be [Any].

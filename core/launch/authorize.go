@@ -100,9 +100,13 @@ func (s *Service) createdResources(ctx context.Context, account string, l *Launc
 	if err := ec2policy.StoreFailure(err); err != nil { // compute reports an image that does not exist
 		return nil, err
 	}
+	profile, err := s.cfg.Policy.ProfileARN(ctx, account, l.Profile)
+	if err != nil {
+		return nil, err
+	}
 	add("instance", ec2policy.InstanceKeys(ec2policy.Instance{
 		Type: cmp.Or(in.Type, compute.DefaultType), Zone: zone, EBSOptimized: in.EBSOptimized, Spot: in.Spot != nil,
-		ProfileARN: s.cfg.Policy.ProfileARN(ctx, account, l.Profile), Metadata: in.Metadata.OrDefault(img),
+		ProfileARN: profile, Metadata: in.Metadata.OrDefault(img),
 	}))
 	if in.Spot != nil && len(l.Spot.Tags) > 0 { // like AWS, which does not decide on a request without tags
 		add(spotRequestType, nil)
