@@ -16,10 +16,12 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 	sweeper := controller.New(controller.Config[controller.Singleton]{
 		Name: "client-tokens", Logger: log, Metrics: metrics,
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
-		Reconcile: controller.Job(func(ctx context.Context) error {
-			_, err := Sweep(ctx, store, time.Now().Add(-Retention), &position)
-			return err
-		}),
+		Reconcile: func(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
+			if _, err = Sweep(ctx, store, time.Now().Add(-Retention), &position); position != nil {
+				next.AgainAfter = 10 * time.Second // or one account's tokens would hold up the others' for days
+			}
+			return next, err
+		},
 	})
 	kv.Coordinate(ctx, store, sweeper.Run)
 }
