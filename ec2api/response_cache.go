@@ -1,7 +1,6 @@
 package ec2api
 
 import (
-	"bytes"
 	"slices"
 	"sync"
 	"time"
@@ -55,17 +54,17 @@ func (k *responseCache) write(w *queryxml.Writer, i *instanceView) {
 	same := old != nil && old.from.same(&from)
 	if same {
 		old.used = true
+		w.Raw(old.xml) // with the lock, because add reuses the memory
 	}
 	k.mu.Unlock()
 	if same {
-		w.Raw(old.xml)
 		return
 	}
 	i.net, i.made = nil, nil // filters may have read an older version of the network
 	begin := w.Len()
 	i.form().EncodeXML(w)
 	i.made = nil
-	k.add(&cachedInstance{from: from, xml: bytes.Clone(w.Bytes()[begin:]), used: true})
+	k.add(from, w.Bytes()[begin:])
 }
 
 // evict removes entries that were not used recently. Most of them are of instances that no longer exist. k.mu must be
@@ -78,33 +77,38 @@ func (k *responseCache) evict(now time.Time) {
 	for id, i := range k.byID {
 		if !i.used {
 			delete(k.byID, id)
-			k.bytes -= len(i.xml)
+			k.bytes -= cap(i.xml)
 		}
 		i.used = false
 	}
 }
 
 // add adds an entry. If the cache is full, it removes arbitrary other entries: listings use all entries equally often,
-// so there is no better choice.
-func (k *responseCache) add(n *cachedInstance) {
+// so there is no better choice. The entry takes the memory of a removed entry, because garbage costs more in a server
+// with thousands of hosts.
+func (k *responseCache) add(from instanceVersion, xml []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.byID == nil {
 		k.byID = map[string]*cachedInstance{}
 	}
-	id := n.from.core.ID
-	if old := k.byID[id]; old != nil {
-		k.bytes -= len(old.xml)
+	var spare []byte
+	remove := func(id string) {
+		if old := k.byID[id]; old != nil {
+			delete(k.byID, id)
+			spare, k.bytes = old.xml, k.bytes-cap(old.xml)
+		}
 	}
-	k.byID[id] = n
-	k.bytes += len(n.xml)
-	for other, o := range k.byID {
-		if k.bytes <= maxCacheSize {
+	remove(from.core.ID)
+	for other := range k.byID {
+		if k.bytes+len(xml) <= maxCacheSize {
 			break
 		}
-		if other != id {
-			delete(k.byID, other)
-			k.bytes -= len(o.xml)
-		}
+		remove(other)
 	}
+	if cap(spare) < len(xml) || cap(spare) > 2*len(xml) {
+		spare = nil
+	}
+	spare = append(spare[:0], xml...)
+	k.byID[from.core.ID], k.bytes = &cachedInstance{from: from, xml: spare, used: true}, k.bytes+cap(spare)
 }

@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -13,11 +14,13 @@ func TestResponseCacheIsBounded(t *testing.T) {
 	var k responseCache
 	const each = 1 << 20
 	write := func(n int) *cachedInstance {
-		i := &cachedInstance{
-			from: instanceVersion{core: &records.Instance{ID: fmt.Sprint(n)}}, xml: make([]byte, each), used: true,
+		k.add(instanceVersion{core: &records.Instance{ID: fmt.Sprint(n)}}, bytes.Repeat([]byte{byte(n)}, each))
+		for id, i := range k.byID {
+			if fmt.Sprint(i.xml[0]) != id {
+				t.Fatalf("the entry %s has the XML of %d", id, i.xml[0])
+			}
 		}
-		k.add(i)
-		return i
+		return k.byID[fmt.Sprint(n)]
 	}
 	for n := range 5 * maxCacheSize / each {
 		write(n)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -23,7 +24,9 @@ func (r *exchange) respond(out Result, err error) {
 	failure := &queryerr.Error{Status: fasthttp.StatusOK}
 	switch { // the documents are not copied, because nothing else uses them
 	case err == nil:
-		res.SetBodyRaw(r.document(res.SwapBody(nil)[:0], out))
+		buf := r.borrowBuffer()
+		buf.bytes = r.document(buf.bytes[:0], out)
+		res.SetBodyRaw(buf.bytes)
 	case r.isEC2():
 		failure = queryerr.From(err)
 		res.SetBodyRaw(failure.AppendXML(nil, r.RequestID))
@@ -56,9 +59,31 @@ func (r *exchange) respond(out Result, err error) {
 		e.Operation = r.service.Name + ":" + r.Action
 	}
 	r.cfg.Observer.Observe(&e)
-	if !asJSON && len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // the response was not compressed
-		res.SwapBody(output) // for the next response
+}
+
+// buffer holds the document of one response at a time.
+type buffer struct {
+	bytes []byte
+	pool  *sync.Pool
+}
+
+type bufferKey struct{}
+
+// borrowBuffer returns a buffer that is valid until the response has been written. Then fasthttp calls Close.
+func (r *exchange) borrowBuffer() *buffer {
+	buf, ok := r.buffers.Get().(*buffer)
+	if !ok {
+		buf = &buffer{pool: &r.buffers}
 	}
+	r.fctx.SetUserValue(bufferKey{}, buf)
+	return buf
+}
+
+func (b *buffer) Close() error {
+	if cap(b.bytes) <= maxKeptDocument {
+		b.pool.Put(b)
+	}
+	return nil
 }
 
 // contentType returns the type of XML responses. Vault refuses a response of STS whose type has a charset.
@@ -149,8 +174,8 @@ func (r *exchange) errorDocument(e *queryerr.Error) []byte {
 const (
 	// maxCompressed is the maximum size of responses that are compressed. Larger ones would not fit into one read.
 	maxCompressed = 48 << 10
-	// maxKeptDocument is the size of the largest buffer that a connection keeps.
-	maxKeptDocument = 128 << 10
+	// maxKeptDocument is the size of the largest buffer that is used again: a page of 1,000 instances fits.
+	maxKeptDocument = 6 << 20
 )
 
 // compress compresses a response if the client accepts this and the result is small enough to be sent without delay.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -108,6 +109,7 @@ func (r *Request) ConditionKeys(region string) map[string][]string {
 type Server struct {
 	cfg     awshttp.Config
 	route   awshttp.Route
+	buffers sync.Pool // of *buffer
 	service Service
 	auth    *queryauth.Authenticator
 }
@@ -121,7 +123,7 @@ func New(c awshttp.Config, s Service) (*Server, error) {
 	auth, err := queryauth.New(c.IAM, sigv4.Config{
 		Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2,
 	}, route.SigningName)
-	return &Server{c.WithDefaults(), route, s, auth}, err
+	return &Server{cfg: c.WithDefaults(), route: route, service: s, auth: auth}, err
 }
 
 // Route implements awshttp.Service.
