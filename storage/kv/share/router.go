@@ -77,7 +77,14 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	}
 	table := derived.Open(r.store, "shares", string(settings))
 	defer table.Close()
-	list := func(ctx context.Context) error { return r.list(ctx, table) }
+	list := func(ctx context.Context) error {
+		begun := time.Now()
+		err := r.list(ctx, table)
+		if err == nil {
+			log.Info("the shares of the hosts are ready", "took", time.Since(begun).Round(time.Millisecond))
+		}
+		return err
+	}
 	table.Follow(ctx, &kv.Subscription{Store: r.store, Logger: log, List: list, Apply: r.apply})
 }
 
