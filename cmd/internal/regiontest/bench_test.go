@@ -237,8 +237,8 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) 
 	full, known := m.liveKiB(), float64(m.verify("checker: seconds").known)
 	m.report("host: interfaces that it must know", known/hosts)
 	m.report(figureReceived, launch.received/known)
-	m.report(figureMemory, (full-before)/known)
-	m.report("host: the same, less an empty host", (full-empty)/known)
+	m.report("host: KiB of memory per known interface", (full-before)/known)
+	m.report(figureMemory, (full-empty)/known)
 
 	atRest := m.measureRest()
 	var small *measurement
@@ -256,8 +256,8 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) 
 		m.report("at rest: control node with figures, % of a core",
 			(atRest+(f.control-atRest*f.seconds)/figuresPeriod.Seconds())/10)
 	}
-	m.report("control node: MiB of RSS", mebibytes(status(m.front.PID()), "VmRSS"))
-	m.report(figurePeak, mebibytes(status(m.front.PID()), "VmHWM"))
+	m.report(figureRSS, mebibytes(status(m.front.PID()), "VmRSS"))
+	m.report("control node: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
 	m.measureRestart()
 }
 

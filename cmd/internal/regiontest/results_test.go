@@ -16,9 +16,9 @@ const (
 	figureSize     = "instances"
 	figureLaunch   = "launch: control node, ms of CPU per instance"
 	figureReceived = "host: KiB received per known interface"
-	figureMemory   = "host: KiB of memory per known interface"
+	figureMemory   = "host: further KiB of memory per known interface" // beyond an empty host
 	figureRest     = "at rest: control node, % of a core"
-	figurePeak     = "control node: MiB of peak RSS"
+	figureRSS      = "control node: MiB of RSS"
 	figureCall     = ": ms of CPU" // of the control node; follows the action
 )
 
@@ -79,7 +79,7 @@ func (r *results) plot() []byte {
 	for n, name := range []string{
 		"RunInstances" + figureCall, "TerminateInstances" + figureCall, "DescribeInstances" + figureCall,
 		"AuthorizeSecurityGroupIngress" + figureCall, figureMemory, figureReceived, figureLaunch, figureRest,
-		figurePeak,
+		figureRSS,
 	} {
 		svg = fmt.Appendf(svg, `<g transform="translate(%d %d)"><text x="150" y="18">%s</text>`+
 			`<path d="M20 30V150H280" fill="none" stroke="#888"/>`, n%3*300, n/3*180, name)
