@@ -93,18 +93,10 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 			Sources: periodically,
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
-			Name: "unused-images", Reconcile: s.sweepUnused, Logger: s.log, Metrics: metrics,
+			Name: "unused-images", Reconcile: controller.Job(s.DeleteUnused), Logger: s.log, Metrics: metrics,
 			Sources: periodically,
 		}).Run,
 	}
-}
-
-// sweepUnused goes on soon after a pass that has not reached the end, so that one account's images hold up no others.
-func (s *Service) sweepUnused(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
-	if err = s.DeleteUnused(ctx); s.nextUnused.Load() != nil {
-		next.AgainAfter = 2 * time.Second
-	}
-	return next, err
 }
 
 // accountOfTask returns the account with which the key of an import or an export begins.
