@@ -148,11 +148,11 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 }
 
 // due returns when a key is to be deleted or rotated, in seconds since 1970, or 0 for never.
-func (r *keyRecord) due() int64 {
-	if r.Deletion != 0 || r.Disabled {
-		return r.Deletion
+func (k *keyRecord) due() int64 {
+	if k.Deletion != 0 || k.Disabled {
+		return k.Deletion
 	}
-	return r.NextRotation
+	return k.NextRotation
 }
 
 // eachDue calls f with the keys that are due by now, in seconds since 1970.
