@@ -3,6 +3,7 @@ package regiontest
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -27,7 +28,9 @@ func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
 	r, dead, begun := newStores(t, 3), hosts/5, time.Now()
 	note := func(format string, args ...any) {
 		t.Helper()
-		t.Logf("%.0f s: "+format, append([]any{time.Since(begun).Seconds()}, args...)...)
+		leases := r.leases(dead)
+		t.Logf("%.0f s: %s (so far, healthy hosts had %.1f s of their leases left, and racks stalled for %.1f s)",
+			time.Since(begun).Seconds(), fmt.Sprintf(format, args...), leases.Margin.Seconds(), leases.Stall.Seconds())
 	}
 	testutil.MustGet(r.front.ClusterWhen(*timeout, harness.Cluster.Settled))(t)
 	r.spawnRacks(hosts, RackConfig{Lease: lease, Large: !quick, History: true, LogLevel: slog.LevelError})
@@ -65,10 +68,8 @@ func TestRegionSurvivesItsLeaderAndManyHosts(t *testing.T) {
 		t.Errorf("%d volumes have a mirror, want %d", len(after.mirrors), len(before.mirrors))
 	}
 	note("the hosts are back, and agree with the store")
-	leases := r.leases(dead)
-	note("healthy hosts had at least %v of their leases left; racks stalled for up to %v", leases.Margin, leases.Stall)
 	// The short lease of the quick run need not outlast an election on a busy machine.
-	if lapses, lost := leases.Lapses, r.lostHosts(); !quick && (lapses > 0 || lost != dead) {
+	if lapses, lost := r.leases(dead).Lapses, r.lostHosts(); !quick && (lapses > 0 || lost != dead) {
 		t.Errorf("%d leases of healthy hosts have ended, and %d hosts were lost; want 0 and %d", lapses, lost, dead)
 	}
 }

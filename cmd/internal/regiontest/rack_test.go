@@ -248,11 +248,15 @@ func (r *region) spawnRacks(hosts int, cfg RackConfig) []string {
 		cfg.Dir = t.TempDir()
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(cfg.Dir) })
+	// Nodes and hosts have cores of their own in real life, so neither side may starve the other here.
+	niceness := "0"
+	if count > len(r.stores) {
+		niceness = "7"
+	}
 	for range count {
 		pair := testutil.MustGet(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
 		near, far := os.NewFile(uintptr(pair[0]), "rack"), os.NewFile(uintptr(pair[1]), "parent")
-		// Otherwise the racks would outnumber the threads of the control node, which has cores of its own in real life.
-		child := exec.Command("nice", "-n", "7", testutil.MustGet(os.Executable())(t), "-region.rack")
+		child := exec.Command("nice", "-n", niceness, testutil.MustGet(os.Executable())(t), "-region.rack")
 		child.Env = append(os.Environ(), fmt.Sprint("GOMAXPROCS=", max(1, runtime.NumCPU()/count)))
 		child.Stdin, child.Stderr = far, os.Stderr
 		testutil.Must(t, child.Start())
