@@ -47,9 +47,66 @@ type source[T any] struct {
 	selective func(name string, values []string) (ids []string, ok bool)
 }
 
-// page returns the page of items that the request asks for, and the token of the next page. It looks up the IDs of the
-// request, applies its filters and sorts the items.
-func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
+// pager is a listing of pointers. Go compiles generic code once for all pointers, but again for each structure.
+type pager[P any] struct {
+	items     []P
+	source    *source[P]
+	id        func(P) string
+	kind      ids.Kind
+	asked     []string
+	absent    func(string) error
+	filters   filter.Of[P]
+	hidden    func(P) bool
+	exclusive string
+}
+
+func (l *listing[T]) pager() pager[*T] {
+	p := pager[*T]{nil, nil, l.id, l.kind, l.asked, l.absent, l.filters, l.hidden, l.exclusive}
+	if l.items != nil {
+		p.items = make([]*T, len(l.items))
+	}
+	for i := range l.items {
+		p.items[i] = &l.items[i]
+	}
+	if s := l.source; s != nil {
+		p.source = &source[*T]{
+			walk: func(after string, yield func(*T) bool) error {
+				return s.walk(after, func(item T) bool { return yield(&item) })
+			},
+			find: func(ids []string, yield func(*T) bool) error {
+				return s.find(ids, func(item T) bool { return yield(&item) })
+			},
+			candidates: s.candidates, selective: s.selective,
+		}
+	}
+	return p
+}
+
+// dereference returns copies of the items; nil for nil.
+func dereference[T any](items []*T) (all []T) {
+	if items != nil {
+		all = make([]T, len(items))
+	}
+	for i, item := range items {
+		all[i] = *item
+	}
+	return all
+}
+
+// page returns the page of items that the request asks for, and the token of the next page.
+func (l listing[T]) page(c *Call) ([]T, *string, error) {
+	page, next, err := l.pager().page(c)
+	return dereference(page), next, err
+}
+
+// named returns the items with the IDs in the request, without duplicates.
+func (l listing[T]) named() ([]T, error) {
+	found, err := l.pager().named()
+	return dereference(found), err
+}
+
+// page looks up the IDs of the request, applies its filters and sorts the items.
+func (l pager[P]) page(c *Call) (page []P, next *string, err error) {
 	if len(l.asked) > 0 && l.exclusive != "" && c.common.MaxResults != nil {
 		return nil, nil, queryerr.Combination("The parameter %s cannot be used with the parameter maxResults",
 			l.exclusive)
@@ -66,11 +123,10 @@ func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
 	if page, err = l.filters.Select(page, c.common.Filters); err != nil {
 		return nil, nil, err
 	}
-	page = slices.Clone(page)
 	if l.hidden != nil {
-		page = slices.DeleteFunc(page, func(item T) bool { return l.hidden(&item) })
+		page = slices.DeleteFunc(page, l.hidden)
 	}
-	slices.SortStableFunc(page, func(a, b T) int { return strings.Compare(l.id(&a), l.id(&b)) })
+	slices.SortStableFunc(page, func(a, b P) int { return strings.Compare(l.id(a), l.id(b)) })
 	return l.cut(c, page)
 }
 
@@ -80,7 +136,7 @@ const maxExamined = 10_000
 
 // stream returns a page of a source. It reads no items before the page, and after it only until it finds one more
 // match, because then there is a next page.
-func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
+func (l pager[P]) stream(c *Call) (page []P, next *string, err error) {
 	match, err := l.filters.Compile(c.common.Filters)
 	if err != nil {
 		return nil, nil, err
@@ -89,17 +145,17 @@ func (l listing[T]) stream(c *Call) (page []T, next *string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	page = []T{}
+	page = []P{}
 	examined := 0
-	take := func(item T) bool {
-		if l.hidden != nil && l.hidden(&item) || !match.Match(&item) {
+	take := func(item P) bool {
+		if l.hidden != nil && l.hidden(item) || !match.Match(item) {
 			if examined++; size > 0 && examined == maxExamined {
-				next = new(sealToken(c, l.id(&item)))
+				next = new(sealToken(c, l.id(item)))
 			}
 			return next == nil && match.Err() == nil
 		}
 		if size > 0 && len(page) == size {
-			next = new(sealToken(c, l.id(&page[size-1])))
+			next = new(sealToken(c, l.id(page[size-1])))
 			return false
 		}
 		page = append(page, item)
@@ -121,7 +177,7 @@ const maxSelective = 4
 
 // indexedIDs returns the sorted IDs of items that can match the filters, from the index that returns the fewest. It
 // returns false if no index can be used.
-func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
+func (l pager[P]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
 	for i := range filters {
 		lookUp := l.source.candidates[model.Val(filters[i].Name)]
 		if lookUp == nil || !allPlain(filters[i].Values) {
@@ -149,8 +205,7 @@ func allPlain(values []string) bool {
 	return len(values) > 0 && !slices.ContainsFunc(values, func(v string) bool { return !filter.Plain(v) })
 }
 
-// named returns the items with the IDs in the request, without duplicates.
-func (l listing[T]) named() ([]T, error) {
+func (l pager[P]) named() ([]P, error) {
 	if l.kind != "" {
 		if err := ids.Require(l.kind, l.asked...); err != nil {
 			return nil, err
@@ -160,10 +215,10 @@ func (l listing[T]) named() ([]T, error) {
 	for _, id := range l.asked {
 		want[id] = false
 	}
-	found := make([]T, 0, len(want))
-	take := func(item T) bool {
-		if seen, ok := want[l.id(&item)]; ok && !seen {
-			want[l.id(&item)] = true
+	found := make([]P, 0, len(want))
+	take := func(item P) bool {
+		if seen, ok := want[l.id(item)]; ok && !seen {
+			want[l.id(item)] = true
 			found = append(found, item)
 		}
 		return true
@@ -217,16 +272,16 @@ func pageOf(c *Call) (after string, size int, err error) {
 
 // cut returns a page of sorted items and the token of the next one. A page begins after the last ID of the previous
 // page. So no items are repeated or skipped if others are created or deleted between two requests.
-func (l listing[T]) cut(c *Call, items []T) ([]T, *string, error) {
+func (l pager[P]) cut(c *Call, items []P) ([]P, *string, error) {
 	after, size, err := pageOf(c)
 	if err != nil {
 		return nil, nil, err
 	}
 	if after != "" {
-		i, found := slices.BinarySearchFunc(items, after, func(t T, id string) int {
-			return strings.Compare(l.id(&t), id)
+		i, found := slices.BinarySearchFunc(items, after, func(t P, id string) int {
+			return strings.Compare(l.id(t), id)
 		})
-		for found && i < len(items) && l.id(&items[i]) == after {
+		for found && i < len(items) && l.id(items[i]) == after {
 			i++
 		}
 		items = items[i:]
@@ -234,7 +289,7 @@ func (l listing[T]) cut(c *Call, items []T) ([]T, *string, error) {
 	if size == 0 || size >= len(items) {
 		return items, nil, nil
 	}
-	return items[:size], new(sealToken(c, l.id(&items[size-1]))), nil
+	return items[:size], new(sealToken(c, l.id(items[size-1]))), nil
 }
 
 // A token consists of a checksum and the last ID of a page. The checksum covers the account, the action and the

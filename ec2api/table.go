@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -29,24 +29,25 @@ type action struct {
 // result is the content of a successful response.
 type result = queryserver.Result
 
-type requestOf[T any] interface {
-	query.Decodes[T]
+// input is a pointer to the parameters of a request.
+type input interface {
+	query.Decodable
 	Common() model.Common
 }
 
-// handle returns the row of an action with the handler h.
-func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
-	name string, h func(context.Context, *Call, *In) (*Out, error),
-) action {
+// handle returns the row of an action with the handler h. See [awshttp.NewStruct] for the types.
+//
+//go:noinline
+func handle[In input, Out result](name string, h func(context.Context, *Call, In) (Out, error)) action {
 	return action{name: name, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
-		in := new(In)
+		in := awshttp.NewStruct[In]()
 		if err := c.Decode(func(d *query.Decoder, n *query.Node) {
-			PIn(in).DecodeQuery(d, n)
+			in.DecodeQuery(d, n)
 			c.decodeExtensions(d, n)
 		}); err != nil {
 			return nil, err
 		}
-		c.common = PIn(in).Common()
+		c.common = in.Common()
 		if r, ok := any(in).(*model.RequestSpotFleetRequest); ok { // the only request that nests these parameters
 			config := r.SpotFleetRequestConfig
 			c.common.ClientToken, c.common.TagSpecifications = config.ClientToken, config.TagSpecifications
@@ -66,7 +67,7 @@ func handle[In, Out any, PIn requestOf[In], POut queryxml.Encodes[Out]](
 		if err := c.dryRun(err); err != nil {
 			return nil, err
 		}
-		return POut(out), nil
+		return out, nil
 	}}
 }
 

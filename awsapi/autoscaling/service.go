@@ -52,10 +52,10 @@ type none struct{}
 
 func (*none) EncodeXML(*queryxml.Writer) {}
 
-func do[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
-	h func(context.Context, *call, *In) (*Out, error),
+func do[In query.Decodable, Out queryserver.Result](
+	h func(context.Context, *call, In) (Out, error),
 ) action {
-	return queryserver.Handler[*call, In, Out, PIn, POut](authorize, h)
+	return queryserver.Handler(authorize, h)
 }
 
 // New returns the front end of Auto Scaling.

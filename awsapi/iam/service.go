@@ -15,7 +15,6 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 )
@@ -66,11 +65,13 @@ type call struct {
 type action = func(context.Context, *call) (queryserver.Result, error)
 
 // handle returns an action that policies must allow on the given resource.
-func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
-	h func(context.Context, *call, *In) (*Out, error), on resource,
+//
+//go:noinline
+func handle[In query.Decodable, Out queryserver.Result](
+	h func(context.Context, *call, In) (Out, error), on resource,
 ) action {
-	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit,
-		func(ctx context.Context, c *call, in *In) (*Out, error) {
+	return queryserver.Handler(on.admit,
+		func(ctx context.Context, c *call, in In) (Out, error) {
 			out, err := h(ctx, c, in)
 			return out, cmp.Or(c.unread, err)
 		})

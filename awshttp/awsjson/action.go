@@ -22,7 +22,7 @@ import (
 // Action decodes a request and performs it. [Do] makes an Action.
 type Action func(ctx context.Context, r *Request) (any, error)
 
-// Do makes an Action of a function. The fields of In are the members of the input. A member that In does not have is
+// Do makes an Action of a function. In points to a structure with the members of the input. Any other member is
 // refused, because it would have no effect. The generated tag "check" of a field lists its constraints, with commas
 // between:
 //
@@ -41,10 +41,12 @@ type Action func(ctx context.Context, r *Request) (any, error)
 //	query=NAME   a parameter of the query
 //	header=NAME  a header, which must be signed
 //	body         the whole body
-func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action {
+//
+//go:noinline
+func Do[In, Out any](f func(context.Context, *Request, In) (Out, error)) Action {
 	return func(ctx context.Context, r *Request) (any, error) {
 		invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
-		in := new(In)
+		in := awshttp.NewStruct[In]()
 		if !r.data {
 			if err := r.decode(in, invalid); err != nil {
 				return nil, err

@@ -394,8 +394,11 @@ func (d *Decoder) unsupported(n *Node, harmless []string) {
 // Decodes is a pointer to a structure of a request.
 type Decodes[T any] interface {
 	*T
-	DecodeQuery(*Decoder, *Node)
+	Decodable
 }
+
+// Decodable is a pointer to a structure that can be decoded.
+type Decodable interface{ DecodeQuery(*Decoder, *Node) }
 
 // Object decodes a structure. It returns nil if the request has none of its parameters.
 func Object[T any, P Decodes[T]](d *Decoder, n *Node, name string) *T {

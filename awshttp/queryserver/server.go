@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -275,22 +276,24 @@ type Call interface {
 }
 
 // Handler returns a function that decodes a request, calls admit, and then h. If h returns nil, the action has no
-// result.
-func Handler[C Call, In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](
-	admit func(context.Context, C) error, h func(context.Context, C, *In) (*Out, error),
+// result. See [awshttp.NewStruct] for the types.
+//
+//go:noinline
+func Handler[C Call, In query.Decodable, Out Result](
+	admit func(context.Context, C) error, h func(context.Context, C, In) (Out, error),
 ) func(context.Context, C) (Result, error) {
 	return func(ctx context.Context, call C) (Result, error) {
-		in := new(In)
-		if err := call.Decode(PIn(in).DecodeQuery); err != nil {
+		in := awshttp.NewStruct[In]()
+		if err := call.Decode(in.DecodeQuery); err != nil {
 			return nil, err
 		}
 		if err := admit(ctx, call); err != nil {
 			return nil, err
 		}
 		out, err := h(ctx, call, in)
-		if out == nil {
+		if reflect.ValueOf(out).IsNil() {
 			return nil, err
 		}
-		return POut(out), err
+		return out, err
 	}
 }

@@ -214,21 +214,25 @@ type Encodes[T any] interface {
 
 // List writes a list of structures. It writes nothing for nil, and an empty element for an empty list.
 func List[T any, P Encodes[T]](w *Writer, name, item string, l []T) {
-	if l == nil {
-		return
+	if l != nil {
+		w.list(name, item, len(l), func(i int) { P(&l[i]).EncodeXML(w) })
 	}
-	if len(l) == 0 {
+}
+
+// list is the part of List that need not be compiled for each of hundreds of types.
+func (w *Writer) list(name, item string, count int, encode func(i int)) {
+	if count == 0 {
 		w.Empty(name)
 		return
 	}
 	w.Open(name)
-	for i := range l {
+	for i := range count {
 		at := w.Len()
 		w.Open(item)
-		P(&l[i]).EncodeXML(w)
+		encode(i)
 		w.Close(item)
-		if i == 0 && len(l) > 1 { // the others are probably about as long
-			w.Grow(min((w.Len()-at)*(len(l)+1), 1<<20))
+		if i == 0 && count > 1 { // the others are probably about as long
+			w.Grow(min((w.Len()-at)*(count+1), 1<<20))
 		}
 	}
 	w.Close(name)

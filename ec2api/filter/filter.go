@@ -22,22 +22,25 @@ const (
 )
 
 // Set defines the filters for items of type T.
-type Set[T any] struct {
+type Set[T any] = Of[*T]
+
+// Of is a Set, named by the type of a pointer to an item. All such types share one copy of the methods.
+type Of[P any] struct {
 	// Fields returns the values of each attribute of an item. A nil function means that no item has the attribute.
-	Fields map[string]func(*T) []string
+	Fields map[string]func(P) []string
 	// Tags returns the tags of an item. It is nil if items have no tags.
-	Tags func(*T) map[string]string
+	Tags func(P) map[string]string
 }
 
 // condition is a compiled filter.
-type condition[T any] struct {
-	values func(*T) []string
+type condition[P any] struct {
+	values func(P) []string
 	any    []pattern
 }
 
 // Matcher decides whether items match compiled filters.
-type Matcher[T any] struct {
-	all   []condition[T]
+type Matcher[P any] struct {
+	all   []condition[P]
 	steps int
 }
 
@@ -46,7 +49,7 @@ type Matcher[T any] struct {
 const maxSteps = 1 << 27
 
 // Err returns an error if the filters have needed too much work. The results of Match are then of no use.
-func (m *Matcher[T]) Err() error {
+func (m *Matcher[P]) Err() error {
 	if m.steps > maxSteps {
 		return queryerr.New("FilterLimitExceeded",
 			"The filters need too many comparisons. Use fewer values or wildcards, or a smaller MaxResults.")
@@ -55,8 +58,8 @@ func (m *Matcher[T]) Err() error {
 }
 
 // Compile compiles the filters of a request.
-func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
-	var m Matcher[T]
+func (s Of[P]) Compile(filters []model.Filter) (Matcher[P], error) {
+	var m Matcher[P]
 	if len(filters) > MaxFilters {
 		return m, queryerr.New("FilterLimitExceeded", "The request has more than %d filters.", MaxFilters)
 	}
@@ -71,7 +74,7 @@ func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
 			return m, queryerr.New("FilterLimitExceeded", "The filter '%s' has more than %d values.", errs.Clip(name),
 				MaxValues)
 		}
-		c := condition[T]{values: values, any: make([]pattern, len(f.Values))}
+		c := condition[P]{values: values, any: make([]pattern, len(f.Values))}
 		for i, v := range f.Values {
 			c.any[i] = compile(v)
 		}
@@ -85,10 +88,10 @@ func Invalid(name string) error {
 	return queryerr.New(queryerr.InvalidParameterValue, "The filter '%s' is invalid", errs.Clip(name))
 }
 
-func (s Set[T]) values(name string) (func(*T) []string, bool) {
+func (s Of[P]) values(name string) (func(P) []string, bool) {
 	if f, ok := s.Fields[name]; ok {
 		if f == nil {
-			f = func(*T) []string { return nil }
+			f = func(P) []string { return nil }
 		}
 		return f, true
 	}
@@ -96,15 +99,15 @@ func (s Set[T]) values(name string) (func(*T) []string, bool) {
 		return nil, false
 	}
 	if key, ok := strings.CutPrefix(name, "tag:"); ok && key != "" {
-		return func(t *T) []string {
+		return func(t P) []string {
 			if v, ok := s.Tags(t)[key]; ok {
 				return []string{v}
 			}
 			return nil
 		}, true
 	}
-	pairs := func(pick func(k, v string) string) func(*T) []string {
-		return func(t *T) []string {
+	pairs := func(pick func(k, v string) string) func(P) []string {
+		return func(t P) []string {
 			var out []string
 			for k, v := range s.Tags(t) {
 				out = append(out, pick(k, v))
@@ -122,7 +125,7 @@ func (s Set[T]) values(name string) (func(*T) []string, bool) {
 }
 
 // Match reports whether an item matches all filters.
-func (m *Matcher[T]) Match(t *T) bool {
+func (m *Matcher[P]) Match(t P) bool {
 	for i := range m.all {
 		if !m.all[i].match(t, &m.steps) {
 			return false
@@ -131,7 +134,7 @@ func (m *Matcher[T]) Match(t *T) bool {
 	return true
 }
 
-func (c *condition[T]) match(t *T, steps *int) bool {
+func (c *condition[P]) match(t P, steps *int) bool {
 	for _, v := range c.values(t) {
 		for i := 0; i < len(c.any) && *steps <= maxSteps; i++ {
 			if c.any[i].match(v, steps) {
@@ -146,14 +149,14 @@ func (c *condition[T]) match(t *T, steps *int) bool {
 func Plain(value string) bool { return !strings.ContainsAny(value, wildcards) }
 
 // Select returns the items that match the filters.
-func (s Set[T]) Select(items []T, filters []model.Filter) ([]T, error) {
+func (s Of[P]) Select(items []P, filters []model.Filter) ([]P, error) {
 	m, err := s.Compile(filters)
 	if err != nil || len(m.all) == 0 {
 		return items, err
 	}
-	out := make([]T, 0, len(items))
+	out := make([]P, 0, len(items))
 	for i := range items {
-		if m.Match(&items[i]) {
+		if m.Match(items[i]) {
 			out = append(out, items[i])
 		}
 	}

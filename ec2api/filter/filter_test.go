@@ -23,7 +23,7 @@ var set = filter.Set[thing]{
 	Tags: func(t *thing) map[string]string { return t.tags },
 }
 
-var things = []thing{
+var things = []*thing{
 	{"a-1", "running", map[string]string{"Name": "web*1", "Team": "x"}},
 	{"a-2", "stopped", map[string]string{"Name": "web2"}},
 	{"b-3", "running", nil},
@@ -111,7 +111,7 @@ func TestCheckNames(t *testing.T) {
 }
 
 func BenchmarkSelect(b *testing.B) {
-	many := make([]thing, 2000)
+	many := make([]*thing, 2000)
 	for i := range many {
 		many[i] = things[i%len(things)]
 	}
@@ -126,14 +126,14 @@ func BenchmarkSelect(b *testing.B) {
 // TestManyWildcardsMatchQuickly checks that no pattern makes matching slow.
 func TestManyWildcardsMatchQuickly(t *testing.T) {
 	f := filters("id=" + strings.Repeat("*a", 100) + "b")
-	long := []thing{{id: strings.Repeat("a", 20000)}}
+	long := []*thing{{id: strings.Repeat("a", 20000)}}
 	if got, err := set.Select(long, f); err != nil || len(got) != 0 {
 		t.Errorf("Select matched %v items (error %v), want none", len(got), err)
 	}
 }
 
 func TestFiltersThatNeedTooMuchWorkAreRefused(t *testing.T) {
-	items := slices.Repeat([]thing{{tags: map[string]string{"k": strings.Repeat("a", 255)}}}, 1000)
+	items := slices.Repeat([]*thing{{tags: map[string]string{"k": strings.Repeat("a", 255)}}}, 1000)
 	value := "*" + strings.Repeat("a", 127) + "b"
 	if _, err := set.Select(items, filters("tag-value="+value)); err != nil {
 		t.Errorf("Select with one value: %v, want success", err)

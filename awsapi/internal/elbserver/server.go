@@ -7,13 +7,13 @@ package elbserver
 
 import (
 	"context"
+	"reflect"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/balancer"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
@@ -74,14 +74,16 @@ func dropEmpty(name, value string) (string, string) {
 
 // Do makes an Action of a function that fills the result. After a conflict with another call, f is called again with a
 // new transaction, so it must not change its input.
-func Do[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](f func(*Call, *In, *Out) error) Action {
+//
+//go:noinline
+func Do[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {
 	return func(ctx context.Context, c *Call) (queryserver.Result, error) {
-		in, out := new(In), new(Out)
-		if err := c.Decode(PIn(in).DecodeQuery); err != nil {
+		in, out := awshttp.NewStruct[In](), awshttp.NewStruct[Out]()
+		if err := c.Decode(in.DecodeQuery); err != nil {
 			return nil, err
 		}
-		return POut(out), c.perform(ctx, func() error {
-			*out = *new(Out)
+		return out, c.perform(ctx, func() error {
+			reflect.ValueOf(out).Elem().SetZero()
 			return f(c, in, out)
 		})
 	}
