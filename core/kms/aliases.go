@@ -43,7 +43,7 @@ func CheckAlias(name string) error {
 	case !strings.HasPrefix(name, aliasPrefix):
 		return invalid(
 			`Alias must start with the prefix "alias/". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html`)
-	case !aliasName.MatchString(name):
+	case !validAlias(name):
 		return errs.New(errs.Invalid, "InvalidAliasNameException", "An alias has letters, digits, / _ and -.")
 	case strings.HasPrefix(name, reservedPrefix):
 		return errs.New(errs.Invalid, "NotAuthorizedException", "Aliases that begin with alias/aws/ are reserved.")

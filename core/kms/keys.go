@@ -143,7 +143,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 		if !strings.HasPrefix(n.Alias, aliasPrefix) {
 			n.Alias = aliasPrefix + n.Alias
 		}
-		if !aliasName.MatchString(n.Alias) || strings.HasPrefix(n.Alias, reservedPrefix) {
+		if !validAlias(n.Alias) || strings.HasPrefix(n.Alias, reservedPrefix) {
 			return Key{}, invalid(
 				"%q is not a name for an alias: letters, digits, / _ and -, not beginning with alias/aws/", n.Alias)
 		}

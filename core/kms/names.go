@@ -48,7 +48,7 @@ const (
 )
 
 var (
-	aliasName = regexp.MustCompile(`^alias/[a-zA-Z0-9/_-]{1,250}$`)
+	aliasName = regexp.MustCompile(`^alias/[a-zA-Z0-9/_-]+$`)
 	keyName   = regexp.MustCompile(`^(mrk-[0-9a-f]{32}|[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})$`)
 )
 
@@ -84,11 +84,11 @@ func parseRef(account, name string) (ref, error) {
 		}
 	}
 	switch {
-	case aliasName.MatchString(name):
+	case validAlias(name):
 		r.alias = name
 	case keyName.MatchString(name):
 		r.id = name
-	case aliasName.MatchString(aliasPrefix+name) && !strings.Contains(name, "/"):
+	case validAlias(aliasPrefix+name) && !strings.Contains(name, "/"):
 		r.alias = aliasPrefix + name // some other servers use names without the prefix
 	default:
 		return r, notFound("Invalid keyId '%.256s'", name)
@@ -103,3 +103,5 @@ func notFound(format string, args ...any) error {
 func invalid(format string, args ...any) error {
 	return errs.New(errs.Invalid, ValidationError, format, args...)
 }
+
+func validAlias(name string) bool { return len(name) <= 256 && aliasName.MatchString(name) }

@@ -18,7 +18,7 @@ import (
 
 const limitExceeded errs.Reason = "LaunchTemplateLimitExceeded"
 
-var validName = regexp.MustCompile(`^[a-zA-Z0-9()./_-]{3,128}$`)
+var validName = regexp.MustCompile(`^[a-zA-Z0-9()./_-]{3,}$`)
 
 // change calls f with a template and a batch, and commits the changes of both.
 func (s *Service) change(
@@ -52,7 +52,7 @@ func (s *Service) add(b *kv.Batch, account string, t *Template, v *Version) erro
 func (s *Service) Create(
 	ctx context.Context, account, name string, first Version, set tags.Set, token idempotency.Token,
 ) (t Template, err error) {
-	if !validName.MatchString(name) {
+	if len(name) > 128 || !validName.MatchString(name) {
 		return t, errs.New(errs.Invalid, "InvalidLaunchTemplateName.MalformedException",
 			"A launch template name must be between 3 and 128 characters, and may contain letters, numbers, and the "+
 				"following characters: - ( ) . / _.")

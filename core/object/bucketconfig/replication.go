@@ -53,14 +53,14 @@ func (r *ReplicationRule) covers(v *Version) bool {
 
 // roleARN matches the ARN of a role, with or without a path. The error message is the one that Scality, OVH and others
 // return like Amazon. Whether the role exists is not checked; Amazon does not check it before the role is used, either.
-var roleARN = regexp.MustCompile(`^arn:aws[a-z-]*:iam::[0-9]{12}:role/[\x21-\x7e]{1,512}$`)
+var roleARN = regexp.MustCompile(`^arn:aws[a-z-]*:iam::[0-9]{12}:role/[\x21-\x7e]+$`)
 
 // Validate checks a configuration. It calls check for each rule that is valid by itself.
 func (r *Replication) Validate(check func(*ReplicationRule) error) error {
 	if len(r.Rules) == 0 || len(r.Rules) > maxReplicationRules {
 		return Malformed()
 	}
-	if !roleARN.MatchString(r.Role) {
+	if _, name, _ := strings.Cut(r.Role, "/"); len(name) > 512 || !roleARN.MatchString(r.Role) {
 		return Argument("Role", r.Role, "Invalid Role specified in replication configuration")
 	}
 	ids := map[string]bool{}
