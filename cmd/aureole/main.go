@@ -6,6 +6,7 @@ package main
 
 import (
 	"os"
+	"runtime"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/cli"
 	"github.com/aureole-cloud/aureole/core/balancer/proxy"
@@ -13,6 +14,7 @@ import (
 )
 
 func main() {
+	runtime.MemProfileRate = 0 // unless --pprof asks for it: the samples cost half a megabyte
 	confine.Main()
 	proxy.Main()
 	os.Exit(cli.Main(os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))

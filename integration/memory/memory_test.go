@@ -70,9 +70,8 @@ func TestIdleServerUsesBoundedMemory(t *testing.T) {
 	defer c.Close()
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
 	do(t, c, &wire.Request{Method: "GET", Path: "/"}, 200)
-	t.Logf("RSS: %.1f MiB", float64(usage(t, s).RSS)/mib)
 	if u := usage(t, s); u.RSS > 60*mib {
-		t.Errorf("an idle server on an empty store takes %d MiB, want at most 60", u.RSS/mib)
+		t.Errorf("an idle server on an empty store takes %.1f MiB, want at most 60", float64(u.RSS)/mib)
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
@@ -27,6 +28,9 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 		return slices.ContainsFunc(environ, func(kv string) bool {
 			return strings.HasPrefix(kv, name+"=") && kv != name+"="
 		})
+	}
+	if cfg.Pprof {
+		runtime.MemProfileRate = 512 << 10 // Go's default
 	}
 	limit := cfg.HeapLimit()
 	if !set("GOGC") && limit > 0 {
