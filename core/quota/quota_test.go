@@ -187,3 +187,23 @@ func TestLimitsAndReservationsHoldBeyondTheCache(t *testing.T) {
 		}
 	}
 }
+
+// unreadable is a store whose point reads fail.
+type unreadable struct{ kv.Store }
+
+func (unreadable) Get(context.Context, kv.Shard, []byte) (kv.Value, error) {
+	return kv.Value{}, kv.ErrUnavailable
+}
+
+func TestUnreadableLimitsAdmitNothing(t *testing.T) {
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
+	s := testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Replica: unreadable{store}, Cached: 1}))(t)
+	defer s.Close()
+	for _, account := range []string{alice, bob} {
+		testutil.Must(t, s.Set(ctx, account, quota.Limits{quota.Bytes: 1}))
+	}
+	limit, err := s.Limit(alice, quota.Bytes), s.Exceeded(alice, quota.Bytes)
+	if limit != 0 || errs.KindOf(err) != errs.Unavailable {
+		t.Errorf("the limit is %d and the refusal is %v, want 0 and unavailable", limit, err)
+	}
+}

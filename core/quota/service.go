@@ -81,11 +81,11 @@ func (s *Service) Close() error {
 }
 
 // Limit returns the limit of an account, which may be [Unlimited]. If the account's own limits are not in memory and
-// cannot be read, Limit logs the error and returns the default.
+// cannot be read, Limit logs the error and returns 0, which admits nothing.
 func (s *Service) Limit(account string, name Name) int64 {
 	limit, err := s.limit(account, name)
 	if err != nil {
-		s.log.Error("the quotas of an account cannot be read, so the defaults apply", "account", account, "err", err)
+		s.log.Error("the quotas of an account cannot be read, so nothing is admitted", "account", account, "err", err)
 	}
 	return limit
 }
@@ -98,17 +98,21 @@ func (s *Service) limit(account string, name Name) (int64, error) {
 		return definitions[name].byDefault, nil
 	}
 	own, err := s.limitsOf(account)
-	if limit, ok := own[name]; ok {
-		return limit, nil
+	if limit, ok := own[name]; ok || err != nil {
+		return limit, err
 	}
-	return s.defaults[name], err
+	return s.defaults[name], nil
 }
 
 // Exceeded returns the error for a request that would take an account beyond a limit. Its kind is errs.Limit, and its
-// reason is AWS's code.
+// reason is AWS's code. If the limit cannot be read, Exceeded returns the error of that read.
 func (s *Service) Exceeded(account string, name Name) error {
+	limit, err := s.limit(account, name)
+	if err != nil {
+		return err
+	}
 	return errs.New(errs.Limit, definitions[name].reason,
-		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, s.Limit(account, name))
+		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, limit)
 }
 
 // Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
