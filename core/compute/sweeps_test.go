@@ -107,6 +107,31 @@ func TestSweepsReachEveryRowOfALargeRegion(t *testing.T) {
 	})
 }
 
+func TestManyDeregisteredImagesDelayOnlyTheirOwnAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, 0, 0, nil)
+		c.write(t, func(b *kv.Batch) {
+			put := func(id string, tenant int, at int64) {
+				img := &records.Image{ID: id, Account: tenantID(tenant), Deregistered: at}
+				b.Put(records.UnusedImageRow(id), records.Schema.Encode(img))
+			}
+			for n := range 900 {
+				put(fmt.Sprint("ami-", n), 0, 2*records.Millis(time.Now()))
+			}
+			put("ami-own", 0, 1)
+			put("ami-other", 1, 1)
+		})
+		wantGone := func(id string, within time.Duration) {
+			time.Sleep(within)
+			if _, err := c.store.Get(t.Context(), kv.Control, records.UnusedImageRow(id)); err == nil {
+				t.Errorf("after %v, %s is still there", within, id)
+			}
+		}
+		wantGone("ami-other", 90*time.Second)
+		wantGone("ami-own", 5*time.Minute)
+	})
+}
+
 func TestImageThatIsDeregisteredDuringASweepKeepsItsKernel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, 0, 0, nil)

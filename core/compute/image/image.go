@@ -278,48 +278,59 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 // the quotas of its account earlier, when only other accounts or other images need it. So no account can keep another's
 // quota in use. An image counts its kernel itself, and a volume its whole size.
 //
-// A call ends once it has checked unusedPerPass images that must stay. The next call goes on from there.
+// Accounts take turns. A call ends once it has checked unusedPerPass images that must stay, of which one account counts
+// for at most half. The next call goes on with the next account.
 func (s *Service) DeleteUnused(ctx context.Context) error {
-	next := s.nextUnused.Load()
-	defer func() { s.nextUnused.Store(next) }()
-	for left := unusedPerPass; ; {
-		var page []*records.Image
-		var needed map[need]bool
-		err := s.store.View(ctx, func(v kv.View) (err error) {
-			if page, next, err = unusedPage(v, next); err == nil {
-				needed, err = s.neededBlobs(v, page)
-			}
+	next, _ := s.nextAccount.Load().(string)
+	defer func() { s.nextAccount.Store(next) }()
+	for left := unusedPerPass; left > 0; {
+		var account string
+		var found bool
+		if err := s.store.View(ctx, func(v kv.View) (err error) {
+			account, found, err = s.store.NextWithUnusedImages(v, next)
 			return err
-		})
+		}); err != nil || !found {
+			next = ""
+			return err
+		}
+		next = account + "0" // before the next id
+		stay, err := s.deleteUnusedOf(ctx, account)
 		if err != nil {
 			return err
 		}
-		stay, err := s.deleteBlobs(ctx, page, needed)
-		if left -= stay; err != nil || next == nil || left <= 0 {
-			return err
-		}
+		left -= min(stay, unusedPerPass/2)
 	}
+	return nil
 }
 
 const unusedPerPass = 200
 
-// unusedPage returns unusedPerPass deregistered images from a row on, and the following row. nil stands for the first
-// row, and for the end.
-func unusedPage(v kv.View, from *[]byte) (page []*records.Image, next *[]byte, err error) {
-	bounds := records.PrefixRange(records.UnusedImagePrefix)
-	if from != nil {
-		bounds.Lower = *from
+// deleteUnusedOf is the turn of an account, which ends once unusedPerPass images must stay. The account's next turn
+// goes on from there.
+func (s *Service) deleteUnusedOf(ctx context.Context, account string) (stay int, _ error) {
+	for {
+		last, _ := s.lastUnused.LoadAndDelete(account)
+		after, _ := last.(string)
+		var page []*records.Image
+		var needed map[need]bool
+		err := s.store.View(ctx, func(v kv.View) (err error) {
+			if page, err = s.store.UnusedImages(v, account, after, unusedPerPass); err == nil {
+				needed, err = s.neededBlobs(v, page)
+			}
+			return err
+		})
+		more := len(page) == unusedPerPass
+		if more {
+			s.lastUnused.Store(account, page[len(page)-1].ID)
+		}
+		if err != nil {
+			return stay, err
+		}
+		n, err := s.deleteBlobs(ctx, page, needed)
+		if stay += n; err != nil || !more || stay >= unusedPerPass {
+			return stay, err
+		}
 	}
-	it := v.Scan(bounds)
-	ok := it.First()
-	for ; ok && err == nil && len(page) < unusedPerPass; ok = it.Next() {
-		img := new(records.Image)
-		page, err = append(page, img), records.Schema.Decode(it.Value(), img)
-	}
-	if ok {
-		next = new(slices.Clone(it.Key()))
-	}
-	return page, next, errors.Join(err, it.Close())
 }
 
 // deleteBlobs deletes the objects and rows that are not needed, and returns how many of the images stay.

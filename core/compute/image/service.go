@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +46,8 @@ type Service struct {
 	visible   time.Duration
 	log       *slog.Logger
 
-	nextUnused atomic.Pointer[[]byte] // the row with which DeleteUnused goes on; nil for the first
+	nextAccount atomic.Value // a string: DeleteUnused goes on with the accounts from this id on
+	lastUnused  sync.Map     // by account, the id of the last image of a turn that has not reached the end
 }
 
 // New returns a Service.

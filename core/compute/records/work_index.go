@@ -3,6 +3,7 @@ package records
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -12,7 +13,7 @@ import (
 // On a node with the store, the index also has these terms, so that controllers read only the rows that have work.
 const (
 	dueRows     = "d/" // <prefix>; an id is a time followed by the rest of the key
-	activeTasks = "t/" // <prefix>; an id is the rest of the key
+	activeTasks = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix
 	copiesOf    = "c/" // <snapshot or image>: the snapshots that get their content from there
 	imagesWith  = "f/" // <one of Image.traits>; an id is the key of a registered or a deregistered image
 )
@@ -35,7 +36,8 @@ func (s *Store) indexers() map[string]controlstore.Indexer {
 			return append(listImage(id, img), entry(ImagePrefix+id, imagesWith, img.traits()...)...)
 		}),
 		UnusedImagePrefix: indexer(func(id string, img *Image) []controlstore.Entry {
-			return entry(UnusedImagePrefix+id, imagesWith, img.Source.Kernel.Image(), img.Source.Initrd.Image())
+			return append(entry(img.Account+"."+id, activeTasks, UnusedImagePrefix),
+				entry(UnusedImagePrefix+id, imagesWith, img.Source.Kernel.Image(), img.Source.Initrd.Image())...)
 		}),
 		SnapshotPrefix: indexer(func(id string, p *Snapshot) []controlstore.Entry {
 			all := append(listSnapshot(id, p), entry(id, copiesOf, p.From.Snapshot, p.Disk.Image())...)
@@ -156,4 +158,30 @@ func (s *Store) ImagesWith(v kv.View, traits ...string) (all []*Image, err error
 		return true, take(nil, img)
 	})
 	return all, err
+}
+
+// NextWithUnusedImages returns the first account that has deregistered images and whose id is not less than from.
+func (s *Store) NextWithUnusedImages(v kv.View, from string) (account string, found bool, err error) {
+	err = s.index.Each(v, []string{activeTasks + UnusedImagePrefix}, from, func(key string) (bool, error) {
+		account, _, found = strings.Cut(key, ".")
+		return false, nil
+	})
+	return account, found, err
+}
+
+// UnusedImages returns the first n deregistered images of an account after an id, in the order of their ids.
+func (s *Store) UnusedImages(v kv.View, account, after string, n int) (page []*Image, err error) {
+	err = s.index.Each(v, []string{activeTasks + UnusedImagePrefix}, account+"."+after, func(key string) (bool, error) {
+		id, own := strings.CutPrefix(key, account+".")
+		if !own {
+			return false, nil
+		}
+		img := new(Image)
+		if _, err := Get(v, UnusedImageRow(id), img); err != nil {
+			return true, IgnoreNotFound(err)
+		}
+		page = append(page, img)
+		return len(page) < n, nil
+	})
+	return page, err
 }
