@@ -187,8 +187,18 @@ func (c *cache) peek(prefix, account, name string, f func(*directory)) error {
 	if c.ifCovered(account, f) {
 		return nil
 	}
+	return c.peekRows(f, prefix+account+name)
+}
+
+// peekRows calls f with a directory that has only some rows of one snapshot.
+func (c *cache) peekRows(f func(*directory), rows ...string) error {
 	d := emptyDirectory(c.sealer)
-	err := c.view(func(_ context.Context, v kv.View) error { return d.readRow(v, prefix+account+name) })
+	err := c.view(func(_ context.Context, v kv.View) (err error) {
+		for i := 0; i < len(rows) && err == nil; i++ {
+			err = d.readRow(v, rows[i])
+		}
+		return err
+	})
 	if err == nil {
 		f(d)
 	}

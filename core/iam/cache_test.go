@@ -2,6 +2,7 @@ package iam_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -377,5 +378,47 @@ func TestDroppedAccountKeepsItsLastUseAndItsNames(t *testing.T) {
 		r.settle(s)
 		s.Close()
 		s = r.start(1)
+	}
+}
+
+func TestNamesInAPolicyLoadNoAccount(t *testing.T) {
+	ctx, r := t.Context(), newRegion(t, 8)
+	a := r.tenants[0]
+	sam := testutil.MustGet(r.full.Secret(ctx, a.key))(t).Principal
+	testutil.Must(t, r.full.Rename(ctx, a.sam, "samuel", ""))
+	s := r.start(16_000)
+	before, element := iam.Entries(s), func(name string) string { return `"AWS":"` + name + `"` }
+	for id, want := range map[string]string{sam.UserID: sam.ARN + "uel", "AIDADELETED": "AIDADELETED"} {
+		got := testutil.MustGet(s.WithPresentNames(element(sam.ARN), map[string]string{sam.ARN: id}))(t)
+		if after := iam.Entries(s); got != element(want) || after != before {
+			t.Errorf("the policy has %s and the cache %d entries, want %s and %d", got, after, want, before)
+		}
+	}
+}
+
+func TestAccountIsLoadedOnlyAfterAuthentication(t *testing.T) {
+	ctx, r, at := t.Context(), newRegion(t, 8), time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	s, a, encode := r.start(16_000), r.tenants[0], base64.RawURLEncoding.EncodeToString
+	before := iam.Entries(s)
+	check := func(what string, expected bool) {
+		if after := iam.Entries(s); !expected || after != before {
+			t.Errorf("%s: expected result: %t, %d cache entries; want true and %d", what, expected, after, before)
+			before = after
+		}
+	}
+	c := testutil.MustGet(s.Credential(ctx, a.key, "", at))(t)
+	check("key", c.Secret.Reveal() == testutil.MustGet(r.full.Secret(ctx, a.key))(t).Secret.Reveal())
+	check("forged token", errors.Is(second(s.Credential(ctx, r.tenants[1].key, "x", at)), iam.ErrToken))
+	_, who, err := s.SignIns.WithPassword(ctx, iam.PasswordSignIn{Account: r.tenants[2].ID, User: "SAM"})
+	check("password", err != nil && who.UserName == "sam")
+	check("provider", errs.KindOf(second(s.SignIns.StartWithProvider(ctx, r.tenants[3].ID, ""))) == errs.NotFound)
+	token := encode([]byte(`{"alg":"RS256"}`)) + "." + encode([]byte(`{"iss":"https://example.com"}`)) + ".AAAA"
+	_, _, err = s.Sessions.AssumeRoleWithWebIdentity(ctx,
+		iam.AssumeRole{Role: "arn:aws:iam::" + r.tenants[4].ID + ":role/admin"}, iam.NewSecret(token))
+	check("web identity", err != nil)
+
+	c.Principal.MarkUsed("s3", at)
+	if got := testutil.MustGet(s.LastUsed(ctx, a.ID, a.key))(t)[0].Time; !got.Equal(at) {
+		t.Errorf("the first use is recorded as %v, want %v", got, at)
 	}
 }

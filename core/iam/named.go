@@ -59,7 +59,8 @@ func (s *Service) WithPresentNames(document string, ids map[string]string) (stri
 	for arn, id := range ids {
 		r, err := s.cache.byARN(arn)
 		if account, _ := SplitARN(arn); err == nil && (r == nil || r.common().ID != id) {
-			err = s.cache.read(account, func(d *directory) { r = d.byID[id] })
+			err = s.cache.peekListed(Holder{Kind: KindUser, Account: account}, term("user-id", id),
+				func(d *directory) { r = d.byID[id] })
 		}
 		if err != nil {
 			return "", err

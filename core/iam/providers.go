@@ -3,7 +3,6 @@ package iam
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -102,17 +101,19 @@ func (si *SessionIssuer) AssumeRoleWithWebIdentity(
 	var p Provider
 	var unread error
 	id, err := si.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
-		if account == "" { // which would mean all accounts
+		if len(issuer) > 1024 { // no provider has such a URL, and the key of a row is limited
 			return p.Provider, false
 		}
 		for _, url := range []string{issuer, strings.TrimSuffix(issuer, "/")} {
-			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil &&
-				found.AccountID == account && found.URL == url {
-				p = found
+			name := ProviderName(url)
+			unread = si.iam.cache.peek(kinds[KindProvider].row, account, name, func(d *directory) {
+				if r, found := d.entities[scope{KindProvider, account}][name].(*providerRecord); found && r.URL == url {
+					p, ok = provider(d, r), true
+				}
+			})
+			if ok || unread != nil {
 				p.Local = p.Local && account == root.Principal.AccountID
-				return p.Provider, true
-			} else if errors.Is(err, ErrUnreadable) {
-				unread = err
+				return p.Provider, ok
 			}
 		}
 		return p.Provider, false

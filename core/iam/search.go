@@ -31,7 +31,7 @@ func nameTerm(h Holder, owner bool) string {
 	return term(h.Kind.String(), strings.ToLower(h.Name))
 }
 
-// indexers returns what the index has. Its ids are those of accounts, except that "owner" lists names.
+// indexers returns what the index has. Its ids are those of accounts, except for the terms of ownTerms.
 func indexers() map[string]controlstore.Indexer {
 	ofAWS := KindPolicy.ARN(awsAccount, "/", "")
 	all := map[string]controlstore.Indexer{
@@ -57,13 +57,42 @@ func indexers() map[string]controlstore.Indexer {
 				terms = append(terms, term("uses", arn))
 			}
 			entries := []controlstore.Entry{{ID: h.Account, Terms: terms}}
-			if isOwner(r) {
-				entries = append(entries, controlstore.Entry{ID: h.Name, Terms: []string{term("owner", h.Account)}})
+			if own := ownTerms(h, r); own != nil {
+				entries = append(entries, controlstore.Entry{ID: h.Name, Terms: own})
 			}
 			return entries, err
 		}
 	}
 	return all
+}
+
+// ownTerms returns the terms under which the index lists the name of an entity.
+func ownTerms(h Holder, r record) []string {
+	switch e := r.common(); {
+	case isOwner(r):
+		return []string{term("owner", h.Account)}
+	case h.Kind == KindUser:
+		return []string{term("user-id", e.ID), loginTerm(h)}
+	case h.Kind == KindProvider && findTag(e.Tags, ConsoleClientTag) >= 0:
+		return []string{term("console", h.Account)}
+	}
+	return nil
+}
+
+func loginTerm(h Holder) string { return term("login", h.Account+strings.ToLower(h.Name)) }
+
+// peekListed is like read for an f that needs only the row of h's account, the entity h, and the first entity of that
+// kind which the index lists under one of the ownTerms. It loads no account.
+func (c *cache) peekListed(h Holder, under string, f func(*directory)) error {
+	if c.ifCovered(h.Account, f) {
+		return nil
+	}
+	names, err := c.indexed(under)
+	if err != nil {
+		return err
+	}
+	in := kinds[h.Kind].row + h.Account
+	return c.peekRows(f, rowAccount+h.Account, in+h.Name, in+append(names, h.Name)[0])
 }
 
 func (c *cache) openIndex(ctx context.Context) (_ *controlstore.Index, err error) {
@@ -225,6 +254,25 @@ func (c *cache) key(id string) (k keyRecord, err error) {
 		err = unreadable(schema.Decode(value, &k))
 	}
 	return k, err
+}
+
+// credential returns the credential of a key, or false if the key cannot be used. See Service.secret for load.
+func (c *cache) credential(k keyRecord, load bool) (held heldCredential, ok bool, err error) {
+	look := func(d *directory) { held, ok = d.creds[k.ID] }
+	if !load && !c.ifCovered(k.Account, look) {
+		var now keyRecord
+		err = c.peekRows(func(d *directory) { look(d); now = d.keys[k.ID] },
+			rowAccount+k.Account, kinds[KindUser].row+k.Account+k.User, rowKey+k.ID)
+		held.Principal.usage = [2]*usage{{load: func() Principal {
+			loaded, _, _ := c.credential(k, true) // an error loses only the time of this use
+			return loaded.Principal
+		}}}
+		load = now.ID != "" && now.User != k.User // the user was renamed just now
+	}
+	if load {
+		err = c.read(k.Account, look)
+	}
+	return held, ok, err
 }
 
 // ownedBy returns the id of the account whose root has a name, or "".

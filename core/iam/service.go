@@ -135,13 +135,18 @@ func (s *Service) Close() {
 // Secret returns the credential of an access key. If there is no such key, the error is an *errs.E with the reason
 // InvalidAccessKeyID.
 func (s *Service) Secret(_ context.Context, accessKeyID string) (Credential, error) {
+	return s.secret(accessKeyID, true)
+}
+
+// secret implements Secret. Without load, the key's account is not loaded before the principal is used.
+func (s *Service) secret(accessKeyID string, load bool) (Credential, error) {
 	s.cache.RLock()
 	c, ok := s.cache.dir.creds[accessKeyID]
 	s.cache.RUnlock()
 	if !ok {
 		k, err := s.cache.key(accessKeyID)
 		if err == nil && k.ID != "" && !k.Off {
-			err = s.cache.read(k.Account, func(d *directory) { c, ok = d.creds[accessKeyID] })
+			c, ok, err = s.cache.credential(k, load)
 		}
 		if err != nil {
 			return Credential{}, err

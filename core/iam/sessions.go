@@ -96,17 +96,18 @@ type sessionCache struct {
 }
 
 // Credential returns the credential of an access key that came with a session token, or with none if token is empty.
-// For a session, the error is ErrToken or ErrExpired if it is not valid now.
-func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now time.Time) (Credential, error) {
+// For a session, the error is ErrToken or ErrExpired if it is not valid now. The caller has not checked a signature
+// yet, so the id of a key alone loads no account.
+func (s *Service) Credential(_ context.Context, accessKeyID, token string, now time.Time) (Credential, error) {
 	if token == "" {
-		return s.Secret(ctx, accessKeyID)
+		return s.secret(accessKeyID, false)
 	}
 	ses, err := s.openToken(token)
 	if err != nil {
 		return Credential{}, err
 	}
 	if ses == nil || ses.Key != accessKeyID {
-		if _, err := s.Secret(ctx, accessKeyID); err != nil && !strings.HasPrefix(accessKeyID, sessionPrefix) {
+		if _, err := s.secret(accessKeyID, false); err != nil && !strings.HasPrefix(accessKeyID, sessionPrefix) {
 			return Credential{}, err
 		}
 		return Credential{}, ErrToken

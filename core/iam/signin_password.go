@@ -33,21 +33,17 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 	if err != nil {
 		return c, who, err
 	}
-	d, err := s.cache.lock(account)
-	if err != nil {
+	var rules PasswordPolicy
+	h, u, in := Holder{KindUser, account, a.User}, new(userRecord), &signIn{Account: account}
+	if err := s.cache.peekListed(h, loginTerm(h), func(d *directory) {
+		rules, who.AccountID = *cmp.Or(d.accounts[account].Passwords, new(PasswordPolicy)), d.accounts[account].ID
+		if found, ok := d.lookup(h).(*userRecord); ok {
+			u, who, in.Entity = found, d.principal(found), found.ID
+		}
+		in.Proof = d.proofOf(in)
+	}); err != nil {
 		return c, who, err
 	}
-	_, known := d.accounts[account]
-	u, found := d.lookup(Holder{KindUser, account, a.User}).(*userRecord)
-	rules := *cmp.Or(d.accounts[account].Passwords, new(PasswordPolicy))
-	if found {
-		who = d.principal(u)
-	} else if u = new(userRecord); known {
-		who.AccountID = account
-	}
-	in := &signIn{Account: account, Entity: u.ID}
-	in.Proof = d.proofOf(in)
-	s.cache.RUnlock()
 
 	end, wait := si.passwords.Begin(account+" "+strings.ToLower(a.User), a.Source)
 	if end == nil {

@@ -74,21 +74,20 @@ func (si *SignIns) consoleProvider(idOrAlias string) (p Provider, clientID strin
 	if err != nil {
 		return p, "", err
 	}
-	d, err := si.iam.cache.lock(account)
-	if err != nil {
-		return p, "", err
-	}
-	defer si.iam.cache.RUnlock()
-	all := d.entities[scope{KindProvider, account}]
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		r := all[name].(*providerRecord)
-		if i := findTag(r.Tags, ConsoleClientTag); i >= 0 && d.accounts[account].Closed == 0 {
-			p = provider(d, r)
-			p.Local = p.Local && account == d.root.Account
-			return p, r.Tags[i].Value, nil
+	_, root := si.iam.Root()
+	h := Holder{Kind: KindProvider, Account: account}
+	err = si.iam.cache.peekListed(h, term("console", account), func(d *directory) {
+		all := d.entities[scope{KindProvider, account}]
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			r := all[name].(*providerRecord)
+			if i := findTag(r.Tags, ConsoleClientTag); i >= 0 && d.accounts[account].Closed == 0 {
+				p, clientID = provider(d, r), r.Tags[i].Value
+				p.Local = p.Local && account == root.Principal.AccountID
+				return
+			}
 		}
-	}
-	return p, "", nil
+	})
+	return p, clientID, err
 }
 
 func (si *SignIns) sealFlow(place string, f providerFlow, lifetime time.Duration) Secret {

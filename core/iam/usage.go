@@ -23,12 +23,21 @@ type usage struct {
 	millis [len(services)]atomic.Int64
 	stored atomic.Int64 // the latest time that this node has stored
 	latest atomic.Int64 // the latest time of a request to this node
+
+	// load is set in the placeholder of a key whose account is not in memory. It loads the account, and returns the
+	// principal that has the real usage.
+	load func() Principal
 }
 
-// MarkUsed records a request to a service, such as "s3", whose signature is valid.
+// MarkUsed records a request to a service, such as "s3", whose signature is valid. It loads the account of an access
+// key if need be.
 func (p *Principal) MarkUsed(service string, now time.Time) {
+	used := p.usage
+	if u := used[0]; u != nil && u.load != nil {
+		used = u.load().usage
+	}
 	i, at := slices.Index(services[:], service), now.UnixMilli()
-	for _, u := range p.usage {
+	for _, u := range used {
 		if u == nil || i < 0 {
 			continue
 		}
