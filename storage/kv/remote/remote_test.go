@@ -36,6 +36,7 @@ var flags = func() *kvtest.Flags {
 type cluster struct {
 	*remote.Store
 	net     peertest.Network
+	client  *peer.Node
 	servers map[string]*replicated.Store
 	closers []func() error
 }
@@ -114,6 +115,7 @@ func open(fsys vfs.FS, cfg replicated.Config, ids ...string) (*cluster, error) {
 		return nil, err
 	}
 	c.Store = remote.Open(remote.Config{Node: n, Shards: kvtest.Shards, Timeout: cfg.Timeout, Heartbeats: "beat."})
+	c.client = n
 	c.SetServers(ids)
 	c.closers = append(c.closers, c.Store.Close)
 	return c, nil
@@ -312,6 +314,25 @@ func TestNoServerResponds(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { c.net.Cut(nil) })
 		if e, err := w.Next(t.Context()); err != nil || e.Index != index+1 || string(e.Puts[0].Key) != "meanwhile" {
 			t.Fatalf("event %+v, %v", e, err)
+		}
+	})
+}
+
+func TestCallGoesOnAsSoonAsAServerIsBack(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		for _, back := range []string{"a", "b", "c"} {
+			c.net.Cut(func(from, _ string) bool { return from == "client" })
+			time.Sleep(5 * time.Second)
+			responds := make(chan time.Time, 1)
+			time.AfterFunc(3*time.Second, func() {
+				c.net.Cut(func(from, to string) bool { return from == "client" && to != back })
+				c.client.AwaitUp(t.Context(), back)
+				responds <- time.Now()
+			})
+			put(t, c, back)
+			if late := time.Since(<-responds); late > 50*time.Millisecond {
+				t.Errorf("a commit ended %v after server %s was back, want at most 50 ms", late, back)
+			}
 		}
 	})
 }

@@ -65,6 +65,26 @@ func (s *servers) avoid(id string) {
 	}
 }
 
+// wait pauses between two attempts of a call. While no server responds to pings, attempts are of no use. The pause is
+// then longer, but ends as soon as a server is back, because a lease may be running out.
+func (s *servers) wait(ctx context.Context, pause time.Duration) {
+	s.mu.Lock()
+	ids := s.ids
+	s.mu.Unlock()
+	if len(ids) == 0 || slices.ContainsFunc(ids, s.node.Up) {
+		peer.Sleep(ctx, pause)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 4*pause) // the ids may change
+	defer cancel()
+	s.node.AwaitUp(ctx, ids...)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.node.Up(s.chosen) {
+		s.next()
+	}
+}
+
 // prefer chooses the leader if it responds.
 func (s *servers) prefer(leader string) {
 	s.mu.Lock()
