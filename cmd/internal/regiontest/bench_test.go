@@ -19,15 +19,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/hypervisor/fence"
-	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
 	sizes  = flag.String("region.sizes", "10000,100000,1000000", "numbers of instances, each a multiple of 200")
 	limit  = flag.Duration("region.limit", time.Hour, "after this time, or SIGUSR1, measure the size that was reached")
-	rounds = flag.Int("region.rounds", 3, "measurements of each call, 1 to 5; the median counts")
+	rounds = flag.Int("region.rounds", 3, "measurements of each call and of a restart, 1 to 5; the median counts")
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
 	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
 	flags  = flag.String("region.flags", "--cache-size 512MiB", "further flags of the control node")
@@ -258,7 +256,7 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) 
 	}
 	m.report(figureRSS, mebibytes(status(m.front.PID()), "VmRSS"))
 	m.report("control node: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
-	m.measureRestart()
+	m.measureRestarts()
 }
 
 // launchAll fills the accounts until the time or the memory is used up, and waits until all instances run.
@@ -337,46 +335,3 @@ func (m *measurement) measureRest() float64 {
 }
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
-
-func (m *measurement) measureRestart() {
-	// Real hosts would not take the control node's cores for their garbage and their figures.
-	m.liveKiB()
-	m.avoidFigures(30 * time.Second)
-	before := m.leases(0)
-	m.report("leases that have run out before kill -9", float64(before.Lapses))
-	killed := fence.Now()
-	m.front.Kill()
-	testutil.Must(m.t, m.front.Launch())
-	m.control.Store(int64(m.front.PID()))
-	var serves time.Duration
-	var client sync.WaitGroup
-	client.Go(func() {
-		m.expect("the API after kill -9", poll(func() error {
-			_, err := m.accounts[0].client.Do(tenant.Query("ec2", "DescribeInstances", "MaxResults=100"))
-			return err
-		}))
-		serves = fence.Now() - killed
-	})
-	m.expect("the leases after kill -9", poll(func() error {
-		if m.leases(0).Oldest < killed+time.Second { // an earlier response may be from the killed process
-			return errors.New("some are not renewed")
-		}
-		return nil
-	}))
-	m.report("after kill -9: seconds until all leases are renewed", (fence.Now() - killed).Seconds())
-	client.Wait()
-	m.report("after kill -9: seconds until the API serves", serves.Seconds())
-	m.expect("the shares after kill -9", inParallel(m.size, func(n int) error {
-		return poll(func() error { return m.racks[n%len(m.racks)].Call("Rack.Sync", n, nil) })
-	}))
-	m.report("after kill -9: seconds until all hosts follow again", (fence.Now() - killed).Seconds())
-	m.verify("after kill -9: checker, seconds")
-	m.report("after kill -9: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
-	after, lost := m.leases(0), m.lostHosts()
-	m.report("after kill -9: leases that have run out", float64(after.Lapses-before.Lapses))
-	m.report("least seconds that any lease had left", after.Margin.Seconds())
-	m.report("longest stall of a rack, seconds", after.Stall.Seconds())
-	if after.Lapses+lost > 0 {
-		m.expect("leases", fmt.Errorf("%d have run out, and %d hosts were declared lost", after.Lapses, lost))
-	}
-}
