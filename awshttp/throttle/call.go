@@ -97,12 +97,14 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 		c.buffers = &a.bufferedOfRoot
 	}
 	limits := c.gate.cfg.Limits(a.id)
+	if limits.Concurrent == 0 { // a semaphore of that size would admit all calls that wait
+		return &counts.RefusedConcurrency, false
+	}
 	a.concurrent.resize(limits.Concurrent)
 	switch {
 	case limits.Rate != Unlimited && !a.limiter(limits.Rate).Allow():
 		refusals = &counts.RefusedRate
-	case limits.Concurrent == 0,
-		limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentTimeout):
+	case limits.Concurrent != Unlimited && !acquire(&a.concurrent, &c.isConcurrent, concurrentTimeout):
 		refusals = &counts.RefusedConcurrency
 	// Anonymous callers get only small responses, and must not be able to keep each other out.
 	case kind != Streamed && a.id != Anonymous && !acquire(c.buffers, &c.isBuffered, bufferTimeout):

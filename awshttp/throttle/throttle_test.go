@@ -290,3 +290,23 @@ func TestUnlimitedCallAllocatesNothing(t *testing.T) {
 		t.Errorf("a call makes %v allocations, want 0", n)
 	}
 }
+
+func TestLimitOfZeroAdmitsNoWaitingCall(t *testing.T) {
+	simulate(t, 1000, nil, func(t *testing.T, m *machine) {
+		begun := time.Now()
+		lowered := &machine{ctx: m.ctx, Gate: throttle.New(throttle.Config{Limits: func(string) throttle.Limits {
+			if time.Since(begun) > 0 {
+				return throttle.Limits{Rate: throttle.Unlimited}
+			}
+			return throttle.Limits{Rate: throttle.Unlimited, Concurrent: 1}
+		}})}
+		t.Cleanup(lowered.clients.Wait)
+		for range 2 {
+			lowered.call("A", 4, time.Second, time.Second)
+			time.Sleep(time.Millisecond)
+		}
+		if n := lowered.working.Load(); n != 1 {
+			t.Errorf("%d calls run after the limit went from 1 to 0, want only the first", n)
+		}
+	})
+}
