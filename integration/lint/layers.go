@@ -262,6 +262,7 @@ var libraries = map[string][]string{
 	"github.com/go-sql-driver/":    {"storage/kv/mysql", "integration/..."},
 	"github.com/go-jose/":          {"core/iam/oidc"},
 	"github.com/nats-io/":          {"core/delivery"},
+	"github.com/hanwen/":           {"integration/faultfs"},
 	"github.com/vishvananda/":      {"netfw/..."},
 	"github.com/google/nftables":   {"netfw/nft"},
 	"github.com/insomniacslk/dhcp": {"netfw/dhcp"},

@@ -1,0 +1,43 @@
+//go:build system
+
+package faultfs_test
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/faultfs"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestDiskHasTheFaultThatWasSet(t *testing.T) {
+	d := faultfs.New(t, t.TempDir(), 8<<20)
+	write := func() string {
+		out, _ := exec.Command("dd", "if=/dev/zero", "of="+d.Dir+"/f", "count=64", "conv=notrunc", "oflag=append",
+			"status=none").CombinedOutput()
+		return string(out)
+	}
+	if out := write(); out != "" {
+		t.Fatalf("a write without a fault: %s", out)
+	}
+	release := faultfs.Fill(t, d.Backing)
+	if out := write(); !strings.Contains(out, "No space") {
+		t.Errorf("a write to a full disk: %q, want ENOSPC", out)
+	}
+	release()
+	d.Set(faultfs.HangWrites)
+	testutil.Must(t, exec.Command("cat", d.Dir+"/f").Run())
+	done := make(chan string)
+	go func() { done <- write() }()
+	select {
+	case out := <-done:
+		t.Fatalf("a write to a hanging disk has ended: %q", out)
+	case <-time.After(100 * time.Millisecond):
+	}
+	d.Set(faultfs.Fail)
+	if out := <-done; !strings.Contains(out, "Input/output error") {
+		t.Errorf("a write to a failed disk: %q, want EIO", out)
+	}
+}
