@@ -79,7 +79,7 @@ func (s *lifecycleStore) Apply(
 		case err == nil:
 			done.Add(result)
 			s.report(acts...)
-		case errs.ReasonOf(err) == AccessDenied: // Object Lock protects the version
+		case mustStay(err):
 			done.Kept++
 		default:
 			return done, err
@@ -114,7 +114,7 @@ func (s *lifecycleStore) applyTogether(
 		switch {
 		case errors.Is(err, errNoChange):
 			continue
-		case errs.ReasonOf(err) == AccessDenied: // Object Lock protects the version
+		case mustStay(err):
 			done.Kept++
 			continue
 		case err != nil:
@@ -145,6 +145,13 @@ func (s *lifecycleStore) applyTogether(
 	return done, nil
 }
 
+var errNotReplicated = errors.New("object: a destination of replication lacks the version")
+
+// mustStay reports whether an error of applyLifecycle says that replication or Object Lock protects the version.
+func mustStay(err error) bool {
+	return errors.Is(err, errNotReplicated) || errs.ReasonOf(err) == AccessDenied
+}
+
 // report passes committed actions to the observer, if there is one.
 func (s *lifecycleStore) report(acts ...LifecycleAction) {
 	if observe := s.observer.Load(); observe != nil {
@@ -168,6 +175,9 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 		}
 		r = noncurrent
 		tx.batch.IfRevision(row, rev)
+	}
+	if waits, err := tx.awaitsReplication(r); waits || err != nil {
+		return lifecycle.Result{}, cmp.Or(err, errNotReplicated)
 	}
 	switch action := item.Action(tx.b.settings.lifecycle, tx.now, &r.Version); {
 	case action.Expire && item.Noncurrent:

@@ -141,3 +141,21 @@ func setReplicationStatus(d *rows.Detail, status ReplicationStatus) {
 		d.Replication = uint8(ReplicationCompleted)
 	}
 }
+
+// awaitsReplication reports whether a version or one of its annotations is PENDING or FAILED. Without a replication
+// configuration nothing will ever be sent, so nothing waits.
+func (tx *keyTx) awaitsReplication(r *record) (waits bool, err error) {
+	if tx.b.settings.replicate == nil {
+		return false, nil
+	}
+	unsent := func(d *rows.Detail) bool {
+		return d.Replication == uint8(ReplicationPending) || d.Replication == uint8(ReplicationFailed)
+	}
+	if waits = unsent(&r.Detail); !waits && r.AnnotationSet().Count > 0 {
+		err = tx.writer.index.eachAnnotation(tx.ctx, tx.b, tx.key, r, "", func(_ string, a *annotation) error {
+			waits = waits || unsent(&a.Detail)
+			return nil
+		})
+	}
+	return waits, err
+}

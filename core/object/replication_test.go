@@ -317,3 +317,33 @@ func TestInvalidReplicationConfigurationsAreRefused(t *testing.T) {
 	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
 }
+
+func TestLifecycleWaitsForReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &remoteStore{names: []string{"away"}, fail: replication.ErrRefused}
+		w := newWorld(t, func(c *object.Config) { c.Replicator, c.Workers, c.LifecycleDay = f, true, 5*time.Second })
+		w.versioned("src")
+		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away"})
+		w.put("src", "failed", nil)
+		w.status("failed", object.ReplicationFailed)
+		f.set(errDown)
+		w.put("src", "pending", []byte("1"))
+		w.put("src", "pending", []byte("22"))
+		w.putRules("src", bucketconfig.LifecycleRule{
+			Expiration: &bucketconfig.Expiration{Days: ptr(1)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1},
+		})
+		time.Sleep(30 * time.Second)
+		wantList(t, w.versionsOf("src"), "failed latest", "pending latest", "pending")
+
+		f.set(nil)
+		time.Sleep(2 * time.Minute)
+		wantList(t, w.versionsOf("src"), "failed latest")
+		f.mu.Lock()
+		wantList(t, f.log, "put away/pending 1 map[] [] STANDARD", "put away/pending 2 map[] [] STANDARD")
+		f.mu.Unlock()
+
+		testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
+		time.Sleep(30 * time.Second)
+		wantList(t, w.versionsOf("src"))
+	})
+}

@@ -71,7 +71,7 @@ type Result struct {
 	Noncurrent   int64 // noncurrent versions that were deleted
 	Transitioned int64
 	Aborted      int64 // uploads that were aborted
-	Kept         int64 // versions that were due but protected by Object Lock
+	Kept         int64 // versions that were due but protected by Object Lock, or not replicated yet
 }
 
 // Add adds the counts of o to r.
