@@ -27,6 +27,8 @@ type Source interface {
 	Due(ctx context.Context, now time.Time, max int) ([]Entry, error)
 	// Done removes entries whose blobs were deleted. It must be idempotent, because it is called again after a crash.
 	Done(ctx context.Context, entries []Entry) error
+	// Queued calls fn for the blobs of all entries, due or not, whichever node they are assigned to.
+	Queued(ctx context.Context, fn func(blobref.Ref)) error
 }
 
 // Liveness reports whether the record that a back reference names refers to the blob. It must see all commits. An error
@@ -142,16 +144,19 @@ type OrphanResult struct {
 	Checked int64 // blobs that were checked
 	Removed int64
 	Unknown int64 // blobs for which the check has failed
+	Held    int64 // bodies that look like orphans, and are too many to remove without the operator
 }
 
-// CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.
+// CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to. It
+// deletes nothing before it has checked all, because the number of orphans decides: see orphans.go. The error is
+// ErrDoubt while Config.Doubt returns one.
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
-	var res OrphanResult
-	if r.liveness == nil {
-		return res, nil
+	if err := r.doubt(); r.liveness == nil || err != nil {
+		return OrphanResult{}, err
 	}
+	search := &orphanSearch{r: r}
 	for _, id := range r.pool.Local() {
 		dev, release, ok := r.pool.Acquire(id)
 		if !ok {
@@ -161,14 +166,15 @@ func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (Orpha
 			if now.Sub(in.Created) < r.cfg.OrphanGrace || !r.asks(ctx, in.Ref, id) {
 				return nil
 			}
-			return r.orphan(ctx, dev, in.Ref, &res)
+			return search.check(ctx, dev, id, in.Ref)
 		})
 		release()
 		if err != nil {
-			return res, fmt.Errorf("repair: orphans of device %d: %w", id, err)
+			return search.result, fmt.Errorf("repair: orphans of device %d: %w", id, err)
 		}
 	}
-	return res, nil
+	err := search.finish(ctx)
+	return search.result, err
 }
 
 // asks reports whether a blob is to be checked on this device. Of the devices where the blob belongs, only the first
@@ -189,40 +195,4 @@ func (r *Repairer) asks(ctx context.Context, ref blobref.Ref, id blobref.DeviceI
 		}
 	}
 	return true
-}
-
-// orphan deletes a blob if nothing refers to it. It returns only errors that must end the search.
-func (r *Repairer) orphan(ctx context.Context, dev blobpool.Device, ref blobref.Ref, res *OrphanResult) error {
-	if err := r.orphanLimit.wait(ctx, 1); err != nil {
-		return err
-	}
-	in, err := dev.Stat(ctx, ref)
-	switch {
-	case errors.Is(err, blob.ErrNotFound):
-		return nil
-	case err != nil: // the header is damaged; another replica may still have the back reference
-		res.Unknown++
-		return ctx.Err()
-	}
-	ref = ref.Blob()
-	res.Checked++
-	r.counters.OrphansChecked.Add(1)
-	live, err := r.liveness.Live(ctx, in.Owner, ref)
-	if err != nil {
-		res.Unknown++
-		r.log.Warn("owner of a blob could not be asked", "blob", ref.ID, "err", err)
-		return ctx.Err()
-	}
-	if live {
-		return nil
-	}
-	// A device that is down keeps its replica. A later search finds it there.
-	var left *blobpool.DeleteError
-	if err := r.pool.Delete(ctx, ref); err != nil && !errors.As(err, &left) {
-		return err
-	}
-	res.Removed++
-	r.counters.OrphansRemoved.Add(1)
-	r.log.Info("orphan removed", "blob", ref.ID, "size", ref.Size)
-	return ctx.Err()
 }

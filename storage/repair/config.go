@@ -23,6 +23,9 @@ type Config struct {
 	OrphanInterval time.Duration
 	OrphanGrace    time.Duration // minimum age of orphans; the commit of a younger blob may still follow
 	OrphanRate     int           // blobs checked per second; 0 is no limit
+	// Doubt returns why the lack of a record proves nothing now. No orphan is removed meanwhile. Doubt may be nil.
+	Doubt func() error
+	Node  string // id of this server
 
 	CompactInterval time.Duration
 	CompactRate     int64

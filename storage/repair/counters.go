@@ -2,8 +2,8 @@ package repair
 
 import "sync/atomic"
 
-// Counters has totals since the start. Only Misplaced, AuditPosition and Lost can decrease. Fragments count as
-// replicas.
+// Counters has totals since the start. Only Misplaced, AuditPosition, Lost and OrphansHeld can decrease. Fragments
+// count as replicas.
 type Counters struct {
 	ReplicatePasses  atomic.Int64
 	ReplicatedBlobs  atomic.Int64 // replicas created
@@ -29,6 +29,7 @@ type Counters struct {
 	CollectPostponed atomic.Int64 // entries whose blobs are pinned or on a device that is down
 	OrphansChecked   atomic.Int64
 	OrphansRemoved   atomic.Int64
+	OrphansHeld      atomic.Int64 // bodies that wait for Repairer.ReleaseOrphans now
 	CompactRuns      atomic.Int64
 	CompactReclaimed atomic.Int64
 	Errors           atomic.Int64 // runs that ended with an error

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blobpool"
-	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 // The collector does not wait for a failed device, so a device that returns has blobs of deleted objects. To the
@@ -23,8 +22,7 @@ func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult)
 	young := time.Since(h.created) < cmp.Or(r.cfg.FailAfter, r.cfg.OrphanGrace)
 	// A write that may still commit has a quorum. A blob with a quorum is left to the search for orphans, which waits
 	// much longer, and so it must not hold up a drain.
-	replicas := h.have.WithCode(blobref.Code{})
-	hasQuorum := len(replicas) >= ps.ring.Quorum() || h.have.Without(replicas...).Readable()
+	hasQuorum := hasQuorum(h.have, ps.ring.Quorum())
 	if r.liveness == nil || young && h.have.Readable() || hasQuorum && slices.ContainsFunc(h.have, ps.planner.leaving) {
 		return false, true
 	}
@@ -45,7 +43,8 @@ func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult)
 	if young || hasQuorum || unknown {
 		return true, !h.have.Readable()
 	}
-	if live, err := r.liveness.Live(ctx, owner, ref); live || err != nil || r.pool.Delete(ctx, ref) != nil {
+	live, err := r.liveness.Live(ctx, owner, ref)
+	if live || err != nil || r.doubt() != nil || r.counters.OrphansHeld.Load() > 0 || r.pool.Delete(ctx, ref) != nil {
 		counts.Obsolete++
 	} else {
 		r.counters.OrphansRemoved.Add(1)

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -34,6 +35,8 @@ type Repairer struct {
 
 	locks  [256]sync.Mutex // of blobs
 	passes struct{ replicate, audit, collect, orphan, compact sync.Mutex }
+
+	releasedOrphans int64 // bodies that the operator has released; guarded by passes.orphan
 
 	damage    chan blobpool.Damage
 	wake      chan struct{} // requests a replicator pass
@@ -145,6 +148,9 @@ func (r *Repairer) Start() {
 	if r.liveness != nil {
 		worker("orphans", r.cfg.OrphanInterval, nil, func(ctx context.Context) error {
 			_, err := r.CollectOrphansOnce(ctx, time.Now())
+			if errors.Is(err, ErrDoubt) {
+				return nil // the status reports the cause
+			}
 			return err
 		})
 	}

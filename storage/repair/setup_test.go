@@ -324,6 +324,16 @@ func (s *source) Done(ctx context.Context, done []repair.Entry) error {
 	return nil
 }
 
+func (s *source) Queued(ctx context.Context, fn func(blobref.Ref)) error {
+	entries, err := s.Due(ctx, time.Time{}, s.left())
+	for _, e := range entries {
+		for _, ref := range e.Refs {
+			fn(ref)
+		}
+	}
+	return err
+}
+
 // liveness is a fake repair.Liveness.
 type liveness struct {
 	mu   sync.Mutex

@@ -95,7 +95,8 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 		return map[string]int64{
 			"entries": int64(c.Entries), "blobs": int64(c.Blobs), "postponed": int64(c.Postponed),
 			"orphansChecked": o.Checked, "orphansRemoved": o.Removed, "orphansUnknown": o.Unknown,
-		}, err
+			"orphansHeld": o.Held,
+		}, refusedInDoubt(err)
 	}
 	r, err := h.Objects.Lifecycle.RunOnce(ctx)
 	return map[string]int64{

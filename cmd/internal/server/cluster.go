@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
+	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
@@ -47,7 +48,7 @@ func (s *Server) shares() share.Rules {
 		records.Shares(), iam.Shares(), hostaccess.Withheld(),
 		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
 		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
-			"elb.c",
+			"elb.c", repair.HeldOrphansPrefix,
 			rows.CtlLeases))
 }
 

@@ -98,10 +98,11 @@ func (s *Server) defaultEncryption() object.EncryptionMethod {
 	return object.EncryptNone
 }
 
-func (s *Server) openRepair(context.Context) (err error) {
+func (s *Server) openRepair(ctx context.Context) (err error) {
 	c := repair.DefaultConfig()
 	c.OrphanGrace, c.FailAfter, c.BusyShare = s.cfg.OrphanGrace, s.cfg.DeviceTimeout, s.cfg.RepairShare
 	c.Logger = s.log.With("part", "repair")
+	c.Node, c.Doubt = s.dir.ID(), s.doubt
 	var owners repair.Liveness = s.objects.Collector
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
@@ -110,8 +111,21 @@ func (s *Server) openRepair(context.Context) (err error) {
 		return err
 	}
 	s.devices.Manager.Attach(s.repairer)
+	if !s.node.ComputeOnly() {
+		if err := s.repairer.LoadHeldOrphans(ctx); err != nil {
+			return err
+		}
+	}
 	s.repairer.Start()
 	s.onClose("repair", func() error { s.repairer.Stop(); return nil })
+	return nil
+}
+
+// doubt returns why a blob without a record must not be taken for an orphan now.
+func (s *Server) doubt() error {
+	if failure := s.index.Status().Failure; failure != "" {
+		return errors.New(failure)
+	}
 	return nil
 }
 

@@ -63,6 +63,9 @@ type Report struct {
 	// NeedSpace is the number of blobs in its partitions whose conversion waits for free space.
 	NeedSpace int64 `json:"needSpace,omitempty"`
 
+	// HeldOrphans is the number of bodies without a record that it keeps until the operator decides.
+	HeldOrphans int64 `json:"heldOrphans,omitempty"`
+
 	// What its last scrub has found.
 	DifferingShards int64 `json:"differingShards,omitempty"`
 	LostBodies      int64 `json:"lostBodies,omitempty"`
@@ -104,7 +107,7 @@ const (
 	KindDevice      Kind = "device"       // a device is missing, broken or marked failed
 	KindWriteQuorum Kind = "write_quorum" // too few devices take writes
 	KindReplicas    Kind = "replicas"     // blobs lack replicas, or have them all on one node
-	KindLoss        Kind = "loss"         // objects have no body
+	KindLoss        Kind = "loss"         // objects have no body, or many bodies have no record
 	KindDraining    Kind = "draining"     // a node is giving up its share
 	KindAudit       Kind = "audit"        // the audit does not reach its bucket
 	KindIndex       Kind = "index"        // a node cannot use the external index
@@ -181,6 +184,7 @@ func Assess(o Observation) Verdict {
 	}
 	a.conversion()
 	a.indexes()
+	a.doubts()
 	a.scrubs()
 	a.audits()
 	for _, text := range o.Warnings {

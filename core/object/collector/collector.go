@@ -81,6 +81,32 @@ func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.E
 	return entries, nil
 }
 
+// Queued calls fn for the blobs of all collector entries of all shards.
+func (c *Collector) Queued(ctx context.Context, fn func(blobref.Ref)) error {
+	all := kv.ScanOptions{Lower: []byte{rows.FamGarbage}, Upper: []byte{rows.FamGarbage + 1}}
+	shards, err := kv.Occupied(ctx, c.store, kv.IndexShards(c.store), all)
+	for _, shard := range shards {
+		for rest := all; rest.Lower != nil && err == nil; {
+			err = kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
+				started, it := time.Now(), view.Scan(rest)
+				rest.Lower = nil
+				for ok := it.First(); ok && err == nil && rest.Lower == nil; ok = it.Next() {
+					var e repair.Entry
+					e, err = readEntry(view, shard, it.Key(), it.Value())
+					for _, ref := range e.Refs {
+						fn(ref)
+					}
+					if time.Since(started) > kv.ReadBudget {
+						rest.Lower = keys.Next(it.Key())
+					}
+				}
+				return errors.Join(err, it.Close())
+			})
+		}
+	}
+	return err
+}
+
 // readEntry returns the entry of a row. The key of an entry is its shard (2 bytes), its kind (1 byte) and its row.
 func readEntry(view kv.View, shard kv.Shard, row, value []byte) (repair.Entry, error) {
 	g, err := rows.DecodeGarbage(value)

@@ -1,0 +1,248 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A crash leaves the few bodies without a record that were being written. Many such bodies rather mean that the index
+// has lost records. So a search first counts its candidates, and holds all of them for the operator if they are many.
+// Blobs that are known to be deleted do not count: those that wait for the collector, and those that are only left on a
+// device that has missed the deletion.
+const (
+	fewOrphans  = 16   // fewer bodies than this are never held
+	manyOrphans = 1000 // so many are always held
+	orphanShare = 10   // in between, they are held if one of so many checked blobs is such a body
+
+	maxCandidates = 1 << 17 // limits the memory of a search; further blobs wait for a later search
+)
+
+// HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held bodies. With
+// the row, the hold outlasts a restart, and the growth of the store that would make the bodies a small share.
+const HeldOrphansPrefix = "repair.held."
+
+var (
+	// ErrDoubt wraps an error of Config.Doubt.
+	ErrDoubt = errors.New("no orphan is removed")
+	// ErrNoneHeld means that there are no held orphans to release.
+	ErrNoneHeld = errors.New("this node holds no orphans")
+)
+
+func (r *Repairer) doubt() error {
+	if r.cfg.Doubt != nil {
+		if err := r.cfg.Doubt(); err != nil {
+			return fmt.Errorf("%w: %w", ErrDoubt, err)
+		}
+	}
+	return nil
+}
+
+// orphanSearch has what one search for orphans has found. check may be called concurrently, and finish at the end.
+type orphanSearch struct {
+	r *Repairer
+
+	mu         sync.Mutex
+	result     OrphanResult
+	candidates map[blobref.ID]candidate
+}
+
+// candidate is a blob that nothing referred to when it was checked.
+type candidate struct {
+	at      blobpool.Location
+	body    uint32 // hash of the back reference, which the blobs of one write share
+	deleted bool   // the other devices have deleted the blob
+}
+
+// check notes a blob as a candidate if nothing refers to it. It returns only errors that must end the search.
+func (s *orphanSearch) check(ctx context.Context, dev blobpool.Device, id blobref.DeviceID, ref blobref.Ref) error {
+	r := s.r
+	if err := cmp.Or(r.orphanLimit.wait(ctx, 1), r.doubt()); err != nil {
+		return err
+	}
+	in, err := dev.Stat(ctx, ref) // if the header is damaged, another replica may still have the back reference
+	if errors.Is(err, blob.ErrNotFound) {
+		return nil
+	}
+	used, checked := true, int64(0)
+	if err == nil {
+		checked = 1
+		if used, err = r.liveness.Referenced(ctx, in.Owner, ref.Blob()); err != nil {
+			r.log.Warn("owner of a blob could not be asked", "blob", ref.ID, "err", err)
+		}
+	}
+	deleted := err == nil && !used && r.deletedElsewhere(ctx, ref.Blob())
+	r.counters.OrphansChecked.Add(checked)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.result.Checked += checked; err != nil {
+		s.result.Unknown++
+	} else if !used && len(s.candidates) < maxCandidates {
+		if s.candidates == nil {
+			s.candidates = make(map[blobref.ID]candidate)
+		}
+		s.candidates[ref.ID] = candidate{blobpool.Location{Device: id, Ref: ref}, crc32.ChecksumIEEE(in.Owner), deleted}
+	}
+	return ctx.Err()
+}
+
+// deletedElsewhere reports whether all devices of a blob respond, and have less of it than any acknowledged write has.
+func (r *Repairer) deletedElsewhere(ctx context.Context, ref blobref.Ref) bool {
+	for _, at := range blobpool.Placement(r.pool.Ring(), ref) {
+		_, release, ok := r.pool.Acquire(at.Device)
+		if !ok {
+			return false
+		}
+		release()
+	}
+	have, err := r.pool.Locate(ctx, ref)
+	return err == nil && !hasQuorum(have, r.pool.Ring().Quorum())
+}
+
+func hasQuorum(have blobpool.Locations, quorum int) bool {
+	replicas := have.WithCode(blobref.Code{})
+	return len(replicas) >= quorum || have.Without(replicas...).Readable()
+}
+
+// finish removes the candidates, or holds them. The caller has the lock passes.orphan.
+func (s *orphanSearch) finish(ctx context.Context) error {
+	r := s.r
+	overflow := len(s.candidates) == maxCandidates
+	bodies, err := s.countBodies(ctx)
+	if err = cmp.Or(err, r.LoadHeldOrphans(ctx)); err != nil {
+		return fmt.Errorf("repair: count orphans: %w", err)
+	}
+	held := r.counters.OrphansHeld.Load()
+	many := held > 0 || bodies >= manyOrphans || bodies*orphanShare >= s.result.Checked
+	if many && bodies >= r.releasedOrphans+fewOrphans {
+		r.log.Error("many bodies have no record, and are kept; see aureole status", "bodies", bodies)
+		s.result.Held = bodies
+	} else if s.result.Unknown+bodies >= fewOrphans {
+		s.result.Held = held // the held bodies may be among the unknown
+	}
+	if err := r.holdOrphans(ctx, s.result.Held); err != nil || s.result.Held > 0 {
+		return err
+	}
+	for _, c := range s.candidates {
+		if overflow && !c.deleted && r.releasedOrphans == 0 {
+			continue // many more may be among the blobs that did not fit
+		}
+		if err := s.remove(ctx, c); err != nil {
+			return err
+		}
+	}
+	if !overflow && int64(len(s.candidates))-s.result.Removed < fewOrphans {
+		r.releasedOrphans = 0
+	}
+	return nil
+}
+
+// countBodies returns the number of bodies among the candidates whose deletion is not known.
+func (s *orphanSearch) countBodies(ctx context.Context) (int64, error) {
+	if len(s.candidates) >= fewOrphans && s.r.source != nil {
+		if err := s.r.source.Queued(ctx, func(ref blobref.Ref) { delete(s.candidates, ref.ID) }); err != nil {
+			return 0, err
+		}
+		maps.DeleteFunc(s.candidates, func(_ blobref.ID, c candidate) bool { // collected since it was checked
+			_, err := s.r.pool.Owner(ctx, blobpool.Locations{c.at})
+			return errors.Is(err, blobpool.ErrNotFound)
+		})
+	}
+	var bodies []uint32
+	for _, c := range s.candidates {
+		if !c.deleted {
+			bodies = append(bodies, c.body)
+		}
+	}
+	slices.Sort(bodies)
+	return int64(len(slices.Compact(bodies))), ctx.Err()
+}
+
+// remove deletes a candidate if its owner permits that. It returns only errors that must end the search.
+func (s *orphanSearch) remove(ctx context.Context, c candidate) error {
+	r, ref, live := s.r, c.at.Ref.Blob(), true
+	owner, err := r.pool.Owner(ctx, blobpool.Locations{c.at})
+	if err == nil {
+		live, err = r.liveness.Live(ctx, owner, ref)
+	}
+	if err != nil && !errors.Is(err, blobpool.ErrNotFound) {
+		s.result.Unknown++
+	}
+	if stop := cmp.Or(r.orphanLimit.wait(ctx, 1), r.doubt()); live || err != nil || stop != nil {
+		return stop
+	}
+	// A device that is down keeps its replica. A later search finds it there.
+	var left *blobpool.DeleteError
+	if err := r.pool.Delete(ctx, ref); err != nil && !errors.As(err, &left) {
+		return err
+	}
+	s.result.Removed++
+	r.counters.OrphansRemoved.Add(1)
+	r.log.Info("orphan removed", "blob", ref.ID, "size", ref.Size)
+	return ctx.Err()
+}
+
+// LoadHeldOrphans reads the hold of an earlier start. Call it between Manager.Attach and Start.
+func (r *Repairer) LoadHeldOrphans(ctx context.Context) error {
+	if r.store == nil {
+		return nil
+	}
+	v, err := r.store.Get(ctx, kv.Control, []byte(HeldOrphansPrefix+r.cfg.Node))
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	n, err := kv.DecodeCounter(v.Data)
+	r.counters.OrphansHeld.Store(n)
+	return err
+}
+
+// holdOrphans records the number of held bodies. 0 ends the hold.
+func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
+	if r.store != nil && bodies != r.counters.OrphansHeld.Load() {
+		var b kv.Batch
+		if row := HeldOrphansPrefix + r.cfg.Node; bodies == 0 {
+			b.Delete([]byte(row))
+		} else {
+			b.Put([]byte(row), kv.EncodeCounter(bodies))
+			b.Delete([]byte(row + ".")) // no such row exists, but a batch with a delete is accepted on a full disk
+		}
+		if _, err := r.store.Commit(ctx, kv.Control, &b); err != nil {
+			return fmt.Errorf("repair: record the held orphans: %w", err)
+		}
+	}
+	r.counters.OrphansHeld.Store(bodies)
+	return nil
+}
+
+// ReleaseOrphans lets the next searches remove the bodies that are held, and returns their number. A search that finds
+// more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrDoubt or one of the store.
+func (r *Repairer) ReleaseOrphans(ctx context.Context) (int64, error) {
+	held := r.counters.OrphansHeld.Load() // what the operator has seen, and not what a running search will find
+	if held == 0 {
+		return 0, ErrNoneHeld
+	}
+	r.passes.orphan.Lock()
+	defer r.passes.orphan.Unlock()
+	if err := r.doubt(); err != nil {
+		return 0, err
+	}
+	if err := r.holdOrphans(ctx, 0); err != nil {
+		return 0, err
+	}
+	r.releasedOrphans = held
+	r.log.Warn("the operator has released the held orphans", "bodies", held)
+	return held, nil
+}
