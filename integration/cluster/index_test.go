@@ -153,6 +153,40 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 	}
 }
 
+func TestImportThatBreaksOffLosesNoBody(t *testing.T) {
+	db := mysqltest.Start(t)
+	own := db.NewDatabase(t)
+	m := onLoopback(t, nil, own, "--orphan-grace", "1s", "--delete-grace", "1s")
+	m.fill(0, 100)
+	m.Kill()
+	db.Exec(t, own, `CREATE TABLE dump LIKE kv; INSERT INTO dump SELECT * FROM kv;
+		SELECT shard, k INTO @shard, @k FROM kv WHERE LEFT(k, 2) = x'034F' ORDER BY shard, k LIMIT 29, 1;
+		DELETE FROM kv WHERE (shard, k) > (@shard, @k)`) // what follows the 30th object in a dump
+	m.relaunchWith(own).awaitStatus("empty or incomplete")
+	reply := testutil.MustGet(m.target().Do(&wire.Request{Method: "GET", Path: "/data/99"}))(t)
+	if reply.Status != 503 {
+		t.Errorf("GET returned %d %s, want 503", reply.Status, reply.Body)
+	}
+	for range 3 {
+		_, _ = m.CLI("admin", "gc")
+		time.Sleep(1100 * time.Millisecond)
+	}
+	db.Exec(t, own, "REPLACE INTO kv SELECT * FROM dump")
+	m.awaitStatus("Nothing needs attention")
+	m.check(100)
+
+	// A running node does not count the rows again. The number of the orphans stops it.
+	db.Exec(t, own, "DELETE FROM kv WHERE LEFT(k, 2) = x'034F'")
+	m.collectOrphans()
+	m.awaitStatus("aureole admin release-orphans")
+	db.Exec(t, own, "INSERT IGNORE INTO kv SELECT * FROM dump")
+	m.relaunchWith(own).awaitStatus("aureole admin release-orphans")
+	m.cli("admin", "release-orphans")
+	m.collectOrphans()
+	m.awaitStatus("Nothing needs attention")
+	m.check(100)
+}
+
 // collectOrphans needs grace periods of a second.
 func (m *node) collectOrphans() {
 	for range 3 {

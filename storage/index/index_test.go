@@ -61,6 +61,7 @@ func (h hooked) Load(ctx context.Context, s kv.Shard, b *kv.Batch, revisions []k
 // node returns the store of one more node, which has no database if url is empty.
 func (f *fixture) node(url string, hook func() error) *index.Store {
 	c := index.Config{Embedded: f.embedded, Older: mysql.ErrRolledBack, Logger: slog.New(slog.DiscardHandler)}
+	c.Partial = mysql.ErrPartial
 	if url != "" {
 		c.Connect = func(id string) (index.Database, error) {
 			db, err := mysql.Open(mysql.Config{URL: url, Cluster: id, Shards: index.Shards})
@@ -156,6 +157,7 @@ func TestIndex(t *testing.T) {
 		"MoveKeepsRowsAndRevisions": testMove, "SuspendedMoverChangesNothing": testSuspendedMover,
 		"CommitEndsAStalledCutover": testStalledCutover, "WrongDatabaseIsUnavailable": testWrongDatabase,
 		"OlderCopyIsRefusedUntilAccepted": testOlderCopy, "ExportIsOneMoment": testExport,
+		"PartialCopyIsRefusedUntilAccepted": testPartialCopy,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(newFixture(t, server)) })
 	}
@@ -270,6 +272,21 @@ func testOlderCopy(f *fixture) {
 	testutil.Must(f, s.AcceptLoss(f.Context()))
 	m.check(f, s)
 	m.check(f, restarted)
+}
+
+func testPartialCopy(f *fixture) {
+	s := f.node(f.url, nil)
+	m := f.fill(s)
+	testutil.Must(f, s.Move(f.Context()))
+	f.server.Exec(f, f.url, "DELETE FROM kv WHERE shard = 1 AND k = CONCAT(x'03', 'count')")
+	s = f.node(f.url, nil)
+	f.wantRefused(s, 1, mysql.ErrPartial)
+	testutil.Must(f, s.AcceptLoss(f.Context()))
+	if st := s.Check(f.Context()); st.Failure != "" {
+		f.Errorf("after AcceptLoss the status is %+v, want no failure", st)
+	}
+	delete(m.rows, "count")
+	m.check(f, s)
 }
 
 // testExport counts in turns in the first shard, the last shard and the control shard. At any one moment the counters

@@ -34,6 +34,7 @@ type Status struct {
 	Failure    string `json:"failure,omitempty"`    // why the node cannot use all of the database
 	Wrong      bool   `json:"wrong,omitempty"`      // the Failure is a missing, empty or foreign database, or the login
 	Older      bool   `json:"older,omitempty"`      // the Failure is ErrOlder
+	Partial    bool   `json:"partial,omitempty"`    // the Failure is Config.Partial
 }
 
 // Status returns the result of the last Check.
@@ -77,6 +78,7 @@ func (s *Store) Check(ctx context.Context) Status {
 		if err := s.checkDatabase(limited); err != nil {
 			is := func(target error) bool { return errors.Is(err, target) }
 			st.Failure, st.Older = err.Error(), is(ErrOlder) || is(s.cfg.Older)
+			st.Partial = is(s.cfg.Partial)
 			st.Wrong = is(ErrNoDatabase) || is(ErrLocationLost) || slices.ContainsFunc(s.cfg.Wrong, is)
 		}
 	}
@@ -174,10 +176,11 @@ func (s *Store) recordHeads(ctx context.Context, db Database) error {
 	}
 }
 
-// AcceptLoss makes the cluster use a database that is an older copy. The bodies of the objects that the copy lacks
-// become orphans. The error is ErrRefused unless the database is such a copy.
+// AcceptLoss makes the cluster use a database that is an older or a partial copy. The bodies of the objects that the
+// copy lacks become orphans. The error is ErrRefused unless the database is such a copy.
 func (s *Store) AcceptLoss(ctx context.Context) error {
-	if !s.Check(ctx).Older {
+	st := s.Check(ctx)
+	if !st.Older && !st.Partial {
 		return fmt.Errorf("%w: the index is not known to have lost commits", ErrRefused)
 	}
 	recorded, _, err := s.recordedHeads(ctx)
@@ -193,6 +196,11 @@ func (s *Store) AcceptLoss(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
+	if st.Partial {
+		if err := db.Recount(ctx); err != nil {
+			return err
+		}
+	}
 	// Caches know rows and listings by their indexes, so no index of a lost commit may be used again.
 	const unrecorded = 1 << 32
 	if err := raise(ctx, db, Shards, slices.Max(recorded)+unrecorded); err != nil {

@@ -38,6 +38,8 @@ type Database interface {
 	Create(ctx context.Context) error
 	// Health returns why the database cannot be read and written now.
 	Health(ctx context.Context) error
+	// Recount declares the rows that the database has now to be complete.
+	Recount(ctx context.Context) error
 	// Head returns the index of the last commit of a shard, linearizably.
 	Head(ctx context.Context, s kv.Shard) (kv.Index, error)
 	// Heads is Head for all shards at once. During a failover, the result may come from a deposed primary.
@@ -53,6 +55,7 @@ type Config struct {
 	Connect func(id string) (Database, error)
 	Wrong   []error // errors of Database.Health that a wrong database or login causes
 	Older   error   // its error for a database that has lost commits
+	Partial error   // its error for a database that has all shards, but not all of their rows
 	Logger  *slog.Logger
 }
 

@@ -12,7 +12,7 @@ import (
 // that start moves the empty index there.
 func (s *Server) openIndex(ctx context.Context) (err error) {
 	c := index.Config{
-		Embedded: s.store, Older: mysql.ErrRolledBack,
+		Embedded: s.store, Older: mysql.ErrRolledBack, Partial: mysql.ErrPartial,
 		Wrong:  []error{mysql.ErrEmpty, mysql.ErrForeign, mysql.ErrDenied},
 		Logger: s.log.With("part", "index"),
 	}

@@ -47,9 +47,11 @@ func indexFix(st index.Status) string {
 	switch {
 	case st.Older:
 		return "use the current database; if that is lost, restore a backup, or see aureole index accept-loss --help"
+	case st.Partial:
+		return "import the whole dump; if rows are lost, restore a backup, or see aureole index accept-loss --help"
 	case st.Wrong:
 		return "restart with --index-store, the database of this cluster and its password; " +
-			"if the database is lost, restore a backup"
+			"if an import has broken off, repeat it; if the database is lost, restore a backup"
 	}
 	return "check --index-store, the database and the network; S3 responds with 503 meanwhile"
 }

@@ -92,7 +92,7 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 			keys = append(keys, dataKey(c.Key))
 		}
 		for _, o := range r.in.Ops {
-			if o.Kind == kv.OpAdd {
+			if o.Kind == kv.OpAdd || o.Kind == kv.OpPut { // a put counts only if its key is new
 				keys = append(keys, dataKey(o.Key))
 			}
 		}
@@ -104,7 +104,7 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 		if err != nil {
 			return err
 		}
-		c := changes{tx: tx, values: values, dirty: map[string]bool{}}
+		c := changes{tx: tx, values: values, stored: maps.Clone(values), dirty: map[string]bool{}}
 		if c.logged, err = tx.trimLog(ctx); err != nil {
 			return err
 		}
@@ -135,6 +135,7 @@ func (sh *shard) commitGroup(group []*request[batch, kv.Index]) {
 type changes struct {
 	tx     *transaction
 	values map[string]kv.Value // the rows that were read or written, and that exist
+	stored map[string]kv.Value // the rows that were read, and that the table still has
 	dirty  map[string]bool     // keys that flush must write or delete
 	logged bool
 }
@@ -232,7 +233,9 @@ func (c *changes) put(key string, data []byte, revision kv.Index) {
 }
 
 func (c *changes) deleteRange(ctx context.Context, lower, upper string) error {
-	maps.DeleteFunc(c.values, func(key string, _ kv.Value) bool { return lower <= key && key < upper })
+	within := func(key string, _ kv.Value) bool { return lower <= key && key < upper }
+	maps.DeleteFunc(c.values, within)
+	maps.DeleteFunc(c.stored, within)
 	for {
 		if more, err := c.tx.deleteSome(ctx, lower, upper); err != nil || !more {
 			return err
@@ -248,6 +251,9 @@ func (c *changes) flush(ctx context.Context) error {
 	rows := make([]row, 0, len(c.dirty))
 	for _, key := range slices.Sorted(maps.Keys(c.dirty)) {
 		rows = append(rows, row{key: key, Value: c.values[key]})
+		if key >= dataClass && c.values[key].Revision != 0 && c.stored[key].Revision == 0 {
+			c.tx.keys++
+		}
 	}
 	return c.tx.write(ctx, rows)
 }

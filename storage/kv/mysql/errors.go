@@ -46,6 +46,9 @@ const (
 // ErrDenied comes together with ErrUnreachable if the database has refused the user or the password.
 var ErrDenied = errors.New("the login was refused")
 
+// ErrPartial comes together with ErrEmpty if a shard has its head, but not all other rows.
+var ErrPartial = errors.New("rows are missing")
+
 // classify turns an error of the driver into an error with a reason.
 func classify(err error) error {
 	if err == nil || errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome) {

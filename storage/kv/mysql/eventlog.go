@@ -34,6 +34,7 @@ func parseHead(data []byte) (identity string, leaseEnd int64) {
 	if found {
 		leaseEnd, _ = strconv.ParseInt(end, 10, 64)
 	}
+	identity, _, _ = strings.Cut(identity, keysMark)
 	return identity, leaseEnd
 }
 

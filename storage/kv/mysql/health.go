@@ -93,6 +93,8 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 	switch owner, _ := parseHead(head.Data); {
 	case head.Data == nil:
 		return fmt.Errorf("%w: shard %d has no head row", ErrEmpty, sh.number)
+	case owner == strings.TrimSuffix(sh.store.identity, format)+formerFormat:
+		return errFormerFormat
 	case owner != sh.store.identity:
 		return fmt.Errorf("%w: found %.200q, expected %q", ErrForeign, owner, sh.store.identity)
 	case head.Revision < floor:
@@ -105,10 +107,19 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 // Health checks the heads of all shards and the settings of their primaries, and makes a linearizable read of a random
 // shard. The error is kv.ErrUnavailable with a reason such as ErrEmpty, kv.ErrClosed, or the error of ctx.
 //
-// Call Health periodically: it also deletes events that no watcher needs.
+// Call Health periodically: it also deletes events that no watcher needs, converts a database of an older program,
+// and notices when an incomplete shard has become complete.
 func (s *Store) Health(ctx context.Context) error {
 	heads, err := s.checkedHeads(ctx)
+	if errors.Is(err, errFormerFormat) {
+		if err = s.recount(ctx, false); err == nil {
+			heads, err = s.checkedHeads(ctx)
+		}
+	}
 	if err != nil {
+		for i := range s.shards {
+			s.shards[i].counted.Store(nil) // the database may come back from a dump
+		}
 		return err
 	}
 	err = s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
@@ -118,6 +129,9 @@ func (s *Store) Health(ctx context.Context) error {
 		for i := range s.shards {
 			s.shards[i].checkedAt.Store(nil)
 		}
+	}
+	if err == nil {
+		err = s.checkShards(ctx, heads)
 	}
 	if err == nil {
 		_, err = s.Head(ctx, kv.Shard(rand.N(len(s.shards))))

@@ -50,7 +50,7 @@ func (s *Store) createHeads(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
-	heads, err := s.readHeads(ctx)
+	heads, err := s.readRows(ctx, headKey)
 	if err != nil {
 		return err
 	}
@@ -58,12 +58,13 @@ func (s *Store) createHeads(ctx context.Context, count int) error {
 	var args []any
 	for i, head := range heads {
 		switch err := s.shards[i].checkHead(head, 0); {
+		case errors.Is(err, errFormerFormat): // Health converts it
 		case errors.Is(err, ErrForeign):
 			return err
 		case err != nil && used:
 			return fmt.Errorf("%w, although the database has been used", err)
 		case err != nil && i < count:
-			args = append(args, i, []byte(headKey), []byte(s.identity))
+			args = append(args, i, []byte(headKey), []byte(s.identity), i, []byte(tailKey))
 		}
 	}
 	if len(args) == 0 {
@@ -71,7 +72,7 @@ func (s *Store) createHeads(ctx context.Context, count int) error {
 	}
 	return s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		_, err := conn.ExecContext(ctx, "INSERT /*vt+ MULTI_SHARD_AUTOCOMMIT=1 */ IGNORE INTO kv (shard, k, rev, v) "+
-			"VALUES "+placeholders("(?,?,0,?)", len(args)/3), args...)
+			"VALUES "+placeholders("(?,?,0,?),(?,?,1,'')", len(args)/5), args...)
 		return err
 	})
 }

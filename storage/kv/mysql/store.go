@@ -36,7 +36,7 @@ const viewLifetime = 30 * time.Second
 // Store is a kv.Store in a SQL database.
 type Store struct {
 	dialer     *dialer
-	identity   string // the value of every head
+	identity   string // begins the value of every head
 	timeout    time.Duration
 	keptEvents kv.Index
 	shards     []shard
@@ -61,6 +61,7 @@ type shard struct {
 
 	seen         atomic.Uint64             // highest confirmed index
 	checkedAt    atomic.Pointer[time.Time] // when the settings of the shard's server were found safe
+	counted      atomic.Pointer[error]     // the verdict of compareKeys; nil if the keys must be counted
 	failingSince atomic.Pointer[time.Time]
 }
 
@@ -88,7 +89,7 @@ func Open(c Config) (*Store, error) {
 	for _, a := range d.addresses {
 		s.endpoints = append(s.endpoints, endpoint{d.pool(a, d.timeout), d.pool(a, max(viewLifetime, d.timeout))})
 	}
-	s.identity = fmt.Sprintf("cluster %s, %d shards, format 1", c.Cluster, len(s.shards))
+	s.identity = fmt.Sprintf("cluster %s, %d shards, %s", c.Cluster, len(s.shards), format)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -165,6 +166,9 @@ func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) 
 				return nil
 			}
 			sh.checkedAt.Store(nil)
+			if !errors.Is(err, ErrPartial) && ctx.Err() == nil {
+				sh.counted.Store(nil) // the database may come back from a dump
+			}
 			if !transient(err) || sh.store.interrupted(ctx) != nil {
 				return err
 			}

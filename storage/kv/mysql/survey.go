@@ -47,7 +47,7 @@ func (s *Store) checkedHeads(ctx context.Context) ([]kv.Value, error) {
 	for i := range floors {
 		floors[i] = kv.Index(s.shards[i].seen.Load())
 	}
-	heads, err := s.readHeads(ctx)
+	heads, err := s.readRows(ctx, headKey)
 	if err != nil {
 		return nil, err
 	}
@@ -59,11 +59,12 @@ func (s *Store) checkedHeads(ctx context.Context) ([]kv.Value, error) {
 	return heads, nil
 }
 
-func (s *Store) readHeads(ctx context.Context) ([]kv.Value, error) {
+// readRows returns the head or the tail of every shard.
+func (s *Store) readRows(ctx context.Context, key string) ([]kv.Value, error) {
 	heads := make([]kv.Value, len(s.shards))
 	var n int
 	var head kv.Value
-	err := s.eachRow(ctx, selectFresh+"shard, rev, v "+s.fromAllShards()+" AND k = ?", []string{headKey},
+	err := s.eachRow(ctx, selectFresh+"shard, rev, v "+s.fromAllShards()+" AND k = ?", []string{key},
 		[]any{&n, (*uint64)(&head.Revision), &head.Data}, func() { heads[n] = head })
 	return heads, err
 }

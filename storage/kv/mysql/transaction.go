@@ -13,7 +13,7 @@ import (
 
 // The first byte of the column k is the class of a row.
 const (
-	headKey    = "\x00" // rev is the index of the last commit; v is Store.identity, perhaps with leaseMark
+	headKey    = "\x00" // rev is the index of the last commit; v is Store.identity with keysMark and leaseMark
 	fenceClass = "\x01" // followed by a random byte, so that concurrent readers seldom wait for each other
 	eventClass = "\x02" // see eventKey
 	dataClass  = "\x03" // followed by the caller's key
@@ -57,6 +57,7 @@ type transaction struct {
 
 	head     kv.Index // set by read
 	leaseEnd int64    // set by read
+	keys     int64    // number of rows of dataClass; set by read
 	changed  bool     // the transaction has changed the head, so it needs no fence and must not be repeated
 }
 
@@ -145,7 +146,7 @@ func (tx *transaction) query(ctx context.Context, maxValue int, condition string
 	return found, rows.Err()
 }
 
-// read returns the values of those keys that exist. Each statement also reads and checks the head.
+// read returns the values of those keys that exist. Each statement also reads and checks the head and the tail.
 func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.Value, error) {
 	values := make(map[string]kv.Value, len(keys))
 	chunks := slices.Collect(slices.Chunk(keys, statementRows))
@@ -154,16 +155,19 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 	}
 	for i := 0; i < len(chunks); i++ {
 		chunk := chunks[i]
-		rows, err := tx.query(ctx, resultBytes/max(1, len(chunk)), "k IN ("+placeholders("?", len(chunk)+1)+")",
-			appendKeys([]any{[]byte(headKey)}, chunk)...)
+		rows, err := tx.query(ctx, resultBytes/max(1, len(chunk)), "k IN ("+placeholders("?", len(chunk)+2)+")",
+			appendKeys([]any{[]byte(headKey), []byte(tailKey)}, chunk)...)
 		if err != nil {
 			return nil, err
 		}
 		var head kv.Value
+		var hasTail bool
 		for _, r := range rows {
 			switch {
 			case r.key == headKey:
 				head = r.Value
+			case r.key == tailKey:
+				hasTail = true
 			case !r.omitted:
 				values[r.key] = r.Value
 			case len(chunk) == 1:
@@ -175,17 +179,24 @@ func (tx *transaction) read(ctx context.Context, keys ...string) (map[string]kv.
 		if err := tx.checkHead(head, tx.floor); err != nil {
 			return nil, err
 		}
-		tx.head = head.Revision
-		_, tx.leaseEnd = parseHead(head.Data)
+		tx.setHead(head)
+		if err := tx.checkComplete(ctx, hasTail); err != nil {
+			return nil, err
+		}
 	}
 	return values, nil
 }
 
+func (tx *transaction) setHead(head kv.Value) {
+	tx.head, tx.keys = head.Revision, keysOf(head.Data)
+	_, tx.leaseEnd = parseHead(head.Data)
+}
+
 var errOversized = fmt.Errorf("%w: a value is larger than any that Aureole writes", ErrForeign)
 
-// headRow returns the row that stores tx.head and tx.leaseEnd.
+// headRow returns the row that stores tx.head, tx.keys and tx.leaseEnd.
 func (tx *transaction) headRow() row {
-	data := []byte(tx.store.identity)
+	data := fmt.Append(nil, tx.store.identity, keysMark, tx.keys)
 	if tx.leaseEnd != 0 {
 		data = fmt.Append(data, leaseMark, tx.leaseEnd)
 	}
@@ -194,7 +205,7 @@ func (tx *transaction) headRow() row {
 
 // write stores the head and rows, and deletes the rows with revision 0. The keys must be distinct.
 func (tx *transaction) write(ctx context.Context, rows []row) error {
-	puts := append(make([]row, 0, len(rows)+1), tx.headRow())
+	puts := make([]row, 1, len(rows)+1)
 	var deletes []string
 	for _, r := range rows {
 		if r.Revision == 0 {
@@ -204,11 +215,13 @@ func (tx *transaction) write(ctx context.Context, rows []row) error {
 		}
 	}
 	for chunk := range slices.Chunk(deletes, statementRows) {
-		if err := tx.exec(ctx, "DELETE FROM kv WHERE shard = ? AND k IN ("+placeholders("?", len(chunk))+")",
-			appendKeys([]any{int64(tx.number)}, chunk)...); err != nil {
+		n, err := tx.delete(ctx, "k IN ("+placeholders("?", len(chunk))+")", appendKeys(nil, chunk)...)
+		if err != nil {
 			return err
 		}
+		tx.keys -= n
 	}
+	puts[0] = tx.headRow()
 	for len(puts) > 0 {
 		n := fitting(puts)
 		args := make([]any, 0, 4*n)
@@ -230,13 +243,21 @@ func (tx *transaction) write(ctx context.Context, rows []row) error {
 // deleteSome deletes the first rows in [lower, upper), and reports whether more may be left.
 func (tx *transaction) deleteSome(ctx context.Context, lower, upper string) (more bool, err error) {
 	const limit = 4 * statementRows
-	result, err := tx.conn.ExecContext(ctx, "DELETE FROM kv WHERE shard = ? AND k >= ? AND k < ? ORDER BY k LIMIT ?",
-		int64(tx.number), []byte(lower), []byte(upper), limit)
-	if err != nil {
-		return false, err
+	n, err := tx.delete(ctx, "k >= ? AND k < ? ORDER BY k LIMIT ?", []byte(lower), []byte(upper), limit)
+	if lower >= dataClass {
+		tx.keys -= n
 	}
-	n, err := result.RowsAffected()
 	return n == limit, err
+}
+
+// delete deletes the rows of the shard for a condition on k, and returns their number.
+func (tx *transaction) delete(ctx context.Context, condition string, args ...any) (int64, error) {
+	result, err := tx.conn.ExecContext(ctx, "DELETE FROM kv WHERE shard = ? AND "+condition,
+		append([]any{int64(tx.number)}, args...)...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }
 
 // fitting returns how many of the first rows fit into a statement.

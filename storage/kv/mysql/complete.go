@@ -1,0 +1,146 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// An import of a dump can break off or skip rows, and still bring the head of a shard, which sorts first. So every read
+// also asks for the shard's tail, a row that sorts last. And the head has the number of the shard's keys, which a Store
+// compares with the table before its first use of the shard, and again after any failure.
+const (
+	tailKey  = dataEnd
+	keysMark = ", keys "
+
+	// maxCounted is the size of the largest shard that is compared. Counting takes about a third of a second then.
+	maxCounted = 1_000_000
+	// uncounted stands for the number of keys of a shard that was larger when Recount saw it.
+	uncounted = 1 << 62
+
+	// format ends the identity. Heads of formerFormat have no number of keys, and their shards no tail.
+	format, formerFormat = "format 2", "format 1"
+)
+
+var errFormerFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)
+
+// keysOf returns the number of keys in the value of a head.
+func keysOf(head []byte) int64 {
+	_, rest, _ := strings.Cut(string(head), keysMark)
+	number, _, _ := strings.Cut(rest, ",")
+	n, _ := strconv.ParseInt(number, 10, 64)
+	return n
+}
+
+func (sh *shard) lacksRows(how string) error {
+	return fmt.Errorf("%w: %w: shard %d %s", ErrEmpty, ErrPartial, sh.number, how)
+}
+
+// checkComplete returns ErrPartial if the shard of a transaction is known to lack rows.
+func (tx *transaction) checkComplete(ctx context.Context, hasTail bool) error {
+	if !hasTail {
+		return tx.lacksRows("has no last row")
+	} else if verdict := tx.counted.Load(); verdict != nil {
+		return *verdict
+	}
+	return tx.compareKeys(ctx, tx.conn, tx.keys)
+}
+
+// compareKeys compares the rows of the shard with its head, and remembers the verdict. expected is a recent number of
+// keys. Head and rows are read by one statement, and so from one snapshot.
+func (sh *shard) compareKeys(ctx context.Context, conn *sql.Conn, expected int64) (verdict error) {
+	if 0 < expected && expected <= maxCounted {
+		var rows int64
+		var head []byte
+		err := conn.QueryRowContext(ctx, selectFresh+"COUNT(*) - 1, MAX(IF(k = ?, v, NULL)) "+
+			"FROM kv WHERE shard = ? AND (k = ? OR k >= ? AND k < ?)", []byte(headKey),
+			int64(sh.number), []byte(headKey), []byte(dataClass), []byte(dataEnd)).Scan(&rows, &head)
+		if err != nil {
+			return err
+		}
+		if want := keysOf(head); rows < want {
+			verdict = sh.lacksRows(fmt.Sprintf("has %d of %d keys", rows, want))
+		}
+	}
+	sh.counted.Store(&verdict)
+	return verdict
+}
+
+// checkShards looks for all tails, and counts the keys of some shards that are not known to be complete.
+func (s *Store) checkShards(ctx context.Context, heads []kv.Value) (partial error) {
+	tails, err := s.readRows(ctx, tailKey)
+	if err != nil {
+		return err
+	}
+	for i, budget := 0, int64(maxCounted); i < len(heads); i++ {
+		sh, keys := &s.shards[i], keysOf(heads[i].Data)
+		switch verdict := sh.counted.Load(); {
+		case tails[i].Revision == 0:
+			sh.counted.Store(nil)
+			err = sh.lacksRows("has no last row")
+		case verdict != nil && *verdict == nil, keys == 0, keys > maxCounted:
+			sh.counted.Store(new(error))
+		case budget > 0:
+			budget -= keys
+			err = s.withConn(ctx, func(ctx context.Context, c *sql.Conn) error { return sh.compareKeys(ctx, c, keys) })
+		case verdict != nil:
+			err = *verdict
+		}
+		if err != nil && !errors.Is(err, ErrPartial) {
+			return err
+		}
+		partial = cmp.Or(partial, err)
+	}
+	return partial
+}
+
+// Recount declares the rows that the database has now to be complete, which ends ErrPartial. The error is ErrEmpty if
+// a head is missing.
+func (s *Store) Recount(ctx context.Context) error { return s.recount(ctx, true) }
+
+// recount gives a tail and the number of their keys to all shards, or to those of formerFormat.
+func (s *Store) recount(ctx context.Context, all bool) error {
+	heads, err := s.readRows(ctx, headKey)
+	if err != nil {
+		return err
+	}
+	var due []*shard
+	for i, head := range heads {
+		if err := s.shards[i].checkHead(head, 0); errors.Is(err, errFormerFormat) || err == nil && all {
+			due = append(due, &s.shards[i])
+		} else if err != nil {
+			return err
+		}
+	}
+	for _, sh := range due {
+		if err := sh.transact(ctx, writing, recountShard); err != nil {
+			return err
+		}
+		sh.counted.Store(nil)
+	}
+	return nil
+}
+
+func recountShard(ctx context.Context, tx *transaction) error {
+	head, err := tx.query(ctx, resultBytes, "k = ?", []byte(headKey))
+	if err != nil || len(head) == 0 {
+		return cmp.Or[error](err, ErrEmpty)
+	}
+	tx.setHead(head[0].Value)
+	const keys = "k >= ? AND k < ?"
+	beyond, err := tx.query(ctx, 0, keys+" ORDER BY k LIMIT ?, 1", []byte(dataClass), []byte(dataEnd), maxCounted)
+	if tx.keys = uncounted; err == nil && len(beyond) == 0 {
+		err = tx.conn.QueryRowContext(ctx, selectFresh+"COUNT(*) FROM kv WHERE shard = ? AND "+keys+" FOR UPDATE",
+			int64(tx.number), []byte(dataClass), []byte(dataEnd)).Scan(&tx.keys)
+	}
+	if err != nil {
+		return err
+	}
+	return tx.write(ctx, []row{{key: tailKey, Value: kv.Value{Revision: 1}}})
+}
