@@ -14,7 +14,7 @@ import (
 
 // CompactOptions limits a compaction.
 type CompactOptions struct {
-	// MinDead is the minimum fraction of dead bytes in a segment that is compacted; 0 is 0.5.
+	// MinDead is the minimum fraction of dead bytes in a segment that is compacted; 0 is 0.5. Holes do not count.
 	MinDead float64
 	// MaxSegments is the maximum number of segments to compact; 0 is no limit.
 	MaxSegments int
@@ -69,9 +69,9 @@ func (d *Device) retireDead(minDead float64) {
 		l := &d.lanes[i]
 		l.mu.Lock()
 		if s := l.active; s != nil && d.failed() == nil {
-			idle, _ := s.grow.idle()
+			_, writing := s.grow.size()
 			end, dead := d.index.space(s)
-			if idle && dead >= min(d.opts.SegmentSize/16, 16<<20) && float64(dead) >= minDead*float64(end) {
+			if writing == 0 && dead >= min(d.opts.SegmentSize/16, 16<<20) && float64(dead) >= minDead*float64(end) {
 				d.retire(l)
 			}
 		}
@@ -87,7 +87,7 @@ func (d *Device) candidates(minDead float64) []*segment {
 	}
 	var all []candidate
 	for _, s := range d.segments() {
-		if dead, ok := d.index.compactable(s); ok && dead >= minDead {
+		if dead, sparse := d.index.compactable(s); dead >= minDead || sparse {
 			all = append(all, candidate{s, dead})
 		}
 	}
@@ -101,8 +101,9 @@ func (d *Device) candidates(minDead float64) []*segment {
 	return out
 }
 
-// compactable returns the fraction of dead bytes in a segment, and whether it may be compacted.
-func (x *index) compactable(s *segment) (dead float64, ok bool) {
+// compactable returns the fraction of dead bytes in a segment, or 0 if the segment may not be compacted. sparse says
+// that nearly all of the segment is holes or dead. Such segments are merged, so that their number stays bounded.
+func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
@@ -113,15 +114,37 @@ func (x *index) compactable(s *segment) (dead float64, ok bool) {
 	case s.rec.live > 0 && s.stuck == s.rec.live:
 		return 0, false
 	}
-	return 1 - float64(s.rec.live)/float64(max(s.rec.end-pageSize, 1)), true
+	return 1 - float64(s.rec.live)/float64(max(s.rec.end-s.rec.holes-pageSize, 1)), s.rec.holes > 7*s.rec.live
+}
+
+// gainsByMoving reports whether the live bytes of a segment fit elsewhere, and the removal of its file frees its space.
+func (d *Device) gainsByMoving(s *segment, live int64) bool {
+	if h, err := d.handles.acquire(s.number); err == nil {
+		defer d.handles.put(h)
+		if links(h.file) > 1 {
+			return false
+		}
+	}
+	keep := d.keepFor(kindBlob)
+	if d.noHoles.Load() {
+		keep = d.keepFor(kindCopy)
+	}
+	return d.checkSpace(live, keep) == nil
 }
 
 // compactSegment copies the live blobs of a segment and removes it.
 func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOptions, st *CompactStats) error {
 	if live := d.index.liveIn(s); live > 0 {
+		if !d.gainsByMoving(s, live) {
+			return nil
+		}
 		if err := d.moveLive(ctx, s, o, st); err != nil {
 			return err
 		}
+	}
+	if live := d.index.liveIn(s); live > 0 {
+		// The remaining blobs could not be copied. Until their number changes, another attempt is useless.
+		return d.noteStuck(ctx, s, live, st)
 	}
 	if err := d.enter(); err != nil {
 		return err
@@ -129,10 +152,6 @@ func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOption
 	defer d.leave()
 	if err := d.failed(); err != nil {
 		return err
-	}
-	if live := d.index.liveIn(s); live > 0 {
-		// The remaining blobs could not be copied. Until their number changes, another attempt is useless.
-		return d.noteStuck(ctx, s, live, st)
 	}
 	end, _ := d.index.space(s)
 	if err := d.dropSegment(s); err != nil {
@@ -147,6 +166,8 @@ func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOption
 
 // dropSegment removes a segment without live blobs.
 func (d *Device) dropSegment(s *segment) error {
+	d.reclaimMu.Lock()
+	defer d.reclaimMu.Unlock()
 	d.removals.RLock()
 	defer d.removals.RUnlock()
 	if err := d.index.markDropped(s); err != nil {
@@ -157,18 +178,9 @@ func (d *Device) dropSegment(s *segment) error {
 
 // moveLive copies the live blobs of s. A blob whose checksums do not match stays where it is.
 func (d *Device) moveLive(ctx context.Context, s *segment, o CompactOptions, st *CompactStats) error {
-	h, err := d.handles.acquire(s.number)
-	if oserror.IsNotExist(err) {
-		return nil // none of the live blobs could be copied last time
-	}
-	if err != nil {
-		return fmt.Errorf("open: %w", err)
-	}
-	defer d.handles.put(h)
-	m := mover{d: d, s: s, h: h, o: o, st: st}
+	m := mover{d: d, s: s, o: o, st: st}
 	defer m.abort()
-	sc := scanner{file: h.file, nonce: s.rec.nonce, buf: make([]byte, 64*pageSize)}
-	if err := sc.each(ctx, pageSize, func(off int64, h *header) error { return m.region(ctx, off, h) }); err != nil {
+	if err := d.eachLive(ctx, s, func(r region) error { return m.region(ctx, r) }); err != nil {
 		return err
 	}
 	return m.commit(ctx)
@@ -178,25 +190,25 @@ func (d *Device) moveLive(ctx context.Context, s *segment, o CompactOptions, st 
 type mover struct {
 	d       *Device
 	s       *segment
-	h       *handle
 	o       CompactOptions
 	st      *CompactStats
 	writers []*Writer
 	bytes   int64
 }
 
-func (m *mover) region(ctx context.Context, off int64, h *header) error {
-	d := m.d
-	p := place{segment: m.s.number, off: off, size: h.size, ownerLen: len(h.owner), created: h.created}
-	now, err := d.index.get(h.name())
-	if errors.Is(err, ErrNotFound) || err == nil && !now.same(p) {
-		return nil // the region is dead
+func (m *mover) region(ctx context.Context, live region) error {
+	d, p := m.d, live.place
+	r, err := d.find(live.ref(p.size))
+	if errors.Is(err, ErrNotFound) || errors.As(err, new(*CorruptError)) {
+		return nil // deleted in the meantime, or noteStuck reports the blob
 	}
 	if err != nil {
 		return err
 	}
-	if now != p {
-		return nil // the header does not match the index; noteStuck reports the blob
+	defer r.Close()
+	head, fl := r.header(make([]byte, pageSize))
+	if r.place != p || fl != nil {
+		return nil // likewise
 	}
 	if m.o.Limit != nil {
 		if err := m.o.Limit(ctx, int(p.region())); err != nil {
@@ -210,14 +222,12 @@ func (m *mover) region(ctx context.Context, off int64, h *header) error {
 	if err := d.failed(); err != nil {
 		return err
 	}
-	head := *h
-	head.kind, head.owner = kindCopy, cloneOwner(h.owner)
+	head.kind = kindCopy
 	w, err := d.newWriter(head)
 	if err != nil {
 		return err
 	}
 	w.move = &entry{move: true, from: p, source: m.s}
-	r := Reader{d: d, h: m.h, ref: h.ref(), place: p, seed: blockSeed(h.name())}
 	if _, err := r.WriteRange(ctx, w, 0, p.size); err != nil {
 		w.Abort()
 		var ce *CorruptError
@@ -288,25 +298,11 @@ func (m *mover) abort() {
 // noteStuck reports the live blobs of a segment that could not be copied.
 func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *CompactStats) error {
 	var refs []blobref.Ref
-	next, upper := []byte{keyBlob}, []byte{keyBlob + 1}
-	page := make([]Info, 0, eachPage)
-	for {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		var err error
-		if page, err = d.pageLocked(page[:0], next, upper); err != nil {
-			return err
-		}
-		for _, i := range page {
-			if i.Segment == s.number {
-				refs = append(refs, i.Ref)
-			}
-		}
-		if len(page) < eachPage {
-			break
-		}
-		next = append(nameOf(page[len(page)-1].Ref).key(), 0)
+	if err := d.eachLive(ctx, s, func(r region) error {
+		refs = append(refs, r.ref(r.place.size))
+		return nil
+	}); err != nil {
+		return err
 	}
 	d.corrupt.Add(uint64(len(refs)))
 	st.Corrupt = append(st.Corrupt, refs...)

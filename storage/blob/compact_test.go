@@ -213,3 +213,19 @@ func TestFullDeviceStillReadsAndDeletes(t *testing.T) {
 	r.put(a, ref(1, 300_000))
 	r.check(a)
 }
+
+func TestCompactionUsesTheReserveWhereThereAreNoHoles(t *testing.T) {
+	fs := vfs.NewMem()
+	o := options(fs)
+	o.Reserve = 10 << 20
+	r := open(t, o)
+	kept, deleted := ref(1, 100_000), ref(1, 800_000)
+	r.put(kept, deleted)
+	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 10 << 20, TotalBytes: 200 << 20})
+	testutil.Must(t, r.Delete(t.Context(), deleted))
+	testutil.MustGet(r.Reclaim(t.Context()))(t)
+	if st, err := r.Compact(t.Context(), blob.CompactOptions{}); err != nil || st.Reclaimed < deleted.Size {
+		t.Errorf("Compact on a full disk = %+v, %v; want the space of the deleted blob", st, err)
+	}
+	r.check(kept)
+}

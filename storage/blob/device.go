@@ -28,7 +28,7 @@ const (
 
 // Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
-// Lock order: fence, compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of
+// Lock order: fence, compactMu, life, reclaimMu, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of
 // the remaining locks is held.
 type Device struct {
 	opts Options
@@ -43,7 +43,10 @@ type Device struct {
 	pipes   pipes
 	lanes   [classes]lane
 
-	compactMu sync.Mutex // held during a compaction
+	compactMu sync.Mutex    // held during a compaction
+	reclaimMu sync.Mutex    // held while a segment gets holes or is removed
+	reclaims  atomic.Uint64 // see find
+	noHoles   atomic.Bool   // the file system cannot punch holes
 
 	// removals is read-locked to delete blobs or segment files, and locked by a Hold.
 	removals sync.RWMutex
@@ -68,7 +71,7 @@ type Device struct {
 	}
 	failure atomic.Pointer[error] // the error after which the device refuses writes
 
-	full atomic.Bool // the last check found no free space
+	refused atomic.Int64 // bytes that a write has lacked; 0 once that much is free
 
 	syncs   atomic.Uint64
 	corrupt atomic.Uint64
@@ -260,25 +263,4 @@ func (d *Device) release() (first error) {
 		note(d.lock.Close())
 	}
 	return first
-}
-
-// Usage returns figures for metrics and for the placement of blobs.
-func (d *Device) Usage() Usage {
-	u := Usage{Failed: d.failed(), Syncs: d.syncs.Load(), Corrupt: d.corrupt.Load()}
-	for _, s := range d.segments() {
-		u.Segments++
-		if s.missing {
-			u.Missing++
-			continue
-		}
-		end, dead := d.index.space(s)
-		u.Disk += end
-		u.Dead += dead
-	}
-	u.Live, u.Blobs = d.index.live.Load(), d.index.blobs.Load()
-	if fs, err := d.fs.GetDiskUsage(d.opts.Dir); err == nil {
-		u.Free = max(0, int64(fs.AvailBytes)-max(0, d.opts.Reserve))
-		u.Total = int64(fs.TotalBytes)
-	}
-	return u
 }

@@ -26,7 +26,7 @@ import (
 //	snapshots/NAME/        hard links to these files while a snapshot is in use
 const (
 	deviceFile = "device.json"
-	dirFormat  = 1
+	dirFormat  = 2 // programs of format 1 would not keep the index in the order of the disk
 	segmentExt = ".seg"
 )
 
@@ -96,6 +96,9 @@ func claimDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	}
 	if j.Device != id {
 		return fmt.Errorf("%w: its %s says device %d", ErrWrongDevice, deviceFile, j.Device)
+	}
+	if j.Format < dirFormat {
+		return makeDir(fsys, dir, id)
 	}
 	// The directory of segments is created before device.json, but someone may have removed it since. Then all segments
 	// are missing, which is reported.

@@ -2,6 +2,8 @@ package blob
 
 import (
 	"container/list"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -25,6 +27,25 @@ type handle struct {
 	refs   int
 	gone   bool          // removed from the map; close it when it is no longer used
 	elem   *list.Element // set while the handle is idle
+
+	mu      sync.Mutex
+	readers map[extent]int // of each region
+}
+
+// pin adds n to the readers of a region. A region with readers keeps its space.
+func (h *handle) pin(p place, n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.readers[p.extent()] += n; h.readers[p.extent()] == 0 {
+		delete(h.readers, p.extent())
+	}
+}
+
+// pinned returns the regions that have readers.
+func (h *handle) pinned() []extent {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Keys(h.readers))
 }
 
 func newHandles(max int, open func(uint32) (vfs.File, error)) *handles {
@@ -44,7 +65,7 @@ func (c *handles) acquire(n uint32) (*handle, error) {
 		if err != nil {
 			return nil, err
 		}
-		h = &handle{file: f, number: n}
+		h = &handle{file: f, number: n, readers: make(map[extent]int)}
 		c.m[n] = h
 		for len(c.m) > c.max && c.idle.Len() > 0 {
 			c.forget(c.idle.Front().Value.(*handle))

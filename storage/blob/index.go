@@ -30,6 +30,8 @@ type index struct {
 	unsynced  atomic.Int64                     // bytes of regions that were added since the last sync
 	deletions atomic.Int64                     // deletions that may not be durable yet
 
+	outdated bool // the index had version 1 when it was opened
+
 	blobs atomic.Int64
 	live  atomic.Int64
 
@@ -127,7 +129,7 @@ func (x *index) readError(err error) error {
 
 // putRecord adds the record of s to b. The caller must hold mu.
 func (x *index) putRecord(b *pebble.Batch, s *segment) error {
-	var v [segmentRecordLen]byte
+	var v [segmentRecordLen + 8]byte
 	return b.Set(segmentKey(s.number), s.rec.append(v[:0]), nil)
 }
 
@@ -212,7 +214,7 @@ func (x *index) forget(s *segment) error {
 	b := x.db.NewBatch()
 	defer b.Close()
 	err := b.Delete(segmentKey(s.number), nil)
-	for _, prefix := range []byte{keyQuarantined, keyTomb} {
+	for _, prefix := range []byte{keyHole, keyQuarantined, keyTomb} {
 		if err == nil {
 			err = b.DeleteRange(pageKey(prefix, s.number, 0), segmentUpper(prefix, s.number), nil)
 		}
@@ -262,17 +264,19 @@ func (x *index) commit(s *segment, entries []*entry) error {
 // fillCommit adds the changes of commit to the batch, and returns the number of bytes added. The caller must hold mu.
 func (x *index) fillCommit(b *pebble.Batch, s *segment, entries []*entry, offs []int64) (n int64, err error) {
 	touched := map[*segment]struct{}{s: {}}
-	var val [placeLen]byte
 	for _, e := range entries {
 		if e.err != nil {
 			continue
 		}
-		if err := b.Set(e.key(), e.place.append(val[:0]), nil); err != nil {
+		if err := putRegion(b, region{e.name, e.place}); err != nil {
 			return 0, err
 		}
 		n += e.place.region()
 		x.account(s, e.place.region(), 1)
 		if e.move {
+			if err := b.Delete(e.from.key(), nil); err != nil {
+				return 0, err
+			}
 			x.account(e.source, -e.from.region(), -1)
 			if e.source != nil {
 				touched[e.source] = struct{}{}
@@ -305,19 +309,16 @@ func (x *index) applySync(b *pebble.Batch) error {
 	return nil
 }
 
-// space returns the length of a segment and the number of dead bytes in it.
-func (x *index) space(s *segment) (end, dead int64) {
+// space returns the bytes that a segment takes on the disk, and how many of them are dead.
+func (x *index) space(s *segment) (taken, dead int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	end = s.rec.end
-	dead = end - s.rec.live - pageSize
+	end, writing := s.rec.end, int64(0)
 	if s.rec.state == stateOpen && s.grow != nil {
-		// Regions in flight are neither live nor dead, so count only those before the watermark.
-		var watermark int64
-		watermark, end = s.grow.complete()
-		dead = watermark - s.rec.live - pageSize
+		end, writing = s.grow.size() // regions in flight are neither live nor dead
 	}
-	return end, max(dead, 0)
+	taken = end - s.rec.holes
+	return taken, max(taken-writing-s.rec.live-pageSize, 0)
 }
 
 // account changes the live bytes and blobs of s, and the totals. s may be nil if the segment was removed. The caller
@@ -391,11 +392,11 @@ func (x *index) fillRemoval(b *pebble.Batch, segs func(uint32) *segment, rs []re
 	touched := make(map[*segment]struct{})
 	for _, r := range order {
 		p := found[r.name]
-		if err := b.Delete(r.key(), nil); err != nil {
+		if err := errors.Join(b.Delete(r.key(), nil), b.Delete(p.key(), nil)); err != nil {
 			return 0, err
 		}
 		if r.quarantine {
-			q := quarantined{r.name, p}
+			q := region{r.name, p}
 			if err := b.Set(pageKey(keyQuarantined, p.segment, p.off), q.append(nil), nil); err != nil {
 				return 0, err
 			}

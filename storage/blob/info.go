@@ -20,9 +20,10 @@ type Info struct {
 // Usage has figures about a device.
 type Usage struct {
 	Live        int64 // bytes of committed regions
-	Dead        int64 // bytes that a compaction can free
-	Disk        int64 // total size of the segment files
+	Dead        int64 // bytes that Reclaim or Compact can free
+	Disk        int64 // bytes that the segment files take, without their holes
 	Free, Total int64 // bytes of the file system, 0 if unknown; Free does not include the reserve
+	Full        bool  // Free is next to nothing, or too little for a blob that was refused
 	Blobs       int64
 	Segments    int
 	Missing     int    // segments whose file is missing

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
@@ -84,7 +85,7 @@ func FuzzDecodeSegmentHeader(f *testing.F) {
 func FuzzDecodeIndex(f *testing.F) {
 	pl := place{segment: 1, off: pageSize, size: 100, ownerLen: 5, created: 77}
 	f.Add(pl.append(nil))
-	f.Add(quarantined{name{part: 1, id: blobref.ID{7}}, pl}.append(nil))
+	f.Add(region{name{part: 1, id: blobref.ID{7}}, pl}.append(nil))
 	f.Add(segmentRecord{
 		state: stateSealed, class: large, nonce: 9, watermark: 8192, end: 8192, live: 4096, blobs: 1,
 	}.append(nil))
@@ -96,8 +97,8 @@ func FuzzDecodeIndex(f *testing.F) {
 			(!bytes.Equal(v.append(nil), p) || v.region() <= 0 || v.body() <= 0) {
 			t.Errorf("place %x became %x", p, v.append(nil))
 		}
-		if v, err := decodeQuarantined(p); err == nil && !bytes.Equal(v.append(nil), p) {
-			t.Errorf("quarantined %x became %x", p, v.append(nil))
+		if v, err := decodeRegion(p); err == nil && !bytes.Equal(v.append(nil), p) {
+			t.Errorf("region %x became %x", p, v.append(nil))
 		}
 		if v, err := decodeSegmentRecord(p); err == nil && !bytes.Equal(v.append(nil), p) {
 			t.Errorf("segment record %x became %x", p, v.append(nil))
@@ -115,9 +116,9 @@ func FuzzDecodeIndex(f *testing.F) {
 
 func FuzzDecodeDevice(f *testing.F) {
 	f.Add([]byte(`{"format": 1, "device": 7, "created": "2026-01-01T00:00:00Z"}`))
-	f.Add([]byte(`{"format": 2}`))
+	f.Add([]byte(`{"format": 3}`))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if j, err := decodeDevice(p); err == nil && (j.Device == 0 || j.Format != dirFormat) {
+		if j, err := decodeDevice(p); err == nil && (j.Device == 0 || j.Format > dirFormat) {
 			t.Errorf("%s accepted as %+v", p, j)
 		} else if err != nil && !errors.Is(err, errFormat) && !errors.Is(err, ErrNewerFormat) {
 			t.Errorf("decodeDevice(%q): %v, want errFormat or ErrNewerFormat", p, err)
@@ -271,3 +272,30 @@ type countingFile struct {
 
 func (f countingFile) Close() error { *f.closed++; return f.File.Close() }
 func (f countingFile) done() bool   { _, err := f.File.Stat(); return err != nil }
+
+func TestIndexOfVersion1GetsItsRegions(t *testing.T) {
+	o := Options{Dir: t.TempDir(), Device: 1, Reserve: -1}
+	d := testutil.MustGet(Open(t.Context(), o))(t)
+	kept, deleted := blobref.Ref{ID: blobref.NewID()}, blobref.Ref{ID: blobref.NewID()}
+	for _, ref := range []blobref.Ref{deleted, kept} {
+		testutil.Must(t, testutil.MustGet(d.Create(t.Context(), ref, nil))(t).Commit(t.Context()))
+	}
+	testutil.Must(t, d.Delete(t.Context(), deleted))
+	testutil.Must(t, d.index.db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
+	testutil.Must(t, d.index.db.Set([]byte{keyMeta}, []byte{1}, nil))
+	testutil.Must(t, d.Close())
+
+	d = testutil.MustGet(Open(t.Context(), o))(t)
+	defer d.Close()
+	if freed, err := d.Reclaim(t.Context()); freed != pageSize || err != nil {
+		t.Errorf("Reclaim = %d, %v; want one page", freed, err)
+	}
+	// An index that lacks a region must not make Reclaim destroy its blob.
+	testutil.Must(t, testutil.MustGet(d.Create(t.Context(), deleted, nil))(t).Commit(t.Context()))
+	testutil.Must(t, d.Delete(t.Context(), deleted))
+	testutil.Must(t, d.index.db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
+	if _, err := d.Reclaim(t.Context()); !errors.Is(err, ErrFailed) {
+		t.Errorf("Reclaim with an incomplete index: %v, want ErrFailed", err)
+	}
+	testutil.Must(t, d.Verify(t.Context(), kept, nil))
+}

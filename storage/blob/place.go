@@ -10,19 +10,24 @@ import (
 // The keys of the index, by their first byte:
 //
 //	b partition(4) id(16)  -> place of a committed blob; the key of a fragment has the encoded blobref.Fragment at its end
-//	q segment(4) page(4)   -> quarantined replica
+//	h segment(4) page(4)   -> length of a hole, which is dead space that was returned to the file system
+//	p segment(4) page(4)   -> region of a committed blob: the entries of "b" in the order of the disk
+//	q segment(4) page(4)   -> region of a quarantined replica
 //	s segment(4)           -> segmentRecord
 //	t segment(4) page(4)   -> tomb, without a value: a region after the watermark that was deleted, so that a scan treats it as dead
-//	m                      -> exists if the index is complete
+//	m                      -> indexVersion; exists if the index is complete
 const (
 	keyBlob        = 'b'
+	keyHole        = 'h'
 	keyMeta        = 'm'
+	keyRegion      = 'p'
 	keyQuarantined = 'q'
 	keySegment     = 's'
 	keyTomb        = 't'
 
 	blobKeyLen    = 1 + 4 + 16
 	recordVersion = 1
+	indexVersion  = 2 // version 1 has no keys with keyRegion
 )
 
 // name identifies a replica or a fragment on a device.
@@ -55,7 +60,7 @@ func segmentKey(n uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{keySegment}, n)
 }
 
-// pageKey returns the key for a region at an offset, with the prefix keyQuarantined or keyTomb.
+// pageKey returns the key for a region at an offset.
 func pageKey(prefix byte, segment uint32, off int64) []byte {
 	k := binary.BigEndian.AppendUint32([]byte{prefix}, segment)
 	return binary.BigEndian.AppendUint32(k, uint32(off/pageSize))
@@ -119,24 +124,24 @@ func decodePlace(b []byte) (place, error) {
 	return p, nil
 }
 
-// quarantined is a replica that was quarantined: its place and its blob.
-type quarantined struct {
+// region is a replica or a fragment with its place.
+type region struct {
 	name
 	place place
 }
 
-func (q quarantined) append(b []byte) []byte {
+func (q region) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(q.part))
 	b = append(b, q.id[:]...)
 	return q.fragment.Append(q.place.append(b))
 }
 
-func decodeQuarantined(b []byte) (quarantined, error) {
-	var q quarantined
+func decodeRegion(b []byte) (region, error) {
+	var q region
 	const fixed = 20 + placeLen
 	var ok bool
 	if q.fragment, ok = blobref.DecodeFragment(b[min(fixed, len(b)):]); !ok || len(b) < fixed {
-		return q, fmt.Errorf("%w: quarantine record of %d bytes", errFormat, len(b))
+		return q, fmt.Errorf("%w: region record of %d bytes", errFormat, len(b))
 	}
 	q.part = blobref.Partition(binary.BigEndian.Uint32(b))
 	copy(q.id[:], b[4:20])
@@ -165,6 +170,7 @@ type segmentRecord struct {
 	end       int64 // end of the last region when the record was written
 	live      int64 // bytes of the regions that are in the index
 	blobs     int64
+	holes     int64 // bytes; left out of the encoding if 0
 }
 
 const segmentRecordLen = 43
@@ -176,11 +182,20 @@ func (r segmentRecord) append(b []byte) []byte {
 	b = le.AppendUint64(b, uint64(r.watermark))
 	b = le.AppendUint64(b, uint64(r.end))
 	b = le.AppendUint64(b, uint64(r.live))
-	return le.AppendUint64(b, uint64(r.blobs))
+	b = le.AppendUint64(b, uint64(r.blobs))
+	if r.holes > 0 {
+		b = le.AppendUint64(b, uint64(r.holes))
+	}
+	return b
 }
 
 func decodeSegmentRecord(b []byte) (segmentRecord, error) {
 	var r segmentRecord
+	if len(b) == segmentRecordLen+8 {
+		if r.holes = int64(binary.LittleEndian.Uint64(b[segmentRecordLen:])); r.holes > 0 {
+			b = b[:segmentRecordLen]
+		}
+	}
 	if len(b) != segmentRecordLen || b[0] != recordVersion {
 		return r, fmt.Errorf("%w: segment record of %d bytes", errFormat, len(b))
 	}

@@ -117,11 +117,6 @@ func (d *Device) page(page []Info, lower, upper []byte) ([]Info, error) {
 		return nil, err
 	}
 	defer d.leave()
-	return d.pageLocked(page, lower, upper)
-}
-
-// pageLocked is page for callers that hold life.
-func (d *Device) pageLocked(page []Info, lower, upper []byte) ([]Info, error) {
 	it, err := d.index.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, d.index.readError(err)
@@ -186,8 +181,8 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 }
 
 // Delete deletes the replicas and all fragments of blobs. The deletion is durable when it returns. It is no error if a
-// blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before a compaction has removed
-// the segment, a deleted blob may exist again; it is then an orphan.
+// blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before the space is
+// reclaimed, a deleted blob may exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	found, err := d.findAll(ctx, refs...)
 	if err != nil {
@@ -230,7 +225,7 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 }
 
 // Quarantine removes a corrupt replica from the index. The change is durable when it returns. The replica can no longer
-// be read or listed, and the blob can be written again. The data is kept until a compaction removes the segment. If the
+// be read or listed, and the blob can be written again. The data is kept until its space is reclaimed. If the
 // blob does not exist, the error is ErrNotFound.
 func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 	n, err := d.remove(ctx, []removal{{name: nameOf(ref), quarantine: true}})
@@ -241,54 +236,20 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 }
 
 // Quarantined returns the quarantined replicas that are still on disk, with their back references if they can be read.
-func (d *Device) Quarantined(ctx context.Context) ([]Info, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if err := d.enter(); err != nil {
-		return nil, err
-	}
-	defer d.leave()
-	infos, err := d.quarantined()
-	if err != nil {
-		return nil, d.index.readError(err)
-	}
-	buf := d.bufs.get(pageSize)
-	defer d.bufs.put(buf)
-	for i := range infos {
-		in := &infos[i]
-		h, err := d.handles.acquire(in.Segment)
-		if err != nil {
-			continue // the header with the back reference cannot be read
+func (d *Device) Quarantined(ctx context.Context) (infos []Info, err error) {
+	buf := make([]byte, pageSize)
+	err = d.eachRegion(ctx, []byte{keyQuarantined}, []byte{keyQuarantined + 1}, func(q region) error {
+		in := q.place.info(q.name)
+		if h, err := d.handles.acquire(in.Segment); err == nil {
+			if head, fl := readHeader(h.file, in.Offset, buf); fl == nil && head.ref() == in.Ref {
+				in.Owner = cloneOwner(head.owner)
+			}
+			d.handles.put(h)
 		}
-		if head, fl := readHeader(h.file, in.Offset, buf.p); fl == nil && head.ref() == in.Ref {
-			in.Owner = cloneOwner(head.owner)
-		}
-		d.handles.put(h)
-	}
-	return infos, nil
-}
-
-func (d *Device) quarantined() (infos []Info, err error) {
-	it, err := d.index.db.NewIter(&pebble.IterOptions{
-		LowerBound: []byte{keyQuarantined}, UpperBound: []byte{keyQuarantined + 1},
+		infos = append(infos, in)
+		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	for ok := it.First(); ok; ok = it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return nil, err
-		}
-		q, err := decodeQuarantined(v)
-		if err != nil {
-			return nil, err
-		}
-		infos = append(infos, q.place.info(q.name))
-	}
-	return infos, nil
+	return infos, err
 }
 
 // segmentUpper returns the upper bound of the page keys of a segment.

@@ -47,6 +47,7 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 	defer d.leave()
 	var last place
 	for {
+		reclaims := d.reclaims.Load()
 		p, err := d.index.get(nameOf(ref))
 		if err != nil {
 			if errors.Is(err, ErrNotFound) {
@@ -57,7 +58,12 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 		ref.Size = p.size
 		h, err := d.handles.acquire(p.segment)
 		if err == nil {
-			return &Reader{d: d, h: h, ref: ref, place: p, seed: blockSeed(nameOf(ref))}, nil
+			r := &Reader{d: d, h: h, ref: ref, place: p, seed: blockSeed(nameOf(ref))}
+			if h.pin(p, 1); reclaims == d.reclaims.Load() {
+				return r, nil
+			}
+			_ = r.Close() // Reclaim may have seen the deletion of the blob, but not the reader
+			continue
 		}
 		if !oserror.IsNotExist(err) {
 			return nil, fmt.Errorf("blob: open segment %d: %w", p.segment, err)
@@ -84,6 +90,7 @@ func (r *Reader) Size() int64 { return r.place.size }
 // Close closes the reader. It may be called several times.
 func (r *Reader) Close() error {
 	if r.closed.CompareAndSwap(false, true) {
+		r.h.pin(r.place, -1)
 		r.d.handles.put(r.h)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/errors/oserror"
@@ -71,9 +72,10 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		_, closer, err := d.index.db.Get([]byte{keyMeta})
+		version, closer, err := d.index.db.Get([]byte{keyMeta})
 		switch {
 		case err == nil:
+			d.index.outdated = !slices.Equal(version, []byte{indexVersion})
 			return false, closer.Close()
 		case errors.Is(err, pebble.ErrNotFound):
 			// The index is new, or an earlier rebuild was interrupted. The entries of an interrupted rebuild are right,
@@ -121,6 +123,12 @@ func (d *Device) setIndexAside() error {
 // recoverSegments compares the segment files with their records, and scans the segments after their watermarks.
 func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	start := time.Now()
+	if d.index.outdated {
+		d.log.Info("blob index is being upgraded")
+		if err := d.index.upgrade(ctx); err != nil {
+			return err
+		}
+	}
 	if err := d.loadRecords(); err != nil {
 		return fmt.Errorf("%w: %w", errDamagedIndex, err)
 	}
@@ -175,7 +183,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	d.pickActive(numbers)
 	if rebuild {
 		b := d.index.db.NewBatch()
-		if err := b.Set([]byte{keyMeta}, []byte{recordVersion}, nil); err != nil {
+		if err := b.Set([]byte{keyMeta}, []byte{indexVersion}, nil); err != nil {
 			return fmt.Errorf("complete index: %w", err)
 		}
 		if err := d.index.applySync(b); err != nil {
@@ -346,6 +354,7 @@ type tail struct {
 	buf     []byte
 
 	pending     map[name]place
+	replaced    []place               // by entries of pending
 	touched     map[*segment]struct{} // segments whose records changed
 	found, dead int
 	zeroed      bool
@@ -384,12 +393,14 @@ func (t *tail) region(off int64, h *header) error {
 	if err != nil {
 		return err
 	}
-	if fl != nil {
+	// A read error does not show that the blob is incomplete, and the space of a dead region is reclaimed.
+	if fl != nil && (known || !errors.Is(fl.err, syscall.EIO)) {
 		t.dead++
 		return t.eraseTrailer(off, h)
 	}
 	t.found++
 	if known {
+		t.replaced = append(t.replaced, old)
 		os := t.d.segment(old.segment)
 		t.d.index.account(os, -old.region(), -1)
 		if os != nil {
@@ -432,9 +443,14 @@ func (t *tail) flush() error {
 	defer x.mu.Unlock()
 	b := x.db.NewBatch()
 	defer b.Close()
-	var val [placeLen]byte
+	for _, p := range t.replaced {
+		if err := b.Delete(p.key(), nil); err != nil {
+			return fmt.Errorf("blob: index: %w", err)
+		}
+	}
+	t.replaced = nil
 	for k, p := range t.pending {
-		if err := b.Set(k.key(), p.append(val[:0]), nil); err != nil {
+		if err := putRegion(b, region{k, p}); err != nil {
 			return fmt.Errorf("blob: index: %w", err)
 		}
 	}

@@ -1,13 +1,10 @@
 package blob
 
 import (
-	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 )
 
 // segment is a segment file. A device has one in memory for each of its files, so it is small. What only open segments
@@ -35,15 +32,15 @@ type growing struct {
 	group group
 
 	mu       sync.Mutex
-	end      int64              // end of the last region; changed only while lane.mu is also held
-	alloc    int64              // end of the allocated space; guarded by lane.mu
-	inflight map[int64]struct{} // offsets of regions that are being written
-	retired  bool               // there will be no more regions; seal the segment when inflight is empty
-	sealed   bool               // a goroutine is sealing the segment, or has done so
+	end      int64           // end of the last region; changed only while lane.mu is also held
+	alloc    int64           // end of the allocated space; guarded by lane.mu
+	inflight map[int64]int64 // lengths of the regions that are being written, by offset
+	retired  bool            // there will be no more regions; seal the segment when inflight is empty
+	sealed   bool            // a goroutine is sealing the segment, or has done so
 }
 
 func newGrowing(f vfs.File, end int64) *growing {
-	return &growing{file: f, end: end, alloc: end, inflight: make(map[int64]struct{})}
+	return &growing{file: f, end: end, alloc: end, inflight: make(map[int64]int64)}
 }
 
 // begin records that a region is being written. The caller must hold lane.mu, and must have written at least the header
@@ -51,7 +48,7 @@ func newGrowing(f vfs.File, end int64) *growing {
 func (g *growing) begin(off, n int64) {
 	g.mu.Lock()
 	g.end = off + n
-	g.inflight[off] = struct{}{}
+	g.inflight[off] = n
 	g.mu.Unlock()
 }
 
@@ -69,11 +66,14 @@ func (g *growing) complete(offs ...int64) (watermark, end int64) {
 	return watermark, g.end
 }
 
-// idle reports whether no region is being written, and returns the end.
-func (g *growing) idle() (bool, int64) {
+// size returns the end, and the bytes of the regions that are being written.
+func (g *growing) size() (end, writing int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.inflight) == 0, g.end
+	for _, n := range g.inflight {
+		writing += n
+	}
+	return g.end, writing
 }
 
 // takeSeal reports whether the caller must seal the segment: it is retired and no region is being written. It returns
@@ -106,14 +106,15 @@ type lane struct {
 
 // reserve assigns a region of n bytes, which must be whole pages. It calls write with the segment and the offset before
 // it assigns the next region. write must write at least the header. If it returns an error, the region is not assigned.
-func (d *Device) reserve(l *lane, n int64, write func(s *segment, off int64) error) (*segment, int64, error) {
+// keep is the number of bytes of the file system that must stay free.
+func (d *Device) reserve(l *lane, n, keep int64, write func(s *segment, off int64) error) (*segment, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.active != nil && l.active.grow.end+n > d.opts.SegmentSize {
 		d.retire(l)
 	}
 	if l.active == nil {
-		s, err := d.newSegment(l.class)
+		s, err := d.newSegment(l.class, keep)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -121,7 +122,7 @@ func (d *Device) reserve(l *lane, n int64, write func(s *segment, off int64) err
 	}
 	s := l.active
 	off := s.grow.end
-	if err := d.allocate(s.grow, off+n); err != nil {
+	if err := d.allocate(s.grow, off+n, keep); err != nil {
 		return nil, 0, err
 	}
 	if err := write(s, off); err != nil {
@@ -142,51 +143,8 @@ func (d *Device) retire(l *lane) {
 	d.sealIfDone(s)
 }
 
-// allocate allocates disk space up to end, in larger steps. The caller must hold lane.mu.
-func (d *Device) allocate(g *growing, end int64) error {
-	if end <= g.alloc {
-		return nil
-	}
-	to := end
-	if step := d.opts.Preallocate; step > 0 {
-		to = min((end+step-1)/step*step, max(d.opts.SegmentSize, end))
-	}
-	if err := d.checkSpace(to - g.alloc); err != nil {
-		return err
-	}
-	if d.opts.Preallocate > 0 {
-		err := g.file.Preallocate(g.alloc, to-g.alloc)
-		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.ENOSYS) {
-			return d.writeError("preallocate", err)
-		}
-	}
-	g.alloc = to
-	return nil
-}
-
-// checkSpace returns an error if n more bytes would use the reserve.
-func (d *Device) checkSpace(n int64) error {
-	u, err := d.fs.GetDiskUsage(d.opts.Dir)
-	if errors.Is(err, vfs.ErrUnsupported) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("blob: disk usage: %w", err)
-	}
-	full := int64(u.AvailBytes)-n < max(d.opts.Reserve, 0)
-	d.full.Store(full)
-	if full {
-		return fmt.Errorf("%w: %d bytes free, %d kept back", ErrNoSpace, u.AvailBytes, max(d.opts.Reserve, 0))
-	}
-	return nil
-}
-
-func isNoSpace(err error) bool {
-	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
-}
-
 // newSegment creates a segment file. The file, its header and its directory entry are durable when it returns.
-func (d *Device) newSegment(c class) (*segment, error) {
+func (d *Device) newSegment(c class, keep int64) (*segment, error) {
 	d.segs.Lock()
 	n := d.segs.next
 	d.segs.next++
@@ -200,7 +158,7 @@ func (d *Device) newSegment(c class) (*segment, error) {
 	}
 	s.grow = newGrowing(f, 0)
 	err = func() error {
-		if err := d.allocate(s.grow, pageSize); err != nil {
+		if err := d.allocate(s.grow, pageSize, keep); err != nil {
 			return err
 		}
 		page := make([]byte, pageSize)
@@ -236,7 +194,7 @@ func (d *Device) sealIfDone(s *segment) {
 	if !s.grow.takeSeal() {
 		return
 	}
-	_, end := s.grow.idle()
+	end, _ := s.grow.size()
 	err := d.failed()
 	if err == nil {
 		trim(s.grow.file, end)

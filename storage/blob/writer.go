@@ -66,8 +66,8 @@ func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.Back
 	if ref.Size < 0 || len(owner) > blobref.MaxOwnerLen {
 		return nil, fmt.Errorf("%w: size %d, owner of %d bytes", ErrSize, ref.Size, len(owner))
 	}
-	if d.full.Load() { // otherwise a small blob would fail only in Commit
-		if err := d.checkSpace(ref.Size + d.opts.Preallocate); err != nil {
+	if d.refused.Load() > 0 && ref.Size <= d.opts.SmallLimit { // otherwise a small blob would fail only in Commit
+		if err := d.checkSpace(ref.Size+pageSize, d.keepFor(kindBlob)); err != nil {
 			return nil, err
 		}
 	}
@@ -137,7 +137,7 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 		return w, nil
 	}
 	var err error
-	w.seg, w.off, err = d.reserve(&d.lanes[large], w.region, func(s *segment, off int64) error {
+	w.seg, w.off, err = d.reserve(&d.lanes[large], w.region, d.keepFor(h.kind), func(s *segment, off int64) error {
 		w.head.nonce = s.rec.nonce
 		w.head.encode(w.buf.p)
 		if _, err := s.grow.file.WriteAt(w.buf.p[:w.n], off); err != nil {
@@ -269,7 +269,8 @@ func (w *Writer) finish(ctx context.Context) (*entry, error) {
 		}
 	} else {
 		var err error
-		w.seg, w.off, err = w.d.reserve(&w.d.lanes[small], w.region, func(s *segment, off int64) error {
+		keep := w.d.keepFor(w.head.kind)
+		w.seg, w.off, err = w.d.reserve(&w.d.lanes[small], w.region, keep, func(s *segment, off int64) error {
 			w.head.nonce = s.rec.nonce
 			w.head.owner = blobref.BackRef(w.buf.p[headerSize:w.head.len()])
 			w.head.encode(w.buf.p)

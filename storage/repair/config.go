@@ -28,9 +28,8 @@ type Config struct {
 	Node  string // id of this server
 
 	CompactInterval time.Duration
-	CompactRate     int64
+	CompactRate     int64   // of each device
 	CompactDead     float64 // minimum fraction of dead bytes in a segment that is compacted
-	CompactMinDead  int64   // minimum number of dead bytes on a device that is compacted
 
 	// time after which a broken device is marked as failed in the ring, until it works again; 0 leaves both to the
 	// operator
@@ -46,7 +45,7 @@ func DefaultConfig() Config {
 		AuditInterval: 24 * time.Hour, AuditRate: 20 << 20,
 		CollectInterval: 5 * time.Second, CollectBatch: 512,
 		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour, OrphanRate: 1000,
-		CompactInterval: time.Minute, CompactRate: 50 << 20, CompactDead: 0.4, CompactMinDead: 64 << 20,
+		CompactInterval: time.Minute, CompactRate: 50 << 20, CompactDead: 0.4,
 		FailAfter: 10 * time.Minute,
 	}
 }
@@ -63,7 +62,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 || c.CompactMinDead < 0 {
+	if c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {

@@ -31,10 +31,10 @@ type Repairer struct {
 	lastPass      atomic.Pointer[PassResult]
 	load          load
 
-	auditLimit, orphanLimit, compactLimit *limiter
+	auditLimit, orphanLimit *limiter
 
 	locks  [256]sync.Mutex // of blobs
-	passes struct{ replicate, audit, collect, orphan, compact sync.Mutex }
+	passes struct{ replicate, audit, collect, orphan sync.Mutex }
 
 	releasedOrphans int64 // bodies that the operator has released; guarded by passes.orphan
 
@@ -72,8 +72,8 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	r := &Repairer{
 		cfg: cfg, log: cfg.Logger, repeats: repeats{log: cfg.Logger}, pool: pool, source: source, liveness: liveness,
 		auditLimit: newLimiter(cfg.AuditRate), orphanLimit: newLimiter(int64(cfg.OrphanRate)),
-		compactLimit: newLimiter(cfg.CompactRate), damage: make(chan blobpool.Damage, 1024),
-		wake: make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
+		damage: make(chan blobpool.Damage, 1024),
+		wake:   make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
 	}
 	r.unrepairable.until = make(map[unrepairableKey]time.Time)
 	pool.OnDamage(r.report)
@@ -154,7 +154,10 @@ func (r *Repairer) Start() {
 			return err
 		})
 	}
-	worker("compact", r.cfg.CompactInterval, nil, func(ctx context.Context) error { return r.CompactOnce(ctx) })
+	worker("compact", r.cfg.CompactInterval, nil, func(ctx context.Context) error {
+		return r.compact(ctx, r.cfg.CompactDead)
+	})
+	worker("reclaim", min(r.cfg.CompactInterval, reclaimInterval), nil, r.reclaimIfShort)
 	for _, f := range r.mu.ticks {
 		worker("health", min(max(r.cfg.FailAfter/20, 10*time.Millisecond), 30*time.Second), nil,
 			func(ctx context.Context) error {

@@ -74,7 +74,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 		mc.cfg.Devices = append(mc.cfg.Devices, mc.newDisk(fmt.Sprint("disk", i)))
 	}
 	mc.rcfg = repair.DefaultConfig()
-	mc.rcfg.AuditRate, mc.rcfg.CompactRate, mc.rcfg.CompactMinDead = 0, 0, 1
+	mc.rcfg.AuditRate, mc.rcfg.CompactRate = 0, 0
 	mc.rcfg.CollectInterval = 10 * time.Millisecond
 	mc.start()
 	t.Cleanup(func() {

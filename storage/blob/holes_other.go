@@ -1,0 +1,13 @@
+//go:build !linux
+
+package blob
+
+import (
+	"errors"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+func links(vfs.File) int { return 0 }
+
+func punchHole(vfs.File, extent) error { return errors.ErrUnsupported }
