@@ -41,6 +41,10 @@ const (
 // replaces the original only after it is durable, and only if the blob was not deleted in the meantime. A file is
 // removed only after the index without it is durable. Only one compaction runs at a time.
 func (d *Device) Compact(ctx context.Context, o CompactOptions) (CompactStats, error) {
+	return await(d, changing, func() (CompactStats, error) { return d.compact(ctx, o) }, nil)
+}
+
+func (d *Device) compact(ctx context.Context, o CompactOptions) (CompactStats, error) {
 	d.compactMu.Lock()
 	defer d.compactMu.Unlock()
 	if o.MinDead <= 0 {
@@ -314,10 +318,10 @@ func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *Comp
 // removeSegment removes a dropped segment. It removes the file before the record, because the record makes the next
 // start try again after a crash.
 func (d *Device) removeSegment(s *segment) error {
-	d.handles.remove(s.number)
 	if err := d.fs.Remove(d.segmentPath(s.number)); err != nil && !oserror.IsNotExist(err) {
 		return fmt.Errorf("remove segment %d: %w", s.number, err)
 	}
+	d.handles.remove(s.number)
 	if err := d.syncDir(); err != nil {
 		return err
 	}

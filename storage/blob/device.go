@@ -3,6 +3,7 @@ package blob
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -73,6 +74,12 @@ type Device struct {
 
 	refused atomic.Int64 // bytes that a write has lacked; 0 once that much is free
 
+	reads, writes *watchdog // nil without Options.Timeout
+	onlyDevice    atomic.Bool
+	probed        atomic.Pointer[error] // result of the last probe
+	released      chan struct{}         // closed when the device has let go of its directory
+	measured      measured
+
 	syncs   atomic.Uint64
 	corrupt atomic.Uint64
 }
@@ -94,10 +101,25 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 	d.handles = newHandles(o.OpenFiles, d.openSegment)
 
 	start := time.Now()
-	if err := d.open(ctx); err != nil {
+	if o.Timeout > 0 {
+		d.reads, d.writes = newWatchdog("a read", o.Timeout), newWatchdog("a write", o.Timeout)
+		d.fs, d.released = watchedFS{o.FS, d}, make(chan struct{})
+		d.opts.FS = d.fs
+		go d.watch()
+	}
+	d.life.Lock() // keeps the probes out
+	discard := func() {
+		d.life.closed = true
 		d.release()
+		d.life.Unlock()
+	}
+	if err := d.run(changing, func() error { return d.open(ctx) }, discard); err != nil {
+		if !errors.Is(err, ErrHung) {
+			discard()
+		}
 		return nil, fmt.Errorf("blob: open device %d in %s: %w", o.Device, o.Dir, err)
 	}
+	d.life.Unlock()
 	u := d.Usage()
 	d.log.Info("blob device open", "dir", o.Dir, "blobs", u.Blobs, "segments", u.Segments, "missing", u.Missing, "took",
 		time.Since(start))
@@ -206,7 +228,9 @@ func (d *Device) syncDir() error {
 }
 
 // Sync makes the index durable, so that the next start does not have to scan segments. Blobs are durable without it.
-func (d *Device) Sync() error {
+func (d *Device) Sync() error { return d.run(changing, d.sync, nil) }
+
+func (d *Device) sync() error {
 	if err := d.enter(); err != nil {
 		return err
 	}
@@ -218,8 +242,13 @@ func (d *Device) Sync() error {
 }
 
 // Close waits for running calls, makes the index durable and unlocks the directory. Afterwards writers return errors,
-// but open readers can be used until they are closed.
+// but open readers can be used until they are closed. After ErrHung, the device is closed when its disk responds.
 func (d *Device) Close() error {
+	d.SetOnlyDevice(false)
+	return d.run(changing, d.close, func() { _ = d.close() }) // nobody is left to tell
+}
+
+func (d *Device) close() error {
 	d.life.Lock()
 	defer d.life.Unlock()
 	if d.life.closed {
@@ -261,6 +290,9 @@ func (d *Device) release() (first error) {
 	}
 	if d.lock != nil {
 		note(d.lock.Close())
+	}
+	if d.released != nil {
+		close(d.released)
 	}
 	return first
 }

@@ -47,6 +47,10 @@ func (ds Digests) merge(g Group, d Digest) {
 // Digests calls Fence, and then returns the digests of all committed replicas and fragments. The first call reads the
 // whole index. From then on the device keeps the digests up to date in memory.
 func (d *Device) Digests(ctx context.Context, ringVersion uint64) (Digests, error) {
+	return await(d, changing, func() (Digests, error) { return d.digests(ctx, ringVersion) }, nil)
+}
+
+func (d *Device) digests(ctx context.Context, ringVersion uint64) (Digests, error) {
 	d.Fence(ringVersion)
 	if err := d.enter(); err != nil {
 		return nil, err
@@ -111,15 +115,17 @@ func (d *Device) Fence(ringVersion uint64) {
 // DeleteSurplus deletes exactly the named replicas and fragments, which a version of the ring places elsewhere. If the
 // device knows a later version, nothing is deleted, and the error is ErrFenced. Otherwise it behaves like Delete.
 func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
-	d.fence.RLock()
-	defer d.fence.RUnlock()
-	if ringVersion < d.fence.ringVersion {
-		return ErrFenced
-	}
 	rs := make([]removal, len(refs))
 	for i, ref := range refs {
 		rs[i].name = nameOf(ref)
 	}
-	_, err := d.remove(ctx, rs)
-	return err
+	return d.run(changing, func() error {
+		d.fence.RLock()
+		defer d.fence.RUnlock()
+		if ringVersion < d.fence.ringVersion {
+			return ErrFenced
+		}
+		_, err := d.remove(ctx, rs)
+		return err
+	}, nil)
 }

@@ -20,6 +20,8 @@ import (
 //
 //	LOCK                   locked while the device is open
 //	device.json            ID of the device and version of the format
+//	probe                  written and read every few seconds
+//	ballast                space that is given up when the file system is full
 //	segments/NNNNNNNN.seg  blobs
 //	index/                 index of the blobs, which can be rebuilt
 //	index.damaged/         the last index that was damaged

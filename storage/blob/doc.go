@@ -11,6 +11,7 @@
 //     data.
 //   - [Device.Delete] and [Device.Quarantine] are durable when they return.
 //   - Memory use does not depend on the number of blobs.
+//   - With [Options.Timeout], no method waits for a disk that hangs, and an idle disk that fails is noticed.
 //   - After a failed write or sync the device refuses writes (ErrFailed), but can still be read.
 //
 // # Requirements

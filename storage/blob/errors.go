@@ -23,6 +23,8 @@ var (
 	ErrSize = errors.New("blob: size differs from the reference")
 	// ErrFailed means that an earlier write or sync failed. The device refuses writes until it is opened again.
 	ErrFailed = errors.New("blob: device failed")
+	// ErrHung means that a call to the disk is overdue; see Options.Timeout. A change may still take effect later.
+	ErrHung = errors.New("the disk hangs")
 	// ErrFenced means that a deletion was decided with an outdated version of the ring.
 	ErrFenced = errors.New("blob: the ring has changed")
 	// ErrClosed means that the device, reader or writer was closed.

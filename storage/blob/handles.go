@@ -15,6 +15,8 @@ type handles struct {
 	max  int
 	open func(uint32) (vfs.File, error)
 
+	opening sync.RWMutex // keeps a file that is being opened from outlasting remove; locked before mu
+
 	mu     sync.Mutex
 	m      map[uint32]*handle
 	idle   list.List // of *handle, least recently used first
@@ -54,17 +56,27 @@ func newHandles(max int, open func(uint32) (vfs.File, error)) *handles {
 
 // acquire returns the handle of a segment. The caller must release it with put.
 func (c *handles) acquire(n uint32) (*handle, error) {
+	c.opening.RLock()
+	defer c.opening.RUnlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	var f vfs.File
+	if !c.closed && c.m[n] == nil {
+		c.mu.Unlock() // a disk that hangs must not block put
+		var err error
+		f, err = c.open(n)
+		if c.mu.Lock(); err != nil {
+			return nil, err
+		}
+	}
+	h := c.m[n]
+	if f != nil && (c.closed || h != nil) {
+		_ = f.Close()
+	}
 	if c.closed {
 		return nil, ErrClosed
 	}
-	h := c.m[n]
 	if h == nil {
-		f, err := c.open(n)
-		if err != nil {
-			return nil, err
-		}
 		h = &handle{file: f, number: n, readers: make(map[extent]int)}
 		c.m[n] = h
 		for len(c.m) > c.max && c.idle.Len() > 0 {
@@ -110,8 +122,10 @@ func (c *handles) forget(h *handle) {
 	}
 }
 
-// remove forgets the handle of a segment that is being removed.
+// remove forgets the handle of a segment whose file was removed.
 func (c *handles) remove(n uint32) {
+	c.opening.Lock()
+	defer c.opening.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h := c.m[n]; h != nil {

@@ -29,5 +29,5 @@ type Usage struct {
 	Missing     int    // segments whose file is missing
 	Syncs       uint64 // of segments, since the device was opened
 	Corrupt     uint64 // damaged replicas found since the device was opened
-	Failed      error  // reason why the device refuses writes; nil if it accepts them
+	Failed      error  // see Device.Err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -22,6 +23,10 @@ type Options struct {
 	Reserve     int64 // bytes of the file system to keep free; 0 is DefaultReserve, negative is none
 	OpenFiles   int   // maximum number of segment files open for reading, unless more are in use; 0 is DefaultOpenFiles
 	IndexCache  int64 // size of Pebble's block cache, of which memtables take 8 MiB; 0 is DefaultIndexCache
+
+	// Timeout is the time after which a call to the disk is overdue, and the methods of the device return ErrHung. The
+	// disk is probed twice in that time. 0 means no limit and no probes.
+	Timeout time.Duration
 
 	Logger *slog.Logger // nil discards all messages
 }
@@ -78,6 +83,8 @@ func (o Options) Validate() error {
 			int64(maxSegmentSize))
 	case o.SmallLimit < 0 || o.SmallLimit > maxSmallLimit:
 		return fmt.Errorf("blob: options: small limit %d is outside 0 to %d", o.SmallLimit, maxSmallLimit)
+	case o.Timeout != 0 && o.Timeout < time.Millisecond:
+		return fmt.Errorf("blob: options: timeout %v is below a millisecond", o.Timeout)
 	case o.Preallocate < 0, o.OpenFiles < 1, o.IndexCache < 0:
 		return errors.New("blob: options: negative preallocation, open files or index cache")
 	}

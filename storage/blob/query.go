@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,6 +18,10 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (Info, error) {
 	if err := ctx.Err(); err != nil {
 		return Info{}, err
 	}
+	return await(d, reading, func() (Info, error) { return d.stat(ref) }, nil)
+}
+
+func (d *Device) stat(ref blobref.Ref) (Info, error) {
 	r, err := d.find(ref)
 	if err != nil {
 		return Info{}, err
@@ -56,13 +61,12 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(I
 	if to != 0 {
 		upper = name{part: to}.key()
 	}
-	var page []Info
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		var err error
-		if page, err = d.page(page[:0], next, upper); err != nil {
+		page, err := await(d, reading, func() ([]Info, error) { return d.page(next, upper) }, nil)
+		if err != nil {
 			return err
 		}
 		for _, i := range page {
@@ -80,7 +84,7 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(I
 // Find returns the replica and all fragments that the device has of a blob, and nothing if there are none. Find reads
 // only the index, and uses only the partition and the ID of ref. Owner is nil.
 func (d *Device) Find(ctx context.Context, ref blobref.Ref) ([]Info, error) {
-	return d.findAll(ctx, ref)
+	return await(d, reading, func() ([]Info, error) { return d.findAll(ctx, ref) }, nil)
 }
 
 func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info, err error) {
@@ -111,8 +115,8 @@ func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info
 	return found, nil
 }
 
-// page appends the entries of [lower, upper) to page until it has eachPage.
-func (d *Device) page(page []Info, lower, upper []byte) ([]Info, error) {
+// page returns the first eachPage entries of [lower, upper).
+func (d *Device) page(lower, upper []byte) (page []Info, _ error) {
 	if err := d.enter(); err != nil {
 		return nil, err
 	}
@@ -151,6 +155,10 @@ func decodeEntry(it *pebble.Iterator) (Info, error) {
 // Verify reads all data of a blob and compares the checksums. Unless limit is nil, it is called before n bytes are
 // read, and may block to limit the rate.
 func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
+	return d.run(reading, func() error { return d.verify(ctx, ref, limit) }, nil)
+}
+
+func (d *Device) verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
 	r, err := d.find(ref)
 	if err != nil {
 		return err
@@ -184,6 +192,11 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 // blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before the space is
 // reclaimed, a deleted blob may exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
+	refs = slices.Clone(refs) // delete may outlast the call
+	return d.run(changing, func() error { return d.delete(ctx, refs) }, nil)
+}
+
+func (d *Device) delete(ctx context.Context, refs []blobref.Ref) error {
 	found, err := d.findAll(ctx, refs...)
 	if err != nil {
 		return err
@@ -228,7 +241,8 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 // be read or listed, and the blob can be written again. The data is kept until its space is reclaimed. If the
 // blob does not exist, the error is ErrNotFound.
 func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
-	n, err := d.remove(ctx, []removal{{name: nameOf(ref), quarantine: true}})
+	rs := []removal{{name: nameOf(ref), quarantine: true}}
+	n, err := await(d, changing, func() (int, error) { return d.remove(ctx, rs) }, nil)
 	if err == nil && n == 0 {
 		err = fmt.Errorf("%w: %s", ErrNotFound, ref.ID)
 	}

@@ -28,7 +28,11 @@ func (d *Device) Open(ctx context.Context, ref blobref.Ref) (*Reader, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	r, err := d.find(ref)
+	r, err := await(d, reading, func() (*Reader, error) { return d.find(ref) }, func(r *Reader) {
+		if r != nil {
+			_ = r.Close()
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -189,12 +193,22 @@ func (r *Reader) each(off, n int64, fn func(blocks [][]byte) error) error {
 	last := (off + n - 1) / blockSize
 	block := off / blockSize
 	buf := r.d.bufs.getRun(min(last-block+1, maxRun) * stride)
-	defer r.d.bufs.put(buf)
+	release := func(int) { r.d.bufs.put(buf) }
+	var rerr error
+	defer func() {
+		if !errors.Is(rerr, ErrHung) {
+			release(0)
+		}
+	}()
 	bufferBlocks := int64(len(buf.p) / stride)
 	for block <= last {
 		count := min(bufferBlocks, last-block+1)
 		length := min(count*stride, blocksLen(size)-block*stride)
-		got, rerr := r.h.file.ReadAt(buf.p[:length], r.place.body()+block*stride)
+		got, from := 0, r.place.body()+block*stride
+		got, rerr = await(r.d, reading, func() (int, error) { return r.h.file.ReadAt(buf.p[:length], from) }, release)
+		if errors.Is(rerr, ErrHung) {
+			return rerr
+		}
 		run, blocks := buf.p[:got], buf.blocks[:0]
 		if int64(got) < length {
 			run = run[:got/stride*stride]

@@ -23,7 +23,11 @@ var errInUse = errors.New("blob: the pages of the region are in use")
 // Reclaim returns the space of dead regions to the file system by punching holes into the segments, and returns the
 // number of bytes. It copies nothing, so it works on a full disk. It leaves for a later call what a reader or a snapshot
 // still uses, and what follows a blob that is being written. On a file system without holes it does nothing.
-func (d *Device) Reclaim(ctx context.Context) (freed int64, failed error) {
+func (d *Device) Reclaim(ctx context.Context) (int64, error) {
+	return await(d, changing, func() (int64, error) { return d.reclaim(ctx) }, nil)
+}
+
+func (d *Device) reclaim(ctx context.Context) (freed int64, failed error) {
 	for _, s := range d.segments() {
 		if err := cmp.Or(ctx.Err(), d.failed()); err != nil || d.noHoles.Load() {
 			return freed, err
@@ -102,7 +106,9 @@ func (d *Device) punch(s *segment, dead []extent) (holes []extent, failed error)
 	defer f.Close()
 	for _, e := range dead {
 		// The header of the first region stays, because it has the only trustworthy copy of the segment's nonce.
-		if err := punchHole(f, extent{max(e.off, 2*pageSize), e.end}); err == nil {
+		call := d.writes.begin()
+		err := punchHole(f, extent{max(e.off, 2*pageSize), e.end})
+		if call.end(); err == nil {
 			holes = append(holes, e)
 		} else if !errors.Is(err, errInUse) {
 			failed = err

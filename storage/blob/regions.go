@@ -71,7 +71,7 @@ func (d *Device) regions(lower, upper []byte) (page []region, err error) {
 // iterators while fn runs.
 func (d *Device) eachRegion(ctx context.Context, lower, upper []byte, fn func(region) error) error {
 	for {
-		page, err := d.regions(lower, upper)
+		page, err := await(d, reading, func() ([]region, error) { return d.regions(lower, upper) }, nil)
 		for i := 0; i < len(page) && err == nil; i++ {
 			if err = ctx.Err(); err == nil {
 				err = fn(page[i])

@@ -197,7 +197,9 @@ func (d *Device) sealIfDone(s *segment) {
 	end, _ := s.grow.size()
 	err := d.failed()
 	if err == nil {
+		call := d.writes.begin()
 		trim(s.grow.file, end)
+		call.end()
 		err = d.index.seal(s, end)
 	}
 	if err != nil {

@@ -25,11 +25,17 @@ type Hold struct {
 
 // Hold waits for running removals and blocks new ones. The caller must call Release.
 func (d *Device) Hold() (*Hold, error) {
-	if err := d.enter(); err != nil {
-		return nil, err
-	}
-	d.removals.Lock()
-	return &Hold{d: d}, nil
+	return await(d, changing, func() (*Hold, error) {
+		if err := d.enter(); err != nil {
+			return nil, err
+		}
+		d.removals.Lock()
+		return &Hold{d: d}, nil
+	}, func(h *Hold) {
+		if h != nil {
+			h.Release()
+		}
+	})
 }
 
 // Release allows removals again. It may be called several times.
@@ -49,8 +55,19 @@ func (h *Hold) Release() {
 func (h *Hold) Snapshot(name string) (string, error) {
 	d := h.d
 	dir := d.fs.PathJoin(d.snapshotDir(), name)
-	if err := h.snapshot(dir); err != nil {
-		return "", errors.Join(fmt.Errorf("blob: snapshot of device %d: %w", d.opts.Device, err), d.fs.RemoveAll(dir))
+	late := *h // releases the hold if the snapshot outlasts the call
+	err := d.run(changing, func() error {
+		if err := late.snapshot(dir); err != nil {
+			return errors.Join(err, d.fs.RemoveAll(dir))
+		}
+		return nil
+	}, func() {
+		_ = d.fs.RemoveAll(dir) // otherwise at the next start
+		late.Release()
+	})
+	if err != nil {
+		h.released = h.released || errors.Is(err, ErrHung)
+		return "", fmt.Errorf("blob: snapshot of device %d: %w", d.opts.Device, err)
 	}
 	return dir, nil
 }

@@ -1,8 +1,11 @@
 package blob
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
@@ -60,9 +63,49 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
-// Usage returns figures for metrics and for the placement of blobs.
+// measured holds the last result of measure.
+type measured struct {
+	sync.Mutex
+	last    Usage
+	running context.Context // done when the running measurement has ended or is late; nil if there is none
+}
+
+// Usage returns figures for metrics and for the placement of blobs. If the disk does not respond at once, the figures
+// about space are those of an earlier call.
 func (d *Device) Usage() Usage {
-	u := Usage{Failed: d.failed(), Syncs: d.syncs.Load(), Corrupt: d.corrupt.Load()}
+	u := d.measureInTime()
+	u.Failed, u.Syncs, u.Corrupt = d.Err(), d.syncs.Load(), d.corrupt.Load()
+	u.Live, u.Blobs = d.index.live.Load(), d.index.blobs.Load()
+	return u
+}
+
+func (d *Device) measureInTime() Usage {
+	if d.opts.Timeout == 0 {
+		return d.measure()
+	}
+	m := &d.measured
+	m.Lock()
+	defer m.Unlock()
+	if m.running == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		m.running = ctx
+		go func() {
+			defer cancel()
+			u := d.measure()
+			m.Lock()
+			defer m.Unlock()
+			m.last, m.running = u, nil
+		}()
+	}
+	done := m.running.Done()
+	m.Unlock()
+	<-done
+	m.Lock()
+	return m.last
+}
+
+// measure returns the figures about space, which need the disk and the lock of the index.
+func (d *Device) measure() (u Usage) {
 	for _, s := range d.segments() {
 		u.Segments++
 		if s.missing {
@@ -73,7 +116,6 @@ func (d *Device) Usage() Usage {
 		u.Disk += taken
 		u.Dead += dead
 	}
-	u.Live, u.Blobs = d.index.live.Load(), d.index.blobs.Load()
 	if fs, err := d.fs.GetDiskUsage(d.opts.Dir); err == nil {
 		u.Free = max(0, int64(fs.AvailBytes)-d.keepFor(kindBlob))
 		u.Total = int64(fs.TotalBytes)

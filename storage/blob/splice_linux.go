@@ -2,6 +2,7 @@ package blob
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -130,37 +131,31 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 	if pipe == nil {
 		return 0, errNoSplice
 	}
-	empty := true
-	defer func() { r.d.pipes.put(pipe, empty) }()
 	m, err := mapRange(int(fd), r.place.body(), blocksLen(r.place.size))
 	if err != nil {
+		r.d.pipes.put(pipe, true)
 		return 0, errNoSplice
 	}
-	defer m.close()
+	empty, hung := true, false
+	release := func() {
+		m.close()
+		r.d.pipes.put(pipe, empty)
+	}
+	defer func() {
+		if !hung {
+			release()
+		}
+	}()
 	for sent < n {
 		if err := ctx.Err(); err != nil {
 			return sent, err
 		}
-		block, skip := (off+sent)/blockSize, (off+sent)%blockSize
-		length := min(pipeRun()*blockSize-skip, n-sent)
-		count := blocksOf(skip + length)
-		start, end := block*stride, min((block+count)*stride, int64(len(m.data)))
+		from := off + sent
+		length := min(pipeRun()*blockSize-from%blockSize, n-sent)
 		empty = false
-		run := m.data[start:end]
-		var ok bool
-		cached := m.cached(end - 1)
-		if cached {
-			ok = pipe.fillFromMemory(run, skip, length)
-		} else { // while it waits for the disk, no part of the run counts as memory of the process
-			ok = pipe.fillFromFile(int(fd), r.place.body()+start, skip, length)
-		}
-		if !cached || length < count*blockSize { // the pipe may lack pages of the first and the last block
-			m.load(start, end)
-		}
-		ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
-		m.release(end, r.d.pipes.inUse() > maxResident)
-		if !ok {
-			return sent, errNoSplice
+		if err := r.d.run(reading, func() error { return r.fill(pipe, m, from, length) }, release); err != nil {
+			hung = errors.Is(err, ErrHung)
+			return sent, err
 		}
 		k, err := w.WritePipe(pipe.r, int(length))
 		sent += int64(k)
@@ -170,6 +165,31 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 		empty = true
 	}
 	return sent, nil
+}
+
+// fill puts length bytes of the body into the empty pipe, from offset off on, and verifies them. The error is
+// errNoSplice.
+func (r *Reader) fill(pipe *pipe, m *mapping, off, length int64) error {
+	defer r.d.reads.begin().end()
+	block, skip := off/blockSize, off%blockSize
+	count := blocksOf(skip + length)
+	start, end := block*stride, min((block+count)*stride, int64(len(m.data)))
+	run := m.data[start:end]
+	var ok bool
+	cached := m.cached(end - 1)
+	if cached {
+		ok = pipe.fillFromMemory(run, skip, length)
+	} else { // while it waits for the disk, no part of the run counts as memory of the process
+		ok = pipe.fillFromFile(int(r.h.file.Fd()), r.place.body()+start, skip, length)
+	}
+	if !cached || length < count*blockSize { // the pipe may lack pages of the first and the last block
+		m.load(start, end)
+	}
+	ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
+	if m.release(end, r.d.pipes.inUse() > maxResident); !ok {
+		return errNoSplice
+	}
+	return nil
 }
 
 // fillFromMemory puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether

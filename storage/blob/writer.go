@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -47,15 +48,25 @@ type Writer struct {
 	started int64 // bytes of these that the kernel was asked to write to disk
 
 	err  error // the first error; returned by all further calls
-	done bool
+	done bool  // the caller may no longer use the other fields
+	hung error // why done is set, unless by Commit or Abort
 }
 
 // Create returns a writer for a blob of ref.Size bytes. The caller must call Commit or Abort. The error may be
-// ErrExists, ErrBusy, ErrNoSpace, ErrTooLarge or ErrFailed.
+// ErrExists, ErrBusy, ErrNoSpace, ErrTooLarge, ErrHung or ErrFailed.
 func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	owner = cloneOwner(owner) // create may outlast the call
+	return await(d, changing, func() (*Writer, error) { return d.create(ref, owner) }, func(w *Writer) {
+		if w != nil {
+			w.release()
+		}
+	})
+}
+
+func (d *Device) create(ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
 	if err := d.enter(); err != nil {
 		return nil, err
 	}
@@ -155,7 +166,7 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 // Write appends to the body. The error is ErrSize if the body would be larger than announced.
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.done {
-		return 0, ErrClosed
+		return 0, cmp.Or(w.hung, ErrClosed)
 	}
 	if w.err != nil {
 		return 0, w.err
@@ -169,8 +180,12 @@ func (w *Writer) Write(p []byte) (int, error) {
 		// Leave space for a checksum, so that it is never split.
 		k := min(len(p), blockSize-w.fill, len(w.buf.p)-w.n-crcSize)
 		if k <= 0 {
-			if w.err = w.flush(true); w.err != nil {
-				return total, w.err
+			err := w.d.run(changing, func() error { return w.flush(true) }, w.release)
+			if errors.Is(err, ErrHung) {
+				w.done, w.hung = true, err
+			}
+			if w.err = err; err != nil {
+				return total, err
 			}
 			continue
 		}
@@ -212,6 +227,7 @@ func (w *Writer) flush(more bool) error {
 	w.flushed += int64(m)
 	w.n = copy(w.buf.p, w.buf.p[m:w.n])
 	if w.flushed-w.started >= writebackStep {
+		defer w.d.writes.begin().end()
 		startWriteback(w.seg.grow.file, w.off+w.started, w.flushed-w.started)
 		dropCache(w.seg.grow.file, w.off, w.started)
 		w.started = w.flushed
@@ -221,12 +237,17 @@ func (w *Writer) flush(more bool) error {
 
 // Commit makes the blob durable and visible. The error is ErrSize if bytes are missing, and may be ErrNoSpace for a
 // small blob, which gets its region only now. After all data was written, Commit ignores ctx, so the caller always
-// learns the result. The exception is ErrFailed: then the blob may exist after the device is opened again.
+// learns the result. The exceptions are ErrFailed and ErrHung: then the blob may turn out to exist later.
 func (w *Writer) Commit(ctx context.Context) error {
 	if w.done {
-		return ErrClosed
+		return cmp.Or(w.hung, ErrClosed)
 	}
-	defer w.Abort()
+	w.done = true
+	return w.d.run(changing, func() error { return w.commit(ctx) }, w.release)
+}
+
+func (w *Writer) commit(ctx context.Context) error {
+	defer w.release()
 	if err := w.d.enter(); err != nil {
 		return err
 	}
@@ -310,6 +331,14 @@ func (w *Writer) Abort() {
 		return
 	}
 	w.done = true
+	_ = w.d.run(changing, func() error { w.release(); return nil }, w.release) // released in any case
+}
+
+// release gives up the region, unless it is committed, and the buffer. It may be called several times.
+func (w *Writer) release() {
+	if w.buf == nil {
+		return
+	}
 	if w.seg != nil {
 		w.seg.grow.complete(w.off)
 		w.d.sealIfDone(w.seg)

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// startFragments opens a writer for every fragment, each in another failure domain. A device that is not healthy is
-// replaced by a handoff. If that is not possible, startFragments opens nothing and returns false: the blob then gets
-// replicas, which the replicator converts later.
+// startFragments opens a writer for every fragment, each in another failure domain. A device that is not healthy, or
+// refuses, is replaced by a handoff. If that is not possible, startFragments opens nothing and returns false: the blob
+// then gets replicas, which the replicator converts later.
 func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	healthy := func(id blobref.DeviceID) bool { d := v.device(id); return d != nil && d.health() == Healthy }
 	p := w.ref.Partition
@@ -23,28 +23,24 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 	}
 	var skipped []blobref.DeviceID
 	for i, id := range ids {
-		if !healthy(id) {
-			ids[i], skipped = 0, append(skipped, id)
+		takes := func(id blobref.DeviceID) bool {
+			return healthy(id) && w.open(ctx, v.device(id), w.ref.FragmentRef(v.ring.Code(), i)) == nil
 		}
-	}
-	for range skipped {
+		if takes(id) {
+			continue
+		}
+		ids[i], skipped = 0, append(skipped, id)
 		all := append(slices.Collect(v.ring.Handoffs(p)), v.ring.Devices(p)...)
-		i := slices.IndexFunc(all, func(id blobref.DeviceID) bool {
+		handoff := slices.IndexFunc(all, func(id blobref.DeviceID) bool {
 			d, _ := v.ring.Device(id)
-			return d.Takes() && healthy(id) && v.ring.Fits(id, ids)
+			return d.Takes() && v.ring.Fits(id, ids) && takes(id)
 		})
-		if i < 0 {
+		if handoff < 0 {
+			w.abandon()
 			w.skipped = skipped[:1]
 			return false
 		}
-		ids[slices.Index(ids, 0)] = all[i]
-	}
-	for i, id := range ids {
-		if w.open(ctx, v.device(id), w.ref.FragmentRef(v.ring.Code(), i)) != nil {
-			w.abandon()
-			w.skipped = ids[i : i+1]
-			return false
-		}
+		ids[i] = all[handoff]
 	}
 	// With that many fragments the write can go on, but it is not acknowledged: see ensureRedundancy.
 	w.view, w.skipped, w.quorum = v, skipped, int(v.ring.Code().Data)

@@ -16,25 +16,36 @@ import (
 type device struct {
 	id     blobref.DeviceID
 	dev    Device
-	remote Remote // dev, if the device belongs to another node
+	remote Remote       // dev, if the device belongs to another node
+	local  *blob.Device // of dev, if the device belongs to this node
 
 	uses    atomic.Int64 // readers, writers and others that use the device
 	retired atomic.Bool
 	idle    chan struct{} // closed when the device is retired and no longer used
 	once    sync.Once
 
-	writing      atomic.Int64 // writers
-	failed       atomic.Bool  // set by MarkFailed
-	suspectUntil atomic.Int64 // Unix time in nanoseconds
-	fullUntil    atomic.Int64
-	stalls       atomic.Int64 // writers that are stalled
-	ioErrors     atomic.Int64
-	corrupt      atomic.Int64
+	writing       atomic.Int64 // writers
+	failed        atomic.Bool  // set by MarkFailed
+	suspect, full period
+	stalls        atomic.Int64 // writers that are stalled
+	ioErrors      atomic.Int64
+	corrupt       atomic.Int64
+}
+
+// period is a span of time that does not depend on the time of day.
+type period struct{ end atomic.Pointer[time.Time] }
+
+func (p *period) begin(length time.Duration) { p.end.Store(new(time.Now().Add(length))) }
+
+func (p *period) lasts() bool {
+	end := p.end.Load()
+	return end != nil && time.Until(*end) > 0
 }
 
 func newDevice(d Device) *device {
 	remote, _ := d.(Remote)
-	return &device{id: d.ID(), dev: d, remote: remote, idle: make(chan struct{})}
+	local, _ := d.(Local)
+	return &device{id: d.ID(), dev: d, remote: remote, local: local.Device, idle: make(chan struct{})}
 }
 
 // acquire begins a use of the device. It returns false if the device is being removed. Otherwise the caller must call
@@ -92,13 +103,11 @@ func (d *device) health() Health {
 	switch {
 	case d.failed.Load(), d.remote != nil && !d.remote.Up():
 		return Broken
-	case d.stalls.Load() > 0:
+	case d.stalls.Load() > 0, d.local != nil && d.local.Err() != nil:
 		return Suspect
-	case d.suspectUntil.Load() == 0 && d.fullUntil.Load() == 0: // in most cases the time is not needed
-		return Healthy
-	case time.Now().UnixNano() < d.suspectUntil.Load():
+	case d.suspect.lasts():
 		return Suspect
-	case time.Now().UnixNano() < d.fullUntil.Load():
+	case d.full.lasts():
 		return Full
 	}
 	return Healthy
@@ -115,8 +124,8 @@ func (p *Pool) MarkFailed(id blobref.DeviceID) {
 func (p *Pool) MarkHealthy(id blobref.DeviceID) {
 	if d := p.view.Load().device(id); d != nil {
 		d.failed.Store(false)
-		d.suspectUntil.Store(0)
-		d.fullUntil.Store(0)
+		d.suspect.end.Store(nil)
+		d.full.end.Store(nil)
 	}
 }
 
@@ -128,14 +137,16 @@ func (p *Pool) note(d *device, err error) {
 		errors.Is(err, blob.ErrBusy), errors.Is(err, blob.ErrTooLarge), errors.Is(err, blob.ErrClosed),
 		errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 	case errors.Is(err, blob.ErrNoSpace):
-		d.fullUntil.Store(time.Now().Add(p.cfg.SuspectFor).UnixNano())
+		d.full.begin(min(p.cfg.SuspectFor, 2*time.Second)) // deletions free space at any time
 	case errors.As(err, &ce):
 		d.corrupt.Add(1)
 	case d.remote != nil && !d.remote.Up(): // its node is unreachable, which says nothing about the disk
+	case errors.Is(err, blob.ErrHung): // the device has logged that once
+		d.suspect.begin(p.cfg.SuspectFor)
 	default:
 		d.ioErrors.Add(1)
 		if !d.failed.Load() {
-			d.suspectUntil.Store(time.Now().Add(p.cfg.SuspectFor).UnixNano())
+			d.suspect.begin(p.cfg.SuspectFor)
 		}
 		p.log.Warn("device error", "device", d.id, "err", err)
 	}
@@ -186,6 +197,8 @@ func (d *device) usage() DeviceUsage {
 	}
 	if u.Blob.Failed != nil {
 		u.Health = Broken
+	} else if u.Blob.Full {
+		u.Health = max(u.Health, Full)
 	}
 	u.Works = u.Blob.Failed == nil && (d.remote == nil || d.remote.Up())
 	return u

@@ -124,7 +124,7 @@ func New(cfg Config, r *ring.Ring, devs map[blobref.DeviceID]Device) (*Pool, err
 		}
 		v.attach(newDevice(d))
 	}
-	p.view.Store(v)
+	p.publish(v)
 	return p, nil
 }
 
@@ -133,8 +133,8 @@ func (v *view) attach(d *device) {
 		v.devices = append(v.devices, make([]*device, n)...)
 	}
 	v.devices[d.id] = d
-	if own, ok := d.dev.(Local); ok {
-		own.Fence(v.ring.Version())
+	if d.local != nil {
+		d.local.Fence(v.ring.Version())
 	}
 }
 
@@ -145,6 +145,15 @@ func (p *Pool) change(f func(v *view)) {
 	v := new(*p.view.Load())
 	v.devices = slices.Clone(v.devices)
 	f(v)
+	p.publish(v)
+}
+
+func (p *Pool) publish(v *view) {
+	for _, d := range v.devices {
+		if d != nil && d.local != nil {
+			d.local.SetOnlyDevice(len(v.ring.All()) == 1)
+		}
+	}
 	p.view.Store(v)
 }
 

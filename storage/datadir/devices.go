@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -35,13 +36,14 @@ var (
 // DevicesConfig says how to open the devices of a server.
 type DevicesConfig struct {
 	Store      *cluster.Store
-	DataDirs   []string // directories that must be devices; none on a compute-only node
-	Replicas   int      // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
-	Coding     string   // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
-	Zone       string   // failure domain of new devices
-	Joined     bool     // the server has joined a cluster that another server founded
-	OpenFiles  int      // per device
-	MaxUploads int      // at a time; the fragments that are being written have the same limit
+	DataDirs   []string      // directories that must be devices; none on a compute-only node
+	Replicas   int           // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
+	Coding     string        // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
+	Zone       string        // failure domain of new devices
+	Joined     bool          // the server has joined a cluster that another server founded
+	OpenFiles  int           // per device
+	MaxUploads int           // at a time; the fragments that are being written have the same limit
+	Timeout    time.Duration // of a call to a disk
 	Logger     *slog.Logger
 
 	// Remote returns the device of another node, or nil for a device of this node.
@@ -197,8 +199,9 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 	_, was := os.Stat(dir)
 	dev, err := blobpool.OpenLocal(ctx, blob.Options{
 		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
+		Timeout: ds.cfg.Timeout,
 	})
-	if err != nil && mayCreate && errors.Is(was, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, blob.ErrHung) && mayCreate && errors.Is(was, fs.ErrNotExist) {
 		// The device could not be created. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
 	}
@@ -310,7 +313,7 @@ func (ds *Devices) writable() (up, need int) {
 func (ds *Devices) full() []string {
 	var full []string
 	for _, u := range ds.Manager.Pool().Usage() {
-		if u.Attached && u.Blob.Total > 0 && u.Blob.Free == 0 {
+		if u.Attached && u.Blob.Full {
 			full = append(full, fmt.Sprintf("device %d at %s is full: free space there, or add a device; "+
 				"%d MiB are kept back",
 				u.Device.ID, u.Device.Hint, blob.DefaultReserve>>20))

@@ -137,6 +137,7 @@ type Config struct {
 	OrphanGrace time.Duration // minimum age of a blob that the server removes as an orphan
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
+	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
 	RepairShare   int           // percent of the time in which this node repairs while there are clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
@@ -184,6 +185,7 @@ func Default() Config {
 		DeleteGrace:       10 * time.Minute,
 		OrphanGrace:       24 * time.Hour,
 		DeviceTimeout:     10 * time.Minute,
+		DiskTimeout:       10 * time.Second,
 		RepairShare:       repair.DefaultConfig().BusyShare,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
@@ -314,6 +316,9 @@ func (c *Config) Validate() error {
 	}
 	if c.ShutdownTimeout <= 0 {
 		return fmt.Errorf("shutdown-timeout: %v is not positive", c.ShutdownTimeout)
+	}
+	if c.DiskTimeout < time.Second || c.DiskTimeout > 25*time.Second {
+		return fmt.Errorf("disk-timeout: %v is outside 1s to 25s", c.DiskTimeout)
 	}
 	if c.RepairShare < 1 || c.RepairShare > 100 {
 		return fmt.Errorf("repair-share: %d is outside 1 to 100", c.RepairShare)

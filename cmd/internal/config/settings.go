@@ -235,6 +235,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.DeleteGrace }},
 		{Name: "orphan-grace", Usage: "minimum `age` at which an unreferenced blob is removed",
 			field: func(c *Config) any { return &c.OrphanGrace }},
+		{Name: "disk-timeout", Usage: "`time` after which a device counts as hanging, and requests go to other devices",
+			field: func(c *Config) any { return &c.DiskTimeout }},
 		{Name: "device-timeout",
 			Usage: "`time` after which the replicas of an unreachable device are created again on other devices",
 			field: func(c *Config) any { return &c.DeviceTimeout }},

@@ -50,7 +50,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 	c := datadir.DevicesConfig{
 		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
 		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
-		MaxUploads: s.limits.Uploads,
+		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout,
 	}
 	if !s.node.ComputeOnly() {
 		c.DataDirs = s.cfg.Data

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-func full(u blobpool.DeviceUsage) bool { return u.Blob.Total > 0 && u.Blob.Free == 0 }
+func full(u blobpool.DeviceUsage) bool { return u.Blob.Full }
 
 // devices reports each device that accepts no bodies.
 func (a *assessment) devices() {
@@ -34,7 +35,9 @@ func (a *assessment) devices() {
 		case !u.Attached:
 			a.add(KindDevice, "mount its disk, then run "+activate, "%s is missing", what)
 		case !u.Works:
-			a.add(KindDevice, "look at its disk, then run "+activate, "%s is broken", what)
+			a.add(KindDevice, fmt.Sprintf("look at its disk; if the disk works and this lasts, run %s; "+
+				"aureole ring replace %d takes a new disk", activate, d.ID), "%s is broken (%v)", what,
+				cmp.Or(u.Blob.Failed, blobpool.ErrUnavailable))
 		case full(u):
 			a.add(KindFull, "free space there, or add a device by aureole ring add", "%s is full", what)
 		}

@@ -114,10 +114,10 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 			"free space"},
 		{"all disks are full", 3, func(s *scene) {
 			for i, m := range s.Roster.Nodes {
-				s.Reports[m.ID], s.Devices[i].Blob.Free = health.Report{Full: true}, 0
+				s.Reports[m.ID], s.Devices[i].Blob.Full = health.Report{Full: true}, true
 			}
 		}, 0, false, "Uploads fail"},
-		{"a device is full", 3, func(s *scene) { s.Devices[2].Blob.Free = 0 }, 0, false, "aureole ring add"},
+		{"a device is full", 3, func(s *scene) { s.Devices[2].Blob.Full = true }, 0, false, "aureole ring add"},
 		{"a device is broken", 3, func(s *scene) { s.Devices[2].Works = false }, 0, false, "aureole ring activate 3"},
 		{"a device is marked failed", 3, func(s *scene) { s.mark((*ring.Builder).Fail, 3) }, 0, false,
 			"aureole ring activate 3"},

@@ -21,8 +21,8 @@ const (
 	usageEvery = 2 * time.Second
 	// fetchLen is the size up to which Open fetches a blob, which saves a second call.
 	fetchLen = 64 << 10
-	// diskTimeout is how long a node that responds to pings may take for one frame. It limits the wait for a disk that
-	// hangs.
+	// diskTimeout is how long a node that responds to pings may take for one frame. The node itself reports a disk
+	// that hangs, and sooner.
 	diskTimeout = 30 * time.Second
 )
 
@@ -325,6 +325,9 @@ func (r reader) ReadAt(p []byte, off int64) (int, error) {
 func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef) (blobpool.DeviceWriter, error) {
 	if !d.node.Up(d.nodeID) {
 		return nil, fmt.Errorf("%w: %s", peer.ErrUnreachable, d.nodeID)
+	}
+	if u := d.lastUsage(); u.Full && u.Free < ref.Size { // now the pool can still choose another device
+		return nil, fmt.Errorf("%w: %d bytes free", blob.ErrNoSpace, u.Free)
 	}
 	w := &writer{d: d, left: ref.Size, streams: ref.Size > blob.DefaultSmallLimit}
 	if w.request = d.request(opWrite, ref).Bytes(back).Bool(w.streams); !w.streams {

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -77,7 +78,7 @@ const (
 func sentinels() []error {
 	return []error{
 		blob.ErrNotFound, blob.ErrExists, blob.ErrBusy, blob.ErrNoSpace, blob.ErrTooLarge, blob.ErrSize, blob.ErrFailed,
-		blob.ErrFenced,
+		blob.ErrFenced, blob.ErrHung,
 	}
 }
 
@@ -151,12 +152,21 @@ func decodeDigest(d *peer.Decoder) (blob.Group, blob.Digest) {
 
 func appendUsage(m peer.Message, u blob.Usage) peer.Message {
 	m = m.Uint(uint64(u.Live), uint64(u.Dead), uint64(u.Disk), uint64(u.Free), uint64(u.Total), uint64(u.Blobs))
-	return append(m, status(u.Failed)...)
+	failure := ""
+	if u.Failed != nil {
+		failure = u.Failed.Error()
+	}
+	return m.Bool(u.Full).Bytes([]byte(failure))
 }
 
 func decodeUsage(d *peer.Decoder) blob.Usage {
 	next := func() int64 { return int64(d.Uint()) }
-	return blob.Usage{
-		Live: next(), Dead: next(), Disk: next(), Free: next(), Total: next(), Blobs: next(), Failed: decodeStatus(d),
+	u := blob.Usage{
+		Live: next(), Dead: next(), Disk: next(), Free: next(), Total: next(), Blobs: next(), Full: d.Bool(),
 	}
+	if failure := d.Bytes(); len(failure) > 0 {
+		u.Failed = peer.RemoteError(failure)
+	}
+	u.Failed = cmp.Or(d.Err, u.Failed)
+	return u
 }
