@@ -81,11 +81,11 @@ groups:
           description: Mount or replace the disk. "aureole ring" shows the devices.
 
       - alert: AureoleDeviceAlmostFull
-        expr: aureole_device_free_bytes / aureole_device_total_bytes < 0.1
+        expr: aureole_device_free_bytes / (aureole_device_free_bytes + aureole_device_disk_bytes) < 0.15
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The device {{ $labels.path }} of {{ $labels.instance }} has less than 10% free."
+          summary: "The device {{ $labels.path }} of {{ $labels.instance }} has less than 15% free."
           description: Add a disk by "aureole ring add", or delete objects and run "aureole admin compact".
 
       - alert: AureoleStoreAlmostFull

@@ -3,6 +3,8 @@
 package years
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -29,11 +31,21 @@ func (n *node) fill(first int) int {
 // pruneFullDisks fills the disks, and then deletes three of every four objects, as a backup tool does.
 func pruneFullDisks(t *testing.T, n *node) {
 	count := n.fill(0)
+	full := n.await("a full device", func(s status) bool { return s.names("is full") })
+	if c := full.Capacity; c.UsedBytes < int64(count)*packSize || c.UsedBytes < c.UsableBytes*8/10 {
+		t.Errorf("the capacity of full disks with %d objects: %+v", count, c)
+	}
+	testutil.Eventually(t, "a full device in /readyz", func() bool {
+		r := testutil.MustGet(http.Get(n.Admin + "/readyz"))(t)
+		defer r.Body.Close()
+		return strings.Contains(string(testutil.MustGet(io.ReadAll(r.Body))(t)), "is full")
+	})
 	for i := range count {
 		if i%4 != 0 {
 			n.delete(i)
 		}
 	}
+	n.await("free space", func(s status) bool { return !s.names("full") })
 	for i := range count / 2 {
 		testutil.EventuallySucceeds(t, "an upload after the deletions", func() error { return n.put(count+i, packSize) })
 	}
@@ -57,6 +69,9 @@ func TestCompactReturnsAllDeadSpace(t *testing.T) {
 		n.delete(3 * i)
 	}
 	n.cli("admin", "gc")
+	if s := testutil.MustGet(n.status())(t); s.Capacity.ReclaimableBytes < 5*packSize {
+		t.Errorf("the capacity after five deletions: %+v", s.Capacity)
+	}
 	used := func() int64 { return testutil.MustGet(harness.DiskUsage(n.Data[0] + "/blobs/segments"))(t) }
 	before := used()
 	if n.cli("admin", "compact"); before-used() < 5*packSize-4096 {

@@ -28,6 +28,7 @@ type Ring struct {
 	Devices         []Device `json:"devices"`
 
 	Redundancy cluster.Redundancy `json:"redundancy"`
+	Capacity   blobpool.Capacity  `json:"capacity"`
 }
 
 // Device is the state of one device.
@@ -43,9 +44,10 @@ type Device struct {
 	Blobs      int64   `json:"blobs"`
 	Bytes      int64   `json:"bytes"` // size of the live blobs
 	DiskBytes  int64   `json:"diskBytes"`
-	FreeBytes  int64   `json:"freeBytes"`
 	Removable  bool    `json:"removable"`         // it is draining and empty, or failed
 	Warning    string  `json:"warning,omitempty"` // about a device that was just added
+
+	blobpool.Space
 }
 
 // NewDevice describes a device to add, in the data directory Path.
@@ -97,7 +99,9 @@ func (h *handler) describeRing(ctx context.Context) Ring {
 	for _, d := range rep.Devices {
 		reports[d.Device.ID] = d
 	}
-	for _, u := range h.Devices.Manager.Pool().Usage() {
+	usage := h.Devices.Manager.Pool().Usage()
+	r.Capacity = blobpool.CapacityOf(rg, usage)
+	for _, u := range usage {
 		if _, inRing := rg.Device(u.Device.ID); inRing {
 			r.Devices = append(r.Devices, device(u, reports[u.Device.ID]))
 		}
@@ -110,7 +114,7 @@ func device(u blobpool.DeviceUsage, rep ring.DeviceReport) Device {
 	d := Device{
 		ID: uint16(u.Device.ID), Path: u.Device.Hint, Zone: u.Device.Zone, Weight: u.Device.Weight,
 		State: u.Device.State.String(), Health: u.Health.String(), Partitions: rep.Replicas, Off: rep.Off,
-		Blobs: u.Blob.Blobs, Bytes: u.Blob.Live, DiskBytes: u.Blob.Disk, FreeBytes: u.Blob.Free,
+		Blobs: u.Blob.Blobs, Bytes: u.Blob.Live, DiskBytes: u.Blob.Disk, Space: u.Space(),
 	}
 	if !u.Attached {
 		d.Health = missing

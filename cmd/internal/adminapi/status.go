@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/index"
 )
 
@@ -30,6 +31,7 @@ type Status struct {
 	Attention []health.Problem `json:"attention"`
 
 	Redundancy cluster.Redundancy `json:"redundancy,omitzero"`
+	Capacity   blobpool.Capacity  `json:"capacity,omitzero"`
 }
 
 func (h *handler) status(r *http.Request) (any, error) {
@@ -61,7 +63,8 @@ func (h *handler) status(r *http.Request) (any, error) {
 		add("The devices and the instances cannot be read: "+message(err), "")
 		return s, nil
 	}
-	s.Devices = h.describeRing(ctx).Devices
+	rg := h.describeRing(ctx)
+	s.Devices, s.Capacity = rg.Devices, rg.Capacity
 	if h.HasShare {
 		return s, nil
 	}

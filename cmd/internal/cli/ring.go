@@ -223,21 +223,22 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 	}
 	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %s\n", r.Balance, r.Dispersion, overload)
 	printRedundancy(w, r.Redundancy, ": ")
+	fmt.Fprintf(w, "space: %s\n", capacityText(r.Capacity))
 	replicas := "counting the replicas"
 	if r.PendingReplicas >= 0 {
 		replicas = fmt.Sprintf("%d replicas", r.PendingReplicas)
 	}
 	fmt.Fprintf(w, "pending: %d partitions to move, %s to create or remove\n\n", r.PendingMoves, replicas)
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(t, "ID\tSTATE\tHEALTH\tZONE\tWEIGHT\tPARTITIONS\tOFF\tBLOBS\tUSED\tFREE\tPATH")
+	fmt.Fprintln(t, "ID\tSTATE\tHEALTH\tZONE\tWEIGHT\tPARTITIONS\tOFF\tBLOBS\tUSED\tRECLAIMABLE\tFREE\tPATH")
 	for _, d := range r.Devices {
 		state := d.State
 		if d.Removable {
 			state += ", removable"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%.4g\t%d\t%+.2f %%\t%d\t%s\t%s\t%s\n",
-			d.ID, state, d.Health, d.Zone, d.Weight, d.Partitions, d.Off, d.Blobs, bytesText(d.Bytes),
-			bytesText(d.FreeBytes), d.Path)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%.4g\t%d\t%+.2f %%\t%d\t%s\t%s\t%s\t%s\n",
+			d.ID, state, d.Health, d.Zone, d.Weight, d.Partitions, d.Off, d.Blobs, bytesText(d.Used),
+			bytesText(d.Reclaimable), bytesText(d.Free), d.Path)
 	}
 	return t.Flush()
 }

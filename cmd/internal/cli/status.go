@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -93,10 +94,10 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		fmt.Fprintf(t, "index\t%s\n", r.Index.State)
 	}
 	for _, d := range r.Devices {
-		fmt.Fprintf(t, "device %d\t%s free, %s in large objects, %s   (%s)\n", d.ID, bytesText(d.FreeBytes),
-			bytesText(d.Bytes), d.Health, d.Path)
+		fmt.Fprintf(t, "device %d\t%s, %s   (%s)\n", d.ID, spaceText(d.Space), d.Health, d.Path)
 	}
 	if len(r.Devices) > 1 {
+		fmt.Fprintf(t, "space\t%s\n", capacityText(r.Capacity))
 		printRedundancy(t, r.Redundancy, "\t")
 	}
 	if r.Compute != nil {
@@ -114,6 +115,15 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		}
 	}
 	return t.Flush()
+}
+
+func spaceText(s blobpool.Space) string {
+	return fmt.Sprintf("%s of %s used, %s reclaimable, %s free", bytesText(s.Used), bytesText(s.Usable),
+		bytesText(s.Reclaimable), bytesText(s.Free))
+}
+
+func capacityText(c blobpool.Capacity) string {
+	return fmt.Sprintf("%s; enough for %s of further objects", spaceText(c.Space), bytesText(c.Available))
 }
 
 func printCompute(t io.Writer, c *adminapi.Compute) {

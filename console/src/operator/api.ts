@@ -22,7 +22,15 @@ export interface Problem {
   unready?: boolean;
 }
 
-export interface Device {
+/** Bytes on the disks. */
+export interface Space {
+  usableBytes: number;
+  usedBytes: number;
+  reclaimableBytes: number;
+  freeBytes: number;
+}
+
+export interface Device extends Space {
   id: number;
   path: string;
   zone?: string;
@@ -34,7 +42,6 @@ export interface Device {
   blobs: number;
   bytes: number;
   diskBytes: number;
-  freeBytes: number;
   removable: boolean;
 }
 
@@ -66,6 +73,7 @@ export interface Redundancy {
 }
 
 export interface Status {
+  capacity?: Space & { availableBytes: number };
   redundancy?: Redundancy;
   region: string;
   data: string;

@@ -101,11 +101,11 @@ export const DeviceHealth = ({ value }: { value: string }) => (
   </StatusIndicator>
 );
 
-function Space({ device: { id, health, diskBytes, freeBytes } }: { device: Device }) {
+function Space({ device: { id, health, diskBytes, usedBytes, freeBytes } }: { device: Device }) {
   if (health === 'missing' || health === 'broken') return 'not known';
   return (
     <Meter label={`Device ${id}`} used={diskBytes} total={diskBytes + freeBytes}>
-      {`${bytes(diskBytes)} used, ${bytes(freeBytes)} free`}
+      {`${bytes(usedBytes)} used, ${bytes(freeBytes)} free`}
     </Meter>
   );
 }
@@ -125,6 +125,7 @@ export function DeviceTable({ devices, nodes }: { devices: Device[]; nodes?: Cal
         State: (device) => <State value={device.state} />,
         Health: (device) => <DeviceHealth value={device.health} />,
         Space: (device) => <Space device={device} />,
+        Reclaimable: (device) => bytes(device.reclaimableBytes),
         Blobs: (device) => count(device.blobs),
         Weight: (device) => Number(device.weight.toFixed(2)),
         Zone: (device) => device.zone,

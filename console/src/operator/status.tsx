@@ -19,7 +19,7 @@ export function StatusPage() {
   return (
     <Page title="Status" description={<code>{status.cli}</code>}>
       <Load call={status} refresh={live}>
-        {({ devices, compute, ...server }) => (
+        {({ devices, compute, capacity, ...server }) => (
           <>
             <Panel title="Needs attention">
               <Problems problems={server.attention} />
@@ -38,7 +38,9 @@ export function StatusPage() {
                   Version: server.version,
                   Index: describeIndex(server.index),
                   'Data directory': server.data,
-                  'Space of large objects': bytes(devices?.reduce((sum, device) => sum + device.bytes, 0)),
+                  'Space of large objects': capacity && `${bytes(capacity.usedBytes)} of ${bytes(capacity.usableBytes)}`,
+                  'Reclaimable space': bytes(capacity?.reclaimableBytes),
+                  'Further objects that fit': bytes(capacity?.availableBytes),
                 }}
               />
             </Panel>

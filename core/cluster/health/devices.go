@@ -13,7 +13,19 @@ import (
 
 func full(u blobpool.DeviceUsage) bool { return u.Blob.Full }
 
-// devices reports each device that accepts no bodies.
+// nearlyFull is the percentage of a device's usable space from which the operator is warned.
+const nearlyFull = 85
+
+func spaceFix(u blobpool.DeviceUsage) string {
+	fix := "delete objects, whose space returns after --delete-grace, or other files on the disk; or add a device by " +
+		"aureole ring add"
+	if s := u.Space(); s.Reclaimable > s.Usable/20 {
+		return "wait for the end of a running backup, and run aureole admin compact on its node; or " + fix
+	}
+	return fix
+}
+
+// devices reports each device that accepts no bodies, or soon will not.
 func (a *assessment) devices() {
 	for _, u := range a.Devices {
 		d := u.Device
@@ -39,7 +51,9 @@ func (a *assessment) devices() {
 				"aureole ring replace %d takes a new disk", activate, d.ID), "%s is broken (%v)", what,
 				cmp.Or(u.Blob.Failed, blobpool.ErrUnavailable))
 		case full(u):
-			a.add(KindFull, "free space there, or add a device by aureole ring add", "%s is full", what)
+			a.add(KindFull, spaceFix(u), "%s is full", what)
+		case 100*u.Blob.Disk > nearlyFull*u.Space().Usable && u.Blob.Total > 0:
+			a.add(KindNearlyFull, spaceFix(u), "%s is %d %% full", what, 100*u.Blob.Disk/u.Space().Usable)
 		}
 	}
 }

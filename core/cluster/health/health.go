@@ -102,6 +102,7 @@ const (
 	KindBehind      Kind = "behind"       // a node is starting or catching up
 	KindStore       Kind = "store"        // a store has failed, hangs, is damaged or differs
 	KindFull        Kind = "full"         // a disk is full
+	KindNearlyFull  Kind = "nearly_full"  // a device has little free space
 	KindMajority    Kind = "majority"     // a shard has no majority, or this server cannot reach it
 	KindLeader      Kind = "leader"       // a majority of a shard responds, but has no leader or is behind
 	KindDevice      Kind = "device"       // a device is missing, broken or marked failed
@@ -117,8 +118,8 @@ const (
 // Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
-		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindMajority, KindLeader, KindDevice,
-		KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindIndex, KindOther,
+		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindNearlyFull, KindMajority, KindLeader,
+		KindDevice, KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindIndex, KindOther,
 	}
 }
 

@@ -117,6 +117,7 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 				s.Reports[m.ID], s.Devices[i].Blob.Full = health.Report{Full: true}, true
 			}
 		}, 0, false, "Uploads fail"},
+		{"a device is nearly full", 3, func(s *scene) { s.Devices[2].Blob.Disk = 9 }, 1, false, "is 90 % full"},
 		{"a device is full", 3, func(s *scene) { s.Devices[2].Blob.Full = true }, 0, false, "aureole ring add"},
 		{"a device is broken", 3, func(s *scene) { s.Devices[2].Works = false }, 0, false, "aureole ring activate 3"},
 		{"a device is marked failed", 3, func(s *scene) { s.mark((*ring.Builder).Fail, 3) }, 0, false,

@@ -92,9 +92,9 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'aureole_device_free_bytes{job="aureole",instance="good"}', values: 11+0x70}
-      - {series: 'aureole_device_total_bytes{job="aureole",instance="good"}', values: 100+0x70}
+      - {series: 'aureole_device_disk_bytes{job="aureole",instance="good"}', values: 100+0x70}
       - {series: 'aureole_device_free_bytes{job="aureole",instance="bad"}', values: 9+0x70}
-      - {series: 'aureole_device_total_bytes{job="aureole",instance="bad"}', values: 100+0x70}
+      - {series: 'aureole_device_disk_bytes{job="aureole",instance="bad"}', values: 100+0x70}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 70m
