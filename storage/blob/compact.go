@@ -210,7 +210,7 @@ func (m *mover) region(ctx context.Context, live region) error {
 		return err
 	}
 	defer r.Close()
-	head, fl := r.header(make([]byte, pageSize))
+	head, fl := r.header()
 	if r.place != p || fl != nil {
 		return nil // likewise
 	}

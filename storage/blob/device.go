@@ -74,6 +74,9 @@ type Device struct {
 
 	refused atomic.Int64 // bytes that a write has lacked; 0 once that much is free
 
+	progress sync.Map   // Progress by Task
+	sweeping sync.Mutex // held by Prefetch
+
 	reads, writes *watchdog // nil without Options.Timeout
 	onlyDevice    atomic.Bool
 	probed        atomic.Pointer[error] // result of the last probe

@@ -15,6 +15,8 @@ type Info struct {
 	Segment uint32
 	Offset  int64 // of the region in the segment file
 	Length  int64 // of the region, rounded up to whole pages
+
+	place place
 }
 
 // Usage has figures about a device.
@@ -26,8 +28,9 @@ type Usage struct {
 	Full        bool  // Free is next to nothing, or too little for a blob that was refused
 	Blobs       int64
 	Segments    int
-	Missing     int    // segments whose file is missing
-	Syncs       uint64 // of segments, since the device was opened
-	Corrupt     uint64 // damaged replicas found since the device was opened
-	Failed      error  // see Device.Err
+	Missing     int       // segments whose file is missing
+	Syncs       uint64    // of segments, since the device was opened
+	Corrupt     uint64    // damaged replicas found since the device was opened
+	Verified    time.Time // end of the last complete scrub; the zero value if there was none
+	Failed      error     // see Device.Err
 }

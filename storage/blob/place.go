@@ -15,10 +15,12 @@ import (
 //	q segment(4) page(4)   -> region of a quarantined replica
 //	s segment(4)           -> segmentRecord
 //	t segment(4) page(4)   -> tomb, without a value: a region after the watermark that was deleted, so that a scan treats it as dead
+//	w task                 -> Progress, as JSON
 //	m                      -> indexVersion; exists if the index is complete
 const (
 	keyBlob        = 'b'
 	keyHole        = 'h'
+	keyProgress    = 'w'
 	keyMeta        = 'm'
 	keyRegion      = 'p'
 	keyQuarantined = 'q'
@@ -93,7 +95,7 @@ func (p place) same(q place) bool { return p.segment == q.segment && p.off == q.
 func (p place) info(n name) Info {
 	return Info{
 		Ref:     n.ref(p.size),
-		Created: unixNano(p.created), Segment: p.segment, Offset: p.off, Length: p.region(),
+		Created: unixNano(p.created), Segment: p.segment, Offset: p.off, Length: p.region(), place: p,
 	}
 }
 

@@ -18,29 +18,53 @@ func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (Info, error) {
 	if err := ctx.Err(); err != nil {
 		return Info{}, err
 	}
-	return await(d, reading, func() (Info, error) { return d.stat(ref) }, nil)
+	return await(d, reading, func() (Info, error) { return d.inspect(ctx, ref, false, nil) }, nil)
 }
 
-func (d *Device) stat(ref blobref.Ref) (Info, error) {
+// inspect implements Stat and, if deep is set, Verify.
+func (d *Device) inspect(
+	ctx context.Context, ref blobref.Ref, deep bool, limit func(context.Context, int) error,
+) (Info, error) {
 	r, err := d.find(ref)
 	if err != nil {
 		return Info{}, err
 	}
 	defer r.Close()
-	buf := d.bufs.get(pageSize)
-	defer d.bufs.put(buf)
-	h, fl := r.header(buf.p)
+	owner, fl, err := r.inspect(ctx, deep, limit)
 	if fl != nil {
 		return Info{}, d.damage(r.ref, fl.off, fl.reason, fl.err)
 	}
 	info := r.Info()
-	info.Owner = cloneOwner(h.owner)
-	return info, nil
+	info.Owner = owner
+	return info, err
 }
 
-// header reads the header of the blob and compares it with the index. The result refers to the back reference in buf.
-func (r *Reader) header(buf []byte) (header, *regionDamage) {
-	h, fl := readHeader(r.h.file, r.place.off, buf)
+// inspect reads the header and, if deep is set, the rest of the region. Each read continues the previous read.
+func (r *Reader) inspect(
+	ctx context.Context, deep bool, limit func(context.Context, int) error,
+) (blobref.BackRef, *regionDamage, error) {
+	wait := func(n int) error {
+		if limit != nil {
+			return limit(ctx, n)
+		}
+		return ctx.Err()
+	}
+	if err := wait(pageSize); err != nil {
+		return nil, nil, err
+	}
+	h, fl := r.header()
+	if fl != nil || !deep {
+		return h.owner, fl, nil
+	}
+	buf := r.d.bufs.get(r.place.region())
+	defer r.d.bufs.put(buf)
+	fl, err := check(r.h.file, r.place.off, &h, buf.p, true, wait)
+	return h.owner, fl, err
+}
+
+// header reads the header of the blob and compares it with the index.
+func (r *Reader) header() (header, *regionDamage) {
+	h, fl := readHeader(r.h.file, r.place.off, make([]byte, headerSize+r.place.ownerLen))
 	if fl != nil {
 		return h, fl
 	}
@@ -155,37 +179,8 @@ func decodeEntry(it *pebble.Iterator) (Info, error) {
 // Verify reads all data of a blob and compares the checksums. Unless limit is nil, it is called before n bytes are
 // read, and may block to limit the rate.
 func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
-	return d.run(reading, func() error { return d.verify(ctx, ref, limit) }, nil)
-}
-
-func (d *Device) verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
-	r, err := d.find(ref)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	buf := d.bufs.get(fourBlocks)
-	defer d.bufs.put(buf)
-	wait := func(n int) error {
-		if limit != nil {
-			return limit(ctx, n)
-		}
-		return ctx.Err()
-	}
-	if err := wait(pageSize); err != nil {
-		return err
-	}
-	h, fl := r.header(buf.p)
-	if fl == nil {
-		// check overwrites buf, to which the back reference refers. Only its length is needed from here on.
-		if fl, err = check(r.h.file, r.place.off, &h, buf.p, true, wait); err != nil {
-			return err
-		}
-	}
-	if fl != nil {
-		return d.damage(r.ref, fl.off, fl.reason, fl.err)
-	}
-	return nil
+	_, err := await(d, reading, func() (Info, error) { return d.inspect(ctx, ref, true, limit) }, nil)
+	return err
 }
 
 // Delete deletes the replicas and all fragments of blobs. The deletion is durable when it returns. It is no error if a

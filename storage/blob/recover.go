@@ -129,7 +129,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 			return err
 		}
 	}
-	if err := d.loadRecords(); err != nil {
+	if err := errors.Join(d.loadRecords(), d.loadProgress()); err != nil {
 		return fmt.Errorf("%w: %w", errDamagedIndex, err)
 	}
 	names, err := d.fs.List(d.segmentDir())

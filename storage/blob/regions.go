@@ -15,9 +15,6 @@ type Position struct {
 	Offset  int64  `json:"offset"`
 }
 
-// End returns the position after a blob.
-func (in Info) End() Position { return Position{in.Segment, in.Offset + in.Length} }
-
 func (p place) key() []byte { return pageKey(keyRegion, p.segment, p.off) }
 
 // putRegion adds both entries of a blob to b.

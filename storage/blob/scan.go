@@ -117,7 +117,8 @@ func check(f vfs.File, off int64, h *header, buf []byte, deep bool, limit func(n
 			block++
 		}
 	}
-	n, rerr := f.ReadAt(buf[:trailerSize], body+blocksLen(h.size))
+	at := body + blocksLen(h.size)
+	n, rerr := f.ReadAt(buf[:off+h.region()-at], at) // with the padding, so that the next region needs no seek
 	if n < trailerSize {
 		return &regionDamage{h.size, "trailer " + shortReason(rerr), rerr}, nil
 	}
@@ -135,7 +136,7 @@ func check(f vfs.File, off int64, h *header, buf []byte, deep bool, limit func(n
 
 // readHeader reads the header of a region. The result refers to the back reference in buf.
 func readHeader(f vfs.File, off int64, buf []byte) (header, *regionDamage) {
-	n, rerr := f.ReadAt(buf[:pageSize], off)
+	n, rerr := f.ReadAt(buf, off)
 	if n < headerSize {
 		return header{}, &regionDamage{0, "header " + shortReason(rerr), rerr}
 	}

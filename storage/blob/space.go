@@ -75,6 +75,7 @@ type measured struct {
 func (d *Device) Usage() Usage {
 	u := d.measureInTime()
 	u.Failed, u.Syncs, u.Corrupt = d.Err(), d.syncs.Load(), d.corrupt.Load()
+	u.Verified = d.Progress(Scrub).Completed
 	u.Live, u.Blobs = d.index.live.Load(), d.index.blobs.Load()
 	return u
 }

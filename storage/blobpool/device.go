@@ -22,6 +22,7 @@ type Device interface {
 	Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error)
 	Each(ctx context.Context, from, to blobref.Partition, fn func(blob.Info) error) error
 	Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error
+	Prefetch(ctx context.Context, refs ...blobref.Ref) error
 	Quarantine(ctx context.Context, ref blobref.Ref) error
 	Usage() blob.Usage // must not block; the figures may be some seconds old
 	Close() error

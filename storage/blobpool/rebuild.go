@@ -33,13 +33,31 @@ func (p *Pool) Owner(ctx context.Context, from Locations) (blobref.BackRef, erro
 	return nil, why
 }
 
+// Sources returns the locations of from that Rebuild reads in order to write to, unless they turn out to be damaged.
+func (p *Pool) Sources(from, to Locations) (sources Locations) {
+	from = p.view.Load().byCost(from)
+	for _, l := range to {
+		read := from.WithCode(l.Ref.Fragment.Code)
+		if same := from.Filter(func(o Location) bool { return o.Ref == l.Ref }); same != nil {
+			read = same[:1]
+		} else if !read.Readable() {
+			read = from
+		}
+		if len(read) > 0 {
+			need := max(int(read[0].Ref.Fragment.Code.Data), 1)
+			sources = append(sources, read[:min(need, len(read))].Without(sources...)...)
+		}
+	}
+	return sources
+}
+
 // Rebuild writes replicas or fragments from verified data of other locations. It returns the locations
 // of to that are durable now, and the errors of the rest. The error is ErrNotFound if the blob was deleted, and
 // blob.ErrBusy if another writer is at work. Rebuild deletes nothing, so it may be interrupted at any time.
 func (p *Pool) Rebuild(ctx context.Context, from, to Locations) (done Locations, err error) {
 	v := p.view.Load()
 	from = v.byCost(from)
-	owner, err := p.Owner(ctx, from)
+	owner, err := p.Owner(ctx, slices.Concat(p.Sources(from, to), from))
 	if err != nil {
 		return nil, err
 	}

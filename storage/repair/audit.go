@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
-	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 )
 
 // AuditResult is the result of an audit.
@@ -18,68 +20,110 @@ type AuditResult struct {
 	Corrupt      int64 // damaged replicas
 	Repaired     int64
 	Unrepairable int64 // damaged replicas without a good replica on another device
-	Unreadable   int64 // replicas whose state is unknown because their device has returned an error
+	Unreadable   int64 // devices that could not be read to their end, and replicas whose repair has met an error
 }
 
-// AuditOnce reads all replicas of all blobs once, at the audit rate, and repairs damaged ones. It starts at a random
-// partition. Otherwise frequent restarts could keep it from ever reaching the last ones.
+// AuditOnce reads all replicas on all devices of this node once, and repairs damaged ones. If ctx ends, the worker
+// continues where AuditOnce has stopped.
 func (r *Repairer) AuditOnce(ctx context.Context) (AuditResult, error) {
 	r.passes.audit.Lock()
 	defer r.passes.audit.Unlock()
-	var res AuditResult
-	parts := r.pool.Ring().Partitions()
-	first := rand.IntN(parts)
-	for i := range parts {
-		r.counters.AuditPosition.Store(int64(i))
-		if err := r.auditPartition(ctx, blobref.Partition((first+i)%parts), &res); err != nil {
-			return res, fmt.Errorf("repair: audit: %w", err)
-		}
-	}
-	r.counters.AuditPosition.Store(int64(parts))
-	r.counters.AuditPasses.Add(1)
-	r.counters.Lost.Store(res.Unrepairable)
-	return res, nil
+	return r.audit(ctx, true)
 }
 
-func (r *Repairer) auditPartition(ctx context.Context, p blobref.Partition, res *AuditResult) error {
-	for _, id := range r.pool.Local() {
-		dev, release, ok := r.pool.Acquire(id)
-		if !ok {
-			continue
-		}
-		// Verify without the lock of the blob. repairDamage takes the lock and verifies damaged replicas again.
-		err := dev.Each(ctx, p, p+1, func(in blob.Info) error { return r.auditBlob(ctx, id, in.Ref, res) })
-		release()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil {
-			res.Unreadable++
-			r.repeats.about(ctx, slog.LevelWarn, "device cannot be audited", id, "err", err)
-		}
-	}
-	return nil
+// auditDue is the worker.
+func (r *Repairer) auditDue(ctx context.Context) error {
+	return r.passes.audit.background(ctx, func(ctx context.Context) error {
+		_, err := r.audit(ctx, r.auditWanted.Swap(false))
+		return err
+	})
 }
 
-// auditBlob verifies a replica. It returns only errors that must end the audit.
-func (r *Repairer) auditBlob(ctx context.Context, id blobref.DeviceID, ref blobref.Ref, res *AuditResult) error {
-	bad, err := r.verify(ctx, id, ref, r.auditLimit)
-	if ctx.Err() != nil {
-		return ctx.Err()
+// audit walks over the devices that are due, or over all devices from their beginning.
+func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ error) {
+	var mu sync.Mutex
+	var completed, lost int64
+	r.counters.AuditPosition.Store(0)
+	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
+		var res AuditResult
+		p := dev.Progress(blob.Scrub)
+		if all {
+			p.Walk = blob.Walk{}
+		}
+		complete := (all || r.due(p, r.cfg.AuditInterval)) && r.auditDevice(ctx, dev, &p, &res)
+		mu.Lock()
+		defer mu.Unlock()
+		sum = AuditResult{
+			sum.Blobs + res.Blobs, sum.Bytes + res.Bytes, sum.Corrupt + res.Corrupt, sum.Repaired + res.Repaired,
+			sum.Unrepairable + res.Unrepairable, sum.Unreadable + res.Unreadable,
+		}
+		if lost += max(p.Damaged, p.Walk.Damaged); complete {
+			completed++
+		}
+		return nil
+	})
+	if err := ctx.Err(); err != nil {
+		return sum, fmt.Errorf("repair: audit: %w", err)
+	}
+	left := int64(len(r.pool.Local())) - completed
+	if all {
+		sum.Unreadable += left
+	}
+	if completed > 0 {
+		r.counters.AuditPasses.Add(1)
+	}
+	if left > 0 { // a read may have found damage on another device since its walk
+		lost = max(lost, min(r.counters.Lost.Load(), 1))
+	}
+	r.counters.Lost.Store(lost)
+	return sum, nil
+}
+
+// auditDevice continues the walk over a device, and reports whether the walk has reached the end.
+func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.Progress, res *AuditResult) bool {
+	before := p.Walk.Damaged
+	err := r.walk(ctx, dev, blob.Scrub, p, func(in blob.Info) (int64, error) {
+		err := r.auditBlob(ctx, dev, in, res)
+		p.Walk.Damaged = before + res.Unrepairable
+		r.counters.AuditPosition.Add(in.Length)
+		return in.Length, err
+	})
+	if err == nil {
+		*p = blob.Progress{Completed: time.Now(), Damaged: p.Walk.Damaged}
+		err = dev.SaveProgress(blob.Scrub, *p)
+	}
+	if err != nil && ctx.Err() == nil {
+		r.repeats.about(ctx, slog.LevelWarn, "device cannot be audited", dev.ID(), "err", err)
+	}
+	return err == nil
+}
+
+// AuditProgress returns the fraction of this node's bytes that the running audit has verified.
+func (r *Repairer) AuditProgress() float64 {
+	var live atomic.Int64
+	_ = r.onEachDevice(func(dev blobpool.Local) error { live.Add(dev.Usage().Live); return nil }) // returns no errors
+	return min(1, float64(r.counters.AuditPosition.Load())/float64(max(live.Load(), 1)))
+}
+
+// auditBlob verifies a replica. It returns only errors that must end the walk.
+func (r *Repairer) auditBlob(ctx context.Context, dev blobpool.Local, in blob.Info, res *AuditResult) error {
+	// Verify without the lock of the blob. repairDamage takes the lock and verifies damaged replicas again.
+	id, ref := dev.ID(), in.Ref
+	_, bad := dev.Inspect(ctx, in, true)
+	if errors.Is(bad, blob.ErrNotFound) {
+		return nil
+	} else if bad != nil && !errors.As(bad, new(*blob.CorruptError)) {
+		return bad // the blob is not verified, so neither is the device
 	}
 	res.Blobs++
 	res.Bytes += ref.Size
 	r.counters.AuditedBlobs.Add(1)
 	r.counters.AuditedBytes.Add(ref.Size)
-	switch {
-	case err != nil:
-		res.Unreadable++
-		r.repeats.about(ctx, slog.LevelWarn, "blob cannot be audited", id, "blob", ref.ID, "err", err)
-	case bad != nil:
+	if bad != nil {
 		res.Corrupt++
 		changed, err := r.repairDamage(ctx, damageOf(ref, id, bad))
 		switch {
-		case err == nil && changed:
+		case err == nil && (changed || !r.givenUp(unrepairableKey{ref.ID, id})): // perhaps after the report of a read
 			res.Repaired++
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
@@ -153,28 +154,48 @@ type OrphanResult struct {
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()
 	defer r.passes.orphan.Unlock()
+	return r.collectOrphans(ctx, now, false)
+}
+
+// collectOrphansIfDue is the worker. It searches all devices together, because their sum decides.
+func (r *Repairer) collectOrphansIfDue(ctx context.Context) error {
+	return r.passes.orphan.background(ctx, func(ctx context.Context) error {
+		var due atomic.Bool
+		err := r.onEachDevice(func(dev blobpool.Local) error {
+			due.CompareAndSwap(false, r.due(dev.Progress(blob.OrphanSearch), r.cfg.OrphanInterval))
+			return nil
+		})
+		if due.Load() {
+			_, err = r.collectOrphans(ctx, time.Now(), true)
+		}
+		if errors.Is(err, ErrDoubt) {
+			return nil // the status reports the cause
+		}
+		return err
+	})
+}
+
+func (r *Repairer) collectOrphans(ctx context.Context, now time.Time, resume bool) (OrphanResult, error) {
 	if err := r.doubt(); r.liveness == nil || err != nil {
 		return OrphanResult{}, err
 	}
 	search := &orphanSearch{r: r}
-	for _, id := range r.pool.Local() {
-		dev, release, ok := r.pool.Acquire(id)
-		if !ok {
-			continue
+	err := r.onEachDevice(func(dev blobpool.Local) error {
+		p := dev.Progress(blob.OrphanSearch)
+		if !resume {
+			p.Walk = blob.Walk{}
 		}
-		err := dev.Each(ctx, 0, 0, func(in blob.Info) error {
-			if now.Sub(in.Created) < r.cfg.OrphanGrace || !r.asks(ctx, in.Ref, id) {
-				return nil
-			}
-			return search.check(ctx, dev, id, in.Ref)
-		})
-		release()
-		if err != nil {
-			return search.result, fmt.Errorf("repair: orphans of device %d: %w", id, err)
-		}
+		return search.walk(ctx, dev, &p, now)
+	})
+	if err == nil {
+		err = search.finish(ctx)
 	}
-	err := search.finish(ctx)
-	return search.result, err
+	if err != nil {
+		return search.result, err
+	}
+	return search.result, r.onEachDevice(func(dev blobpool.Local) error {
+		return dev.SaveProgress(blob.OrphanSearch, blob.Progress{Completed: time.Now()})
+	})
 }
 
 // asks reports whether a blob is to be checked on this device. Of the devices where the blob belongs, only the first

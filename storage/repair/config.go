@@ -11,18 +11,18 @@ import (
 // the end of a run to the start of the next, and 0 disables the worker.
 type Config struct {
 	ReplicateInterval time.Duration // between passes; changes of the ring and damage start one at once
+	ReplicateRate     int64         // of the node, in bytes of whole blobs
 	BusyShare         int           // percent of the time in which a node repairs while clients use the cluster
 	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration
-	AuditRate     int64
+	AuditRate     int64 // of each device; also of the search for orphans, for which a blob counts as 64 KiB
 
 	CollectInterval time.Duration
 	CollectBatch    int // collector entries per request to the Source
 
 	OrphanInterval time.Duration
 	OrphanGrace    time.Duration // minimum age of orphans; the commit of a younger blob may still follow
-	OrphanRate     int           // blobs checked per second; 0 is no limit
 	// Doubt returns why the lack of a record proves nothing now. No orphan is removed meanwhile. Doubt may be nil.
 	Doubt func() error
 	Node  string // id of this server
@@ -42,9 +42,9 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		ReplicateInterval: time.Hour, BusyShare: 10, ReplicateParallel: 8,
-		AuditInterval: 24 * time.Hour, AuditRate: 20 << 20,
+		AuditInterval: 24 * time.Hour, AuditRate: 50 << 20,
 		CollectInterval: 5 * time.Second, CollectBatch: 512,
-		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour, OrphanRate: 1000,
+		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour,
 		CompactInterval: time.Minute, CompactRate: 50 << 20, CompactDead: 0.4,
 		FailAfter: 10 * time.Minute,
 	}
@@ -62,7 +62,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 {
+	if c.AuditRate < 0 || c.CompactRate < 0 || c.ReplicateRate < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {

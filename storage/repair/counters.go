@@ -14,7 +14,7 @@ type Counters struct {
 	ListedBlobs      atomic.Int64 // blobs that the replicator has listed, because digests showed work or differed
 	Deferred         atomic.Int64 // damage reports that have left work for a pass
 	AuditPasses      atomic.Int64
-	AuditPosition    atomic.Int64 // partitions that the running or the last pass has verified
+	AuditPosition    atomic.Int64 // bytes that the running pass has verified
 	AuditedBlobs     atomic.Int64
 	AuditedBytes     atomic.Int64
 	DamageReports    atomic.Int64 // reports from reads and writes

@@ -30,7 +30,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 	var bad error
 	if !errors.Is(d.Err, blob.ErrNotFound) && !errors.Is(d.Err, blobpool.ErrHandoff) {
 		var err error
-		if bad, err = r.verify(ctx, d.Device, d.Ref, nil); err != nil {
+		if bad, err = r.verify(ctx, d.Device, d.Ref); err != nil {
 			return false, err
 		}
 	}
@@ -63,7 +63,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 	if bad != nil {
 		// If the files of a device were deleted while it is open, it accepts the new replica, but loses it at once. Do
 		// not count that as repaired, and do not try again immediately.
-		again, err := r.verify(ctx, d.Device, d.Ref, nil)
+		again, err := r.verify(ctx, d.Device, d.Ref)
 		if err != nil {
 			return changed, err
 		}
@@ -78,13 +78,13 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 
 // verify reads a replica completely. bad describes its damage. It is nil if the replica does not exist or its device is
 // not attached.
-func (r *Repairer) verify(ctx context.Context, id blobref.DeviceID, ref blobref.Ref, l *limiter) (bad, err error) {
+func (r *Repairer) verify(ctx context.Context, id blobref.DeviceID, ref blobref.Ref) (bad, err error) {
 	dev, release, ok := r.pool.Acquire(id)
 	if !ok {
 		return nil, nil
 	}
 	defer release()
-	err = dev.Verify(ctx, ref, l.wait)
+	err = dev.Verify(ctx, ref, nil)
 	switch {
 	case err == nil, errors.Is(err, blob.ErrNotFound):
 		return nil, nil

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -48,11 +49,12 @@ func (r *Repairer) doubt() error {
 	return nil
 }
 
-// orphanSearch has what one search for orphans has found. check may be called concurrently, and finish at the end.
+// orphanSearch has what one search for orphans has found. walk may be called concurrently, and finish at the end.
 type orphanSearch struct {
 	r *Repairer
 
 	mu         sync.Mutex
+	devices    int // that were searched
 	result     OrphanResult
 	candidates map[blobref.ID]candidate
 }
@@ -64,20 +66,42 @@ type candidate struct {
 	deleted bool   // the other devices have deleted the blob
 }
 
-// check notes a blob as a candidate if nothing refers to it. It returns only errors that must end the search.
-func (s *orphanSearch) check(ctx context.Context, dev blobpool.Device, id blobref.DeviceID, ref blobref.Ref) error {
+// walk checks the suspects that an interrupted search has found on a device, and then the rest of the device.
+func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Progress, now time.Time) error {
 	r := s.r
-	if err := cmp.Or(r.orphanLimit.wait(ctx, 1), r.doubt()); err != nil {
-		return err
+	s.mu.Lock()
+	s.devices++
+	s.result.Checked += p.Walk.Checked
+	s.mu.Unlock()
+	for _, ref := range p.Walk.Suspects {
+		in, err := dev.Stat(ctx, ref)
+		s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: ref}, in.Owner, err)
 	}
-	in, err := dev.Stat(ctx, ref) // if the header is damaged, another replica may still have the back reference
+	return r.walk(ctx, dev, blob.OrphanSearch, p, func(in blob.Info) (int64, error) {
+		if err := r.doubt(); err != nil || now.Sub(in.Created) < r.cfg.OrphanGrace || !r.asks(ctx, in.Ref, dev.ID()) {
+			return 0, err
+		}
+		owner, err := dev.Inspect(ctx, in, false)
+		if s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: in.Ref}, owner, err) {
+			p.Walk.Checked++
+		} else if len(p.Walk.Suspects) <= maxSuspects {
+			p.Walk.Suspects = append(p.Walk.Suspects, in.Ref)
+		}
+		return cost(1, 0), nil
+	})
+}
+
+// check notes a blob as a candidate if nothing refers to it, and reports whether something is known to do so. err is
+// the error of reading owner. If the header is damaged, another replica may still have the back reference.
+func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner blobref.BackRef, err error) bool {
+	r, ref := s.r, at.Ref
 	if errors.Is(err, blob.ErrNotFound) {
-		return nil
+		return false
 	}
 	used, checked := true, int64(0)
 	if err == nil {
 		checked = 1
-		if used, err = r.liveness.Referenced(ctx, in.Owner, ref.Blob()); err != nil {
+		if used, err = r.liveness.Referenced(ctx, owner, ref.Blob()); err != nil {
 			r.log.Warn("owner of a blob could not be asked", "blob", ref.ID, "err", err)
 		}
 	}
@@ -92,9 +116,9 @@ func (s *orphanSearch) check(ctx context.Context, dev blobpool.Device, id blobre
 		if s.candidates == nil {
 			s.candidates = make(map[blobref.ID]candidate)
 		}
-		s.candidates[ref.ID] = candidate{blobpool.Location{Device: id, Ref: ref}, crc32.ChecksumIEEE(in.Owner), deleted}
+		s.candidates[ref.ID] = candidate{at, crc32.ChecksumIEEE(owner), deleted}
 	}
-	return ctx.Err()
+	return used && err == nil
 }
 
 // deletedElsewhere reports whether all devices of a blob respond, and have less of it than any acknowledged write has.
@@ -128,8 +152,8 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	if many && bodies >= r.releasedOrphans+fewOrphans {
 		r.log.Error("many bodies have no record, and are kept; see aureole status", "bodies", bodies)
 		s.result.Held = bodies
-	} else if s.result.Unknown+bodies >= fewOrphans {
-		s.result.Held = held // the held bodies may be among the unknown
+	} else if s.result.Unknown+bodies >= fewOrphans || s.devices < len(r.pool.Local()) {
+		s.result.Held = held // the held bodies may be among the unknown, or on a device that does not work
 	}
 	if err := r.holdOrphans(ctx, s.result.Held); err != nil || s.result.Held > 0 {
 		return err
@@ -179,7 +203,7 @@ func (s *orphanSearch) remove(ctx context.Context, c candidate) error {
 	if err != nil && !errors.Is(err, blobpool.ErrNotFound) {
 		s.result.Unknown++
 	}
-	if stop := cmp.Or(r.orphanLimit.wait(ctx, 1), r.doubt()); live || err != nil || stop != nil {
+	if stop := cmp.Or(ctx.Err(), r.doubt()); live || err != nil || stop != nil {
 		return stop
 	}
 	// A device that is down keeps its replica. A later search finds it there.

@@ -71,6 +71,18 @@ func (r *Repairer) watch(ctx context.Context) {
 	}
 }
 
+// yields reports whether background work must leave time to clients now.
+func (r *Repairer) yields() bool { return r.cfg.BusyShare < 100 && r.load.busy() }
+
+// yield leaves the clients their share of the time, after background work has taken some.
+func (r *Repairer) yield(ctx context.Context, worked time.Duration) {
+	share := time.Duration(r.cfg.BusyShare)
+	pause := min(worked*(100-share)/share, 10*time.Second)
+	for pause > 0 && r.load.busy() && sleep(ctx, min(pause, watchInterval)) {
+		pause -= watchInterval
+	}
+}
+
 // pacer runs the repairs of one worker. Without clients it runs them as fast as it can. With clients it pauses after
 // each burst, in proportion to the time that the burst took: the more the clients slow down disks and network, the
 // longer it leaves them alone.
@@ -91,16 +103,14 @@ func (r *Repairer) newPacer() *pacer {
 
 // start runs the repair of a blob of size bytes in the background, when it is its turn.
 func (p *pacer) start(ctx context.Context, size int64, repair func()) {
-	share := time.Duration(p.r.cfg.BusyShare)
-	if yields := share < 100 && p.r.load.busy(); !yields {
+	_ = p.r.replicateLimit.wait(ctx, int(cost(1, size))) // the repair notices the end of ctx
+	if !p.r.yields() {
 		p.cost = 0
 		p.worked.Store(0)
 	} else if p.cost >= burst*int64(max(len(p.r.pool.Local()), 1)) {
 		p.wait()
-		pause := min(time.Duration(p.worked.Swap(0))*(100-share)/share, 10*time.Second)
-		for p.cost = 0; pause > 0 && p.r.load.busy() && sleep(ctx, min(pause, watchInterval)); {
-			pause -= watchInterval
-		}
+		p.r.yield(ctx, time.Duration(p.worked.Swap(0)))
+		p.cost = 0
 	}
 	p.cost += min(cost(1, size), burst)
 	p.running.Go(func() error {

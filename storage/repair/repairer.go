@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -31,10 +30,15 @@ type Repairer struct {
 	lastPass      atomic.Pointer[PassResult]
 	load          load
 
-	auditLimit, orphanLimit *limiter
+	started        time.Time
+	replicateLimit *limiter
+	auditWanted    atomic.Bool // see WakeAudit
 
 	locks  [256]sync.Mutex // of blobs
-	passes struct{ replicate, audit, collect, orphan sync.Mutex }
+	passes struct {
+		replicate, collect sync.Mutex
+		audit, orphan      walkLock
+	}
 
 	releasedOrphans int64 // bodies that the operator has released; guarded by passes.orphan
 
@@ -71,7 +75,7 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	}
 	r := &Repairer{
 		cfg: cfg, log: cfg.Logger, repeats: repeats{log: cfg.Logger}, pool: pool, source: source, liveness: liveness,
-		auditLimit: newLimiter(cfg.AuditRate), orphanLimit: newLimiter(int64(cfg.OrphanRate)),
+		started: time.Now(), replicateLimit: newLimiter(cfg.ReplicateRate),
 		damage: make(chan blobpool.Damage, 1024),
 		wake:   make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
 	}
@@ -105,6 +109,7 @@ func (r *Repairer) Wake() {
 
 // WakeAudit requests a full audit.
 func (r *Repairer) WakeAudit() {
+	r.auditWanted.Store(true)
 	select {
 	case r.auditWake <- struct{}{}:
 	default:
@@ -138,21 +143,12 @@ func (r *Repairer) Start() {
 		r.mu.done.Go(func() { r.replicate(ctx) })
 		r.mu.done.Go(func() { r.watch(ctx) })
 	}
-	worker("audit", r.cfg.AuditInterval, r.auditWake, func(ctx context.Context) error {
-		_, err := r.AuditOnce(ctx)
-		return err
-	})
+	worker("audit", min(r.cfg.AuditInterval, dueInterval), r.auditWake, r.auditDue)
 	if r.source != nil {
 		worker("collect", r.cfg.CollectInterval, nil, r.collectWithBackoff())
 	}
 	if r.liveness != nil {
-		worker("orphans", r.cfg.OrphanInterval, nil, func(ctx context.Context) error {
-			_, err := r.CollectOrphansOnce(ctx, time.Now())
-			if errors.Is(err, ErrDoubt) {
-				return nil // the status reports the cause
-			}
-			return err
-		})
+		worker("orphans", min(r.cfg.OrphanInterval, dueInterval), nil, r.collectOrphansIfDue)
 	}
 	worker("compact", r.cfg.CompactInterval, nil, func(ctx context.Context) error {
 		return r.compact(ctx, r.cfg.CompactDead)
@@ -190,12 +186,11 @@ func (r *Repairer) Stop() {
 	r.mu.done.Wait()
 }
 
-// loop calls f soon after the start, then at every interval, and when wake receives a value.
+// loop calls f at every interval, and when wake receives a value.
 func (r *Repairer) loop(
 	ctx context.Context, name string, interval time.Duration, wake <-chan struct{}, f func(context.Context) error,
 ) {
-	const first = 10 * time.Minute // so that rare work is also done on servers that are restarted every day
-	t := time.NewTimer(min(interval, first))
+	t := time.NewTimer(interval)
 	defer t.Stop()
 	for {
 		select {

@@ -99,28 +99,14 @@ func (ps *pass) run(ctx context.Context) {
 	work := ps.survey(ctx)
 	pace := ps.r.newPacer()
 	for _, priority := range slices.Sorted(maps.Keys(work)) {
+		ps.sweep(ctx, work[priority], priority, pace)
 		for _, p := range work[priority] {
 			if ps.outdated(ctx) {
 				break
 			}
-			for ref, h := range ps.list(ctx, p) {
-				next, last := ps.plan(h.have), priority == p.last
-				switch {
-				case ps.outdated(ctx), !last && next.priority() > priority:
-				case len(next.write)+len(next.replacements(h.have)) == 0:
-					ps.place(ctx, h, next, last)
-				case len(next.write) == 0:
-					pace.start(ctx, ref.Size, func() { ps.place(ctx, h, next, last) })
-				default:
-					ps.r.counters.progress.begin(next)
-					pace.start(ctx, ref.Size, func() {
-						ps.place(ctx, h, next, last)
-						ps.r.counters.progress.end(ref.Size)
-					})
-				}
-				if time.Since(ps.deleted) > time.Second { // so that a conversion needs little additional space
-					ps.deleteSurplus(ctx)
-					ps.measureSpace()
+			for _, h := range ps.list(ctx, p) {
+				if next, last := ps.plan(h.have), priority == p.last; last || next.priority() <= priority {
+					ps.repair(ctx, h, next, last, pace)
 				}
 			}
 		}
@@ -129,6 +115,27 @@ func (ps *pass) run(ctx context.Context) {
 	}
 	if ps.r.pool.Shared() && ps.blind() {
 		ps.result.Left = max(ps.result.Left, 1)
+	}
+}
+
+// repair calls place, in the background if that has to read or write.
+func (ps *pass) repair(ctx context.Context, h holders, next plan, count bool, pace *pacer) {
+	switch size := h.have[0].Ref.Blob().Size; {
+	case ps.outdated(ctx):
+	case len(next.write)+len(next.replacements(h.have)) == 0:
+		ps.place(ctx, h, next, count)
+	case len(next.write) == 0:
+		pace.start(ctx, size, func() { ps.place(ctx, h, next, count) })
+	default:
+		ps.r.counters.progress.begin(next)
+		pace.start(ctx, size, func() {
+			ps.place(ctx, h, next, count)
+			ps.r.counters.progress.end(size)
+		})
+	}
+	if time.Since(ps.deleted) > time.Second { // so that a conversion needs little additional space
+		ps.deleteSurplus(ctx)
+		ps.measureSpace()
 	}
 }
 
@@ -148,7 +155,8 @@ func (ps *pass) place(ctx context.Context, h holders, next plan, count bool) {
 	}
 	// What was written just now is not in h.have, and needs no check.
 	old := next.replacements(h.have).Filter(ps.planner.notFailed)
-	if keep && len(ps.r.intact(ctx, old)) < len(old) {
+	gone := h.stale && len(next.surplus) > 0 && !ps.r.stillThere(ctx, h.have)
+	if keep && (gone || len(ps.r.intact(ctx, old)) < len(old)) {
 		next.surplus, next.blocked = nil, next.blocked+len(next.surplus)
 	}
 	switch {

@@ -29,7 +29,8 @@ type partition struct {
 	}
 	disagree bool
 
-	last int // the last priority for which the partition has work
+	writes map[int]int64 // blobs that lack something, by priority
+	last   int           // the last priority for which the partition has work
 }
 
 func (p *partition) add(id blobref.DeviceID, g blob.Group, d blob.Digest) {
@@ -103,7 +104,7 @@ func (ps *pass) survey(ctx context.Context) map[int][]*partition {
 
 // assess returns the priorities of the work in a partition. If there is no work, it counts the partition's blobs.
 func (ps *pass) assess(ctx context.Context, p *partition) (priorities map[int]bool) {
-	priorities = make(map[int]bool)
+	priorities, p.writes = make(map[int]bool), make(map[int]int64)
 	counts := ps.noCounts()
 	note := func(have blobpool.Locations, blobs, bytes int64) {
 		next := ps.plan(have)
@@ -111,6 +112,7 @@ func (ps *pass) assess(ctx context.Context, p *partition) (priorities map[int]bo
 			priorities[next.priority()] = true
 		}
 		if len(next.write) > 0 {
+			p.writes[next.priority()] += blobs
 			ps.r.counters.progress.expect(blobs, bytes)
 		}
 	}
@@ -165,6 +167,7 @@ func digestsOf(ctx context.Context, store kv.Store, dev blobpool.Device, rg *rin
 type holders struct {
 	have    blobpool.Locations
 	created time.Time // of the oldest
+	stale   bool      // the listing is older than listingLife
 }
 
 // list returns the blobs of a partition.

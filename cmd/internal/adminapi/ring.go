@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -48,6 +49,7 @@ type Device struct {
 	Warning    string  `json:"warning,omitempty"` // about a device that was just added
 
 	blobpool.Space
+	Verified time.Time `json:"verified,omitzero"` // end of its last complete scrub
 }
 
 // NewDevice describes a device to add, in the data directory Path.
@@ -115,6 +117,7 @@ func device(u blobpool.DeviceUsage, rep ring.DeviceReport) Device {
 		ID: uint16(u.Device.ID), Path: u.Device.Hint, Zone: u.Device.Zone, Weight: u.Device.Weight,
 		State: u.Device.State.String(), Health: u.Health.String(), Partitions: rep.Replicas, Off: rep.Off,
 		Blobs: u.Blob.Blobs, Bytes: u.Blob.Live, DiskBytes: u.Blob.Disk, Space: u.Space(),
+		Verified: u.Blob.Verified.UTC().Truncate(time.Second),
 	}
 	if !u.Attached {
 		d.Health = missing

@@ -95,8 +95,7 @@ func (h *handler) listTasks(*http.Request) (any, error) {
 	for i := range all {
 		s := &all[i]
 		if s.Running = s.runs > 0; s.Running && s.Task == "scrub" {
-			verified := h.Repairer.Counters().AuditPosition.Load()
-			s.Progress = new(float64(verified) / float64(h.Devices.Manager.Ring().Partitions()))
+			s.Progress = new(h.Repairer.AuditProgress())
 		}
 	}
 	return all, nil

@@ -94,7 +94,11 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		fmt.Fprintf(t, "index\t%s\n", r.Index.State)
 	}
 	for _, d := range r.Devices {
-		fmt.Fprintf(t, "device %d\t%s, %s   (%s)\n", d.ID, spaceText(d.Space), d.Health, d.Path)
+		verified := "not verified yet"
+		if !d.Verified.IsZero() {
+			verified = d.Verified.Format("verified 2006-01-02 15:04 MST")
+		}
+		fmt.Fprintf(t, "device %d\t%s, %s, %s   (%s)\n", d.ID, spaceText(d.Space), d.Health, verified, d.Path)
 	}
 	if len(r.Devices) > 1 {
 		fmt.Fprintf(t, "space\t%s\n", capacityText(r.Capacity))

@@ -138,6 +138,9 @@ type Config struct {
 
 	DeviceTimeout time.Duration // how long a device may be unreachable or broken before its replicas are created again
 	DiskTimeout   time.Duration // after which a call to the disk of a device is given up
+	ScrubInterval time.Duration // from the end of a device's scrub to the beginning of the next
+	ScrubRate     int64         // bytes per second and device; 0 is no limit
+	RepairRate    int64         // bytes per second; 0 is no limit
 	RepairShare   int           // percent of the time in which this node repairs while there are clients
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
@@ -186,6 +189,8 @@ func Default() Config {
 		OrphanGrace:       24 * time.Hour,
 		DeviceTimeout:     10 * time.Minute,
 		DiskTimeout:       10 * time.Second,
+		ScrubInterval:     repair.DefaultConfig().AuditInterval,
+		ScrubRate:         repair.DefaultConfig().AuditRate,
 		RepairShare:       repair.DefaultConfig().BusyShare,
 
 		PublicAddresses: []string{"100.65.0.0/16"},
@@ -319,6 +324,14 @@ func (c *Config) Validate() error {
 	}
 	if c.DiskTimeout < time.Second || c.DiskTimeout > 25*time.Second {
 		return fmt.Errorf("disk-timeout: %v is outside 1s to 25s", c.DiskTimeout)
+	}
+	if c.ScrubInterval < time.Second {
+		return fmt.Errorf("scrub-interval: %v is below 1s", c.ScrubInterval)
+	}
+	for name, rate := range map[string]int64{"scrub-rate": c.ScrubRate, "repair-rate": c.RepairRate} {
+		if rate != 0 && rate < 1<<20 {
+			return fmt.Errorf("%s: %d bytes a second is below 1MiB; 0 lifts the limit", name, rate)
+		}
 	}
 	if c.RepairShare < 1 || c.RepairShare > 100 {
 		return fmt.Errorf("repair-share: %d is outside 1 to 100", c.RepairShare)

@@ -148,6 +148,8 @@ func newStorage(src Sources) *storage {
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Free) }},
 			{gauge("device_total_bytes", "Bytes of the device's file system.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Total) }},
+			{gauge("device_verified_timestamp_seconds", "End of the last complete scrub, or 0.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(max(u.Blob.Verified.Unix(), 0)) }},
 			{counter("device_syncs_total", "Syncs of segment files.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Syncs) }},
 			{counter("device_io_errors_total", "Errors of reading and writing.", "device", "path"),

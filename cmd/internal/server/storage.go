@@ -101,6 +101,8 @@ func (s *Server) defaultEncryption() object.EncryptionMethod {
 func (s *Server) openRepair(ctx context.Context) (err error) {
 	c := repair.DefaultConfig()
 	c.OrphanGrace, c.FailAfter, c.BusyShare = s.cfg.OrphanGrace, s.cfg.DeviceTimeout, s.cfg.RepairShare
+	c.AuditRate, c.ReplicateRate = s.cfg.ScrubRate, s.cfg.RepairRate
+	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
 	c.Logger = s.log.With("part", "repair")
 	c.Node, c.Doubt = s.dir.ID(), s.doubt
 	var owners repair.Liveness = s.objects.Collector

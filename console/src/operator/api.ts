@@ -43,6 +43,8 @@ export interface Device extends Space {
   bytes: number;
   diskBytes: number;
   removable: boolean;
+  /** The end of the last complete scrub. */
+  verified?: string;
 }
 
 export interface Compute {

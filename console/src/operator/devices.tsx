@@ -126,6 +126,7 @@ export function DeviceTable({ devices, nodes }: { devices: Device[]; nodes?: Cal
         Health: (device) => <DeviceHealth value={device.health} />,
         Space: (device) => <Space device={device} />,
         Reclaimable: (device) => bytes(device.reclaimableBytes),
+        Verified: (device) => device.verified?.slice(0, 10) ?? 'not yet',
         Blobs: (device) => count(device.blobs),
         Weight: (device) => Number(device.weight.toFixed(2)),
         Zone: (device) => device.zone,

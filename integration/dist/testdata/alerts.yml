@@ -91,9 +91,9 @@ tests:
         exp_samples: [{labels: '{alertname="AureoleDeviceUnhealthy",instance="bad"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'aureole_device_free_bytes{job="aureole",instance="good"}', values: 11+0x70}
+      - {series: 'aureole_device_free_bytes{job="aureole",instance="good"}', values: 18+0x70}
       - {series: 'aureole_device_disk_bytes{job="aureole",instance="good"}', values: 100+0x70}
-      - {series: 'aureole_device_free_bytes{job="aureole",instance="bad"}', values: 9+0x70}
+      - {series: 'aureole_device_free_bytes{job="aureole",instance="bad"}', values: 17+0x70}
       - {series: 'aureole_device_disk_bytes{job="aureole",instance="bad"}', values: 100+0x70}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})

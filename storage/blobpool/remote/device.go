@@ -183,17 +183,22 @@ func (d *Device) stream(ctx context.Context, request []byte, fn func([]byte) err
 
 // Delete implements blobpool.Device.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
-	return d.delete(ctx, 0, refs)
+	return d.callFor(ctx, opDelete, 0, refs)
 }
 
 // DeleteSurplus implements blobpool.Device.
 func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
-	return d.delete(ctx, max(ringVersion, 1), refs)
+	return d.callFor(ctx, opDelete, max(ringVersion, 1), refs)
 }
 
-func (d *Device) delete(ctx context.Context, ringVersion uint64, refs []blobref.Ref) error {
+// Prefetch implements blobpool.Device.
+func (d *Device) Prefetch(ctx context.Context, refs ...blobref.Ref) error {
+	return d.callFor(ctx, opPrefetch, 0, refs)
+}
+
+func (d *Device) callFor(ctx context.Context, op, ringVersion uint64, refs []blobref.Ref) error {
 	for some := range slices.Chunk(refs, 4096) {
-		m := d.request(opDelete, blobref.Ref{Size: int64(ringVersion)})
+		m := d.request(op, blobref.Ref{Size: int64(ringVersion)})
 		for _, ref := range some {
 			m = appendRef(m, ref)
 		}

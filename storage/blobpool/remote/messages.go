@@ -32,6 +32,7 @@ const (
 	opHold       = 9  // see snapshot.go
 	opInSnapshot = 10 // is followed by the number of a snapshot, and a request for it
 	opDigests    = 11
+	opPrefetch   = 12
 )
 
 const chunkLen = 256 << 10
@@ -156,13 +157,14 @@ func appendUsage(m peer.Message, u blob.Usage) peer.Message {
 	if u.Failed != nil {
 		failure = u.Failed.Error()
 	}
-	return m.Bool(u.Full).Bytes([]byte(failure))
+	return m.Bool(u.Full).Uint(uint64(u.Verified.Unix())).Bytes([]byte(failure))
 }
 
 func decodeUsage(d *peer.Decoder) blob.Usage {
 	next := func() int64 { return int64(d.Uint()) }
 	u := blob.Usage{
 		Live: next(), Dead: next(), Disk: next(), Free: next(), Total: next(), Blobs: next(), Full: d.Bool(),
+		Verified: time.Unix(next(), 0).UTC(),
 	}
 	if failure := d.Bytes(); len(failure) > 0 {
 		u.Failed = peer.RemoteError(failure)

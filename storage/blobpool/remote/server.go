@@ -85,13 +85,16 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		}
 		in, err := dev.Stat(ctx, ref)
 		return appendInfo(status(err), in), nil
-	case opDelete:
+	case opDelete, opPrefetch:
 		var refs []blobref.Ref
 		for len(d.Rest) > 0 {
 			refs = append(refs, decodeRef(d))
 		}
 		if d.Err != nil {
 			return nil, d.Err
+		}
+		if op == opPrefetch {
+			return status(dev.Prefetch(ctx, refs...)), nil
 		}
 		if ref.Size != 0 {
 			return status(dev.DeleteSurplus(ctx, uint64(ref.Size), refs...)), nil

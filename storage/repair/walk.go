@@ -1,0 +1,100 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+)
+
+const (
+	// saveInterval is the most work of a walk that a kill makes the next start repeat.
+	saveInterval = 10 * time.Second
+	// maxSuspects limits what is saved. A walk with more suspects is repeated from the last point that had fewer.
+	maxSuspects = 4096
+	// A walk reads for so long, or so many bytes, between two pauses. Each pause for clients costs a seek.
+	walkBurst, walkBytes = 50 * time.Millisecond, 8 << 20
+	// dueInterval is how often the workers look for walks that are due or were interrupted.
+	dueInterval = 10 * time.Second
+)
+
+// walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take days.
+type walkLock struct {
+	running sync.Mutex
+
+	mu        sync.Mutex
+	interrupt context.CancelFunc
+}
+
+// Lock interrupts the worker, and waits for the running walk.
+func (l *walkLock) Lock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.interrupt != nil {
+		l.interrupt()
+	}
+	l.running.Lock()
+}
+
+func (l *walkLock) Unlock() { l.running.Unlock() }
+
+// background makes the worker's run, unless the operator's is under way. An interruption is no error.
+func (l *walkLock) background(ctx context.Context, run func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !l.mu.TryLock() {
+		return nil
+	}
+	free := l.running.TryLock()
+	l.interrupt = cancel
+	if l.mu.Unlock(); !free {
+		return nil
+	}
+	defer l.running.Unlock()
+	if err := run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// due reports whether a worker has to walk over a device. No new walk begins while the server has just started.
+func (r *Repairer) due(p blob.Progress, interval time.Duration) bool {
+	settled := time.Since(r.started) >= min(interval, 10*time.Minute)
+	return p.Walk.Begun() || settled && time.Since(p.Completed).Abs() >= interval // the clock may have been wrong
+}
+
+// walk continues p.Walk to the end of a device, at the scrub rate and yielding to clients. It saves p now and then, and
+// when it returns. visit returns the cost of its reads.
+func (r *Repairer) walk(
+	ctx context.Context, dev blobpool.Local, task blob.Task, p *blob.Progress, visit func(blob.Info) (int64, error),
+) error {
+	save := func() error {
+		if len(p.Walk.Suspects) > maxSuspects {
+			return nil
+		}
+		return dev.SaveProgress(task, *p)
+	}
+	limit, saved := newLimiter(r.cfg.AuditRate), time.Now()
+	var worked time.Duration
+	var owed int64
+	err := dev.Walk(ctx, &p.Walk, func(in blob.Info) (err error) {
+		if worked >= walkBurst || owed >= walkBytes {
+			r.yield(ctx, worked)
+			err, worked, owed = limit.wait(ctx, int(owed)), 0, 0
+		}
+		if time.Since(saved) > saveInterval {
+			err, saved = cmp.Or(err, save()), time.Now()
+		}
+		if err = cmp.Or(err, dev.Err()); err != nil {
+			return err
+		}
+		began := time.Now()
+		n, err := visit(in)
+		worked, owed = worked+time.Since(began), owed+n
+		return err
+	})
+	return cmp.Or(err, save())
+}

@@ -1,0 +1,70 @@
+package repair_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+func TestScrubResumesAfterARestart(t *testing.T) {
+	mc := newMachine(t, 1, 1)
+	const blobs = 40
+	for i := range blobs {
+		mc.mustPut(body(uint64(i), 400_000))
+	}
+	mc.rcfg.AuditRate = 1 // the walk stands still after its first burst
+	mc.stop()
+	mc.start()
+	ctx, cancel := context.WithCancel(mc.ctx)
+	stopped := make(chan int64)
+	go func() { res, _ := mc.rep.AuditOnce(ctx); stopped <- res.Blobs }()
+	testutil.Eventually(t, "a verified blob", func() bool { return mc.rep.Counters().AuditedBlobs.Load() > 0 })
+	cancel()
+	first := <-stopped
+	verified := func() bool { return !mc.m.Pool().Usage()[0].Blob.Verified.IsZero() }
+	if first == blobs || verified() {
+		t.Fatalf("an interrupted scrub has read %d blobs, and the device counts as verified: %v", first, verified())
+	}
+
+	mc.rcfg.AuditRate = 0
+	mc.stop()
+	mc.start()
+	for range 2 { // the second run finds nothing due
+		testutil.Must(t, mc.rep.AuditDue(mc.ctx))
+	}
+	if rest := mc.rep.Counters().AuditedBlobs.Load(); first+rest != blobs {
+		t.Errorf("the scrub has read %d blobs before the restart and %d after it, want %d in all", first, rest, blobs)
+	}
+	mc.stop()
+	if mc.start(); !verified() {
+		t.Error("the time of the scrub is lost in a restart")
+	}
+}
+
+// Each half of the search alone finds too few orphans to hold them.
+func TestResumedSearchCountsTheOrphansBeforeTheRestart(t *testing.T) {
+	mc := newMachine(t, 1, 1)
+	mc.fill(5)
+	mc.withoutRecords(20)
+	ctx, cancel := context.WithCancel(mc.ctx)
+	mc.rcfg.OrphanGrace, mc.rcfg.Doubt = 0, func() error {
+		if mc.rep.Counters().OrphansChecked.Load() == 15 {
+			cancel()
+		}
+		return nil
+	}
+	mc.stop()
+	mc.start()
+	if res, err := mc.rep.CollectOrphansOnce(ctx, time.Now()); err == nil {
+		t.Fatalf("the search was not interrupted: %+v", res)
+	}
+	mc.stop()
+	mc.start()
+	testutil.Must(t, mc.rep.CollectOrphansIfDue(mc.ctx))
+	if c := mc.rep.Counters(); c.OrphansHeld.Load() != 20 || c.OrphansChecked.Load() != 20 {
+		t.Errorf("after the restart %d blobs were checked and %d are held, want the 20 without records",
+			c.OrphansChecked.Load(), c.OrphansHeld.Load())
+	}
+}
