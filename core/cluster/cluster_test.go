@@ -124,7 +124,7 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 		paths = nil
 	}
 	devices := testutil.MustGet(datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{
-		Store: store.KV, DataDirs: paths, Joined: node.Joined(), Remote: node.RemoteDevice, Logger: log,
+		Store: store, DataDirs: paths, Joined: node.Joined(), Remote: node.RemoteDevice, Logger: log,
 	}))(t)
 	onCleanup(devices.Close)
 	node.ServeDevices(devices.Manager.Pool())

@@ -111,7 +111,7 @@ func (n *storageNode) openOnce(ctx context.Context, token string) error {
 		return err
 	}
 	if n.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{
-		Store: n.store.KV, DataDirs: paths, Replicas: 1, Joined: node.Joined(), Remote: node.RemoteDevice, Logger: log,
+		Store: n.store, DataDirs: paths, Replicas: 1, Joined: node.Joined(), Remote: node.RemoteDevice, Logger: log,
 	}); err != nil {
 		return err
 	}

@@ -121,13 +121,17 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 	return sum
 }
 
-// Redundancy says how well the bodies of objects are protected now, and what the nodes do about that.
+// Redundancy says how well the data is protected now, and what the nodes do about that.
 type Redundancy struct {
 	Code   string `json:"code,omitempty"` // erasure code of large bodies, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
-	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss every body
-	// survives, and -1 if some bodies cannot be read. It is missing until the bodies are counted after a change.
+	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:
+	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the bodies are
+	// counted after a change.
 	Tolerates *int  `json:"tolerates,omitempty"`
+	Bodies    *int  `json:"bodies,omitempty"`
+	Store     int   `json:"store"`
+	Keys      int   `json:"keys"`
 	Short     int64 `json:"short"` // blobs that lacked a replica or a fragment at that count
 	// Repair is missing unless blobs are being rebuilt, moved or converted.
 	Repair repair.Progress `json:"repair,omitzero"`
@@ -150,12 +154,31 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 		for _, u := range s.ring.Pool().Usage() {
 			works[u.Device.ID] = u.Works
 		}
-		r.Tolerates, r.Short = new(b.Tolerates(max(0, rg.Tolerates(works)))), b.Short
+		r.Bodies, r.Short = new(b.Tolerates(max(0, rg.Tolerates(works)))), b.Short
 	}
 	for _, node := range reports { // the replicator counts what exists, and does not know what is damaged
 		if node.Unrepairable > 0 || node.LostBodies > 0 {
-			r.Tolerates = new(-1)
+			r.Bodies = new(-1)
 		}
 	}
+	if r.Store, r.Keys = survivedByStore(reports, rg); r.Bodies != nil {
+		r.Tolerates = new(min(*r.Bodies, r.Store, r.Keys))
+	}
 	return r
+}
+
+// survivedByStore returns the number of failure domains whose loss the store and the keys survive.
+func survivedByStore(reports map[string]report, rg *ring.Ring) (store, keys int) {
+	byDisk := len(reports) == 1 &&
+		!slices.ContainsFunc(rg.All(), func(d ring.Device) bool { return d.Node != rg.All()[0].Node })
+	for _, r := range reports {
+		c := r.Copies
+		if !byDisk {
+			c.Store, c.Keys = min(c.Store, 1), min(c.Keys, 1)
+		}
+		if keys += c.Keys; r.Failure == "" && r.DamagedFiles == 0 {
+			store += c.Store
+		}
+	}
+	return max(store-1, 0), max(keys-1, 0)
 }

@@ -38,6 +38,7 @@ func (s *Service) report() report {
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
 	r.HeldOrphans = c.OrphansHeld.Load()
+	r.Copies = health.Copies(s.node.store.Copies())
 	if s.cfg.Index != nil {
 		r.Index = s.cfg.Index.Status()
 	}

@@ -77,7 +77,7 @@ func TestNodeWithThreeDisksGrowsIntoACluster(t *testing.T) {
 	c.check(21)
 	testutil.Must(t, a.Start())
 	a.check(21)
-	if _, err := os.Stat(a.Data[1] + "/store"); err == nil {
-		t.Error("a node keeps a second copy of the store")
+	if _, err := os.Stat(a.Data[2] + "/store"); err == nil {
+		t.Error("a node keeps a third copy of the store")
 	}
 }

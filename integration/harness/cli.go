@@ -20,7 +20,10 @@ func (s *Server) CLI(args ...string) (string, error) {
 
 // Command returns a subcommand of the binary for this server. It has not been started.
 func (s *Server) Command(args ...string) *exec.Cmd {
-	cmd := exec.Command(s.bin, append(args, "--data", s.Data[0])...)
+	cmd := exec.Command(s.bin, args...)
+	for _, dir := range s.Data {
+		cmd.Args = append(cmd.Args, "--data", dir)
+	}
 	cmd.Env = append(os.Environ(), s.opts.Env...)
 	return cmd
 }

@@ -1,7 +1,7 @@
 # Settings of aureole.service. Each flag of "man aureole-serve" is a key here. After a change, run
 # "systemctl restart aureole".
 
-# The first directory holds the store and the keys. Further directories must belong to the user aureole, and the unit
+# One directory for each disk, in any order. Further directories must belong to the user aureole, and the unit
 # must name them in ReadWritePaths= and RequiresMountsFor=.
 data:
   - /var/lib/aureole

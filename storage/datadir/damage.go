@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
 // A node of a cluster sets a damaged store or log aside, by renaming its directory. While the renamed directory exists,
@@ -56,7 +57,7 @@ func (s *Store) SaveRoster(r *cluster.Roster) error {
 	saved.Invitations = nil
 	data, err := json.Marshal(saved)
 	if err == nil {
-		err = WriteFile(filepath.Join(s.dir.path, rosterFile), data, 0o600)
+		err = s.dir.saveFile(rosterFile, data)
 	}
 	if err == nil {
 		s.roster.Store(r)
@@ -72,6 +73,17 @@ func (s *Store) SavedRoster() *cluster.Roster { return s.roster.Load() }
 func (s *Store) setAside(path string, cause error) (err error) {
 	if !errors.Is(cause, local.ErrDamaged) || !s.SavedRoster().CanRefill(s.dir.ID()) {
 		return nil
+	}
+	store := s.dir.Store()
+	if s.mirror != nil {
+		inUse := s.mirror.InUse()
+		if len(inUse) != 1 { // the next start looks for an intact copy
+			return fmt.Errorf("%w: %w", ErrSetAside, cause)
+		}
+		store, path = inUse[0], inUse[0]+path[len(store):]
+	}
+	if err := mirrorfs.Isolate(store); err != nil {
+		return fmt.Errorf("set the damaged store aside: %w", err)
 	}
 	if aside := path + damagedSuffix; exists(aside) {
 		err = discard(path) // the incomplete store is damaged too, and the earlier one has more

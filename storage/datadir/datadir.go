@@ -1,5 +1,5 @@
-// Package datadir manages the first data directory: its files, the lock that reserves it for one process, and its
-// schema.
+// Package datadir manages the data directories of a server: their files, the locks that reserve them for one process,
+// and their schema.
 //
 //	DATA/aureole.json   identity and schema number of the directory
 //	DATA/NAME.copy      copies of aureole.json, aureole-device.json and *.key, which restore a damaged one
@@ -10,7 +10,9 @@
 //	DATA/roster.json    the nodes of the cluster, for a node whose store is damaged
 //	DATA/original       distinguishes the directory of a node from its copies
 //	DATA/blobs/         the device of this directory
-//	DATA/aureole-device.json  which device that is; other data directories have only this file and blobs/
+//	DATA/aureole-device.json  which device that is
+//	DATA/aureole-store  marks a directory that is only for the store
+//	DATA/store.epoch, DATA/store.alone  which copy of the store is the newest
 //	DATA/node.key       the master key, which encrypts stored secrets (mode 0600)
 //	DATA/identity.key   the key by which the other nodes of a cluster recognize this node (0600)
 //	DATA/credentials    the root account's keys, an AWS shared credentials file (0600)
@@ -20,6 +22,9 @@
 //	DATA/server.json    addresses of the running server
 //	DATA/snapshots/     data of running backups; removed with them
 //	DATA/aureole-restore.json  a restore to the directory is running, or was interrupted
+//
+// Every directory has the manifest, the keys and the socket, and up to three have the store. Directories are known by
+// their content. One that fails or hangs is left out until it works again, and no call waits for it while others work.
 //
 // Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
 // behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
@@ -40,6 +45,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -85,24 +91,34 @@ type Manifest struct {
 	// Membership is set if the server is a node of a cluster.
 	Membership *Membership `json:"member,omitempty"`
 
-	// StoreReplicas are the directories that have or had a replica of the store, if it has several.
-	StoreReplicas []string `json:"spares,omitempty"`
+	// Disks are the directories of the server, if it has several.
+	Disks []string `json:"spares,omitempty"`
+
+	// StoreCopies is the number of copies of the store that the operator has chosen; 0 means as many as are useful.
+	StoreCopies int `json:"storeCopies,omitempty"`
+
+	// Revision grows with each change, so that a directory that has missed a change is recognized.
+	Revision int64 `json:"revision,omitempty"`
 }
 
-// Dir is a data directory that this process has locked.
+// Dir is the data directories of a server, which this process has locked.
 type Dir struct {
-	path     string
-	lock     *os.File
-	manifest Manifest
-	fresh    bool
+	path      string // where it was opened
+	storePath string // which had the newest copy of the store then
+	lock      *os.File
+	manifest  Manifest
+	fresh     bool
+
+	checking sync.Mutex // serializes CheckDisks
+	saving   sync.Mutex // serializes changes of the small files
+
+	mu    sync.Mutex // never held during a call to a disk
+	disks []*disk
+	admin *adminListener // nil before ListenAdmin
 }
 
-// Open locks a data directory. It creates the data directory if path is missing or empty, and migrates it if it has an
-// older schema. The caller must call Close.
-func Open(path string) (*Dir, error) { return open(path, current()) }
-
-// OpenExisting is like Open, but fails if there is no data directory.
-func OpenExisting(path string) (*Dir, error) {
+// OpenExisting is like Open, but fails if path is no data directory.
+func OpenExisting(path string, others ...string) (*Dir, error) {
 	d := Dir{path: path}
 	if err := d.readManifest(current()); err != nil {
 		return nil, err
@@ -113,7 +129,7 @@ func OpenExisting(path string) (*Dir, error) {
 	if err := CheckOwner(path); err != nil {
 		return nil, err
 	}
-	return Open(path)
+	return Open(append([]string{path}, others...)...)
 }
 
 // CheckOwner returns an error if root runs a command on the directory of a server that runs as another user. That
@@ -138,7 +154,7 @@ func open(path string, l layout) (_ *Dir, err error) {
 	if err := makeDataDir(path); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	d := &Dir{path: path}
+	d := &Dir{path: path, storePath: path, disks: []*disk{{contents: contents{path: path}, current: true}}}
 	// Read the manifest before creating the lock file, so that foreign and newer directories are not changed.
 	if err := d.readManifest(l); err != nil {
 		return nil, err
@@ -146,6 +162,7 @@ func open(path string, l layout) (_ *Dir, err error) {
 	if d.lock, err = lockFile(filepath.Join(path, "LOCK")); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	d.disks[0].hold(d.lock)
 	defer func() {
 		if err != nil {
 			d.Close()
@@ -169,8 +186,8 @@ func open(path string, l layout) (_ *Dir, err error) {
 	return d, nil
 }
 
-// Path returns the path of the directory.
-func (d *Dir) Path() string { return d.path }
+// Path returns the first of Paths. It changes when that disk fails.
+func (d *Dir) Path() string { return append(d.Paths(), d.path)[0] }
 
 // ID returns the id of the server, which is chosen on the first start.
 func (d *Dir) ID() string { return d.manifest.ID }
@@ -178,12 +195,17 @@ func (d *Dir) ID() string { return d.manifest.ID }
 // Fresh reports whether Open has created the data directory.
 func (d *Dir) Fresh() bool { return d.fresh }
 
-// Store returns the directory of the store.
-func (d *Dir) Store() string { return StoreDir(d.path) }
+// Store returns the directory with the copy of the store that was the newest when d was opened.
+func (d *Dir) Store() string { return StoreDir(d.storePath) }
 
 // Snapshots returns the directory for snapshots of the store. They are removed when the process that took them ends, or
 // on the next start.
-func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
+func (d *Dir) Snapshots() string { return filepath.Join(d.storePath, "snapshots") }
+
+// RemoveSnapshots removes the snapshots that a killed process has left.
+func (d *Dir) RemoveSnapshots() error {
+	return d.save(func(path string) error { return os.RemoveAll(filepath.Join(path, "snapshots")) })
+}
 
 // Instances returns the directory for the disks, consoles and cached images of instances.
 func (d *Dir) Instances() string { return filepath.Join(d.path, "machines") }
@@ -192,10 +214,10 @@ func (d *Dir) Instances() string { return filepath.Join(d.path, "machines") }
 func (d *Dir) TLS() string { return TLSDir(d.path) }
 
 // InstanceIdentity returns the file with the key and the certificate for identity documents of instances.
-func (d *Dir) InstanceIdentity() string { return filepath.Join(d.path, "instance-identity.pem") }
+func (d *Dir) InstanceIdentity() string { return filepath.Join(d.Path(), "instance-identity.pem") }
 
 // Credentials returns the file with the root account's keys.
-func (d *Dir) Credentials() string { return CredentialsFile(d.path) }
+func (d *Dir) Credentials() string { return CredentialsFile(d.Path()) }
 
 // CredentialsFile returns the file with the root account's keys in the data directory path.
 func CredentialsFile(path string) string { return filepath.Join(path, "credentials") }
@@ -225,14 +247,10 @@ func (d *Dir) removeAdminToken() error {
 	return err
 }
 
-// Close unlocks the directory.
+// Close unlocks the directories.
 func (d *Dir) Close() error {
-	if d.lock == nil {
-		return nil
-	}
-	err := d.lock.Close() // the kernel releases the lock when the descriptor is closed
-	d.lock = nil
-	return err
+	closeDisks(d.all())
+	return nil
 }
 
 func (d *Dir) readManifest(l layout) error {
@@ -270,7 +288,7 @@ func (d *Dir) checkEmpty() error {
 	if slices.ContainsFunc(entries,
 		func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), ".copy") == deviceFile }) {
 		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, "+
-			"or name the server's first directory first", d.path, ErrForeign)
+			"or name the server's other directories too", d.path, ErrForeign)
 	}
 	for _, e := range entries {
 		switch e.Name() {
@@ -283,12 +301,22 @@ func (d *Dir) checkEmpty() error {
 	return nil
 }
 
-func (d *Dir) writeManifest() error {
+func (d *Dir) writeManifest() error { return d.update(func(*Manifest) {}) }
+
+// update changes the manifest and writes it.
+func (d *Dir) update(change func(*Manifest)) error {
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	change(&d.manifest)
+	d.manifest.Revision++
 	data, err := json.MarshalIndent(d.manifest, "", "  ")
 	if err != nil {
 		return err
 	}
-	return writeWithCopy(filepath.Join(d.path, "aureole.json"), append(data, '\n'), 0o600)
+	data = append(data, '\n')
+	return d.saveLocked(func(path string) error {
+		return writeWithCopy(filepath.Join(path, "aureole.json"), data, 0o600)
+	})
 }
 
 // lockFile locks a file. It returns ErrInUse if another process has the lock.

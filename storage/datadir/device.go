@@ -21,14 +21,16 @@ const deviceFile = "aureole-device.json"
 
 // Device identifies the device in a data directory.
 type Device struct {
-	Region string `json:"region"` // ID of the first data directory
+	Region string `json:"region"` // ID of the server
 	ID     uint16 `json:"device"`
 }
 
 // ReadDevice returns the device in a data directory. It returns fs.ErrNotExist if there is none.
-func ReadDevice(path string) (Device, error) {
+func ReadDevice(path string) (Device, error) { return readDevice(path, true) }
+
+func readDevice(path string, repair bool) (Device, error) {
 	var d Device
-	data, err := readWithCopy(filepath.Join(path, deviceFile), true)
+	data, err := readWithCopy(filepath.Join(path, deviceFile), repair)
 	if err != nil {
 		return d, err
 	}
@@ -106,15 +108,14 @@ func (d *Dir) Started() bool { return d.manifest.Started }
 // SetStarted records a successful start. starts is the number of starts in the store; 0 means unknown. The start has
 // proved that the small files are undamaged, so SetStarted also creates missing copies of them.
 func (d *Dir) SetStarted(starts int64) error {
-	d.manifest.Started, d.manifest.Starts = true, starts
-	key := filepath.Join(d.path, "node.key")
+	key := filepath.Join(d.Path(), "node.key")
 	data, err := os.ReadFile(key)
 	if err == nil {
 		err = keepCopy(key, data)
 	} else if m := d.Membership(); m != nil && m.ComputeOnly && errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	return errors.Join(err, d.writeManifest())
+	return errors.Join(err, d.update(func(m *Manifest) { m.Started, m.Starts = true, starts }))
 }
 
 // Starts returns the number that SetStarted has recorded last.

@@ -9,13 +9,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -35,7 +35,7 @@ var (
 
 // DevicesConfig says how to open the devices of a server.
 type DevicesConfig struct {
-	Store      *cluster.Store
+	Store      *Store
 	DataDirs   []string      // directories that must be devices; none on a compute-only node
 	Replicas   int           // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
 	Coding     string        // for a new ring; see ring.ParseCoding. Empty is "auto", or "off" if Replicas is set.
@@ -56,15 +56,28 @@ type Devices struct {
 
 	dir        *Dir
 	cfg        DevicesConfig
-	openErrors sync.Map // by device id, why the device could not be opened
+	openErrors sync.Map   // by device id, why the device could not be opened
+	awaited    sync.Map   // the ids of the devices that are opened when their disks work
+	changing   sync.Mutex // serializes Add and Replace
+
+	// labeled has the paths at which the start has found devices, until the ring has these paths.
+	labeled map[blobref.DeviceID][]string
 }
 
 // OpenDevices opens the ring and its devices, which it creates on the first start. The caller must then call
 // ApplyConfig, and finally Close.
 func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, err error) {
-	ds := &Devices{dir: dir, cfg: cfg}
+	ds := &Devices{dir: dir, cfg: cfg, labeled: make(map[blobref.DeviceID][]string)}
+	for _, k := range dir.all() {
+		if id := blobref.DeviceID(k.label.ID); k.label.Region == dir.ID() {
+			ds.labeled[id] = append(ds.labeled[id], k.path)
+		}
+	}
+	ds.cfg.DataDirs = slices.DeleteFunc(slices.Concat(cfg.DataDirs, cfg.Store.cfg.StoreDirs), func(path string) bool {
+		return slices.Contains(cfg.Store.storeOnly, path)
+	})
 	c := repair.ManagerConfig{
-		Store: cfg.Store, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(), OpenDevice: ds.openDevice,
+		Store: cfg.Store.KV, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(), OpenDevice: ds.openDevice,
 		Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
@@ -74,7 +87,10 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 			return nil, err
 		}
 	}
-	for _, path := range cfg.DataDirs {
+	for _, path := range ds.cfg.DataDirs {
+		if dir.Started() && dir.faultAt(path) != nil {
+			continue
+		}
 		// Check the directory first: an unusable one would stay in the ring.
 		if err := PrepareDevice(path); err != nil {
 			return nil, fmt.Errorf("data: %w", err)
@@ -93,7 +109,7 @@ func (ds *Devices) Close() error { return ds.Manager.Close() }
 // ApplyConfig makes the ring match the configuration: new data directories become devices, moved ones are recognized,
 // and the number of replicas is set. On a single server it fails if too few devices are open for a write.
 func (ds *Devices) ApplyConfig(ctx context.Context) error {
-	if err := errors.Join(ds.prepareRing(ctx), ds.matchDirs(ctx)); err != nil {
+	if err := errors.Join(ds.prepareRing(ctx), ds.followLabels(ctx), ds.matchDirs(ctx)); err != nil {
 		return err
 	}
 	if n := ds.cfg.Replicas; n > 0 && n != ds.Manager.Ring().Replicas() {
@@ -109,41 +125,63 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 	for _, full := range ds.full() {
 		ds.cfg.Logger.Warn(full)
 	}
-	for _, d := range ds.Manager.Ring().All() {
-		if shared := ds.SharedDisk(d.Hint); shared != "" && d.Node == ds.dir.ID() {
+	for _, d := range ds.own() {
+		if shared := ds.SharedDisk(d.Hint); shared != "" {
 			ds.cfg.Logger.Warn(shared)
 		}
 	}
-	return ds.checkQuorum()
+	if err := ds.checkQuorum(); err != nil {
+		return err
+	}
+	ds.copyStore(ctx)
+	return nil
 }
 
 // Candidate returns the device that a directory would become, without changing anything. A weight of 0 means the size
 // of the file system. It returns ErrUnusable or ErrDeviceExists if the directory cannot become a device.
 func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, err error) {
-	if !filepath.IsAbs(path) {
-		return d, fmt.Errorf("%w: %q is not absolute", ErrUnusable, path)
-	}
 	if weight < 0 {
 		return d, fmt.Errorf("%w: the weight %g is negative", ErrUnusable, weight)
 	}
 	if have := ds.deviceAt(path); have != nil {
-		return d, fmt.Errorf("%w: %s is device %d already", ErrDeviceExists, path, have.ID)
+		return d, fmt.Errorf("%w: %s is device %d already; for a new disk there, run aureole ring replace %[3]d",
+			ErrDeviceExists, path, have.ID)
 	}
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		// If its disk is not mounted, a directory created here would be on another disk.
-		return d, fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
-	}
-	if have, err := ReadDevice(path); err == nil {
-		return d, fmt.Errorf("%w: %s holds device %d of a server; give an empty directory", ErrDeviceExists, path,
-			have.ID)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return d, fmt.Errorf("%w: %w", ErrUnusable, err)
+	if err := ds.checkEmpty(path); err != nil {
+		return d, err
 	}
 	return ds.describe(path, zone, weight), nil
 }
 
+// checkEmpty returns ErrUnusable or ErrDeviceExists if a directory cannot become a device.
+func (ds *Devices) checkEmpty(path string) error {
+	if !filepath.IsAbs(path) {
+		return fmt.Errorf("%w: %q is not absolute", ErrUnusable, path)
+	}
+	if slices.Contains(ds.cfg.Store.storeOnly, path) {
+		return fmt.Errorf("%w: %s is only for the store", ErrUnusable, path)
+	}
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		// If its disk is not mounted, a directory created here would be on another disk.
+		return fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
+	}
+	have, err := ReadDevice(path)
+	if err == nil {
+		return fmt.Errorf("%w: %s holds device %d of a server; give an empty directory", ErrDeviceExists, path, have.ID)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = checkNew(path)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnusable, err)
+	}
+	return nil
+}
+
 // Add makes a directory a device of the running server. The arguments and errors are those of Candidate.
 func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (blobref.DeviceID, error) {
+	ds.changing.Lock()
+	defer ds.changing.Unlock()
+	path = filepath.Clean(path)
 	d, err := ds.Candidate(path, zone, weight)
 	if err != nil {
 		return 0, err
@@ -152,6 +190,8 @@ func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (
 		return 0, fmt.Errorf("%w: %w", ErrUnusable, err)
 	}
 	id, _, err := ds.Manager.AddDevice(ctx, d)
+	ds.dir.CheckDisks() // Reconcile may have seen the directory before its label
+	ds.copyStore(ctx)
 	return id, err
 }
 
@@ -192,6 +232,15 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 		return nil, nil
 	}
 	mayCreate := !ds.dir.Started() || d.Weight == 0
+	d.Hint = ds.pathOf(d)
+	ds.awaited.Delete(d.ID)
+	if ds.labeled == nil && ds.dir.faultAt(d.Hint) != nil {
+		ds.dir.CheckDisks() // the operator may just have mounted the disk
+	}
+	if err := ds.dir.faultAt(d.Hint); err != nil && !(mayCreate && errors.Is(err, ErrDeviceMissing)) {
+		ds.awaited.Store(d.ID, nil)
+		return nil, err
+	}
 	if err := ClaimDevice(d.Hint, Device{Region: ds.dir.ID(), ID: uint16(d.ID)}, mayCreate); err != nil {
 		return nil, err
 	}
@@ -218,36 +267,66 @@ func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
 	}
 }
 
-// matchDirs checks that every --data directory is a device. It adds new ones and updates the paths of moved ones.
-// Devices that were added to the running server need no --data, because the ring knows their directories.
+// pathOf returns the directory that has the label of a device, or else the path that the ring knows.
+func (ds *Devices) pathOf(d ring.Device) string {
+	if paths := ds.labeled[d.ID]; len(paths) > 0 && !slices.Contains(paths, d.Hint) {
+		return paths[0]
+	}
+	return d.Hint
+}
+
+// followLabels gives the ring the paths of the devices that have moved. A missing device whose path another has taken
+// gets a path that has become free, which is where its disk is likely to be.
+func (ds *Devices) followLabels(ctx context.Context) error {
+	moved, taken := make(map[blobref.DeviceID]string), make(map[string]bool)
+	var free []string
+	for _, d := range ds.own() {
+		if path := ds.pathOf(d); path != d.Hint {
+			moved[d.ID], taken[path], free = path, true, append(free, d.Hint)
+			ds.cfg.Logger.Info("device moved", "device", d.ID, "path", path)
+		}
+	}
+	free = slices.DeleteFunc(free, func(path string) bool { return taken[path] })
+	for _, d := range ds.own() {
+		if moved[d.ID] == "" && taken[d.Hint] && len(free) > 0 {
+			moved[d.ID], free = free[0], free[1:]
+			ds.awaited.Store(d.ID, nil)
+		}
+	}
+	if ds.labeled = nil; len(moved) == 0 {
+		return nil
+	}
+	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) (err error) {
+		for id, path := range moved {
+			err = errors.Join(err, b.SetHint(id, path))
+		}
+		return err
+	})
+	return err
+}
+
+// matchDirs makes the new --data directories devices. Devices that were added to the running server need no --data,
+// because the ring knows their directories.
 func (ds *Devices) matchDirs(ctx context.Context) error {
 	for _, path := range ds.cfg.DataDirs {
 		if ds.deviceAt(path) != nil {
 			continue
 		}
-		have, err := ReadDevice(path)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			id, _, err := ds.Manager.AddDevice(ctx, ds.describe(path, "", 0))
-			if err != nil {
-				return fmt.Errorf("data: %w", err)
-			}
-			ds.cfg.Logger.Info("new device", "device", id, "path", path)
+		if err := ds.dir.faultAt(path); err != nil {
+			ds.cfg.Logger.Error("a --data directory is no device, and is not used", "data", path, "err", err)
 			continue
-		case err != nil:
-			return err
 		}
-		id := blobref.DeviceID(have.ID)
-		if _, ok := ds.Manager.Ring().Device(id); !ok || have.Region != ds.dir.ID() {
+		if _, err := ReadDevice(path); err == nil {
 			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have", path, ErrForeign)
 		}
-		ds.cfg.Logger.Info("device moved", "device", id, "path", path)
-		if _, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.SetHint(id, path) }); err != nil {
-			return fmt.Errorf("data: %s: %w", path, err)
+		if err := PrepareDevice(path); err != nil {
+			return fmt.Errorf("data: %w", err)
 		}
-		if err := ds.Manager.Reopen(ctx, id); err != nil {
-			return fmt.Errorf("data: %s: %w", path, err)
+		id, _, err := ds.Manager.AddDevice(ctx, ds.describe(path, "", 0))
+		if err != nil {
+			return fmt.Errorf("data: %w", err)
 		}
+		ds.cfg.Logger.Info("new device", "device", id, "path", path)
 	}
 	return nil
 }
@@ -264,7 +343,7 @@ func (ds *Devices) deviceAt(path string) *ring.Device {
 // SharedDisk returns a warning if the device at path is on the same file system as one with a lower number, or "".
 func (ds *Devices) SharedDisk(path string) string {
 	for _, d := range ds.Manager.Ring().All() {
-		if d.Node != ds.dir.ID() {
+		if d.Node != ds.dir.ID() || cmp.Or(ds.dir.faultAt(d.Hint), ds.dir.faultAt(path)) != nil {
 			continue
 		}
 		if d.Hint == path {
@@ -282,7 +361,7 @@ func (ds *Devices) SharedDisk(path string) string {
 // missing ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some
 // time.
 func (ds *Devices) checkQuorum() error {
-	if up, need := ds.writable(); up < need && ds.cfg.Store.Alone() { // other nodes may be starting too
+	if up, need := ds.writable(); up < need && ds.cfg.Store.KV.Alone() { // other nodes may be starting too
 		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()),
 			need)
 		ds.openErrors.Range(func(_, why any) bool {

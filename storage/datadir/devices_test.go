@@ -39,7 +39,7 @@ func startOn(t *testing.T, paths ...string) (_ *storage, err error) {
 			s.close()
 		}
 	}()
-	dir := testutil.MustGet(datadir.Open(datadir.Home(paths)))(t)
+	dir := testutil.MustGet(datadir.Open(paths...))(t)
 	opened = append(opened, dir)
 	testutil.MustGet(dir.NodeKey())(t)
 	if s.store, err = datadir.OpenStore(ctx, dir, datadir.StoreConfig{Engine: local.Default(""), DataDirs: paths,
@@ -47,7 +47,7 @@ func startOn(t *testing.T, paths ...string) (_ *storage, err error) {
 		return nil, err
 	}
 	opened = append(opened, s.store)
-	if s.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{Store: s.store.KV, DataDirs: paths,
+	if s.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{Store: s.store, DataDirs: paths,
 		Logger: log}); err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func TestServerStartsWithoutTheFirstOfThreeDirectories(t *testing.T) {
 	if got := s.devices.Manager.Pool().Usage(); got[0].Attached || !got[1].Works || !got[2].Works {
 		t.Errorf("the devices are %+v, want only the first missing", got)
 	}
-	if len(s.store.Warnings()) == 0 {
+	if s.store.Copies().Faults[paths[0]] == "" {
 		t.Error("the store does not warn about its missing replica")
 	}
 }

@@ -68,16 +68,12 @@ func (d *Dir) WriteServer(s Server) error {
 	if err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(d.path, "server.json"), append(data, '\n'), 0o600)
+	return d.saveFile("server.json", append(data, '\n'))
 }
 
 // RemoveServer removes server.json when the server stops.
 func (d *Dir) RemoveServer() error {
-	err := os.Remove(filepath.Join(d.path, "server.json"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+	return d.save(func(path string) error { return os.RemoveAll(filepath.Join(path, "server.json")) })
 }
 
 // ReadServer reads server.json in the data directory path. It returns fs.ErrNotExist if no server is running.
@@ -90,7 +86,10 @@ func ReadServer(path string) (Server, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return s, fmt.Errorf("%s: server.json: %w", path, err)
 	}
-	return s, nil
+	if own := filepath.Join(TLSDir(path), "ca.pem"); s.CABundle != "" && exists(own) {
+		s.CABundle, err = filepath.Abs(own) // the disk on which the server was started may have failed
+	}
+	return s, err
 }
 
 // makeDataDir creates a data directory. If the directory exists, it removes the write permission of other users.

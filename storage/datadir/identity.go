@@ -15,7 +15,7 @@ const identityFile = "identity.key"
 
 // Identity returns the identity of this node in a cluster. It creates the identity if there is none.
 func (d *Dir) Identity() (cluster.Identity, error) {
-	i, err := readIdentity(d.path, true)
+	i, err := readIdentity(d.Path(), true)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return i, err
 	}
@@ -32,7 +32,8 @@ func (d *Dir) SetIdentity(i cluster.Identity) error {
 	if err != nil {
 		return err
 	}
-	return writeWithCopy(filepath.Join(d.path, identityFile), append(data, '\n'), 0o600)
+	data = append(data, '\n')
+	return d.save(func(path string) error { return writeWithCopy(filepath.Join(path, identityFile), data, 0o600) })
 }
 
 // ReadIdentity returns the identity in a directory that may be in use. If there is none, the error is fs.ErrNotExist.

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
 // The steps by which stopped nodes become one single server. Each step can be repeated after a crash.
@@ -15,6 +18,9 @@ import (
 // at which there is nothing if the log was lost.
 func (d *Dir) WithdrawLog() (string, error) {
 	path := d.Log() + ".replaying"
+	if err := mirrorfs.Isolate(d.Store()); err != nil { // the other copies still have their logs
+		return path, err
+	}
 	if err := discard(d.Log() + damagedSuffix); err != nil || !exists(d.Log()) {
 		return path, err
 	}
@@ -31,7 +37,7 @@ func (d *Dir) DiscardLog() error {
 	if err := keep(d.DamagedStore()); err != nil {
 		return err
 	}
-	if err := errors.Join(os.MkdirAll(d.ReplayedLog(), 0o700), syncDir(d.path)); err != nil {
+	if err := errors.Join(os.MkdirAll(d.ReplayedLog(), 0o700), syncDir(d.storePath)); err != nil {
 		return err
 	}
 	if d.KeepOrphans() {
@@ -62,10 +68,10 @@ func keep(path string) error {
 
 // Kept returns the directories of the stores and logs that are left for the operator to remove.
 func (d *Dir) Kept() (paths []string) {
-	entries, _ := os.ReadDir(d.path) // the directory is open
+	entries, _ := os.ReadDir(d.storePath) // the directory is open
 	for _, e := range entries {
 		if strings.Contains(e.Name(), keptInfix) {
-			paths = append(paths, filepath.Join(d.path, e.Name()))
+			paths = append(paths, filepath.Join(d.storePath, e.Name()))
 		}
 	}
 	return paths
@@ -80,21 +86,33 @@ func (d *Dir) TakeDevice(path string, id uint16) error {
 	return writeWithCopy(filepath.Join(path, deviceFile), append(data, '\n'), 0o600)
 }
 
-// Retire turns the first directory of a node into one that has only a device. The identity, the keys and the store of
-// the node are moved to the directory former-node in it.
+// Retire turns the directories of a node into ones that have only a device. The identity, the keys and the store of the
+// node are moved to the directory former-node in each.
 func (d *Dir) Retire() error {
-	former := filepath.Join(d.path, "former-node")
+	paths := slices.DeleteFunc(pathsOf(d.working()), func(p string) bool { return p == d.storePath })
+	for _, path := range append(paths, d.storePath) {
+		if err := retire(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func retire(path string) error {
+	former := filepath.Join(path, "former-node")
 	if err := os.MkdirAll(filepath.Join(former, "tls"), 0o700); err != nil {
 		return err
 	}
-	names := append([]string{"store", "store" + damagedSuffix, "store-log.replaying", rosterFile, "credentials"},
-		identityFiles()...)
-	for _, name := range names { // the manifest is last
-		if from := filepath.Join(d.path, name); exists(from) {
+	names := []string{"store", "store" + damagedSuffix, "store-log", "store-log.replaying", "store.epoch", aloneFile}
+	for _, name := range replicatedFiles() { // the manifest is last
+		names = append(names, copyName(name), name)
+	}
+	for _, name := range names {
+		if from := filepath.Join(path, name); exists(from) {
 			if err := Rename(from, filepath.Join(former, name)); err != nil {
 				return err
 			}
 		}
 	}
-	return syncDir(d.path)
+	return syncDir(path)
 }

@@ -63,7 +63,7 @@ func writeMasterKeys(path string, keys [][]byte) error {
 
 // NodeKey returns the first version of the master key. It generates that key on the first start.
 func (d *Dir) NodeKey() ([]byte, error) {
-	keys, err := readMasterKeys(d.path, true)
+	keys, err := readMasterKeys(d.Path(), true)
 	switch {
 	case err == nil:
 		return keys[0], nil
@@ -78,47 +78,38 @@ func (d *Dir) NodeKey() ([]byte, error) {
 	return key, writeMasterKeys(d.path, [][]byte{key})
 }
 
-// MasterKeys returns the versions of the master key. It includes those beside the other replicas of the store, because
-// the first directory may have been unmounted during a rotation.
-func (s *Store) MasterKeys() ([][]byte, error) { return s.dir.MergeMasterKeys(s.otherDirs...) }
+// MasterKeys returns the versions of the master key.
+func (s *Store) MasterKeys() ([][]byte, error) { return ReadMasterKeys(s.dir.Path()) }
 
-// MergeMasterKeys adds the versions of the master key that only other directories have, and returns all versions.
-func (d *Dir) MergeMasterKeys(paths ...string) ([][]byte, error) {
-	keys, err := ReadMasterKeys(d.path)
+// addMasterKeys appends the versions of the master key that only a directory has.
+func addMasterKeys(keys [][]byte, path string) [][]byte {
+	others, _ := ReadMasterKeys(path) // the disk may have failed
+	for _, key := range others {
+		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// MergeMasterKeys adds the versions of the master key that only another directory has, and returns all versions.
+func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
+	keys, err := ReadMasterKeys(d.Path())
 	if err != nil {
 		return nil, err
 	}
-	own := len(keys)
-	for _, path := range paths {
-		others, _ := ReadMasterKeys(path) // a disk may have failed
-		for _, key := range others {
-			if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
-				keys = append(keys, key)
-			}
-		}
-	}
-	if len(keys) > own {
-		err = writeMasterKeys(d.path, keys)
-	}
-	return keys, err
+	keys = addMasterKeys(keys, other)
+	return keys, d.save(func(path string) error { return writeMasterKeys(path, keys) })
 }
 
-// SaveMasterKeys replaces the versions of the master key. If the store has three replicas, the keys are durable beside
-// at least two of them.
+// SaveMasterKeys replaces the versions of the master key. If the store has several copies, the keys are durable in at
+// least two directories.
 func (s *Store) SaveMasterKeys(keys [][]byte) error {
-	if err := writeMasterKeys(s.dir.path, keys); err != nil {
-		return err
+	err := s.dir.save(func(path string) error { return writeMasterKeys(path, keys) })
+	if c := s.Copies(); err == nil && c.Keys < min(c.Store, 2) {
+		return s.dir.withFaults(errors.New("only one disk has taken the master key"))
 	}
-	var failures []error
-	for _, path := range s.otherDirs {
-		if err := writeMasterKeys(path, keys); err != nil {
-			failures = append(failures, err)
-		}
-	}
-	if len(failures) == len(s.otherDirs) {
-		return errors.Join(failures...)
-	}
-	return nil
+	return err
 }
 
 // RemoveSecrets removes the master key and the root's credentials.

@@ -29,15 +29,17 @@ func (d *Dir) Membership() *Membership { return d.manifest.Membership }
 
 // SetMembership records that the server is a node of a cluster or, if m is nil, that it is a single server again.
 func (d *Dir) SetMembership(m *Membership) error {
+	d.saving.Lock()
 	d.manifest.Membership, d.manifest.Starts, d.manifest.Schema = m, 0, current().schema
 	if m != nil {
 		d.manifest.Schema = nodeSchema
 	}
+	d.saving.Unlock()
 	return d.writeManifest()
 }
 
 // Log returns the directory of a node's replicated logs.
-func (d *Dir) Log() string { return filepath.Join(d.path, "store-log") }
+func (d *Dir) Log() string { return d.Store() + logSuffix }
 
 // Used reports whether a server has stored anything in the directory.
 func (d *Dir) Used() bool { return d.Started() || d.hasStore() }
@@ -49,7 +51,7 @@ func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key", "insta
 func (d *Dir) SharedFiles() (map[string][]byte, error) {
 	files := make(map[string][]byte)
 	for _, name := range sharedFiles() {
-		data, err := os.ReadFile(filepath.Join(d.path, name))
+		data, err := os.ReadFile(filepath.Join(d.Path(), name))
 		if err == nil {
 			files[name] = data
 		} else if !errors.Is(err, fs.ErrNotExist) {

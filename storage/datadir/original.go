@@ -30,7 +30,7 @@ func birth(name string) (string, error) {
 // Copied reports whether the directory is a copy of the directory for which MarkOriginal was called last. In doubt it
 // returns true.
 func (d *Dir) Copied() bool {
-	name := filepath.Join(d.path, originalFile)
+	name := filepath.Join(d.storePath, originalFile)
 	recorded, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false
@@ -41,8 +41,15 @@ func (d *Dir) Copied() bool {
 
 // MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is detected even if it
 // is written over the existing files.
-func (d *Dir) MarkOriginal() error {
-	name := filepath.Join(d.path, originalFile)
+func (d *Dir) MarkOriginal() error { return d.save(markOriginal) }
+
+// markCopied makes Copied true, for a node whose copy of the store may be outdated.
+func (d *Dir) markCopied() error {
+	return WriteFile(filepath.Join(d.storePath, originalFile), nil, 0o600)
+}
+
+func markOriginal(path string) error {
+	name := filepath.Join(path, originalFile)
 	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err

@@ -102,7 +102,7 @@ func removeRest(path string) error {
 func (r *Restore) Finish(m Manifest) error {
 	m.Started = true         // the devices exist and are required from now on
 	m.Starts = 0             // unknown, because the original server may have been started again since the backup
-	m.StoreReplicas = nil    // a restore writes one replica of the store
+	m.Disks = nil            // a restore writes one replica of the store
 	m.Served = nil           // the addresses and the hypervisor may be those of another machine
 	if m.Membership != nil { // the backup of a cluster becomes a single server
 		m.Membership, m.Schema = nil, current().schema

@@ -14,6 +14,5 @@ func (d *Dir) Remember(s *Served) error {
 	if reflect.DeepEqual(d.manifest.Served, s) {
 		return nil
 	}
-	d.manifest.Served = s
-	return d.writeManifest()
+	return d.update(func(m *Manifest) { m.Served = s })
 }

@@ -2,12 +2,16 @@ package datadir
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 )
 
 // Small files that cannot be regenerated have a copy, which begins with its checksum. Otherwise, a single damaged bit
@@ -68,4 +72,71 @@ func keepCopy(name string, data []byte) error {
 		return nil
 	}
 	return WriteFile(copyName(name), want, 0o600)
+}
+
+// checkedFiles returns the small files that have a copy with a checksum. The manifest is last.
+func checkedFiles() []string { return []string{identityFile, masterKeyFile, "aureole.json"} }
+
+// replicatedFiles returns the files that every directory of a server has, so that commands and the next start can use
+// any of them. The manifest is last.
+func replicatedFiles() []string {
+	return slices.Concat(sharedFiles(), []string{rosterFile, "credentials", "server.json"}, checkedFiles())
+}
+
+// smallFiles has the content of those replicatedFiles that exist.
+type smallFiles map[string][]byte
+
+func readSmallFiles(path string) (smallFiles, error) {
+	files := make(smallFiles)
+	for _, name := range replicatedFiles() {
+		data, err := readWithCopy(filepath.Join(path, name), false)
+		if err == nil {
+			files[name] = data
+		} else if !errors.Is(err, fs.ErrNotExist) || name == "aureole.json" {
+			return nil, err
+		}
+	}
+	// A damaged key must not replace an intact one.
+	if _, err := ParseMasterKeys(files[masterKeyFile]); err != nil {
+		delete(files, masterKeyFile)
+	}
+	if !json.Valid(files[identityFile]) {
+		delete(files, identityFile)
+	}
+	return files, nil
+}
+
+// writeTo writes the files that a directory lacks or has otherwise.
+func (files smallFiles) writeTo(path string) error {
+	for _, name := range replicatedFiles() {
+		to, write := filepath.Join(path, name), WriteFile
+		if have, _ := readWithCopy(to, false); files[name] == nil || bytes.Equal(have, files[name]) {
+			continue
+		}
+		if slices.Contains(checkedFiles(), name) {
+			write = writeWithCopy
+		}
+		if err := cmp.Or(os.MkdirAll(filepath.Dir(to), 0o700), write(to, files[name], 0o600)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func removeSmallFiles(path string) (err error) {
+	for _, name := range slices.Backward(append([]string{storeLabel}, replicatedFiles()...)) {
+		name = filepath.Join(path, name)
+		err = errors.Join(err, os.RemoveAll(copyName(name)), os.RemoveAll(name))
+	}
+	return err
+}
+
+// checkNew returns an error if the store or the small files would replace foreign files in a directory.
+func checkNew(path string) error {
+	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log") {
+		if exists(filepath.Join(path, name)) {
+			return fmt.Errorf("%s: %w: a replica of the store would replace its %s", path, ErrForeign, name)
+		}
+	}
+	return nil
 }

@@ -8,9 +8,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
 // adminSocket is the UNIX socket of the admin API in the data directory. Only root and the user of the server can
@@ -21,10 +26,97 @@ const adminSocket = "admin.sock"
 // systems, including the final zero.
 const maxSocketPath = 103
 
-// ListenAdmin listens on the socket of the admin API. It replaces a socket that a killed server has left, which is safe
-// because the directory is locked.
-func (d *Dir) ListenAdmin(ctx context.Context) (net.Listener, error) {
-	name := filepath.Join(d.path, adminSocket)
+// ListenAdmin listens on the sockets of the admin API, in all directories that work now or later.
+func (d *Dir) ListenAdmin(context.Context) (net.Listener, error) {
+	l := &adminListener{dir: d, conns: make(chan net.Conn), closed: make(chan struct{})}
+	d.mu.Lock()
+	d.admin = l
+	d.announce()
+	d.mu.Unlock()
+	if errs := onEach(d.working(), 1, d.listenIn); !slices.Contains(errs, nil) {
+		return nil, errors.Join(errs[0], l.Close())
+	}
+	return l, nil
+}
+
+// adminListener accepts the connections of several sockets.
+type adminListener struct {
+	dir     *Dir
+	conns   chan net.Conn
+	closed  chan struct{}
+	sockets sync.Map // of net.Listener
+}
+
+// serve passes the connections of a socket to handle, until the socket or l is closed. The caller must hold Dir.mu.
+func (l *adminListener) serve(socket net.Listener, handle func(net.Conn)) {
+	l.sockets.Store(socket, nil)
+	go func() {
+		defer l.sockets.Delete(socket)
+		for {
+			if c, err := socket.Accept(); err == nil {
+				handle(c)
+			} else if errors.Is(err, net.ErrClosed) {
+				return
+			} else {
+				time.Sleep(100 * time.Millisecond) // until there is a free descriptor
+			}
+		}
+	}()
+}
+
+func (l *adminListener) Addr() net.Addr { return &net.UnixAddr{Net: "unix", Name: adminSocket} }
+
+func (l *adminListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *adminListener) Close() error {
+	l.dir.mu.Lock()
+	if l.dir.admin == l {
+		l.dir.admin = nil
+		close(l.closed)
+	}
+	l.dir.mu.Unlock()
+	var sockets []net.Listener
+	for s := range l.sockets.Range {
+		sockets = append(sockets, s.(net.Listener))
+	}
+	mirrorfs.Race(len(sockets), 0, func(i int) error { return sockets[i].Close() })
+	return nil
+}
+
+// listenIn adds the socket of a directory to the listener of the admin API, if there is one.
+func (d *Dir) listenIn(k *disk) error {
+	socket, err := listenAt(k.path)
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	l := d.admin
+	if l != nil {
+		l.serve(socket, func(c net.Conn) {
+			select {
+			case l.conns <- c:
+			case <-l.closed:
+				_ = c.Close()
+			}
+		})
+	}
+	if d.mu.Unlock(); l == nil {
+		return socket.Close()
+	}
+	k.hold(socket)
+	return nil
+}
+
+// listenAt replaces a socket that a killed server has left, which is safe because the directory is locked.
+func listenAt(dir string) (net.Listener, error) {
+	name := filepath.Join(dir, adminSocket)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -33,8 +125,8 @@ func (d *Dir) ListenAdmin(ctx context.Context) (net.Listener, error) {
 		return c.Control(func(fd uintptr) { _ = unix.Fchmod(int(fd), 0o600) })
 	}}
 	var l net.Listener
-	err := withSocketPath(d.path, func(path string) (err error) {
-		l, err = lc.Listen(ctx, "unix", path)
+	err := withSocketPath(dir, func(path string) (err error) {
+		l, err = lc.Listen(context.Background(), "unix", path)
 		return err
 	})
 	if err != nil {

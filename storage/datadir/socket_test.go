@@ -33,8 +33,10 @@ func TestAdminSocket(t *testing.T) {
 		}
 		hello(t, path, l)
 		// A killed server leaves the socket file without a listener.
-		if err := l.(*socketListener).Listener.Close(); err != nil {
-			t.Fatal(err)
+		for socket := range l.(*adminListener).sockets.Range {
+			if err := socket.(*socketListener).Listener.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if _, err := DialAdmin(ctx, path); !errors.Is(err, ErrNoServer) {
 			t.Errorf("after a kill: %v", err)

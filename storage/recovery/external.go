@@ -24,7 +24,7 @@ func (t *Snapshotter) takeAny(ctx context.Context) (Snapshot, func(), error) {
 	if err != nil {
 		return Snapshot{}, nil, err
 	} else if l.State != cluster.IndexExternal {
-		return takeEmbedded(ctx, t.Store.Store, t.Pool, t.Dir)
+		return takeEmbedded(ctx, t.Store.Store, t.Pool, t.Dir())
 	}
 	s, release, err := t.takeExternal(ctx)
 	if err != nil {
@@ -36,10 +36,11 @@ func (t *Snapshotter) takeAny(ctx context.Context) (Snapshot, func(), error) {
 // takeExternal takes a snapshot whose store has the rows of the database in embedded shards. So there is only one
 // format of backups.
 func (t *Snapshotter) takeExternal(ctx context.Context) (s Snapshot, release func(), err error) {
-	if err := os.MkdirAll(t.Dir, 0o700); err != nil {
+	parent := t.Dir()
+	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return s, nil, err
 	}
-	dir, err := os.MkdirTemp(t.Dir, "index-")
+	dir, err := os.MkdirTemp(parent, "index-")
 	if err != nil {
 		return s, nil, err
 	}
@@ -58,7 +59,7 @@ func (t *Snapshotter) takeExternal(ctx context.Context) (s Snapshot, release fun
 		return s, nil, err
 	}
 	control := filepath.Join(dir, "control")
-	s, release, err = take(ctx, t.Store.Store, t.Pool, t.Dir, func(string) error {
+	s, release, err = take(ctx, t.Store.Store, t.Pool, parent, func(string) error {
 		return export.Cut(ctx, func() error {
 			return errors.Join(os.RemoveAll(control), checkpoint(ctx, t.Store.Store, control))
 		})

@@ -35,7 +35,7 @@ type LeaveReport struct {
 type leaving struct {
 	log     *slog.Logger
 	dir     *datadir.Dir
-	others  []*datadir.Dir            // the first directories of the other survivors
+	others  []*datadir.Dir            // the directories of the other survivors
 	devices map[string]datadir.Device // in the directories that were named, by path
 	report  LeaveReport
 }
@@ -56,11 +56,11 @@ func LeaveCluster(
 			}
 		}
 	}()
-	if l.dir, err = openNode(dataDir); err != nil {
+	if l.dir, err = openNode(dataDir, survivors); err != nil {
 		return l.report, err
 	}
 	for _, path := range survivors {
-		if err := l.addSurvivor(ctx, path); err != nil {
+		if err := l.addSurvivor(ctx, path, survivors); err != nil {
 			return l.report, err
 		}
 	}
@@ -95,9 +95,9 @@ func LeaveCluster(
 	return l.report, os.RemoveAll(l.dir.ReplayedLog())
 }
 
-// openNode opens the first directory of a node that has the store.
-func openNode(path string) (*datadir.Dir, error) {
-	dir, err := datadir.OpenExisting(path)
+// openNode opens a directory of a node that has the store, and those of named that belong to the same node.
+func openNode(path string, named []string) (*datadir.Dir, error) {
+	dir, err := datadir.OpenExisting(path, named...)
 	switch {
 	case err != nil:
 		return nil, err
@@ -113,7 +113,7 @@ func openNode(path string) (*datadir.Dir, error) {
 }
 
 // addSurvivor checks a directory that the operator has named. It changes nothing.
-func (l *leaving) addSurvivor(ctx context.Context, path string) error {
+func (l *leaving) addSurvivor(ctx context.Context, path string, named []string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err
@@ -132,11 +132,15 @@ func (l *leaving) addSurvivor(ctx context.Context, path string) error {
 	if _, noStore := os.Stat(datadir.StoreDir(path)); err != nil && noStore == nil {
 		return err
 	} else if err == nil && m.ID != l.dir.ID() {
-		dir, err := openNode(path)
-		if err != nil {
-			return err
+		i := slices.IndexFunc(l.others, func(dir *datadir.Dir) bool { return dir.ID() == m.ID })
+		if i < 0 {
+			dir, err := openNode(path, named)
+			if err != nil {
+				return err
+			}
+			i, l.others = len(l.others), append(l.others, dir)
 		}
-		id, theirs, l.others = dir.ID(), l.rosterOf(ctx, dir), append(l.others, dir)
+		id, theirs = m.ID, l.rosterOf(ctx, l.others[i])
 	}
 	removed := func(r *cluster.Roster, id string) bool {
 		return slices.ContainsFunc(r.Nodes, func(m cluster.NodeInfo) bool {

@@ -72,7 +72,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 func checkReplicas(ctx context.Context, dir *datadir.Dir) error {
 	newest, c := datadir.NewestReplicas(dir), local.Default("")
 	if !slices.Contains(newest, dir.Store()) {
-		return errors.New("the store has three replicas, and this one may be outdated; mount the other directories, " +
+		return errors.New("the store has several replicas, and this one may be outdated; mount the other directories, " +
 			"or name one of them")
 	}
 	c.MustExist = true

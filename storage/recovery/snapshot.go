@@ -62,7 +62,7 @@ var ErrTooManySnapshots = errors.New("too many snapshots are being read already"
 type Snapshotter struct {
 	Store *index.Store
 	Pool  *blobpool.Pool
-	Dir   string // for the store's part of the snapshots, on the same file system as the store
+	Dir   func() string // for the store's part of the snapshots, on the same file system as the store
 	// SyncKeys makes node.key have every version of the master key that the store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
 	// FoldShards adapts the control shard of a store that has got the rows of each external shard s in fold(s).
@@ -288,7 +288,7 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrInCluster)
 	}
 	if !slices.Contains(datadir.NewestReplicas(dir), dir.Store()) {
-		return s, nil, errors.New("the store has three replicas, and this one may be outdated; " +
+		return s, nil, errors.New("the store has several replicas, and this one may be outdated; " +
 			"back it up while the server runs")
 	}
 	if err := datadir.CheckOwner(dataDir); err != nil {

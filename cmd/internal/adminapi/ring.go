@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
@@ -157,6 +158,36 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	return d, err
 }
 
+// Replacement names a lost disk by its device or, if ID is 0, by its path. With both, Path is that of the new disk.
+type Replacement struct {
+	ID   uint16 `json:"id,omitempty"`
+	Path string `json:"path,omitempty"`
+}
+
+// ReplaceDevice puts an empty disk in the place of a lost one. The result has no ID if the disk is only for the store.
+func (c *Client) ReplaceDevice(ctx context.Context, r Replacement) (d Device, err error) {
+	return d, c.call(ctx, http.MethodPost, "ring/replace", r, &d)
+}
+
+func (h *handler) replaceDevice(r *http.Request) (_ any, err error) {
+	var in Replacement
+	if err := cmp.Or(readJSON(r, &in), h.Node.RequireStore("have a device")); err != nil {
+		return nil, err
+	}
+	id := blobref.DeviceID(in.ID)
+	if id == 0 {
+		id, err = h.Devices.ReplaceAt(r.Context(), in.Path)
+	} else {
+		err = h.Devices.Replace(r.Context(), id, in.Path)
+	}
+	if err != nil || id == 0 {
+		return Device{Path: in.Path}, cluster.RingError(err)
+	}
+	d, err := h.deviceByID(r.Context(), id)
+	d.Warning = h.Devices.SharedDisk(d.Path)
+	return d, err
+}
+
 // deviceOf returns the number of the device in the path of a request.
 func deviceOf(r *http.Request) (uint16, error) {
 	id, err := strconv.ParseUint(r.PathValue("id"), 10, 16)
@@ -203,8 +234,7 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 		return was, err
 	}
 	if c.Verb == "remove" {
-		_, err := h.Devices.Manager.RemoveDevice(ctx, id, false)
-		return was, cluster.RingError(err)
+		return was, cluster.RingError(h.Devices.Remove(ctx, id))
 	}
 	if c.Verb == "activate" && (was.Health == missing || was.Health == blobpool.Broken.String()) {
 		// The disk was repaired or mounted again.

@@ -88,6 +88,7 @@ func Routes() []Route {
 		route("RotateMasterKey", "POST master-key/versions", SocketOnly, h.rotateMasterKey),
 		route("ReleaseOrphans", "POST orphans/release", SocketOnly, h.releaseOrphans),
 		route("AcceptIndexLoss", "POST index/accept-loss", SocketOnly, h.acceptIndexLoss),
+		route("ReplaceDevice", "POST ring/replace", SocketOnly, h.replaceDevice),
 		route("AddDevice", "POST ring/devices", SocketOnly, h.addDevice),
 		route("ListImages", "GET images", SocketOnly, h.listImages),
 		route("WarmImage", "PUT images/{id}/warm?type", SocketOnly, h.warmImage),

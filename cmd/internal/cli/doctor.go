@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
 // The results of a check.
@@ -64,7 +65,7 @@ The exit status is 1 if there is a problem. What virtual machines lack is only a
 			return err
 		}
 		all := slices.Concat(checkPorts(ctx, dir, cfg), checkDisks(cfg), []finding{checkClock()},
-			checkGuests(ctx, dir, cfg))
+			p.checkRedundancy(c), checkGuests(ctx, dir, cfg))
 		if *asJSON {
 			err = printJSON(p.out, all)
 		} else {
@@ -129,14 +130,41 @@ func nearestExisting(path string) (string, unix.Stat_t) {
 }
 
 func checkDisks(cfg config.Config) (all []finding) {
-	dirs := slices.Clone(cfg.Data)
+	dirs := slices.Concat(cfg.Data, cfg.StoreDirs)
 	if cfg.InstanceDir != "" {
 		dirs = append(dirs, cfg.InstanceDir)
 	}
 	for _, dir := range dirs {
-		all = append(all, checkDisk(dir))
+		f, err := mirrorfs.Within(func() (finding, error) { return checkDisk(dir), nil })
+		if err != nil {
+			f = finding{"disks", problem, dir + ": " + err.Error(), `Look for errors of the disk in "dmesg".`}
+		}
+		all = append(all, f)
 	}
 	return all
+}
+
+// checkRedundancy asks a running server with several devices what its data survives.
+func (p *program) checkRedundancy(c *cobra.Command) []finding {
+	cl, err := p.socketClient(c)
+	if err != nil {
+		return nil
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(c.Context(), statusTimeout)
+	defer cancel()
+	r, err := cl.Ring(ctx)
+	text, _ := redundancyText(r.Redundancy)
+	switch losses := r.Redundancy.Tolerates; {
+	case err != nil || len(r.Devices) < 2:
+		return nil
+	case losses == nil:
+		return []finding{{"disks", unchecked, "redundancy: " + text, "Try again later."}}
+	case *losses < 1:
+		return []finding{{"disks", warning, text,
+			`See "aureole status", and the settings --replicas, --store-replicas and --store-dir.`}}
+	}
+	return []finding{{"disks", passed, text, ""}}
 }
 
 func checkDisk(dir string) finding {

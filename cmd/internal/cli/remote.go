@@ -46,7 +46,7 @@ func refuseEndpoint(c *cobra.Command, _ []string) error {
 	return nil
 }
 
-// dataDir returns the first data directory, which has the files that commands need, and the settings.
+// dataDir returns a data directory that works, which has the files that commands need, and the settings.
 func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
 	cfg, _, err := config.LoadServed(c.Flags(), p.environToFindServer(c))
 	if err != nil {

@@ -42,7 +42,7 @@ replicas are made again elsewhere. "ring plan" shows what a change would move be
 	c.PersistentFlags().BoolVar(&f.json, "json", false, "print JSON")
 	show := p.ringShow(f)
 	c.RunE = show.RunE
-	c.AddCommand(show, p.ringAdd(f),
+	c.AddCommand(show, p.ringAdd(f), p.ringReplace(f),
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
 		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices",
 			"is marked failed"),
@@ -81,6 +81,40 @@ func (p *program) ringAdd(f *ringFlags) *cobra.Command {
 				return err
 			}
 			return p.printDevice(d, f.json, "added")
+		})
+	}
+	return c
+}
+
+func (p *program) ringReplace(f *ringFlags) *cobra.Command {
+	c := &cobra.Command{
+		Use: "replace ID [DIR] | DIR", Short: "Put an empty disk in the place of a lost one",
+		Long: `Put an empty disk in the place of a lost one. Mount it first, and run the command on its machine.
+
+The new disk gets the number and the share of the old one, and its copy of the store and the keys. Its bodies are
+rebuilt in the background. Name the lost disk by its number or its directory, which may be a --store-dir. A directory
+after the number is that of the new disk, if it is mounted elsewhere.`,
+	}
+	c.RunE = func(c *cobra.Command, a []string) (err error) {
+		if len(a) != 1 && len(a) != 2 {
+			return fmt.Errorf("%w: aureole ring %s", errUsage, c.Use)
+		}
+		var r adminapi.Replacement
+		if r.ID, err = deviceID(a[0]); len(a) == 1 && err != nil || len(a) == 2 && err == nil {
+			r.Path, err = absolute(a[len(a)-1])
+		}
+		if err != nil {
+			return err
+		}
+		return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+			d, err := cl.ReplaceDevice(ctx, r)
+			if err != nil {
+				return err
+			} else if d.ID == 0 && !f.json {
+				_, err = fmt.Fprintf(p.out, "the disk of the store at %s is replaced\n", d.Path)
+				return err
+			}
+			return p.printDevice(d, f.json, "is replaced; aureole ring shows the rebuild")
 		})
 	}
 	return c

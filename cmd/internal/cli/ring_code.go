@@ -70,6 +70,8 @@ func survivalText(losses int) string {
 func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 	p, work := r.Repair, "moving or converting"
 	switch {
+	case r.Bodies != nil && *r.Bodies > min(r.Store, r.Keys), r.Bodies == nil && min(r.Store, r.Keys) < p.Tolerates:
+		redundancy = "the store and the keys, and so all data, " + survivalText(min(r.Store, r.Keys))
 	case r.Tolerates != nil:
 		redundancy = "the least redundant bodies " + survivalText(*r.Tolerates)
 	case p.Restoring:

@@ -29,7 +29,8 @@ func flagGroups() []flagGroup {
 		{"Connect instances", "public-addresses ipv6-addresses " +
 			"public-routed relay-above host-service host-prefix host-connections " +
 			"encrypt-overlay guest-endpoint public-domain dns-listen"},
-		{"Use several disks and machines", "replicas store-replicas join compute-only node-name node-zone host-zone " +
+		{"Use several disks and machines", "replicas store-replicas store-dir " +
+			"join compute-only node-name node-zone host-zone " +
 			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},

@@ -78,7 +78,8 @@ type Config struct {
 	GuestEndpoint   string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
 	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
 	ShareWarmImages bool     // instances of other accounts start from the saved memory of a warm image too
-	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
+	StoreReplicas   int      // 1 or 3; 0 keeps the last choice
+	StoreDirs       []string // have the store instead of Data
 
 	Join            string   // token of the cluster to join
 	ComputeOnly     bool     // join without a replica of the store and without devices
@@ -416,8 +417,6 @@ func (c *Config) validateInstances() error {
 		return fmt.Errorf("quota-volumes: %d is not positive", c.QuotaVolumes)
 	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
 		return fmt.Errorf("store-replicas: %d is not 1 or 3", c.StoreReplicas)
-	case c.StoreReplicas == 3 && c.Join != "":
-		return errors.New("store-replicas: in a cluster the other nodes have the replicas")
 	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:
 		return fmt.Errorf("host-lease: %v is not between 5s and 1h", c.HostLease)
 	case c.HostZone != "" && !slices.Contains(c.ZoneNames(), c.HostZone):
@@ -442,19 +441,26 @@ func (c *Config) validateData() error {
 		return fmt.Errorf("data: at least one directory is needed")
 	}
 	seen := map[string]bool{}
-	for i, d := range c.Data {
+	if len(c.StoreDirs) > 3 || len(c.StoreDirs) > 0 && c.ComputeOnly {
+		return errors.New("store-dir: a server takes at most three, and a compute-only node none")
+	}
+	return cmp.Or(makeAbsolute("data", c.Data, seen), makeAbsolute("store-dir", c.StoreDirs, seen))
+}
+
+// makeAbsolute changes the directories of a setting, and refuses those that were seen before.
+func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
+	for i, d := range dirs {
 		if d == "" {
-			return fmt.Errorf("data: an empty directory name")
+			return fmt.Errorf("%s: an empty directory name", setting)
 		}
 		abs, err := filepath.Abs(d)
 		if err != nil {
-			return fmt.Errorf("data: %w", err)
+			return fmt.Errorf("%s: %w", setting, err)
 		}
 		if seen[abs] {
-			return fmt.Errorf("data: %s is given twice", abs)
+			return fmt.Errorf("%s: %s is given twice", setting, abs)
 		}
-		seen[abs] = true
-		c.Data[i] = abs
+		seen[abs], dirs[i] = true, abs
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func endpointSettings() []string {
 // rememberedSettings returns the settings that a data directory remembers. None is a secret.
 func rememberedSettings() []string {
 	return append(endpointSettings(), strings.Fields("admin-listen region zones hypervisor libvirt-socket "+
-		"instance-dir host-prefix public-addresses ipv6-addresses public-routed")...)
+		"store-dir instance-dir host-prefix public-addresses ipv6-addresses public-routed")...)
 }
 
 // Memory is what a start takes from the last start, and what it leaves for the next.
@@ -59,7 +59,7 @@ func (m *Memory) recall(c *Config, origin map[string]string) error {
 	var last map[string][]string
 	// Opening the directory reports what is wrong with it.
 	if d, err := datadir.ReadManifest(datadir.Home(c.Data)); err == nil && d.Served != nil &&
-		d.Served.Path == c.Data[0] {
+		slices.ContainsFunc(c.Data, func(p string) bool { return p == d.Served.Path || slices.Contains(d.Disks, p) }) {
 		last = d.Served.Settings
 	}
 	givesTLS := origin["tls-cert"]+origin["tls-key"]+origin["tls-self-signed"] != ""

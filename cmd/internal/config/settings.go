@@ -79,9 +79,11 @@ func Settings() []Setting {
 				"by default auto, or off with --replicas",
 			field: func(c *Config) any { return &c.ErasureCode }},
 		{Name: "store-replicas", OldName: "store-copies",
-			Usage: "3 keeps the store on three data directories, 1 on the first; " +
-				"0 is 3 for a new server with three, and else changes nothing",
+			Usage: "3 keeps the store on up to three disks (two of a node), 1 on one; 0 keeps the last choice, at first 3",
 			field: func(c *Config) any { return &c.StoreReplicas }},
+		{Name: "store-dir",
+			Usage: "`directory` for a copy of the store and no bodies, as on an SSD; repeat it for up to three disks",
+			field: func(c *Config) any { return &c.StoreDirs }},
 		{Name: "join", Usage: "`token` of the cluster to join with empty directories; not needed after the first start",
 			Secret: true,
 			field:  func(c *Config) any { return &c.Join }},

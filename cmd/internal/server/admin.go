@@ -55,7 +55,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 
 // adminServices returns what the admin API calls. All of it must be open.
 func (s *Server) adminServices() adminapi.Services {
-	snapshots := &recovery.Snapshotter{Store: s.index, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
+	snapshots := &recovery.Snapshotter{Store: s.index, Pool: s.devices.Manager.Pool(), Dir: s.storeFiles.Snapshots}
 	snapshots.SyncKeys, snapshots.FoldShards = s.node.Keyring().Sync, object.FoldShards
 	return adminapi.Services{
 		Identity: adminapi.Identity{

@@ -1,17 +1,23 @@
 package server
 
 import (
+	"context"
 	"errors"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/cluster"
 )
 
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
 	r, ring := s.registry, s.devices.Manager
 	if !s.hasShare() { // the counts are those of the region
-		if err := r.Register(observe.Instances{Count: s.compute.Instances.Count}); err != nil {
+		if err := errors.Join(r.Register(observe.Instances{Count: s.compute.Instances.Count}),
+			r.Register(observe.Redundancy(func(ctx context.Context) cluster.Redundancy {
+				now, _ := s.cluster.Redundancy(ctx, ring.Ring())
+				return now
+			}))); err != nil {
 			return err
 		}
 	}

@@ -190,6 +190,7 @@ func (s *Server) open(ctx context.Context) error {
 	if err := errors.Join(s.registerMetrics(), s.storeFiles.RecordStart(ctx)); err != nil {
 		return err
 	}
+	s.watchDisks()
 	s.admin.Enable(s.adminServices())
 	return nil
 }
@@ -314,5 +315,5 @@ func (s *Server) close() error {
 // pid returns the process id, which server.json contains for operators.
 func pid() int { return os.Getpid() }
 
-// Data returns the first data directory.
+// Data returns a data directory that works.
 func (s *Server) Data() string { return s.dir.Path() }

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
+	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -17,14 +20,11 @@ import (
 )
 
 func (s *Server) openDir(context.Context) (err error) {
-	if err := datadir.RefuseMinIO(s.cfg.Data...); err != nil { // before any of them is written to
-		return err
-	}
-	if s.dir, err = datadir.Open(datadir.Home(s.cfg.Data)); err != nil {
+	if s.dir, err = datadir.Open(slices.Concat(s.cfg.Data, s.cfg.StoreDirs)...); err != nil {
 		return err
 	}
 	s.onClose("data directory", s.dir.Close)
-	return os.RemoveAll(s.dir.Snapshots()) // left by a killed process
+	return s.dir.RemoveSnapshots()
 }
 
 func (s *Server) openStore(ctx context.Context) (err error) {
@@ -34,6 +34,7 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 	}
 	c := datadir.StoreConfig{
 		Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log,
+		StoreDirs: s.cfg.StoreDirs, OneBodyReplica: s.cfg.Replicas == 1,
 	}
 	// enough for a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.Engine.WatchBytes = 16 << 20
@@ -48,7 +49,7 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 
 func (s *Server) openDevices(ctx context.Context) (err error) {
 	c := datadir.DevicesConfig{
-		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
+		Store: s.storeFiles, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
 		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
 		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout,
 	}
@@ -61,6 +62,24 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 	s.onClose("devices", s.devices.Close)
 	s.node.ServeDevices(s.devices.Manager.Pool())
 	return s.devices.ApplyConfig(ctx)
+}
+
+// watchDisks starts two jobs, because copying the store may take long, and a disk may fail meanwhile.
+func (s *Server) watchDisks() {
+	if s.node.ComputeOnly() {
+		return
+	}
+	const interval = 2 * time.Second
+	for name, job := range map[string]func(context.Context) error{
+		"disks":        func(context.Context) error { s.dir.CheckDisks(); return nil },
+		"store-copies": s.devices.Reconcile,
+	} {
+		s.background(name, controller.New(controller.Config[controller.Singleton]{
+			Name: name, Logger: s.log, Metrics: &s.controllers, Reconcile: controller.Job(job),
+			MaxBackoff: 5 * interval,
+			Sources:    []controller.Source[controller.Singleton]{controller.Every(interval)},
+		}).Run)
+	}
 }
 
 func (s *Server) openObjects(ctx context.Context) (err error) {

@@ -61,8 +61,10 @@ export interface Compute {
 export interface Redundancy {
   code?: string;
   coding: string;
-  /** The failure domains whose loss every body survives; -1 if some cannot be read, missing until they are counted. */
+  /** The failure domains whose loss all data survives; -1 if bodies cannot be read, missing until they are counted. */
   tolerates?: number;
+  store: number;
+  keys: number;
   short: number;
   repair?: {
     blobsLeft: number;

@@ -17,8 +17,8 @@ function duration(seconds: number) {
   return seconds < 7200 ? some(Math.round(seconds / 60), 'minute') : some(Math.round(seconds / 3600), 'hour');
 }
 
-function Survival({ of: { tolerates, short, repair } }: { of: Redundancy }) {
-  const losses = tolerates ?? (repair?.restoring ? repair.tolerates : undefined);
+function Survival({ of: { tolerates, store, keys, short, repair } }: { of: Redundancy }) {
+  const losses = tolerates ?? (repair?.restoring ? Math.min(repair.tolerates, store, keys) : undefined);
   if (losses === undefined) return <StatusIndicator type="in-progress">Being counted</StatusIndicator>;
   if (losses < 0) return <StatusIndicator type="error">Some bodies cannot be read</StatusIndicator>;
   return (
@@ -67,7 +67,7 @@ export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
           of={{
             'Large bodies': code ? `Erasure code ${code}` : 'Replicas',
             'Chosen code': coding,
-            'Loss that every body survives': <Survival of={of} />,
+            'Loss that all data survives': <Survival of={of} />,
           }}
         />
         {repair && repair.blobsLeft > 0 && (

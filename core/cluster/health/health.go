@@ -55,7 +55,8 @@ type Report struct {
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
 	AuditFailure string   `json:"auditFailure,omitempty"` // why its last delivery of the audit has failed
 
-	Index index.Status `json:"index,omitzero"`
+	Copies Copies       `json:"copies,omitzero"`
+	Index  index.Status `json:"index,omitzero"`
 
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
@@ -183,6 +184,7 @@ func Assess(o Observation) Verdict {
 			a.Tolerates = max(0, spare)
 		}
 	}
+	a.copies()
 	a.conversion()
 	a.indexes()
 	a.doubts()

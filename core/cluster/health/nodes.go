@@ -146,7 +146,7 @@ func (a *assessment) node(m membership.NodeInfo) {
 			"it fetches the store again when the other nodes have a majority; if that does not happen, "+replace)
 		a.unready(self && len(a.Roster.Storing()) > 1)
 	case report.Full:
-		found(KindFull, "out of space for its store", "delete objects, or free space on its first data directory")
+		found(KindFull, "out of space for its store", "delete objects, or free space on the disks of its store")
 		// Reads and deletes still work, so the node leaves a load balancer only if other nodes can do more.
 		a.unready(self && a.Ring != nil && a.spareWriters(a.writers(func(id string) bool { return id != m.ID })) >= 0)
 	case r.states[replicated.ReplicaStalled] > 0:

@@ -138,7 +138,7 @@ func (st *Store) Import(
 		return err
 	}
 	defer st.leave()
-	dir := fmt.Sprintf("%s.import-%d", st.cfg.Dir, s)
+	dir := st.cfg.FS.PathJoin(st.cfg.Dir, fmt.Sprint("import-", s)) // inside, so that a mirror has the tables too
 	if err := errors.Join(st.cfg.FS.RemoveAll(dir), st.cfg.FS.MkdirAll(dir, 0o700)); err != nil {
 		return fmt.Errorf("local: import shard %d: %w", s, err)
 	}

@@ -1,12 +1,14 @@
-// Package mirrorfs keeps the files of a store in three directories (replicas), on different disks of one machine.
+// Package mirrorfs keeps the files of a store in up to three directories (replicas), on different disks of one machine.
 //
 // # Guarantees
 //
-//   - A write or sync succeeds only if it has succeeded in all replicas that are in use, and these are at least two.
-//   - A replica that fails is excluded. The other replicas record that by raising their epoch before the next write
-//     succeeds. So of any two replicas, one with the higher epoch has all that was synced, and [Open] uses no other as
-//     its source.
-//   - Open makes all replicas equal to a replica that it has verified. A crash meanwhile loses nothing.
+//   - A write or sync succeeds only if it has succeeded in all replicas that are in use. These are at least a quorum:
+//     two of three replicas, or one of two.
+//   - A replica that fails, or takes [Deadline] longer than a quorum, is left out. The other replicas record that by
+//     raising their epoch before the next write succeeds. So a replica with the highest epoch has all that was synced.
+//     [Open] uses no other as its source, and refuses if a quorum is missing, which may have a higher epoch.
+//   - Open makes the replicas equal to a replica that it has verified. [FS.Attach] adds or updates a replica while the
+//     store is in use. A crash meanwhile loses nothing.
 //
 // # Dependencies
 //
@@ -14,25 +16,24 @@
 package mirrorfs
 
 import (
-	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Replicas is the number of directories of a complete mirror, and quorum is the number that a mirror needs.
-const (
-	Replicas = 3
-	quorum   = 2
-)
+// Replicas is the number of directories of a complete mirror.
+const Replicas = 3
 
 var (
-	// ErrNoQuorum means that fewer than two replicas are left.
+	// ErrNoQuorum means that too few replicas are left.
 	ErrNoQuorum = errors.New("mirror: fewer than two copies of the store can be used")
 	// ErrInUse is what Config.Verify returns if another process has the store open.
 	ErrInUse = errors.New("mirror: the store is in use")
@@ -40,232 +41,260 @@ var (
 
 // Config configures a mirror.
 type Config struct {
-	Dirs []string // at most Replicas; if none is a replica yet, the first has the store
-	// Verify returns nil if the store in a directory is intact.
+	Dirs []string // where replicas are looked for; if there is none, the first has the store
+	// Siblings are suffixes. A directory with the name of a replica and such a suffix is a part of the replica.
+	Siblings []string
+	// Verify returns nil if the store in a directory is intact. It is not called for a store with one replica.
 	Verify func(dir string) error
+	// Accept is asked whether a replica that may be outdated is used, given the number of all replicas. It may be nil.
+	Accept func(members int) bool
+	// Alone is called with its epoch before a single replica goes on. It may be nil.
+	Alone  func(epoch uint64)
 	FS     vfs.FS // nil is that of the operating system
 	Logger *slog.Logger
 }
 
-// EpochFile returns the name of the file that marks dir as a replica.
-func EpochFile(dir string) string { return dir + ".epoch" }
+// FS implements vfs.FS. Names outside the first directory are passed to the underlying file system unchanged.
+type FS struct {
+	vfs.FS
+	root  string
+	parts []string // suffixes of root
+	log   *slog.Logger
+	alone func(epoch uint64)
+	state atomic.Pointer[state]
 
-// Epoch returns the epoch of the replica in dir; 0 if there is none, or it cannot be read.
-func Epoch(dir string) uint64 {
-	epoch, _ := (&FS{FS: vfs.Default}).readEpoch(dir)
-	return epoch
+	gate sync.RWMutex // shared by changes of files; Attach stops them for its last step
+
+	names   sync.Mutex
+	writers map[*file]bool  // open for writing
+	changed map[string]bool // names, since Attach has last looked; nil unless Attach runs
+
+	mu    sync.Mutex // serializes changes of state
+	epoch uint64
+	left  sync.Map // directory -> the *replica that was last left out there
 }
 
-// Newest returns the directories that have all that was synced; none if too few replicas are left to tell.
-func Newest(dirs []string) []string {
-	byEpoch, highest := make(map[uint64][]string), uint64(0)
-	for _, dir := range dirs {
-		epoch := Epoch(dir)
-		byEpoch[epoch], highest = append(byEpoch[epoch], dir), max(highest, epoch)
-	}
-	if len(dirs)-len(byEpoch[0]) < quorum {
-		return nil
-	}
-	return byEpoch[highest]
+// state is never modified.
+type state struct {
+	members []uint64
+	live    []*replica
 }
+
+func (s *state) quorum() int { return quorum(len(s.members)) }
 
 // Open returns a file system in which cfg.Dirs[0] stands for all replicas. It reads all of them.
-func Open(cfg Config) (*FS, error) {
-	m, err := align(cfg, quorum)
+func Open(ctx context.Context, cfg Config) (*FS, error) {
+	m := &FS{
+		FS: cmp.Or(cfg.FS, vfs.Default), root: cfg.Dirs[0], parts: append([]string{""}, cfg.Siblings...),
+		log: cfg.Logger, alone: cfg.Alone, writers: make(map[*file]bool),
+	}
+	records, unreadable, plain := make([]record, len(cfg.Dirs)), error(nil), ""
+	for i, dir := range cfg.Dirs {
+		var err error
+		if records[i], err = readRecord(m.FS, dir); !errors.Is(err, fs.ErrNotExist) {
+			unreadable = cmp.Or(unreadable, err)
+		} else if names, _ := m.FS.List(dir); len(names) > 1 {
+			plain = dir
+		}
+	}
+	last, certain := newest(records)
+	if last.Epoch > 1 && plain != "" {
+		return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have replicas; "+
+			"remove one or the other", plain)
+	}
+	m.epoch = last.Epoch
+	if certain = certain || last.Epoch == 0 && unreadable == nil && records[0].ID == 0; !certain {
+		if cfg.Accept == nil || !cfg.Accept(cmp.Or(len(last.Members), Replicas)) {
+			return nil, errors.Join(ErrNoQuorum, unreadable)
+		}
+		m.epoch += takeover
+	}
+	source, err := chooseSource(cfg, records, last)
 	if err != nil {
 		return nil, err
 	}
-	return m, m.leaveOut(nil)
-}
-
-// Dissolve leaves the newest replica as an ordinary store in cfg.Dirs[0], and removes the others. It accepts a single
-// replica, which may be outdated.
-func Dissolve(cfg Config) error {
-	m, err := align(cfg, 1)
-	if err == nil {
-		err = m.state.Load()[0]
+	first := newReplica(cfg.Dirs[source], records[source].ID)
+	next := state{[]uint64{first.id}, []*replica{first}}
+	if m.state.Store(new(next)); m.epoch == 0 {
+		return m, nil
 	}
-	for i := len(cfg.Dirs) - 1; i >= 0 && err == nil; i-- {
-		if m.state.Load()[i] != nil {
+	for i, rec := range records {
+		member := slices.Contains(last.Members, rec.ID) || rec.ID == 0 && rec.Epoch > 0
+		if i == source || !member || slices.Contains(next.members, rec.ID) {
 			continue
 		}
-		if err = errors.Join(m.FS.RemoveAll(EpochFile(m.dirs[i])), m.syncDir(m.PathDir(m.dirs[i]))); err == nil &&
-			i > 0 {
-			err = m.FS.RemoveAll(m.dirs[i])
-		}
-	}
-	return err
-}
-
-// align makes all writable directories equal to the newest intact replica.
-func align(cfg Config, needed int) (*FS, error) {
-	if cfg.FS == nil {
-		cfg.FS = vfs.Default
-	}
-	m := &FS{FS: cfg.FS, dirs: cfg.Dirs, log: cfg.Logger}
-	epochs, found, unreadable := make([]uint64, len(m.dirs)), 0, error(nil)
-	for i, dir := range m.dirs {
-		var err error
-		if epochs[i], err = m.readEpoch(dir); err == nil {
-			found++
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			unreadable = err
-		}
-	}
-	m.epoch = slices.Max(epochs)
-	if found < needed && (m.epoch > 1 || unreadable != nil) { // nothing is written before epoch 2
-		return nil, errors.Join(ErrNoQuorum, unreadable)
-	}
-	if _, err := m.FS.Stat(EpochFile(m.dirs[0])); m.epoch > 1 && errors.Is(err, fs.ErrNotExist) {
-		if names, _ := m.FS.List(m.dirs[0]); len(names) > 0 {
-			return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have older replicas; "+
-				"remove one or the other", m.dirs[0])
-		}
-	}
-	source, failure := -1, error(nil)
-	for i := 0; i < len(m.dirs) && source < 0 && !errors.Is(failure, ErrInUse); i++ {
-		if epochs[i] != m.epoch || m.epoch == 0 && i > 0 {
-			continue
-		}
-		if failure = cfg.Verify(m.dirs[i]); failure == nil {
-			source = i
+		r := newReplica(cfg.Dirs[i], rec.ID)
+		next.members = append(next.members, r.id)
+		if err := m.fill(ctx, r, rec, func() error { return nil }); err != nil {
+			m.drop(r, err)
 		} else {
-			m.log.Error("a copy of the store cannot be used", "dir", m.dirs[i], "err", failure)
+			next.live = append(next.live, r)
 		}
 	}
-	if source < 0 {
-		return nil, failure
+	if certain && len(last.Members) > len(next.members) {
+		next.members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(next.members, last.Members))))
 	}
-	state := results{fs.ErrNotExist, fs.ErrNotExist, fs.ErrNotExist}
-	for i, dir := range m.dirs {
-		if state[i] = nil; i != source {
-			state[i] = m.replace(dir, m.dirs[source])
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return m, m.publish(next, nil)
+}
+
+// chooseSource returns the index of an intact replica with the last epoch.
+func chooseSource(cfg Config, records []record, last record) (_ int, failure error) {
+	for i, dir := range cfg.Dirs {
+		if records[i].Epoch != last.Epoch {
+			continue
+		}
+		if last.Epoch == 0 || len(last.Members) == 1 {
+			return i, nil
+		}
+		if failure = cfg.Verify(dir); failure == nil || errors.Is(failure, ErrInUse) {
+			return i, failure
+		}
+		cfg.Logger.Error("a copy of the store cannot be used", "dir", dir, "err", failure)
+	}
+	return 0, failure
+}
+
+// publish makes next the state, without the failed replicas, and raises the epoch of the others. It raises the epoch
+// twice: after a crash a replica may be the only one with the next epoch, and the others must get past that epoch. The
+// caller must hold m.mu.
+func (m *FS) publish(next state, failed map[*replica]error) error {
+	if failed == nil {
+		failed = make(map[*replica]error)
+	}
+	for rounds := 0; ; rounds++ {
+		live := slices.DeleteFunc(slices.Clone(next.live), func(r *replica) bool { return failed[r] != nil })
+		if next.live = live; rounds == 2 || len(live) < next.quorum() {
+			break
+		}
+		m.epoch++
+		epoch, members := m.epoch, next.members
+		for i, err := range next.each(func(r *replica) error {
+			if _, err := m.FS.Stat(r.dir); err != nil && len(members) > 1 { // an empty mount point must get no record
+				return err
+			}
+			return writeRecord(m.FS, r.dir, record{epoch, r.id, members})
+		}) {
+			if err != nil {
+				failed[live[i]], rounds = err, -1
+			}
 		}
 	}
-	m.state.Store(&state)
-	return m, nil
+	if len(next.live) == 1 && next.quorum() == 1 && m.alone != nil {
+		m.alone(m.epoch)
+	}
+	m.state.Store(&next) // only now may a write succeed without the failed replicas
+	for r, err := range failed {
+		m.drop(r, err)
+	}
+	return m.check(&next)
 }
 
-// An epoch is stored with its complement, so that a damaged epoch is detected.
-func (m *FS) readEpoch(dir string) (epoch uint64, err error) {
-	f, err := m.FS.Open(EpochFile(dir))
-	if err != nil {
-		return 0, err
+// check does not wrap the causes, so that the caller does not mistake the error for a full disk and write again.
+func (m *FS) check(s *state) error {
+	if len(s.live) < s.quorum() {
+		return fmt.Errorf("%w: %v", ErrNoQuorum, m.Failures())
 	}
-	defer f.Close()
-	var complement uint64
-	if _, err := fmt.Fscan(f, &epoch, &complement); err != nil || complement != ^epoch {
-		return 0, fmt.Errorf("%s cannot be read", EpochFile(dir))
-	}
-	return epoch, nil
+	return nil
 }
 
-func (m *FS) writeEpoch(dir string) error {
-	name := EpochFile(dir)
-	f, err := m.FS.Create(name+".tmp", vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(f, m.epoch, ^m.epoch)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return errors.Join(m.FS.Rename(name+".tmp", name), m.syncDir(m.PathDir(dir)))
-}
-
-// leaveOut stops using the replicas that have an error, and raises the epoch of the others. It raises the epoch twice:
-// after a crash a replica may be the only one with the next epoch, and the others must get past that epoch.
-func (m *FS) leaveOut(failed *results) error {
+// leaveOut stops using replicas. If that is optional, they stay in use unless a quorum is left.
+func (m *FS) leaveOut(failed map[*replica]error, optional bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	state := *m.state.Load()
-	for i := range m.dirs {
-		if failed != nil && failed[i] != nil && state[i] == nil {
-			state[i] = failed[i]
-			m.log.Error("a copy of the store has failed and is left out", "dir", m.dirs[i], "err", state[i])
+	s := m.state.Load()
+	for r := range failed {
+		if !slices.Contains(s.live, r) {
+			delete(failed, r)
 		}
 	}
-	for rounds := 0; rounds < 2 && state.good() >= quorum; rounds++ {
-		m.epoch++
-		for i, dir := range m.dirs {
-			if state[i] != nil {
-				continue
-			}
-			if state[i] = m.writeEpoch(dir); state[i] != nil {
-				rounds = -1
-			}
-		}
+	if len(failed) == 0 || optional && len(s.live)-len(failed) < s.quorum() {
+		return m.check(s)
 	}
-	m.state.Store(&state) // only now may a write succeed without them
-	return state.check()
+	return m.publish(*s, failed)
 }
 
-// Failures returns a message for each replica that is not in use.
-func (m *FS) Failures() (all []string) {
-	for i, err := range m.state.Load() {
-		if i >= len(m.dirs) {
-			all = append(all, "a copy of the store is missing")
-		} else if err != nil {
-			all = append(all, fmt.Sprintf("the copy of the store in %s has failed (%v)", m.dirs[i], err))
+var errDetached = errors.New("the copy is no longer needed")
+
+func (m *FS) drop(r *replica, cause error) {
+	r.end(cause)
+	if _, again := m.left.Swap(r.dir, r); !again && !errors.Is(cause, errDetached) {
+		m.log.Error("a copy of the store has failed and is left out", "dir", r.dir, "err", cause)
+	}
+}
+
+// InUse returns the directories of the replicas that have every write.
+func (m *FS) InUse() (dirs []string) {
+	for _, r := range m.state.Load().live {
+		dirs = append(dirs, r.dir)
+	}
+	return dirs
+}
+
+// Failures returns, by directory, why a replica was left out or could not be attached.
+func (m *FS) Failures() map[string]error {
+	all := make(map[string]error)
+	for _, v := range m.left.Range {
+		if r := v.(*replica); !errors.Is(r.failure(), errDetached) {
+			all[r.dir] = r.failure()
 		}
 	}
 	return all
 }
 
-// replace makes dir a copy of source. The old replica stays intact until the new replica is complete.
-func (m *FS) replace(dir, source string) error {
-	next, old := dir+".next", dir+".old"
-	names, err := m.FS.List(source)
-	if err = errors.Join(err, m.FS.RemoveAll(next), m.FS.RemoveAll(old), m.FS.MkdirAll(next, 0o700)); err != nil {
-		return err
-	}
-	for _, name := range names {
-		from, have, to := m.PathJoin(source, name), m.PathJoin(dir, name), m.PathJoin(next, name)
-		if m.equal(have, from) && m.FS.Link(have, to) == nil {
-			continue
+// Shrink gives up replicas until n are left: first those that are left out, and then those that are not in keep. Their
+// files stay; see Erase. Attach, Shrink and Erase must not be called concurrently.
+func (m *FS) Shrink(n int, keep []string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for {
+		s := *m.state.Load()
+		if err := m.check(&s); err != nil || len(s.members) <= max(n, 1) {
+			return err
 		}
-		if err := vfs.Copy(m.FS, from, to); err != nil {
+		detached := make(map[*replica]error)
+		i := slices.IndexFunc(s.members, func(id uint64) bool {
+			return !slices.ContainsFunc(s.live, func(r *replica) bool { return r.id == id })
+		})
+		for _, r := range s.live {
+			if i < 0 && !slices.Contains(keep, r.dir) {
+				i, detached[r] = slices.Index(s.members, r.id), errDetached
+			}
+		}
+		if i < 0 {
+			return nil
+		}
+		s.members = slices.Delete(slices.Clone(s.members), i, i+1)
+		if err := m.publish(s, detached); err != nil {
 			return err
 		}
 	}
-	if err := m.syncDir(next); err != nil {
-		return err
-	}
-	if err := m.FS.Rename(dir, old); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := errors.Join(m.FS.Rename(next, dir), m.syncDir(m.PathDir(dir))); err != nil {
-		return err
-	}
-	return m.FS.RemoveAll(old)
 }
 
-// equal reports whether the file a durably has the content of b.
-func (m *FS) equal(a, b string) bool {
-	var files [2]vfs.File
-	for i, name := range []string{a, b} {
-		f, err := m.FS.Open(name)
-		if err != nil {
-			return false
-		}
-		defer f.Close()
-		files[i] = f
-	}
-	for p, q := make([]byte, 64<<10), make([]byte, 64<<10); ; {
-		n, err := io.ReadFull(files[0], p)
-		if k, other := io.ReadFull(files[1], q); !errors.Is(err, other) || !bytes.Equal(p[:n], q[:k]) {
-			return false
-		}
-		if err != nil {
-			return (err == io.EOF || err == io.ErrUnexpectedEOF) && files[0].Sync() == nil
-		}
-	}
-}
-
-func (m *FS) syncDir(dir string) error {
-	f, err := m.FS.OpenDir(dir)
-	if err != nil {
+// Erase removes the files in dir if they are those of a replica that was given up.
+func (m *FS) Erase(dir string) error {
+	r, rec, err := m.examine(dir)
+	if err != nil || slices.Contains(m.state.Load().members, rec.ID) || slices.Contains(m.InUse(), dir) {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close())
+	if m.left.Delete(dir); rec.ID == 0 && rec.Epoch == 0 {
+		return nil
+	}
+	for _, part := range m.parts {
+		for _, name := range []string{dir + part, dir + part + nextSuffix, dir + part + oldSuffix} {
+			if err := r.within(func() error { return m.FS.RemoveAll(name) }); err != nil {
+				m.drop(r, errDetached)
+				return err
+			}
+		}
+	}
+	defer m.drop(r, errDetached)
+	return r.within(func() error {
+		if err := syncDir(m.FS, m.PathDir(dir)); err != nil {
+			return err
+		}
+		return m.FS.Remove(EpochFile(dir))
+	})
 }

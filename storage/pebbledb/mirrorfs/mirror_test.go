@@ -7,14 +7,18 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -34,8 +38,20 @@ func openLocal(fsys vfs.FS, dir string) (*local.Store, error) {
 
 // open opens a store on the disks whose names are the letters of disks.
 func open(fsys vfs.FS, disks string) (kv.Store, error) {
+	m, st, err := openMirror(fsys, disks)
+	if err != nil {
+		return nil, err
+	}
+	for dir := range strings.SplitSeq(disks, "") {
+		err = errors.Join(err, m.Attach(context.Background(), dir), m.Shrink(mirrorfs.Replicas, nil))
+	}
+	return st, err
+}
+
+func openMirror(fsys vfs.FS, disks string) (*mirrorfs.FS, kv.Store, error) {
 	dirs := strings.Split(disks, "")
-	m, err := mirrorfs.Open(mirrorfs.Config{Dirs: dirs, FS: fsys, Logger: slog.New(slog.DiscardHandler),
+	m, err := mirrorfs.Open(context.Background(), mirrorfs.Config{
+		Dirs: dirs, FS: fsys, Logger: slog.New(slog.DiscardHandler),
 		Verify: func(dir string) error {
 			st, err := openLocal(fsys, dir)
 			if err != nil {
@@ -44,9 +60,10 @@ func open(fsys vfs.FS, disks string) (kv.Store, error) {
 			return st.Close()
 		}})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return openLocal(m, dirs[0])
+	st, err := openLocal(m, dirs[0])
+	return m, st, err
 }
 
 // After each power cut the disks come in another order, and one may be missing.
@@ -110,5 +127,73 @@ func TestDisksFail(t *testing.T) {
 			read(st, "from the disks "+disks)
 			_ = st.Close()
 		}
+	}
+}
+
+// The store moves over many disks under writes. After each step the power is cut, and the oldest disk is lost.
+func TestReplicaThatJoinsUnderWritesHasEveryCommit(t *testing.T) {
+	const disks = "abcdefgh"
+	disk := vfs.NewCrashableMem()
+	m, st, err := openMirror(disk, "a")
+	testutil.Must(t, err)
+	defer st.Close()
+	rows := 0
+	for i := 1; i < len(disks); i++ {
+		attached := make(chan error, 1)
+		go func() { attached <- m.Attach(t.Context(), disks[i:i+1]) }()
+		for after := 0; after < 20; after, rows = after+len(attached), rows+1 {
+			b := new(kv.Batch)
+			b.Put(fmt.Append(nil, rows), make([]byte, 5000))
+			testutil.MustGet(st.Commit(t.Context(), 1, b))(t)
+		}
+		if testutil.Must(t, <-attached); i < 2 {
+			continue
+		}
+		testutil.Must(t, m.Shrink(mirrorfs.Replicas, strings.Split(disks[i-2:i+1], "")))
+		after := testutil.MustGet(open(disk.CrashClone(vfs.CrashCloneCfg{}), disks[i:i+1]+disks[i-1:i]))(t)
+		for row := range rows {
+			if _, err := after.Get(t.Context(), 1, fmt.Append(nil, row)); err != nil {
+				t.Fatalf("row %d of %d on disk %c: %v", row, rows, disks[i], err)
+			}
+		}
+		testutil.Must(t, after.Close())
+	}
+	if _, err := open(disk.CrashClone(vfs.CrashCloneCfg{}), "ad"); !errors.Is(err, mirrorfs.ErrNoQuorum) {
+		t.Errorf("two disks that were given up long ago: %v, want ErrNoQuorum", err)
+	}
+}
+
+func TestOnlyADiskThatIsSlowerThanTheOthersIsLeftOut(t *testing.T) {
+	for slow, want := range map[string]string{"a": "bc", "c": "ab", "ab": "abc", "abc": "abc"} {
+		synctest.Test(t, func(t *testing.T) {
+			var hangs atomic.Bool
+			disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if hangs.Load() && strings.Contains(slow, op.Path[:1]) {
+					time.Sleep(time.Minute)
+				}
+				return nil
+			}))
+			m := testutil.MustGet(mirrorfs.Open(t.Context(), mirrorfs.Config{
+				Dirs: []string{"a"}, FS: disk, Logger: slog.New(slog.DiscardHandler),
+			}))(t)
+			testutil.Must(t, m.MkdirAll("a", 0o700))
+			f := testutil.MustGet(m.Create("a/f", vfs.WriteCategoryUnspecified))(t)
+			testutil.Must(t, errors.Join(m.Attach(t.Context(), "b"), m.Attach(t.Context(), "c")))
+			testutil.Must(t, f.Sync()) // opens the file everywhere
+			hangs.Store(true)
+			testutil.MustGet(f.Stat())(t)
+			testutil.MustGet(f.Write([]byte("x")))(t)
+			if got := strings.Join(m.InUse(), ""); got != want {
+				t.Errorf("with the slow disks %s, %s are in use, want %s", slow, got, want)
+			}
+			hangs.Store(false)
+			if err := m.Attach(t.Context(), slow[:1]); len(slow) == 1 && !errors.Is(err, mirrorfs.ErrHangs) {
+				t.Errorf("attaching disk %s while a call to it hangs: %v, want ErrHangs", slow, err)
+			}
+			time.Sleep(time.Hour)
+			if err := m.Attach(t.Context(), slow[:1]); err != nil || !slices.Contains(m.InUse(), slow[:1]) {
+				t.Errorf("attaching disk %s when it works again: %v, and %v are in use", slow, err, m.InUse())
+			}
+		})
 	}
 }

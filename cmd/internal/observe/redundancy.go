@@ -1,0 +1,27 @@
+package observe
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/aureole-cloud/aureole/core/cluster"
+)
+
+// Redundancy is a collector for the redundancy that "aureole status" shows. It asks for the figures at each scrape.
+type Redundancy func(context.Context) cluster.Redundancy
+
+// Describe implements prometheus.Collector. It describes nothing, so that registering it asks no node.
+func (Redundancy) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (ask Redundancy) Collect(ch chan<- prometheus.Metric) {
+	r := ask(context.Background())
+	desc := prometheus.NewDesc("aureole_redundancy_losses",
+		"Nodes, or disks of a single server, whose loss the data survives.", []string{"of"}, nil)
+	for of, n := range map[string]*int{"all": r.Tolerates, "bodies": r.Bodies, "store": &r.Store, "keys": &r.Keys} {
+		if n != nil {
+			ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(*n), of)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package datadir
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
+)
+
+// A command may name only a directory whose disk has failed. So a server with several directories has an abstract
+// socket for each, which needs no disk and tells a directory that works. Anybody can listen on such a socket, so both
+// ends talk only to their own user and to root.
+
+// preferFirst is how long a command waits for one directory of a running server before it tries the next.
+const preferFirst = 250 * time.Millisecond
+
+func announcement(path string) *net.UnixAddr {
+	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@aureole/%x", sha256.Sum256([]byte(path)))}
+}
+
+func trusted(c *net.UnixConn) (ok bool) {
+	raw, err := c.SyscallConn()
+	if err != nil || c.SetDeadline(time.Now().Add(2*mirrorfs.Deadline)) != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) {
+		peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		ok = err == nil && (peer.Uid == 0 || int(peer.Uid) == os.Geteuid())
+	})
+	return ok
+}
+
+// announce listens for the directories that have no abstract socket yet. The caller must hold d.mu.
+func (d *Dir) announce() {
+	for _, k := range d.disks {
+		if d.admin == nil || len(d.disks) == 1 {
+			return
+		}
+		if l, err := net.ListenUnix("unix", announcement(k.path)); err == nil {
+			d.admin.serve(l, func(c net.Conn) {
+				if trusted(c.(*net.UnixConn)) {
+					_ = json.NewEncoder(c).Encode(firstResponding(d.Paths()))
+				}
+				_ = c.Close()
+			})
+		}
+	}
+}
+
+// findRunning returns a directory in which the server of paths responds, or "". It asks the server first, because a
+// process that has touched a hanging disk may be unable to exit.
+func findRunning(paths []string) (working string) {
+	for _, path := range paths {
+		if c, err := net.DialUnix("unix", nil, announcement(path)); err == nil {
+			ok := trusted(c) && json.NewDecoder(io.LimitReader(c, 1<<16)).Decode(&working) == nil
+			if _ = c.Close(); ok && firstResponding([]string{working}) != "" {
+				return working
+			}
+		}
+	}
+	if len(paths) == 1 {
+		return ""
+	}
+	return firstResponding(paths)
+}
+
+// firstResponding returns the first directory that can be read and has the socket of a running server, or "".
+func firstResponding(paths []string) string {
+	found := make(chan string, len(paths))
+	for i, path := range paths {
+		go func() {
+			c, err := DialAdmin(context.Background(), path)
+			if err == nil {
+				_ = c.Close()
+				_, err = ReadManifest(path)
+			}
+			if err != nil {
+				found <- ""
+				return
+			}
+			found <- path
+		}()
+		wait := preferFirst
+		if i == len(paths)-1 {
+			wait = mirrorfs.Deadline
+		}
+		select {
+		case path := <-found:
+			if path != "" {
+				return path
+			}
+		case <-time.After(wait):
+		}
+	}
+	return ""
+}

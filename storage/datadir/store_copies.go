@@ -1,0 +1,286 @@
+package datadir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+const (
+	logSuffix = "-log"
+	// aloneFile has the last epoch at which one of two copies of the store went on without the other.
+	aloneFile = "store.alone"
+	// nodeCopies is enough for a node to outlive any of its disks. The other nodes have the store too.
+	nodeCopies = 2
+)
+
+// StoreDir returns the directory of the store, or of its replica, in a data directory.
+func StoreDir(path string) string { return filepath.Join(path, "store") }
+
+// storeDirs returns where replicas of the store may be, beginning with the newest.
+func (d *Dir) storeDirs() []string {
+	dirs := []string{d.Store()}
+	for _, k := range d.working() {
+		if k.path != d.storePath {
+			dirs = append(dirs, StoreDir(k.path))
+		}
+	}
+	return dirs
+}
+
+// NewestReplicas returns the directories of the replicas of a stopped server's store that are known to have all
+// commits.
+func NewestReplicas(dir *Dir) []string {
+	if !exists(mirrorfs.EpochFile(dir.Store())) {
+		return []string{dir.Store()}
+	}
+	return mirrorfs.Newest(dir.storeDirs())
+}
+
+// openMirror opens the copies that the store has. reconcile adds and removes copies.
+func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
+	if err := s.findStoreDirs(); err != nil {
+		return err
+	}
+	if c.MustExist && len(s.dir.working()) < len(s.dir.all()) && !exists(c.Dir) && mirrorfs.Epoch(c.Dir) == 0 {
+		return s.dir.withFaults(local.ErrEmpty)
+	}
+	var setAside func() error
+	s.mirror, err = mirrorfs.Open(ctx, mirrorfs.Config{
+		Dirs: s.dir.storeDirs(), Siblings: []string{logSuffix}, Logger: c.Logger, Accept: s.acceptOutdated,
+		Verify: func(dir string) error {
+			c.MustExist = true
+			part, err := dir, VerifyStore(ctx, c, dir)
+			if err == nil && s.dir.Membership() != nil {
+				part, err = dir+logSuffix, VerifyStore(ctx, s.logConfig(0, true), dir+logSuffix)
+			}
+			if dir == c.Dir {
+				setAside = func() error { return s.setAside(part, err) }
+			}
+			return err
+		},
+		Alone: func(epoch uint64) {
+			if err := s.dir.saveFile(aloneFile, strconv.AppendUint(nil, epoch, 10)); err != nil {
+				c.Logger.Error("the other disks do not know that one copy of the store is outdated", "err", err)
+			}
+		},
+	})
+	switch {
+	case errors.Is(err, mirrorfs.ErrNoQuorum):
+		ways := "accept one that may be outdated by --store-replicas 1"
+		if len(s.dir.all()) == 2 { // a write needs both devices, so that setting is not enough
+			ways = "accept one that may be outdated: give an empty directory on another disk by a further --data, " +
+				"or keep fewer replicas by --replicas 1"
+		}
+		return fmt.Errorf("%w; mount the others and name them by --data, or %s", s.dir.withFaults(err), ways)
+	case errors.Is(err, local.ErrNewerFormat):
+		return fmt.Errorf("%w: %w", ErrNewerSchema, err)
+	case errors.Is(err, local.ErrDamaged) && setAside != nil:
+		return cmp.Or(setAside(), err)
+	case err == nil && s.cfg.Replicas != 0 && s.cfg.Replicas != s.dir.manifest.StoreCopies:
+		return s.dir.update(func(m *Manifest) { m.StoreCopies = s.cfg.Replicas })
+	}
+	return err
+}
+
+// acceptOutdated decides whether the server starts although the missing copies of the store may be newer.
+func (s *Store) acceptOutdated(copies int) bool {
+	d := s.dir
+	if working := d.working(); copies == 2 && len(working) >= max(2, len(d.all())-1) &&
+		!slices.ContainsFunc(working, func(k *disk) bool { return k.alone > mirrorfs.Epoch(d.Store()) }) {
+		return true // the missing copy would have told the other disks
+	}
+	isNew := func(path string) bool { return !slices.Contains(pathsOf(d.all()), path) }
+	declaredLost := len(d.all()) == 2 && (s.cfg.OneBodyReplica || slices.ContainsFunc(s.cfg.DataDirs, isNew))
+	if s.cfg.Replicas != 1 && !declaredLost && !s.SavedRoster().CanRefill(d.ID()) {
+		return false
+	}
+	s.cfg.Logger.Warn("starting from a copy of the store that may be outdated", "dir", d.Store())
+	return d.Membership() == nil || d.markCopied() == nil
+}
+
+// findStoreDirs labels the new directories of StoreDirs, and finds those that have their labels.
+func (s *Store) findStoreDirs() error {
+	d := s.dir
+	for _, path := range slices.Concat(s.cfg.DataDirs, s.cfg.StoreDirs) {
+		named := slices.Contains(s.cfg.StoreDirs, path)
+		known := d.selectDisks(func(k *disk) bool { return k.path == path })
+		switch {
+		case len(known) > 0:
+			named = known[0].storeOnly || named && known[0].label.ID == 0
+		case named:
+			if err := d.labelStoreDir(path); err != nil {
+				return fmt.Errorf("store-dir: %w", err)
+			}
+		case inspect(path).owner() == "":
+			if err := checkNew(path); err != nil {
+				return err
+			}
+		}
+		if named {
+			s.storeOnly = append(s.storeOnly, path)
+		}
+	}
+	if len(s.storeOnly) != len(s.cfg.StoreDirs) {
+		return fmt.Errorf("store-dir: %w: %d directories are named, but those for the store are %q; a directory is "+
+			"either a device or only for the store", ErrUnusable, len(s.cfg.StoreDirs), s.storeOnly)
+	}
+	return nil
+}
+
+func (d *Dir) labelStoreDir(path string) error {
+	if c := inspect(path); c.err != nil || c.owner() != "" {
+		return cmp.Or(c.err, fmt.Errorf("%w: %s holds the data of a server; give an empty directory", ErrUnusable, path))
+	}
+	name := filepath.Join(path, storeLabel)
+	if id, _ := os.ReadFile(name); string(id) == d.ID() {
+		return nil
+	}
+	if err := checkNew(path); err != nil {
+		return err
+	}
+	return cmp.Or(makeDataDir(path), WriteFile(name, []byte(d.ID()), 0o600))
+}
+
+// placement is where the store should be.
+type placement struct {
+	candidates []string // data directories, the best first
+	copies     int
+}
+
+// place returns the placement for the devices of this server.
+func (s *Store) place(devices []ring.Device) placement {
+	p, leaving := placement{candidates: slices.Clone(s.storeOnly)}, make(map[string]bool)
+	for _, d := range devices {
+		if len(s.storeOnly) == 0 {
+			p.candidates, leaving[d.Hint] = append(p.candidates, d.Hint), !d.Takes()
+		}
+	}
+	inUse, failed := s.paths(), s.mirror.Failures()
+	slices.SortStableFunc(p.candidates, func(a, b string) int {
+		return cmp.Or(prefer(!leaving[a], !leaving[b]), prefer(slices.Contains(inUse, a), slices.Contains(inUse, b)),
+			prefer(failed[StoreDir(a)] != nil, failed[StoreDir(b)] != nil))
+	})
+	p.copies = min(len(p.candidates), cmp.Or(s.dir.manifest.StoreCopies, mirrorfs.Replicas))
+	if s.SavedRoster().CanRefill(s.dir.ID()) {
+		p.copies = min(p.copies, nodeCopies)
+	}
+	return p
+}
+
+// paths returns the data directories whose copies of the store are in use.
+func (s *Store) paths() (paths []string) {
+	for _, dir := range s.mirror.InUse() {
+		paths = append(paths, filepath.Dir(dir))
+	}
+	return paths
+}
+
+// Snapshots returns a directory for snapshots, on a disk that has the store. The next start removes what is left there.
+func (s *Store) Snapshots() string {
+	return filepath.Join(append(s.paths(), s.dir.Path())[0], "snapshots")
+}
+
+// reconcile gives the keys to all directories of the server, and the store to the best that work. Copies tells what is
+// missing afterwards.
+func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
+	s.reconciling.Lock()
+	defer s.reconciling.Unlock()
+	devices := own()
+	if len(devices) == 0 {
+		return nil
+	}
+	p, paths := s.place(devices), slices.Clone(s.storeOnly)
+	for _, d := range devices {
+		paths = append(paths, d.Hint)
+	}
+	defer s.placed.Store(&p)
+	// First, so that the next start looks for copies wherever they may be.
+	if err := s.dir.setDisks(slices.Concat(paths, s.dir.manifest.Disks, s.paths())); err != nil {
+		return err
+	}
+	var keep []string
+	for _, path := range p.candidates {
+		if len(keep) < p.copies && s.attach(ctx, path) {
+			keep = append(keep, StoreDir(path))
+		}
+	}
+	// A copy that is in use goes only when the others are complete.
+	if err := s.mirror.Shrink(max(p.copies, len(s.paths())), keep); err != nil {
+		return err
+	} else if len(keep) == p.copies {
+		if err := s.mirror.Shrink(p.copies, keep); err != nil {
+			return err
+		}
+	}
+	inUse := s.paths()
+	for _, k := range s.dir.working() {
+		surplus := len(keep) == p.copies || !slices.Contains(p.candidates, k.path)
+		if surplus && !slices.Contains(inUse, k.path) && s.mirror.Erase(StoreDir(k.path)) != nil || k.hasGuests {
+			paths = append(paths, k.path)
+		}
+	}
+	return s.dir.setDisks(append(paths, inUse...))
+}
+
+// attach reports whether a directory has a copy that is in use, after trying to give it one.
+func (s *Store) attach(ctx context.Context, path string) bool {
+	began := time.Now()
+	if slices.Contains(s.paths(), path) || began.Before(s.retryAt[path]) {
+		return slices.Contains(s.paths(), path)
+	}
+	// The disk may have been unmounted a moment ago.
+	if disks := s.dir.selectDisks(func(k *disk) bool { return k.path == path && k.current }); len(disks) == 0 ||
+		onEach(disks, 0, func(k *disk) error { return k.check(s.dir.ID()) })[0] != nil {
+		return false
+	}
+	err := s.mirror.Attach(ctx, StoreDir(path))
+	if s.retryAt[path] = time.Now().Add(2 * time.Since(began)); err == nil { // a bad disk must not take all time
+		s.cfg.Logger.Info("the store has an up-to-date copy", "data", path)
+	}
+	return err == nil
+}
+
+// Copies says on how many disks of this server the store and the keys were last seen to be up to date.
+type Copies struct {
+	Store, Keys int
+	Wanted      int
+	// Faults says, by data directory, why it has no copy. It is empty if there are as many copies as wanted.
+	Faults map[string]string
+}
+
+// Copies does no I/O. It returns the zero value on a compute-only node.
+func (s *Store) Copies() Copies {
+	p := s.placed.Load()
+	if p == nil {
+		return Copies{}
+	}
+	keys, failed := s.dir.Paths(), s.mirror.Failures()
+	inUse := slices.DeleteFunc(s.paths(), func(path string) bool { return s.dir.faultAt(path) != nil })
+	c := Copies{Store: len(inUse), Keys: len(keys), Wanted: p.copies, Faults: make(map[string]string)}
+	lacking := slices.DeleteFunc(slices.Clone(p.candidates), func(path string) bool {
+		return slices.Contains(inUse, path) && slices.Contains(keys, path)
+	})
+	for _, path := range lacking {
+		switch err := cmp.Or(s.dir.faultAt(path), failed[StoreDir(path)]); {
+		case len(p.candidates)-len(lacking) >= p.copies:
+		case err != nil:
+			c.Faults[path] = err.Error()
+		case !slices.Contains(keys, path):
+			c.Faults[path] = "the disk is full"
+		default:
+			c.Faults[path] = "it is being written"
+		}
+	}
+	return c
+}
