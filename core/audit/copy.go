@@ -174,8 +174,8 @@ func (l *Log) send(call func(operation, []fileState) (message, error)) error {
 	var batch []fileState
 	size := 0
 	for i, state := range states {
-		if from := have.Files[i].Size; from < state.Size {
-			if state.Data, err = files[i].read(from, state.Size); err != nil {
+		if from := have.Files[i].Size; from < state.Size && l.reachable(files[i].path) {
+			if state.Data, err = l.read(files[i], from, state.Size); err != nil {
 				return err
 			}
 			state.Size = from

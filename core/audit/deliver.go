@@ -32,8 +32,9 @@ type cursor struct {
 
 const cursorName = "delivered"
 
-func readCursor(dir string) (c cursor) {
-	if text, err := os.ReadFile(filepath.Join(dir, cursorName)); err != nil || json.Unmarshal(text, &c) != nil {
+func (l *Log) readCursor(dir string) (c cursor) {
+	text, err := get(l.disks, filepath.Join(dir, cursorName), os.ReadFile)
+	if err != nil || json.Unmarshal(text, &c) != nil {
 		return cursor{} // delivering twice is better than not delivering
 	}
 	return c
@@ -71,7 +72,9 @@ func (l *Log) batches() (all [][]*file) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(l.accounts)) {
-		files := slices.DeleteFunc(l.accounts[name].files(), func(f *file) bool { return f.delivered == f.size })
+		files := slices.DeleteFunc(l.accounts[name].files(), func(f *file) bool {
+			return f.delivered == f.size || !l.reachable(f.path)
+		})
 		slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 		for len(files) > 0 {
 			n := 0
@@ -98,7 +101,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 		from := f.delivered
 		ends[i] = f.size
 		l.mu.Unlock()
-		data, err := f.read(from, ends[i])
+		data, err := l.read(f, from, ends[i])
 		if err != nil {
 			return err
 		}
@@ -126,11 +129,15 @@ func (l *Log) writeCursor(name string) error {
 	}
 	l.mu.Unlock()
 	text, _ := json.Marshal(done) // encoding numbers cannot fail
-	path := filepath.Join(l.dir, name, cursorName)
-	if err := os.WriteFile(path+".tmp", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+	return l.onAnyDisk(func(dir string) error {
+		path := filepath.Join(dir, name, cursorName)
+		return l.disks.Call(path, func() error {
+			if err := os.WriteFile(path+".tmp", text, 0o600); err != nil {
+				return err
+			}
+			return os.Rename(path+".tmp", path)
+		})
+	})
 }
 
 // deliver stores lines as one object for each account and day.

@@ -20,8 +20,10 @@ import (
 // original, so it needs no limit of its own. The file NODE.time says up to when the copy is complete, and outlasts an
 // adoption.
 type copies struct {
-	dir  string
-	disk diskspace.Disk
+	disks Disks
+	name  string // of the directory in each of the disks
+	dir   string // that is in use
+	disk  diskspace.Disk
 
 	changing sync.Mutex // held while files are changed
 	closed   bool
@@ -33,9 +35,18 @@ type copies struct {
 // plainName matches the names from another node that may become a part of a path.
 var plainName = regexp.MustCompile(`^[\w-]*$`)
 
-func (c *copies) open(dir string, disk diskspace.Disk) error {
-	c.dir, c.disk, c.logs = dir, disk, map[string]map[string]*Log{}
-	entries, err := os.ReadDir(dir)
+// open opens the copies on the first disk that works, unless they are open. After a change of the disk, the other nodes
+// send their records again.
+func (c *copies) open() (err error) {
+	path := c.disks.Paths()[0]
+	dir := filepath.Join(path, c.name)
+	if dir == c.dir {
+		return nil
+	}
+	c.mu.Lock()
+	c.dir, c.disk.Dir, c.logs = dir, cmp.Or(path, c.disk.Dir), map[string]map[string]*Log{}
+	c.mu.Unlock()
+	entries, err := get(c.disks, dir, os.ReadDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -54,7 +65,7 @@ func (c *copies) add(node string) (err error) {
 	}
 	logs := map[string]*Log{}
 	for _, name := range []string{managementLog, dataLog} {
-		if logs[name], err = Open(filepath.Join(c.dir, node, name), 0, nil); err != nil {
+		if logs[name], err = open(oneDisk{c.disks}, filepath.Join(c.dir, node, name), 0, nil); err != nil {
 			return err
 		}
 	}
@@ -68,7 +79,11 @@ func (c *copies) drop(node string) error {
 	c.mu.Lock()
 	delete(c.logs, node)
 	c.mu.Unlock()
-	return os.RemoveAll(filepath.Join(c.dir, node))
+	return c.remove(filepath.Join(c.dir, node))
+}
+
+func (c *copies) remove(path string) error {
+	return c.disks.Call(path, func() error { return os.RemoveAll(path) })
 }
 
 // close waits for the request in progress, and refuses further ones. A copy keeps no file open.
@@ -102,15 +117,20 @@ func (c *copies) serve(m *message) (response message, err error) {
 	if c.closed {
 		return response, fs.ErrClosed
 	}
+	if err := c.open(); err != nil {
+		return response, err
+	}
 	timeFile := filepath.Join(c.dir, m.Node+".time")
 	switch m.Op {
 	case opDrop:
-		return response, errors.Join(os.RemoveAll(timeFile), c.drop(m.Node))
+		return response, errors.Join(c.remove(timeFile), c.drop(m.Node))
 	case opComplete:
 		text, err := m.Time.MarshalText()
-		return response, cmp.Or(err, os.MkdirAll(c.dir, 0o700), os.WriteFile(timeFile, text, 0o600))
+		return response, cmp.Or(err, c.disks.Call(timeFile, func() error {
+			return cmp.Or(os.MkdirAll(filepath.Dir(timeFile), 0o700), os.WriteFile(timeFile, text, 0o600))
+		}))
 	case opCopiedAt:
-		text, err := os.ReadFile(timeFile)
+		text, err := get(c.disks, timeFile, os.ReadFile)
 		err = cmp.Or(err, response.Time.UnmarshalText(text))
 		return response, err
 	}
@@ -158,7 +178,9 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 	defer l.mu.Unlock()
 	files := l.filesByID()
 	for _, state := range batch {
-		if err := disk.Check(diskspace.Last, int64(len(state.Data))); err != nil {
+		if err := l.disks.Call(disk.Dir, func() error {
+			return disk.Check(diskspace.Last, int64(len(state.Data)))
+		}); err != nil {
 			return err
 		}
 		f := files[state.ID]
@@ -168,12 +190,7 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 		if f.size != state.Size {
 			return fmt.Errorf("%s has %d bytes instead of %d", f.path, f.size, state.Size)
 		}
-		w, err := l.openFile(f)
-		if err != nil {
-			return err
-		}
-		_, err = w.WriteAt(state.Data, f.size)
-		if err := errors.Join(err, l.closeFile(f)); err != nil {
+		if err := errors.Join(l.writeTo(f, state.Data), l.closeFile(f)); err != nil {
 			return err
 		}
 		l.grow(f, int64(len(state.Data)))
@@ -186,6 +203,9 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
+	if err := c.open(); err != nil {
+		return err
+	}
 	for name, from := range c.logs[node] {
 		if err := own[name].adopt(ctx, from); err != nil {
 			return fmt.Errorf("adopt the records of node %s: %w", node, err)
@@ -238,7 +258,9 @@ func (l *Log) adoptFile(from *file, id fileID) error {
 	f := l.newFile(s, id.Number)
 	slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 	s.growing = false
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(f.path), 0o700), os.Rename(from.path, f.path)); err != nil {
+	if err := l.disks.Call(f.path, func() error {
+		return cmp.Or(os.MkdirAll(filepath.Dir(f.path), 0o700), os.Rename(from.path, f.path))
+	}); err != nil {
 		return errors.Join(err, l.discard(f))
 	}
 	l.grow(f, from.size)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,10 +31,11 @@ const (
 // Log has a directory for each account, of files with one record per line. The name of a file is its number and its
 // share. A Log is safe for concurrent use.
 type Log struct {
-	dir  string
-	size int64
-	put  Put             // nil if the records are not delivered
-	disk *diskspace.Disk // nil if the free space does not matter
+	disks Disks
+	dir   string // in each of the disks
+	size  int64
+	put   Put             // nil if the records are not delivered
+	disk  *diskspace.Disk // nil if the free space does not matter
 
 	delivering, searching chan struct{} // locks that a context can interrupt
 	failing               atomic.Bool   // the last delivery has failed
@@ -69,38 +72,52 @@ type file struct {
 
 // Open opens a log of about size bytes, or up to twice as many while put fails. put may be nil. The directory is
 // created with the first record.
-func Open(dir string, size int64, put Put) (*Log, error) {
+func Open(dir string, size int64, put Put) (*Log, error) { return open(plainDisk{}, dir, size, put) }
+
+func open(disks Disks, dir string, size int64, put Put) (*Log, error) {
 	l := &Log{
 		dir: dir, size: size, put: put, delivering: make(chan struct{}, 1), searching: make(chan struct{}, 1),
 		accounts: map[string]*account{}, open: map[*file]*os.File{}, dirty: map[string]bool{},
-		limit: size, hardLimit: 2 * size,
+		limit: size, hardLimit: 2 * size, disks: disks,
 	}
-	if err := l.load(""); err != nil {
-		return nil, fmt.Errorf("audit: %w", err)
+	for _, dir := range l.dirs() {
+		if err := l.load(dir, ""); err != nil {
+			return nil, fmt.Errorf("audit: %w", err)
+		}
+	}
+	for _, a := range l.accounts {
+		for _, s := range a.shares {
+			slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
+		}
 	}
 	return l, nil
 }
 
-func (l *Log) load(account string) error {
-	dir := filepath.Join(l.dir, account)
-	entries, err := os.ReadDir(dir)
+func (l *Log) load(root, account string) error {
+	dir := filepath.Join(root, account)
+	entries, err := get(l.disks, dir, os.ReadDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	done := readCursor(dir)
+	var cursors []cursor
+	for _, root := range l.dirs() {
+		cursors = append(cursors, l.readCursor(filepath.Join(root, account)))
+	}
 	for _, e := range entries {
 		number, share, _ := strings.Cut(strings.TrimSuffix(e.Name(), ".jsonl"), "-") // earlier versions had no shares
 		n, err := strconv.ParseInt(number, 10, 64)
 		if err != nil {
 			continue
 		}
-		info, err := e.Info()
+		info, err := get(l.disks, filepath.Join(dir, e.Name()), os.Lstat)
 		if err == nil && !e.IsDir() {
 			f := l.addFile(l.shareOf(account, share), filepath.Join(dir, e.Name()), n)
 			l.grow(f, info.Size())
-			f.delivered = done.of(f)
+			for _, done := range cursors {
+				f.delivered = max(f.delivered, done.of(f))
+			}
 		} else if err == nil && account == "" {
-			err = l.load(e.Name())
+			err = l.load(root, e.Name())
 		}
 		if err != nil {
 			return err
@@ -163,10 +180,6 @@ func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 		s.growing = true
 	}
 	f := s.files[len(s.files)-1]
-	w, err := l.openFile(f)
-	if err != nil {
-		return err
-	}
 	line := l.line[:0]
 	for _, p := range pieces {
 		line = append(line, p...)
@@ -174,9 +187,18 @@ func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 	if line = append(line, '\n'); cap(line) <= maxKeptLine {
 		l.line = line
 	}
-	if _, err := w.WriteAt(line, f.size); err != nil {
-		// the next record overwrites a record that a full disk has truncated
-		return err
+	err := l.writeTo(f, line)
+	if err != nil && (len(l.dirs()) > 1 || !l.reachable(f.path)) {
+		if l.line = nil; f.size > 0 { // a write that hangs still has the buffer
+			f = l.newFile(s, l.number+1)
+		}
+		err = l.onAnyDisk(func(dir string) error {
+			f.path = l.place(dir, s, f.number)
+			return l.writeTo(f, line)
+		})
+	}
+	if err != nil {
+		return err // the next record overwrites a record that a full disk has truncated
 	}
 	l.grow(f, int64(len(line)))
 	f.include(millis)
@@ -186,9 +208,26 @@ func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 
 // newFile adds an empty file to a share. The file is created when it is opened.
 func (l *Log) newFile(s *share, number int64) *file {
-	dir := filepath.Join(l.dir, s.account.name)
-	l.dirty[dir], l.dirty[l.dir] = true, true
-	return l.addFile(s, filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name)), number)
+	return l.addFile(s, l.place(l.dirs()[0], s, number), number)
+}
+
+// place returns the path of a new file.
+func (l *Log) place(root string, s *share, number int64) string {
+	dir := filepath.Join(root, s.account.name)
+	l.dirty[dir], l.dirty[root] = true, true
+	return filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name))
+}
+
+// writeTo writes at the end of a file.
+func (l *Log) writeTo(f *file, data []byte) error {
+	w, err := l.openFile(f)
+	if end := f.size; err == nil {
+		err = l.disks.Call(f.path, func() error { _, err := w.WriteAt(data, end); return err })
+	}
+	if err != nil {
+		_ = l.closeFile(f)
+	}
+	return err
 }
 
 // include widens the times of a file to those of a record.
@@ -209,10 +248,19 @@ func (l *Log) openFile(f *file) (w *os.File, err error) {
 		}
 		err = l.closeFile(other)
 	}
-	if err = errors.Join(err, os.MkdirAll(filepath.Dir(f.path), 0o700)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	if w, err = os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+	flags := os.O_WRONLY | os.O_CREATE
+	if f.size > 0 && len(l.dirs()) > 1 {
+		flags = os.O_WRONLY // the disk may have been replaced
+	}
+	if w, err = get(l.disks, f.path, func(path string) (*os.File, error) {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return nil, err
+		}
+		return os.OpenFile(path, flags, 0o600)
+	}); err == nil {
 		l.open[f] = w
 	}
 	return w, err
@@ -224,7 +272,11 @@ func (l *Log) closeFile(f *file) error {
 		return nil
 	}
 	delete(l.open, f)
-	return w.Close()
+	if !l.reachable(f.path) {
+		go w.Close() // which may hang
+		return nil
+	}
+	return l.disks.Call(f.path, w.Close)
 }
 
 // Sync makes the records durable.
@@ -232,13 +284,21 @@ func (l *Log) Sync() (failed error) {
 	l.mu.Lock()
 	dirty := l.dirty
 	l.dirty, l.credit = map[string]bool{}, 0 // others may have filled the disk meanwhile
+	for f := range l.open {
+		if len(l.dirs()) > 1 || !l.reachable(f.path) { // so that no record goes to a disk that was unmounted
+			_ = l.closeFile(f) // the sync reports errors
+		}
+	}
 	l.mu.Unlock()
 	for path := range dirty {
-		f, err := os.Open(path)
-		if err == nil {
-			err = errors.Join(f.Sync(), f.Close())
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := l.disks.Call(path, func() error {
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			return errors.Join(f.Sync(), f.Close())
+		})
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && l.reachable(path) {
 			l.mu.Lock()
 			l.dirty[path], failed = true, fmt.Errorf("audit: %w", err)
 			l.mu.Unlock()
@@ -282,8 +342,15 @@ func (l *Log) Stats() Stats {
 }
 
 // read returns the bytes of a file between two offsets. A file that is gone is empty.
-func (f *file) read(from, to int64) ([]byte, error) {
-	r, err := os.Open(f.path)
+func (l *Log) read(f *file, from, to int64) ([]byte, error) {
+	if from == to { // the path of an empty file may still change
+		return nil, nil
+	}
+	return get(l.disks, f.path, func(path string) ([]byte, error) { return readRange(path, from, to) })
+}
+
+func readRange(path string, from, to int64) ([]byte, error) {
+	r, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {

@@ -124,7 +124,10 @@ func (l *Log) Lookup(ctx context.Context, q Query) (p Page, err error) {
 				break
 			}
 		}
-		data, err := f.read(0, f.size)
+		data, err := l.read(&f.file, 0, f.size)
+		if err != nil && !l.reachable(f.path) {
+			continue
+		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return p, fmt.Errorf("audit: %w", err)
 		}

@@ -143,7 +143,11 @@ func (l *Log) measure() {
 	if l.disk == nil {
 		return
 	}
-	space, err := l.disk.Space()
+	space, err := get(l.disks, cmp.Or(l.disks.Paths()[0], l.disk.Dir), func(path string) (diskspace.Space, error) {
+		disk := *l.disk
+		disk.Dir = path
+		return disk.Space()
+	})
 	if err != nil {
 		return // a disk that fails also fails the write, which is reported
 	}
@@ -172,7 +176,7 @@ func (l *Log) trim() (overdue *file, err error) {
 
 // remove removes a file, and counts its records that are not delivered.
 func (l *Log) remove(f *file) error {
-	lost, err := f.read(f.delivered, f.size)
+	lost, err := l.read(f, f.delivered, f.size)
 	if err != nil { // a file that cannot be read must not stop the log
 		lost = []byte("\n")
 	}
@@ -186,7 +190,8 @@ func (l *Log) remove(f *file) error {
 // discard removes a file from the disk and from its share.
 func (l *Log) discard(f *file) error {
 	// An open file would keep its space.
-	if err := cmp.Or(l.closeFile(f), os.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := cmp.Or(l.closeFile(f), l.disks.Call(f.path, func() error { return os.Remove(f.path) }))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && l.reachable(f.path) {
 		return err
 	}
 	s := f.share

@@ -23,6 +23,7 @@ const managementLog, dataLog = "management", "data"
 
 // TrailConfig says where a Trail keeps and delivers its records.
 type TrailConfig struct {
+	Disks    Disks // if it is not nil, Dir is a name in each of them
 	Dir      string
 	Size     int64          // of each of the two logs
 	Interval time.Duration  // between syncs, deliveries and copies
@@ -54,16 +55,18 @@ type Trail struct {
 // OpenTrail opens the logs and starts the background work. The caller must call Close.
 func OpenTrail(ctx context.Context, c TrailConfig) (_ *Trail, err error) {
 	t := &Trail{cfg: c, copying: make(chan struct{}, 1)}
-	if t.Management, err = Open(filepath.Join(c.Dir, managementLog), c.Size, c.Deliver); err != nil {
+	disks := cmp.Or[Disks](c.Disks, plainDisk{})
+	t.copies.disks, t.copies.name, t.copies.disk = disks, filepath.Join(c.Dir, "copies"), c.Disk
+	if t.Management, err = open(disks, filepath.Join(c.Dir, managementLog), c.Size, c.Deliver); err != nil {
 		return nil, err
 	}
-	if t.Data, err = Open(filepath.Join(c.Dir, dataLog), c.Size, c.Deliver); err != nil {
+	if t.Data, err = open(disks, filepath.Join(c.Dir, dataLog), c.Size, c.Deliver); err != nil {
 		return nil, err
 	}
 	t.Management.disk, t.Data.disk = &c.Disk, &c.Disk
 	t.copied.Store(time.Now().UnixNano())
 	if c.Cluster != nil {
-		if err := t.copies.open(filepath.Join(c.Dir, "copies"), c.Disk); err != nil {
+		if err := t.copies.open(); err != nil {
 			return nil, fmt.Errorf("audit: %w", err)
 		}
 		c.Cluster.ServeAuditCopies(t.serve)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	diskSize = 2 << 30
+	diskSize = 560 << 20
 	calm     = "Nothing needs attention"
 )
 
@@ -36,6 +36,16 @@ func start(t *testing.T, n int, mount func(testing.TB, string, int64), args ...s
 	return &server{t: t, Server: harness.Start(t, harness.Options{
 		Alone: true, Dir: dir, Devices: n, Args: append(args, "--default-encryption", "AES256"),
 	})}
+}
+
+// asNode returns the settings of a node that joins the cluster of first, or founds a cluster if first is nil.
+func asNode(t *testing.T, name string, first *server) []string {
+	args := []string{"--node-name", name, "--cluster-address", fmt.Sprint("127.0.0.1:",
+		testutil.MustGet(testutil.FreePort())(t))}
+	if first != nil {
+		args = append(args, "--join", testutil.MustGet(first.Token())(t))
+	}
+	return args
 }
 
 func newDisk(t *testing.T) string {

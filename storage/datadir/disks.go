@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -137,6 +138,23 @@ func (d *Dir) faultAt(path string) (err error) {
 		}
 		return false
 	})
+	return err
+}
+
+// Call calls f, which uses the file at path. If that file is in a directory that is left out, Call fails at once. If
+// the disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
+func (d *Dir) Call(path string, f func() error) error {
+	disks := d.selectDisks(func(k *disk) bool { return strings.HasPrefix(path+"/", k.path+"/") })
+	if len(disks) != 1 || slices.Equal(disks, d.current()) {
+		return f()
+	}
+	if err := d.faultAt(disks[0].path); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	err := onEach(disks, 0, func(*disk) error { return f() })[0]
+	if errors.Is(err, mirrorfs.ErrHangs) {
+		d.setFault(disks[0], err)
+	}
 	return err
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
@@ -15,7 +14,7 @@ import (
 
 func (s *Server) openAudit(ctx context.Context) (err error) {
 	c := audit.TrailConfig{
-		Dir: filepath.Join(s.dir.Path(), "audit"), Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
+		Disks: s.dir, Dir: "audit", Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
 		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.NoteAuditDelivery,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}

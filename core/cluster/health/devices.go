@@ -33,23 +33,24 @@ func (a *assessment) devices() {
 		if a.Roster != nil {
 			what, activate = what+" on node "+a.name(d.Node), activate+" on that node"
 		}
+		replace := fmt.Sprintf("; aureole ring replace %d takes a new disk", d.ID)
 		switch {
 		case d.Node == "": // it has just left the ring
 		case d.Absent && u.Works:
 			a.add(KindDevice, "wait; it becomes active by itself", "%s is back, but still marked failed", what)
 		case d.Absent:
 			a.add(KindDevice, fmt.Sprintf("start its node, or look at its disk and run %s; "+
-				"aureole ring remove %d forgets it", activate, d.ID), "%s is marked failed until it works again", what)
+				"aureole ring remove %d forgets it", activate, d.ID)+replace,
+				"%s is marked failed until it works again", what)
 		case d.State == ring.Failed:
-			a.add(KindDevice, fmt.Sprintf("%s takes it back, aureole ring remove %d forgets it", activate, d.ID),
-				"%s is marked failed", what)
+			a.add(KindDevice, fmt.Sprintf("%s takes it back, aureole ring remove %d forgets it", activate, d.ID)+
+				replace, "%s is marked failed", what)
 		case !u.Works && d.Node != a.Self && a.Nodes[d.Node] != "": // the problem of its node explains that
 		case !u.Attached:
-			a.add(KindDevice, "mount its disk, then run "+activate, "%s is missing", what)
+			a.add(KindDevice, "mount its disk, then run "+activate+replace, "%s is missing", what)
 		case !u.Works:
-			a.add(KindDevice, fmt.Sprintf("look at its disk; if the disk works and this lasts, run %s; "+
-				"aureole ring replace %d takes a new disk", activate, d.ID), "%s is broken (%v)", what,
-				cmp.Or(u.Blob.Failed, blobpool.ErrUnavailable))
+			a.add(KindDevice, "look at its disk; if the disk works and this lasts, run "+activate+replace,
+				"%s is broken (%v)", what, cmp.Or(u.Blob.Failed, blobpool.ErrUnavailable))
 		case full(u):
 			a.add(KindFull, spaceFix(u), "%s is full", what)
 		case 100*u.Blob.Disk > nearlyFull*u.Space().Usable && u.Blob.Total > 0:

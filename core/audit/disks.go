@@ -1,0 +1,59 @@
+package audit
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Disks are the data directories of a server. A log writes to the first that takes the record, and has files in all.
+// *datadir.Dir implements Disks.
+type Disks interface {
+	// Paths returns the directories that work now, and at least one.
+	Paths() []string
+	// Call calls f, which uses the file at path. If the disk hangs, Call returns an error while f is still running.
+	Call(path string, f func() error) error
+}
+
+// plainDisk is for a log whose directory is given in full.
+type plainDisk struct{}
+
+func (plainDisk) Paths() []string                     { return []string{""} }
+func (plainDisk) Call(_ string, f func() error) error { return f() }
+
+// oneDisk is like plainDisk, with the deadlines of Disks.
+type oneDisk struct{ Disks }
+
+func (oneDisk) Paths() []string { return []string{""} }
+
+// get is Disks.Call for a function with a result.
+func get[T any](disks Disks, path string, f func(path string) (T, error)) (zero T, _ error) {
+	var v T
+	if err := disks.Call(path, func() (err error) { v, err = f(path); return err }); err != nil {
+		return zero, err
+	}
+	return v, nil
+}
+
+// dirs returns the directories of the log on the disks that work.
+func (l *Log) dirs() (dirs []string) {
+	for _, path := range l.disks.Paths() {
+		dirs = append(dirs, filepath.Join(path, l.dir))
+	}
+	return dirs
+}
+
+// reachable reports whether a file is on a disk that works. Other files wait until their disk is back.
+func (l *Log) reachable(path string) bool {
+	return slices.ContainsFunc(l.dirs(), func(dir string) bool { return strings.HasPrefix(path, dir) })
+}
+
+// onAnyDisk calls f with the directories of the log until it succeeds.
+func (l *Log) onAnyDisk(f func(dir string) error) (err error) {
+	for _, dir := range l.dirs() {
+		if err = f(dir); err == nil {
+			break
+		}
+	}
+	return err
+}
