@@ -76,12 +76,16 @@ func (s *service) open(
 	if err != nil {
 		return nil, err
 	}
+	caller, err := s.cfg.IAM.Follow(ctx, r.Who)
+	if err != nil {
+		return nil, err
+	}
 	socket, err := r.WebSocket()
 	if err != nil {
 		return nil, err
 	}
 	session, err := s.guests.Open(ctx, connect.Request{
-		Guest: guest, Port: port, Duration: duration, Authorize: s.authorizeAgain(r, p),
+		Guest: guest, Port: port, Duration: duration, Authorize: s.authorizeAgain(caller, r.Conditions(), p),
 	})
 	if err != nil {
 		return nil, err
@@ -92,21 +96,14 @@ func (s *service) open(
 	}, nil
 }
 
-// authorizeAgain returns a function that decides a request with the policies and tags of a later time. As at AWS, a
-// session outlasts the expiry of temporary credentials.
-func (s *service) authorizeAgain(r *awsjson.Request, p permission) func(context.Context) error {
-	who := r.Who
-	who.Facts = nil
-	name, facts := s.cfg.IAM.Lasting(&who), iam.RequestKeys(r.Conditions())
+// authorizeAgain returns a function that decides a request with the credentials, policies and tags of a later time.
+func (s *service) authorizeAgain(caller *iam.Live, facts iam.RequestKeys, p permission) func(context.Context) error {
 	return func(ctx context.Context) error {
-		now, err := s.cfg.IAM.LastingPrincipal(ctx, name)
+		now, err := caller.Principal(ctx)
 		if err != nil {
-			if ec2policy.StoreFailure(err) == nil { // the key or its owner is gone or disabled
-				err = errs.New(errs.Denied, awsjson.AccessDenied, "The caller does not exist any more.")
-			}
 			return err
 		}
-		q, err := s.policyRequest(ctx, who.AccountID, p)
+		q, err := s.policyRequest(ctx, now.AccountID, p)
 		if err != nil {
 			return err
 		}

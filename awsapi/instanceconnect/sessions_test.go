@@ -208,6 +208,20 @@ func TestDisabledKeyEndsTheSession(t *testing.T) {
 	wantClose(t, client, websocket.StatusGoingAway, connect.Withdrawn)
 }
 
+func TestDisabledKeyEndsTheSessionOfItsSignIn(t *testing.T) {
+	s := start(t, httpd.Limits{})
+	key := testutil.MustGet(s.iam.Secret(t.Context(), s.keys.AccessKeyID))(t).Principal
+	in := testutil.MustGet(s.iam.SignIns.WithKey(t.Context(), key))(t)
+	s.keys = aws.Credentials{
+		AccessKeyID: in.Principal.AccessKeyID, SecretAccessKey: in.Secret.Reveal(),
+		SessionToken: in.SessionToken.Reveal(),
+	}
+	client, guest := s.open("/openSerialConsole")
+	testutil.Must(t, s.iam.SetAccessKey(t.Context(), key.AccessKeyID, false))
+	guest.Close() // has the session checked at once
+	wantClose(t, client, websocket.StatusGoingAway, connect.Withdrawn)
+}
+
 func TestShutdownEndsTheSession(t *testing.T) {
 	s := start(t, httpd.Limits{})
 	client, _ := s.open("/openSerialConsole")
