@@ -3,6 +3,7 @@ package launch
 import (
 	"cmp"
 	"encoding/base64"
+	"math"
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -47,6 +48,7 @@ func (s *Service) parse(l *Launch) error {
 	r.fail(err)
 	in.Disks, l.describesEBS = readDisks(r)
 	in.Interfaces, l.listsInterfaces = readInterfaces(r)
+	s.shareSubnet(l.Request.Caller.AccountID, in.Interfaces)
 	if addressing := r.text("AddressingType"); addressing != "" { // of Eucalyptus
 		first := &in.Interfaces[0]
 		if len(in.Interfaces) > 1 || first.Existing != "" || first.AutoPublic != nil {
@@ -72,6 +74,25 @@ func (s *Service) parse(l *Launch) error {
 		r.fail(err)
 	}
 	return cmp.Or(r.unread(), *r.err)
+}
+
+// shareSubnet puts the new interfaces that name no subnet into the subnet of the first device that has one. Only a
+// launch that names no subnet at all gets the default VPC.
+func (s *Service) shareSubnet(account string, all []compute.InterfaceRequest) {
+	subnet, device := "", math.MaxInt
+	for _, n := range all {
+		if e := s.cfg.Network.Interface(n.Existing); e != nil && e.Account == account {
+			n.Subnet = e.Subnet
+		}
+		if n.Subnet != "" && n.DeviceIndex < device {
+			subnet, device = n.Subnet, n.DeviceIndex
+		}
+	}
+	for i := range all {
+		if n := &all[i]; n.Existing == "" && n.Subnet == "" {
+			n.Subnet = subnet
+		}
+	}
 }
 
 func requireOptionalID(kind ids.Kind, id string) error {

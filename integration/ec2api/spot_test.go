@@ -170,6 +170,29 @@ func TestFleetHasOnlyTheRightsAndQuotasOfItsCaller(t *testing.T) {
 	f.failsWith(f.owner, "CreateFleet&"+fleetOf+"0", "MaxSpotFleetRequestCountExceeded")
 }
 
+func TestInterfacesWithoutASubnetFollowTheOthers(t *testing.T) {
+	f := newLaunchFixture(t)
+	f.names["vpc"] = f.made(f.owner, "CreateVpc&CidrBlock=10.9.0.0/16", "vpcId")
+	f.names["subnet"] = f.made(f.owner, "CreateSubnet&VpcId={vpc}&CidrBlock=10.9.0.0/24", "subnetId")
+	f.names["eni"] = f.made(f.owner, "CreateNetworkInterface&SubnetId={subnet}", "networkInterfaceId")
+	const data, first = "&LaunchTemplateData.", "&NetworkInterface.1."
+	f.names["lt"] = f.made(f.owner, "CreateLaunchTemplate&LaunchTemplateName=two"+data+"ImageId={image}"+
+		data+"InstanceType=t3.nano"+data+"NetworkInterface.1.DeviceIndex=0"+data+"NetworkInterface.2.DeviceIndex=1",
+		"launchTemplateId")
+	for n, launch := range []string{
+		fromTemplate + "&SubnetId={subnet}", // as an Auto Scaling group launches
+		"CreateFleet&Type=instant&" + fleetOf + "1&LaunchTemplateConfigs.1.Overrides.1.SubnetId={subnet}",
+		fromTemplate + first + "DeviceIndex=1" + first + "SubnetId={subnet}",
+		fromTemplate + first + "DeviceIndex=0" + first + "NetworkInterfaceId={eni}",
+	} {
+		f.returns(f.owner, launch)
+		f.awaitCount("DescribeInstances", n+1)
+		if got := slices.Compact(f.every("DescribeInstances", "subnetId")); len(got) != 1 {
+			t.Fatalf("%s: the interfaces are in %v, want only %s", launch, got, f.names["subnet"])
+		}
+	}
+}
+
 // Each instance is a launch of its own, so that the kills fall before, between and after launches.
 func TestKilledFleetNeitherLaunchesTwiceNorForgets(t *testing.T) {
 	const pools = 12
