@@ -51,7 +51,12 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 	if err != nil {
 		return err
 	}
-	choices, err := s.cfg.Launch.Choices(ctx, f.Account, f.Plan)
+	plan := f.Plan
+	plan.Templates = f.templates()
+	if err := s.pin(ctx, f.Account, &plan, f); err != nil {
+		return err
+	}
+	choices, err := s.cfg.Launch.Choices(ctx, f.Account, plan)
 	if err != nil {
 		return err
 	}
@@ -133,7 +138,7 @@ func (s *Service) RecordSpot(tx *records.Tx, l *launch.Launch, made []*records.I
 	config := configuration{Spec: spec}
 	if l.Input.Spot.Persistent {
 		spec.Maintain = true
-		spec.Templates = []launch.FleetTemplate{{Overrides: []launch.Parameters{l.Request.Parameters}}}
+		spec.Templates = []launch.FleetTemplate{l.Again()}
 		config = configure(l.Request.Caller, spec)
 	}
 	all := make([]*Fleet, len(made))

@@ -62,6 +62,9 @@ func (s *Service) Create(ctx context.Context, r Request) (made []string, _ error
 		if made, repeated, err = r.Token.Lookup(tx.View); repeated || err != nil {
 			return err
 		}
+		if err := s.pin(ctx, r.Caller.AccountID, &r.Plan, nil); err != nil {
+			return err
+		}
 		if err := s.check(ctx, r.Caller, &r.Spec); err != nil {
 			return err
 		}
@@ -121,11 +124,14 @@ func (s *Service) Modify(
 				"Only an active fleet of the type maintain can be modified.").On(id)
 		}
 		spec, err := change(f.Spec)
+		if err == nil {
+			err = s.pin(ctx, f.Account, &spec.Plan, f)
+		}
 		if err != nil {
 			return err
 		}
 		f.configuration, f.Problem, f.NotBefore = configure(caller, spec), nil, time.Time{}
-		f.log(Event{Type: FleetChange, SubType: "modify_successful"})
+		f.log(Event{Type: FleetChange, SubType: modified})
 		return s.check(ctx, caller, &spec)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
@@ -35,6 +36,46 @@ type FleetTemplate struct {
 	// describes a whole launch.
 	Specification Parameters
 	Overrides     []Parameters
+	// ID is the template that had the name in Specification when the plan was checked. Another template may have that
+	// name later.
+	ID string `json:",omitempty"`
+}
+
+// Name returns the name by which the template was requested, or "".
+func (t FleetTemplate) Name() string { return t.Specification["LaunchTemplateName"] }
+
+// SingleLaunch returns the parameters of one launch as a template of a plan.
+func SingleLaunch(p Parameters) FleetTemplate {
+	p = maps.Clone(p)
+	return FleetTemplate{Specification: p.Take("LaunchTemplate"), Overrides: []Parameters{p}}
+}
+
+// Again returns a template of a plan that repeats the launch, with the same launch template.
+func (l *Launch) Again() FleetTemplate {
+	t := SingleLaunch(l.Request.Parameters)
+	if t.Name() != "" {
+		t.ID = l.templates[0]
+	}
+	return t
+}
+
+// Pin sets the ID of a template that has only a name. Unless checked is zero, Pin returns an error of the kind
+// errs.NotFound if the template with that name was created after checked.
+func (s *Service) Pin(ctx context.Context, account string, t *FleetTemplate, checked time.Time) error {
+	if t.ID != "" || t.Name() == "" {
+		return nil
+	}
+	ref, err := t.Specification.TemplateRef(account)
+	if err != nil {
+		return err
+	}
+	found, _, err := s.cfg.Templates.Get(ctx, ref, "$Default")
+	if err == nil && !checked.IsZero() && found.Created.After(checked) {
+		return errs.New(errs.NotFound, "InvalidLaunchTemplateName.NotFoundException",
+			"The launch template that had the name %s does not exist any more.", found.Name)
+	}
+	t.ID = found.ID
+	return err
 }
 
 // Target is the capacity that a fleet is to have in one market. Choices are preferred by their priorities, then by
@@ -75,6 +116,9 @@ type Choice struct {
 func (s *Service) Choices(ctx context.Context, account string, plan Plan) (all []Choice, _ error) {
 	for _, t := range plan.Templates {
 		base := Choice{common: plan.Common}
+		if t.ID != "" {
+			t.Specification = Parameters{"LaunchTemplateId": t.ID, "Version": t.Specification["Version"]}
+		}
 		if t.Specification != nil {
 			id, version, err := s.TemplateVersion(ctx, account, t.Specification)
 			if err != nil {

@@ -193,6 +193,31 @@ func TestInterfacesWithoutASubnetFollowTheOthers(t *testing.T) {
 	}
 }
 
+func TestFleetsIgnoreAnotherTemplateOfTheSameName(t *testing.T) {
+	f := newLaunchFixture(t)
+	byName := strings.NewReplacer("LaunchTemplateId={lt}", "LaunchTemplateName=web").Replace
+	f.names["fleet"] = f.made(f.owner, "CreateFleet&"+byName(fleetOf)+"1", "fleetId")
+	f.names["sir"] = f.made(f.owner, byName(fromTemplate)+asSpot+
+		"&InstanceMarketOptions.SpotOptions.SpotInstanceType=persistent"+
+		"&InstanceMarketOptions.SpotOptions.InstanceInterruptionBehavior=stop", "spotInstanceRequestId")
+	running := f.awaitCount("DescribeInstances"+thatRun, 2)
+	f.returns(f.owner, "DeleteLaunchTemplate&LaunchTemplateId={lt}")
+	f.template(root(f.s), "other")
+	f.s.Kill()
+	testutil.Must(t, f.s.Start())
+	f.returns(f.owner, "TerminateInstances&InstanceId.1="+running[0]+"&InstanceId.2="+running[1])
+	testutil.Eventually(t, "the fleet and the Spot request miss their template", func() bool {
+		if all := f.every("DescribeInstances", "instanceId"); len(all) > 2 {
+			t.Fatalf("there are the instances %v, want none of the other template", all)
+		}
+		return strings.Contains(fmt.Sprint(f.every(itsErrors, "eventDescription")), f.names["lt"]) &&
+			strings.Contains(fmt.Sprint(f.every(theRequest, "message")), f.names["lt"])
+	})
+	const grow = "ModifyFleet&FleetId={fleet}" + toTarget + "2"
+	f.failsWith(f.owner, grow, "InvalidLaunchTemplateId.NotFound")
+	f.returns(f.owner, grow+"&LaunchTemplateConfig.1.LaunchTemplateSpecification.LaunchTemplateId={other}")
+}
+
 // Each instance is a launch of its own, so that the kills fall before, between and after launches.
 func TestKilledFleetNeitherLaunchesTwiceNorForgets(t *testing.T) {
 	const pools = 12
